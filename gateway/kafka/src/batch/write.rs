@@ -1,6 +1,7 @@
 //! Writes uncompressed record batches.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use model::varint;
 
@@ -159,11 +160,25 @@ impl Records {
 
 /// Appends the commit marker of a transaction. Clients deliver nothing for it, but continue after its offset.
 pub(crate) fn write_marker(offset: u64, time_ms: i64, out: &mut Writer) {
+    write_control(offset, offset, time_ms, out);
+}
+
+/// Appends a marker just before `hidden`, in a batch that ends with `hidden`, as if compaction had removed its other
+/// records. A client that fetches from `hidden.start` discards the marker, and continues after the batch.
+pub(crate) fn write_backdated_marker(hidden: Range<u64>, time_ms: i64, out: &mut Writer) {
+    let count = hidden.end.saturating_sub(hidden.start).min(i32::MAX.unsigned_abs().into());
+    // Before the offset 0, this is -1.
+    let offset = hidden.start.wrapping_sub(1);
+    write_control(offset, offset.wrapping_add(count), time_ms, out);
+}
+
+fn write_control(offset: u64, last_offset: u64, time_ms: i64, out: &mut Writer) {
     // The key is version 0 and type 1, commit. The value is version 0 and the coordinator's epoch 0.
     let bytes = [0, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     let entry = Entry { offset, time_ms, start: 0, value: 4, end: bytes.len() };
     let mut batch = Batch::start(&entry, out);
     batch.push(&entry, &Layout::default().add(&entry), &bytes, &mut out.buffer);
+    batch.last_offset = last_offset;
     batch.finish(LOG_APPEND_TIME | TRANSACTIONAL | CONTROL, out);
 }
 
@@ -215,7 +230,7 @@ impl Batch {
 
     fn finish(&self, attributes: i16, out: &mut Writer) {
         let end = out.buffer.len();
-        let last_delta = i32::try_from(self.last_offset - self.first_offset).unwrap_or(i32::MAX);
+        let last_delta = i32::try_from(self.last_offset.wrapping_sub(self.first_offset)).unwrap_or(i32::MAX);
         // A marker names a producer, as those of Kafka do.
         let producer: i16 = if attributes & CONTROL == 0 { -1 } else { 0 };
         // The header is built behind the records and then moved, which saves a buffer for each batch.
@@ -301,6 +316,19 @@ pub(crate) mod tests {
         assert_eq!((out.buffer.len(), &out.buffer[21..23]), (MARKER_BYTES, &[0, 0x38][..]));
         let (key, value) = (Some(vec![0, 0, 0, 1]), vec![0; 6]);
         assert_eq!(parse(&out.buffer), [Seen { offset: 1 << 32, time_ms: 7, key, value, is_marker: true }]);
+    }
+
+    #[test]
+    fn backdated_marker_lies_before_the_hidden_rows_and_its_batch_covers_them() {
+        let far = 9 + (1 << 32);
+        for (hidden, base, last_delta) in [(0..1, -1_i64, 1), (5..8, 4, 3), (9..far, 8, i32::MAX)] {
+            let mut out = Writer::default();
+            write_backdated_marker(hidden, 7, &mut out);
+            assert_eq!(out.buffer.len(), MARKER_BYTES);
+            assert_eq!(out.buffer[..8], base.to_be_bytes());
+            assert_eq!(out.buffer[17..21], crc32c::crc32c(&out.buffer[21..]).to_be_bytes());
+            assert_eq!(out.buffer[23..27], last_delta.to_be_bytes());
+        }
     }
 
     #[test]

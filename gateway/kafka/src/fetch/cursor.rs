@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::source::{Chunk, Source};
-use crate::batch::write::{MARKER_BYTES, write_marker};
+use crate::batch::write::{MARKER_BYTES, write_backdated_marker, write_marker};
 use crate::codec::Writer;
 
 /// Messages that were read ahead are read again after this time, because their table may have been dropped.
@@ -28,6 +28,8 @@ pub(super) struct Wanted {
     pub size_max: usize,
     /// The size of a read. The cursor holds less than twice as much.
     pub read_size: usize,
+    /// Whether the client would deliver a marker at or after its offset as a message.
+    pub delivers_markers: bool,
 }
 
 /// Only a cache: the client names its offset in each fetch, and any offset is served correctly.
@@ -163,6 +165,11 @@ impl Cursor {
         !self.chunks.is_empty()
     }
 
+    /// Whether all that it has to send is a backdated marker.
+    pub fn has_backdated_marker(&self) -> bool {
+        self.wanted.delivers_markers && !self.has_messages() && self.wanted.offset < self.next
+    }
+
     /// The bytes of messages that it has, up to the partition's limit.
     pub fn available(&self) -> usize {
         self.size.min(self.wanted.size_max)
@@ -188,7 +195,7 @@ impl Cursor {
 
     /// Appends at most `size_max` bytes of batches. They end with a marker if the last rows that were read are hidden.
     pub fn write(&mut self, size_max: usize, now_ms: i64, out: &mut Writer) {
-        let end = out.buffer.len() + size_max;
+        let (end, is_backdated) = (out.buffer.len() + size_max, self.has_backdated_marker());
         while let Some(last) =
             self.chunks.front().and_then(|(chunk, _)| chunk.records.write(end - out.buffer.len(), out))
         {
@@ -196,7 +203,12 @@ impl Cursor {
             self.skip_to(last + 1);
         }
         if !self.has_messages() && self.wanted.offset < self.next && out.buffer.len() + MARKER_BYTES <= end {
-            write_marker(self.next - 1, now_ms, out);
+            // Behind messages, a backdated marker would lie after the client's offset. The next fetch gets it.
+            if is_backdated {
+                write_backdated_marker(self.wanted.offset..self.next, now_ms, out);
+            } else if !self.wanted.delivers_markers {
+                write_marker(self.next - 1, now_ms, out);
+            }
         }
     }
 }

@@ -39,6 +39,20 @@ impl<'a> Fetch<'a> {
         }
         Ok(Self { max_wait_ms, min_bytes, max_bytes, session, topics })
     }
+
+    /// Whether it looks like a request of a client that delivers markers as messages. Other clients cannot all be treated
+    /// alike: KafkaJS and Sarama pass only one offset for each backdated marker.
+    pub fn delivers_markers(&self, version: i16, client_id: &str) -> bool {
+        match (version, self.topics.as_slice()) {
+            // Before 2.0.6. It can be recognized only by its default id.
+            (4, _) => ["kafka-python-1.", "kafka-python-2.0."].iter().any(|id| client_id.starts_with(id)),
+            // The reader of segmentio/kafka-go, whatever its id.
+            (10, [(_, partitions)]) => {
+                matches!(partitions.as_slice(), [only] if only.max_bytes == self.max_bytes)
+            }
+            _ => false,
+        }
+    }
 }
 
 impl Asked {

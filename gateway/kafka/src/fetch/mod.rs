@@ -54,6 +54,8 @@ pub(crate) struct Fetcher {
     history: History,
     /// Counts the fetches.
     turn: u64,
+    /// Whether the client of the current fetch needs backdated markers.
+    delivers_markers: bool,
 }
 
 type Key = (TopicId, VgroupId);
@@ -77,13 +79,14 @@ impl Fetcher {
         if request.api == Api::ListOffsets {
             return Box::pin(offsets::list(request, &mut self.history, out)).await;
         }
-        let Request { version, body, client, memory, .. } = request;
+        let Request { version, client_id, body, client, memory, .. } = request;
         let fetch = Fetch::decode(*version, &mut Reader::new(body))?;
         if fetch.session != 0 {
             message::write_head(*version, ErrorCode::FetchSessionIdNotFound, out);
             out.count(0);
             return Ok(());
         }
+        self.delivers_markers = fetch.delivers_markers(*version, client_id);
         let slots = self.gather(client, &fetch).await;
         self.divide(fetch.max_bytes.min(RESPONSE_BYTES_MAX), memory, out);
         self.respond(*version, &fetch, &slots, client.engine.clock().now_ns() / 1_000_000, out);
@@ -180,6 +183,7 @@ impl Fetcher {
             definition: topic.info.definition_version,
             size_max: asked.max_bytes,
             read_size: asked.max_bytes.min(read_size_max).max(READ_BYTES_MIN),
+            delivers_markers: self.delivers_markers,
         };
         partition.cursor.seek(wanted, now, || Box::new(TopicSource::new(client, key.0, key.1)));
         Ok(Slot::Read(key))

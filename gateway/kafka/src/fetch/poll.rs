@@ -75,6 +75,9 @@ impl LongPoll {
             Duration::ZERO
         } else if self.has_error || cursors().any(|cursor| cursor.error().is_some()) {
             self.wait.min(ERROR_DELAY)
+        } else if cursors().any(Cursor::has_backdated_marker) {
+            // kafka-go continues after the end of a batch only if the response comes before the wait is over.
+            self.wait / 2
         } else {
             self.wait
         };

@@ -9,8 +9,8 @@ use tokio::time::sleep;
 
 use super::source::{Chunk, Source};
 use super::*;
-use crate::batch::write::Records;
 use crate::batch::write::tests::parse;
+use crate::batch::write::{Records, write_backdated_marker};
 
 const WAIT: Duration = Duration::from_millis(800);
 const MIB: usize = 1 << 20;
@@ -118,7 +118,8 @@ async fn fetch<const N: usize>(fakes: &mut [Fake; N], limits: Limits) -> ([Answe
     let turn = fakes.iter().map(|fake| fake.partition.asked_turn).max().unwrap() + 1;
     for Fake { log, reads, partition, offset, definition } in fakes.iter_mut() {
         let (size_max, read_size) = (limits.partition_bytes, READ_BYTES_MIN);
-        let wanted = Wanted { offset: *offset, definition: *definition, size_max, read_size };
+        let wanted =
+            Wanted { offset: *offset, definition: *definition, size_max, read_size, ..Wanted::default() };
         partition.asked_turn = turn;
         let source = FakeSource { log: log.subscribe(), reads: Arc::clone(reads), next: 0 };
         partition.cursor.seek(wanted, started, || Box::new(source));
@@ -206,6 +207,41 @@ async fn marker_follows_rows_and_is_repeated_for_a_client_that_ignores_it() {
     fakes[0].offset = last_row + 1;
     assert_eq!(fetch(&mut fakes, DEFAULT).await, ([marker(last_row + 3)], WAIT));
     assert_eq!(fakes[0].reads.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn client_that_delivers_markers_gets_a_backdated_one_alone_and_early() {
+    let Fake { log, reads, mut partition, .. } = with_rows(2, 10);
+    hide(&log, 3);
+    let mut respond = async |offset| {
+        let (started, mut out) = (Instant::now(), Writer::default());
+        let wanted =
+            Wanted { offset, size_max: MIB, read_size: MIB, delivers_markers: true, ..Wanted::default() };
+        let source = FakeSource { log: log.subscribe(), reads: Arc::clone(&reads), next: 0 };
+        partition.cursor.seek(wanted, started, || Box::new(source));
+        LongPoll { started, wait: WAIT, min_bytes: 1, has_error: false }.run(&mut [&mut partition]).await;
+        partition.cursor.write(MIB, 0, &mut out);
+        (out.buffer, started.elapsed())
+    };
+    let (batches, _) = respond(0).await;
+    assert_eq!(Vec::from_iter(parse(&batches).iter().map(|seen| seen.offset)), [0, 1]);
+    let mut expected = Writer::default();
+    write_backdated_marker(2..5, 0, &mut expected);
+    assert_eq!(respond(2).await, (expected.buffer, WAIT / 2));
+    assert_eq!(respond(5).await, (Vec::new(), WAIT));
+}
+
+#[test]
+fn only_kafka_go_and_old_kafka_python_count_as_delivering_markers() {
+    let delivers = |version, client_id: &str, partition_bytes| {
+        let topics = vec![("t", vec![Asked { index: 0, offset: 0, max_bytes: partition_bytes }])];
+        let fetch = Fetch { max_wait_ms: 0, min_bytes: 1, max_bytes: 50 * MIB, session: 0, topics };
+        fetch.delivers_markers(version, client_id)
+    };
+    assert!(delivers(10, "billing", 50 * MIB) && delivers(4, "kafka-python-2.0.2", MIB));
+    assert!(
+        !delivers(10, "sarama", MIB) && !delivers(4, "sarama", MIB) && !delivers(11, "kafkajs", 50 * MIB)
+    );
 }
 
 #[tokio::test(start_paused = true)]
