@@ -83,8 +83,11 @@ fn resources(mut input: Reader<'_>) -> Decoded<Resources<'_>> {
 }
 
 fn topic_configs(client: &Client, name: &str) -> Result<Vec<(&'static str, String)>, ErrorCode> {
-    let Named::Topic(topic) = topics::find(client, name)? else { return Ok(Vec::new()) };
-    let retention_ms = topic.database.info.options.wal.retention_period_s.saturating_mul(1_000).max(-1);
+    let retention_s = match topics::find(client, name)? {
+        Named::Topic(topic) => topic.database.info.options.wal.retention_period_s,
+        Named::Empty => 0,
+    };
+    let retention_ms = retention_s.saturating_mul(1_000).max(-1);
     Ok(vec![("cleanup.policy", "delete".to_owned()), ("retention.ms", retention_ms.to_string())])
 }
 

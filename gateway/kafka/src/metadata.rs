@@ -17,7 +17,7 @@ const GROUP_KEY: i8 = 0;
 /// A topic in a response.
 struct Entry {
     name: String,
-    /// Of each partition. A mapping has one.
+    /// Of each partition.
     leaders: Result<Vec<i32>, ErrorCode>,
 }
 
@@ -58,28 +58,34 @@ fn topic_names(version: i16, mut input: Reader<'_>) -> Decoded<Option<BTreeSet<&
 }
 
 fn all_entries(client: &Client, brokers: &Brokers<'_>) -> Vec<Entry> {
-    let topics = topics::all_readable(client)
-        .into_iter()
-        .map(|topic| Entry { name: topic.info.name.clone(), leaders: topic_leaders(brokers, &topic) });
-    let mappings = topics::all_writable(client).into_iter().map(|mapping| Entry {
-        name: mapping.name.clone(),
-        leaders: Ok(vec![brokers.mapping_leader(&mapping.name)]),
-    });
-    topics.chain(mappings).collect()
+    let mut entries = Vec::new();
+    for topic in topics::all_readable(client) {
+        entries
+            .push(Entry { name: topic.info.name.clone(), leaders: topic_leaders(client, brokers, &topic) });
+    }
+    for mapping in topics::all_writable(client).into_iter().filter(|it| topics::is_empty(client, &it.name)) {
+        let leaders = Ok(vec![brokers.mapping_leader(&mapping.name)]);
+        entries.push(Entry { name: mapping.name.clone(), leaders });
+    }
+    entries
 }
 
 fn named_entry(client: &Client, brokers: &Brokers<'_>, name: &str) -> Entry {
     let leaders = match topics::find(client, name) {
-        Ok(Named::Topic(topic)) => topic_leaders(brokers, &topic),
-        Ok(Named::Mapping(mapping)) => Ok(vec![brokers.mapping_leader(&mapping.name)]),
+        Ok(Named::Topic(topic)) => topic_leaders(client, brokers, &topic),
+        Ok(Named::Empty) => Ok(vec![brokers.mapping_leader(name)]),
         Err(ErrorCode::NotLeaderOrFollower) => Err(ErrorCode::LeaderNotAvailable),
         Err(code) => Err(code),
     };
     Entry { name: name.to_owned(), leaders }
 }
 
-fn topic_leaders(brokers: &Brokers<'_>, topic: &Topic) -> Result<Vec<i32>, ErrorCode> {
-    let leaders = Vec::from_iter(topic.partitions().into_iter().map(|(_, vgroup)| brokers.leader(vgroup)));
+/// A client that may write to a mapping of the same name gets that mapping's leader for all partitions. Its batches then
+/// reach one node, which recognizes a resend also after a vgroup has changed its leader.
+fn topic_leaders(client: &Client, brokers: &Brokers<'_>, topic: &Topic) -> Result<Vec<i32>, ErrorCode> {
+    let of_mapping = topics::mapping(client, &topic.info.name).map(|it| brokers.mapping_leader(&it.name));
+    let leader = |(_, vgroup)| of_mapping.unwrap_or_else(|| brokers.leader(vgroup));
+    let leaders = Vec::from_iter(topic.partitions().into_iter().map(leader));
     if leaders.is_empty() { Err(ErrorCode::LeaderNotAvailable) } else { Ok(leaders) }
 }
 

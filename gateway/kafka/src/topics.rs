@@ -1,6 +1,8 @@
 //! The topics and mappings that a client sees.
 //!
 //! As in SQL, a hidden name and a missing one give the same error. Only a super user is told that a name does not exist.
+//!
+//! A topic and a mapping may have the same name. Consumers then read the topic, and producers write to the mapping.
 
 use std::sync::Arc;
 
@@ -13,6 +15,9 @@ use crate::log_limit::LogLimit;
 use crate::request::Client;
 
 const NAME_BYTES_MAX: usize = 249;
+/// Each Faust application declares a topic with this ending, and never writes to it. The member that is assigned its
+/// partition is the application's leader.
+const FAUST_LEADER_SUFFIX: &str = "-__assignor-__leader";
 
 /// A topic that the client may consume.
 #[derive(Clone)]
@@ -50,20 +55,20 @@ impl Topic {
 
 /// The topic called `name`, if the client has SUBSCRIBE on it.
 pub(crate) fn readable(client: &Client, name: &str) -> Result<Topic, ErrorCode> {
-    static LIMIT: LogLimit = LogLimit::new();
-    match find(client, name)? {
-        Named::Topic(topic) => Ok(topic),
-        Named::Mapping(_) => {
-            if LIMIT.allows(Instant::now()) {
-                tracing::warn!(
-                    peer = %client.peer,
-                    name,
-                    "a Kafka client cannot consume a mapping: run CREATE TOPIC on its table, and consume that"
-                );
-            }
-            Err(ErrorCode::InvalidTopic)
-        }
-    }
+    let metadata = client.engine.metadata();
+    visible(&metadata, &client.session.user, name)
+        .unwrap_or_else(|| Err(refusal(client, &metadata, metadata.catalog().topic(name).is_ok())))
+}
+
+/// Whether `name` is no readable topic, but a consumer sees it as one partition without messages. Metadata lists
+/// mappings, and one that could not be fetched would stop every consumer whose pattern matches it.
+///
+/// Only the partition 0 and the offset 0 are served. Any other belongs to a dropped or revoked topic of the same name,
+/// and gets the error of [`readable`].
+pub(crate) fn is_empty(client: &Client, name: &str) -> bool {
+    let is_for_faust = name.ends_with(FAUST_LEADER_SUFFIX) && is_legal_name(name);
+    (is_for_faust || mapping(client, name).is_some())
+        && !matches!(visible(&client.engine.metadata(), &client.session.user, name), Some(Ok(_)))
 }
 
 /// `None` if there is no such topic, or `user` lacks SUBSCRIBE on it.
@@ -84,21 +89,29 @@ pub(crate) fn all_readable(client: &Client) -> Vec<Topic> {
 }
 
 /// The mapping called `name`, if the client has WRITE on its database.
+pub(crate) fn mapping(client: &Client, name: &str) -> Option<Arc<KafkaMapping>> {
+    client.engine.metadata().kafka().mapping(name).filter(|mapping| may_write(client, mapping)).cloned()
+}
+
+/// As [`mapping`], with the error for a producer.
 pub(crate) fn writable(client: &Client, name: &str) -> Result<Arc<KafkaMapping>, ErrorCode> {
     static LIMIT: LogLimit = LogLimit::new();
-    match find(client, name)? {
-        Named::Mapping(mapping) => Ok(mapping),
-        Named::Topic(_) => {
-            if LIMIT.allows(Instant::now()) {
-                tracing::warn!(
-                    peer = %client.peer,
-                    name,
-                    "a Kafka client cannot produce to a topic: run CREATE KAFKA MAPPING, and produce to that"
-                );
-            }
-            Err(ErrorCode::InvalidTopic)
-        }
+    if let Some(mapping) = mapping(client, name) {
+        return Ok(mapping);
     }
+    let metadata = client.engine.metadata();
+    let exists = metadata.kafka().mapping(name).is_some();
+    if exists || find(client, name).is_err_and(|code| code != ErrorCode::InvalidTopic) {
+        return Err(refusal(client, &metadata, exists));
+    }
+    if LIMIT.allows(Instant::now()) {
+        tracing::warn!(
+            peer = %client.peer,
+            name,
+            "a Kafka client cannot produce to a topic: run CREATE KAFKA MAPPING, which may have the same name"
+        );
+    }
+    Err(ErrorCode::InvalidTopic)
 }
 
 /// In name order.
@@ -113,20 +126,19 @@ pub(crate) fn all_writable(client: &Client) -> Vec<Arc<KafkaMapping>> {
         .collect()
 }
 
-/// What a name means to a client.
+/// What a name means to a consumer.
 pub(crate) enum Named {
     Topic(Topic),
-    Mapping(Arc<KafkaMapping>),
+    /// See [`is_empty`].
+    Empty,
 }
 
-/// The topic or mapping called `name`, if the client may use it.
+/// The topic or empty partition called `name`, if the client may use it.
 pub(crate) fn find(client: &Client, name: &str) -> Result<Named, ErrorCode> {
-    let metadata = client.engine.metadata();
-    if let Some(topic) = visible(&metadata, &client.session.user, name) {
-        return topic.map(Named::Topic);
+    match readable(client, name) {
+        Err(_) if is_empty(client, name) => Ok(Named::Empty),
+        topic => topic.map(Named::Topic),
     }
-    let mapping = metadata.kafka().mapping(name).filter(|mapping| may_write(client, mapping));
-    mapping.cloned().map(Named::Mapping).ok_or_else(|| refusal(client, &metadata, name))
 }
 
 fn may_write(client: &Client, mapping: &KafkaMapping) -> bool {
@@ -134,8 +146,7 @@ fn may_write(client: &Client, mapping: &KafkaMapping) -> bool {
 }
 
 /// A node whose metadata may be stale gives an error that clients retry.
-fn refusal(client: &Client, metadata: &Metadata, name: &str) -> ErrorCode {
-    let exists = metadata.catalog().topic(name).is_ok() || metadata.kafka().mapping(name).is_some();
+fn refusal(client: &Client, metadata: &Metadata, exists: bool) -> ErrorCode {
     let is_missing = !exists && metadata.privileges(&client.session.user).is_super();
     let code = if is_missing { Code::TopicNotExist } else { Code::NoPrivilege };
     ErrorCode::of(&client.engine.retry_if_stale(Error::of(code)))

@@ -220,12 +220,12 @@ def test_the_log_explains_a_wrong_kind_of_name_and_an_invalid_request(node: Node
     assert confluent(broker.librdkafka(), "t", "a", [b"{}"]) == ["TOPIC_EXCEPTION"]
     with contextlib.closing(confluent_kafka.Consumer(broker.librdkafka(group_id="g"))) as consumer:
         consumer.subscribe([name])
-        assert "Invalid topic" in consumer.poll(PATIENCE_S).error().str()
+        eventually(lambda: consumer.poll(0.1) is None and consumer.assignment())
     for _ in range(2):
         with socket.create_connection((HOST, int(node.kafka.split(":")[1])), PATIENCE_S) as connection:
             connection.sendall(struct.pack(">i", 1 << 30))
             assert connection.recv(1) == b""
-    lines = ["cannot produce to a topic", "cannot consume a mapping", "after an invalid request"]
+    lines = ["cannot produce to a topic", "gets no messages from a mapping", "after an invalid request"]
     eventually(lambda: all(line in node.log.read_text() for line in lines))
 
 

@@ -64,7 +64,7 @@ type Key = (TopicId, VgroupId);
 #[derive(Clone, Copy)]
 enum Slot {
     Read(Key),
-    /// Its vnode is gone, and the client is at its end.
+    /// It has no vnode, and the client is at its end.
     Ended(u64),
     Refused(ErrorCode),
 }
@@ -136,7 +136,12 @@ impl Fetcher {
         let mut slots = Vec::with_capacity(count);
         for (name, partitions) in &fetch.topics {
             let topic = topics::readable(client, name);
+            let is_empty = topic.is_err() && topics::is_empty(client, name);
             for asked in partitions {
+                if is_empty && (asked.index, asked.offset) == (0, 0) {
+                    slots.push(Slot::Ended(0));
+                    continue;
+                }
                 let topic = topic.as_ref().map_err(|code| *code);
                 let slot = topic.and_then(|topic| self.seek(client, topic, asked, read_size_max, now));
                 slots.push(slot.unwrap_or_else(Slot::Refused));

@@ -102,7 +102,13 @@ async fn find(
     (name, index, time_ms): (&str, i32, i64),
     deadline: Instant,
 ) -> Result<Found, ErrorCode> {
-    let topic = topics::readable(client, name)?;
+    let is_end = matches!(time_ms, LATEST | EARLIEST);
+    let topic = match topics::readable(client, name) {
+        Err(_) if index == 0 && topics::is_empty(client, name) => {
+            return Ok(if is_end { Found::end(0) } else { Found::NOTHING });
+        }
+        topic => topic?,
+    };
     let partition = topic.partition(index)?;
     let search = match time_ms {
         LATEST => RowSearch::Next,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use tokio::time::Instant;
 
 use super::active::new_member_id;
 use super::consumer_protocol::{CONSUMER, subscribed_topics};
@@ -14,6 +15,7 @@ use super::registry::{Groups, in_time, topic_error};
 use super::state::{Join, Joined, MEMBERS_MAX, Reply, Sender};
 use crate::codec::{Decoded, Reader, Writer};
 use crate::errors::ErrorCode;
+use crate::log_limit::LogLimit;
 use crate::request::{Client, Request};
 use crate::topics::{self, Topic};
 
@@ -155,6 +157,7 @@ impl<'a> JoinGroup<'a> {
 
 /// Clients also subscribe to topics that do not exist yet, so those are left out. A user who can read none is refused.
 fn readable_topics(client: &Client, names: &BTreeSet<&str>) -> Result<Vec<Topic>, ErrorCode> {
+    static LIMIT: LogLimit = LogLimit::new();
     let mut readable = Vec::new();
     for name in names {
         match topics::readable(client, name).map_err(topic_error) {
@@ -163,10 +166,20 @@ fn readable_topics(client: &Client, names: &BTreeSet<&str>) -> Result<Vec<Topic>
             Err(_) => {}
         }
     }
+    if readable.is_empty()
+        && let Some(&name) = names.iter().find(|name| topics::mapping(client, name).is_some())
+        && LIMIT.allows(Instant::now())
+    {
+        tracing::warn!(
+            peer = %client.peer,
+            name,
+            "a Kafka client gets no messages from a mapping: run CREATE TOPIC on its table, and grant SUBSCRIBE"
+        );
+    }
     let is_allowed = !readable.is_empty()
         || client.engine.metadata().privileges(&client.session.user).is_super()
-        // A pattern that matches nothing yet.
-        || (names.is_empty() && !topics::all_readable(client).is_empty());
+        // A pattern that matches no topic yet.
+        || (names.iter().all(|name| topics::is_empty(client, name)) && !topics::all_readable(client).is_empty());
     if is_allowed { Ok(readable) } else { Err(ErrorCode::GroupAuthorizationFailed) }
 }
 

@@ -56,12 +56,14 @@ impl<'a> OffsetCommit<'a> {
         let checked = groups.check(self.member.group).map(drop);
         for (name, partitions) in &self.topics {
             let topic = checked.and_then(|()| topics::readable(&request.client, name).map_err(topic_error));
+            let is_empty = checked.is_ok() && topics::is_empty(&request.client, name);
             for (&index, &(offset, metadata)) in partitions {
                 match topic.clone().and_then(|topic| Part::new(topic, index, offset, metadata)) {
                     Ok(part) => {
                         parts.push(part);
                         codes.push(None);
                     }
+                    Err(_) if is_empty && index == 0 && offset <= 0 => codes.push(Some(ErrorCode::None)),
                     Err(code) => codes.push(Some(code)),
                 }
             }
@@ -244,7 +246,8 @@ impl<'a> OffsetFetch<'a> {
         let mut lookups = Vec::new();
         for (name, partitions) in &asked {
             let topic = checked.and_then(|()| topics::readable(&request.client, name).map_err(topic_error));
-            lookups.push(positions(&groups.engine, self.group, topic, partitions));
+            let is_empty = checked.is_ok() && topics::is_empty(&request.client, name);
+            lookups.push(positions(&groups.engine, self.group, topic, is_empty, partitions));
         }
         let mut topics = Vec::from_iter(asked.keys().zip(join_all(lookups).await));
         if self.topics.is_none() {
@@ -293,6 +296,7 @@ async fn positions(
     engine: &Engine,
     group: &str,
     topic: Result<Topic, ErrorCode>,
+    is_empty: bool,
     indexes: &BTreeSet<i32>,
 ) -> Vec<(i32, Position)> {
     let (mut found, mut known, mut lookups) = (Vec::new(), Vec::new(), Vec::new());
@@ -302,6 +306,10 @@ async fn positions(
             Ok((topic, partition)) => {
                 known.push(index);
                 lookups.push(in_time(position(engine, group, topic, partition)));
+            }
+            // Its commits are not stored, and without one a client that may not reset its position would fail.
+            Err(_) if is_empty && index == 0 => {
+                found.push((index, Ok(Some(RowOffset { row: 0, metadata: String::new() }))));
             }
             Err(code) => found.push((index, Err(code))),
         }
