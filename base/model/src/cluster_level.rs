@@ -50,6 +50,9 @@ pub enum Feature {
     /// A vnode stores which row numbers it has served, and skips only those after a crash.
     DenseRowNumbers,
 
+    /// A Kafka mapping and a topic have the same name.
+    SharedKafkaNames,
+
     /// Old WAL segments are compressed.
     CompressedWal,
 
@@ -82,6 +85,8 @@ impl Feature {
             Self::MoreTopicsAndGroups => (11, "the higher limits on topics and groups"),
 
             Self::DenseRowNumbers => (11, "keeping Kafka offsets dense after a crash"),
+
+            Self::SharedKafkaNames => (11, "a Kafka mapping with a topic's name"),
 
             Self::CompressedWal => (11, "compressing WAL segments"),
 

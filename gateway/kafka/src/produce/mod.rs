@@ -143,13 +143,14 @@ impl Producers {
     ) -> Result<(Arc<KafkaMapping>, Batch, Option<Arrival>), Refusal> {
         let refuse = |code| Refusal { code, text: None };
         let mapping = topics::writable(client, topic);
-        if partition != 0 {
+        // A topic of the same name lends the mapping its partitions. A producer may still use them after it is dropped.
+        if partition < 0 {
             return Err(refuse(mapping.err().unwrap_or(ErrorCode::UnknownTopicOrPartition)));
         }
         // A batch that is refused for its topic still takes its place, or the next one would be acknowledged before it.
         let is_denied = matches!(mapping, Err(ErrorCode::TopicAuthorizationFailed | ErrorCode::InvalidTopic));
         let arrived = Batch::parse(bytes).and_then(|batch| {
-            let arrival = batch.sequence.and_then(|sequence| self.arrive(client, topic, sequence, is_denied));
+            let arrival = batch.sequence.and_then(|it| self.arrive(client, topic, partition, it, is_denied));
             Ok((batch, arrival.transpose()?))
         });
         let (mapping, (batch, arrival)) = (mapping.map_err(refuse)?, arrived?);
@@ -161,11 +162,12 @@ impl Producers {
         &self,
         client: &Client,
         topic: &str,
+        partition: i32,
         sequence: Sequence,
         is_denied: bool,
     ) -> Option<Result<Arrival, Refusal>> {
         let user = Arc::clone(&client.session.user);
-        let key = Key { user, topic: topic.to_owned(), producer: sequence.producer };
+        let key = Key { user, topic: topic.to_owned(), partition, producer: sequence.producer };
         let is_cluster = client.engine.metadata().dnodes().count() > 1;
         let mut sequences = self.sequences.lock();
         (!is_denied || sequences.knows(&key))
@@ -252,7 +254,7 @@ mod tests {
         let mut sequences = Sequences::default();
         // `+` is stored, `-` refused and `!` failed. Returns what was left to store, and the answer.
         let mut send = async |marks: &str| {
-            let key = Key { user: "u".into(), topic: "t".into(), producer: 1 };
+            let key = Key { user: "u".into(), topic: "t".into(), partition: 0, producer: 1 };
             let sequence = Sequence { producer: 1, epoch: 0, first: 0, next: 3 };
             let arrival = sequences.arrive(key, ([127, 0, 0, 1], 1).into(), sequence, false).unwrap();
             let attempt = arrival.attempt(0).await.unwrap();

@@ -1,6 +1,6 @@
 //! Stores each batch of an idempotent producer once and in order. It is kept in memory, on each node by itself.
 //!
-//! Two records are kept for a producer and topic. The *window* has its last five batches, and which of their records are
+//! Two records are kept for a producer and partition. The *window* has its last five batches, and which of their records are
 //! stored. A resend waits for an attempt that is still running, and then stores only the rest.
 //!
 //! For each connection, a batch waits for the one before it and fails with it. librdkafka takes a success as that of all earlier
@@ -38,6 +38,7 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Key {
     pub user: Arc<str>,
     pub topic: String,
+    pub partition: i32,
     pub producer: i64,
 }
 

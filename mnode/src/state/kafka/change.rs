@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Code, DatabaseInfo, DnodeId, Error, Result};
+use model::{Code, DatabaseInfo, DnodeId, Error, Feature, Result};
 use serde::{Deserialize, Serialize};
 
 use super::{KafkaAddress, KafkaMapping};
@@ -53,9 +53,11 @@ impl MnodeState {
             !intent.undo
                 && matches!(&intent.kind, IntentKind::Topic(TopicDdl::Create(topic)) if topic.name == *name)
         });
-        if is_being_created || self.catalog.topic(name).is_ok() {
+        let is_taken = is_being_created || self.catalog.topic(name).is_ok();
+        // The previous release refuses this record when it applies it.
+        if is_taken && !self.level().has(Feature::SharedKafkaNames) {
             return Err(Error::with(Code::TopicExists, name)
-                .hint("Kafka clients see a mapping as a topic, so give it another name"));
+                .hint("a mapping can have a topic's name only after FINALIZE UPGRADE"));
         }
         if self.kafka.mappings.len() >= MAPPINGS_MAX {
             return Err(Error::with(Code::KafkaMappingInvalid, format_args!("mappings_max={MAPPINGS_MAX}"))
@@ -64,11 +66,11 @@ impl MnodeState {
         Ok(())
     }
 
-    /// Checks that no mapping has the name that a new topic is to get.
+    /// Without [`Feature::SharedKafkaNames`], checks that no mapping has the name that a new topic is to get.
     pub(in crate::state) fn check_no_kafka_mapping(&self, topic: &str) -> Result<()> {
-        match self.kafka.mapping(topic) {
+        match self.kafka.mapping(topic).filter(|_| !self.level().has(Feature::SharedKafkaNames)) {
             Some(_) => Err(Error::with(Code::KafkaMappingExists, topic)
-                .hint("Kafka clients see a mapping as a topic, so give the topic another name")),
+                .hint("a topic can have a mapping's name only after FINALIZE UPGRADE")),
             None => Ok(()),
         }
     }

@@ -37,7 +37,7 @@ pub struct KafkaAddress {
 /// A write-only Kafka topic, whose records become rows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KafkaMapping {
-    /// The topic that producers name. No SQL topic has this name.
+    /// The topic that producers name. If a SQL topic has this name too, consumers read that.
     pub name: String,
     /// An existing database. The mapping is dropped with it.
     pub database: String,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::source::Mapping;
-use model::{Code, ConsumerId, DatabaseId, DnodeId, TopicId, VgroupId};
+use model::{ClusterLevel, Code, ConsumerId, DatabaseId, DnodeId, TopicId, VgroupId};
 
 use super::KafkaPartitionState::{Ended, Lost, Served};
 use super::change::MAPPINGS_MAX;
@@ -190,7 +190,7 @@ fn addresses_follow_the_dnodes() {
 }
 
 #[test]
-fn mappings_and_topics_cannot_share_a_name() {
+fn mappings_and_topics_cannot_share_a_name_at_the_previous_level() {
     let mut log = with_topic();
     let create_topic = |name| Command::CreateTopic { by: ROOT.into(), spec: topic_spec(name) };
     assert_eq!(log.kafka(create_mapping("t", true)), Err(Code::TopicExists));
@@ -202,6 +202,23 @@ fn mappings_and_topics_cannot_share_a_name() {
         assert_eq!(log.kafka(create_mapping(name, false)), Err(Code::KafkaMappingInvalid), "{name}");
     }
     log.kafka(create_mapping("Plant.oven-1_a", false)).unwrap();
+}
+
+#[test]
+fn a_mapping_and_a_topic_share_a_name_in_either_order_and_are_dropped_separately() {
+    let mut log = with_topic();
+    log.cluster(ClusterCommand::RaiseLevel { level: ClusterLevel::NEWEST }).unwrap();
+    log.kafka(create_mapping("t", false)).unwrap();
+    log.kafka(create_mapping("m", false)).unwrap();
+    log.run(Command::CreateTopic { by: ROOT.into(), spec: topic_spec("m") });
+
+    log.kafka(KafkaChange::DropMapping { name: "m".into(), if_exists: false }).unwrap();
+    log.run(Command::DropTopic {
+        by: ROOT.into(),
+        spec: DropTopicSpec { name: "t".into(), if_exists: false, force: false, keeps_other_topics: true },
+    });
+    let exists = |name: &str| (log.0.catalog.topic(name).is_ok(), log.0.kafka.mapping(name).is_some());
+    assert_eq!(["m", "t"].map(exists), [(true, false), (false, true)]);
 }
 
 #[test]

@@ -13,7 +13,7 @@ const RETRY: ErrorCode = ErrorCode::NotLeaderOrFollower;
 const OUT_OF_ORDER: ErrorCode = ErrorCode::OutOfOrderSequenceNumber;
 
 fn key(producer: i64) -> Key {
-    Key { user: "u".into(), topic: "t".into(), producer }
+    Key { user: "u".into(), topic: "t".into(), partition: 0, producer }
 }
 
 fn peer(connection: u16) -> SocketAddr {
