@@ -23,11 +23,11 @@ macro_rules! apis {
 }
 
 // Before 2.11.1, librdkafka turns features off unless the oldest versions are listed. So Produce starts at 0, although
-// its versions before 3 are refused.
+// its versions before 3 are refused. kafka-python takes ListOffsets 7 for Kafka 3.0, and then needs InitProducerId 3.
 apis! {
     Produce = 0, 0..=8;
     Fetch = 1, 4..=11;
-    ListOffsets = 2, 0..=5;
+    ListOffsets = 2, 0..=7;
     Metadata = 3, 0..=8;
     OffsetCommit = 8, 1..=7;
     OffsetFetch = 9, 1..=5;
@@ -37,15 +37,16 @@ apis! {
     LeaveGroup = 13, 0..=3;
     SyncGroup = 14, 0..=3;
     DescribeGroups = 15, 0..=4;
-    ListGroups = 16, 0..=2;
+    ListGroups = 16, 0..=4;
     SaslHandshake = 17, 0..=1;
     Versions = 18, 0..=2;
     CreateTopics = 19, 0..=4;
     DeleteTopics = 20, 0..=3;
-    InitProducerId = 22, 0..=1;
+    InitProducerId = 22, 0..=3;
     DescribeConfigs = 32, 0..=2;
     SaslAuthenticate = 36, 0..=1;
     DeleteGroups = 42, 0..=1;
+    OffsetDelete = 47, 0..=0;
     ConsumerGroupHeartbeat = 68, 0..=1;
 }
 
@@ -59,6 +60,7 @@ impl Api {
         let first = match self {
             Self::ListOffsets => 6,
             Self::ListGroups => 3,
+            Self::InitProducerId => 2,
             Self::ConsumerGroupHeartbeat => 0,
             _ => return false,
         };

@@ -124,6 +124,7 @@ impl Connection<'_> {
             }
             Api::OffsetCommit
             | Api::OffsetFetch
+            | Api::OffsetDelete
             | Api::Heartbeat
             | Api::LeaveGroup
             | Api::DescribeGroups

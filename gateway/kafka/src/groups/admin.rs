@@ -32,34 +32,52 @@ pub(super) async fn stored_groups(client: &Client) -> Result<Stored, ErrorCode> 
 }
 
 /// The group, if it has Kafka members and the user may see it.
-fn visible(groups: &Groups, client: &Client, name: &str) -> Option<Arc<ActiveGroup>> {
+pub(super) fn visible(groups: &Groups, client: &Client, name: &str) -> Option<Arc<ActiveGroup>> {
     let group = groups.get(name).filter(|group| group.is_visible_to(&client.session.user))?;
     group.with(|group, _| !group.members().is_empty()).then_some(group)
 }
 
 /// Clients ask every broker and join the lists, so only the coordinator lists groups.
-pub(super) async fn list(groups: &Groups, request: &Request, out: &mut Writer) {
+pub(super) async fn list(groups: &Groups, request: &Request, wanted: &[&str], out: &mut Writer) {
     let client = &*request.client;
-    let stored = match groups.engine.mnode().kafka_term() {
-        Ok(_) => stored_groups(client).await,
-        Err(_) => Ok(Stored::new()),
+    let known = match groups.engine.mnode().kafka_term() {
+        Ok(_) => known_groups(client).await,
+        Err(_) => Ok(Default::default()),
     };
-    out.error(stored.as_ref().err().copied().unwrap_or(ErrorCode::None));
-    let mut names = BTreeSet::from_iter(stored.unwrap_or_default().into_keys());
-    names.extend(groups.names().into_iter().filter(|name| visible(groups, client, name).is_some()));
-    out.array(names, |out, name| {
+    out.error(known.as_ref().err().copied().unwrap_or(ErrorCode::None));
+    let (stored, with_members) = known.unwrap_or_default();
+    let mut states = BTreeMap::new();
+    for name in stored.into_keys() {
+        let state = if with_members.contains(&name) { "Stable" } else { "Empty" };
+        states.insert(name, state);
+    }
+    for name in groups.names() {
+        if let Some(group) = visible(groups, client, &name) {
+            states.insert(name, group.with(|group, _| state_of(group)));
+        }
+    }
+    let wanted = BTreeSet::from_iter(wanted.iter().map(|state| state.trim().to_ascii_lowercase()));
+    states.retain(|_, state| wanted.is_empty() || wanted.contains(&state.to_ascii_lowercase()));
+    out.array(states, |out, (name, state)| {
         out.string(&name).string(CONSUMER);
+        if request.version >= 4 {
+            out.string(state);
+        }
+        out.tags();
     });
+    out.tags();
+}
+
+/// The stored groups, and the names of those that have members.
+async fn known_groups(client: &Client) -> Result<(Stored, BTreeSet<String>), ErrorCode> {
+    let consumers = in_time(client.engine.mnode().consumers(&client.session.user)).await?;
+    let with_members = BTreeSet::from_iter(consumers.into_iter().map(|row| row.group));
+    Ok((stored_groups(client).await?, with_members))
 }
 
 pub(super) async fn describe(groups: &Groups, request: &Request, names: Vec<&str>, out: &mut Writer) {
     let client = &*request.client;
-    let known = async {
-        let consumers = in_time(client.engine.mnode().consumers(&client.session.user)).await?;
-        let with_members = BTreeSet::from_iter(consumers.into_iter().map(|row| row.group));
-        Ok::<_, ErrorCode>((stored_groups(client).await?, with_members))
-    };
-    let known = known.await;
+    let known = known_groups(client).await;
     out.array(distinct(names), |out, name| {
         let known = groups.check(name).and(known.as_ref().map_err(|code| *code));
         out.error(known.err().unwrap_or(ErrorCode::None)).string(name);
@@ -80,14 +98,17 @@ pub(super) async fn describe(groups: &Groups, request: &Request, names: Vec<&str
     });
 }
 
-fn write_group(out: &mut Writer, version: i16, group: &Group) {
-    let state = match group.phase() {
+fn state_of(group: &Group) -> &'static str {
+    match group.phase() {
         Phase::Empty => "Empty",
         Phase::Joining { .. } => "PreparingRebalance",
         Phase::Syncing { .. } => "CompletingRebalance",
         Phase::Stable => "Stable",
-    };
-    out.string(state).string(CONSUMER).string(group.protocol());
+    }
+}
+
+fn write_group(out: &mut Writer, version: i16, group: &Group) {
+    out.string(state_of(group)).string(CONSUMER).string(group.protocol());
     out.array(group.members(), |out, (id, member)| {
         let profile = &member.profile;
         out.string(id);

@@ -40,6 +40,11 @@ impl<'a> MemberRequest<'a> {
         Ok(Self { group, generation, member_id, instance_id })
     }
 
+    /// Of a client that is not a member.
+    pub const fn from_outside(group: &'a str) -> Self {
+        Self { group, generation: -1, member_id: "", instance_id: None }
+    }
+
     pub fn sender(&self, request: &'a Request) -> Sender<'a> {
         let &Self { generation, member_id, instance_id, .. } = self;
         Sender { user: &request.client.session.user, member_id, instance_id, generation }

@@ -3,14 +3,15 @@
 //! For each topic of a group it holds a [`mnode::KafkaLease`], which makes it the only member of the Tidemark group, and commits
 //! with that member's tokens. Generations fence clients, and the vgroups fence an old coordinator.
 //!
-//! `membership`, `offsets` and `admin` answer the requests. `registry` has the `active` groups, and each of those runs the
-//! state machine in `state`.
+//! `membership`, `offsets`, `offset_delete` and `admin` answer the requests. `registry` has the `active` groups, and each of
+//! those runs the state machine in `state`.
 
 mod active;
 mod admin;
 mod consumer_protocol;
 mod member;
 mod membership;
+mod offset_delete;
 mod offsets;
 mod registry;
 mod state;
@@ -18,6 +19,7 @@ mod state;
 use std::sync::Arc;
 
 use self::membership::{JoinGroup, LeaveGroup, MemberRequest, SyncGroup};
+use self::offset_delete::OffsetDelete;
 use self::offsets::{OffsetCommit, OffsetFetch};
 pub(crate) use self::registry::Groups;
 use crate::api::Api;
@@ -31,7 +33,9 @@ enum Call<'a> {
     Leave(LeaveGroup<'a>),
     Commit(OffsetCommit<'a>),
     Offsets(OffsetFetch<'a>),
-    List,
+    DeleteOffsets(OffsetDelete<'a>),
+    /// With the wanted states. None means all.
+    List(Vec<&'a str>),
     Describe(Vec<&'a str>),
     Delete(Vec<&'a str>),
 }
@@ -45,7 +49,8 @@ impl<'a> Call<'a> {
             Api::LeaveGroup => Self::Leave(LeaveGroup::decode(version, r)?),
             Api::OffsetCommit => Self::Commit(OffsetCommit::decode(version, r)?),
             Api::OffsetFetch => Self::Offsets(OffsetFetch::decode(r)?),
-            Api::ListGroups => Self::List,
+            Api::OffsetDelete => Self::DeleteOffsets(OffsetDelete::decode(r)?),
+            Api::ListGroups => Self::List(if version >= 4 { r.array(Reader::string)? } else { Vec::new() }),
             Api::DescribeGroups => Self::Describe(r.array(Reader::string)?),
             Api::DeleteGroups => Self::Delete(r.array(Reader::string)?),
             _ => return Err(Malformed("the request is not about groups")),
@@ -56,9 +61,11 @@ impl<'a> Call<'a> {
     const fn throttled_since(&self) -> i16 {
         match self {
             Self::Delete(_) => 0,
-            Self::Sync(_) | Self::Heartbeat(_) | Self::Leave(_) | Self::List | Self::Describe(_) => 1,
+            Self::Sync(_) | Self::Heartbeat(_) | Self::Leave(_) | Self::List(_) | Self::Describe(_) => 1,
             Self::Join(_) => 2,
             Self::Commit(_) | Self::Offsets(_) => 3,
+            // It follows the error code.
+            Self::DeleteOffsets(_) => i16::MAX,
         }
     }
 }
@@ -77,7 +84,8 @@ impl Groups {
             Call::Leave(leave) => leave.answer(self, request, out),
             Call::Commit(commit) => commit.answer(self, request, out).await,
             Call::Offsets(fetch) => fetch.answer(self, request, out).await,
-            Call::List => admin::list(self, request, out).await,
+            Call::DeleteOffsets(delete) => delete.answer(self, request, out).await,
+            Call::List(states) => admin::list(self, request, &states, out).await,
             Call::Describe(names) => admin::describe(self, request, names, out).await,
             Call::Delete(names) => admin::delete(self, request, names, out).await,
         }

@@ -121,6 +121,23 @@ impl<'a> OffsetCommit<'a> {
     }
 }
 
+/// Clears some positions, as a negative commit from outside the group does.
+pub(super) async fn clear(
+    groups: &Groups,
+    request: &Request,
+    group: &str,
+    topic: &Topic,
+    indexes: &[i32],
+) -> Result<(), ErrorCode> {
+    let mut parts = Vec::new();
+    for &index in indexes {
+        parts.push(Part::new(topic.clone(), index, -1, "")?);
+    }
+    let commit = OffsetCommit { member: MemberRequest::from_outside(group), topics: BTreeMap::new() };
+    let codes = commit.store(groups, request, &parts).await?;
+    codes.into_iter().find(|code| *code != ErrorCode::None).map_or(Ok(()), Err)
+}
+
 /// The commit of one partition.
 struct Part<'a> {
     topic: Topic,
@@ -292,7 +309,7 @@ fn write_position(out: &mut Writer, version: i16, position: Position) {
     out.string(found.as_ref().map_or("", |found| &found.metadata)).error(code);
 }
 
-async fn positions(
+pub(super) async fn positions(
     engine: &Engine,
     group: &str,
     topic: Result<Topic, ErrorCode>,

@@ -92,6 +92,7 @@ impl Producers {
         } else {
             out.error(ErrorCode::None).i64(rand::rng().random_range(0..PRODUCER_ID_MAX)).i16(0);
         }
+        out.tags();
         Ok(())
     }
 
@@ -222,7 +223,7 @@ async fn finish(
     results
 }
 
-/// Whether the producer is transactional.
+/// Whether the producer is transactional. From version 3, its old id follows. As in Kafka, it still gets a new one.
 fn read_init_producer_id(input: &mut Reader<'_>) -> Decoded<bool> {
     let (is_transactional, _timeout_ms) = (has_transactional_id(input)?, input.i32()?);
     Ok(is_transactional)
@@ -232,7 +233,7 @@ fn read_init_producer_id(input: &mut Reader<'_>) -> Decoded<bool> {
 #[cfg(test)]
 pub(crate) fn decode(api: crate::api::Api, version: i16, body: &[u8]) -> Decoded<()> {
     if api == crate::api::Api::InitProducerId {
-        return read_init_producer_id(&mut Reader::new(body)).map(drop);
+        return read_init_producer_id(&mut Reader::with_layout(body, api.is_flexible(version))).map(drop);
     }
     let produce = Produce::read(version, &Bytes::copy_from_slice(body))?;
     for (_, bytes) in produce.batches.iter().flat_map(|(_, partitions)| partitions) {
