@@ -55,6 +55,12 @@ fn producing() {
 
 #[test]
 #[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
+fn names_and_admin_requests() {
+    run("test_topics.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn failover() {
     let _turn = Turn::wait();
     run("test_cluster.py");
