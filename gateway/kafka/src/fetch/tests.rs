@@ -168,6 +168,13 @@ async fn idle_fetch_reads_nothing_and_wakes_on_a_write() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn fetch_of_only_empty_partitions_waits_too() {
+    let started = Instant::now();
+    LongPoll { started, wait: WAIT, min_bytes: 1, has_error: false }.run(&mut []).await;
+    assert_eq!(started.elapsed(), WAIT);
+}
+
+#[tokio::test(start_paused = true)]
 async fn fetch_waits_for_min_bytes_of_all_partitions() {
     let (mut fakes, limits) = ([with_rows(1, 400), Fake::default()], Limits { min_bytes: 1_000, ..DEFAULT });
     later(&fakes[1], 3, |log| append(log, 1, 400));

@@ -61,8 +61,8 @@ fn unsupported_requests_get_an_error() {
     assert_eq!((reply.take(partition.0.len()), reply.i16()), (partition.0, UNSUPPORTED_VERSION));
     assert!(fetch(&mut raw, "p").is_ok());
 
-    // ConsumerGroupHeartbeat, whose response starts with the header's tagged fields and the throttle time.
-    let mut reply = raw.call(68, 1, Out::new());
+    // ConsumerGroupHeartbeat, whose headers end with tagged fields. The response goes on with the throttle time.
+    let mut reply = raw.call(68, 1, Out::new().i8(0));
     assert_eq!((reply.take(5), reply.i16()), (vec![0; 5], UNSUPPORTED_VERSION));
     let length = usize::from(reply.take(1)[0]) - 1;
     assert_eq!(reply.take(length), b"set group.protocol=classic");

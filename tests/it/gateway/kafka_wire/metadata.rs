@@ -89,7 +89,10 @@ fn each_user_sees_what_she_may_read_or_write() {
 
     server.sql("GRANT WRITE ON d.* TO ann");
     assert_eq!(metadata(&mut ann, 8, &[]).topics, [topic("p", 1), topic("lines", 1)]);
-    assert_eq!(fetch(&mut ann, "lines"), Err(INVALID_TOPIC));
+    // A mapping is an empty partition, at which `fetch` would wait.
+    let no_wait = Out::new().i32(-1).i32(0).i32(1).i32(1 << 20).i8(0);
+    ann.send(super::FETCH, 4, no_wait.i32(1).string("lines").i32(1).i32(0).i64(0).i32(1 << 20));
+    assert_eq!(super::fetched(&mut ann), Ok(Vec::new()));
 }
 
 #[test]
