@@ -13,6 +13,7 @@ from nodes import NEW, OLD, PASSWORD, USER, Dnode, Release, SqlError
 from waiting import PATIENCE_S, eventually, note, wait_until
 
 TOPIC_LIMIT, GROUP_LIMIT, REPLAY_VGROUPS = 0x4004, 0x4005, 0x4013
+TOPIC_EXISTS, KAFKA_MAPPING_EXISTS = 0x03E0, 0x7160
 # The format numbers of WAL segments.
 PLAIN, COMPRESSED = 1, 2
 START_MS = time.time_ns() // 1_000_000
@@ -278,6 +279,37 @@ class EmptyGroup(Behavior):
         self.cluster.sql("DROP CONSUMER GROUP `empty` ON visited")
 
 
+class SharedKafkaName(Behavior):
+    """The old release has created the first of each pair."""
+
+    TOPIC = "CREATE TOPIC {} AS DATABASE named"
+    MAPPING = "CREATE KAFKA MAPPING {} INTO DATABASE named FORMAT LINE"
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE named VGROUPS 1")
+        cluster.sql(self.TOPIC.format("topic_first"))
+        cluster.sql(self.MAPPING.format("mapping_first"))
+
+    def refusal(self, statement: str) -> int:
+        with pytest.raises(SqlError) as refusal:
+            self.cluster.sql(statement)
+        return refusal.value.code
+
+    def assert_old(self) -> None:
+        assert self.refusal(self.MAPPING.format("topic_first")) == TOPIC_EXISTS
+        # Makes room, because the limit on topics is checked first.
+        self.cluster.sql("DROP TOPIC topic_first")
+        assert self.refusal(self.TOPIC.format("mapping_first")) == KAFKA_MAPPING_EXISTS
+        self.cluster.sql(self.TOPIC.format("topic_first"))
+
+    def assert_new(self) -> None:
+        self.cluster.sql(self.MAPPING.format("topic_first"))
+        self.cluster.sql(self.TOPIC.format("mapping_first"))
+        for node in self.cluster.nodes:
+            assert {"topic_first", "mapping_first"} <= {row["topic_name"] for row in node.sql("SHOW TOPICS")}
+
+
 class TopicLimit(Behavior):
     OLD_MAX, NEW_MAX = 20, 1_000
 
@@ -316,5 +348,6 @@ BEHAVIORS: list[type[Behavior]] = [
     DenseOffsets,
     DefaultUnreadPeriod,
     EmptyGroup,
+    SharedKafkaName,
     TopicLimit,
 ]
