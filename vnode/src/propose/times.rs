@@ -16,7 +16,7 @@ use crate::state::{GeneratedTimes, TimeSpan, table_key};
 const SKEW_MAX_NS: i64 = 1_000_000_000;
 /// No generated timestamp is older by the leader's clock. Rows wait less long, so the sender's clock is behind.
 const AGE_MAX_NS: i64 = 60_000_000_000;
-/// Publishers are slowed down long before this lead, so a proposal that is further ahead dates from a wrong clock.
+/// A proposal that is further ahead may date from a wrong clock, so it is ignored. A burst then gets the next free ticks.
 const LEAD_MAX_NS: i64 = 180_000_000_000;
 /// How far a vgroup's only replica reserves ahead. After a restart, its tables continue behind that time.
 const LEASE_NS: i64 = 100_000_000;

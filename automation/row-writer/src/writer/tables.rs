@@ -26,7 +26,8 @@ use super::times::{LEAD_MAX_NS, TableTimes};
 use crate::bound::Bound;
 use crate::receipt::Ticket;
 
-/// How far ahead a restarted server looks for its own timestamps. Concurrent publishers can exceed the lead a little.
+/// How far ahead a restarted server looks for its own timestamps. Concurrent publishers can exceed the lead a little. The
+/// vnode knows those of a longer burst.
 const RECOVERED_LEAD_NS: i64 = LEAD_MAX_NS + 10_000_000_000;
 /// The most concurrent queries for those timestamps.
 const RECOVERIES_MAX: usize = 16;
@@ -102,7 +103,8 @@ impl RowWriter {
         Ok(table)
     }
 
-    /// Waits for room in the queue, then assigns the missing timestamps and queues the rows.
+    /// Waits for room in the queue, then assigns the missing timestamps and queues the rows. If it is dropped, it has queued
+    /// none.
     pub async fn queue(
         &self,
         (table, reservation): (Arc<Table>, Option<Reservation>),
@@ -111,7 +113,8 @@ impl RowWriter {
         ticket: Ticket,
     ) -> Result<()> {
         let precision = bound.database.options.precision;
-        self.limit_lead(&table, precision, &bound.child.rows).await;
+        let burst = Some((&*bound.database, bound.child.name.as_str()));
+        self.limit_lead(&table, precision, untimed(&bound.child.rows), burst).await;
         let bytes = size_of::<Job>() + bound.child.bytes();
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX).min(QUEUE_BYTES_MAX);
         let lane = Arc::clone(&table.lane);
@@ -144,7 +147,8 @@ impl RowWriter {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let precision = database.options.precision;
-            self.limit_lead(table, precision, rows).await;
+            // No burst, because a reservation can be lost with the power, and recovery looks only so far ahead.
+            self.limit_lead(table, precision, untimed(rows), None).await;
             table.lane.lock(|| table.times.assign(rows, precision, received_ns));
             if !rows.iter().any(|row| row.is_generated) {
                 return Ok(());
@@ -171,14 +175,6 @@ impl RowWriter {
         table.times.continue_after(last_tick, self.elapsed_ns().saturating_add(lead_ns));
     }
 
-    /// Waits until the rows can get timestamps within [`LEAD_MAX_NS`] of the clock.
-    async fn limit_lead(&self, table: &Table, precision: Precision, rows: &[Row]) {
-        let untimed = rows.iter().filter(|row| row.tick.is_none()).count();
-        if untimed > 0 {
-            self.admit_untimed(table, precision, untimed).await;
-        }
-    }
-
     /// Counts `rows` that got generated timestamps without this writer, and waits while their table is too far ahead of
     /// the clock.
     ///
@@ -193,18 +189,69 @@ impl RowWriter {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let table = self.cached_table(database, name)?;
-            self.admit_untimed(&table, database.options.precision, rows).await;
+            self.limit_lead(&table, database.options.precision, rows, Some((database, name))).await;
             Ok(())
         })
     }
 
-    async fn admit_untimed(&self, table: &Table, precision: Precision, untimed: usize) {
+    /// Waits until `untimed` rows may get timestamps. With `burst`, the table's database and name, their lead may exceed
+    /// [`LEAD_MAX_NS`].
+    async fn limit_lead(
+        &self,
+        table: &Table,
+        precision: Precision,
+        untimed: usize,
+        burst: Option<(&DatabaseInfo, &str)>,
+    ) {
+        if untimed == 0 {
+            return;
+        }
         let nodes = self.engine.metadata().dnodes().count();
         let admission = table.times.admit(untimed, nodes, precision, self.elapsed_ns());
         if !admission.wait.is_zero() {
-            tokio::time::sleep(admission.wait).await;
+            let due = Instant::now() + admission.wait;
+            let is_renewed = match burst {
+                // If the leader cannot be reached, the write reports that.
+                Some((database, name)) => matches!(self.renew_lead(database, name, table).await, Ok(true)),
+                None => false,
+            };
+            if !is_renewed {
+                tokio::time::sleep_until(due).await;
+            }
         }
         admission.confirm();
+    }
+
+    /// Whether a burst may go on. Only the vgroup's leader knows the ticks of other nodes, and those before a restart.
+    #[inline(never)]
+    fn renew_lead<'a>(
+        &'a self,
+        database: &'a DatabaseInfo,
+        name: &'a str,
+        table: &'a Table,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            if !table.times.is_check_due(self.elapsed_ns()) || self.has_stream(database, table) {
+                return Ok(false);
+            }
+            let (precision, now_ns) = (database.options.precision, self.engine.clock().now_ns());
+            let ticks = vec![precision.ticks_from_ns(now_ns)];
+            let request = TimesRequest { table: name.to_owned(), as_of_ns: now_ns, ticks };
+            let layout = self.engine.cache().layout(database.id)?;
+            let reserved = table.lane.times.reserve(&self.engine, &layout, request).await?;
+            // The leader does not know the rows that are still queued.
+            let last_tick = reserved.into_iter().fold(table.times.last_tick(), i64::max);
+            let lead_ns = precision.convert(last_tick, Precision::Ns).saturating_sub(now_ns);
+            Ok(table.times.renew(lead_ns, self.elapsed_ns()))
+        })
+    }
+
+    /// Whether a stream may read the table. Its lead then advances the watermark, which expires the rows of other tables.
+    fn has_stream(&self, database: &DatabaseInfo, table: &Table) -> bool {
+        let (metadata, owner) = (self.engine.metadata(), table.owner.load(Ordering::Relaxed));
+        metadata.streams().any(|stream| {
+            stream.source_database == database.name && (owner == 0 || owner == stream.source_relation().0)
+        })
     }
 
     fn elapsed_ns(&self) -> i64 {
@@ -327,6 +374,10 @@ impl Database {
         self.forgotten_tick = self.forgotten_tick.max(now);
         self.sweep_above = TABLES_KEPT.max(self.tables.len() * 2);
     }
+}
+
+fn untimed(rows: &[Row]) -> usize {
+    rows.iter().filter(|row| row.tick.is_none()).count()
 }
 
 /// Whether `table` is a child of the super table `owner`.

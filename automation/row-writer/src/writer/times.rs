@@ -2,6 +2,9 @@
 //!
 //! A proposal is the receive time, or the next free tick if the last one is not earlier. So a burst runs ahead of the
 //! clock. The vgroup's leader moves a proposal behind the timestamps that came through other nodes.
+//!
+//! A node counts the ticks that it uses. When it has used its share of [`LEAD_MAX_NS`], it compares the table's real lead
+//! with [`BURST_LEAD_MAX_NS`], and either starts a new count or makes the rows wait.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -10,8 +13,10 @@ use ingest::messages::Row;
 use model::Precision;
 use vnode::GENERATED_AHEAD_MAX_NS;
 
-/// A publisher waits rather than get a timestamp further ahead of the clock.
+/// The lead that the nodes together may cause without asking the vgroup's leader.
 pub(super) const LEAD_MAX_NS: i64 = 60_000_000_000;
+/// Beyond this lead, publishers wait. It stays well below the lead that counts as a wrong clock.
+const BURST_LEAD_MAX_NS: i64 = GENERATED_AHEAD_MAX_NS / 2;
 /// The least distance between two proposals, so that programs that read microseconds can tell them apart.
 const STEP_MIN_NS: i64 = 1_000;
 
@@ -20,6 +25,8 @@ pub(super) struct TableTimes {
     /// The elapsed time at which the table is no longer ahead, if every node writes as much to it as this one. A jump of
     /// the clock does not change it, and so stalls no publisher.
     caught_up_ns: AtomicI64,
+    /// The elapsed time before which the leader is not asked for the lead again. Each request uses a tick.
+    next_check_ns: AtomicI64,
 }
 
 /// Rows that are counted against the lead. Unless they are confirmed, they count no longer once this is dropped. Otherwise
@@ -46,7 +53,7 @@ impl Drop for Admission<'_> {
 
 impl TableTimes {
     pub fn after(last_tick: i64) -> Self {
-        Self { last_tick: last_tick.into(), caught_up_ns: 0.into() }
+        Self { last_tick: last_tick.into(), caught_up_ns: 0.into(), next_check_ns: 0.into() }
     }
 
     pub fn last_tick(&self) -> i64 {
@@ -78,6 +85,21 @@ impl TableTimes {
             times: self,
             added_ns: lead_ns(before) - before_ns,
         }
+    }
+
+    pub fn is_check_due(&self, elapsed_ns: i64) -> bool {
+        elapsed_ns >= self.next_check_ns.load(Ordering::Relaxed)
+    }
+
+    /// Starts a new count if the table's real lead has room for it, and returns whether it has.
+    pub fn renew(&self, lead_ns: i64, elapsed_ns: i64) -> bool {
+        let has_room = lead_ns < BURST_LEAD_MAX_NS;
+        if has_room {
+            self.caught_up_ns.store(elapsed_ns, Ordering::Relaxed);
+        } else {
+            self.next_check_ns.store(elapsed_ns.saturating_add(LEAD_MAX_NS), Ordering::Relaxed);
+        }
+        has_room
     }
 
     /// Gives each row a timestamp. The caller holds the lane's lock, so they rise in queue order.
@@ -139,5 +161,28 @@ mod tests {
             [admit(20_000, 0), admit(100, 0), admit(100, 600), admit(100_000, 600)],
             [0, 300, 0, 60_000]
         );
+    }
+
+    #[test]
+    fn an_endless_burst_passes_at_once_up_to_its_limit_and_then_at_the_rate_of_the_clock() {
+        for nodes in [1, 3] {
+            let (times, mut elapsed_ns, mut last_ns, mut unhindered) = (TableTimes::after(0), 0, 0, 0);
+            for _ in 0..2_000 {
+                let (admission, lead_ns) =
+                    (times.admit(10_000, nodes, Precision::Ms, elapsed_ns), last_ns - elapsed_ns);
+                let passes = admission.wait.is_zero()
+                    || (times.is_check_due(elapsed_ns) && times.renew(lead_ns, elapsed_ns));
+                if !passes {
+                    elapsed_ns += i64::try_from(admission.wait.as_nanos()).unwrap();
+                }
+                admission.confirm();
+                last_ns += 10_000 * MS;
+                unhindered += if elapsed_ns == 0 { 10_000 } else { 0 };
+                let lead_ns = last_ns - elapsed_ns;
+                assert!(lead_ns <= BURST_LEAD_MAX_NS + 2 * LEAD_MAX_NS, "nodes={nodes} lead_ns={lead_ns}");
+                assert!(elapsed_ns == 0 || lead_ns >= BURST_LEAD_MAX_NS - 2 * LEAD_MAX_NS, "nodes={nodes}");
+            }
+            assert!(unhindered >= 3_600_000, "nodes={nodes} rows={unhindered}");
+        }
     }
 }

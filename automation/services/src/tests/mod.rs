@@ -1,6 +1,7 @@
 //! The services on the engine of a single node, without a socket.
 
 mod alarms;
+mod bursts;
 mod dead_letters;
 mod ignored_rows;
 mod integrations;
