@@ -162,11 +162,10 @@ class RawProducer:
     def _request(self, key: int, version: int, body: bytes) -> None:
         self.socket.sendall(sized(struct.pack(">hhih", key, version, 0, -1) + body))
 
-    def send(self, *batches: bytes) -> None:
+    def send(self, *batches: bytes, version: int = 3) -> None:
         for data in batches:
-            self._request(
-                PRODUCE, 3, struct.pack(">hhii", -1, -1, 0, 1) + self.topic + b"\0\0\0\1\0\0\0\0" + sized(data)
-            )
+            head = struct.pack(">hhii", -1, -1, PATIENCE_S * 1000, 1)
+            self._request(PRODUCE, version, head + self.topic + b"\0\0\0\1\0\0\0\0" + sized(data))
 
     def errors(self, count: int) -> list[int]:
         return [struct.unpack_from(">h", next(self.responses), 16 + len(self.topic))[0] for _ in range(count)]

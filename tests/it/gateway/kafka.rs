@@ -61,6 +61,12 @@ fn names_and_admin_requests() {
 
 #[test]
 #[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
+fn slow_writes() {
+    run("test_slow_writes.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn failover() {
     let _turn = Turn::wait();
     run("test_cluster.py");

@@ -26,6 +26,10 @@ pub use self::envelope::Envelope;
 pub use self::payload::{Record, decoded_bytes};
 use self::template::{Missing, Scope, Template};
 
+/// The remedy for a Kafka key that is missing or binary.
+pub(crate) const KEY_HINT: &str =
+    "send a text key with each record, for example with Java's StringSerializer";
+
 /// A mapping with its templates parsed.
 pub struct Mapping {
     database: String,
@@ -212,8 +216,12 @@ impl Mapping {
 }
 
 fn lacks(what: &str, missing: &Missing<'_>) -> Error {
+    let hint = match missing.0 {
+        "key" => KEY_HINT,
+        _ => "send that value in each message, or narrow the mapping's filter",
+    };
     bad_payload(format_args!("{what} needs a value that is missing or not UTF-8: placeholder={}", missing.0))
-        .hint("send that value in each message, or narrow the mapping's filter")
+        .hint(hint)
 }
 
 fn label(value: Datum<'_>) -> Datum<'_> {

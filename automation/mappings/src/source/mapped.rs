@@ -2,17 +2,18 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use engine::{Engine, IngestProtocol, RejectedSource, RequestMemory};
 use ingest::messages::{Rejections, bad_payload};
 use model::source_pack::{Messages, Outcome};
 use model::{Clock as _, Code, Error, Result};
-use row_writer::{Binding, Bound, Receipt, RowWriter, Stored, is_bad_content};
+use row_writer::{Binding, Bound, Receipt, RowWriter, Stored, Table, is_bad_content};
 
 use super::order::Turn;
 use super::sender::Sender;
 use super::slice::{Link, Loss, Slice};
-use crate::mapping::{Mapping, decoded_bytes};
+use crate::mapping::{KEY_HINT, Mapping, decoded_bytes};
 
 /// A longer payload is a slice by itself, and reserves memory for its decoding.
 const UNRESERVED_BYTES_MAX: usize = 64 << 10;
@@ -44,8 +45,8 @@ impl MappedPack {
         Self { engine, writer, mapping, sender, messages, received_ns, outcomes, writes: Vec::new() }
     }
 
-    /// Queues the rows of all messages, once it is their `turn`.
-    pub async fn queue_all(&mut self, turn: Turn) {
+    /// Queues the rows of all messages, once it is their `turn`. Sets `has_begun` when it has queued the first.
+    pub async fn queue_all(&mut self, turn: Turn, has_begun: &AtomicBool) {
         let (mut first, mut count_max) = (0, usize::MAX);
         while first < self.messages.len() {
             let range = self.next_range(first, count_max);
@@ -53,7 +54,7 @@ impl MappedPack {
                 Ok((slice, tables)) => {
                     (first, count_max) = (slice.end, count_max.saturating_mul(2));
                     turn.wait().await;
-                    let Err(error) = self.queue(slice, tables).await else { continue };
+                    let Err(error) = self.queue(slice, tables, has_begun).await else { continue };
                     error
                 }
                 // A schema change was refused. Smaller slices find the messages that need it.
@@ -135,7 +136,7 @@ impl MappedPack {
     }
 
     /// Queues the rows of a slice. After an error, the slice's remaining tables have failed with it.
-    async fn queue(&mut self, slice: Slice, tables: Vec<Bound>) -> Result<()> {
+    async fn queue(&mut self, slice: Slice, tables: Vec<Bound>, has_begun: &AtomicBool) -> Result<()> {
         let (receipt, stored) = Receipt::new(tables.len());
         self.writes.push((slice.links, stored));
         for mut loss in slice.losses {
@@ -144,14 +145,14 @@ impl MappedPack {
         }
         let count = tables.len();
         for (index, rows) in tables.into_iter().enumerate() {
-            let queued = match self.writer.table(&rows).await {
+            let queued = match self.table(&rows).await {
                 Ok(table) => {
                     self.writer.queue((table, None), rows, self.received_ns, receipt.ticket(index)).await
                 }
                 Err(error) => Err(error),
             };
             match queued {
-                Ok(()) => {}
+                Ok(()) => has_begun.store(true, Ordering::Relaxed),
                 Err(error) if is_bad_content(&error) => receipt.fail(index, error),
                 // Each further table could wait as long for the same error.
                 Err(error) => {
@@ -161,6 +162,21 @@ impl MappedPack {
             }
         }
         Ok(())
+    }
+
+    /// A binary key, such as a small integer, can be valid UTF-8 and then has NUL bytes. Like a larger one, it gets no table.
+    /// A table that an earlier release has created for it still takes its rows.
+    async fn table(&self, rows: &Bound) -> Result<Arc<Table>> {
+        let (writer, name) = (&self.writer, &rows.child.name);
+        if name.contains('\0')
+            && !writer.cached_table(&rows.database, name)?.has_owner(rows.stable.uid)
+            && writer.look_up(rows).await?.is_none()
+        {
+            return Err(
+                bad_payload(format_args!("TABLE needs a value that is text: table={name:?}")).hint(KEY_HINT)
+            );
+        }
+        writer.table(rows).await
     }
 
     fn report(&mut self, Loss { message, has_rows, mut rejected }: Loss) {

@@ -14,6 +14,7 @@ mod slice;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use engine::Engine;
 use engine::service::writable;
@@ -104,7 +105,7 @@ impl SourceWriter {
         };
         let (engine, writer) = (Arc::clone(&self.engine), Arc::clone(&self.writer));
         let mut pack = MappedPack::new(engine, writer, mapping, sender, messages);
-        pack.queue_all(turn).await;
+        pack.queue_all(turn, &AtomicBool::default()).await;
         Ok(pack.outcomes().await)
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use engine::{Engine, Session};
 use futures::FutureExt as _;
@@ -43,6 +44,8 @@ impl ProducerWriter {
 
     /// Starts to store `messages`. The rows of a call that is made after this one has returned are stored behind them.
     ///
+    /// It sets `has_begun` once a row may be stored. If it is dropped before that, it stores none.
+    ///
     /// # Errors
     /// The session's user may not write to the mapping's database. With line protocol, the write has failed, and some rows
     /// may have been stored.
@@ -52,21 +55,23 @@ impl ProducerWriter {
         session: &'a Session,
         client_id: &'a str,
         stored: &'a Arc<KafkaMapping>,
-        messages: Messages,
+        messages: Arc<Messages>,
+        has_begun: &'a AtomicBool,
     ) -> BoxFuture<'a, Result<PendingOutcomes>> {
         Box::pin(async move {
-            let (engine, writer, messages) = (&self.engine, &self.writer, Arc::new(messages));
+            let (engine, writer) = (&self.engine, &self.writer);
             engine.cache().guard(async { engine.require_write(session, &stored.database) }).await?;
             let sender =
                 Sender { user: session.user.to_string(), client: client_id.to_owned(), is_producer: true };
             let Some(mapping) = self.mapping(stored)? else {
                 let target = (stored.database.as_str(), stored.options.as_slice());
+                has_begun.store(true, Ordering::Relaxed);
                 return Ok(
                     ready(write_lines((engine, writer), session, sender, target, messages).await?).boxed()
                 );
             };
             let mut pack = MappedPack::new(Arc::clone(engine), Arc::clone(writer), mapping, sender, messages);
-            pack.queue_all(Turn::unordered()).await;
+            pack.queue_all(Turn::unordered(), has_begun).await;
             Ok(pack.outcomes().boxed())
         })
     }

@@ -1,9 +1,10 @@
 //! The mappings of Kafka producers, and the batches that are written by them.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use engine::Session;
-use model::source_pack::{KafkaRecord, Message, Messages};
+use model::source_pack::{KafkaRecord, Message, Messages, Outcome};
 use model::{Code, Result};
 
 use super::source_packs::marks;
@@ -24,7 +25,8 @@ impl Fixture {
             messages.push_header("site", b"north");
         }
         let mapping = Arc::clone(self.engine.metadata().kafka().mapping("k").unwrap());
-        self.services.producers.begin(session, "app", &mapping, messages).await
+        let has_begun = AtomicBool::default();
+        self.services.producers.begin(session, "app", &mapping, Arc::new(messages), &has_begun).await
     }
 }
 
@@ -59,6 +61,22 @@ async fn batches_are_stored_in_the_order_in_which_they_began() {
         assert_eq!(marks(&outcomes.await), "+");
     }
     assert_eq!(f.sql("SELECT CAST(v AS INT) FROM m ORDER BY ts").await, ["0", "1", "2", "3", "4"]);
+}
+
+#[tokio::test]
+async fn a_binary_key_creates_no_table() {
+    let f = Fixture::new().await;
+    f.sql(&format!("{BY_KEY} COLUMNS (*)")).await;
+    let batch = [Some("a"), Some("\0\0\0\x01"), None].map(|key| (key, r#"{"v":1}"#));
+    let outcomes = f.produce(&f.root, &batch).await.unwrap().await;
+    assert_eq!(marks(&outcomes), "+--");
+    for outcome in &outcomes[1..] {
+        assert!(
+            matches!(outcome, Outcome::Refused(error) if error.help().contains("text key")),
+            "{outcome:?}"
+        );
+    }
+    assert_eq!(f.sql("SELECT tbname FROM m").await, ["t_a"]);
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Passes each request of a client that has logged in to its handler.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use crate::api::{self, Api};
 use crate::codec::{Decoded, Writer};
 use crate::errors::ErrorCode;
 use crate::fetch::Fetcher;
+use crate::produce::{Link, Produce};
 use crate::request::{Client, Request};
 use crate::{admin, brokers, metadata, unsupported};
 
@@ -35,6 +37,9 @@ struct Connection<'a> {
     client: &'a Arc<Client>,
     input: &'a mut Input,
     pipeline: Pipeline<'a>,
+    link: &'a Link,
+    /// When the last Produce request is overdue, if it gets a response.
+    deadline: Option<Instant>,
     fetcher: Fetcher,
     /// When the last fetch was answered, unless the readers were released since.
     fetched_at: Option<Instant>,
@@ -50,12 +55,24 @@ pub(super) async fn serve(shared: &Shared, client: &Arc<Client>, socket: &mut So
             () = watched.engine.shutting_down() => {}
         }
     });
-    let (input, pipeline) = (&mut socket.input, Pipeline::new(&mut socket.output));
-    let mut connection =
-        Connection { shared, client, input, pipeline, fetcher: Fetcher::new(), fetched_at: None, stop };
+    let link = &shared.producers.link(client);
+    let (input, pipeline) = (&mut socket.input, Pipeline::new(&mut socket.output, link));
+    let mut connection = Connection {
+        shared,
+        client,
+        input,
+        pipeline,
+        link,
+        deadline: None,
+        fetcher: Fetcher::new(),
+        fetched_at: None,
+        stop,
+    };
     let Err(end) = connection.answer_all().await;
-    connection.pipeline.finish().await;
-    end
+    while_watching(link, connection.input.discard(), connection.pipeline.finish()).await;
+    let has_left = link.is_closed();
+    link.close();
+    if has_left && matches!(end, End::Overdue) { End::Closed } else { end }
 }
 
 impl Connection<'_> {
@@ -107,16 +124,13 @@ impl Connection<'_> {
     }
 
     async fn answer(&mut self, mut request: Request, mut response: Writer) -> Handled {
-        let Self { shared, input, pipeline, fetcher, stop, .. } = self;
         if request.api != Api::Produce {
-            pipeline.drain().await?;
+            self.drain().await?;
         }
+        let Self { shared, input, pipeline, fetcher, stop, .. } = self;
         let out = &mut response;
         match request.api {
-            Api::Produce => {
-                let begin = shared.producers.begin(request, response);
-                return pipeline.add(async { Ok(begin.await?) }).await;
-            }
+            Api::Produce => return self.produce(request, response).await,
             Api::InitProducerId => shared.producers.init_producer_id(&request, out)?,
             Api::Fetch | Api::ListOffsets => watch(fetcher.handle(&mut request, out), input, stop).await?,
             Api::JoinGroup | Api::SyncGroup => {
@@ -149,12 +163,47 @@ impl Connection<'_> {
         pipeline.send(response).await
     }
 
+    async fn produce(&mut self, request: Request, response: Writer) -> Handled {
+        let produce = Produce::read(request.version, &request.body)?;
+        let deadline = produce.patience.map(|patience| self.input.sent_after() + patience);
+        self.deadline = deadline;
+        let (shared, link) = (self.shared, self.link);
+        let begin = async move {
+            shared.producers.begin((request, produce), response, link, deadline).await?.ok_or(End::Overdue)
+        };
+        while_watching(link, self.input.read_ahead(&shared.engine, deadline), self.pipeline.add(begin)).await
+    }
+
+    /// Waits until every write has been answered.
+    async fn drain(&mut self) -> Handled {
+        if self.pipeline.is_empty() {
+            return Ok(());
+        }
+        let has_left = self.input.read_ahead(&self.shared.engine, self.deadline);
+        while_watching(self.link, has_left, self.pipeline.drain()).await
+    }
+
     async fn refuse(&mut self, header: &Header, mut out: Writer) -> Handled {
-        self.pipeline.drain().await?;
+        self.drain().await?;
         let has_layout = unsupported::refuse(header.api, header.version, &header.body, &mut out)?;
         self.pipeline.send(out).await?;
         if has_layout { Ok(()) } else { Err(End::Invalid("the request or its version is not supported")) }
     }
+}
+
+/// Completes `writes`, and closes `link` as soon as the client has left.
+async fn while_watching<T>(
+    link: &Link,
+    has_left: impl Future<Output = ()>,
+    writes: impl Future<Output = T>,
+) -> T {
+    let mut writes = pin!(writes);
+    tokio::select! {
+        biased;
+        () = has_left => link.close(),
+        done = &mut writes => return done,
+    }
+    writes.await
 }
 
 /// Awaits a request that may wait for long, and drops it if the connection ends meanwhile.

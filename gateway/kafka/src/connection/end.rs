@@ -15,6 +15,8 @@ pub(super) enum End {
     Stopped,
     /// A request is malformed, too large or of an unknown kind.
     Invalid(&'static str),
+    /// A Produce request has waited for so long that its client is about to resend it.
+    Overdue,
     /// Kafka's clients take a closed connection as a passing failure, and retry.
     Failed(Error),
 }

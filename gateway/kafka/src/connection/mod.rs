@@ -5,12 +5,14 @@
 //! 1. `dispatch`, `login`: the requests after and before the login.
 //! 2. `pipeline`: the Produce requests in progress.
 //! 3. `socket`, `header`, `shared`, `end`: frames, the state of the port, and why a connection ends.
+//! 4. `send_times`: the age of requests.
 
 mod dispatch;
 mod end;
 mod header;
 mod login;
 mod pipeline;
+mod send_times;
 mod shared;
 mod socket;
 
@@ -34,6 +36,7 @@ use crate::request::Client;
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 static INVALID_REQUESTS: LogLimit = LogLimit::new();
+static OVERDUE_REQUESTS: LogLimit = LogLimit::new();
 
 /// Serves a connection until it ends.
 pub(crate) async fn run(shared: Arc<Shared>, stream: TcpStream) {
@@ -63,6 +66,15 @@ pub(crate) async fn run(shared: Arc<Shared>, stream: TcpStream) {
                     reason,
                     "closing a Kafka connection after an invalid request: check the client's security protocol, \
                      version and request size"
+                );
+            }
+        }
+        End::Overdue => {
+            if OVERDUE_REQUESTS.allows(Instant::now()) {
+                tracing::warn!(
+                    %peer,
+                    "closing a Kafka connection whose writes cannot begin within their timeout: check the disk and the \
+                     vgroups, and give fast tables timestamps or PRECISION 'us'"
                 );
             }
         }

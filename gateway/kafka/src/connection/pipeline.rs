@@ -10,22 +10,28 @@ use model::{Code, Error};
 use super::end::{End, Handled};
 use super::socket::Output;
 use crate::codec::Writer;
+use crate::produce::{Answer, Link};
 
 const IN_PROGRESS_MAX: usize = 16;
 
-/// A write in progress. It gives its response, or `None` if it can report its failure only by closing the connection.
-pub(super) type Write = BoxFuture<'static, Option<Writer>>;
+/// A write in progress.
+pub(super) type Write = BoxFuture<'static, Answer>;
 
 /// After a failure it sends nothing more, but still completes its writes.
 pub(super) struct Pipeline<'a> {
     output: &'a mut Output,
+    link: &'a Link,
     writes: FuturesOrdered<Write>,
     has_failed: bool,
 }
 
 impl<'a> Pipeline<'a> {
-    pub fn new(output: &'a mut Output) -> Self {
-        Self { output, writes: FuturesOrdered::new(), has_failed: false }
+    pub fn new(output: &'a mut Output, link: &'a Link) -> Self {
+        Self { output, link, writes: FuturesOrdered::new(), has_failed: false }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.writes.is_empty()
     }
 
     /// Awaits `work` while the writes go on. Drops it if the connection fails.
@@ -76,13 +82,21 @@ impl<'a> Pipeline<'a> {
         if self.has_failed { Err(End::Closed) } else { Ok(()) }
     }
 
-    async fn respond(&mut self, response: Option<Writer>) -> Handled {
+    async fn respond(&mut self, answer: Answer) -> Handled {
+        let Answer { response, deliveries } = answer;
         let sent = match response {
             _ if self.has_failed => Err(End::Closed),
+            // The socket would take it, and the records would count as acknowledged.
+            Some(response) if self.link.is_closed() && !response.buffer.is_empty() => Err(End::Closed),
             Some(response) => self.output.send(response).await,
             None => Err(Error::text(Code::Terminated, "a write with acks=0 has failed").into()),
         };
         self.has_failed = sent.is_err();
+        if self.has_failed {
+            self.link.close();
+        } else {
+            deliveries.into_iter().for_each(|(delivery, _memory)| delivery.acknowledge());
+        }
         sent
     }
 }

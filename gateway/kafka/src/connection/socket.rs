@@ -1,5 +1,6 @@
 //! A client's stream, as frames that start with their size.
 
+use std::collections::VecDeque;
 use std::future::pending;
 use std::time::Duration;
 
@@ -7,10 +8,12 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use engine::{Engine, RequestMemory};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::task::yield_now;
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsAcceptor;
 
 use super::end::{End, Handled};
+use super::send_times::{SendTimes, Wait};
 use crate::api::Api;
 use crate::codec::Writer;
 
@@ -22,6 +25,12 @@ const UNRESERVED_BYTES_MAX: usize = 64 << 10;
 const FIRST_RESERVATION_BYTES: usize = 2 << 20;
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 const PRODUCE_BYTES_MAX: usize = 32 << 20;
+/// Input is read ahead once a write has taken this long, or its request may have this age.
+const SLOW_WRITE: Duration = Duration::from_millis(50);
+const OLD_REQUEST: Duration = Duration::from_secs(1);
+/// Together they hold all that a client with five requests in flight sends.
+const CHUNK_BYTES: usize = 64 << 10;
+const CHUNKS_MAX: usize = 128;
 /// How long a client may pause within a request or a response.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a whole request or response may take.
@@ -40,8 +49,20 @@ pub(super) struct Socket {
 }
 
 pub(super) struct Input {
-    stream: ReadHalf<Box<dyn Stream>>,
+    source: Source,
     buffer: BytesMut,
+    /// What was read behind `buffer` during slow writes.
+    ahead: VecDeque<(BytesMut, RequestMemory)>,
+    /// The position behind the last frame.
+    frame_end: u64,
+    /// Once input has been thrown away, no further request may be read.
+    has_gap: bool,
+}
+
+struct Source {
+    stream: ReadHalf<Box<dyn Stream>>,
+    times: SendTimes,
+    has_ended: bool,
 }
 
 pub(super) struct Output {
@@ -59,15 +80,18 @@ impl Socket {
 
     fn new(stream: Box<dyn Stream>) -> Self {
         let (read, write) = tokio::io::split(stream);
-        Self { input: Input { stream: read, buffer: BytesMut::new() }, output: Output { stream: write } }
+        let source = Source { stream: read, times: SendTimes::new(Instant::now()), has_ended: false };
+        let input =
+            Input { source, buffer: BytesMut::new(), ahead: VecDeque::new(), frame_end: 0, has_gap: false };
+        Self { input, output: Output { stream: write } }
     }
 
     pub async fn close(mut self, end: &End) {
         let close = async {
             let is_shut = self.output.stream.shutdown().await.is_ok();
             // Closing with unread input resets the connection, and the client could lose the last response.
-            while is_shut && !matches!(end, End::Stopped) && self.input.read(0).await.is_ok() {
-                self.input.buffer.clear();
+            if is_shut && !matches!(end, End::Stopped) {
+                self.input.discard().await;
             }
         };
         // Whatever goes wrong now, the socket is closed.
@@ -78,17 +102,69 @@ impl Socket {
 impl Input {
     /// Returns when the next request has begun to arrive. It can be dropped without losing bytes.
     pub async fn started(&mut self) -> Handled {
+        if self.has_gap {
+            return Err(End::Overdue);
+        }
         if self.buffer.is_empty() { self.read(0).await } else { Ok(()) }
     }
 
     /// Returns when the client has left, which goes unnoticed behind a long pipeline. It can be dropped likewise.
     pub async fn closed(&mut self) {
-        while self.buffer.len() < UNRESERVED_BYTES_MAX {
-            if self.read(0).await.is_err() {
-                return;
+        self.closed_within(UNRESERVED_BYTES_MAX).await;
+    }
+
+    async fn closed_within(&mut self, bytes: usize) {
+        while !self.source.has_ended {
+            if self.buffer.len() >= bytes {
+                return pending().await;
+            }
+            // A failure ends the source.
+            let _ = self.read(0).await;
+        }
+    }
+
+    /// Like [`Self::closed`], during writes. If they are slow, it reads on, to learn when the requests behind them are sent.
+    /// If those still hide the end of the stream at the `deadline`, it throws them away.
+    pub async fn read_ahead(&mut self, engine: &Engine, deadline: Option<Instant>) {
+        if !self.source.times.may_be_older(OLD_REQUEST, Instant::now())
+            && timeout(SLOW_WRITE, self.closed_within(READ_BYTES_MIN)).await.is_ok()
+        {
+            return;
+        }
+        while !self.source.has_ended {
+            if let Some((chunk, _)) = self.ahead.back_mut().filter(|(chunk, _)| chunk.len() < CHUNK_BYTES) {
+                // A failure ends the source.
+                let _ = self.source.read(chunk).await;
+            } else if self.ahead.len() < CHUNKS_MAX
+                && let Some(memory) = spare_chunk(engine).await
+            {
+                self.ahead.push_back((BytesMut::with_capacity(CHUNK_BYTES), memory));
+            } else {
+                let Some(deadline) = deadline else { return self.closed().await };
+                if timeout_at(deadline, self.closed()).await.is_err() {
+                    self.discard().await;
+                }
             }
         }
-        pending().await
+    }
+
+    /// Throws all input away, and returns when the client has left.
+    pub async fn discard(&mut self) {
+        self.has_gap = true;
+        self.ahead.clear();
+        self.buffer.clear();
+        let mut expected = 0;
+        while !self.source.has_ended && self.read(expected).await.is_ok() {
+            self.buffer.clear();
+            expected = CHUNK_BYTES;
+            // A client that keeps sending must not starve the writes.
+            yield_now().await;
+        }
+    }
+
+    /// The earliest time at which the client can have sent the last request.
+    pub const fn sent_after(&self) -> Instant {
+        self.source.times.sent_after()
     }
 
     /// The next frame of a client that has not logged in.
@@ -119,6 +195,7 @@ impl Input {
             self.fill(reserved).await?;
         }
         let frame = self.buffer.split_to(size).freeze();
+        self.source.times.advance(self.frame_end);
         if size > UNRESERVED_BYTES_MAX {
             // Otherwise the connection would keep the large allocation.
             self.buffer = BytesMut::from(&*self.buffer);
@@ -129,7 +206,9 @@ impl Input {
     async fn size(&mut self, bytes_max: usize) -> Handled<usize> {
         self.fill(SIZE_BYTES).await?;
         let size = usize::try_from(self.buffer.get_i32()).ok().filter(|size| *size <= bytes_max);
-        size.ok_or(End::Invalid("the size of the request is out of range"))
+        let size = size.ok_or(End::Invalid("the size of the request is out of range"))?;
+        self.frame_end += (SIZE_BYTES + size) as u64;
+        Ok(size)
     }
 
     async fn fill(&mut self, bytes: usize) -> Handled {
@@ -143,11 +222,32 @@ impl Input {
     /// Appends at least one byte to the buffer, after making room for `expected`.
     async fn read(&mut self, expected: usize) -> Handled {
         self.buffer.reserve(expected.max(READ_BYTES_MIN));
-        match self.stream.read_buf(&mut self.buffer).await {
-            Ok(0) | Err(_) => Err(End::Closed),
-            Ok(_) => Ok(()),
+        // Only the last chunk can be empty.
+        if let Some((chunk, _memory)) = self.ahead.pop_front().filter(|(chunk, _)| !chunk.is_empty()) {
+            self.buffer.extend_from_slice(&chunk);
+            return Ok(());
         }
+        self.source.read(&mut self.buffer).await
     }
+}
+
+impl Source {
+    async fn read(&mut self, into: &mut BytesMut) -> Handled {
+        if !self.has_ended {
+            let wait = Wait::start(&mut self.times);
+            let bytes = self.stream.read_buf(into).await.unwrap_or(0);
+            drop(wait);
+            self.times.add_bytes(bytes);
+            self.has_ended = bytes == 0;
+        }
+        if self.has_ended { Err(End::Closed) } else { Ok(()) }
+    }
+}
+
+/// Memory for reading ahead, unless writes may need it.
+async fn spare_chunk(engine: &Engine) -> Option<RequestMemory> {
+    let mut memory = engine.reserve_request(0).await.ok()?;
+    memory.grow_if_spare(CHUNK_BYTES).then_some(memory)
 }
 
 impl Output {
@@ -199,5 +299,16 @@ mod tests {
         drop(client);
         socket.input.closed().await;
         assert_eq!(socket.input.small_frame().await.unwrap(), "a");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_request_is_read_behind_discarded_input() {
+        let (mut socket, mut client) = pair();
+        client.write_all(b"\0\0\0\x01a").await.unwrap();
+        assert!(timeout(STALL_TIMEOUT, socket.input.discard()).await.is_err());
+        client.write_all(b"\0\0\0\x01b").await.unwrap();
+        assert!(matches!(socket.input.started().await, Err(End::Overdue)));
+        drop(client);
+        socket.input.discard().await;
     }
 }

@@ -1,5 +1,7 @@
 //! The layout of Produce and of its response.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use crate::batch::read::Refusal;
@@ -8,23 +10,26 @@ use crate::errors::ErrorCode;
 
 /// Earlier versions carry the message formats 0 and 1.
 const VERSION_MIN: i16 = 3;
+/// Kafka applies `timeout_ms` only to replication, so a client may send a tiny one and wait much longer.
+const TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
 /// Something for each partition of each topic, in the order of the request.
 pub(super) type ByPartition<T> = Vec<(String, Vec<(i32, T)>)>;
 
-pub(super) struct Produce {
-    /// False for `acks=0`.
-    pub wants_response: bool,
+pub(crate) struct Produce {
+    /// How long after it was sent its write may begin, so that the response arrives in time. `None` for `acks=0`, which
+    /// has no response.
+    pub patience: Option<Duration>,
     /// Why no batch of the request is stored.
-    pub refusal: Option<Refusal>,
-    pub batches: ByPartition<Bytes>,
+    pub(super) refusal: Option<Refusal>,
+    pub(super) batches: ByPartition<Bytes>,
 }
 
 impl Produce {
     pub fn read(version: i16, body: &Bytes) -> Decoded<Self> {
         let mut input = Reader::new(body);
         let is_transactional = version >= VERSION_MIN && has_transactional_id(&mut input)?;
-        let (acks, _timeout_ms) = (input.i16()?, input.i32()?);
+        let (acks, timeout_ms) = (input.i16()?, input.i32()?);
         let batches = input.array(|input| {
             let topic = input.string()?.to_owned();
             Ok((topic, input.array(|input| Ok((input.i32()?, body.slice_ref(input.bytes()?))))?))
@@ -36,7 +41,8 @@ impl Produce {
         } else {
             is_transactional.then(Refusal::of_transaction)
         };
-        Ok(Self { wants_response: acks != 0, refusal, batches })
+        let timeout = Duration::from_millis(timeout_ms.max(0).unsigned_abs().into()).max(TIMEOUT_MIN);
+        Ok(Self { patience: (acks != 0).then(|| timeout * 9 / 10), refusal, batches })
     }
 }
 
@@ -79,7 +85,7 @@ mod tests {
         out.i16(acks).i32(1_000).count(1).string("t").count(2).i32(0).bytes(b"abc").i32(1).i32(-1);
         let produce = Produce::read(version, &out.buffer.into()).unwrap();
         assert_eq!(produce.batches, [("t".to_owned(), vec![(0, Bytes::from("abc")), (1, Bytes::new())])]);
-        (produce.wants_response, produce.refusal.map(|refusal| refusal.code))
+        (produce.patience.is_some(), produce.refusal.map(|refusal| refusal.code))
     }
 
     #[test]

@@ -3,25 +3,38 @@
 //! A batch that Kafka would refuse is refused whole, before anything is stored. A record that gives no row goes to the rejected
 //! log. Its batch is still acknowledged, because no client sends the rest of a refused batch again. If no record of a batch
 //! gives a row, a refusal costs no other, so the producer is told.
+//!
+//! A request whose write cannot begin within its timeout is not stored, and ends the connection. An error would not keep the
+//! order, because the client has already sent later batches. A write that has begun goes on, and `sequences` or `resends`
+//! recognizes its resend.
 
 mod decoding;
 mod message;
+mod resends;
 mod sequences;
 
+use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use engine::RequestMemory;
 use futures::future::BoxFuture;
 use mnode::KafkaMapping;
-use model::Error;
 use model::source_pack::Outcome;
+use model::{Code, Error};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use services::Services;
 use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout_at};
 
 use self::decoding::{Content, Fault, content, failure};
-use self::message::{ByPartition, Produce, has_transactional_id, write_response};
+pub(crate) use self::message::Produce;
+use self::message::{ByPartition, has_transactional_id, write_response};
+pub(crate) use self::resends::Link;
+use self::resends::{Delivery, Resends};
 use self::sequences::{Arrival, Attempt, Key, Sequences};
 #[cfg(test)]
 pub(crate) use crate::batch::read::tests::sample_batches;
@@ -37,51 +50,90 @@ const RECORDS_BYTES_MAX: usize = 32 << 20;
 const PRODUCER_ID_MAX: i64 = 1 << 53;
 
 /// The write of one batch. It is a task, so that it ends for the batches that wait for it, whatever its connection does.
-type Write = JoinHandle<Result<(), Refusal>>;
+type Write = JoinHandle<Result<Option<Kept>, Refusal>>;
+/// A stored batch without sequence numbers, and the memory of its records.
+type Kept = (Delivery, RequestMemory);
+
+/// The end of a request.
+pub(crate) struct Answer {
+    /// Empty for `acks=0`. `None` if such a request has failed, because closing the connection is the only way to tell its
+    /// producer.
+    pub response: Option<Writer>,
+    /// To be acknowledged once the response is sent.
+    pub deliveries: Vec<Kept>,
+}
+
+/// What the batches of a request share.
+#[derive(Clone, Copy)]
+struct Origin<'a> {
+    request: &'a Request,
+    /// `None` for `acks=0`, which is never resent.
+    link: Option<&'a Link>,
+    /// Set once a row may be stored.
+    has_begun: &'a AtomicBool,
+}
 
 /// The producers of one port.
 pub(crate) struct Producers {
     services: Arc<Services>,
     sequences: Mutex<Sequences>,
+    resends: Arc<Resends>,
 }
 
 impl Producers {
     pub fn new(services: &Arc<Services>) -> Arc<Self> {
-        Arc::new(Self { services: Arc::clone(services), sequences: Mutex::default() })
+        Arc::new(Self {
+            services: Arc::clone(services),
+            sequences: Mutex::default(),
+            resends: Arc::default(),
+        })
     }
 
-    /// Fixes the order of a request's rows. The future gives the response, which is empty for `acks=0`. It gives `None` if
-    /// such a request has failed, because closing the connection is the only way to tell its producer.
+    /// The state of a new connection.
+    pub fn link(&self, client: &Client) -> Link {
+        self.resends.link(Arc::clone(&client.session.user), client.peer.ip())
+    }
+
+    /// Fixes the order of a request's rows, and returns the future of its answer. Returns `None`, and stores nothing, if the
+    /// `deadline` passes or the connection closes before the first row is queued. `acks=0` has no deadline.
     pub async fn begin(
-        self: &Arc<Self>,
-        request: Request,
+        &self,
+        (request, produce): (Request, Produce),
         mut out: Writer,
-    ) -> Decoded<BoxFuture<'static, Option<Writer>>> {
-        let Produce { wants_response, refusal, batches } = Produce::read(request.version, &request.body)?;
-        let (mut writes, mut bytes_left) = (Vec::new(), RECORDS_BYTES_MAX);
-        for (topic, partitions) in batches {
-            let mut started = Vec::new();
-            for (partition, bytes) in partitions {
-                let write = match &refusal {
-                    Some(refusal) => Err(Fault::Refused(refusal.clone())),
-                    None => self.start(&request, &topic, partition, &bytes, &mut bytes_left).await,
-                };
-                match write {
-                    Ok(write) => started.push((partition, Ok(write))),
-                    Err(Fault::Refused(refusal)) => started.push((partition, Err(refusal))),
-                    Err(Fault::Fatal(malformed)) => return Err(malformed),
+        link: &Link,
+        deadline: Option<Instant>,
+    ) -> Decoded<Option<BoxFuture<'static, Answer>>> {
+        let has_begun = AtomicBool::new(false);
+        let writes = {
+            let origin = Origin { request: &request, link: deadline.map(|_| link), has_begun: &has_begun };
+            let mut writes = pin!(self.start_all(origin, produce));
+            tokio::select! {
+                biased;
+                () = given_up(link, deadline) => {
+                    // Not every client's resend can be recognized, so a request is not stopped halfway.
+                    if !has_begun.load(Ordering::Relaxed) {
+                        return Ok(None);
+                    }
+                    writes.await?
                 }
+                started = &mut writes => started?,
             }
-            writes.push((topic, started));
-        }
-        Ok(Box::pin(async move {
-            let results = finish(&request, writes).await;
-            if wants_response {
+        };
+        Ok(Some(Box::pin(async move {
+            let mut deliveries = Vec::new();
+            let results = finish(&request, writes, &mut deliveries).await;
+            let response = if deadline.is_some() {
                 write_response(&mut out, request.version, &results);
-                return Some(out);
-            }
-            results.iter().flat_map(|(_, all)| all).all(|(_, result)| result.is_ok()).then(Writer::default)
-        }))
+                Some(out)
+            } else {
+                results
+                    .iter()
+                    .flat_map(|(_, all)| all)
+                    .all(|(_, result)| result.is_ok())
+                    .then(Writer::default)
+            };
+            Answer { response, deliveries }
+        })))
     }
 
     pub fn init_producer_id(&self, request: &Request, out: &mut Writer) -> Decoded<()> {
@@ -96,14 +148,39 @@ impl Producers {
         Ok(())
     }
 
+    async fn start_all(
+        &self,
+        origin: Origin<'_>,
+        produce: Produce,
+    ) -> Decoded<ByPartition<Result<Write, Refusal>>> {
+        let (mut writes, mut bytes_left) = (Vec::new(), RECORDS_BYTES_MAX);
+        for (topic, partitions) in produce.batches {
+            let mut started = Vec::new();
+            for (partition, bytes) in partitions {
+                let write = match &produce.refusal {
+                    Some(refusal) => Err(Fault::Refused(refusal.clone())),
+                    None => self.start(origin, &topic, partition, &bytes, &mut bytes_left).await,
+                };
+                match write {
+                    Ok(write) => started.push((partition, Ok(write))),
+                    Err(Fault::Refused(refusal)) => started.push((partition, Err(refusal))),
+                    Err(Fault::Fatal(malformed)) => return Err(malformed),
+                }
+            }
+            writes.push((topic, started));
+        }
+        Ok(writes)
+    }
+
     async fn start(
         &self,
-        request: &Request,
+        origin: Origin<'_>,
         topic: &str,
         partition: i32,
         bytes: &Bytes,
         bytes_left: &mut usize,
     ) -> Result<Write, Fault> {
+        let Origin { request, link, has_begun } = origin;
         let client = &*request.client;
         let (mapping, batch, arrival) = self.admit(client, topic, partition, bytes)?;
         let Content { mut messages, fingerprint, memory } =
@@ -115,22 +192,33 @@ impl Producers {
         if let Some(unstored) = attempt.as_ref().and_then(Attempt::unstored) {
             messages = messages.select(unstored.iter().copied());
         }
+        let (messages, mut delivery) = match link.filter(|_| attempt.is_none()) {
+            Some(link) => {
+                let delivery = link.deliver(topic, &request.client_id, messages).await;
+                let delivery =
+                    delivery.ok_or_else(|| Error::text(Code::Terminated, "the connection has closed"))?;
+                (Arc::clone(delivery.messages()), Some(delivery))
+            }
+            None => (Arc::new(messages), None),
+        };
         let outcomes = match messages.is_empty() {
             true => None,
-            false => Some(
-                self.services
-                    .producers
-                    .begin(&client.session, &request.client_id, &mapping, messages)
-                    .await?,
-            ),
+            false => {
+                let writer = &self.services.producers;
+                Some(writer.begin(&client.session, &request.client_id, &mapping, messages, has_begun).await?)
+            }
         };
         Ok(tokio::spawn(async move {
             let outcomes = match outcomes {
                 Some(outcomes) => outcomes.await,
                 None => Vec::new(),
             };
-            drop(memory);
-            settle(&outcomes, attempt)
+            let settled = settle(&outcomes, attempt, delivery.as_ref());
+            if let Some(delivery) = &mut delivery {
+                delivery.set_outcomes(outcomes);
+            }
+            let kept = delivery.map(|delivery| (delivery, memory));
+            settled.map(|()| kept)
         }))
     }
 
@@ -142,11 +230,10 @@ impl Producers {
         partition: i32,
         bytes: &Bytes,
     ) -> Result<(Arc<KafkaMapping>, Batch, Option<Arrival>), Refusal> {
-        let refuse = |code| Refusal { code, text: None };
         let mapping = topics::writable(client, topic);
         // A topic of the same name lends the mapping its partitions. A producer may still use them after it is dropped.
         if partition < 0 {
-            return Err(refuse(mapping.err().unwrap_or(ErrorCode::UnknownTopicOrPartition)));
+            return Err(unwritable(mapping.err().unwrap_or(ErrorCode::UnknownTopicOrPartition)));
         }
         // A batch that is refused for its topic still takes its place, or the next one would be acknowledged before it.
         let is_denied = matches!(mapping, Err(ErrorCode::TopicAuthorizationFailed | ErrorCode::InvalidTopic));
@@ -154,7 +241,7 @@ impl Producers {
             let arrival = batch.sequence.and_then(|it| self.arrive(client, topic, partition, it, is_denied));
             Ok((batch, arrival.transpose()?))
         });
-        let (mapping, (batch, arrival)) = (mapping.map_err(refuse)?, arrived?);
+        let (mapping, (batch, arrival)) = (mapping.map_err(unwritable)?, arrived?);
         Ok((mapping, batch, arrival))
     }
 
@@ -176,9 +263,40 @@ impl Producers {
     }
 }
 
+/// Returns when the client has left or is about to resend. Never for `acks=0`.
+async fn given_up(link: &Link, deadline: Option<Instant>) {
+    let Some(deadline) = deadline else { return pending().await };
+    if Instant::now() < deadline && !link.is_closed() {
+        // Both results mean the same.
+        let _ = timeout_at(deadline, link.closed()).await;
+    }
+}
+
+/// Adds the remedy to the error for a name or partition that takes no records.
+fn unwritable(code: ErrorCode) -> Refusal {
+    let text = match code {
+        ErrorCode::InvalidTopic => {
+            "cannot produce to a topic: run CREATE KAFKA MAPPING, which may have the same name"
+        }
+        ErrorCode::UnknownTopicOrPartition => {
+            "no such mapping or partition: SHOW KAFKA MAPPINGS lists the mappings"
+        }
+        ErrorCode::TopicAuthorizationFailed => {
+            "producing needs a mapping with this name, and WRITE on its database"
+        }
+        _ => return Refusal { code, text: None },
+    };
+    Refusal::new(code, text)
+}
+
 /// Records what an attempt has stored, and gives the answer. A refused record is in the rejected log, and counts as stored.
-fn settle(outcomes: &[Outcome], attempt: Option<Attempt>) -> Result<(), Refusal> {
-    let is_whole_batch = attempt.as_ref().and_then(Attempt::unstored).is_none();
+fn settle(
+    outcomes: &[Outcome],
+    attempt: Option<Attempt>,
+    delivery: Option<&Delivery>,
+) -> Result<(), Refusal> {
+    let is_whole_batch = attempt.as_ref().and_then(Attempt::unstored).is_none()
+        && delivery.is_none_or(Delivery::is_whole_batch);
     if let [Outcome::Refused(error), rest @ ..] = outcomes
         && is_whole_batch
         && rest.iter().all(|outcome| matches!(outcome, Outcome::Refused(_)))
@@ -203,6 +321,7 @@ fn settle(outcomes: &[Outcome], attempt: Option<Attempt>) -> Result<(), Refusal>
 async fn finish(
     request: &Request,
     writes: ByPartition<Result<Write, Refusal>>,
+    deliveries: &mut Vec<Kept>,
 ) -> ByPartition<Result<(), Refusal>> {
     let mut results = Vec::new();
     for (topic, partitions) in writes {
@@ -216,7 +335,7 @@ async fn finish(
                 let (peer, reason) = (request.client.peer, text.as_deref().unwrap_or_default());
                 tracing::debug!(%peer, topic = topic.as_str(), ?code, reason, "a Kafka batch is not stored");
             }
-            finished.push((partition, result));
+            finished.push((partition, result.map(|kept| deliveries.extend(kept))));
         }
         results.push((topic, finished));
     }
@@ -246,8 +365,6 @@ pub(crate) fn decode(api: crate::api::Api, version: i16, body: &[u8]) -> Decoded
 
 #[cfg(test)]
 mod tests {
-    use model::Code;
-
     use super::*;
 
     #[tokio::test]
@@ -265,7 +382,7 @@ mod tests {
                 '-' => Outcome::Refused(Error::of(Code::MqttPayload)),
                 _ => Outcome::Failed(Error::of(Code::NoDiskSpace)),
             }));
-            (unstored, settle(&outcomes, Some(attempt)).map_err(|refusal| refusal.code))
+            (unstored, settle(&outcomes, Some(attempt), None).map_err(|refusal| refusal.code))
         };
         assert_eq!(send("!!!").await, (None, Err(ErrorCode::NotLeaderOrFollower)));
         assert_eq!(send("---").await, (None, Err(ErrorCode::InvalidRecord)));

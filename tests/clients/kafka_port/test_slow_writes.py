@@ -1,0 +1,85 @@
+"""Bursts and slow writes without idempotence. A stream keeps a table to 1,000 rows a second after 60,000."""
+
+import socket
+import struct
+from typing import Any
+
+import confluent_kafka
+from kafka.record.default_records import DefaultRecordBatchBuilder
+
+from kafka_port.broker import PATIENCE_S, Broker, eventually
+from kafka_port.test_produce import INVALID_RECORD, RawProducer, new_mapping, values
+
+
+def burst(settings: dict[str, Any], topic: str, count: int) -> None:
+    """Sends {"v": 0} and so on with one key, and fails unless all are acknowledged."""
+    producer = confluent_kafka.Producer(settings)
+    errors: set[Any] = set()
+    for number in range(count):
+        # The client's queue holds 100,000 records.
+        if number % 100_000 == 0:
+            assert producer.flush(PATIENCE_S) == 0
+        producer.produce(topic, b'{"v":%d}' % number, "a", on_delivery=lambda error, _: errors.add(str(error)))
+    assert producer.flush(PATIENCE_S) == 0
+    assert errors == {"None"}
+
+
+def batch(key: bytes, *records: bytes) -> bytes:
+    builder = DefaultRecordBatchBuilder(2, 0, False, -1, -1, -1, 1 << 30)
+    for offset, value in enumerate(records):
+        builder.append(offset, 0, key, value, [])
+    return bytes(builder.build())
+
+
+def add_stream(broker: Broker, name: str) -> None:
+    broker.sql(f"CREATE STREAM {name} INTO {name}.counts AS SELECT _wstart, COUNT(*) AS n FROM {name}.m INTERVAL(1d)")
+
+
+def test_a_burst_of_the_default_producer_is_stored_once_and_in_order(broker: Broker) -> None:
+    name = new_mapping(broker)
+    burst(broker.librdkafka(), name, 200_000)
+    assert values(broker, name, "a") == list(range(200_000))
+
+
+def test_a_backlog_that_outlasts_the_timeout_is_stored_once_and_in_order(broker: Broker) -> None:
+    name = new_mapping(broker)
+    assert RawProducer(broker, name).call(batch(b"first", b'{"v":0}')) == [0]
+    add_stream(broker, name)
+    burst(broker.librdkafka(request_timeout_ms=5000, socket_timeout_ms=6000, batch_num_messages=1000), name, 73_000)
+    assert values(broker, name, "a") == list(range(73_000))
+
+
+def test_an_abandoned_write_is_not_repeated_and_the_one_behind_it_never_begins(broker: Broker) -> None:
+    name = broker.new_database()
+    broker.sql(f"CREATE KAFKA MAPPING {name} INTO DATABASE {name} FORMAT LINE")
+    first, second = RawProducer(broker, name), RawProducer(broker, name)
+    assert first.call(batch(b"", b"m,t=a v=0")) == [0]
+    add_stream(broker, name)
+    count = f"SELECT COUNT(*) FROM {name}.m"
+
+    # Lines are stored first, and their response is then held back.
+    slow, behind = batch(b"", b"m,t=a v=2\n" * 8_000), batch(b"", b"m,t=b v=3")
+    first.send(batch(b"", b"m,t=a v=1\n" * 60_000), slow, behind)
+    assert first.errors(1) == [0]
+    eventually(lambda: broker.sql(count) == [[68_001]])
+    first.socket.shutdown(socket.SHUT_RDWR)
+    # The server has noticed that by the time it has answered a query.
+    assert broker.sql(count) == [[68_001]]
+
+    assert second.call(slow, behind) == [0, 0]
+    assert broker.sql(count) == [[68_002]]
+
+
+def test_a_refusal_names_its_remedy(broker: Broker) -> None:
+    name = new_mapping(broker)
+    producer = RawProducer(broker, name)
+    for key in [1, 200]:
+        producer.send(batch(struct.pack(">i", key), b'{"v":1}'), version=8)
+        response = next(producer.responses)
+        assert struct.unpack_from(">h", response, 16 + len(producer.topic)) == (INVALID_RECORD,)
+        assert b"text key" in response
+
+    broker.sql(f"CREATE TOPIC {name}_all AS DATABASE {name}")
+    producer = RawProducer(broker, f"{name}_all")
+    producer.send(batch(b"a", b"{}"), version=8)
+    assert b"CREATE KAFKA MAPPING" in next(producer.responses)
