@@ -96,16 +96,11 @@ async fn has_offset(engine: &Engine, group: &str, topic: TopicId) -> bool {
         answers.push(offsets(engine, group, topic, vgroup));
     }
     while let Some(answer) = answers.next().await {
-        if answer.is_ok_and(|offsets| has_commit(&offsets)) {
+        if answer.is_ok_and(|offsets| offsets.committed.is_some()) {
             return true;
         }
     }
     false
-}
-
-/// The start of a snapshot is an offset too, but must not keep a group whose members never commit.
-fn has_commit(stored: &GroupOffsets) -> bool {
-    stored.committed.is_some() && stored.snapshot.as_ref().is_none_or(|snapshot| !snapshot.is_unread)
 }
 
 async fn store_start(
@@ -153,23 +148,8 @@ fn missing_offset(start: ReaderStart, stored: &GroupOffsets) -> Option<Version> 
 #[cfg(test)]
 mod tests {
     use model::Epoch;
-    use vnode::SnapshotOffsets;
 
     use super::*;
-
-    #[test]
-    fn the_start_of_a_snapshot_is_no_commit() {
-        let in_snapshot = |is_unread| GroupOffsets {
-            committed: Some(Version(50)),
-            start: None,
-            log_first: Version(10),
-            log_end: Version(90),
-            snapshot: Some(SnapshotOffsets { version: Version(50), is_unread, stables_digest: 0 }),
-        };
-        assert!(!has_commit(&in_snapshot(true)));
-        assert!(has_commit(&in_snapshot(false)));
-        assert!(has_commit(&GroupOffsets { snapshot: None, ..in_snapshot(false) }));
-    }
 
     #[test]
     fn the_offset_is_never_after_the_place_where_the_next_owner_would_start() {
