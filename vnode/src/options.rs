@@ -38,6 +38,9 @@ pub trait ReaderSource: Send + Sync + fmt::Debug {
     /// Those that read `vgroup`. Does no I/O.
     fn readers(&self, vgroup: VgroupId) -> Vec<ServiceReader>;
 
+    /// Whether any node serves topics by row number. Does no I/O.
+    fn has_row_readers(&self) -> bool;
+
     /// The cluster level, also on a single node.
     fn level(&self) -> ClusterLevel;
 }

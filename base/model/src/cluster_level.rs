@@ -53,6 +53,12 @@ pub enum Feature {
     /// A Kafka mapping and a topic have the same name.
     SharedKafkaNames,
 
+    /// A vnode's checkpoint has the last message of each topic before the ends of its WAL segments.
+    TopicTails,
+
+    /// A Kafka group gets an offset that does not count as a commit, in a partition without messages.
+    ProvisionalStarts,
+
     /// Old WAL segments are compressed.
     CompressedWal,
 
@@ -87,6 +93,10 @@ impl Feature {
             Self::DenseRowNumbers => (11, "keeping Kafka offsets dense after a crash"),
 
             Self::SharedKafkaNames => (11, "a Kafka mapping with a topic's name"),
+
+            Self::TopicTails => (11, "remembering the last deleted message of a topic"),
+
+            Self::ProvisionalStarts => (11, "storing where a Kafka group has started"),
 
             Self::CompressedWal => (11, "compressing WAL segments"),
 

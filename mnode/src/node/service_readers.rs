@@ -24,6 +24,12 @@ impl ServiceReaders {
         self.0.read().state.service_readers(vgroup)
     }
 
+    /// Whether any dnode has a Kafka listener.
+    #[must_use]
+    pub fn has_kafka_listener(&self) -> bool {
+        self.0.read().state.has_kafka_listener()
+    }
+
     /// The cluster level.
     #[must_use]
     pub fn level(&self) -> ClusterLevel {

@@ -15,6 +15,7 @@ use model::{Code, DatabaseInfo, Error, Result, Version, WalOptions};
 use tokio::sync::Mutex;
 
 use super::idle_groups;
+use super::tails::TailSearch;
 use crate::blocking::blocking;
 use crate::checkpoint::{Checkpoints, holds_unread};
 use crate::holds::{Holds, ServiceHolds};
@@ -32,6 +33,7 @@ pub(crate) struct Expiry {
     checkpoints: Arc<Checkpoints>,
     unread: UnreadSearch,
     holds: Arc<Holds>,
+    tails: Arc<TailSearch>,
     /// Held during a run.
     running: Arc<Mutex<()>>,
     /// Whether the last run failed, so that a lasting failure is logged once.
@@ -46,6 +48,7 @@ impl Expiry {
         holds: Arc<Holds>,
     ) -> Arc<Self> {
         Arc::new(Self {
+            tails: TailSearch::new(unread.clone(), Arc::clone(&checkpoints)),
             replica,
             checkpoints,
             unread,
@@ -57,7 +60,7 @@ impl Expiry {
 
     /// Starts a run in the background if something is due and none is running.
     pub(super) fn start(self: &Arc<Self>) {
-        if self.due_rows().is_none() && !self.holds.is_due() {
+        if self.due_rows().is_none() && !self.holds.is_due() && !self.tails.is_due() {
             return;
         }
         let Ok(running) = Arc::clone(&self.running).try_lock_owned() else { return };
@@ -101,6 +104,7 @@ impl Expiry {
         if holds_unread(&wal) {
             self.holds.pass_hidden(self.checkpoints.expired_below(&self.replica)).await;
         }
+        self.tails.before_trim().await;
         self.sparing_readers(&wal, Box::pin(self.checkpoints.trim_log(&self.replica, period_s))).await?;
         let Replica { clock, group, .. } = &*self.replica;
         if period_s <= 0 || !self.is_paused_leader() {
@@ -118,6 +122,7 @@ impl Expiry {
     async fn expire(&self) -> Result<()> {
         let expired = self.expire_by_age().await;
         self.holds.enforce_bound().await;
+        self.tails.run_ahead().await;
         expired
     }
 
@@ -132,15 +137,17 @@ impl Expiry {
         if rows.is_none() && !has_expired_log {
             return Ok(());
         }
+        // First, so that the options are as current as they can be.
+        let searched = if has_expired_log { self.tails.before_expiry().await } else { Version::ZERO };
         let database = self.confirmed().await?;
         // The WAL comes first, because on a full disk it frees the space for the record.
         let mut log = Ok(());
         if has_expired_log {
             let wal = &database.options.wal;
             let delete: BoxFuture<'_, Result<()>> = if holds_unread(wal) {
-                Box::pin(self.holds.expire(wal, expired))
+                Box::pin(self.holds.expire(wal, expired.min(searched)))
             } else {
-                Box::pin(self.checkpoints.expire_log(&self.replica, wal))
+                Box::pin(self.checkpoints.expire_log(&self.replica, wal, searched))
             };
             log = self.sparing_readers(wal, delete).await;
         }

@@ -62,7 +62,8 @@ pub(super) async fn store(search: &UnreadSearch, passes: Vec<Pass>) -> Result<()
     for Pass { key, from, to } in passes {
         // WAL_UNREAD_PERIOD may have been in force before.
         let unread = search.replica.state.read().skip_hidden(key.0, &key.1, from, first);
-        if from >= first || search.tracker.gap_from(&key, unread, first) < first {
+        let has_lost = has_lost_row(&search.replica.state.read(), &key, first);
+        if from >= first || has_lost || search.tracker.gap_from(&key, unread, first) < first {
             continue;
         }
         let record = OffsetRecord::Pass { topic: key.0, group: key.1, from, to: to.max(first) };
@@ -73,6 +74,12 @@ pub(super) async fn store(search: &UnreadSearch, passes: Vec<Pass>) -> Result<()
             .await?;
     }
     Ok(())
+}
+
+/// An expired row is committed with an arbitrary deleted version, so only its number can tell.
+fn has_lost_row(state: &VnodeState, (topic, group): &GroupKey, first: Version) -> bool {
+    let row = state.groups.get(*topic, group).and_then(|group| group.committed.as_ref()?.row());
+    row.zip(state.deleted_tail(*topic, first)).is_some_and(|(row, tail)| row < tail.row)
 }
 
 /// Each with its committed offset.

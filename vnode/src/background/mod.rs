@@ -9,6 +9,7 @@ mod expiry;
 mod idle_groups;
 mod keep_version;
 mod maintenance;
+mod tails;
 mod task;
 
 pub(crate) use cache_loader::LastCacheLoader;

@@ -156,6 +156,15 @@ impl Checkpoints {
         Ok(installed)
     }
 
+    /// Adds the current tails to the checkpoint, so that they outlive a crash right after their segments are deleted.
+    pub(crate) async fn save_tails(&self, replica: &Replica) -> Result<()> {
+        let _jobs = self.lock().await?;
+        // Without a base, the next flush replaces the checkpoint.
+        let Some(base) = self.base() else { return Ok(()) };
+        let snapshot = Snapshot { tails: Some(replica.state.read().tails.clone()), ..Snapshot::default() };
+        self.save(Header::clone(&base), snapshot).await.map(drop)
+    }
+
     /// Saves the checkpoint with an updated manifest if some of its files are obsolete. The caller holds the lock.
     pub(super) async fn swap_manifest(&self, replica: &Replica) -> Result<()> {
         if !replica.state.read().store.has_obsolete() {

@@ -138,6 +138,7 @@ fn divide(state: &VnodeState, seal: &Seal, child: &Child) -> (Snapshot, BTreeMap
         marks: Some(Marks { shown_end: origin, keep, rows: RowNumbers::starting_at(origin) }),
         split: SplitState { origin: Some(origin), seal: None },
         passed: Passed::default(),
+        tails: None,
         groups: groups.collect(),
         topics: seal.topics.iter().map(|topic| (topic.id, Some(Arc::clone(topic)))).collect(),
         ..Snapshot::of(state, &keys)

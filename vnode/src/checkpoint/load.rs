@@ -78,6 +78,7 @@ impl Loading {
             fences,
             type_guards,
             passed,
+            tails,
             stables,
             tables,
             topics,
@@ -90,7 +91,7 @@ impl Loading {
         (state.stables, state.tables, state.topics, state.groups) = (stables, tables, topics, groups);
         (state.split, state.producers, state.fences) = (split, producers, fences);
         (state.change_ids, state.generated, state.type_guards) = (change_ids, generated, type_guards);
-        state.passed = passed;
+        (state.passed, state.tails) = (passed, tails);
         if let Some(shown_end) = shown_end {
             state.restore_shown_end(shown_end);
         }

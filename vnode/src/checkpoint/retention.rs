@@ -4,7 +4,7 @@
 //! it, and while the clock is trusted. A follower that is behind applies neither. One that cannot know or cannot catch
 //! up learns the keep version from the other replicas.
 
-use model::{Result, WalOptions};
+use model::{Result, Version, WalOptions};
 use wal::{RetainOutcome, Retention};
 
 use super::Checkpoints;
@@ -32,7 +32,7 @@ impl Checkpoints {
         let _retention = self.retention.lock().await;
         // Retention must run even if rolling fails: on a full disk, it frees the space for the new segment.
         let rolled = replica.group.roll_if_due().await;
-        rolled.and(retain(replica, by_size).await)
+        rolled.and(retain(replica, by_size, None).await)
     }
 
     /// Whether [`expire_log`](Self::expire_log) has a segment to delete.
@@ -43,8 +43,14 @@ impl Checkpoints {
             && !self.is_behind_floor(replica)
     }
 
-    /// Deletes the segments that are past the retention period, read or not, if the periods are still the confirmed ones.
-    pub(crate) async fn expire_log(&self, replica: &Replica, confirmed: &WalOptions) -> Result<()> {
+    /// Deletes the segments before `below` that are past the retention period, read or not, if the periods are still the
+    /// confirmed ones.
+    pub(crate) async fn expire_log(
+        &self,
+        replica: &Replica,
+        confirmed: &WalOptions,
+        below: Version,
+    ) -> Result<()> {
         let _retention = self.retention.lock().await;
         let unread_period_s = replica.database().options.wal.unread_period_s;
         if self.is_behind_floor(replica) || unread_period_s != confirmed.unread_period_s {
@@ -52,7 +58,7 @@ impl Checkpoints {
         }
         let retention = if_confirmed(self.wal_retention(replica), confirmed.retention_period_s);
         update_keep_version(replica);
-        retain(replica, retention).await
+        retain(replica, retention, Some(below)).await
     }
 
     /// Like [`expire_log`](Self::expire_log), but ignores the keep version and the holds of groups without an owner.
@@ -108,12 +114,13 @@ pub(super) fn update_keep_version(replica: &Replica) {
 
 /// Deletes the segments that neither this replica holds, nor one whose log reaches further. Heartbeats alone do not show that:
 /// they are late, a deposed leader trusts itself, and a replica on a full disk deletes while it is behind.
-async fn retain(replica: &Replica, retention: Retention) -> Result<()> {
+async fn retain(replica: &Replica, retention: Retention, below: Option<Version>) -> Result<()> {
     if replica.authority.is_some() && !replica.group.has_expired(retention) {
         return Ok(());
     }
     let Some(hold) = confirmed_hold(replica).await else { return Ok(()) };
-    note_deleted(replica, replica.group.retain_below(hold.from, retention).await?);
+    let below = hold.from.into_iter().chain(below).min();
+    note_deleted(replica, replica.group.retain_below(below, retention).await?);
     Ok(())
 }
 

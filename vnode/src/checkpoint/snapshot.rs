@@ -8,7 +8,7 @@ use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
 use crate::record::TopicDefinition;
 use crate::state::{
     ChangeIds, Dirty, Fences, GeneratedTimes, GroupKey, GroupState, KeepVersion, Packed, Passed, Producers,
-    RowNumbers, SplitState, StableEntry, TypeGuards, VnodeState,
+    RowNumbers, SplitState, StableEntry, Tails, TypeGuards, VnodeState,
 };
 use crate::store::Manifest;
 
@@ -88,6 +88,8 @@ pub(crate) struct Snapshot {
     pub(crate) type_guards: Option<TypeGuards>,
     /// The default leaves those of the checkpoint before, which stay true.
     pub(crate) passed: Passed,
+    /// `None` leaves those of the checkpoint before.
+    pub(crate) tails: Option<Tails>,
     pub(crate) tables: ChangedTables,
     pub(crate) stables: Changes<TableUid, StableEntry>,
     pub(crate) schemas: Changes<(TableUid, SchemaVersion), Arc<TableSchema>>,
@@ -122,6 +124,7 @@ impl Snapshot {
             fences: state.fences.clone(),
             type_guards: Some(state.type_guards.clone()),
             passed: state.passed.clone(),
+            tails: Some(state.tails.clone()),
             tables: ChangedTables::of(state, &dirty.tables),
             stables: dirty.stables.iter().map(|uid| (*uid, state.stables.entry(*uid).cloned())).collect(),
             schemas: dirty.schemas.iter().map(schema).collect(),

@@ -17,7 +17,7 @@ use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
 use crate::state::{
     ChangeIds, Fences, GeneratedTimes, Groups, KeepVersion, Passed, Producers, RowNumbers, SplitState,
-    Stables, Tables, TablesLoader, Topics, TypeGuards,
+    Stables, Tables, TablesLoader, Tails, Topics, TypeGuards,
 };
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
@@ -42,6 +42,7 @@ const GENERATED_KEY: &str = "generated";
 const FENCES_KEY: &str = "fences";
 const TYPE_GUARDS_KEY: &str = "type_guards";
 const PASSED_KEY: &str = "passed";
+const TAILS_KEY: &str = "tails";
 
 /// Everything in a checkpoint, decoded.
 #[derive(Debug)]
@@ -58,6 +59,7 @@ pub(crate) struct Contents {
     pub(super) fences: Fences,
     pub(super) type_guards: TypeGuards,
     pub(super) passed: Passed,
+    pub(super) tails: Tails,
     pub(super) stables: Stables,
     pub(super) tables: Tables,
     pub(super) topics: Topics,
@@ -117,6 +119,7 @@ impl Reader {
             fences: self.header_entry(FENCES_KEY)?.unwrap_or_default(),
             type_guards: self.header_entry(TYPE_GUARDS_KEY)?.unwrap_or_default(),
             passed: self.header_entry(PASSED_KEY)?.unwrap_or_default(),
+            tails: self.header_entry(TAILS_KEY)?.unwrap_or_default(),
             stables,
             tables: tables.finish(),
             topics,
@@ -177,6 +180,9 @@ pub(super) fn write(database: &Database, header: &Header, snapshot: &Snapshot) -
     }
     if snapshot.passed != Passed::default() {
         put(&write, HEADER, [(PASSED_KEY, Some(&snapshot.passed))])?;
+    }
+    if let Some(tails) = &snapshot.tails {
+        put(&write, HEADER, [(TAILS_KEY, Some(tails).filter(|tails| !tails.topics.is_empty()))])?;
     }
     if snapshot.fences != Fences::default() {
         put(&write, HEADER, [(FENCES_KEY, Some(&snapshot.fences))])?;

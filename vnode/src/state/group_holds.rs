@@ -6,7 +6,7 @@
 use model::{TopicId, Version};
 
 use super::{GroupPass, GroupState, VnodeState};
-use crate::record::PassedGroup;
+use crate::record::{PassedGroup, TopicMeta};
 
 /// The position of a group that has committed, here or in the parent of a split.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +96,7 @@ impl VnodeState {
         GroupHold::of(self.groups.get(topic, group)?, definition_version, self.split.origin)
     }
 
-    /// Moves a group's `position` past the records before `first` that are logged as hidden.
+    /// Moves a group's `position` past the records before `first` that are known to be hidden.
     pub(crate) fn skip_hidden(
         &self,
         topic: TopicId,
@@ -104,8 +104,27 @@ impl VnodeState {
         position: Version,
         first: Version,
     ) -> Version {
+        if position < first && self.is_in_deleted_tail(topic, group, position, first) == Some(true) {
+            return first;
+        }
         let Some(hold) = self.group_hold(topic, group).filter(|_| position < first) else { return position };
         skip(hold.pass, position, hold.row.filter(|_| position == hold.resume)).min(first)
+    }
+
+    /// Whether a group has committed a row at `position` that follows the last deleted message. Tails know nothing of
+    /// events, which a native consumer could miss.
+    fn is_in_deleted_tail(
+        &self,
+        topic: TopicId,
+        group: &str,
+        position: Version,
+        first: Version,
+    ) -> Option<bool> {
+        self.topics.get(topic).filter(|topic| topic.meta == TopicMeta::Without)?;
+        let committed =
+            self.groups.get(topic, group)?.committed.as_ref().filter(|it| it.offset == position)?;
+        let tail = self.deleted_tail(topic, first)?;
+        Some(committed.rows.as_ref()?.row.map_or(tail.from <= position, |row| tail.row <= row))
     }
 
     pub(super) fn apply_group_passes(&mut self, passes: Vec<PassedGroup>) {

@@ -21,6 +21,7 @@ mod snapshots;
 mod split;
 mod stables;
 mod tables;
+mod tails;
 mod topics;
 mod type_guards;
 
@@ -65,6 +66,7 @@ pub(crate) use split::{Seal, SealedGroup, SplitState};
 pub use stables::{StableEntry, Stables};
 pub(crate) use tables::{Matching, Packed, TablesLoader, Zone};
 pub use tables::{OlderTags, TableAt, TableEntry, TableKey, Tables, TagsAt};
+pub(crate) use tails::{Tail, Tails, TopicTails};
 pub use topics::Topics;
 pub(crate) use type_guards::{TypeGuards, TypeWatch};
 
@@ -102,6 +104,8 @@ pub struct VnodeState {
     pub(crate) checks: Checks,
     pub(crate) type_guards: TypeGuards,
     pub(crate) passed: Passed,
+    /// Not replicated.
+    pub(crate) tails: Tails,
     type_watches: Vec<Weak<TypeWatch>>,
     /// Apply requests flushes itself, because a follower has no writers.
     pub(crate) flush_trigger: Arc<FlushTrigger>,
@@ -139,6 +143,7 @@ impl VnodeState {
             checks: Checks::default(),
             type_guards: TypeGuards::default(),
             passed: Passed::default(),
+            tails: Tails::default(),
             type_watches: Vec::new(),
             flush_trigger: Arc::default(),
             applied,
@@ -476,12 +481,14 @@ impl VnodeState {
             TopicRecord::Drop(id) => {
                 self.topics.drop(id);
                 self.groups.drop_topic(id);
+                self.tails.topics.remove(&id);
             }
         }
     }
 
     /// Forgets what only records before `first`, the first version kept, needed.
     pub(crate) fn prune(&mut self, first: Version) {
+        self.prune_tails(first);
         let first = self.checks.oldest().map_or(first, |oldest| oldest.min(first));
         for uid in self.stables.prune(first) {
             self.dirty.owner_gone(uid);

@@ -41,6 +41,7 @@ mod since;
 mod split;
 mod streams;
 mod tags;
+mod tails;
 mod together;
 mod unread;
 mod wire;

@@ -253,6 +253,10 @@ impl ReaderSource for PreviousLevel {
         Vec::new()
     }
 
+    fn has_row_readers(&self) -> bool {
+        true
+    }
+
     fn level(&self) -> ClusterLevel {
         ClusterLevel::PREVIOUS
     }

@@ -20,6 +20,10 @@ impl ReaderSource for Listed {
         self.0.lock().clone()
     }
 
+    fn has_row_readers(&self) -> bool {
+        false
+    }
+
     fn level(&self) -> ClusterLevel {
         self.1
     }

@@ -21,7 +21,10 @@ impl Vnode {
     #[must_use]
     pub fn committed_groups(&self) -> Vec<(TopicId, String)> {
         let state = self.replica.state.read();
-        let groups = state.groups.iter().filter(|(_, _, held)| held.committed.is_some());
+        let groups = state
+            .groups
+            .iter()
+            .filter(|(_, _, held)| held.committed.as_ref().is_some_and(|last| !last.is_provisional()));
         groups.map(|(topic, group, _)| (topic, group.to_owned())).collect()
     }
 
@@ -38,7 +41,7 @@ impl Vnode {
             let (topic, group) = (request.topic, request.group.clone());
             let found = self.find_row(RowSearch::Number(request.row.min(self.next_row()))).await?;
             let mut offset = found.version;
-            if found.is_trimmed {
+            if found.is_trimmed && !self.hides_deleted_rows(topic, request.row) {
                 // The row's version is unknown. A deleted one makes the group's loss show as a gap.
                 let GroupOffsets { committed, log_first, .. } = self.offsets(topic, &group);
                 let deleted = log_first.prev().unwrap_or_default();
@@ -53,6 +56,7 @@ impl Vnode {
     }
 
     /// The row at which a group resumes: the committed one, or else the first at or after its committed offset or start.
+    /// It is a deleted row exactly if the group may have lost a message.
     ///
     /// # Errors
     /// [`Code::SnapshotUnfinished`] if the group has yet to read stored rows, which have no numbers; WAL errors.
@@ -73,13 +77,46 @@ impl Vnode {
             }
             let rows = committed.and_then(|committed| committed.rows);
             let row = match rows.as_ref().and_then(|rows| rows.row) {
-                Some(row) => self.skip_hidden_rows(topic, group, row).await?,
-                None => self.find_row(RowSearch::Version(version)).await?.number,
+                Some(row) => {
+                    let row = self.skip_hidden_rows(topic, group, row).await?;
+                    self.skip_deleted_rows(topic, row).await?
+                }
+                None => self.row_at(topic, group, version).await?,
             };
             let is_row_commit = rows.as_ref().is_some_and(|rows| rows.row.is_some());
             let row = if is_row_commit { self.serve_resume_row(row).await? } else { row };
             Ok(Some(RowOffset { row, metadata: rows.map(|rows| rows.metadata).unwrap_or_default() }))
         })
+    }
+
+    /// The row for a group that resumes at `version`. After a loss it is a deleted one, so that the group's reader fails.
+    async fn row_at(&self, topic: TopicId, group: &str, version: Version) -> Result<u64> {
+        let found = self.find_row(RowSearch::Version(version)).await?;
+        if !found.is_trimmed {
+            return Ok(found.number);
+        }
+        self.refresh_tracker();
+        let first = self.replica.group.log().first_version();
+        let unread = self.replica.state.read().skip_hidden(topic, group, version, first);
+        let unread = self.tracker.gap_from(&(topic, group.to_owned()), unread, first);
+        let state = self.replica.state.read();
+        let tail = state.deleted_tail(topic, first);
+        if unread >= first.min(state.rows.data_end()) || tail.is_some_and(|tail| tail.from <= unread) {
+            return Ok(found.number);
+        }
+        let readable = state.rows.skip_back(found.bounds.first).min(tail.map_or(u64::MAX, |tail| tail.row));
+        Ok(readable.checked_sub(1).unwrap_or(found.number))
+    }
+
+    /// Moves a row past deleted ones that the topic hides. Sarama resets an offset that is before the first one.
+    async fn skip_deleted_rows(&self, topic: TopicId, row: u64) -> Result<u64> {
+        let first = self.find_row(RowSearch::First).await?.number;
+        Ok(if row < first && self.hides_deleted_rows(topic, row) { first } else { row })
+    }
+
+    fn hides_deleted_rows(&self, topic: TopicId, row: u64) -> bool {
+        let first = self.replica.group.log().first_version();
+        self.replica.state.read().hides_deleted_rows(topic, row, first)
     }
 
     /// Moves a committed row past the rows that retention does not keep for the group, unless it has lost a message too.

@@ -21,6 +21,10 @@ impl ReaderSource for MetadataReaders {
         self.0.read().as_ref().map_or_else(Vec::new, |readers| readers.of(vgroup))
     }
 
+    fn has_row_readers(&self) -> bool {
+        self.0.read().as_ref().is_some_and(ServiceReaders::has_kafka_listener)
+    }
+
     fn level(&self) -> ClusterLevel {
         self.0.read().as_ref().map_or(ClusterLevel::PREVIOUS, ServiceReaders::level)
     }

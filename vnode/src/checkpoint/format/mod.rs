@@ -10,7 +10,7 @@ use super::Header;
 use crate::record::TopicDefinition;
 use crate::state::{
     ChangeIds, Fences, GeneratedTimes, GroupState, KeepVersion, Passed, Producers, RowNumbers, SplitState,
-    StableEntry, TableEntry, TypeGuards,
+    StableEntry, TableEntry, Tails, TypeGuards,
 };
 
 /// The format that this version writes. All values of a file have the same format.
@@ -68,6 +68,7 @@ entry!(RowNumbers, pb::RowNumbers);
 entry!(Fences, pb::Fences);
 entry!(TypeGuards, pb::TypeGuards);
 entry!(Passed, pb::Passed);
+entry!(Tails, pb::Tails);
 
 #[cfg(test)]
 mod tests {
@@ -96,6 +97,7 @@ mod tests {
                 "GeneratedTimes" => check::<GeneratedTimes>(&golden),
                 "TypeGuards" => check::<TypeGuards>(&golden),
                 "Passed" => check::<Passed>(&golden),
+                "Tails" => check::<Tails>(&golden),
                 "RowNumbers" => check::<RowNumbers>(&golden),
                 "Fences" => check::<Fences>(&golden),
                 other => panic!("unknown type {other}"),

@@ -3,9 +3,10 @@
 //! A row's number is the first number of its record plus its position in the record's blocks, before any filter. It
 //! therefore depends neither on the topic nor on the replica. `search` finds the record of a number, `scan` reads
 //! records from there, and `collect` applies the topic to many of them at once. `rest` checks a record that a group
-//! has read in part.
+//! has read in part, and `last` finds the last message of a range.
 
 mod collect;
+mod last;
 mod rest;
 mod scan;
 mod search;
@@ -79,7 +80,7 @@ impl NumberedReader {
     /// super table was dropped. A number that the counter has jumped over continues at the next row. Cancel safe.
     ///
     /// # Errors
-    /// [`Code::OffsetOutOfRange`] if `from` is beyond the end, or retention has deleted a row from there on;
+    /// [`Code::OffsetOutOfRange`] if `from` is beyond the end, or retention may have deleted a message from there on;
     /// [`Code::TopicNotExist`]; [`Code::NotLeader`]; [`Code::ShuttingDown`]; I/O errors and WAL corruption.
     #[inline(never)]
     pub fn read(&mut self, request: RowRequest) -> BoxFuture<'_, Result<RowBatch>> {
@@ -137,13 +138,14 @@ impl NumberedReader {
         Ok(Some(RowBatch { blocks, next, bounds, has_table: view.has_table }))
     }
 
-    /// A retained version before which no row has the number `from` or a higher one.
+    /// A retained version before which no message has the number `from` or a higher one.
     async fn locate(&mut self, from: u64, retained: Version) -> Result<Version> {
         if let Some(version) = self.scanner.version_of(from).filter(|version| *version >= retained) {
             return Ok(version);
         }
         let found = find_row(&self.replica, &self.tracker, RowSearch::Number(from)).await?;
-        if found.is_trimmed {
+        let first = self.replica.group.log().first_version();
+        if found.is_trimmed && !self.replica.state.read().hides_deleted_rows(self.topic, from, first) {
             return Err(search::out_of_range(&self.replica, from, found.bounds));
         }
         Ok(found.version)
