@@ -49,6 +49,12 @@ fn groups() {
 
 #[test]
 #[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
+fn keeping_the_place() {
+    run("test_place.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn producing() {
     run("test_produce.py");
 }
