@@ -4,10 +4,13 @@ import json
 import time
 from abc import ABC, abstractmethod
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
+import confluent_kafka
 import pytest
 from websockets.sync.client import connect
 
+from clients import kafka_settings
 from cluster import Cluster
 from nodes import NEW, OLD, PASSWORD, USER, Dnode, Release, SqlError
 from waiting import PATIENCE_S, eventually, note, wait_until
@@ -171,6 +174,49 @@ class DenseOffsets(Behavior):
         [node] = self.cluster.vgroup_leaders("dense").values()
         wait_until("the limit is stored", (node.data / f"vnode/{self.vgroup}/served-limit").exists)
         self.cluster.sql("DROP DATABASE dense")
+
+
+class KafkaPlace(Behavior):
+    """A quiet topic, in a database that keeps nothing for its readers."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE quiet VGROUPS 1 REPLICA 3 WAL_RETENTION_PERIOD 1")
+        cluster.sql("CREATE TABLE quiet.t (ts TIMESTAMP, n INT)")
+        cluster.sql("CREATE TOPIC quiet AS SELECT n FROM quiet.t WHERE n > 0")
+
+    def consumer(self, reset: str) -> closing:
+        settings = {"group.id": "quiet", "enable.auto.commit": False, "auto.offset.reset": reset}
+        return closing(confluent_kafka.Consumer(kafka_settings(self.cluster.nodes[0]) | settings))
+
+    def has_start(self) -> bool:
+        return any(row["committed"] for row in self.cluster.sql("SHOW SUBSCRIPTIONS LIKE 'quiet'"))
+
+    def join(self, consumer: confluent_kafka.Consumer) -> None:
+        consumer.subscribe(["quiet"])
+        wait_until("the member has its partition", lambda: consumer.poll(0.1) is None and consumer.assignment())
+
+    def assert_old(self) -> None:
+        with self.consumer("latest") as consumer:
+            self.join(consumer)
+            assert not self.has_start()
+
+    def assert_new(self) -> None:
+        cluster = self.cluster
+        with self.consumer("latest") as consumer:
+            self.join(consumer)
+            wait_until("the group has a start", self.has_start)
+
+        with self.consumer("error") as consumer:
+            partition = confluent_kafka.TopicPartition("quiet", 0)
+            _, partition.offset = consumer.get_watermark_offsets(partition, PATIENCE_S)
+            cluster.sql("INSERT INTO quiet.t VALUES (now, 0)")
+            cluster.sql("FLUSH DATABASE quiet")
+            wait_until("the row expires", lambda: consumer.get_watermark_offsets(partition)[0] > partition.offset)
+            cluster.sql("INSERT INTO quiet.t VALUES (now, 1)")
+            consumer.assign([partition])
+            message = consumer.poll(PATIENCE_S)
+            assert message.error() is None and json.loads(message.value()) == {"n": 1}
 
 
 class DefaultUnreadPeriod(Behavior):
@@ -346,6 +392,7 @@ BEHAVIORS: list[type[Behavior]] = [
     Compression,
     Replay,
     DenseOffsets,
+    KafkaPlace,
     DefaultUnreadPeriod,
     EmptyGroup,
     SharedKafkaName,
