@@ -80,6 +80,16 @@ async fn a_binary_key_creates_no_table() {
 }
 
 #[tokio::test]
+async fn a_binary_key_creates_no_table_with_an_ambiguous_name() {
+    let f = Fixture::new().await;
+    f.sql("CREATE KAFKA MAPPING k INTO d.m TABLE 't_${key}_${header.site}' COLUMNS (*)").await;
+    let batch = [Some("a_b"), Some("\0_b")].map(|key| (key, r#"{"v":1}"#));
+    assert_eq!(marks(&f.produce(&f.root, &batch).await.unwrap().await), "+-");
+    assert_eq!(f.sql("SELECT tbname FROM m").await, ["t_a_b_north"]);
+    assert!(!f.sql("SHOW TABLES").await.concat().contains('\0'));
+}
+
+#[tokio::test]
 async fn each_batch_needs_write_in_both_formats() {
     let f = Fixture::new().await;
     let user = log_in(&f.engine, "u", PASSWORD).await;
