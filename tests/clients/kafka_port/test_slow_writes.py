@@ -27,7 +27,7 @@ def burst(settings: dict[str, Any], topic: str, count: int) -> None:
 def batch(key: bytes, *records: bytes) -> bytes:
     builder = DefaultRecordBatchBuilder(2, 0, False, -1, -1, -1, 1 << 30)
     for offset, value in enumerate(records):
-        builder.append(offset, 0, key, value, [])
+        builder.append(offset, 1, key, value, [])
     return bytes(builder.build())
 
 
@@ -49,7 +49,16 @@ def test_a_backlog_that_outlasts_the_timeout_is_stored_once_and_in_order(broker:
     assert values(broker, name, "a") == list(range(73_000))
 
 
-def test_an_abandoned_write_is_not_repeated_and_the_one_behind_it_never_begins(broker: Broker) -> None:
+def test_a_producer_that_leaves_without_waiting_loses_nothing(broker: Broker) -> None:
+    name = new_mapping(broker)
+    producer = RawProducer(broker, name)
+    producer.send(*[batch(b"a", b'{"v":1}')] * 20)
+    producer.socket.shutdown(socket.SHUT_WR)
+    assert producer.errors(20) == [0] * 20
+    assert values(broker, name, "a") == [1] * 20
+
+
+def test_abandoned_writes_are_not_repeated(broker: Broker) -> None:
     name = broker.new_database()
     broker.sql(f"CREATE KAFKA MAPPING {name} INTO DATABASE {name} FORMAT LINE")
     first, second = RawProducer(broker, name), RawProducer(broker, name)

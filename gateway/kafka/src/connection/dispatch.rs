@@ -70,9 +70,7 @@ pub(super) async fn serve(shared: &Shared, client: &Arc<Client>, socket: &mut So
     };
     let Err(end) = connection.answer_all().await;
     while_watching(link, connection.input.discard(), connection.pipeline.finish()).await;
-    let has_left = link.is_closed();
-    link.close();
-    if has_left && matches!(end, End::Overdue) { End::Closed } else { end }
+    if link.is_closed() && matches!(end, End::Overdue) { End::Closed } else { end }
 }
 
 impl Connection<'_> {
@@ -168,10 +166,12 @@ impl Connection<'_> {
         let deadline = produce.patience.map(|patience| self.input.sent_after() + patience);
         self.deadline = deadline;
         let (shared, link) = (self.shared, self.link);
+        link.received(deadline);
         let begin = async move {
             shared.producers.begin((request, produce), response, link, deadline).await?.ok_or(End::Overdue)
         };
-        while_watching(link, self.input.read_ahead(&shared.engine, deadline), self.pipeline.add(begin)).await
+        let has_left = self.input.read_ahead(&shared.engine, deadline);
+        while_watching(link, has_left, self.pipeline.add(begin)).await
     }
 
     /// Waits until every write has been answered.

@@ -86,17 +86,14 @@ impl<'a> Pipeline<'a> {
         let Answer { response, deliveries } = answer;
         let sent = match response {
             _ if self.has_failed => Err(End::Closed),
-            // The socket would take it, and the records would count as acknowledged.
-            Some(response) if self.link.is_closed() && !response.buffer.is_empty() => Err(End::Closed),
             Some(response) => self.output.send(response).await,
             None => Err(Error::text(Code::Terminated, "a write with acks=0 has failed").into()),
         };
         self.has_failed = sent.is_err();
         if self.has_failed {
             self.link.close();
-        } else {
-            deliveries.into_iter().for_each(|(delivery, _memory)| delivery.acknowledge());
         }
+        self.link.answered(deliveries.into_iter().map(|(delivery, _memory)| delivery));
         sent
     }
 }

@@ -22,8 +22,8 @@ use bytes::Bytes;
 use engine::RequestMemory;
 use futures::future::BoxFuture;
 use mnode::KafkaMapping;
+use model::Error;
 use model::source_pack::Outcome;
-use model::{Code, Error};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use services::Services;
@@ -95,7 +95,7 @@ impl Producers {
     }
 
     /// Fixes the order of a request's rows, and returns the future of its answer. Returns `None`, and stores nothing, if the
-    /// `deadline` passes or the connection closes before the first row is queued. `acks=0` has no deadline.
+    /// `deadline` passes or the client gives up before the first row is queued. `acks=0` has no deadline.
     pub async fn begin(
         &self,
         (request, produce): (Request, Produce),
@@ -195,8 +195,6 @@ impl Producers {
         let (messages, mut delivery) = match link.filter(|_| attempt.is_none()) {
             Some(link) => {
                 let delivery = link.deliver(topic, &request.client_id, messages).await;
-                let delivery =
-                    delivery.ok_or_else(|| Error::text(Code::Terminated, "the connection has closed"))?;
                 (Arc::clone(delivery.messages()), Some(delivery))
             }
             None => (Arc::new(messages), None),
@@ -263,12 +261,12 @@ impl Producers {
     }
 }
 
-/// Returns when the client has left or is about to resend. Never for `acks=0`.
+/// Returns when the client is about to resend. Never for `acks=0`.
 async fn given_up(link: &Link, deadline: Option<Instant>) {
     let Some(deadline) = deadline else { return pending().await };
-    if Instant::now() < deadline && !link.is_closed() {
+    if Instant::now() < deadline && !link.has_given_up() {
         // Both results mean the same.
-        let _ = timeout_at(deadline, link.closed()).await;
+        let _ = timeout_at(deadline, link.given_up()).await;
     }
 }
 
@@ -365,6 +363,8 @@ pub(crate) fn decode(api: crate::api::Api, version: i16, body: &[u8]) -> Decoded
 
 #[cfg(test)]
 mod tests {
+    use model::Code;
+
     use super::*;
 
     #[tokio::test]

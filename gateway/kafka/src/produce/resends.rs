@@ -3,12 +3,13 @@
 //! A record can be stored although its producer is never told: the connection has closed during a slow write, or another
 //! record of the batch has failed. Each such record then stands for one later record with the same timestamp and content from
 //! the same sender. So every acknowledged record has a row of its own, even if equal records are no resends.
+//! A record without a timestamp is never recognized, because a later reading with the same value would look the same.
 
 #[cfg(test)]
 mod tests;
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasher as _, Hash as _, Hasher as _, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -38,30 +39,42 @@ struct State {
     /// The distinct fingerprints of all senders.
     records: usize,
     swept_at: Option<Instant>,
+    /// Numbers the links in the order in which they close.
+    closed_links: u64,
 }
 
 /// The user, the host and the topic.
 type Key = (Arc<str>, IpAddr, String);
-/// Each [`Delivery`] to one topic on one connection holds a receiver.
-type Writes = watch::Sender<()>;
+/// The number of a closed [`Link`], and a channel that closes when its writes have ended.
+type Abandoned = (u64, watch::Receiver<()>);
 
 #[derive(Default)]
 struct Unacknowledged {
-    /// Of connections that have closed.
-    writes: Vec<Writes>,
+    links: Vec<Abandoned>,
     /// How many stored records have each fingerprint.
     counts: HashMap<u64, usize>,
     added_at: Option<Instant>,
 }
 
-/// The producers' side of one connection.
+/// The producers' side of one connection. Drop it once its writes have ended.
 pub(crate) struct Link {
     resends: Arc<Resends>,
     user: Arc<str>,
     host: IpAddr,
-    /// By topic.
-    writes: Mutex<BTreeMap<String, Writes>>,
-    is_closed: watch::Sender<bool>,
+    state: Mutex<LinkState>,
+    has_given_up: watch::Sender<bool>,
+    alive: watch::Sender<()>,
+}
+
+#[derive(Default)]
+struct LinkState {
+    /// Set when it closes.
+    number: Option<u64>,
+    /// Of the Produce requests that are not answered, oldest first.
+    deadlines: VecDeque<Option<Instant>>,
+    /// For each topic that it has written to, the records whose answer came after it closed. Its own later records are no
+    /// resends of these.
+    topics: BTreeMap<String, Vec<u64>>,
 }
 
 /// A batch whose producer has not been told that it is stored. If it is dropped, its stored records await their resend.
@@ -75,23 +88,26 @@ pub(crate) struct Delivery {
     messages: Arc<Messages>,
     /// One for each of `messages`, once their write has ended.
     outcomes: Vec<Outcome>,
-    _write: watch::Receiver<()>,
 }
 
 impl Resends {
     pub fn link(self: &Arc<Self>, user: Arc<str>, host: IpAddr) -> Link {
-        let is_closed = watch::Sender::new(false);
-        Link { resends: Arc::clone(self), user, host, writes: Mutex::default(), is_closed }
+        let (has_given_up, alive) = (watch::Sender::new(false), watch::Sender::new(()));
+        Link { resends: Arc::clone(self), user, host, state: Mutex::default(), has_given_up, alive }
     }
 
     /// `None` if the sender has nothing unacknowledged.
-    fn abandoned_writes(&self, key: &Key) -> Option<Vec<Writes>> {
+    fn abandoned_links(&self, key: &Key) -> Option<Vec<Abandoned>> {
         let mut state = self.state.lock();
         if state.senders.is_empty() {
             return None;
         }
         state.sweep(Instant::now());
-        state.senders.get(key).map(|sender| sender.writes.clone())
+        state.senders.get(key).map(|sender| sender.links.clone())
+    }
+
+    fn has_records(&self, key: &Key) -> bool {
+        self.state.lock().senders.get(key).is_some_and(|sender| !sender.counts.is_empty())
     }
 
     /// Of all that a mapping can read.
@@ -146,9 +162,9 @@ impl State {
             return;
         }
         self.senders.retain(|_, sender| {
-            sender.writes.retain(|writes| !writes.is_closed());
+            sender.links.retain(|(_, alive)| alive.has_changed().is_ok());
             let is_recent = sender.added_at.is_some_and(|added_at| now < added_at + KEPT);
-            !sender.writes.is_empty() || (is_recent && !sender.counts.is_empty())
+            !sender.links.is_empty() || (is_recent && !sender.counts.is_empty())
         });
         self.records = self.senders.values().map(|sender| sender.counts.len()).sum();
         self.swept_at = Some(now);
@@ -156,54 +172,113 @@ impl State {
 }
 
 impl Link {
-    /// Says that no further response reaches the client. Its resends then wait for the writes in progress.
+    /// Says that no further response may reach the client. Its resends then wait until this is dropped.
+    ///
+    /// A client that leaves while a response is overdue resends all its requests. Any other may have exited, so the
+    /// requests that it has sent are still stored.
     pub fn close(&self) {
-        self.is_closed.send_replace(true);
-        let all = std::mem::take(&mut *self.writes.lock());
-        for (topic, writes) in all.into_iter().filter(|(_, writes)| !writes.is_closed()) {
-            let key = (Arc::clone(&self.user), self.host, topic);
-            self.resends.state.lock().senders.entry(key).or_default().writes.push(writes);
+        let mut state = self.state.lock();
+        if state.number.is_some() {
+            return;
+        }
+        let mut all = self.resends.state.lock();
+        all.closed_links += 1;
+        let number = all.closed_links;
+        state.number = Some(number);
+        for topic in state.topics.keys() {
+            self.abandon(&mut all, topic, number);
+        }
+        if state.deadlines.iter().flatten().any(|deadline| *deadline <= Instant::now()) {
+            self.has_given_up.send_replace(true);
         }
     }
 
     pub fn is_closed(&self) -> bool {
-        *self.is_closed.borrow()
+        self.state.lock().number.is_some()
     }
 
-    pub(super) async fn closed(&self) {
+    /// Notes a Produce request.
+    pub fn received(&self, deadline: Option<Instant>) {
+        self.state.lock().deadlines.push_back(deadline);
+    }
+
+    /// Ends the oldest such request. Unless this has closed, its response has been sent.
+    pub fn answered(&self, deliveries: impl IntoIterator<Item = Delivery>) {
+        let mut state = self.state.lock();
+        state.deadlines.pop_front();
+        let is_closed = state.number.is_some();
+        for mut delivery in deliveries {
+            if is_closed && let Some(stored) = state.topics.get_mut(&delivery.key.2) {
+                let room = RECORDS_MAX.saturating_sub(stored.len());
+                stored.extend(delivery.fingerprints().into_iter().take(room));
+            }
+            delivery.recognized.clear();
+            delivery.outcomes.clear();
+        }
+    }
+
+    pub(super) fn has_given_up(&self) -> bool {
+        *self.has_given_up.borrow()
+    }
+
+    pub(super) async fn given_up(&self) {
         // This holds the sender, so the channel stays open.
-        let _ = self.is_closed.subscribe().wait_for(|is_closed| *is_closed).await;
+        let _ = self.has_given_up.subscribe().wait_for(|has_given_up| *has_given_up).await;
     }
 
-    /// Waits for the sender's abandoned writes, and leaves out the records that are stored already. `None` if the
-    /// connection has closed.
-    pub(super) async fn deliver(
-        &self,
-        topic: &str,
-        client_id: &str,
-        mut messages: Messages,
-    ) -> Option<Delivery> {
-        let (resends, mut recognized) = (Arc::clone(&self.resends), Vec::new());
-        let key = (Arc::clone(&self.user), self.host, topic.to_owned());
-        // A closed connection would wait for its own request.
-        let abandoned = if self.is_closed() { None } else { resends.abandoned_writes(&key) };
-        for writes in abandoned.as_deref().unwrap_or_default() {
-            writes.closed().await;
-        }
-        if self.is_closed() {
-            return None;
-        }
-        if abandoned.is_some() {
-            let all =
-                Vec::from_iter((0..messages.len()).map(|at| resends.fingerprint(client_id, &messages, at)));
-            let (taken, others) = resends.state.lock().take(&key, all);
-            if !taken.is_empty() {
-                (recognized, messages) = (taken, messages.select(others));
+    /// Waits for the sender's abandoned writes, and leaves out the records that are stored already.
+    pub(super) async fn deliver(&self, topic: &str, client_id: &str, mut messages: Messages) -> Delivery {
+        let (resends, key, mut recognized) = (Arc::clone(&self.resends), self.key(topic), Vec::new());
+        let own = self.add_topic(topic);
+        if let Some(links) = resends.abandoned_links(&key) {
+            for (number, mut alive) in links {
+                // Only for those that closed earlier, so that no two wait for each other.
+                if own.is_none_or(|own| number < own) {
+                    // Nothing is sent, so this returns when the channel closes.
+                    let _ = alive.changed().await;
+                }
+            }
+            if resends.has_records(&key) {
+                let all = Vec::from_iter(
+                    (0..messages.len()).map(|at| resends.fingerprint(client_id, &messages, at)),
+                );
+                let (taken, others) = resends.state.lock().take(&key, all);
+                if !taken.is_empty() {
+                    (recognized, messages) = (taken, messages.select(others));
+                }
             }
         }
-        let write = self.writes.lock().entry(topic.to_owned()).or_insert_with(|| Writes::new(())).subscribe();
         let (client_id, messages) = (client_id.to_owned(), Arc::new(messages));
-        Some(Delivery { resends, key, client_id, recognized, messages, outcomes: Vec::new(), _write: write })
+        Delivery { resends, key, client_id, recognized, messages, outcomes: Vec::new() }
+    }
+
+    /// Returns the link's number.
+    fn add_topic(&self, topic: &str) -> Option<u64> {
+        let mut state = self.state.lock();
+        if !state.topics.contains_key(topic) {
+            state.topics.insert(topic.to_owned(), Vec::new());
+            if let Some(number) = state.number {
+                self.abandon(&mut self.resends.state.lock(), topic, number);
+            }
+        }
+        state.number
+    }
+
+    fn abandon(&self, all: &mut State, topic: &str, number: u64) {
+        all.senders.entry(self.key(topic)).or_default().links.push((number, self.alive.subscribe()));
+    }
+
+    fn key(&self, topic: &str) -> Key {
+        (Arc::clone(&self.user), self.host, topic.to_owned())
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        let topics = std::mem::take(&mut self.state.get_mut().topics);
+        for (topic, stored) in topics.into_iter().filter(|(_, stored)| !stored.is_empty()) {
+            self.resends.state.lock().add(self.key(&topic), stored);
+        }
     }
 }
 
@@ -221,21 +296,23 @@ impl Delivery {
         self.outcomes = outcomes;
     }
 
-    /// Call it once the success has been sent.
-    pub fn acknowledge(mut self) {
-        self.recognized.clear();
-        self.outcomes.clear();
+    /// Of the stored records that can be recognized.
+    fn fingerprints(&self) -> Vec<u64> {
+        let mut stored = self.recognized.clone();
+        for (index, (outcome, message)) in self.outcomes.iter().zip(self.messages.iter()).enumerate() {
+            // Some clients send 0 for none.
+            let has_time = message.record.and_then(|record| record.timestamp_ms).is_some_and(|ms| ms > 0);
+            if has_time && matches!(outcome, Outcome::Stored) {
+                stored.push(self.resends.fingerprint(&self.client_id, &self.messages, index));
+            }
+        }
+        stored
     }
 }
 
 impl Drop for Delivery {
     fn drop(&mut self) {
-        let mut stored = std::mem::take(&mut self.recognized);
-        for (index, outcome) in self.outcomes.iter().enumerate() {
-            if matches!(outcome, Outcome::Stored) {
-                stored.push(self.resends.fingerprint(&self.client_id, &self.messages, index));
-            }
-        }
+        let stored = self.fingerprints();
         if !stored.is_empty() {
             self.resends.state.lock().add(self.key.clone(), stored);
         }

@@ -22,7 +22,7 @@ fn records(letters: &str, timestamp_ms: i64) -> Messages {
 }
 
 async fn send(link: &Link, letters: &str) -> Delivery {
-    link.deliver("t", "app", records(letters, 0)).await.unwrap()
+    link.deliver("t", "app", records(letters, 1)).await
 }
 
 /// Stores the records that do not fail, and returns them.
@@ -40,28 +40,60 @@ fn store(delivery: &mut Delivery, mut fails: impl FnMut(char) -> bool) -> String
     rows
 }
 
-fn complete(mut delivery: Delivery) -> String {
+fn answer(link: &Link, mut delivery: Delivery) -> String {
     let rows = store(&mut delivery, |_| false);
-    delivery.acknowledge();
+    link.answered([delivery]);
     rows
 }
 
+async fn write(link: &Link, letters: &str) -> String {
+    answer(link, send(link, letters).await)
+}
+
 #[tokio::test]
-async fn a_resend_waits_for_the_abandoned_write_and_stores_only_the_rest() {
+async fn a_resend_waits_for_the_abandoned_writes_and_stores_only_the_rest() {
     let resends = Arc::default();
     let (old, new) = (link(&resends), link(&resends));
-    let mut slow = send(&old, "aab").await;
+    let slow = send(&old, "aab").await;
     old.close();
-    assert!(old.deliver("t", "app", records("c", 0)).await.is_none());
-    let mut resend = pin!(send(&new, "a"));
+    let mut resend = pin!(write(&new, "a"));
     assert!(resend.as_mut().now_or_never().is_none());
-    assert_eq!(complete(new.deliver("other", "app", records("a", 0)).await.unwrap()), "a");
+    assert_eq!(answer(&new, new.deliver("other", "app", records("a", 1)).await), "a");
 
-    assert_eq!(store(&mut slow, |_| false), "aab");
-    drop(slow);
-    assert_eq!(complete(resend.await), "");
-    assert_eq!(complete(send(&new, "abac").await), "ac");
-    assert_eq!(complete(send(&new, "abac").await), "abac");
+    assert_eq!(answer(&old, slow), "aab");
+    assert_eq!(write(&old, "bd").await, "bd");
+    assert!(resend.as_mut().now_or_never().is_none());
+    drop(old);
+    assert_eq!(resend.await, "");
+    assert_eq!(write(&new, "abbdac").await, "ac");
+    assert_eq!(write(&new, "abbdac").await, "abbdac");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_has_given_up_only_if_it_leaves_while_a_response_is_overdue() {
+    for (waited_s, answers, has_given_up) in [(1, 0, false), (6, 0, true), (6, 1, false)] {
+        let own = link(&Arc::default());
+        for patience_s in [5, 10] {
+            own.received(Some(Instant::now() + Duration::from_secs(patience_s)));
+        }
+        tokio::time::advance(Duration::from_secs(waited_s)).await;
+        for _ in 0..answers {
+            own.answered([]);
+        }
+        own.close();
+        assert_eq!(own.given_up().now_or_never().is_some(), has_given_up, "{waited_s} {answers}");
+    }
+}
+
+#[tokio::test]
+async fn closed_connections_do_not_wait_for_each_other() {
+    let resends = Arc::default();
+    let (first, second) = (link(&resends), link(&resends));
+    first.close();
+    second.close();
+    assert_eq!(write(&second, "a").await, "a");
+    assert_eq!(write(&first, "b").now_or_never().unwrap(), "b");
+    assert!(write(&second, "c").now_or_never().is_none());
 }
 
 #[tokio::test(start_paused = true)]
@@ -70,13 +102,16 @@ async fn only_the_same_record_of_the_same_sender_is_a_resend_and_only_for_a_whil
     let own = link(&resends);
     assert_eq!(store(&mut send(&own, "abc").await, |letter| letter == 'c'), "ab");
     let other_user = resends.link("v".into(), own.host);
-    assert_eq!(complete(send(&other_user, "a").await), "a");
-    assert_eq!(complete(own.deliver("t", "other", records("a", 0)).await.unwrap()), "a");
-    assert_eq!(complete(own.deliver("t", "app", records("a", 1)).await.unwrap()), "a");
-    assert_eq!(complete(send(&own, "ac").await), "c");
+    assert_eq!(write(&other_user, "a").await, "a");
+    assert_eq!(answer(&own, own.deliver("t", "other", records("a", 1)).await), "a");
+    assert_eq!(answer(&own, own.deliver("t", "app", records("a", 2)).await), "a");
+    assert_eq!(write(&own, "ac").await, "c");
+
+    assert_eq!(store(&mut own.deliver("t", "app", records("d", 0)).await, |_| false), "d");
+    assert_eq!(answer(&own, own.deliver("t", "app", records("d", 0)).await), "d");
 
     tokio::time::advance(KEPT).await;
-    assert_eq!(complete(send(&own, "b").await), "b");
+    assert_eq!(write(&own, "b").await, "b");
     assert!(resends.state.lock().senders.is_empty());
 }
 
@@ -94,9 +129,10 @@ async fn failures_and_cut_connections_store_each_record_once() {
             rows.push_str(&stored);
             if random.random_bool(0.2) {
                 connection.close();
+                connection.answered([delivery]);
                 connection = link(&resends);
             } else if stored.len() == delivery.messages().len() {
-                delivery.acknowledge();
+                connection.answered([delivery]);
                 rest = later;
             }
         }
