@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::codec::Writer;
+use crate::codec::{Reader, Writer};
 use crate::errors::ErrorCode;
 
 macro_rules! apis {
@@ -23,7 +23,7 @@ macro_rules! apis {
 }
 
 // Before 2.11.1, librdkafka turns features off unless the oldest versions are listed. So Produce starts at 0, although
-// its versions before 3 are refused. kafka-python takes ListOffsets 7 for Kafka 3.0, and then needs InitProducerId 3.
+// its versions before 3 are refused. A client that takes ListOffsets 7 for Kafka 3.0 needs InitProducerId 3.
 apis! {
     Produce = 0, 0..=8;
     Fetch = 1, 4..=11;
@@ -68,14 +68,42 @@ impl Api {
     }
 }
 
+/// Whether the `body` of an ApiVersions request names kafka-python. Only versions that are refused have a name.
+pub(crate) fn names_kafka_python(body: &[u8]) -> bool {
+    let mut input = Reader::with_layout(body, true);
+    input.tags().is_ok() && input.string() == Ok("kafka-python")
+}
+
 /// Answers ApiVersions. A newer version is refused in the layout of version 0, from which its client learns what to send.
-pub(crate) fn list_versions(version: i16, out: &mut Writer) {
+///
+/// kafka-python would take ListOffsets 7 for Kafka 3.0. It would then trust an `api_version` up to that, and send requests
+/// that are not served.
+pub(crate) fn list_versions(version: i16, is_kafka_python: bool, out: &mut Writer) {
     let is_supported = Api::Versions.versions().contains(&version);
     out.error(if is_supported { ErrorCode::None } else { ErrorCode::UnsupportedVersion });
     out.array(Api::ALL, |out, api| {
-        out.i16(*api as i16).i16(*api.versions().start()).i16(*api.versions().end());
+        let last = if is_kafka_python && *api == Api::ListOffsets { 5 } else { *api.versions().end() };
+        out.i16(*api as i16).i16(*api.versions().start()).i16(last);
     });
     if is_supported && version >= 1 {
         out.i32(0); // throttle_time_ms
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kafka_python_is_not_offered_the_version_that_it_takes_for_kafka_3() {
+        let last_of_list_offsets = |body: &[u8]| {
+            let mut out = Writer::default();
+            list_versions(2, names_kafka_python(body), &mut out);
+            let listed = Reader::new(&out.buffer[2..]).array(|api| Ok((api.i16()?, api.i16()?, api.i16()?)));
+            listed.unwrap().into_iter().find(|api| api.0 == Api::ListOffsets as i16).unwrap().2
+        };
+        assert_eq!(last_of_list_offsets(b"\0\x0dkafka-python\x023\0"), 5);
+        assert_eq!(last_of_list_offsets(b"\0\x0blibrdkafka\x022\0"), 7);
+        assert_eq!(last_of_list_offsets(b""), 7);
     }
 }

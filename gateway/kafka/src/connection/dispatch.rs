@@ -151,7 +151,7 @@ impl Connection<'_> {
             Api::DeleteTopics => admin::delete_topics(&request, out)?,
             Api::DescribeConfigs => admin::describe_configs(&request, out)?,
             Api::ConsumerGroupHeartbeat => unsupported::refuse_consumer_protocol(out),
-            Api::Versions => api::list_versions(request.version, out),
+            Api::Versions => api::list_versions(request.version, false, out),
             Api::SaslHandshake => login::write_handshake(ErrorCode::IllegalSaslState, out),
             Api::SaslAuthenticate => {
                 let refusal = Some("the connection has already logged in");

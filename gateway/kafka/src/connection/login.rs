@@ -72,13 +72,15 @@ async fn sasl_authenticate(
 
 /// The next request other than ApiVersions, which must be of the kind `wanted`.
 async fn expect(wanted: Api, shared: &Shared, socket: &mut Socket, peer: SocketAddr) -> Handled<Header> {
+    let mut is_kafka_python = false;
     loop {
         let header = Header::decode(&socket.input.small_frame().await?)?;
         let mut out = header.response();
         match header.supported().inspect(|api| shared.metrics.count(*api)) {
             Some(api) if api == wanted => return Ok(header),
             Some(Api::Versions) => {
-                api::list_versions(header.version, &mut out);
+                is_kafka_python |= api::names_kafka_python(&header.body);
+                api::list_versions(header.version, is_kafka_python, &mut out);
                 socket.output.send(out).await?;
             }
             None if header.api == Some(wanted) => {
