@@ -63,7 +63,8 @@ fn all_entries(client: &Client, brokers: &Brokers<'_>) -> Vec<Entry> {
         entries
             .push(Entry { name: topic.info.name.clone(), leaders: topic_leaders(client, brokers, &topic) });
     }
-    for mapping in topics::all_writable(client).into_iter().filter(|it| topics::is_empty(client, &it.name)) {
+    let listed = BTreeSet::from_iter(entries.iter().map(|entry| entry.name.clone()));
+    for mapping in topics::all_writable(client).into_iter().filter(|it| !listed.contains(&it.name)) {
         let leaders = Ok(vec![brokers.mapping_leader(&mapping.name)]);
         entries.push(Entry { name: mapping.name.clone(), leaders });
     }

@@ -63,12 +63,17 @@ pub(crate) fn readable(client: &Client, name: &str) -> Result<Topic, ErrorCode> 
 /// Whether `name` is no readable topic, but a consumer sees it as one partition without messages. Metadata lists
 /// mappings, and one that could not be fetched would stop every consumer whose pattern matches it.
 ///
-/// Only the partition 0 and the offset 0 are served. Any other belongs to a dropped or revoked topic of the same name,
-/// and gets the error of [`readable`].
+/// Only the partition 0 and the offset 0 are served. Any other belongs to a dropped topic of the same name, and gets the
+/// error of [`readable`]. So does a consumer without SUBSCRIBE on such a topic, which would otherwise wait in silence.
 pub(crate) fn is_empty(client: &Client, name: &str) -> bool {
-    let is_for_faust = name.ends_with(FAUST_LEADER_SUFFIX) && is_legal_name(name);
-    (is_for_faust || mapping(client, name).is_some())
-        && !matches!(visible(&client.engine.metadata(), &client.session.user, name), Some(Ok(_)))
+    let metadata = client.engine.metadata();
+    is_listed_alone(client, name)
+        && !metadata.catalog().topic(name).is_ok_and(|info| Topic::new(&metadata, info).is_ok())
+}
+
+/// Whether Metadata gives `name` one partition if it is no readable topic.
+fn is_listed_alone(client: &Client, name: &str) -> bool {
+    (name.ends_with(FAUST_LEADER_SUFFIX) && is_legal_name(name)) || mapping(client, name).is_some()
 }
 
 /// `None` if there is no such topic, or `user` lacks SUBSCRIBE on it.
@@ -126,17 +131,17 @@ pub(crate) fn all_writable(client: &Client) -> Vec<Arc<KafkaMapping>> {
         .collect()
 }
 
-/// What a name means to a consumer.
+/// What Metadata says of a name.
 pub(crate) enum Named {
     Topic(Topic),
-    /// See [`is_empty`].
+    /// One partition, which consumers can fetch if it [`is_empty`].
     Empty,
 }
 
 /// The topic or empty partition called `name`, if the client may use it.
 pub(crate) fn find(client: &Client, name: &str) -> Result<Named, ErrorCode> {
     match readable(client, name) {
-        Err(_) if is_empty(client, name) => Ok(Named::Empty),
+        Err(_) if is_listed_alone(client, name) => Ok(Named::Empty),
         topic => topic.map(Named::Topic),
     }
 }

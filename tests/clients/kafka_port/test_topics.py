@@ -117,8 +117,10 @@ def test_each_privilege_gives_only_its_side_of_a_shared_name(broker: Broker) -> 
     line = [b"lines v=1"]
     assert confluent(writer.librdkafka(), name, "a", line) == [None]
     assert confluent(subscriber.librdkafka(), name, "a", line) == ["TOPIC_AUTHORIZATION_FAILED"]
-    assert RawConsumer(writer, name).fetch(0) == (0, [])
-    assert RawConsumer(writer, name).fetch(1) == (KafkaError.TOPIC_AUTHORIZATION_FAILED, [])
+    for offset in [0, 1]:
+        assert RawConsumer(writer, name).fetch(offset) == (KafkaError.TOPIC_AUTHORIZATION_FAILED, [])
+    with refused(KafkaError.TOPIC_AUTHORIZATION_FAILED):
+        offset_for(AdminClient(writer.librdkafka()), name, OffsetSpec.latest())
 
     broker.sql(f"DROP KAFKA MAPPING {name}")
     assert len(read("confluent-kafka", subscriber, name, name, 10)) == 10
@@ -175,8 +177,14 @@ def test_groups_are_filtered_by_state_and_their_offsets_are_deleted(broker: Brok
 
 
 def test_a_producer_that_names_its_old_id_gets_a_new_one(broker: Broker) -> None:
-    """kafka-python does so after a sequence error, because ListOffsets 7 makes it take the server for Kafka 3.0."""
     producer = RawProducer(broker, "")
     producer._request(22, 3, b"\0\0" + struct.pack(">iqh", 0, 7, 0) + b"\0")
     _, _, _, error, producer_id, epoch, tags = struct.unpack(">ibihqhb", next(producer.responses))
     assert (error, epoch, tags) == (0, 0, 0) and producer_id >= 0
+
+
+@pytest.mark.parametrize("version", [(2, 5, 0), (3, 0)])
+def test_kafka_python_still_negotiates_with_a_newer_api_version(broker: Broker, version: tuple[int, ...]) -> None:
+    name = Ovens(broker).name
+    with contextlib.closing(kafka.KafkaConsumer(**broker.python(api_version=version))) as consumer:
+        assert consumer.partitions_for_topic(name) == {0, 1}
