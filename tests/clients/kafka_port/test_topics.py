@@ -103,6 +103,17 @@ def test_a_producer_and_a_consumer_use_one_name(broker: Broker) -> None:
     assert broker.sql(f"SELECT COUNT(*) FROM {name}.m") == [[56]]
 
 
+def test_a_member_with_latest_skips_nothing_when_a_mapping_becomes_a_topic(broker: Broker) -> None:
+    ovens = Ovens(broker)
+    name = f"{ovens.name}_both"
+    broker.sql(f"CREATE KAFKA MAPPING {name} INTO DATABASE {ovens.name} FORMAT LINE")
+    with Reader(broker, name, auto_offset_reset="latest", topic_metadata_refresh_interval_ms=500) as reader:
+        poll_until([reader], lambda: reader.partitions() == [0])
+        broker.sql(f"CREATE TOPIC {name} AS SELECT ts, tbname, celsius FROM {ovens.name}.ovens")
+        ovens.write(broker, range(16))
+        poll_until([reader], lambda: set(reader.values) == set(range(16)))
+
+
 def test_each_privilege_gives_only_its_side_of_a_shared_name(broker: Broker) -> None:
     ovens = Ovens(broker)
     name = ovens.name

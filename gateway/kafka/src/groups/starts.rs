@@ -92,6 +92,38 @@ impl Check {
     }
 }
 
+/// Starts a group at the first row of each partition in which it has no position.
+///
+/// For a topic whose name a member has read as an empty partition. `latest` would skip the rows before its next assignment.
+pub(super) async fn start_at_first_rows(
+    client: &Client,
+    group: &str,
+    topic: &Topic,
+    lease: &KafkaLease,
+) -> Result<()> {
+    let Client { engine, session, .. } = client;
+    for partition in topic.metadata.kafka().partitions(topic.info.database) {
+        if !matches!(partition.state, KafkaPartitionState::Served) {
+            continue;
+        }
+        let epoch = lease.epoch(partition.vgroup).await?;
+        if position(engine, group, topic, partition).await?.is_none() {
+            let first = engine.find_row(session, topic.info.id, partition.vgroup, RowSearch::First).await?;
+            let start = RowCommit {
+                topic: topic.info.id,
+                group: group.to_owned(),
+                consumer: lease.id(),
+                epoch,
+                sequence: PROVISIONAL_SEQUENCE,
+                row: first.number,
+                metadata: PROVISIONAL.to_owned(),
+            };
+            commit(engine, lease, partition.vgroup, start).await?;
+        }
+    }
+    Ok(())
+}
+
 /// The work of one check.
 struct Starts {
     occasion: Occasion,
