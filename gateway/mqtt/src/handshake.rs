@@ -209,6 +209,7 @@ fn accept(
         packet_bytes_max: settings.max_packet_bytes,
         topic_alias_max: settings.topic_alias_max,
     });
+    let writes = Writes::new(&state, &peer, &connect, output.version);
     let mut will = connect.will.map(Box::new);
     if let Some(will) = &mut will {
         will.message.client_id = Arc::clone(client_id);
@@ -231,7 +232,7 @@ fn accept(
     Box::new(Connection {
         session: Session::new(Arc::clone(settings), terms, output, Instant::now()),
         persistent: session.map(|open| Box::new(Persistent::new(Arc::clone(&state), open, window))),
-        writes: Writes::default(),
+        writes,
         state,
         peer,
         socket,

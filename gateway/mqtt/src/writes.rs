@@ -14,6 +14,7 @@ use services::{Outcomes, Publisher};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::packet::{Connect, Version};
 use super::resends::{FirstCopy, store_missing};
 use super::session::{Effects, Unacknowledged};
 use super::state::{Peer, State};
@@ -25,6 +26,12 @@ pub(super) struct Writes {
     waiting: Option<(BoxFuture<'static, Outcomes>, Batch)>,
     /// For the messages that are resends or have timed out, until they are forwarded.
     copies: Vec<(Arc<Message>, FirstCopy)>,
+    /// Whether the client continues its session, so that a message with DUP may be a resend.
+    is_continued: bool,
+    /// Whether a later connection can continue the session.
+    is_continuable: bool,
+    /// Whether the client has published a new message with QoS 1 or 2. Its resends come before that.
+    has_moved_on: bool,
 }
 
 struct Batch {
@@ -35,6 +42,18 @@ struct Batch {
 }
 
 impl Writes {
+    pub fn new(state: &State, peer: &Peer, connect: &Connect, version: Version) -> Self {
+        let has_id = !connect.client_id.is_empty();
+        if has_id && connect.is_clean {
+            state.resends.forget(&peer.name);
+        }
+        Self {
+            is_continued: has_id && !connect.is_clean,
+            is_continuable: has_id && (!connect.is_clean || version == Version::V5),
+            ..Self::default()
+        }
+    }
+
     /// Whether the store is full. The connection reads nothing meanwhile.
     pub const fn is_waiting(&self) -> bool {
         self.waiting.is_some()
@@ -51,9 +70,13 @@ impl Writes {
         now: Instant,
     ) {
         let (messages, stop) = (std::mem::take(&mut effects.to_store), Arc::new(Notify::new()));
+        if self.is_continued && !self.has_moved_on {
+            self.has_moved_on = messages.iter().filter(|it| it.qos > 0).count() > effects.resent.len();
+        }
         let mut copies = BTreeMap::new();
         for (index, id) in effects.resent.drain(..) {
-            if let Some(message) = messages.get(index)
+            if self.is_continued
+                && let Some(message) = messages.get(index)
                 && let Some(copy) = state.resends.take(&peer.name, id, message, now)
             {
                 self.copies.push((Arc::clone(message), copy.clone()));
@@ -139,6 +162,12 @@ impl Writes {
 
     /// Lets the client's next connection recognize the resends of these messages.
     pub fn remember(mut self, state: &State, peer: &Peer, messages: Vec<Unacknowledged>, now: Instant) {
+        if !self.is_continuable {
+            return;
+        }
+        if self.has_moved_on {
+            state.resends.forget(&peer.name);
+        }
         for Unacknowledged { id, message, is_stored } in messages {
             let copy = if is_stored { Some(FirstCopy::Forwarded) } else { self.take_copy(&message) };
             if let Some(copy) = copy {

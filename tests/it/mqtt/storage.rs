@@ -76,27 +76,48 @@ fn publishers_wait_while_the_queue_is_full() {
     clients.iter_mut().for_each(Client::ping);
 }
 
+const SYNCED_MAPPING: &str = "CREATE DATABASE d VGROUPS 1 PRECISION 'ns' WAL_LEVEL 2 WAL_FSYNC_PERIOD 0; \
+     CREATE MQTT MAPPING m FOR 'a' INTO d.s TABLE 't' COLUMNS (*)";
+const DUP: u8 = 8;
+
 #[test]
 fn a_message_that_times_out_and_is_resent_is_stored_once() {
-    const ROWS: usize = 1_000;
-    let server = start_with("timeout_ms = 1");
-    server.sql(
-        "CREATE DATABASE d VGROUPS 1 PRECISION 'ns' WAL_LEVEL 2 WAL_FSYNC_PERIOD 0; \
-         CREATE MQTT DEVICE 'a' TOKEN 'token-of-a' INTO d.s",
-    );
-    for n in 1..=3 {
-        let payload = format!("[{}]", vec![format!(r#"{{"n":{n}}}"#); ROWS].join(","));
+    // Anonymous, because opening a stored session would time out too.
+    let server = start_with("anonymous = true\ntimeout_ms = 1");
+    server.sql(SYNCED_MAPPING);
+    let login = Login { is_persistent: true, ..Login::default().with_id("c") };
+    for n in 1..=5 {
+        // The spaces make it slow to decode.
+        let payload = format!(r#"{{"n":{n}{}}}"#, " ".repeat(50_000));
         let mut dup = 0;
         wait_until("the message is acknowledged", || {
-            let connected = Client::try_connect(server.mqtt_address(), V311, &Login::token("token-of-a"));
-            let Ok(mut client) = connected else { return false };
-            let mut packet = client.publish_packet(&Publish::new("v2/t", &payload), 1);
-            packet[0] |= std::mem::replace(&mut dup, 8);
+            let Ok(mut client) = Client::try_connect(server.mqtt_address(), V311, &login) else {
+                return false;
+            };
+            let mut packet = client.publish_packet(&Publish::new("a", &payload), 1);
+            packet[0] |= std::mem::replace(&mut dup, DUP);
             client.send(&packet);
             client.next() == Reply::Puback { id: 1, code: 0 }
         });
     }
-    assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.a"), [(3 * ROWS).to_string()]);
+    assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.t"), ["5"]);
+}
+
+#[test]
+fn equal_messages_with_dup_are_all_stored_after_clean_starts() {
+    let server = start();
+    server.sql(SYNCED_MAPPING);
+    let publish = Publish::new("a", r#"{"n":1}"#);
+    assert_eq!(publish_all(&mut root(&server), [publish.clone()]), [0]);
+    for (count, version) in (2..).zip([V311, V311, V5, V5]) {
+        let mut client = Client::connect(&server, version, &Login::root().with_id("c"));
+        let mut packet = client.publish_packet(&publish, 1);
+        packet[0] |= DUP;
+        client.send(&packet);
+        drop(client);
+        let expected = [u32::to_string(&count)];
+        wait_until("the message is stored", || rows(&server, "SELECT COUNT(*) FROM d.t") == expected);
+    }
 }
 
 #[test]

@@ -2,6 +2,9 @@
 //!
 //! A resend has DUP, and the sender, packet id and content of its first copy. Each first copy stands in for one resend, so
 //! every acknowledgement is backed by a stored message of its own.
+//!
+//! Only a client that continues its session can resend. After a clean start its packet ids begin again, so an equal message
+//! with DUP may be a new one.
 
 #[cfg(test)]
 mod tests;
@@ -141,12 +144,15 @@ pub(super) struct Resends {
     entries: Mutex<Entries>,
 }
 
+/// The hashes of a sender, and of a packet id with its content.
+type Digest = (u64, u64);
+
 #[derive(Default)]
 struct Entries {
     /// By digest and number.
-    all: BTreeMap<(u64, u64), Entry>,
+    all: BTreeMap<(Digest, u64), Entry>,
     /// The digest of each number. Numbers rise.
-    digests: BTreeMap<u64, u64>,
+    digests: BTreeMap<u64, Digest>,
     last_number: u64,
     bytes: usize,
 }
@@ -184,8 +190,18 @@ impl Resends {
         entries.remove(key).map(|entry| entry.copy)
     }
 
-    fn digest(&self, sender: &str, id: u16, message: &Message) -> u64 {
-        self.hasher.hash_one((sender, id, content(message)))
+    /// Drops the first copies of a `sender` that may use their packet ids for new messages.
+    pub fn forget(&self, sender: &str) {
+        let hash = self.hasher.hash_one(sender);
+        let mut entries = self.entries.lock();
+        let keys = ((hash, 0), 0)..=((hash, u64::MAX), u64::MAX);
+        for key in Vec::from_iter(entries.all.range(keys).map(|(key, _)| *key)) {
+            entries.remove(key);
+        }
+    }
+
+    fn digest(&self, sender: &str, id: u16, message: &Message) -> Digest {
+        (self.hasher.hash_one(sender), self.hasher.hash_one((id, content(message))))
     }
 }
 
@@ -198,7 +214,7 @@ impl Entries {
         }
     }
 
-    fn remove(&mut self, (digest, number): (u64, u64)) -> Option<Entry> {
+    fn remove(&mut self, (digest, number): (Digest, u64)) -> Option<Entry> {
         self.digests.remove(&number);
         let entry = self.all.remove(&(digest, number))?;
         self.bytes -= entry.bytes();

@@ -37,6 +37,18 @@ fn a_first_copy_stands_in_for_one_equal_message() {
 }
 
 #[test]
+fn only_the_copies_of_one_sender_are_forgotten() {
+    let (resends, now) = (Resends::default(), Instant::now());
+    let sent = [("c", 1), ("d", 1), ("c", 2)];
+    for (sender, id) in sent {
+        resends.remember(sender, id, message(b"x"), FirstCopy::Forwarded, now);
+    }
+    resends.forget("c");
+    let known = sent.map(|(sender, id)| resends.take(sender, id, &message(b"x"), now).is_some());
+    assert_eq!((known, resends.entries.lock().bytes), ([false, true, false], 0));
+}
+
+#[test]
 fn the_oldest_copies_make_room() {
     let (resends, now, large) = (Resends::default(), Instant::now(), message(&vec![0; BYTES_MAX / 8]));
     (1..=9).for_each(|id| resends.remember("c", id, Arc::clone(&large), FirstCopy::Forwarded, now));
