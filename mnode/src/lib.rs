@@ -34,7 +34,7 @@ pub use coordinator::{
 pub use node::{
     ConsumerRow, DEFAULT_PASSWORD, DdlOutcome, KafkaLease, KafkaMember, KafkaMembers, KafkaTerm, Listening,
     MissedDrops, Mnode, MnodeOptions, MnodeRestore, PasswordCost, PendingDdl, ServiceReaders, SettingRow,
-    SubscriptionRow, TopicRow, stored_state,
+    StoredKafkaGroup, SubscriptionRow, TopicRow, stored_state,
 };
 pub use rebalance::{Assignment, rebalance};
 pub use registry::{ExecutorRow, Executors};
@@ -46,13 +46,14 @@ pub use spec::{
 pub use state::{
     AlertOffsets, CHAINS_BYTES_MAX, Catalog, ChangeId, ClusterCommand, Command, Consumer, ConsumerState,
     Database, Dnode, DocumentChange, Documents, Event, Group, GroupKey, Identified, IntegrationChange,
-    Intent, IntentKind, KafkaAddress, KafkaCatalog, KafkaChange, KafkaMapping, KafkaPartition,
-    KafkaPartitionState, LostVgroup, Metadata, MnodeState, Move, MqttAccess, MqttAppliedBatch, MqttCatalog,
-    MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants, MqttMapping, MqttOwner,
-    MqttSession, MqttSessionBatch, MqttSessionChange, MqttSessionId, MqttSessionKey, MqttSessionOutcome,
-    MqttSessions, MqttSubscribe, MqttSubscription, Owner, Pending, Place, Placement, Privileges, QueueChange,
-    ROOT, Rebalance, RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange, Settled, Stables,
-    StreamChange, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
+    Intent, IntentKind, KafkaAddress, KafkaCatalog, KafkaChange, KafkaGeneration, KafkaGenerationMember,
+    KafkaMapping, KafkaPartition, KafkaPartitionState, KafkaProtocol, LostVgroup, Metadata, MnodeState, Move,
+    MqttAccess, MqttAppliedBatch, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee,
+    MqttGrants, MqttMapping, MqttOwner, MqttSession, MqttSessionBatch, MqttSessionChange, MqttSessionId,
+    MqttSessionKey, MqttSessionOutcome, MqttSessions, MqttSubscribe, MqttSubscription, Owner, Pending, Place,
+    Placement, Privileges, QueueChange, ROOT, Rebalance, RemovalReason, ReportedOffset, RestoreChanges,
+    RootChain, RuleChange, Settled, Stables, StreamChange, Token, TokenOptions, TokenSpec, User, View,
+    ViewDefinition, ViewSource, ViewSpec, settings,
 };
 pub use vnode_control::{FinalState, IdleGroup, OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
 

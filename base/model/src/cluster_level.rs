@@ -62,6 +62,12 @@ pub enum Feature {
     /// Old WAL segments are compressed.
     CompressedWal,
 
+    /// The mnode stores the generation and the members of each Kafka group.
+    KafkaGenerations,
+
+    /// A node forwards the requests of Kafka groups to an mnode leader that has no Kafka listener.
+    KafkaGroupForwarding,
+
     /// A database has a `WAL_UNREAD_PERIOD`, and a node asks a vgroup's leader what it keeps for its readers.
     UnreadPeriod,
 }
@@ -99,6 +105,10 @@ impl Feature {
             Self::ProvisionalStarts => (11, "storing where a Kafka group has started"),
 
             Self::CompressedWal => (11, "compressing WAL segments"),
+
+            Self::KafkaGenerations => (11, "storing the members of a Kafka group"),
+
+            Self::KafkaGroupForwarding => (11, "forwarding the requests of Kafka groups"),
 
             Self::UnreadPeriod => (11, "WAL_UNREAD_PERIOD"),
         }

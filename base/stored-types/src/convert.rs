@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use model::{Code, Error, Result};
@@ -81,6 +82,18 @@ macro_rules! ids {
 ids! {
     ColumnId => u16, ColumnId => u32, ConsumerId => u64, DatabaseId => u32, DnodeId => u32, Epoch => u64,
     SchemaVersion => u32, TableUid => u64, TopicId => u64, Version => u64, VgroupId => u32
+}
+
+impl ToStored<String> for SocketAddr {
+    fn to_stored(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl FromStored<String> for SocketAddr {
+    fn from_stored(stored: String) -> Result<Self> {
+        stored.parse().map_err(invalid)
+    }
 }
 
 impl<S, T: ToStored<S>> ToStored<Option<S>> for Option<T> {

@@ -13,6 +13,8 @@ use crate::state::Snapshot;
 /// The log is small, and the only other copy of what a damaged snapshot held: it is kept for a week. A node that
 /// was absent for less catches up from it and needs no snapshot.
 const RETENTION: Retention = Retention { period_s: 7 * 24 * 3_600, size_kb: 256 << 10 };
+/// Only a checkpoint shortens the log, and the generation of a Kafka group can have megabytes.
+const CHECKPOINT_BYTES: usize = 64 << 20;
 
 pub(super) async fn read(options: &MnodeOptions, disk: &Arc<dyn Disk>) -> Result<Option<Snapshot>> {
     let (dir, disk) = (options.dir.clone(), Arc::clone(disk));
@@ -24,7 +26,8 @@ impl Inner {
     pub(super) async fn checkpoint_if_due(&self) -> Result<()> {
         // Every snapshot holds all MQTT sessions, so its cost for each of their changes must not grow with their number.
         let for_sessions = self.read(|state| state.mqtt_sessions().len()) as u64 / 4;
-        if self.records_since_checkpoint() < self.options.checkpoint_records.max(for_sessions) {
+        let is_small = self.machine.read().bytes_since_checkpoint < CHECKPOINT_BYTES;
+        if is_small && self.records_since_checkpoint() < self.options.checkpoint_records.max(for_sessions) {
             return Ok(());
         }
         self.checkpoint().await
@@ -35,6 +38,7 @@ impl Inner {
         if self.records_since_checkpoint() == 0 {
             return Ok(());
         }
+        self.machine.write().bytes_since_checkpoint = 0;
         let snapshot = self.snapshot()?;
         let applied = snapshot.state.applied();
         // The log must not end before the snapshot, or versions would be given out twice after a crash.

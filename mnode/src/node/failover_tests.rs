@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use model::{Code, ConsumerId, DnodeId, Error, Result, Version, VgroupId};
+use model::{ClusterLevel, Code, ConsumerId, DnodeId, Error, Result, Version, VgroupId};
 use parking_lot::Mutex;
 use raft::{Network, Replication, Transport};
 use tokio::time::{sleep, timeout};
 
 use super::tests::{Node, QUERY, TestVnodes, open_with, options};
-use super::{DEFAULT_PASSWORD, DdlOutcome, stored_state};
+use super::{DEFAULT_PASSWORD, DdlOutcome, KafkaMembers, stored_state};
 use crate::coordinator::Heartbeat;
 use crate::registry::tests::{check, report};
 use crate::spec::Grant;
-use crate::state::ChangeId;
 use crate::state::integration_tests::{create, id, integration};
+use crate::state::{ChangeId, ClusterCommand, Command, KafkaGeneration};
 
 const DNODES: [DnodeId; 3] = [DnodeId(1), DnodeId(2), DnodeId(3)];
 const HANG_DEADLINE: Duration = Duration::from_secs(60);
@@ -332,4 +332,31 @@ async fn a_delayed_attempt_is_void_once_its_resend_was_refused() {
     let late = leader.attempt(1, 0).mnode.drop_database("root", "e", false).await.unwrap_err();
     assert_eq!(late.code(), Code::OutcomeUnknown);
     assert!(leader.mnode.catalog().database("e").is_ok());
+}
+
+#[tokio::test]
+async fn a_deposed_kafka_coordinator_is_not_confirmed_and_stores_nothing() {
+    let cluster = Cluster::start().await;
+    let (old_id, old) = cluster.leader().await;
+    let raise = Command::Cluster(ClusterCommand::RaiseLevel { level: ClusterLevel::NEWEST });
+    old.mnode.inner.submit(&raise).await.unwrap();
+    let (term, catalog) = (old.mnode.kafka_term().unwrap(), old.mnode.catalog());
+    let members: KafkaMembers = Arc::new(Vec::new);
+    let _lease = term.lease(ConsumerId(1), "g", catalog.topic("t").unwrap(), members).await.unwrap();
+    let generation = |number| KafkaGeneration { number, ..KafkaGeneration::default() };
+    term.store("g", generation(3)).await.unwrap();
+    term.confirm().await.unwrap();
+
+    cluster.isolate(old_id);
+    let (_, new) = cluster.leader().await;
+    let (confirmed, stored) = tokio::join!(term.confirm(), async {
+        let stored = term.store("g", generation(4));
+        timeout(Duration::from_millis(100), stored).await
+    });
+    assert!(confirmed.is_err() && !matches!(stored, Ok(Ok(()))));
+    cluster.heal();
+    until(|| !term.is_current()).await;
+    assert!(term.store("g", generation(5)).await.is_err());
+    until(|| old.mnode.applied().get() >= new.mnode.applied().get()).await;
+    assert_eq!(term.generation("g").unwrap().number, 3);
 }

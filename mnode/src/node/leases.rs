@@ -2,14 +2,18 @@
 //!
 //! A lease sends no heartbeats. It lasts until its handle is dropped or the term ends. Without Kafka members it also gives
 //! way to a native consumer, a new group on a full topic, DROP TOPIC and DROP CONSUMER GROUP.
+//!
+//! A lease with stored members outlasts its term, so that nobody else takes or removes their group. The next coordinator
+//! inherits it, and replaces it with a lease of its own before it commits or lets a member join.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use model::{ConsumerId, Epoch, Error, Result, TopicId, VgroupId};
+use model::{Code, ConsumerId, Epoch, Error, Result, TopicId, VgroupId};
 use parking_lot::Mutex;
+use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
 use super::{ConsumerRow, Inner, Mnode};
@@ -33,15 +37,23 @@ pub struct KafkaMember {
 /// Lists the Kafka members behind a lease. The mnode holds no lock while it calls this.
 pub type KafkaMembers = Arc<dyn Fn() -> Vec<KafkaMember> + Send + Sync>;
 
-/// The leases that have a handle, each with its term.
+/// The leases that have a handle.
 #[derive(Default)]
-pub(super) struct Leases(Mutex<BTreeMap<ConsumerId, (u64, KafkaMembers)>>);
+pub(super) struct Leases(Mutex<BTreeMap<ConsumerId, Handle>>);
+
+#[derive(Clone)]
+struct Handle {
+    term: u64,
+    /// The id of the [`KafkaLease`]. It differs from the key if the lease is inherited.
+    holder: ConsumerId,
+    members: KafkaMembers,
+}
 
 /// One term in which this node leads the mnode, and so coordinates the Kafka groups.
 #[derive(Clone, Debug)]
 pub struct KafkaTerm {
-    mnode: Mnode,
-    term: u64,
+    pub(super) mnode: Mnode,
+    pub(super) term: u64,
 }
 
 /// The Kafka coordinator's membership in the consumer group of one topic.
@@ -50,6 +62,15 @@ pub struct KafkaLease {
     term: KafkaTerm,
     id: ConsumerId,
     topic: TopicId,
+    inherited: Option<Inherited>,
+}
+
+/// The lease of an earlier term, which holds the group until its heir is first used.
+#[derive(Debug)]
+struct Inherited {
+    id: ConsumerId,
+    group: String,
+    replaced: OnceCell<()>,
 }
 
 impl Mnode {
@@ -67,6 +88,24 @@ impl KafkaTerm {
     #[must_use]
     pub fn is_current(&self) -> bool {
         self.mnode.inner.check_term(self.term).is_ok()
+    }
+
+    /// Raft's number of the term.
+    #[must_use]
+    pub const fn number(&self) -> u64 {
+        self.term
+    }
+
+    /// Asks a majority whether this node still leads in this term. Free for a lone voter.
+    ///
+    /// # Errors
+    /// If it does not, or no majority answers.
+    #[inline(never)]
+    pub fn confirm(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.mnode.inner.read_barrier().await?;
+            self.mnode.inner.check_term(self.term)
+        })
     }
 
     /// The topics that `user` may see on which `group` was removed for being empty. It can still be dropped there.
@@ -93,14 +132,39 @@ impl KafkaTerm {
         members: KafkaMembers,
     ) -> BoxFuture<'a, Result<KafkaLease>> {
         Box::pin(async move {
-            let inner = &self.mnode.inner;
             // First, so that no tick takes the new consumer for an abandoned one.
-            inner.leases.0.lock().insert(id, (self.term, members));
-            let lease = KafkaLease { term: self.clone(), id, topic: topic.id };
-            let (consumer, topics) = (ConsumerSpec::lease(id, group), vec![topic.name.clone()]);
-            inner.submit_subscription(self.term, None, consumer, topics).await?;
+            let lease = self.register(id, topic.id, None, &members);
+            lease.subscribe(group, topic.name.clone()).await?;
             Ok(lease)
         })
+    }
+
+    /// Takes over the lease `earlier` of a [stored group](Self::stored_groups), without a write. The new consumer `id` takes
+    /// its place at the first [`KafkaLease::ready`] or [`KafkaLease::epoch`], which fences the earlier coordinator.
+    #[must_use]
+    pub fn inherit(
+        &self,
+        earlier: ConsumerId,
+        id: ConsumerId,
+        group: &str,
+        topic: TopicId,
+        members: &KafkaMembers,
+    ) -> KafkaLease {
+        let inherited = Inherited { id: earlier, group: group.to_owned(), replaced: OnceCell::new() };
+        self.register(id, topic, Some(inherited), members)
+    }
+
+    fn register(
+        &self,
+        id: ConsumerId,
+        topic: TopicId,
+        inherited: Option<Inherited>,
+        members: &KafkaMembers,
+    ) -> KafkaLease {
+        let lease = KafkaLease { term: self.clone(), id, topic, inherited };
+        let handle = Handle { term: self.term, holder: id, members: Arc::clone(members) };
+        self.mnode.inner.leases.0.lock().extend(lease.ids().map(|id| (id, handle.clone())));
+        lease
     }
 }
 
@@ -114,7 +178,7 @@ impl KafkaLease {
     /// False once it was removed, or its term has ended.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        self.term.is_current() && self.inner().read(|state| state.consumer(self.id).is_ok())
+        self.term.is_current() && self.inner().read(|state| self.ids().any(|id| state.consumer(id).is_ok()))
     }
 
     /// Waits until every online vgroup refuses the commits of the group's earlier members. The caller bounds the wait.
@@ -124,7 +188,10 @@ impl KafkaLease {
     #[inline(never)]
     pub fn ready(&self) -> BoxFuture<'_, Result<()>> {
         let is_ready = |assignment: &ConsumerAssignment| assignment.state == ConsumerState::Ready;
-        Box::pin(async move { self.inner().wait(self.term.term, self.id, is_ready).await.map(drop) })
+        Box::pin(async move {
+            self.replace_inherited().await?;
+            self.inner().wait(self.term.term, self.id, is_ready).await.map(drop)
+        })
     }
 
     /// Waits for the fencing token of a vgroup. The caller bounds the wait.
@@ -134,6 +201,7 @@ impl KafkaLease {
     #[inline(never)]
     pub fn epoch(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<Epoch>> {
         Box::pin(async move {
+            self.replace_inherited().await?;
             let is_known = |assignment: &ConsumerAssignment| epoch_in(assignment, vgroup).is_some();
             let assignment = self.inner().wait(self.term.term, self.id, is_known).await?;
             epoch_in(&assignment, vgroup).unwrap_or_else(|| Err(Error::not_leader(vgroup.0, None)))
@@ -145,15 +213,45 @@ impl KafkaLease {
         self.term.mnode.fenced(self.id, self.topic, vgroup, epoch);
     }
 
+    /// The caller may be cancelled, so an earlier call may already have subscribed.
+    async fn replace_inherited(&self) -> Result<()> {
+        let Some(inherited) = &self.inherited else { return Ok(()) };
+        let replace = || async move {
+            let topic = self.inner().read(|state| state.catalog().topic_by_id(self.topic).cloned());
+            match topic.filter(|_| self.is_held()) {
+                Some(topic) => self.subscribe(&inherited.group, topic.name.clone()).await,
+                None => Err(Error::of(Code::ConsumerNotExist)),
+            }
+        };
+        inherited.replaced.get_or_try_init(replace).await?;
+        Ok(())
+    }
+
+    async fn subscribe(&self, group: &str, topic: String) -> Result<()> {
+        let consumer = ConsumerSpec::lease(self.id, group);
+        self.inner().submit_subscription(self.term.term, None, consumer, vec![topic]).await.map(drop)
+    }
+
+    /// The consumers that it stands for.
+    fn ids(&self) -> impl Iterator<Item = ConsumerId> {
+        std::iter::once(self.id).chain(self.inherited.as_ref().map(|inherited| inherited.id))
+    }
+
     fn inner(&self) -> &Inner {
         &self.term.mnode.inner
     }
 }
 
 impl Drop for KafkaLease {
-    /// The next tick removes the consumer.
+    /// The next tick removes the consumer, unless it has stored members.
     fn drop(&mut self) {
-        self.inner().leases.0.lock().remove(&self.id);
+        let mut leases = self.inner().leases.0.lock();
+        for id in self.ids() {
+            // A later term of this node may have inherited it.
+            if leases.get(&id).is_some_and(|handle| handle.holder == self.id) {
+                leases.remove(&id);
+            }
+        }
     }
 }
 
@@ -167,13 +265,14 @@ impl Inner {
     /// The Kafka members behind each lease. Call it without a lock.
     pub(super) fn kafka_members(&self) -> BTreeMap<ConsumerId, Vec<KafkaMember>> {
         let leases = self.leases.0.lock().clone();
-        leases.into_iter().map(|(id, (_, members))| (id, members())).collect()
+        leases.into_iter().map(|(id, handle)| (id, (handle.members)())).collect()
     }
 
-    /// The command that removes the leases without a handle in `term`, if there are any.
+    /// The command that removes the leases with neither stored members nor a handle in `term`, if there are any.
     pub(super) fn abandoned_leases(&self, term: u64) -> Option<Command> {
         let mut consumers = self.read(|state| {
             let leases = state.consumers().filter(|c| c.is_lease() && !c.target.is_empty());
+            let leases = leases.filter(|c| !c.target.iter().any(|id| state.has_kafka_member(&c.group, *id)));
             BTreeMap::from_iter(leases.map(|c| (c.id, c.subscription)))
         });
         consumers.retain(|id, _| self.members_of(*id, term).is_none());
@@ -182,7 +281,7 @@ impl Inner {
 
     fn members_of(&self, lease: ConsumerId, term: u64) -> Option<KafkaMembers> {
         let leases = self.leases.0.lock();
-        leases.get(&lease).filter(|(of, _)| *of == term).map(|(_, members)| Arc::clone(members))
+        leases.get(&lease).filter(|handle| handle.term == term).map(|handle| Arc::clone(&handle.members))
     }
 
     /// Removes the leases without Kafka members on `topics`, in `group` or in all groups. Returns their groups.
@@ -196,7 +295,10 @@ impl Inner {
             return Ok(Vec::new());
         }
         let term = self.lead()?;
-        leases.retain(|(id, ..)| self.members_of(*id, term).is_none_or(|members| members().is_empty()));
+        leases.retain(|(id, _, key)| match self.members_of(*id, term) {
+            Some(members) => members().is_empty(),
+            None => !self.read(|state| state.has_kafka_member(&key.group, key.topic)),
+        });
         let consumers = BTreeMap::from_iter(leases.iter().map(|&(id, subscription, _)| (id, subscription)));
         if !consumers.is_empty() {
             self.submit_in(term, &Command::Expire { consumers }).await?;

@@ -58,6 +58,8 @@ pub(super) struct Machine {
     /// A record that does not decode: nothing after it may be trusted.
     pub(super) failed: Option<Error>,
     pub(super) history: History,
+    /// The size of the records that were applied since the last checkpoint began.
+    pub(super) bytes_since_checkpoint: usize,
     outcomes: BTreeMap<u64, Outcome>,
     notices: Arc<Notices>,
     level: SharedLevel,
@@ -74,6 +76,7 @@ impl Machine {
             mqtt_sessions,
             failed: None,
             history: History::default(),
+            bytes_since_checkpoint: 0,
             outcomes: BTreeMap::new(),
             notices,
             level,
@@ -101,6 +104,7 @@ impl raft::StateMachine for Machine {
                 return;
             }
         };
+        self.bytes_since_checkpoint = self.bytes_since_checkpoint.saturating_add(record.body.len());
         self.history.note(&self.state, &command, record.time_ns);
         let events = self.state.apply(record.version, &command, record.time_ns);
         self.level.raise(self.state.level());

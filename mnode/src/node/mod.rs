@@ -13,6 +13,7 @@ mod extend;
 mod failover_tests;
 mod history;
 mod jobs;
+mod kafka_generations;
 mod leadership;
 mod leases;
 mod machine;
@@ -58,6 +59,7 @@ use crate::vnode_control::{OwnerChange, VnodeControl};
 
 pub use consumers::Listening;
 pub use ddl::DdlOutcome;
+pub use kafka_generations::StoredKafkaGroup;
 pub use leases::{KafkaLease, KafkaMember, KafkaMembers, KafkaTerm};
 pub use missed_drops::MissedDrops;
 pub use password::{DEFAULT_PASSWORD, PasswordCost};

@@ -259,7 +259,7 @@ impl Node {
     }
 
     /// Stops without farewell: no checkpoint, jobs cut off wherever they are. The vnodes live on.
-    async fn crash_and_restart(self, dir: &Path) -> Self {
+    pub(super) async fn crash_and_restart(self, dir: &Path) -> Self {
         let inner = &self.mnode.inner;
         inner.stop.send_replace(true);
         let driver = inner.driver.lock().take();

@@ -1,6 +1,7 @@
 //! What may be asked of the metadata group. A command is the body of a log record; `format` defines its bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::stream::{StreamId, StreamProgress};
 use model::{ConsumerId, DatabaseChange, DatabaseId, DnodeId, Epoch, NeededTable, Origin, TopicId, VgroupId};
@@ -12,6 +13,7 @@ use super::documents::DocumentChange;
 use super::group::{GroupKey, Settled};
 use super::integrations::IntegrationChange;
 use super::kafka::KafkaChange;
+use super::kafka_generations::KafkaGeneration;
 use super::mqtt::MqttChange;
 use super::mqtt_sessions::MqttSessionBatch;
 use super::rules::RuleChange;
@@ -131,6 +133,8 @@ pub enum Command {
     Identified(Box<Identified>),
     /// All `vgroups` of the database have forgotten these groups. Those that are still idle in that epoch are removed.
     RemoveGroups { database: DatabaseId, vgroups: Vec<VgroupId>, groups: Vec<IdleGroup> },
+    /// Replaces the stored generation of a Kafka group. Needs [`model::Feature::KafkaGenerations`].
+    StoreKafkaGeneration { group: String, generation: Arc<KafkaGeneration> },
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,

@@ -66,6 +66,7 @@ impl MnodeState {
         for key in &removed {
             self.groups.remove(key);
         }
+        self.prune_kafka_generations();
         let was_listed = self.forget_kafka_groups(|key| removed.contains(key));
         self.removed_groups.retain(|key| !removed.contains(key));
         self.removed_groups.extend(removed);

@@ -17,6 +17,7 @@ mod idle_groups;
 mod integrations;
 mod intent;
 mod kafka;
+mod kafka_generations;
 mod leases;
 mod metadata;
 mod mqtt;
@@ -64,6 +65,7 @@ pub use integrations::IntegrationChange;
 pub(crate) use integrations::tests as integration_tests;
 pub use intent::{Intent, IntentKind};
 pub use kafka::{KafkaAddress, KafkaCatalog, KafkaChange, KafkaMapping, KafkaPartition, KafkaPartitionState};
+pub use kafka_generations::{KafkaGeneration, KafkaGenerationMember, KafkaProtocol};
 pub use metadata::Metadata;
 pub use mqtt::{
     MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
@@ -177,6 +179,8 @@ pub struct MnodeState {
     alert_offsets: BTreeMap<TopicId, AlertOffsets>,
     /// The most recent groups that were removed for being empty, oldest first. Each can still be dropped once.
     removed_groups: Vec<GroupKey>,
+    /// By the name of the group.
+    kafka_generations: BTreeMap<String, Arc<KafkaGeneration>>,
 }
 
 impl Default for MnodeState {
@@ -205,6 +209,7 @@ impl Default for MnodeState {
             documents: Arc::default(),
             alert_offsets: BTreeMap::new(),
             removed_groups: Vec::new(),
+            kafka_generations: BTreeMap::new(),
         }
     }
 }
@@ -251,6 +256,7 @@ impl MnodeState {
             Command::Bootstrap { .. }
             | Command::Expire { .. }
             | Command::Delete { .. }
+            | Command::StoreKafkaGeneration { .. }
             | Command::CheckpointAlerts { .. } => Ok(()),
             Command::Set { by, name, value } => self.check_set(by, name, *value),
             Command::CreateUser { .. }
@@ -377,6 +383,9 @@ impl MnodeState {
             Command::Integration { by, change } => self.apply_integration(by, change, time_ns),
             Command::Mqtt { change, .. } => self.apply_mqtt(change, time_ns),
             Command::Kafka { change, .. } => self.apply_kafka(change, time_ns),
+            Command::StoreKafkaGeneration { group, generation } => {
+                self.apply_store_kafka_generation(group, generation)
+            }
             Command::Document { by, change } => self.apply_document(by, change, time_ns),
             Command::MqttSessions(batch) => self.apply_mqtt_sessions(batch, time_ns),
             Command::Rules { by, change } => self.apply_rules(by, change, time_ns),

@@ -68,6 +68,7 @@ impl MnodeState {
 
     fn remove_consumers(&mut self) {
         self.consumers.clear();
+        self.remove_kafka_members();
         for group in self.groups.values_mut() {
             group.epoch = Epoch(self.applied.0);
             group.members.clear();

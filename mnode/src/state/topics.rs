@@ -166,6 +166,7 @@ impl MnodeState {
         let mut events = Vec::from_iter(spec.keeps_other_topics.then(|| self.take_topic(topic.id, None)));
         events.extend(self.drop_consumers(&cause, hint, |c| c.concerns(topic.id)));
         self.groups.retain(|key, _| key.topic != topic.id);
+        self.prune_kafka_generations();
         self.forget_kafka_groups(|key| key.topic == topic.id);
         self.catalog_mut().remove_topic(topic.id);
         self.forget_rights(Some(topic.id), None);
@@ -247,6 +248,7 @@ impl MnodeState {
         time_ns: i64,
     ) -> Option<Vec<Event>> {
         self.groups.remove(&key)?;
+        self.prune_kafka_generations();
         let hint = "subscribe again; the new group starts at auto.offset.reset";
         let cause = format!("{cause} topic={}", self.topic_name(key.topic));
         let is_user = |c: &Consumer| c.group == key.group && c.concerns(key.topic);

@@ -1,10 +1,11 @@
-//! Maps the Kafka catalog to `base/stored-types/proto/mnode.proto`.
+//! Maps the Kafka catalog and the generations to `base/stored-types/proto/mnode.proto`.
 
 use stored_types::pb::mnode as pb;
 use stored_types::{message, oneof};
 
 use crate::state::{
-    KafkaAddress, KafkaCatalog, KafkaChange, KafkaMapping, KafkaPartition, KafkaPartitionState,
+    KafkaAddress, KafkaCatalog, KafkaChange, KafkaGeneration, KafkaGenerationMember, KafkaMapping,
+    KafkaPartition, KafkaPartitionState, KafkaProtocol,
 };
 use crate::vnode_control::FinalState;
 
@@ -23,3 +24,18 @@ oneof!(KafkaChange = pb::KafkaChange in kafka_change {
     CreateMapping { mapping, if_not_exists },
     DropMapping { name, if_exists },
 });
+message!(KafkaGeneration = pb::KafkaGeneration { number, is_stable, protocol, leader, members, partitions });
+message!(
+    KafkaGenerationMember = pb::KafkaGenerationMember {
+        user,
+        client_id,
+        peer,
+        instance_id,
+        session_timeout_ms,
+        rebalance_timeout_ms,
+        protocols,
+        topics,
+        assignment,
+    }
+);
+message!(KafkaProtocol = pb::KafkaProtocol { name, subscription });

@@ -46,6 +46,7 @@ frozen!(struct MnodeState => state::MnodeState {
     documents: std::sync::Arc::default(),
     alert_offsets: BTreeMap::new(),
     removed_groups: Vec::new(),
+    kafka_generations: BTreeMap::new(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

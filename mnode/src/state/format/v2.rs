@@ -30,7 +30,8 @@ message!(
         kafka,
         documents,
         alert_offsets,
-        removed_groups
+        removed_groups,
+        kafka_generations
     }
 );
 message!(state::AlertOffsets = pb::AlertOffsets { by_vgroup });
@@ -89,6 +90,7 @@ oneof!(state::Command = pb::Command in command {
     Kafka { by, change },
     Document { by, change },
     RemoveGroups { database, vgroups, groups },
+    StoreKafkaGeneration { group, generation },
 });
 message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
 oneof!(state::StreamChange = pb::StreamChange in stream_change {
