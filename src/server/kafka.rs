@@ -8,7 +8,7 @@ use engine::Engine;
 use futures::future::BoxFuture;
 use gateway_kafka::Settings;
 use mnode::KafkaAddress;
-use model::{Backoff, Result};
+use model::{Backoff, Feature, Result};
 use rand::Rng as _;
 use services::Services;
 use tokio::sync::watch;
@@ -86,7 +86,7 @@ pub(super) async fn register(engine: &Engine, address: KafkaAddress) {
     let _ = timeout(REGISTRATION_WAIT, engine.advertise_kafka(Some(address))).await;
 }
 
-/// Keeps this node's address in the catalog, or removes it with `None`. Warns while only other nodes have the listener.
+/// Keeps this node's address in the catalog, or removes it with `None`. Warns if other nodes' groups need a listener here.
 pub(super) async fn keep_registered(engine: &Engine, address: Option<KafkaAddress>) {
     let (mut cache, mut backoff, mut has_warned) = (engine.cache().clone(), None, false);
     loop {
@@ -100,11 +100,14 @@ pub(super) async fn keep_registered(engine: &Engine, address: Option<KafkaAddres
             continue;
         }
         backoff = None;
-        let is_left_out = address.is_none() && cache.metadata().kafka().addresses().next().is_some();
+        let metadata = cache.metadata();
+        let is_left_out = address.is_none()
+            && metadata.kafka().addresses().next().is_some()
+            && !metadata.level().has(Feature::KafkaGroupForwarding);
         if is_left_out && !has_warned {
             tracing::warn!(
                 "other dnodes have a Kafka listener; their consumer groups stop while this one leads the mnode, so set \
-                 kafka (--kafka) here too"
+                 kafka (--kafka) here too, or run FINALIZE UPGRADE"
             );
         }
         has_warned = is_left_out;

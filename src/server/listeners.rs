@@ -83,8 +83,11 @@ impl Listeners {
         let mqtt = self.mqtt.start(&services).map(Ok);
         let postgres = self.postgres.map(|listener| listener.serve(Arc::clone(&services.engine)));
         let postgres = OptionFuture::from(postgres).map(Ok);
-        let kafka =
-            OptionFuture::from(self.kafka.map(|listener| listener.serve(Arc::clone(&services)))).map(Ok);
+        let kafka = match self.kafka {
+            Some(listener) => listener.serve(Arc::clone(&services)),
+            None => gateway_kafka::coordinate(&services),
+        };
+        let kafka = kafka.map(Ok);
         let (grpc_tls, http_tls) = (self.grpc_tls, self.http_tls);
         let flight = gateway_flight::flight_routes(Arc::clone(&services.engine));
         let grpc =

@@ -10,7 +10,7 @@ use mappings::{ProducerWriter, SourceWriter};
 use model::rules::ChainCompiler;
 use model::{Clock as _, Result};
 use mqtt_state::{MqttState, MqttStoreSettings};
-use routing::{Components, MNODE_GROUP};
+use routing::{Components, Leaders, MNODE_GROUP};
 use row_writer::RowWriter;
 use rule_state::{RuleState, StateLeader};
 use streams::Streams;
@@ -45,6 +45,8 @@ pub struct Services {
     pub producers: ProducerWriter,
     /// The values that were not stored as they were sent.
     pub rejected: RejectedLog,
+    /// Reaches the services of the node that leads a Raft group.
+    pub leaders: Arc<dyn Leaders>,
     pub(crate) streams: Streams,
     pub(crate) logs: Arc<SystemLogs>,
     _state_leader: Arc<StateLeader>,
@@ -72,14 +74,21 @@ impl Services {
         let sources = Arc::new(SourceWriter::new(engine.clone(), writer.clone()));
         let integrations = Integrations::new(engine.clone(), logs.clone(), relay.clone(), sources);
         let producers = ProducerWriter::new(engine.clone(), writer.clone());
-        let rules =
-            RuleState::new(engine.clone(), logs.clone(), writer, relay, leaders, settings.chain_compiler);
+        let rules = RuleState::new(
+            engine.clone(),
+            logs.clone(),
+            writer,
+            relay,
+            leaders.clone(),
+            settings.chain_compiler,
+        );
         let services = Arc::new(Self {
             mqtt: Arc::new(mqtt),
             integrations: Arc::new(integrations),
             rejected: RejectedLog::new(engine.clone()),
             streams: Streams::new(engine.clone()),
             _state_leader: StateLeader::register(rules.clone()),
+            leaders,
             producers,
             rules,
             logs,

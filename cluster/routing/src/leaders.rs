@@ -21,6 +21,9 @@ pub enum LeaderService {
     RuleState,
     /// The queues of persistent MQTT sessions.
     MqttSessions,
+    /// The Kafka group coordinator, on the leader of [`MNODE_GROUP`](crate::MNODE_GROUP). Needs
+    /// [`model::Feature::KafkaGroupForwarding`].
+    KafkaGroups,
 }
 
 /// Lets a vgroup's leader be the only writer of a table, so that it can decide from what it holds in memory.

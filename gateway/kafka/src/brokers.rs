@@ -2,7 +2,7 @@
 
 use engine::Engine;
 use mnode::KafkaAddress;
-use model::{DnodeId, Result, VgroupId};
+use model::{DnodeId, Feature, Result, VgroupId};
 use routing::MNODE_GROUP;
 
 use crate::request::Client;
@@ -47,9 +47,15 @@ impl<'a> Brokers<'a> {
         self.list.iter().map(|broker| broker.id).max_by_key(weight).unwrap_or(-1)
     }
 
-    /// The mnode's leader, which coordinates all groups.
+    /// The mnode's leader, which coordinates all groups. If it has no listener, the first broker stands in for it.
     pub fn coordinator(&self) -> Option<&Broker> {
-        self.leader_of(MNODE_GROUP)
+        let stand_in = || self.list.first().filter(|_| forwards_groups(&self.client.engine));
+        self.leader_of(MNODE_GROUP).or_else(stand_in)
+    }
+
+    /// Whether this node is the [coordinator](Self::coordinator).
+    pub fn is_coordinator(&self) -> bool {
+        self.coordinator().is_some_and(|broker| broker.id == number(self.client.engine.cluster().id()))
     }
 
     /// Where admin clients send their requests. Every broker answers those alike.
@@ -61,6 +67,15 @@ impl<'a> Brokers<'a> {
         let leader = number(self.client.engine.cluster().leader(group)?);
         self.list.iter().find(|broker| broker.id == leader)
     }
+}
+
+/// Whether another node leads the mnode and has no listener, so that the brokers forward the requests of groups to it.
+pub(crate) fn forwards_groups(engine: &Engine) -> bool {
+    let cluster = engine.cluster();
+    cluster.leader(MNODE_GROUP).filter(|leader| *leader != cluster.id()).is_some_and(|leader| {
+        let metadata = engine.metadata();
+        metadata.kafka().address(leader).is_none() && metadata.level().has(Feature::KafkaGroupForwarding)
+    })
 }
 
 /// Fails on a node that is cut off from all other brokers and cannot serve alone. If it listed itself as the only broker,

@@ -27,7 +27,7 @@ mod request;
 mod topics;
 mod unsupported;
 
-pub use self::listener::{Settings, serve};
+pub use self::listener::{Settings, coordinate, serve};
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Accepts connections up to the limit.
+//! Accepts connections up to the limit, and runs the group coordinator.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 use crate::connection::{self, Shared};
+use crate::groups::Groups;
 
 /// The settings of the Kafka port.
 #[derive(Clone, Debug)]
@@ -36,6 +37,13 @@ pub fn serve(
         let shared = Arc::new(Shared::new(&services, tls, settings.address));
         tokio::join!(Arc::clone(&shared.groups).run(), accept(&shared, settings.connections_max, incoming));
     })
+}
+
+/// In place of [`serve`] on a node without the port. While it leads the mnode, it coordinates the groups of the other nodes'
+/// clients, and removes stored members that do not return. Runs until the engine shuts down.
+#[inline(never)]
+pub fn coordinate(services: &Services) -> BoxFuture<'static, ()> {
+    Box::pin(Groups::new(services).run())
 }
 
 async fn accept(shared: &Arc<Shared>, connections_max: usize, mut incoming: BoxStream<'static, TcpStream>) {

@@ -146,7 +146,9 @@ fn key_type(version: i16, mut input: Reader<'_>) -> Decoded<i8> {
 fn no_coordinator(client: &Client) -> String {
     match client.engine.cluster().leader(MNODE_GROUP) {
         Some(dnode) if client.engine.metadata().kafka().address(dnode).is_none() => {
-            format!("dnode {dnode} leads the mnode and has no Kafka listener: start every dnode with --kafka")
+            format!(
+                "dnode {dnode} leads the mnode and has no Kafka listener: start it with --kafka, or run FINALIZE UPGRADE"
+            )
         }
         Some(_) | None => "the mnode has no leader".to_owned(),
     }

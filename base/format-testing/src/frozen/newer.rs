@@ -12,6 +12,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("DatabaseChange::WalUnreadPeriodS", Some(Feature::UnreadPeriod)),
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
+    ("LeaderService::KafkaGroups", Some(Feature::KafkaGroupForwarding)),
     ("MetadataChange::CreateDatabaseWithUnreadPeriod", Some(Feature::UnreadPeriod)),
     ("Order::EmptyGroups", Some(Feature::EmptyGroupRemoval)),
     ("Order::ForgetGroups", Some(Feature::EmptyGroupRemoval)),

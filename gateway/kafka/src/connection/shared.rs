@@ -47,7 +47,7 @@ impl Shared {
             requests: Api::ALL.iter().map(requests).collect(),
         };
         let engine = Arc::clone(&services.engine);
-        let (groups, producers) = (Groups::new(Arc::clone(&engine)), Producers::new(services));
+        let (groups, producers) = (Groups::new(services), Producers::new(services));
         Self { engine, groups, producers, tls, address, metrics }
     }
 }

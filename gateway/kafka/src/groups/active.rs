@@ -1,5 +1,7 @@
 //! A group that this node coordinates: its state machine, the requests that wait for it, and its leases.
 
+mod stored;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -8,7 +10,7 @@ use engine::Engine;
 use mnode::{
     ConsumerRow, ConsumerState, KafkaLease, KafkaMember, KafkaMembers, KafkaTerm, Metadata, TopicInfo,
 };
-use model::{ConsumerId, Result, TopicId, Version};
+use model::{Code, ConsumerId, Error, Result, TopicId, Version};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -39,6 +41,8 @@ pub(super) struct ActiveGroup {
     is_rebalancing: AtomicBool,
     /// Held while a lease is taken, because a second one would remove the first.
     leasing: tokio::sync::Mutex<()>,
+    /// Held while the generation is stored, so that the last write has the latest state.
+    storing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
@@ -50,6 +54,8 @@ struct State {
     leases: BTreeMap<TopicId, Held>,
     /// The metadata against which the members were last checked.
     reviewed: Version,
+    /// The last revision of `group` that the mnode is known to have.
+    stored_revision: u64,
     is_closed: bool,
 }
 
@@ -88,11 +94,8 @@ impl ActiveGroup {
             state: Mutex::default(),
             is_rebalancing: false.into(),
             leasing: Default::default(),
+            storing: Default::default(),
         }
-    }
-
-    pub fn is_current(&self) -> bool {
-        self.term.is_current()
     }
 
     pub fn is_rebalancing(&self) -> bool {
@@ -140,8 +143,12 @@ impl ActiveGroup {
         })
     }
 
+    pub fn heartbeat(&self, sender: Sender<'_>) -> Result<(), ErrorCode> {
+        self.unless_closed(|state, now_ms| state.group.heartbeat(sender, now_ms))
+    }
+
     pub fn begin_commit<'a>(&'a self, sender: Sender<'a>) -> Result<Commit<'a>, ErrorCode> {
-        let sequence = self.reviewed(|state, now_ms| {
+        let sequence = self.unless_closed(|state, now_ms| {
             state.counter += 1;
             state.group.begin_commit(sender, now_ms).map(|()| state.counter)
         })?;
@@ -177,10 +184,11 @@ impl ActiveGroup {
         if let Some(lease) = held() {
             return Ok(lease);
         }
-        let (group, of) = (Arc::downgrade(self), Arc::clone(topic));
-        let members: KafkaMembers =
-            Arc::new(move || group.upgrade().map(|group| group.members_on(&of)).unwrap_or_default());
-        let lease = Arc::new(self.term.lease(random_id(), &self.name, topic, members).await?);
+        // A new lease would replace the one that the stored members still need.
+        if self.state.lock().is_closed {
+            return Err(Error::of(Code::ConsumerNotExist));
+        }
+        let lease = Arc::new(self.term.lease(random_id(), &self.name, topic, self.lister(topic)).await?);
         let partitions = self.engine.metadata().kafka().partitions(topic.database).len();
         self.update(|state, used_ms| {
             let held =
@@ -192,7 +200,12 @@ impl ActiveGroup {
 
     /// Applies the timeouts. Returns whether the group still holds anything.
     pub fn tick(&self) -> bool {
-        self.update(|State { group, leases, .. }, now_ms| {
+        // Members that wait for the write cannot send heartbeats.
+        if self.is_storing() {
+            return true;
+        }
+        self.update(|state, now_ms| {
+            let State { group, leases, .. } = &mut *state;
             group.tick(now_ms);
             leases.retain(|topic, held| {
                 if group.reads(*topic) || Arc::strong_count(&held.lease) > 1 {
@@ -200,11 +213,11 @@ impl ActiveGroup {
                 }
                 now_ms < held.used_ms + LINGER_MS
             });
-            !(group.is_idle() && leases.is_empty())
+            !(group.is_idle() && leases.is_empty() && self.is_stored(state))
         })
     }
 
-    /// Forgets the members and ends the leases. Waiting requests get NOT_COORDINATOR.
+    /// Forgets the members and the leases, but leaves what is stored. Waiting requests get NOT_COORDINATOR.
     pub fn close(&self) {
         self.update(|state, _| {
             *state = State { is_closed: true, counter: state.counter, ..State::default() }
@@ -216,10 +229,7 @@ impl ActiveGroup {
         ask: impl FnOnce(&mut State, Ticket, usize, u64) -> Result<(), ErrorCode>,
     ) -> Result<Waiting<'_>, ErrorCode> {
         let (waiter, reply) = oneshot::channel();
-        let ticket = self.reviewed(|state, now_ms| {
-            if state.is_closed {
-                return Err(ErrorCode::NotCoordinator);
-            }
+        let ticket = self.unless_closed(|state, now_ms| {
             state.counter += 1;
             let room = TOTAL_BYTES_MAX.saturating_sub(self.total_bytes.load(Ordering::Relaxed));
             let ticket = state.counter;
@@ -239,6 +249,17 @@ impl ActiveGroup {
         if is_allowed { Ok(()) } else { Err(ErrorCode::GroupAuthorizationFailed) }
     }
 
+    fn unless_closed<T>(
+        &self,
+        change: impl FnOnce(&mut State, u64) -> Result<T, ErrorCode>,
+    ) -> Result<T, ErrorCode> {
+        self.reviewed(
+            |state, now_ms| {
+                if state.is_closed { Err(ErrorCode::NotCoordinator) } else { change(state, now_ms) }
+            },
+        )
+    }
+
     fn reviewed<T>(&self, change: impl FnOnce(&mut State, u64) -> T) -> T {
         self.update(|state, now_ms| {
             self.review(state, now_ms);
@@ -252,6 +273,10 @@ impl ActiveGroup {
         let metadata = self.engine.metadata();
         let lost = leases.iter().filter(|(_, it)| !it.lease.is_held());
         let lost = Vec::from_iter(lost.map(|(topic, _)| *topic));
+        // The end of the term removes no member, because the next coordinator continues with them.
+        if !lost.is_empty() && !self.term.is_current() {
+            return;
+        }
         for topic in lost {
             leases.remove(&topic);
             // A rebalance would let them commit their offsets to a new topic with the same name.
@@ -301,6 +326,11 @@ impl ActiveGroup {
             let (generation, members) = (group.generation(), group.members().len());
             tracing::info!(group = ?self.name, generation, members, "Kafka group rebalanced");
         }
+    }
+
+    fn lister(self: &Arc<Self>, topic: &Arc<TopicInfo>) -> KafkaMembers {
+        let (group, topic) = (Arc::downgrade(self), Arc::clone(topic));
+        Arc::new(move || group.upgrade().map(|group| group.members_on(&topic)).unwrap_or_default())
     }
 
     /// The members that subscribe to `topic`, for SHOW CONSUMERS and SHOW SUBSCRIPTIONS.

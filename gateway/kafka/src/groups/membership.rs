@@ -93,6 +93,7 @@ impl<'a> JoinGroup<'a> {
         let (code, joined) = match self.join(groups, request, client_id, &new_id).await {
             Ok(joined) => (ErrorCode::None, joined),
             Err(code) => {
+                let code = groups.confirmed(code).await;
                 let member_id =
                     if code == ErrorCode::MemberIdRequired { new_id } else { self.member_id.into() };
                 (code, Joined { generation: -1, member_id, ..Joined::default() })
@@ -137,7 +138,7 @@ impl<'a> JoinGroup<'a> {
         let (member_id, new_id) = (self.member_id.to_owned(), new_id.to_owned());
         let waiting = group.join(Join { member_id, new_id, confirms_id: request.version >= 4, profile })?;
         match waiting.reply().await {
-            Reply::Joined(joined) => Ok(joined),
+            Reply::Joined(joined) => group.store().await.map(|()| joined),
             Reply::Refused(code) => Err(code),
             Reply::Assigned(_) => Err(ErrorCode::UnknownServerError),
         }
@@ -209,26 +210,33 @@ impl<'a> SyncGroup<'a> {
     }
 
     pub async fn answer(self, groups: &Groups, request: &Request, out: &mut Writer) {
-        match self.sync(groups, request).await {
-            Ok(assignment) => out.error(ErrorCode::None).bytes(&assignment),
-            Err(code) => out.error(code).bytes(&[]),
+        let (code, assignment) = match self.sync(groups, request).await {
+            Ok(assignment) => (ErrorCode::None, assignment),
+            Err(code) => (groups.confirmed(code).await, Bytes::new()),
         };
+        out.error(code).bytes(&assignment);
     }
 
     async fn sync(&self, groups: &Groups, request: &Request) -> Result<Bytes, ErrorCode> {
         let group = groups.find(self.member.group)?;
         let waiting = group.sync(self.member.sender(request), &self.assignments)?;
         match waiting.reply().await {
-            Reply::Assigned(assignment) => Ok(assignment),
+            Reply::Assigned(assignment) => group.store().await.map(|()| assignment),
             Reply::Refused(code) => Err(code),
             Reply::Joined(_) => Err(ErrorCode::UnknownServerError),
         }
     }
 }
 
-pub(super) fn heartbeat(groups: &Groups, request: &Request, member: &MemberRequest<'_>, out: &mut Writer) {
-    let (group, sender) = (groups.find(member.group), member.sender(request));
-    let outcome = group.and_then(|group| group.with(|group, now_ms| group.heartbeat(sender, now_ms)));
+pub(super) async fn heartbeat(
+    groups: &Groups,
+    request: &Request,
+    member: &MemberRequest<'_>,
+    out: &mut Writer,
+) {
+    let outcome = groups.find(member.group).and_then(|group| group.heartbeat(member.sender(request)));
+    // A member that stayed with a deposed coordinator would time out at its successor.
+    let outcome = groups.confirm().await.and(outcome);
     out.error(outcome.err().unwrap_or(ErrorCode::None));
 }
 
@@ -248,8 +256,8 @@ impl<'a> LeaveGroup<'a> {
         Ok(Self { group, members })
     }
 
-    pub fn answer(self, groups: &Groups, request: &Request, out: &mut Writer) {
-        let (code, codes) = match self.leave(groups, &request.client.session.user) {
+    pub async fn answer(self, groups: &Groups, request: &Request, out: &mut Writer) {
+        let (code, codes) = match self.leave(groups, &request.client.session.user).await {
             Ok(codes) => (ErrorCode::None, codes),
             Err(code) => (code, Vec::new()),
         };
@@ -262,7 +270,7 @@ impl<'a> LeaveGroup<'a> {
         });
     }
 
-    fn leave(&self, groups: &Groups, user: &str) -> Result<Vec<ErrorCode>, ErrorCode> {
+    async fn leave(&self, groups: &Groups, user: &str) -> Result<Vec<ErrorCode>, ErrorCode> {
         groups.check(self.group)?;
         if self.members.len() > MEMBERS_MAX {
             return Err(ErrorCode::InvalidRequest);
@@ -270,10 +278,12 @@ impl<'a> LeaveGroup<'a> {
         let Some(group) = groups.get(self.group).filter(|group| group.is_visible_to(user)) else {
             return Ok(vec![ErrorCode::UnknownMemberId; self.members.len()]);
         };
-        Ok(Vec::from_iter(self.members.iter().map(|&(member_id, instance_id)| {
+        let codes = Vec::from_iter(self.members.iter().map(|&(member_id, instance_id)| {
             let instance_id = instance_id.filter(|id| !id.is_empty());
             let sender = Sender { user, member_id, instance_id, generation: -1 };
             group.with(|group, now_ms| group.leave(sender, now_ms)).err().unwrap_or(ErrorCode::None)
-        })))
+        }));
+        // Otherwise a restart would bring the members back for the length of their sessions.
+        group.store().await.map(|()| codes)
     }
 }

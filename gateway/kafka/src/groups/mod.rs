@@ -1,4 +1,5 @@
-//! The group coordinator. It runs in memory on the mnode's leader, and other nodes answer NOT_COORDINATOR.
+//! The group coordinator. It runs on the mnode's leader, and stores each generation there for its successor. Other nodes answer
+//! NOT_COORDINATOR, or `forward` the requests if the leader has no listener.
 //!
 //! For each topic of a group it holds a [`mnode::KafkaLease`], which makes it the only member of the Tidemark group, and commits
 //! with that member's tokens. Generations fence clients, and the vgroups fence an old coordinator.
@@ -9,6 +10,7 @@
 mod active;
 mod admin;
 mod consumer_protocol;
+mod forward;
 mod member;
 mod membership;
 mod offset_delete;
@@ -17,8 +19,6 @@ mod position;
 mod registry;
 mod starts;
 mod state;
-
-use std::sync::Arc;
 
 use self::membership::{JoinGroup, LeaveGroup, MemberRequest, SyncGroup};
 use self::offset_delete::OffsetDelete;
@@ -74,7 +74,16 @@ impl<'a> Call<'a> {
 
 impl Groups {
     /// Answers a request about a group or its offsets. JoinGroup and SyncGroup may be cancelled.
-    pub async fn handle(self: &Arc<Self>, request: &Request, out: &mut Writer) -> Decoded<()> {
+    pub async fn handle(&self, request: &Request, out: &mut Writer) -> Decoded<()> {
+        // A malformed request fails on the leader, and then here, which closes its connection.
+        let Some(response) = self.forward(request).await else {
+            return self.handle_here(request, out).await;
+        };
+        out.raw(&response);
+        Ok(())
+    }
+
+    async fn handle_here(&self, request: &Request, out: &mut Writer) -> Decoded<()> {
         let call = Call::decode(request.api, request.version, &mut request.reader())?;
         if request.version >= call.throttled_since() {
             out.i32(0);
@@ -82,8 +91,8 @@ impl Groups {
         match call {
             Call::Join(join) => join.answer(self, request, out).await,
             Call::Sync(sync) => sync.answer(self, request, out).await,
-            Call::Heartbeat(member) => membership::heartbeat(self, request, &member, out),
-            Call::Leave(leave) => leave.answer(self, request, out),
+            Call::Heartbeat(member) => membership::heartbeat(self, request, &member, out).await,
+            Call::Leave(leave) => leave.answer(self, request, out).await,
             Call::Commit(commit) => commit.answer(self, request, out).await,
             Call::Offsets(fetch) => fetch.answer(self, request, out).await,
             Call::DeleteOffsets(delete) => delete.answer(self, request, out).await,

@@ -65,7 +65,10 @@ impl<'a> OffsetCommit<'a> {
             }
         }
         let stored = self.store(groups, request, &parts).await;
-        let mut stored = stored.unwrap_or_else(|code| vec![code; parts.len()]).into_iter();
+        let mut stored = match stored {
+            Ok(codes) => codes.into_iter(),
+            Err(code) => vec![groups.confirmed(code).await; parts.len()].into_iter(),
+        };
         let mut codes = codes.into_iter().filter_map(|refusal| refusal.or_else(|| stored.next()));
         out.array(&self.topics, |out, (name, partitions)| {
             out.string(name).array(partitions.keys(), |out, &index| {

@@ -6,10 +6,14 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use engine::Engine;
-use mnode::KafkaTerm;
+use mnode::{KafkaGeneration, KafkaTerm};
 use model::{Code, Error};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
+use routing::{LeaderService, Leaders};
+use services::Services;
 use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::active::ActiveGroup;
 use crate::errors::ErrorCode;
@@ -21,31 +25,56 @@ const NAME_BYTES_MAX: usize = 192;
 const TICK: Duration = Duration::from_millis(100);
 /// Other groups are visited only once in this many ticks, so that idle ones cost little.
 const SWEEP_TICKS: u8 = 5;
+/// How often a node without groups looks whether it has become the coordinator. Stored members may never send a request.
+const TERM_CHECK: Duration = Duration::from_secs(1);
+/// The groups that the timer stores at once.
+const STORES_MAX: usize = 256;
 
-/// The group coordinator of a port. It has groups only while its node leads the mnode.
+/// The group coordinator of a node. It has groups only while the node leads the mnode.
 pub(crate) struct Groups {
     pub(super) engine: Arc<Engine>,
-    active: Mutex<BTreeMap<String, Arc<ActiveGroup>>>,
+    pub(super) leaders: Arc<dyn Leaders>,
+    active: Mutex<Active>,
     total_bytes: Arc<AtomicUsize>,
     opened: Notify,
 }
 
+#[derive(Default)]
+struct Active {
+    /// The term in which `groups` were loaded.
+    term: Option<u64>,
+    groups: BTreeMap<String, Arc<ActiveGroup>>,
+    is_stopped: bool,
+}
+
+impl Active {
+    fn close(&mut self) {
+        self.term = None;
+        std::mem::take(&mut self.groups).values().for_each(|group| group.close());
+    }
+}
+
 impl Groups {
-    pub fn new(engine: Arc<Engine>) -> Arc<Self> {
-        Arc::new(Self {
-            engine,
+    pub fn new(services: &Services) -> Arc<Self> {
+        let groups = Arc::new(Self {
+            engine: Arc::clone(&services.engine),
+            leaders: Arc::clone(&services.leaders),
             active: Mutex::default(),
             total_bytes: Arc::default(),
             opened: Notify::new(),
-        })
+        });
+        groups.leaders.set_handler(LeaderService::KafkaGroups, Arc::<Self>::downgrade(&groups));
+        groups
     }
 
     /// Runs the timeouts until the server shuts down.
     pub async fn run(self: Arc<Self>) {
         let ticks = async {
+            let mut stores = JoinSet::new();
             for tick in (0..SWEEP_TICKS).cycle() {
-                if !self.tick(tick == 0) {
-                    self.opened.notified().await;
+                while stores.try_join_next().is_some() {}
+                if !self.tick(tick == 0, &mut stores) {
+                    let _ = timeout(TERM_CHECK, self.opened.notified()).await;
                 }
                 tokio::time::sleep(TICK).await;
             }
@@ -54,25 +83,60 @@ impl Groups {
             () = ticks => {}
             () = self.engine.shutting_down() => {}
         }
-        std::mem::take(&mut *self.active.lock()).values().for_each(|group| group.close());
+        let mut active = self.active.lock();
+        active.is_stopped = true;
+        active.close();
     }
 
-    /// Returns whether any group is left.
-    fn tick(&self, is_sweep: bool) -> bool {
-        let mut active = self.active.lock();
-        active.retain(|_, group| {
+    /// Returns whether any group is left. A store that fails is started again by a later tick.
+    fn tick(&self, is_sweep: bool, stores: &mut JoinSet<Result<(), ErrorCode>>) -> bool {
+        let Ok((mut active, _)) = self.loaded() else { return false };
+        active.groups.retain(|_, group| {
             if !is_sweep && !group.is_rebalancing() {
                 return true;
             }
-            if !group.is_current() {
-                group.close();
-                return false;
-            }
             // In this order, because a request that ends in between may have added a member.
             let has_requests = Arc::strong_count(group) > 1;
-            group.tick() || has_requests
+            let is_used = group.tick();
+            if stores.len() < STORES_MAX && group.needs_store() {
+                let group = Arc::clone(group);
+                stores.spawn(async move { group.store().await });
+            }
+            is_used || has_requests
         });
-        !active.is_empty()
+        !active.groups.is_empty()
+    }
+
+    /// The groups of the current term. The first call in a term loads the stored ones, so no request finds them missing.
+    fn loaded(&self) -> Result<(MutexGuard<'_, Active>, KafkaTerm), ErrorCode> {
+        let mut active = self.active.lock();
+        let Some(term) = self.engine.mnode().kafka_term().ok().filter(|_| !active.is_stopped) else {
+            active.close();
+            return Err(ErrorCode::NotCoordinator);
+        };
+        if active.term != Some(term.number()) {
+            active.close();
+            active.term = Some(term.number());
+            for stored in term.stored_groups() {
+                let group = self.new_group(&stored.name, &term);
+                group.load(&stored);
+                active.groups.insert(stored.name, group);
+            }
+            if !active.groups.is_empty() {
+                tracing::info!(groups = active.groups.len(), "loaded the members of Kafka groups");
+                self.opened.notify_one();
+            }
+        }
+        Ok((active, term))
+    }
+
+    fn new_group(&self, name: &str, term: &KafkaTerm) -> Arc<ActiveGroup> {
+        Arc::new(ActiveGroup::new(
+            Arc::clone(&self.engine),
+            name,
+            term.clone(),
+            Arc::clone(&self.total_bytes),
+        ))
     }
 
     /// Checks that Kafka clients may use the name, and that this node is the coordinator.
@@ -86,36 +150,56 @@ impl Groups {
         self.engine.mnode().kafka_term().map_err(|_| ErrorCode::NotCoordinator)
     }
 
-    /// The group of a member. After a failover there is none, and the member joins again.
+    /// Checks with a majority of the mnodes that this node is still the coordinator.
+    pub(super) async fn confirm(&self) -> Result<(), ErrorCode> {
+        let term = self.engine.mnode().kafka_term().map_err(|_| ErrorCode::NotCoordinator)?;
+        term.confirm().await.map_err(|_| ErrorCode::NotCoordinator)
+    }
+
+    /// Passes `code` on. One that makes a member give up its partitions is [confirmed](Self::confirm) first, because a deposed
+    /// coordinator removes the members that have moved to its successor.
+    pub(super) async fn confirmed(&self, code: ErrorCode) -> ErrorCode {
+        match code {
+            ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::FencedInstanceId => {
+                self.confirm().await.err().unwrap_or(code)
+            }
+            _ => code,
+        }
+    }
+
+    /// The group of a member.
     pub(super) fn find(&self, name: &str) -> Result<Arc<ActiveGroup>, ErrorCode> {
         self.check(name)?;
-        self.get(name).ok_or(ErrorCode::UnknownMemberId)
+        let (active, _) = self.loaded()?;
+        active.groups.get(name).cloned().ok_or(ErrorCode::UnknownMemberId)
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Arc<ActiveGroup>> {
-        let group = self.active.lock().get(name).cloned();
-        group.filter(|group| group.is_current())
+        let (active, _) = self.loaded().ok()?;
+        active.groups.get(name).cloned()
     }
 
     /// As [`Self::find`], but adds the group if it is not active.
     pub(super) fn open(&self, name: &str) -> Result<Arc<ActiveGroup>, ErrorCode> {
-        let term = self.check(name)?;
-        let mut active = self.active.lock();
-        match active.get(name) {
-            Some(group) if group.is_current() => return Ok(Arc::clone(group)),
-            Some(group) => group.close(),
-            None if active.len() >= GROUPS_MAX => return Err(ErrorCode::GroupMaxSizeReached),
+        self.check(name)?;
+        let (mut active, term) = self.loaded()?;
+        match active.groups.get(name) {
+            Some(group) => return Ok(Arc::clone(group)),
+            None if active.groups.len() >= GROUPS_MAX => return Err(ErrorCode::GroupMaxSizeReached),
             None => {}
         }
-        let group = ActiveGroup::new(Arc::clone(&self.engine), name, term, Arc::clone(&self.total_bytes));
-        let group = Arc::new(group);
-        active.insert(name.to_owned(), Arc::clone(&group));
+        let group = self.new_group(name, &term);
+        // A group with stored members is always active, so this one has only its number to continue.
+        if let Some(stored) = term.generation(name) {
+            group.resume(&KafkaGeneration { number: stored.number, ..KafkaGeneration::default() });
+        }
+        active.groups.insert(name.to_owned(), Arc::clone(&group));
         self.opened.notify_one();
         Ok(group)
     }
 
     pub(super) fn names(&self) -> Vec<String> {
-        self.active.lock().keys().cloned().collect()
+        self.loaded().map(|(active, _)| active.groups.keys().cloned().collect()).unwrap_or_default()
     }
 }
 
@@ -157,7 +241,7 @@ pub(super) fn topic_error(code: ErrorCode) -> ErrorCode {
 
 /// Bounds a request to the mnode or a vgroup. The client's heartbeats wait behind it.
 pub(super) async fn in_time<T>(request: impl Future<Output = model::Result<T>>) -> Result<T, ErrorCode> {
-    match tokio::time::timeout(Duration::from_secs(5), request).await {
+    match timeout(Duration::from_secs(5), request).await {
         Ok(result) => result.map_err(group_error),
         Err(_) => Err(ErrorCode::CoordinatorLoadInProgress),
     }

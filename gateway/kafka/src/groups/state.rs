@@ -7,6 +7,10 @@
 //!
 //! JoinGroup and SyncGroup come with a ticket, and each ticket gets one [`Reply`], at once or after a later input.
 //! Subscriptions and assignments are opaque, so eager and cooperative assignors need nothing special.
+//!
+//! A client may be told its generation or assignment only once the current [`Group::revision`] is stored.
+
+mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -92,6 +96,7 @@ pub(super) struct Group {
     bytes: usize,
     replies: Vec<(Ticket, Reply)>,
     visited_ms: u64,
+    revision: u64,
 }
 
 impl Group {
@@ -202,14 +207,17 @@ impl Group {
     /// Call before each input. Postpones the timeouts after a stall, because the members' requests are still unread.
     pub fn discount_stall(&mut self, now_ms: u64) {
         let gap_ms = now_ms.saturating_sub(std::mem::replace(&mut self.visited_ms, now_ms));
-        if gap_ms <= VISIT_GAP_MS_MAX {
-            return;
+        if gap_ms > VISIT_GAP_MS_MAX {
+            self.postpone(gap_ms - STALL_COUNTED_MS, now_ms);
         }
-        let stall_ms = gap_ms - STALL_COUNTED_MS;
-        self.members.values_mut().for_each(|member| member.seen_ms += stall_ms);
-        self.offered.values_mut().for_each(|deadline_ms| *deadline_ms += stall_ms);
+    }
+
+    /// Keeps `delay_ms`, in which the members had to wait for the server, from counting towards their timeouts.
+    pub fn postpone(&mut self, delay_ms: u64, now_ms: u64) {
+        self.members.values_mut().for_each(|member| member.seen_ms = now_ms.min(member.seen_ms + delay_ms));
+        self.offered.values_mut().for_each(|deadline_ms| *deadline_ms += delay_ms);
         if let Phase::Joining { since_ms, .. } | Phase::Syncing { since_ms } = &mut self.phase {
-            *since_ms += stall_ms;
+            *since_ms = now_ms.min(*since_ms + delay_ms);
         }
     }
 
@@ -262,6 +270,11 @@ impl Group {
 
     pub const fn generation(&self) -> i32 {
         self.generation
+    }
+
+    /// Counts the changes that the next coordinator must know of. The start of a rebalance is none, because its cause recurs.
+    pub const fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// The assignor of the generation.
@@ -321,6 +334,7 @@ impl Group {
         let mut keeps_generation = false;
         if let Some((old_id, old)) = previous.and_then(|id| self.members.remove_entry(&id)) {
             let is_restart = old_id != id;
+            self.revision += u64::from(is_restart && old.generation_ms.is_some());
             keeps_generation = self.is_unchanged(&old_id, &old, &member.profile, is_restart);
             let code = if is_restart { ErrorCode::FencedInstanceId } else { ErrorCode::RebalanceInProgress };
             self.refuse(old.waiting, code);
@@ -398,6 +412,7 @@ impl Group {
 
     fn start_generation(&mut self, now_ms: u64) {
         self.generation = self.generation.checked_add(1).unwrap_or(1);
+        self.revision += 1;
         self.phase = Phase::Syncing { since_ms: now_ms };
         self.protocol = self.elect_protocol();
         let mut joined = Vec::new();
@@ -456,6 +471,7 @@ impl Group {
                 member.assignment = Bytes::copy_from_slice(assignment);
             }
         }
+        self.revision += 1;
         self.phase = Phase::Stable;
         for member in self.members.values_mut() {
             if let Some(ticket) = member.waiting.take() {
@@ -501,6 +517,7 @@ impl Group {
         let before = self.members.len();
         self.members.retain(|id, member| {
             let is_removed = matches(id, member);
+            self.revision += u64::from(is_removed && member.generation_ms.is_some());
             let waiting = member.waiting.filter(|_| is_removed);
             self.replies.extend(waiting.map(|ticket| (ticket, Reply::Refused(ErrorCode::UnknownMemberId))));
             !is_removed

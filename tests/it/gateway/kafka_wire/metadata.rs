@@ -134,5 +134,7 @@ async fn the_only_listener_of_a_cluster_serves_every_vgroup() {
     let brokers = vec![(2, address(&second).replace("127.0.0.1", "localhost"))];
     assert_eq!(metadata(&mut raw, 8, &[]), Metadata { brokers, topics: vec![("p".to_owned(), 0, vec![2])] });
     assert!(!fetch(&mut raw, "p").unwrap().is_empty());
-    assert_eq!(coordinator(&mut raw), Err(15));
+    assert_eq!(coordinator(&mut raw), Ok((2, address(&second).replace("127.0.0.1", "localhost"))));
+    // Only the mnode's leader answers Heartbeat with UNKNOWN_MEMBER_ID.
+    assert_eq!(raw.call(12, 0, Out::new().string("g").i32(1).string("m")).i16(), 25);
 }

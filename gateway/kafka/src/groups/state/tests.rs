@@ -1,3 +1,6 @@
+mod reloads;
+
+use mnode::KafkaGeneration;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
@@ -14,6 +17,8 @@ struct World {
     now_ms: u64,
     tickets: Ticket,
     replies: BTreeMap<Ticket, Reply>,
+    /// What the mnode has, and the revision that it was made from.
+    stored: (KafkaGeneration, u64),
 }
 
 fn profile(instance_id: Option<&str>, protocols: &[&str]) -> Profile {
@@ -98,7 +103,17 @@ impl World {
         for (ticket, reply) in self.group.take_replies() {
             assert!(self.replies.insert(ticket, reply).is_none(), "two replies to ticket {ticket}");
         }
-        self.replies.remove(&ticket)
+        let reply = self.replies.remove(&ticket);
+        if matches!(reply, Some(Reply::Joined(_) | Reply::Assigned(_))) {
+            self.store();
+        }
+        reply
+    }
+
+    fn store(&mut self) {
+        if self.stored.1 < self.group.revision() {
+            self.stored = (self.group.to_stored(BTreeMap::new()), self.group.revision());
+        }
     }
 
     fn joined(&mut self, ticket: Ticket) -> Joined {
