@@ -130,7 +130,6 @@ def test_successor_of_a_killed_member_starts_after_its_commit_and_survives_a_res
     with Reader(broker, name) as successor:
         assert successor.read(6_000) == list(rows[4_000:])
         node.restart()
-        # The new coordinator knows no members, so the client joins again.
         poll_until([successor], lambda: [row["status"] for row in members(broker, name)] == ["ready"])
         ovens.write(broker, [300])
         assert successor.read(1) == [300]

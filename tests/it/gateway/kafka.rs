@@ -55,6 +55,13 @@ fn keeping_the_place() {
 
 #[test]
 #[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
+fn members_across_restarts() {
+    let _turn = Turn::wait();
+    run("test_restarts.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn producing() {
     run("test_produce.py");
 }

@@ -1,0 +1,117 @@
+"""Groups keep their members through restarts and failovers, and work whichever nodes have the listener."""
+
+import contextlib
+import signal
+from pathlib import Path
+
+import pytest
+from confluent_kafka.admin import AdminClient
+
+from kafka_port.broker import PATIENCE_S, Broker, Failed, eventually
+from kafka_port.nodes import SECRET, Cluster, Node
+from kafka_port.ovens import Ovens
+from kafka_port.test_groups import SHORT_SESSION_MS, Reader, await_shares, members, native, poll_until
+
+MNODE = 1
+LATEST = {"auto_offset_reset": "latest", "reconnect_backoff_max_ms": 200}
+
+
+def member_ids(broker: Broker, group: str) -> list[str]:
+    return sorted(row["consumer_id"] for row in members(broker, group))
+
+
+def await_positions(reader: Reader, ovens: Ovens, broker: Broker) -> None:
+    """Writes until both partitions have delivered, because `latest` is applied some time after the assignment."""
+    readings = iter(range(1_000, 1_000_000, 20))
+
+    def has_positions() -> bool:
+        first = next(readings)
+        ovens.write(broker, range(first, first + 20))
+        reader.poll()
+        parts = reader.client.position(reader.client.assignment())
+        return len(parts) == 2 and all(part.offset > 0 for part in parts)
+
+    eventually(has_positions)
+
+
+def read_and_commit(reader: Reader, readings: range) -> None:
+    poll_until([reader], lambda: set(readings) <= set(reader.values))
+    assert not any(part.error for part in reader.client.commit(asynchronous=False))
+
+
+@pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])
+def test_a_member_with_latest_and_no_commit_continues_after_a_restart(node: Node, how: signal.Signals) -> None:
+    broker = node.broker
+    ovens = Ovens(broker)
+    with Reader(broker, ovens.name, **LATEST) as reader:
+        await_positions(reader, ovens, broker)
+        before = member_ids(broker, ovens.name)
+        node.restart(how)
+        ovens.write(broker, range(300, 340))
+        assert eventually(lambda: member_ids(broker, ovens.name)) == before
+        with pytest.raises(Failed, match="the group has Kafka consumers"):
+            native(broker, ovens.name, 1)
+        read_and_commit(reader, range(300, 340))
+        assert member_ids(broker, ovens.name) == before
+
+
+def test_a_restart_brings_back_only_members_that_have_not_left_and_they_time_out(node: Node) -> None:
+    broker = node.broker
+    name = Ovens(broker, "VGROUPS 1").name
+    # A static member does not leave its group when it closes.
+    static = {"group_instance_id": "one", "session_timeout_ms": SHORT_SESSION_MS}
+    with Reader(broker, name, group_id="left") as left, Reader(broker, name, **static) as gone:
+        poll_until([left, gone], lambda: left.partitions() and gone.partitions())
+    node.restart()
+    eventually(lambda: members(broker, name))
+    assert not members(broker, "left")
+    eventually(lambda: not members(broker, name))
+    broker.sql(f"DROP TOPIC {name}")
+
+
+def test_a_member_whose_user_or_group_was_dropped_does_not_come_back(node: Node) -> None:
+    broker = node.broker
+    name = Ovens(broker, "VGROUPS 1").name
+    broker.sql("CREATE USER ann PASS 'Secret-123'")
+    broker.sql(f"GRANT SUBSCRIBE ON {name} TO ann")
+    static = {"group_instance_id": "one", "session_timeout_ms": 1_000_000, "max_poll_interval_ms": 1_000_000}
+    with (
+        Reader(broker.login("ann", "Secret-123"), name, group_id="revoked", **static) as revoked,
+        Reader(broker, name, group_id="dropped", **static) as dropped,
+        Reader(broker, name, group_id="kept", **static) as kept,
+    ):
+        readers = [revoked, dropped, kept]
+        poll_until(readers, lambda: all(reader.partitions() for reader in readers))
+    broker.sql("DROP USER ann")
+    broker.sql(f"DROP CONSUMER GROUP FORCE dropped ON {name}")
+    node.restart()
+    assert [row["consumer_group"] for row in eventually(lambda: broker.show("SHOW CONSUMERS"))] == ["kept"]
+
+
+def test_the_only_listener_of_a_cluster_serves_a_group_through_a_failover(tmp_path: Path) -> None:
+    with contextlib.ExitStack() as stack:
+        nodes: dict[int, Node] = {}
+        for id in [1, 2, 3]:
+            join = ["--join", nodes[1].grpc] if nodes else []
+            node = Node(tmp_path / str(id), *join, cluster_secret=SECRET)
+            if id != 3:
+                node.args = [arg for arg in node.args if arg not in ("--kafka", node.kafka)]
+            nodes[id] = stack.enter_context(node)
+        cluster = Cluster(nodes)
+        cluster.await_healthy()
+        broker, first_leader = nodes[3].broker, cluster.leader(MNODE)
+        assert first_leader is not nodes[3]
+        ovens = Ovens(broker, "VGROUPS 2 REPLICA 3")
+        name = ovens.name
+
+        with Reader(broker, name, **LATEST) as reader:
+            await_positions(reader, ovens, broker)
+            before, admin = member_ids(broker, name), AdminClient(broker.librdkafka())
+            assert [group.group_id for group in admin.list_consumer_groups().result(PATIENCE_S).valid] == [name]
+            first_leader.stop()
+            cluster.leader(MNODE)
+            ovens.write(broker, range(300, 340))
+            read_and_commit(reader, range(300, 340))
+            assert member_ids(broker, name) == before
+            with Reader(broker, name) as second:
+                await_shares([reader, second], 2)
