@@ -356,6 +356,45 @@ class SharedKafkaName(Behavior):
             assert {"topic_first", "mapping_first"} <= {row["topic_name"] for row in node.sql("SHOW TOPICS")}
 
 
+class KafkaCoordinator(Behavior):
+    """A static member stays in its group when it closes. Then a node without the Kafka listener becomes the leader."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE joined VGROUPS 1 REPLICA 3")
+        cluster.sql("CREATE TOPIC joined AS DATABASE joined")
+
+    def fail_over(self, timeout_s: int) -> tuple[bool, bool]:
+        """Whether the group can then read its offsets, and whether it still has its member."""
+        cluster = self.cluster
+        leader, other = cluster.others(cluster.mnode_leader())
+        leader.closed.add("kafka")
+        cluster.restart(leader, leader.release)
+        settings = kafka_settings(other) | {"group.id": "joined", "enable.auto.commit": False}
+        static = {"group.instance.id": "one", "session.timeout.ms": 1_800_000, "max.poll.interval.ms": 1_800_000}
+        cluster.elect_mnode_leader(other)
+        with closing(confluent_kafka.Consumer(settings | static)) as member:
+            member.subscribe(["joined"])
+            wait_until("the member has its partition", lambda: member.poll(0.1) is None and member.assignment())
+        cluster.elect_mnode_leader(leader)
+        with closing(confluent_kafka.Consumer(settings)) as outsider:
+            try:
+                [found] = outsider.committed([confluent_kafka.TopicPartition("joined", 0)], timeout_s)
+                is_served = found.error is None
+            except confluent_kafka.KafkaException:
+                is_served = False
+        has_member = any(row["consumer_group"] == "joined" for row in cluster.sql("SHOW CONSUMERS"))
+        leader.closed.clear()
+        cluster.restart(leader, leader.release)
+        return is_served, has_member
+
+    def assert_old(self) -> None:
+        assert self.fail_over(2) == (False, False)
+
+    def assert_new(self) -> None:
+        assert self.fail_over(PATIENCE_S) == (True, True)
+
+
 class TopicLimit(Behavior):
     OLD_MAX, NEW_MAX = 20, 1_000
 
@@ -396,5 +435,6 @@ BEHAVIORS: list[type[Behavior]] = [
     DefaultUnreadPeriod,
     EmptyGroup,
     SharedKafkaName,
+    KafkaCoordinator,
     TopicLimit,
 ]

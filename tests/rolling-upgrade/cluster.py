@@ -117,11 +117,11 @@ class Cluster:
         for server in [*self.nodes, self.executor]:
             self.restart(server, NEW)
 
-    def elect_mnode_leader(self, release):
-        """No statement moves this leadership, so it pauses leaders until a node of `release` wins."""
+    def elect_mnode_leader(self, wanted):
+        """No statement moves this leadership, so it pauses leaders until `wanted` wins: a node, or any of a release."""
         for _ in range(ELECTIONS_MAX):
             leader = self.mnode_leader()
-            if leader.release is release:
+            if leader is wanted or leader.release is wanted:
                 return
             note(f"pausing {leader}, which leads the mnode")
             leader.is_up = False
@@ -130,7 +130,7 @@ class Cluster:
             leader.process.send_signal(signal.SIGCONT)
             leader.is_up = True
             self.await_healthy()
-        raise AssertionError(f"no {release} node has won any of {ELECTIONS_MAX} elections")
+        raise AssertionError(f"{wanted} has won none of {ELECTIONS_MAX} elections")
 
     def formats(self):
         return [node.format() for node in self.nodes]

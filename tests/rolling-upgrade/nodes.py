@@ -148,11 +148,14 @@ class Dnode(Server):
         self.data = directory / name
         self.grpc = self.endpoint = self.addresses["grpc"]
         self.id, self.seeds = None, []
+        # The listeners that the next start leaves off.
+        self.closed = set()
 
     def arguments(self):
         arguments = ["--data-dir", self.data, "--advertise", self.endpoint, "--memory-bytes", str(1 << 30)]
         for listener, listen_address in self.addresses.items():
-            arguments += [f"--{listener}", listen_address]
+            if listener not in self.closed:
+                arguments += [f"--{listener}", listen_address]
         return arguments + (["--join", ",".join(self.seeds)] if self.seeds else [])
 
     def port(self, listener):
