@@ -7,8 +7,8 @@ use std::ops::Range;
 
 use client::{Connection, Consumer};
 
-use super::live_vgroups;
-use crate::support::{Cluster, consumer, has_compressed_segment, next_message, query, sql_refusal, wait_for};
+use super::{live_vgroups, repeat};
+use crate::support::{Cluster, consumer, has_compressed_segment, next_message, query, wait_for};
 
 const TOPIC: &str = "rows_of_away";
 const ROWS_PER_SEGMENT: i64 = 100;
@@ -35,14 +35,13 @@ impl AbsentGroup {
         group
     }
 
-    /// Adds a closed segment to the backlog. A node can refuse writes for a while after its disk was full.
+    /// Adds a closed segment to the backlog.
     pub async fn write_segment(&mut self, connection: &Connection) {
         let rows = self.unread.end..self.unread.end + ROWS_PER_SEGMENT;
         self.unread.end = rows.end;
         let values = String::from_iter(rows.map(|n| format!(" ({}, {n})", START_MS + n)));
-        for sql in [format!("INSERT INTO away.t VALUES{values}"), "FLUSH DATABASE away".to_owned()] {
-            wait_for(&sql, || async { sql_refusal(connection, &sql).await.is_none() }).await;
-        }
+        repeat(connection, &format!("INSERT INTO away.t VALUES{values}")).await;
+        repeat(connection, "FLUSH DATABASE away").await;
     }
 
     /// Reads the backlog and commits it.

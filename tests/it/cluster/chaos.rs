@@ -9,6 +9,7 @@ use rand::{Rng as _, SeedableRng as _};
 use super::absent::AbsentGroup;
 use super::deletes::Deletes;
 use super::history::Event;
+use super::quiet::QuietTopic;
 use super::workload::{Workload, contents};
 use super::{assert_replicas_agree, await_settled, checker, force_leader, hosts, live_vgroups, rest};
 use crate::support::{Cluster, ClusterOptions, query, wait_for};
@@ -86,7 +87,10 @@ async fn run(seed: u64, faults: usize) {
         Cluster::start_with(ClusterOptions { nodes: NODES, kafka: true, ..ClusterOptions::default() }).await;
     let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
     let deletes = Deletes::start(&cluster, seed);
-    let mut absent = AbsentGroup::leave(&cluster.connect().await).await;
+    let (connection, servers) = (cluster.connect().await, cluster.kafka_servers().unwrap());
+    let (mut absent, mut quiet) =
+        tokio::join!(AbsentGroup::leave(&connection), QuietTopic::start(&connection, servers));
+    drop(connection);
     let mut chaos = Chaos { cluster, workload, rng: StdRng::seed_from_u64(seed) };
     let mut deck = Vec::from_iter(FAULTS.into_iter().take(faults));
     for number in 0..faults {
@@ -102,13 +106,19 @@ async fn run(seed: u64, faults: usize) {
         }
         chaos.inject(fault, victim).await;
         await_settled(&mut chaos.cluster).await;
-        chaos.workload.await_delivery().await;
-        absent.write_segment(&chaos.cluster.connect().await).await;
-        // Kafka clients take seconds to recover, so the next fault does not wait for their newest rows.
-        chaos.workload.await_fetched(earlier_rows).await;
+        let connection = chaos.cluster.connect().await;
+        let others = async {
+            chaos.workload.await_delivery().await;
+            absent.write_segment(&connection).await;
+            // Kafka clients take seconds to recover, so the next fault does not wait for their newest rows.
+            chaos.workload.await_fetched(earlier_rows).await;
+        };
+        tokio::join!(others, quiet.alternate(&connection));
     }
 
     let Chaos { mut cluster, workload, .. } = chaos;
+    // The members of the quiet topic also go through the forced elections.
+    quiet.leave_unread(&cluster.connect().await).await;
     deletes.verify(&cluster.connect_to(1).await).await;
     absent.await_compression(&cluster).await;
     query(&cluster.connect_to(1).await, &format!("DROP DNODE {NODES}")).await;
@@ -119,6 +129,7 @@ async fn run(seed: u64, faults: usize) {
         absent.assert_backlog(&cluster.connect_to(id).await).await;
         history.contents.insert(id, contents(&cluster.connect_to(id).await).await);
     }
+    quiet.verify().await;
     assert_eq!(checker::check(&history), Ok(()));
     assert_replicas_agree(&cluster.connect_to(1).await, "d").await;
 }

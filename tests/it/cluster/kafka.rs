@@ -19,23 +19,29 @@ pub const GROUP: &str = "kafka";
 const MEMBERS: usize = 2;
 /// How long a member reads between two commits.
 const COMMIT_PERIOD: Duration = Duration::from_millis(400);
-const SETTINGS: [(&str, &str); 14] = [
+const SETTINGS: [(&str, &str); 11] = [
     ("security.protocol", "SASL_PLAINTEXT"),
     ("sasl.mechanism", "PLAIN"),
     ("sasl.username", "root"),
     ("sasl.password", "taosdata"),
-    ("group.id", GROUP),
-    ("auto.offset.reset", "earliest"),
     ("enable.auto.commit", "false"),
     ("check.crcs", "true"),
     // The rest shortens the waits after a fault or a split.
-    ("session.timeout.ms", "6000"),
     ("heartbeat.interval.ms", "300"),
     ("socket.timeout.ms", "10000"),
     ("reconnect.backoff.max.ms", "500"),
     ("coordinator.query.interval.ms", "1000"),
     ("topic.metadata.refresh.interval.ms", "1000"),
 ];
+
+/// The settings that all members in the chaos test share.
+pub fn config(servers: &str) -> ClientConfig {
+    let mut config = ClientConfig::new();
+    for (name, value) in SETTINGS.into_iter().chain([("bootstrap.servers", servers)]) {
+        config.set(name, value);
+    }
+    config
+}
 
 /// Dropping it tells the members to leave.
 pub struct KafkaGroup {
@@ -58,10 +64,8 @@ struct Member {
 
 impl KafkaGroup {
     pub fn start(servers: &str, shared: &Arc<Shared>) -> Self {
-        let mut config = ClientConfig::new();
-        for (name, value) in SETTINGS.into_iter().chain([("bootstrap.servers", servers)]) {
-            config.set(name, value);
-        }
+        let mut config = config(servers);
+        config.set("group.id", GROUP).set("auto.offset.reset", "earliest").set("session.timeout.ms", "6000");
         let progress = Arc::new(Progress::default());
         let members = Vec::from_iter((0..MEMBERS).map(|_| {
             let (shared, progress) = (Arc::clone(shared), Arc::clone(&progress));

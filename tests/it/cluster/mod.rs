@@ -26,6 +26,7 @@ mod metrics;
 mod placement;
 mod protocols;
 mod queries;
+mod quiet;
 mod recover;
 mod sdk;
 mod workload;
@@ -33,11 +34,16 @@ mod workload;
 use client::{Connection, FromValue};
 
 use self::http::{get, post, rest};
-use crate::support::{Cluster, Server, query, wait_for};
+use crate::support::{Cluster, Server, query, sql_refusal, wait_for};
 
 /// The first column of a result.
 async fn column<T: FromValue>(connection: &Connection, sql: &str) -> Vec<T> {
     query(connection, sql).await.iter().map(|row| row.get(0).unwrap()).collect()
+}
+
+/// Repeats a statement until it succeeds. A node can refuse writes for a while after its disk was full.
+async fn repeat(connection: &Connection, sql: &str) {
+    wait_for(sql, || async { sql_refusal(connection, sql).await.is_none() }).await;
 }
 
 /// The vgroups of a database that take writes.
