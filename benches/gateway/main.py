@@ -10,6 +10,7 @@ import consumers
 import holding_groups
 import ingest
 import kafka_port
+import kafka_producers
 import mqtt
 import old_backlog
 import point_query
@@ -44,6 +45,8 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "kafka-backlog": kafka_port.backlog,
     "kafka-latency": kafka_port.latency,
     "kafka-idle": kafka_port.idle,
+    "kafka-produce": kafka_producers.many_tables,
+    "kafka-burst": kafka_producers.burst,
     "kafka-source": sources.kafka,
     "mqtt-source": sources.mqtt,
     "redis-sink": sinks.redis,
