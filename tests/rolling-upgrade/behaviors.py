@@ -185,38 +185,27 @@ class KafkaPlace(Behavior):
         cluster.sql("CREATE TABLE quiet.t (ts TIMESTAMP, n INT)")
         cluster.sql("CREATE TOPIC quiet AS SELECT n FROM quiet.t WHERE n > 0")
 
-    def consumer(self, reset: str) -> closing:
-        settings = {"group.id": "quiet", "enable.auto.commit": False, "auto.offset.reset": reset}
-        return closing(confluent_kafka.Consumer(kafka_settings(self.cluster.nodes[0]) | settings))
-
-    def has_start(self) -> bool:
-        return any(row["committed"] for row in self.cluster.sql("SHOW SUBSCRIPTIONS LIKE 'quiet'"))
-
-    def join(self, consumer: confluent_kafka.Consumer) -> None:
-        consumer.subscribe(["quiet"])
-        wait_until("the member has its partition", lambda: consumer.poll(0.1) is None and consumer.assignment())
-
-    def assert_old(self) -> None:
-        with self.consumer("latest") as consumer:
-            self.join(consumer)
-            assert not self.has_start()
-
-    def assert_new(self) -> None:
+    def result_after_a_hidden_row_expires(self) -> confluent_kafka.Message:
         cluster = self.cluster
-        with self.consumer("latest") as consumer:
-            self.join(consumer)
-            wait_until("the group has a start", self.has_start)
-
-        with self.consumer("error") as consumer:
+        settings = {"group.id": "quiet", "enable.auto.commit": False, "auto.offset.reset": "error"}
+        with closing(confluent_kafka.Consumer(kafka_settings(cluster.nodes[0]) | settings)) as consumer:
             partition = confluent_kafka.TopicPartition("quiet", 0)
             _, partition.offset = consumer.get_watermark_offsets(partition, PATIENCE_S)
             cluster.sql("INSERT INTO quiet.t VALUES (now, 0)")
             cluster.sql("FLUSH DATABASE quiet")
-            wait_until("the row expires", lambda: consumer.get_watermark_offsets(partition)[0] > partition.offset)
+            wait_until("the row expires", lambda: len(set(consumer.get_watermark_offsets(partition))) == 1)
             cluster.sql("INSERT INTO quiet.t VALUES (now, 1)")
             consumer.assign([partition])
             message = consumer.poll(PATIENCE_S)
-            assert message.error() is None and json.loads(message.value()) == {"n": 1}
+            assert message is not None
+            return message
+
+    def assert_old(self) -> None:
+        assert self.result_after_a_hidden_row_expires().error().code() == confluent_kafka.KafkaError._AUTO_OFFSET_RESET
+
+    def assert_new(self) -> None:
+        message = self.result_after_a_hidden_row_expires()
+        assert message.error() is None and json.loads(message.value()) == {"n": 1}
 
 
 class DefaultUnreadPeriod(Behavior):

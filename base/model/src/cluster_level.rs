@@ -56,9 +56,6 @@ pub enum Feature {
     /// A vnode's checkpoint has the last message of each topic before the ends of its WAL segments.
     TopicTails,
 
-    /// A Kafka group gets an offset that does not count as a commit, in a partition without messages.
-    ProvisionalStarts,
-
     /// Old WAL segments are compressed.
     CompressedWal,
 
@@ -101,8 +98,6 @@ impl Feature {
             Self::SharedKafkaNames => (11, "a Kafka mapping with a topic's name"),
 
             Self::TopicTails => (11, "remembering the last deleted message of a topic"),
-
-            Self::ProvisionalStarts => (11, "storing where a Kafka group has started"),
 
             Self::CompressedWal => (11, "compressing WAL segments"),
 

@@ -227,7 +227,7 @@ def test_a_commit_gives_the_group_a_position_in_empty_partitions_only(broker: Br
     ovens.write(broker, [300])
     with Reader(broker, name) as first:
         assert first.read(1) == [300]
-        eventually(lambda: sorted(committed(admin, name).values()) == [0, 1])
+    assert sorted(committed(admin, name).values()) == [0, 1]
     ovens.write(broker, range(301, 341))
     with Reader(broker, name, auto_offset_reset="latest") as second:
         assert second.read(40) == list(range(301, 341))
@@ -245,7 +245,7 @@ def test_a_commit_gives_the_group_a_position_where_the_topic_hides_all_rows(brok
     with Reader(broker, name) as reader:
         await_shares([reader], 2)
         reader.client.commit(offsets=[TopicPartition(name, 0, 1)], asynchronous=False)
-        eventually(lambda: (name, 1) in committed(admin, name))
+        assert (name, 1) in committed(admin, name)
 
 
 def test_native_and_kafka_consumers_take_turns_but_never_share_a_group(broker: Broker) -> None:

@@ -12,7 +12,7 @@ from confluent_kafka.admin import AdminClient
 from kafka_port.broker import PATIENCE_S, Broker, eventually
 from kafka_port.nodes import Node
 from kafka_port.ovens import START_MS, Ovens
-from kafka_port.test_groups import Reader, await_shares, commit_from_outside, committed, native
+from kafka_port.test_groups import commit_from_outside, committed, native
 
 SHORT = "VGROUPS 1 WAL_RETENTION_PERIOD 1"
 
@@ -79,19 +79,3 @@ def test_a_gap_after_a_native_commit_is_an_error_only_if_it_had_messages(broker:
         expire_all(broker, name)
         write_in_order(broker, name, 400)
         assert next_result(broker, name) == expected
-
-
-def test_latest_skips_nothing_when_a_partition_without_a_commit_changes_its_owner(node: Node) -> None:
-    broker = node.broker
-    ovens = Ovens(broker, "VGROUPS 2 WAL_RETENTION_PERIOD 3600")
-    name = ovens.name
-    ovens.write(broker, range(100, 140))
-    with Reader(broker, name, auto_offset_reset="latest") as first:
-        await_shares([first], 2)
-        # A join waits only two seconds for the starts.
-        eventually(lambda: all(row["committed"] for row in broker.show(f"SHOW SUBSCRIPTIONS LIKE '{name}'")))
-        assert committed(AdminClient(broker.librdkafka()), name) == {}
-    ovens.write(broker, range(300, 340))
-    node.restart()
-    with Reader(broker, name, auto_offset_reset="latest") as second:
-        assert second.read(40) == list(range(300, 340))

@@ -356,7 +356,7 @@ pub struct RowCommit {
     pub consumer: ConsumerId,
     /// Its fencing token.
     pub epoch: Epoch,
-    /// See [`CommitRequest::sequence`]. With 0, the offset is provisional: it keeps neither the group nor the WAL.
+    /// See [`CommitRequest::sequence`].
     pub sequence: u64,
     /// The number of the next row to deliver. That row may have expired, or not be written yet.
     pub row: u64,

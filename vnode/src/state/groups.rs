@@ -71,11 +71,6 @@ impl Committed {
     pub(crate) fn row(&self) -> Option<u64> {
         self.rows.as_ref()?.row
     }
-
-    /// Whether it only marks where a Kafka group has started. Needs [`model::Feature::ProvisionalStarts`].
-    pub(crate) const fn is_provisional(&self) -> bool {
-        self.rows.is_some() && self.sequence == 0
-    }
 }
 
 impl GroupState {

@@ -33,8 +33,7 @@ impl GroupState {
 
     /// Whether the group has never committed, neither here nor before a split. `origin` is that of the vnode.
     pub(crate) fn is_new(&self, origin: Option<Version>) -> bool {
-        self.committed.as_ref().is_none_or(Committed::is_provisional)
-            && (self.start.is_none() || self.start != origin || self.was_new_at_split)
+        self.committed.is_none() && (self.start.is_none() || self.start != origin || self.was_new_at_split)
     }
 
     /// Whether the record comes from the owner, is no late retry, and fits the group's snapshot.

@@ -269,17 +269,3 @@ async fn a_new_leader_knows_the_last_message_of_its_own_segments() {
     drop(leader);
     cluster.stop().await;
 }
-
-#[tokio::test]
-async fn a_provisional_start_keeps_neither_the_group_nor_the_wal() {
-    let (_server, vnode) = Server::start(ClusterLevel::NEWEST, 100).await;
-    write(&vnode, &[1]).await;
-    let asked = [(T, "g".to_owned(), Epoch(1))];
-    for (sequence, metadata, kept) in [(0, "start", 0), (1, "", 1)] {
-        vnode.commit_row(RowCommit { metadata: metadata.into(), ..row_commit(sequence, 0) }).await.unwrap();
-        assert_eq!(resumes_at(&vnode).await, Some(0));
-        assert_eq!(vnode.empty_groups(&asked).await.unwrap().len(), 1 - kept);
-        assert_eq!((vnode.unread_holds().await.unwrap().len(), vnode.committed_groups().len()), (kept, kept));
-    }
-    vnode.close().await.unwrap();
-}

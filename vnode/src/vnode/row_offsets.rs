@@ -21,10 +21,7 @@ impl Vnode {
     #[must_use]
     pub fn committed_groups(&self) -> Vec<(TopicId, String)> {
         let state = self.replica.state.read();
-        let groups = state
-            .groups
-            .iter()
-            .filter(|(_, _, held)| held.committed.as_ref().is_some_and(|last| !last.is_provisional()));
+        let groups = state.groups.iter().filter(|(_, _, held)| held.committed.is_some());
         groups.map(|(topic, group, _)| (topic, group.to_owned())).collect()
     }
 

@@ -17,16 +17,16 @@ use tokio::time::Instant;
 
 use super::consumer_protocol::{assigned_partitions, subscribed_topics};
 use super::member::{Member, Profile, Ticket};
-use super::starts::{Occasion, StartChecks};
 use super::state::{Group, Join, Phase, Reply, Sender};
 use crate::errors::ErrorCode;
-use crate::request::Client;
-use crate::topics::{self, Topic};
+use crate::topics;
 
 /// For the subscriptions and assignments of all groups.
 const TOTAL_BYTES_MAX: usize = 64 << 20;
 /// An unused lease is kept this long, so that a client that commits without joining does not need a new one each time.
 const LINGER_MS: u64 = 10_000;
+/// How often a group's commits look for partitions in which it has no position.
+const START_CHECK_MS: u64 = 60_000;
 /// The hex digits at the end of a member id that are its `consumer_id` in SHOW CONSUMERS.
 const ID_DIGITS: usize = 16;
 
@@ -64,7 +64,8 @@ struct Held {
     used_ms: u64,
     /// How many partitions the topic had at the last review.
     partitions: usize,
-    starts: StartChecks,
+    /// When a commit next looks for partitions without a position.
+    start_check_ms: u64,
 }
 
 /// A request that the state machine will answer. Dropping it abandons the request.
@@ -161,17 +162,16 @@ impl ActiveGroup {
         state.group.members().get(member_id).map(|it| new_topics(&metadata, &it.profile)).unwrap_or_default()
     }
 
-    /// Gives the group a position in the partitions without messages, for those of `topics` on which it has a lease.
-    pub async fn store_starts(&self, occasion: Occasion, client: &Arc<Client>, topics: Vec<&Topic>) {
-        let mut checks = Vec::new();
-        for topic in topics {
-            if let Some(held) = self.state.lock().leases.get_mut(&topic.info.id) {
-                checks.extend(held.starts.check(occasion, client, &self.name, topic, &held.lease));
+    /// Whether the caller is to look for partitions of `topic` without a position. True for the first commit of a lease, and
+    /// then once a minute.
+    pub fn take_start_check(&self, topic: TopicId) -> bool {
+        self.update(|state, now_ms| match state.leases.get_mut(&topic) {
+            Some(held) if now_ms >= held.start_check_ms => {
+                held.start_check_ms = now_ms + START_CHECK_MS;
+                true
             }
-        }
-        for check in checks {
-            check.wait().await;
-        }
+            _ => false,
+        })
     }
 
     /// The lease on a topic. Takes one if the group has none.
@@ -191,8 +191,7 @@ impl ActiveGroup {
         let lease = Arc::new(self.term.lease(random_id(), &self.name, topic, self.lister(topic)).await?);
         let partitions = self.engine.metadata().kafka().partitions(topic.database).len();
         self.update(|state, used_ms| {
-            let held =
-                Held { lease: Arc::clone(&lease), used_ms, partitions, starts: StartChecks::default() };
+            let held = Held { lease: Arc::clone(&lease), used_ms, partitions, start_check_ms: 0 };
             state.leases.insert(topic.id, held);
         });
         Ok(lease)

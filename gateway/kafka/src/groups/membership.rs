@@ -11,8 +11,8 @@ use tokio::time::Instant;
 use super::active::new_member_id;
 use super::consumer_protocol::{CONSUMER, subscribed_topics};
 use super::member::Profile;
+use super::offsets::start_at_first_rows;
 use super::registry::{Groups, in_time, topic_error};
-use super::starts::{Occasion, start_at_first_rows};
 use super::state::{Join, Joined, MEMBERS_MAX, Reply, Sender};
 use crate::codec::{Decoded, Reader, Writer};
 use crate::errors::ErrorCode;
@@ -128,13 +128,12 @@ impl<'a> JoinGroup<'a> {
         }
         in_time(try_join_all(Vec::from_iter(leases.iter().map(|lease| lease.ready())))).await?;
         let new_topics = group.new_topics_of(self.member_id);
-        for (topic, lease) in topics.iter().zip(&leases) {
+        for topic in &topics {
             let is_shared = topic.metadata.kafka().mapping(&topic.info.name).is_some();
             if is_shared && new_topics.contains(&topic.info.id) {
-                in_time(start_at_first_rows(&request.client, self.group, topic, lease)).await?;
+                in_time(start_at_first_rows(&request.client, &group, self.group, topic)).await?;
             }
         }
-        group.store_starts(Occasion::Join, &request.client, Vec::from_iter(&topics)).await;
         let (member_id, new_id) = (self.member_id.to_owned(), new_id.to_owned());
         let waiting = group.join(Join { member_id, new_id, confirms_id: request.version >= 4, profile })?;
         match waiting.reply().await {

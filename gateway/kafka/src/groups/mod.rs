@@ -5,7 +5,7 @@
 //! with that member's tokens. Generations fence clients, and the vgroups fence an old coordinator.
 //!
 //! `membership`, `offsets`, `offset_delete` and `admin` answer the requests. `registry` has the `active` groups, and each of
-//! those runs the state machine in `state`. `starts` gives a group a `position` where it has no message.
+//! those runs the state machine in `state`.
 
 mod active;
 mod admin;
@@ -15,9 +15,7 @@ mod member;
 mod membership;
 mod offset_delete;
 mod offsets;
-mod position;
 mod registry;
-mod starts;
 mod state;
 
 use self::membership::{JoinGroup, LeaveGroup, MemberRequest, SyncGroup};

@@ -3,21 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset};
+use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset, RowRequest, RowSearch};
 use futures::future::join_all;
-use mnode::{KafkaPartition, KafkaPartitionState};
-use model::VgroupId;
+use mnode::{GroupKey, KafkaPartition, KafkaPartitionState};
+use model::{Code, Error, VgroupId};
 
 use super::active::ActiveGroup;
 use super::admin::stored_groups;
 use super::membership::MemberRequest;
-use super::position::{CLEARED, commit, position};
 use super::registry::{Groups, in_time, topic_error};
-use super::starts::{Occasion, PROVISIONAL, START_SEQUENCE};
 use crate::codec::{Decoded, Reader, Writer};
 use crate::errors::ErrorCode;
 use crate::request::{Client, Request};
 use crate::topics::{self, Topic};
+
+/// A negative offset clears the position: KafkaJS commits one to apply its reset policy. It is stored as row 0 with this
+/// metadata, so a native consumer that takes over skips nothing.
+const CLEARED: &str = "\0cleared";
+/// How many reads a commit spends on a partition to find out that its topic hides all rows.
+const HIDDEN_READS_MAX: usize = 8;
 
 pub(super) struct OffsetCommit<'a> {
     member: MemberRequest<'a>,
@@ -101,8 +105,15 @@ impl<'a> OffsetCommit<'a> {
         if sender.generation >= 0 {
             let stored = parts.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok());
             let stored = BTreeMap::from_iter(stored.map(|(part, _)| (part.topic.info.id, &part.topic)));
-            let topics = Vec::from_iter(stored.into_values());
-            group.store_starts(Occasion::Commit, &request.client, topics).await;
+            let mut starts = Vec::new();
+            for topic in stored.into_values() {
+                starts.extend(due_starts(&group, topic, parts).into_iter().map(|partition| {
+                    in_time(store_start(&request.client, &group, name, commit.sequence, topic, partition))
+                }));
+            }
+            for code in join_all(starts).await.into_iter().filter_map(Result::err) {
+                tracing::debug!(group = ?name, ?code, "cannot store a start offset, a later commit will retry");
+            }
         }
         Ok(Vec::from_iter(outcomes.into_iter().map(|outcome| match outcome {
             Ok(()) => ErrorCode::None,
@@ -150,6 +161,7 @@ impl<'a> Part<'a> {
         Ok(Self { topic, vgroup, row, metadata })
     }
 
+    /// Returns when the commit is as durable as a native one.
     async fn store(
         &self,
         engine: &Engine,
@@ -160,17 +172,94 @@ impl<'a> Part<'a> {
         let Some(vgroup) = self.vgroup else { return Ok(()) };
         let lease = group.lease(&self.topic.info).await?;
         let epoch = lease.epoch(vgroup).await?;
-        let request = RowCommit {
+        let commit = RowCommit {
             topic: self.topic.info.id,
             group: name.to_owned(),
             consumer: lease.id(),
             epoch,
-            sequence: START_SEQUENCE + sequence,
+            sequence,
             row: self.row,
             metadata: self.metadata.to_owned(),
         };
-        commit(engine, &lease, vgroup, request).await
+        let outcome = only(engine.commit_rows(vec![(vgroup, commit)]).await);
+        if outcome.as_ref().is_err_and(|error| error.code() == Code::ConsumerMismatch) {
+            lease.fenced(vgroup, epoch);
+        }
+        outcome
     }
+}
+
+/// The partitions of `topic` that `parts` leave out, if it is time to check whether the group has a position in them.
+fn due_starts<'a>(group: &ActiveGroup, topic: &'a Topic, parts: &[Part<'_>]) -> Vec<&'a KafkaPartition> {
+    if topic.database.info.options.wal.unread_period_s == 0 || !group.take_start_check(topic.info.id) {
+        return Vec::new();
+    }
+    let of_topic = parts.iter().filter(|part| part.topic.info.id == topic.info.id);
+    let committed = BTreeSet::from_iter(of_topic.filter_map(|part| part.vgroup));
+    let partitions = topic.metadata.kafka().partitions(topic.info.database);
+    let served = partitions.iter().filter(|it| matches!(it.state, KafkaPartitionState::Served));
+    served.filter(|it| !committed.contains(&it.vgroup)).collect()
+}
+
+/// Commits the start of a partition without messages in which the group has no position.
+///
+/// Clients commit only where they have read something, so the first rows of this partition would neither be kept for the
+/// group nor be read with `latest`. The client's reset policy is unknown, but here all policies give the same messages.
+async fn store_start(
+    client: &Client,
+    group: &Arc<ActiveGroup>,
+    name: &str,
+    sequence: u64,
+    topic: &Topic,
+    partition: &KafkaPartition,
+) -> model::Result<()> {
+    let (engine, vgroup) = (&*client.engine, partition.vgroup);
+    if position(engine, name, topic, partition).await?.is_some() {
+        return Ok(());
+    }
+    let first = engine.find_row(&client.session, topic.info.id, vgroup, RowSearch::First).await?;
+    if first.received_ns.is_some() && !hides_all(client, topic, vgroup, first.number).await? {
+        return Ok(());
+    }
+    let start = Part { topic: topic.clone(), vgroup: Some(vgroup), row: first.number, metadata: "" };
+    start.store(engine, group, name, sequence).await
+}
+
+/// Commits the first row of each partition in which the group has no position.
+///
+/// For a topic whose name a member has read as an empty partition. `latest` would skip the rows before its next assignment.
+pub(super) async fn start_at_first_rows(
+    client: &Client,
+    group: &Arc<ActiveGroup>,
+    name: &str,
+    topic: &Topic,
+) -> model::Result<()> {
+    let engine = &*client.engine;
+    for partition in topic.metadata.kafka().partitions(topic.info.database) {
+        let vgroup = partition.vgroup;
+        if matches!(partition.state, KafkaPartitionState::Served)
+            && position(engine, name, topic, partition).await?.is_none()
+        {
+            let first = engine.find_row(&client.session, topic.info.id, vgroup, RowSearch::First).await?;
+            let start = Part { topic: topic.clone(), vgroup: Some(vgroup), row: first.number, metadata: "" };
+            // Clients' commits count from 1, so this replaces none of them.
+            start.store(engine, group, name, 0).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether the topic is known to show none of the rows from `from` on.
+async fn hides_all(client: &Client, topic: &Topic, vgroup: VgroupId, mut from: u64) -> model::Result<bool> {
+    let mut reader = client.engine.row_reader(topic.info.id, vgroup);
+    for _ in 0..HIDDEN_READS_MAX {
+        let batch = reader.read(&client.session, RowRequest { from, rows_max: 1, bytes_max: 1 }).await?;
+        if batch.rows() > 0 || batch.next >= batch.bounds.next {
+            return Ok(batch.rows() == 0);
+        }
+        from = batch.next;
+    }
+    Ok(false)
 }
 
 type Position = Result<Option<RowOffset>, ErrorCode>;
@@ -207,7 +296,7 @@ impl<'a> OffsetFetch<'a> {
         let mut topics = Vec::from_iter(asked.keys().zip(join_all(lookups).await));
         if self.topics.is_none() {
             for (_, positions) in &mut topics {
-                positions.retain(|(_, position)| is_committed(position));
+                positions.retain(|(_, position)| !matches!(position, Ok(None)));
             }
             topics.retain(|(_, positions)| !positions.is_empty());
         }
@@ -236,11 +325,6 @@ impl<'a> OffsetFetch<'a> {
     }
 }
 
-/// A group that has never committed has no offsets to list.
-fn is_committed(position: &Position) -> bool {
-    position.as_ref().map_or(true, |found| found.as_ref().is_some_and(|found| found.metadata != PROVISIONAL))
-}
-
 fn write_position(out: &mut Writer, version: i16, position: Position) {
     let code = position.as_ref().err().copied().unwrap_or(ErrorCode::None);
     let found = position.ok().flatten();
@@ -249,8 +333,7 @@ fn write_position(out: &mut Writer, version: i16, position: Position) {
         // No leader epoch.
         out.i32(-1);
     }
-    let metadata = found.as_ref().map(|found| found.metadata.as_str()).filter(|text| *text != PROVISIONAL);
-    out.string(metadata.unwrap_or_default()).error(code);
+    out.string(found.as_ref().map_or("", |found| &found.metadata)).error(code);
 }
 
 pub(super) async fn positions(
@@ -279,8 +362,46 @@ pub(super) async fn positions(
     found
 }
 
+/// A group that has read the parent of a split starts at the first row of each child, whatever its reset policy.
+async fn position(
+    engine: &Engine,
+    group: &str,
+    topic: &Topic,
+    partition: &KafkaPartition,
+) -> model::Result<Option<RowOffset>> {
+    let (kafka, database) = (topic.metadata.kafka(), topic.info.database);
+    let key = GroupKey { topic: topic.info.id, group: group.to_owned() };
+    let at = |row| RowOffset { row, metadata: String::new() };
+    match partition.state {
+        KafkaPartitionState::Served => {}
+        KafkaPartitionState::Ended { next_row } => {
+            return Ok(partition.groups.contains(&key).then(|| at(next_row)));
+        }
+        KafkaPartitionState::Lost => return Ok(None),
+    }
+    if let Some(own) = only(engine.row_offsets(group, vec![(partition.vgroup, key.topic)]).await)? {
+        return Ok((own.row != 0 || own.metadata != CLEARED).then_some(own));
+    }
+    if kafka.has_followed(database, partition.vgroup, &key) {
+        return Ok(Some(at(0)));
+    }
+    let ancestors = Vec::from_iter(
+        kafka
+            .ancestors(database, partition.vgroup)
+            .filter(|ancestor| matches!(ancestor.state, KafkaPartitionState::Served))
+            .map(|ancestor| (ancestor.vgroup, key.topic)),
+    );
+    let offsets: model::Result<Vec<_>> = engine.row_offsets(group, ancestors).await.into_iter().collect();
+    Ok(offsets?.iter().any(Option::is_some).then(|| at(0)))
+}
+
 /// A topic has no partitions until the first node has registered its address.
 fn partition_of(topic: &Topic, index: i32) -> Result<&KafkaPartition, ErrorCode> {
     let is_listed = topic.partition(0).is_ok();
     topic.partition(index).map_err(|code| if is_listed { code } else { ErrorCode::CoordinatorLoadInProgress })
+}
+
+/// The result of a batch of one.
+fn only<T>(mut results: Vec<model::Result<T>>) -> model::Result<T> {
+    results.pop().unwrap_or_else(|| Err(Error::internal("a vgroup gave no result")))
 }

@@ -10,7 +10,6 @@ use tokio::time::timeout;
 
 use super::{ActiveGroup, Held, State, random_id};
 use crate::errors::ErrorCode;
-use crate::groups::starts::StartChecks;
 use crate::groups::state::Group;
 
 /// How long a reply waits for the mnode.
@@ -33,12 +32,7 @@ impl ActiveGroup {
                     self.term.inherit(*earlier, random_id(), &self.name, topic.id, &self.lister(topic));
                 let partitions = stored.generation.partitions.get(&topic.id);
                 let partitions = partitions.and_then(|count| usize::try_from(*count).ok()).unwrap_or(0);
-                let held = Held {
-                    lease: Arc::new(lease),
-                    used_ms: now_ms,
-                    partitions,
-                    starts: StartChecks::default(),
-                };
+                let held = Held { lease: Arc::new(lease), used_ms: now_ms, partitions, start_check_ms: 0 };
                 state.leases.insert(topic.id, held);
             }
             let State { group, leases, .. } = &mut *state;
