@@ -175,12 +175,8 @@ impl Fetcher {
             // Makes the client ask for metadata. It would otherwise learn of a split's children only minutes later.
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        match listed.state {
-            KafkaPartitionState::Served => {}
-            KafkaPartitionState::Ended { next_row } if offset != next_row => {
-                return Err(ErrorCode::OffsetOutOfRange);
-            }
-            KafkaPartitionState::Ended { .. } | KafkaPartitionState::Lost => return Ok(Slot::Ended(offset)),
+        if let Some(slot) = without_vnode(listed.state, offset) {
+            return Ok(slot);
         }
         (partition.asked_turn, *asked_at) = (self.turn, now);
         let wanted = Wanted {
@@ -250,6 +246,16 @@ impl Fetcher {
             }
         }
     }
+}
+
+/// The answer for a partition whose vnode is gone. Its only valid offset is the one that ListOffsets returns.
+const fn without_vnode(state: KafkaPartitionState, offset: u64) -> Option<Slot> {
+    let end = match state {
+        KafkaPartitionState::Served => return None,
+        KafkaPartitionState::Ended { next_row } => next_row,
+        KafkaPartitionState::Lost => 0,
+    };
+    Some(if offset == end { Slot::Ended(end) } else { Slot::Refused(ErrorCode::OffsetOutOfRange) })
 }
 
 /// Appends a partition's share of the response.

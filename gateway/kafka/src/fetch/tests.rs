@@ -345,3 +345,12 @@ fn waits_end_on_a_grid_and_never_early() {
 fn no_module_imports_a_higher_layer() {
     assert_eq!(layers::module_violations(env!("CARGO_MANIFEST_DIR"), "fetch").unwrap(), [""; 0]);
 }
+
+#[test]
+fn a_partition_without_a_vnode_refuses_every_offset_but_its_end() {
+    assert!(without_vnode(KafkaPartitionState::Served, 7).is_none());
+    for (state, end) in [(KafkaPartitionState::Lost, 0), (KafkaPartitionState::Ended { next_row: 9 }, 9)] {
+        assert!(matches!(without_vnode(state, 7), Some(Slot::Refused(ErrorCode::OffsetOutOfRange))));
+        assert!(matches!(without_vnode(state, end), Some(Slot::Ended(at)) if at == end));
+    }
+}
