@@ -129,6 +129,11 @@ impl HeldSpace {
         self.release(&mut holders, missing, Shortage::Disk).await;
     }
 
+    /// Whether the disk has less than its headroom.
+    pub(crate) async fn is_disk_short(&self) -> bool {
+        self.disk_size().await.is_some_and(|disk| disk.missing_headroom() > 0)
+    }
+
     /// `None` if nothing limits the held segments of `vnode`. Blocks.
     pub(crate) fn outlook(&self, vnode: &dyn HeldSegments) -> Option<Outlook> {
         let (disk, holders) = (self.measure.as_ref().and_then(|measure| measure()), self.holders());

@@ -388,6 +388,13 @@ impl Wal {
         count.checked_sub(1).and_then(|last| closed.get(last)).map_or(Version::ZERO, |age| age.next)
     }
 
+    /// The version after the last segment that [`retain`](Self::retain) would delete. Zero if there is none. Does not block.
+    #[must_use]
+    pub fn deletable_below(&self, now_ns: i64, below: Version, retention: Retention) -> Version {
+        let (count, _) = self.count_expired(now_ns, below, retention);
+        self.segment_ages(now_ns).iter().take(count).next_back().map_or(Version::ZERO, |age| age.next)
+    }
+
     /// The closed segments, oldest first. Does not block.
     #[must_use]
     pub fn segment_ages(&self, now_ns: i64) -> Vec<SegmentAge> {

@@ -84,6 +84,20 @@ impl<S: StateMachine> Group<S> {
         self.shared.wal.expired_below(now_ns, self.retained_below(), retention.period_s)
     }
 
+    /// The version after the segments that [`retain`](Self::retain) would delete. Zero if there are none.
+    #[must_use]
+    pub fn deletable_below(&self, retention: Retention) -> Version {
+        let (now_ns, retention) = self.shared.trusted(retention);
+        self.shared.wal.deletable_below(now_ns, self.retained_below(), retention)
+    }
+
+    /// The same for [`trim`](Self::trim).
+    #[must_use]
+    pub fn trimmable_below(&self, retention: Retention) -> Version {
+        let (now_ns, retention) = self.shared.trusted(retention);
+        self.shared.wal.deletable_below(now_ns, self.shared.floor_next(), retention)
+    }
+
     /// The closed segments, oldest first. It does not wait for the disk.
     #[must_use]
     pub fn segment_ages(&self) -> Vec<SegmentAge> {

@@ -4,7 +4,7 @@
 //! the log: the leader proposes a cut-off, and every replica applies it. Each replica deletes its own segments, because
 //! their boundaries differ between replicas.
 //!
-//! The confirmation can take seconds, so it runs beside the task that flushes.
+//! The confirmation can take seconds, so it runs beside the task that flushes. So does the size limit, if it waits for tails.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -60,7 +60,8 @@ impl Expiry {
 
     /// Starts a run in the background if something is due and none is running.
     pub(super) fn start(self: &Arc<Self>) {
-        if self.due_rows().is_none() && !self.holds.is_due() && !self.tails.is_due() {
+        let is_oversized = || self.checkpoints.oversized_below(&self.replica) > Version::ZERO;
+        if self.due_rows().is_none() && !self.holds.is_due() && !is_oversized() && !self.tails.is_unsaved() {
             return;
         }
         let Ok(running) = Arc::clone(&self.running).try_lock_owned() else { return };
@@ -104,8 +105,10 @@ impl Expiry {
         if holds_unread(&wal) {
             self.holds.pass_hidden(self.checkpoints.expired_below(&self.replica)).await;
         }
-        self.tails.before_trim().await;
-        self.sparing_readers(&wal, Box::pin(self.checkpoints.trim_log(&self.replica, period_s))).await?;
+        let searched = self.tails.before_trim(self.checkpoints.trimmable_below(&self.replica)).await;
+        let delete = Box::pin(self.checkpoints.trim_log(&self.replica, period_s, searched));
+        self.sparing_readers(&wal, delete).await?;
+        self.tails.save().await;
         let Replica { clock, group, .. } = &*self.replica;
         if period_s <= 0 || !self.is_paused_leader() {
             return Ok(());
@@ -120,13 +123,13 @@ impl Expiry {
 
     /// The caller holds `running`.
     async fn expire(&self) -> Result<()> {
-        let expired = self.expire_by_age().await;
+        let expired = self.delete_due().await;
         self.holds.enforce_bound().await;
-        self.tails.run_ahead().await;
+        self.tails.save().await;
         expired
     }
 
-    async fn expire_by_age(&self) -> Result<()> {
+    async fn delete_due(&self) -> Result<()> {
         // The clock is read first. The rows were then expired at a time when the confirmed KEEP was in force, or an ALTER
         // has since made them so.
         let (rows, expired) = (self.due_rows(), self.checkpoints.expired_below(&self.replica));
@@ -134,14 +137,20 @@ impl Expiry {
             self.holds.pass_hidden(expired).await;
         }
         let has_expired_log = self.holds.has_work_below(expired);
-        if rows.is_none() && !has_expired_log {
-            return Ok(());
+        let oversized = self.checkpoints.oversized_below(&self.replica);
+        // Before the confirmation, so that the options are as current as they can be.
+        let due = if has_expired_log { expired.max(oversized) } else { oversized };
+        let searched = self.tails.before_expiry(due).await;
+        // The size limit needs no confirmation.
+        let mut log = Ok(());
+        if oversized > Version::ZERO {
+            log = self.checkpoints.limit_log(&self.replica, searched).await;
         }
-        // First, so that the options are as current as they can be.
-        let searched = if has_expired_log { self.tails.before_expiry().await } else { Version::ZERO };
+        if rows.is_none() && !has_expired_log {
+            return log;
+        }
         let database = self.confirmed().await?;
         // The WAL comes first, because on a full disk it frees the space for the record.
-        let mut log = Ok(());
         if has_expired_log {
             let wal = &database.options.wal;
             let delete: BoxFuture<'_, Result<()>> = if holds_unread(wal) {
@@ -149,7 +158,7 @@ impl Expiry {
             } else {
                 Box::pin(self.checkpoints.expire_log(&self.replica, wal, searched))
             };
-            log = self.sparing_readers(wal, delete).await;
+            log = log.and(self.sparing_readers(wal, delete).await);
         }
         let Some(rows) = rows else { return log };
         let first_kept = cut_off(&database.options, rows.now_ns);

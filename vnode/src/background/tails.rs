@@ -1,28 +1,28 @@
-//! Finds each topic's last message in each closed WAL segment, before retention deletes it.
+//! Finds each topic's last message in the WAL segments that retention is about to delete.
 //!
 //! A segment is searched from its end in growing windows, so a topic costs about as much as the rows after its last message.
 //! Every replica searches, because any of them may lead later. None does unless there is a Kafka port.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use model::{Feature, Version};
+use model::{Result, TopicId, Version};
 use parking_lot::Mutex;
 
 use crate::blocking::blocking;
-use crate::checkpoint::Checkpoints;
-use crate::record::{TopicDefinition, TopicMeta};
+use crate::checkpoint::{Checkpoints, topics_with_tails};
+use crate::record::TopicDefinition;
+use crate::state::VnodeState;
 use crate::subscribe::{RowSearch, UnreadSearch, find_row};
 
-/// How long a round takes ahead of any deletion, before one by age, and before TRIM DATABASE .. WAL.
-const AHEAD_NS: i64 = 100_000_000;
-const BEFORE_EXPIRY_NS: i64 = 1_000_000_000;
-const BEFORE_TRIM_NS: i64 = 5_000_000_000;
-/// How long expired segments wait for a search that is behind.
-const WAIT_NS_MAX: u64 = 60_000_000_000;
-/// The versions of the first window. The next one is twice as long, unless the last had this many bytes.
-const WINDOW_MIN: u64 = 4;
+/// How long a round searches the topics in which a Kafka group has committed, and then the others.
+const COMMITTED_NS: i64 = 1_000_000_000;
+const OTHERS_NS: i64 = 100_000_000;
+/// How long the timer and TRIM DATABASE .. WAL wait for the others. They may have no Kafka consumer at all.
+const EXPIRY_WAIT_NS: u64 = 60_000_000_000;
+const TRIM_WAIT_NS: u64 = 5_000_000_000;
+/// The first window has one version. The next one is twice as long, unless the last had this many bytes.
 const WINDOW_BYTES: usize = 4 << 20;
 const EVERYTHING: Version = Version(u64::MAX);
 
@@ -30,12 +30,9 @@ const EVERYTHING: Version = Version(u64::MAX);
 pub(super) struct TailSearch {
     search: UnreadSearch,
     checkpoints: Arc<Checkpoints>,
-    /// Locked during a round.
-    unfinished: Mutex<Option<Progress>>,
-    /// Whether the checkpoint may lack a result.
-    is_unsaved: AtomicBool,
-    /// Since when expired segments have been ahead of the search.
-    behind_since_ns: Mutex<Option<i64>>,
+    unfinished: Mutex<BTreeMap<TopicId, Progress>>,
+    /// Since when the topics without a commit have been behind. Locked during a round, and while results are stored.
+    behind_since_ns: tokio::sync::Mutex<Option<i64>>,
 }
 
 /// The search of one segment for one topic.
@@ -47,103 +44,141 @@ struct Progress {
     window: u64,
 }
 
+/// A topic that is not searched far enough.
+struct Pending {
+    topic: Arc<TopicDefinition>,
+    from: Version,
+    has_commit: bool,
+}
+
 impl TailSearch {
     pub(super) fn new(search: UnreadSearch, checkpoints: Arc<Checkpoints>) -> Arc<Self> {
-        // The checkpoint is older than the last deletion.
+        // The checkpoint may be older than the last deletion.
         let first = search.replica.group.log().first_version();
         search.replica.state.write().prune_tails(first);
         Arc::new(Self {
             search,
             checkpoints,
             unfinished: Mutex::default(),
-            is_unsaved: AtomicBool::new(false),
-            behind_since_ns: Mutex::default(),
+            behind_since_ns: tokio::sync::Mutex::default(),
         })
     }
 
-    /// Whether a segment is waiting to be searched.
-    pub(super) fn is_due(&self) -> bool {
-        self.search.replica.group.has_closed_segment() && self.segment_from(self.searched_to()).is_some()
+    /// Searches the segments before `due` for one round. Returns the version below which segments may be deleted.
+    pub(super) async fn before_expiry(self: &Arc<Self>, due: Version) -> Version {
+        self.round(due, EXPIRY_WAIT_NS).await
     }
 
-    /// Runs a short round, unless another vnode is searching. The size limit and a full disk wait for no search.
-    pub(super) async fn run_ahead(self: &Arc<Self>) {
-        if self.is_due()
-            && let Ok(_turn) = self.search.replica.space.searching.try_lock()
-        {
-            self.run(AHEAD_NS).await;
+    /// The same with as many rounds as it takes.
+    pub(super) async fn before_trim(self: &Arc<Self>, due: Version) -> Version {
+        loop {
+            let searched = self.round(due, TRIM_WAIT_NS).await;
+            if searched >= due || self.is_closing() {
+                return searched;
+            }
         }
     }
 
-    /// Searches and stores the results. Returns the version below which segments may be deleted for their age.
-    pub(super) async fn before_expiry(self: &Arc<Self>) -> Version {
-        self.run(BEFORE_EXPIRY_NS).await;
-        // Before the save, so that it covers no later result.
-        let searched = self.searched_to();
-        self.save().await;
+    pub(super) fn is_unsaved(&self) -> bool {
+        self.search.replica.state.read().has_unsaved_tails
+    }
+
+    /// Stores how far the deletion went. After RELOAD TOPIC and a crash, nothing else tells that it came first.
+    pub(super) async fn save(&self) {
+        let _round = self.behind_since_ns.lock().await;
+        self.store().await;
+    }
+
+    async fn round(self: &Arc<Self>, due: Version, wait_ns: u64) -> Version {
         let replica = &*self.search.replica;
-        let (expired, now_ns) = (self.checkpoints.expired_below(replica), replica.clock.now_ns());
-        let mut since_ns = self.behind_since_ns.lock();
-        *since_ns = (searched < expired).then_some(since_ns.unwrap_or(now_ns));
-        let cannot_wait =
-            |since_ns: i64| since_ns.abs_diff(now_ns) >= WAIT_NS_MAX || replica.group.has_failed_to_write();
-        if since_ns.is_some_and(cannot_wait) { EVERYTHING } else { searched }
+        if topics_with_tails(replica).is_empty() {
+            return EVERYTHING;
+        }
+        if due <= replica.group.log().first_version() {
+            return due;
+        }
+        let mut since_ns = self.behind_since_ns.lock().await;
+        if let Err(error) = self.run(due).await {
+            tracing::warn!(vgroup = %replica.vgroup, %error, "cannot search the WAL for last messages");
+            return EVERYTHING;
+        }
+        self.store().await;
+        let (pending, now_ns) = (self.pending(due), replica.clock.now_ns());
+        *since_ns = pending.iter().any(|it| !it.has_commit).then_some(since_ns.unwrap_or(now_ns));
+        let is_overdue = since_ns.is_some_and(|since_ns| since_ns.abs_diff(now_ns) >= wait_ns);
+        let Some(least) = pending.into_iter().find(|it| it.has_commit || !is_overdue) else { return due };
+        let needs_room = replica.group.has_failed_to_write() || replica.space.is_disk_short().await;
+        if needs_room { due } else { least.from }
     }
 
-    /// Searches and stores the results, for a deletion that does not wait.
-    pub(super) async fn before_trim(self: &Arc<Self>) {
-        self.run(BEFORE_TRIM_NS).await;
-        self.save().await;
-    }
-
-    async fn run(self: &Arc<Self>, budget_ns: i64) {
-        if !self.is_due() {
-            return;
+    async fn run(self: &Arc<Self>, due: Version) -> Result<()> {
+        let pending = self.pending(due);
+        if pending.is_empty() {
+            return Ok(());
         }
         let UnreadSearch { replica, tracker, .. } = &self.search;
         // In this order, because a deletion in between only raises the row.
         let first = replica.group.log().first_version();
         let found = find_row(replica, tracker, RowSearch::First).await;
         let first_row = found.map_or_else(|_| replica.state.read().rows.next(), |found| found.number);
-        let (search, deadline_ns) = (Arc::clone(self), replica.clock.now_ns().saturating_add(budget_ns));
-        let searched = blocking(move || {
-            search.round(first, first_row, deadline_ns);
+        let search = Arc::clone(self);
+        blocking(move || {
+            search.unfinished.lock().retain(|_, progress| progress.segment.start >= first);
+            for (has_commit, budget_ns) in [(true, COMMITTED_NS), (false, OTHERS_NS)] {
+                let deadline_ns = search.search.replica.clock.now_ns().saturating_add(budget_ns);
+                for Pending { topic, .. } in pending.iter().filter(|it| it.has_commit == has_commit) {
+                    search.search_topic(topic, first..due, first_row, deadline_ns);
+                }
+            }
             Ok(())
-        });
-        if let Err(error) = searched.await {
-            tracing::debug!(vgroup = %replica.vgroup, %error, "cannot search the WAL for last messages, will retry");
+        })
+        .await
+    }
+
+    /// After a failure the deletion still goes ahead, because the disk may be full.
+    async fn store(&self) {
+        let replica = &*self.search.replica;
+        if !self.is_unsaved() {
+            return;
+        }
+        replica.state.write().has_unsaved_tails = false;
+        if let Err(error) = self.checkpoints.save_tails(replica).await {
+            replica.state.write().has_unsaved_tails = true;
+            tracing::debug!(vgroup = %replica.vgroup, %error, "cannot store the last messages of WAL segments, will retry");
         }
     }
 
-    /// After a failure the deletion still goes ahead, because the disk may be full. The next flush stores the results.
-    async fn save(&self) {
+    /// Searches the oldest segments of `range` first. The WAL begins with it, and with `first_row`. Blocks.
+    fn search_topic(
+        &self,
+        topic: &Arc<TopicDefinition>,
+        range: Range<Version>,
+        first_row: u64,
+        deadline_ns: i64,
+    ) {
         let replica = &*self.search.replica;
-        if self.is_unsaved.swap(false, Ordering::AcqRel)
-            && let Err(error) = self.checkpoints.save_tails(replica).await
-        {
-            self.is_unsaved.store(true, Ordering::Release);
-            tracing::debug!(vgroup = %replica.vgroup, %error, "cannot store the last messages of WAL segments");
-        }
-    }
-
-    /// Searches the oldest segments first, in a WAL that begins at `first` and `first_row`. Blocks.
-    fn round(&self, first: Version, first_row: u64, deadline_ns: i64) {
-        let replica = &*self.search.replica;
-        let mut unfinished = self.unfinished.lock();
+        let is_current =
+            || replica.state.read().topics.get(topic.id).is_some_and(|it| Arc::ptr_eq(it, topic));
         while replica.clock.now_ns() < deadline_ns
-            && !*replica.closing.borrow()
-            && replica.group.log().first_version() == first
-            && let Some((topic, from)) = self.least_searched(first)
+            && !self.is_closing()
+            && replica.group.log().first_version() == range.start
+            && is_current()
         {
+            let from = replica.state.read().tails_end(topic, range.start);
             let Some(from) = from else {
-                replica.state.write().begin_tails(topic.id, first, first_row);
+                replica.state.write().begin_tails(topic.id, range.start, first_row);
                 continue;
             };
-            let Some(segment) = self.segment_from(from) else { return };
-            let known =
-                unfinished.take().filter(|it| Arc::ptr_eq(&it.topic, &topic) && it.segment == segment);
-            let end = segment.end;
-            *unfinished = self.step(known.unwrap_or(Progress { topic, segment, end, window: WINDOW_MIN }));
+            let end = replica.group.segment_ages().into_iter().map(|it| it.next).find(|end| *end > from);
+            let Some(end) = end.filter(|_| from < range.end) else { return };
+            let segment = from..end;
+            let known = self.unfinished.lock().remove(&topic.id);
+            let known = known.filter(|it| Arc::ptr_eq(&it.topic, topic) && it.segment == segment);
+            let progress =
+                known.unwrap_or_else(|| Progress { topic: Arc::clone(topic), segment, end, window: 1 });
+            if let Some(progress) = self.step(progress) {
+                self.unfinished.lock().insert(topic.id, progress);
+            }
         }
     }
 
@@ -164,38 +199,31 @@ impl TailSearch {
         // The tags of a deleted record may be forgotten, which would hide its rows.
         if replica.group.log().first_version() <= segment.start {
             replica.state.write().add_tail(&topic, segment, after_message);
-            self.is_unsaved.store(true, Ordering::Release);
         }
         None
     }
 
-    /// The version before which all topics are searched.
-    fn searched_to(&self) -> Version {
-        let first = self.search.replica.group.log().first_version();
-        self.least_searched(first).map_or(EVERYTHING, |(_, from)| from.unwrap_or(first))
-    }
-
-    /// Among the topics that Kafka clients consume, with the version at which its search continues.
-    fn least_searched(&self, first: Version) -> Option<(Arc<TopicDefinition>, Option<Version>)> {
+    /// The topics that are not searched up to `due`, the least searched first.
+    fn pending(&self, due: Version) -> Vec<Pending> {
         let replica = &*self.search.replica;
-        let source = replica.services.source.as_ref()?;
-        if !source.has_row_readers() || !source.level().has(Feature::TopicTails) {
-            return None;
-        }
+        let (topics, first) = (topics_with_tails(replica), replica.group.log().first_version());
         let state = replica.state.read();
-        let topics = state
-            .topics
-            .iter()
-            .filter(|topic| topic.meta != TopicMeta::Only && !model::alert::is_internal_topic(&topic.name));
-        let least = topics.map(|topic| (topic, state.tails_end(topic, first))).min_by_key(|(_, from)| *from);
-        least.map(|(topic, from)| (Arc::clone(topic), from))
+        let mut pending = Vec::from_iter(topics.into_iter().filter_map(|topic| {
+            let from = state.tails_end(&topic, first).unwrap_or(first);
+            (from < due).then(|| Pending { has_commit: has_row_commit(&state, topic.id), topic, from })
+        }));
+        pending.sort_by_key(|it| it.from);
+        pending
     }
 
-    /// The rest of the closed segment that holds `from`, if the checkpoint covers it. No crash can then take it back.
-    fn segment_from(&self, from: Version) -> Option<Range<Version>> {
-        let group = &self.search.replica.group;
-        let covered = group.positions().floor.map(Version::next).filter(|covered| *covered > from)?;
-        let end = group.segment_ages().into_iter().map(|segment| segment.next).find(|end| *end > from)?;
-        (end <= covered).then_some(from..end)
+    fn is_closing(&self) -> bool {
+        *self.search.replica.closing.borrow()
     }
+}
+
+fn has_row_commit(state: &VnodeState, topic: TopicId) -> bool {
+    state
+        .groups
+        .of_topic(topic)
+        .any(|(_, group)| group.committed.as_ref().is_some_and(|it| it.rows.is_some()))
 }

@@ -4,17 +4,20 @@
 //! it, and while the clock is trusted. A follower that is behind applies neither. One that cannot know or cannot catch
 //! up learns the keep version from the other replicas.
 
-use model::{Result, Version, WalOptions};
+use std::sync::Arc;
+
+use model::{Feature, Result, Version, WalOptions};
 use wal::{RetainOutcome, Retention};
 
 use super::Checkpoints;
 use crate::options::{OptionsSource, WalHold};
+use crate::record::{TopicDefinition, TopicMeta};
 use crate::replica::Replica;
 
 const KEEP_ALL: Retention = Retention { period_s: -1, size_kb: 0 };
 
 impl Checkpoints {
-    /// Rolls the open segment if it is due, and applies the size limit.
+    /// Rolls the open segment if it is due, and applies the size limit unless that has to wait for tails.
     pub(super) async fn tick_log(&self, replica: &Replica) -> Result<()> {
         // Retention cannot delete the open segment, so an idle log without another one needs none of its checks.
         if !replica.group.has_closed_segment()
@@ -23,7 +26,7 @@ impl Checkpoints {
         {
             return Ok(());
         }
-        let by_size = Retention { period_s: -1, ..self.wal_retention(replica) };
+        let by_size = self.by_size(replica);
         // Afterwards, so that it has every record that the retention rests on.
         update_keep_version(replica);
         if !replica.group.needs_upkeep(by_size) || self.is_behind_floor(replica) {
@@ -32,7 +35,37 @@ impl Checkpoints {
         let _retention = self.retention.lock().await;
         // Retention must run even if rolling fails: on a full disk, it frees the space for the new segment.
         let rolled = replica.group.roll_if_due().await;
+        if !replica.group.has_failed_to_write() && !topics_with_tails(replica).is_empty() {
+            return rolled;
+        }
         rolled.and(retain(replica, by_size, None).await)
+    }
+
+    /// The version after the segments that exceed the size limit and wait for tails. Zero if there are none.
+    pub(crate) fn oversized_below(&self, replica: &Replica) -> Version {
+        if !replica.group.has_closed_segment() || replica.database().options.wal.retention_size_kib <= 0 {
+            return Version::ZERO;
+        }
+        let below = replica.group.deletable_below(self.by_size(replica));
+        if below == Version::ZERO || self.is_behind_floor(replica) || topics_with_tails(replica).is_empty() {
+            return Version::ZERO;
+        }
+        below
+    }
+
+    /// Applies the size limit to the segments before `below`.
+    pub(crate) async fn limit_log(&self, replica: &Replica, below: Version) -> Result<()> {
+        let _retention = self.retention.lock().await;
+        if self.is_behind_floor(replica) {
+            return Ok(());
+        }
+        let by_size = self.by_size(replica);
+        update_keep_version(replica);
+        retain(replica, by_size, Some(below)).await
+    }
+
+    fn by_size(&self, replica: &Replica) -> Retention {
+        Retention { period_s: -1, ..self.wal_retention(replica) }
     }
 
     /// Whether [`expire_log`](Self::expire_log) has a segment to delete.
@@ -61,15 +94,25 @@ impl Checkpoints {
         retain(replica, retention, Some(below)).await
     }
 
+    /// The version after the segments that [`trim_log`](Self::trim_log) may delete.
+    pub(crate) fn trimmable_below(&self, replica: &Replica) -> Version {
+        replica.group.trimmable_below(self.configured_retention(replica))
+    }
+
     /// Like [`expire_log`](Self::expire_log), but ignores the keep version and the holds of groups without an owner.
-    pub(crate) async fn trim_log(&self, replica: &Replica, confirmed_period_s: i64) -> Result<()> {
+    pub(crate) async fn trim_log(
+        &self,
+        replica: &Replica,
+        confirmed_period_s: i64,
+        below: Version,
+    ) -> Result<()> {
         if self.is_behind_floor(replica) {
             self.store(replica).await?;
         }
         let _retention = self.retention.lock().await;
-        let held = replica.state.read().held_from(i64::MAX);
+        let held = replica.state.read().held_from(i64::MAX).map_or(below, |held| held.min(below));
         let retention = if_confirmed(self.configured_retention(replica), confirmed_period_s);
-        let trimmed = replica.group.trim_below(held, retention).await?;
+        let trimmed = replica.group.trim_below(Some(held), retention).await?;
         note_deleted(replica, trimmed);
         Ok(())
     }
@@ -97,6 +140,18 @@ impl Checkpoints {
             None => retention.without_age(),
         }
     }
+}
+
+/// The topics that Kafka clients can consume. Their last messages are looked for before a segment is deleted.
+pub(crate) fn topics_with_tails(replica: &Replica) -> Vec<Arc<TopicDefinition>> {
+    let source = replica.services.source.as_ref();
+    if !source.is_some_and(|source| source.has_row_readers() && source.level().has(Feature::TopicTails)) {
+        return Vec::new();
+    }
+    let is_served = |topic: &&Arc<TopicDefinition>| {
+        topic.meta != TopicMeta::Only && !model::alert::is_internal_topic(&topic.name)
+    };
+    replica.state.read().topics.iter().filter(is_served).cloned().collect()
 }
 
 fn if_confirmed(retention: Retention, confirmed_period_s: i64) -> Retention {

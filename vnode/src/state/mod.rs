@@ -106,6 +106,8 @@ pub struct VnodeState {
     pub(crate) passed: Passed,
     /// Not replicated.
     pub(crate) tails: Tails,
+    /// Whether the checkpoint may have older ones.
+    pub(crate) has_unsaved_tails: bool,
     type_watches: Vec<Weak<TypeWatch>>,
     /// Apply requests flushes itself, because a follower has no writers.
     pub(crate) flush_trigger: Arc<FlushTrigger>,
@@ -144,6 +146,7 @@ impl VnodeState {
             type_guards: TypeGuards::default(),
             passed: Passed::default(),
             tails: Tails::default(),
+            has_unsaved_tails: false,
             type_watches: Vec::new(),
             flush_trigger: Arc::default(),
             applied,

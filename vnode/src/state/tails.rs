@@ -13,7 +13,8 @@ use model::{TopicId, Version};
 use super::VnodeState;
 use crate::record::TopicDefinition;
 
-/// A topic with this many tails is searched further only after a deletion.
+/// Beyond this many tails of a topic, a new one replaces the last. A deletion that ends between those two may then report
+/// a gap that held nothing.
 const TAILS_MAX: usize = 256;
 
 /// The tails of all topics.
@@ -55,13 +56,11 @@ impl VnodeState {
         self.deleted_tail(topic, first).is_some_and(|tail| tail.row <= row)
     }
 
-    /// Where the search for a topic continues. `None` if it must [begin](Self::begin_tails), and beyond every version while
-    /// there is no room.
+    /// Where the search for a topic continues. `None` if it must [begin](Self::begin_tails).
     pub(crate) fn tails_end(&self, topic: &TopicDefinition, first: Version) -> Option<Version> {
         let known = self.tails.topics.get(&topic.id)?;
         let last = known.tails.last().filter(|last| last.to >= first)?;
-        let end = if known.tails.len() < TAILS_MAX { last.to } else { Version(u64::MAX) };
-        (known.definition_version == topic.definition_version).then_some(end)
+        (known.definition_version == topic.definition_version).then_some(last.to)
     }
 
     /// Begins the search for a topic in a WAL that starts at `first`, and has no row below `first_row`.
@@ -89,9 +88,13 @@ impl VnodeState {
         };
         let Some(last) = known.tails.last_mut().filter(|last| last.to == segment.start) else { return };
         match after_message {
-            Some((row, from)) => known.tails.push(Tail { row, from, to: segment.end }),
+            Some((row, from)) => {
+                known.tails.truncate(TAILS_MAX - 1);
+                known.tails.push(Tail { row, from, to: segment.end });
+            }
             None => last.to = segment.end,
         }
+        self.has_unsaved_tails = true;
     }
 
     /// Notes that the WAL now begins at `first`.
@@ -100,8 +103,10 @@ impl VnodeState {
             known.tails.retain(|tail| tail.to >= first);
             if self.topics.get(*id).is_some_and(|topic| topic.definition_version == known.definition_version)
             {
+                self.has_unsaved_tails |= known.first != first;
                 known.first = first;
             }
         }
+        self.tails.topics.retain(|_, known| !known.tails.is_empty());
     }
 }

@@ -60,13 +60,14 @@ struct Server {
     dir: tempfile::TempDir,
     time: Arc<ManualClock>,
     level: ClusterLevel,
-    unread_s: i64,
+    database: DatabaseInfo,
 }
 
 impl Server {
     /// Its topic has the groups `g` and `native`.
     async fn start(level: ClusterLevel, unread_s: i64) -> (Self, Arc<Vnode>) {
-        let server = Self { dir: tempfile::tempdir().unwrap(), time: clock(), level, unread_s };
+        let server =
+            Self { dir: tempfile::tempdir().unwrap(), time: clock(), level, database: holding(unread_s) };
         let vnode = server.open().await;
         with_meter(&vnode).await;
         vnode.apply_topic(TopicDdl::Create(above(0, 1))).await.unwrap();
@@ -78,7 +79,7 @@ impl Server {
 
     async fn open(&self) -> Arc<Vnode> {
         let readers = Some(Arc::new(KafkaPort(self.level)) as Arc<dyn ReaderSource>);
-        let options = VnodeOptions { readers, ..options(self.dir.path(), holding(self.unread_s)) };
+        let options = VnodeOptions { readers, ..options(self.dir.path(), self.database.clone()) };
         Vnode::open(options, Arc::new(StdDisk), Arc::clone(&self.time) as _).await.unwrap()
     }
 
@@ -206,6 +207,39 @@ async fn a_crash_right_after_the_deletion_keeps_the_place_once_the_level_allows_
         assert_eq!((read(&vnode, 0).await, read(&vnode, 1).await), (None, expected));
         vnode.close().await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn the_size_limit_keeps_the_place() {
+    let (mut server, vnode) = Server::start(ClusterLevel::NEWEST, 0).await;
+    vnode.close().await.unwrap();
+    drop(vnode);
+    server.database.options.wal.retention_size_kib = 1;
+    let vnode = server.open().await;
+    write(&vnode, &[1, -1, -1]).await;
+    for _ in 0..50 {
+        write(&vnode, &[-1]).await;
+    }
+    vnode.flush().await.unwrap();
+    vnode.tick().await.unwrap();
+    assert_eq!(vnode.find_row(RowSearch::First).await.unwrap().received_ns, None);
+    assert_eq!((read(&vnode, 0).await, read(&vnode, 1).await), (None, Some(vec![])));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn nothing_is_searched_until_it_is_due_and_a_reload_and_a_crash_keep_the_result() {
+    let (server, vnode) = Server::start(ClusterLevel::NEWEST, 0).await;
+    write(&vnode, &[1, -1]).await;
+    vnode.flush().await.unwrap();
+    vnode.tick().await.unwrap();
+    assert!(vnode.replica.state.read().tails.topics.is_empty());
+    server.expire(&vnode).await;
+    vnode.apply_topic(TopicDdl::Reload(above(-5, 2))).await.unwrap();
+    crash(vnode).await;
+    let vnode = server.open().await;
+    assert_eq!((read(&vnode, 0).await, read(&vnode, 1).await), (None, Some(vec![])));
+    vnode.close().await.unwrap();
 }
 
 #[tokio::test]
