@@ -97,7 +97,7 @@ impl QuietTopic {
         self.rounds += 1;
         let first = self.last + 1;
         tokio::join!(set_retention(connection, LONG_RETENTION_S), self.returning.stop());
-        // With an older message in the partition, the server cannot choose a start for the newcomer's group.
+        // The newcomer starts in a partition with an older message, or without one.
         if self.rounds % 2 == 1 {
             self.last += 1;
             insert(connection, self.last, &[3]).await;
