@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{ConsumerId, Result};
+use model::{ConsumerId, Result, Version};
 
 use super::leases::KafkaTerm;
 use crate::state::{Command, KafkaGeneration};
@@ -22,6 +22,12 @@ pub struct StoredKafkaGroup {
 }
 
 impl KafkaTerm {
+    /// The version that a catalog cache needs to judge the stored members. It follows the mnode a moment later.
+    #[must_use]
+    pub fn metadata_version(&self) -> Version {
+        self.mnode.watch_metadata().borrow().version()
+    }
+
     /// The groups that have stored members.
     #[must_use]
     pub fn stored_groups(&self) -> Vec<StoredKafkaGroup> {

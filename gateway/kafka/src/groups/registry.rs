@@ -116,6 +116,10 @@ impl Groups {
         };
         if active.term != Some(term.number()) {
             active.close();
+            // Older metadata may lack a member's grant, which would remove the member.
+            if self.engine.metadata().version() < term.metadata_version() {
+                return Err(ErrorCode::NotCoordinator);
+            }
             active.term = Some(term.number());
             for stored in term.stored_groups() {
                 let group = self.new_group(&stored.name, &term);
