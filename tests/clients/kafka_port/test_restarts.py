@@ -115,3 +115,17 @@ def test_the_only_listener_of_a_cluster_serves_a_group_through_a_failover(tmp_pa
             assert member_ids(broker, name) == before
             with Reader(broker, name) as second:
                 await_shares([reader, second], 2)
+
+
+def test_one_synchronous_commit_outlasts_the_failover_of_the_coordinator(cluster: Cluster) -> None:
+    ovens = Ovens(cluster.broker, "VGROUPS 3 REPLICA 3")
+    ovens.write(cluster.broker, range(300, 340))
+    with Reader(cluster.broker, ovens.name, reconnect_backoff_max_ms=200) as reader:
+        poll_until([reader], lambda: len(reader.values) == 40)
+        before, victim = member_ids(cluster.broker, ovens.name), cluster.leader(MNODE)
+        victim.stop()
+        try:
+            assert not any(part.error for part in reader.client.commit(asynchronous=False))
+            assert member_ids(cluster.broker, ovens.name) == before
+        finally:
+            victim.start()

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::consumer_protocol::{assigned_partitions, subscribed_topics};
 use super::member::{Member, Profile, Ticket};
+use super::outages::Outages;
 use super::state::{Group, Join, Phase, Reply, Sender};
 use crate::errors::ErrorCode;
 use crate::topics;
@@ -43,6 +44,7 @@ pub(super) struct ActiveGroup {
     leasing: tokio::sync::Mutex<()>,
     /// Held while the generation is stored, so that the last write has the latest state.
     storing: tokio::sync::Mutex<()>,
+    pub outages: Outages,
 }
 
 #[derive(Default)]
@@ -96,6 +98,7 @@ impl ActiveGroup {
             is_rebalancing: false.into(),
             leasing: Default::default(),
             storing: Default::default(),
+            outages: Outages::default(),
         }
     }
 

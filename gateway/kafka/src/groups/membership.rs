@@ -234,8 +234,8 @@ pub(super) async fn heartbeat(
     out: &mut Writer,
 ) {
     let outcome = groups.find(member.group).and_then(|group| group.heartbeat(member.sender(request)));
-    // A member that stayed with a deposed coordinator would time out at its successor.
-    let outcome = groups.confirm().await.and(outcome);
+    // Every refusal makes the member join again. Success needs no barrier, because a deposed leader soon steps down.
+    let outcome = if outcome.is_ok() { outcome } else { groups.confirm().await.and(outcome) };
     out.error(outcome.err().unwrap_or(ErrorCode::None));
 }
 

@@ -15,6 +15,7 @@ mod member;
 mod membership;
 mod offset_delete;
 mod offsets;
+mod outages;
 mod registry;
 mod state;
 

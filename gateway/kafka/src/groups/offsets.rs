@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset, RowRequest, RowSearch};
 use futures::future::join_all;
 use mnode::{GroupKey, KafkaPartition, KafkaPartitionState};
 use model::{Code, Error, VgroupId};
+use tokio::time::{Instant, sleep};
 
 use super::active::ActiveGroup;
 use super::admin::stored_groups;
@@ -22,6 +24,8 @@ use crate::topics::{self, Topic};
 const CLEARED: &str = "\0cleared";
 /// How many reads a commit spends on a partition to find out that its topic hides all rows.
 const HIDDEN_READS_MAX: usize = 8;
+/// How often a commit looks whether its vgroup is online again.
+const OFFLINE_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct OffsetCommit<'a> {
     member: MemberRequest<'a>,
@@ -101,6 +105,16 @@ impl<'a> OffsetCommit<'a> {
                 .push(async move { if is_new { Err(ErrorCode::RebalanceInProgress) } else { write.await } });
         }
         let outcomes = join_all(writes).await;
+        let mut is_failover = false;
+        for (part, outcome) in parts.iter().zip(&outcomes) {
+            match (part.vgroup, outcome) {
+                (Some(vgroup), Ok(())) => group.outages.succeeded(vgroup),
+                (Some(vgroup), Err(ErrorCode::CoordinatorLoadInProgress)) => {
+                    is_failover |= group.outages.failed(vgroup, Instant::now());
+                }
+                _ => {}
+            }
+        }
         // A client outside the group may read only some partitions.
         if sender.generation >= 0 {
             let stored = parts.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok());
@@ -114,6 +128,10 @@ impl<'a> OffsetCommit<'a> {
             for code in join_all(starts).await.into_iter().filter_map(Result::err) {
                 tracing::debug!(group = ?name, ?code, "cannot store a start offset, a later commit will retry");
             }
+        }
+        // For all partitions, so that every client repeats the commit.
+        if is_failover {
+            return Err(ErrorCode::CoordinatorLoadInProgress);
         }
         Ok(Vec::from_iter(outcomes.into_iter().map(|outcome| match outcome {
             Ok(()) => ErrorCode::None,
@@ -171,7 +189,13 @@ impl<'a> Part<'a> {
     ) -> model::Result<()> {
         let Some(vgroup) = self.vgroup else { return Ok(()) };
         let lease = group.lease(&self.topic.info).await?;
-        let epoch = lease.epoch(vgroup).await?;
+        let epoch = loop {
+            let epoch = lease.epoch(vgroup).await;
+            if epoch.is_ok() || !lease.is_held() || !group.outages.failed(vgroup, Instant::now()) {
+                break epoch?;
+            }
+            sleep(OFFLINE_PAUSE).await;
+        };
         let commit = RowCommit {
             topic: self.topic.info.id,
             group: name.to_owned(),
