@@ -17,8 +17,9 @@ pub struct StoredKafkaGroup {
     pub name: String,
     /// Its last stored generation.
     pub generation: Arc<KafkaGeneration>,
-    /// The leases to [inherit](KafkaTerm::inherit). A member's topic has none if the topic or its group was dropped.
-    pub leases: Vec<(Arc<TopicInfo>, ConsumerId)>,
+    /// The leases to [inherit](KafkaTerm::inherit), each with the time at which it was taken, in nanoseconds since the epoch.
+    /// A member's topic has none if the topic or its group was dropped.
+    pub leases: Vec<(Arc<TopicInfo>, ConsumerId, i64)>,
 }
 
 impl KafkaTerm {
@@ -42,7 +43,7 @@ impl KafkaTerm {
             for lease in state.consumers().filter(|consumer| consumer.is_lease()) {
                 let Some(group) = groups.get_mut(&lease.group) else { continue };
                 let topics = lease.target.iter().filter_map(|id| state.catalog().topic_by_id(*id));
-                group.leases.extend(topics.map(|topic| (Arc::clone(topic), lease.id)));
+                group.leases.extend(topics.map(|topic| (Arc::clone(topic), lease.id, lease.up_time_ns)));
             }
             groups.into_values().collect()
         })

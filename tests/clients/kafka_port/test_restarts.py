@@ -5,12 +5,13 @@ import signal
 from pathlib import Path
 
 import pytest
+from confluent_kafka import OFFSET_INVALID, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from kafka_port.broker import PATIENCE_S, Broker, Failed, eventually
 from kafka_port.nodes import SECRET, Cluster, Node
 from kafka_port.ovens import Ovens
-from kafka_port.test_groups import SHORT_SESSION_MS, Reader, await_shares, members, native, poll_until
+from kafka_port.test_groups import SHORT_SESSION_MS, Reader, await_shares, committed, members, native, poll_until
 
 MNODE = 1
 LATEST = {"auto_offset_reset": "latest", "reconnect_backoff_max_ms": 200}
@@ -53,6 +54,37 @@ def test_a_member_with_latest_and_no_commit_continues_after_a_restart(node: Node
             native(broker, ovens.name, 1)
         read_and_commit(reader, range(300, 340))
         assert member_ids(broker, ovens.name) == before
+
+
+def test_a_member_that_joins_again_after_a_restart_starts_at_it_where_there_was_no_message(node: Node) -> None:
+    broker = node.broker
+    quiet, busy = Ovens(broker, "VGROUPS 1"), Ovens(broker, "VGROUPS 1")
+    quiet.write(broker, range(100, 110))
+    busy.write(broker, range(250, 260))
+    # A static member stays in the group when it closes, and its successor has no position.
+    static = {"group_instance_id": "one"} | LATEST
+
+    def offset(reader: Reader, topic: str) -> int:
+        return int(reader.client.committed([TopicPartition(topic, 0)], PATIENCE_S)[0].offset)
+
+    with Reader(broker, quiet.name, **static) as first, Reader(broker, busy.name, **static) as second:
+        poll_until([first, second], lambda: first.partitions() and second.partitions())
+        assert offset(first, quiet.name) == OFFSET_INVALID
+    node.restart()
+    for ovens in [quiet, busy]:
+        ovens.write(broker, range(300, 340))
+    with (
+        Reader(broker, quiet.name, **static) as first,
+        Reader(broker, busy.name, **static) as second,
+        Reader(broker, quiet.name, group_id="fresh", **LATEST) as fresh,
+    ):
+        readers = [first, second, fresh]
+        poll_until(readers, lambda: all(reader.partitions() for reader in readers))
+        assert offset(first, quiet.name) >= 10
+        assert offset(second, busy.name) == offset(fresh, quiet.name) == OFFSET_INVALID
+        poll_until([first], lambda: len(first.values) >= 40)
+        assert sorted(first.values) == list(range(300, 340))
+        assert not committed(AdminClient(broker.librdkafka()), quiet.name)
 
 
 def test_a_restart_brings_back_only_members_that_have_not_left_and_they_time_out(node: Node) -> None:

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::consumer_protocol::{assigned_partitions, subscribed_topics};
 use super::member::{Member, Profile, Ticket};
 use super::outages::Outages;
+use super::rejoin::RejoinWindow;
 use super::state::{Group, Join, Phase, Reply, Sender};
 use crate::errors::ErrorCode;
 use crate::topics;
@@ -58,6 +59,7 @@ struct State {
     reviewed: Version,
     /// The last revision of `group` that the mnode is known to have.
     stored_revision: u64,
+    rejoin: RejoinWindow,
     is_closed: bool,
 }
 
@@ -135,6 +137,7 @@ impl ActiveGroup {
             if !has_leases || !new_topics(&self.engine.metadata(), &join.profile).is_empty() {
                 return Err(ErrorCode::CoordinatorLoadInProgress);
             }
+            state.rejoin.join(state.group.phase(), now_ms);
             state.group.join(ticket, join, room, now_ms);
             Ok(())
         })
@@ -143,6 +146,7 @@ impl ActiveGroup {
     pub fn sync(&self, sender: Sender<'_>, assignments: &[(&str, &[u8])]) -> Result<Waiting<'_>, ErrorCode> {
         self.ask(|state, ticket, room, now_ms| {
             state.group.sync(ticket, sender, assignments, room, now_ms);
+            state.rejoin.sync(state.group.phase(), now_ms);
             Ok(())
         })
     }
@@ -175,6 +179,11 @@ impl ActiveGroup {
             }
             _ => false,
         })
+    }
+
+    /// See [`RejoinWindow::start_ns`].
+    pub fn rejoin_start_ns(&self, topic: TopicId) -> Option<i64> {
+        self.update(|state, now_ms| state.rejoin.start_ns(topic, now_ms))
     }
 
     /// The lease on a topic. Takes one if the group has none.

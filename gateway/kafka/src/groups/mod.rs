@@ -17,6 +17,7 @@ mod offset_delete;
 mod offsets;
 mod outages;
 mod registry;
+mod rejoin;
 mod state;
 
 use self::membership::{JoinGroup, LeaveGroup, MemberRequest, SyncGroup};

@@ -1,6 +1,7 @@
 //! OffsetCommit and OffsetFetch.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -242,7 +243,7 @@ async fn store_start(
         return Ok(());
     }
     let first = engine.find_row(&client.session, topic.info.id, vgroup, RowSearch::First).await?;
-    if first.received_ns.is_some() && !hides_all(client, topic, vgroup, first.number).await? {
+    if first.received_ns.is_some() && !hides_all(client, topic, vgroup, first.number..u64::MAX).await? {
         return Ok(());
     }
     let start = Part { topic: topic.clone(), vgroup: Some(vgroup), row: first.number, metadata: "" };
@@ -273,13 +274,41 @@ pub(super) async fn start_at_first_rows(
     Ok(())
 }
 
-/// Whether the topic is known to show none of the rows from `from` on.
-async fn hides_all(client: &Client, topic: &Topic, vgroup: VgroupId, mut from: u64) -> model::Result<bool> {
+/// The first row that was received from `time_ns` on, if the partition is known to have no earlier message.
+async fn rejoin_start(
+    client: &Client,
+    topic: &Topic,
+    vgroup: VgroupId,
+    time_ns: i64,
+) -> model::Result<Option<RowOffset>> {
+    let search = RowSearch::Time(time_ns);
+    let found = match client.engine.find_row(&client.session, topic.info.id, vgroup, search).await {
+        Err(error) if error.code() == Code::ClockUncertain => return Ok(None),
+        found => found?,
+    };
+    let earlier = found.bounds.first..found.number;
+    let hidden = if earlier.is_empty() { Ok(true) } else { hides_all(client, topic, vgroup, earlier).await };
+    match hidden {
+        // Retention has just deleted a message.
+        Err(error) if error.code() == Code::OffsetOutOfRange => Ok(None),
+        hidden => Ok(hidden?.then(|| RowOffset { row: found.number, metadata: String::new() })),
+    }
+}
+
+/// Whether the topic is known to show none of `rows`.
+async fn hides_all(
+    client: &Client,
+    topic: &Topic,
+    vgroup: VgroupId,
+    rows: Range<u64>,
+) -> model::Result<bool> {
+    let mut from = rows.start;
     let mut reader = client.engine.row_reader(topic.info.id, vgroup);
     for _ in 0..HIDDEN_READS_MAX {
         let batch = reader.read(&client.session, RowRequest { from, rows_max: 1, bytes_max: 1 }).await?;
-        if batch.rows() > 0 || batch.next >= batch.bounds.next {
-            return Ok(batch.rows() == 0);
+        let shown = batch.blocks.first().and_then(|block| block.numbers.first());
+        if shown.is_some() || batch.next >= batch.bounds.next.min(rows.end) {
+            return Ok(shown.is_none_or(|number| *number >= rows.end));
         }
         from = batch.next;
     }
@@ -315,7 +344,7 @@ impl<'a> OffsetFetch<'a> {
         for (name, partitions) in &asked {
             let topic = checked.and_then(|()| topics::readable(&request.client, name).map_err(topic_error));
             let is_empty = checked.is_ok() && topics::is_empty(&request.client, name);
-            lookups.push(positions(&groups.engine, self.group, topic, is_empty, partitions));
+            lookups.push(self.positions_or_starts(groups, &request.client, topic, is_empty, partitions));
         }
         let mut topics = Vec::from_iter(asked.keys().zip(join_all(lookups).await));
         if self.topics.is_none() {
@@ -337,6 +366,31 @@ impl<'a> OffsetFetch<'a> {
         if request.version >= 2 {
             out.error(checked.err().unwrap_or(ErrorCode::None));
         }
+    }
+
+    /// Adds the starts for members that have just [joined again](super::rejoin). Members always name their partitions.
+    async fn positions_or_starts(
+        &self,
+        groups: &Groups,
+        client: &Client,
+        topic: Result<Topic, ErrorCode>,
+        is_empty: bool,
+        indexes: &BTreeSet<i32>,
+    ) -> Vec<(i32, Position)> {
+        let mut found = positions(&groups.engine, self.group, topic.clone(), is_empty, indexes).await;
+        let (Ok(topic), Some(_)) = (&topic, &self.topics) else { return found };
+        let start_ns = groups.get(self.group).and_then(|group| group.rejoin_start_ns(topic.info.id));
+        let Some(start_ns) = start_ns else { return found };
+        let mut lookups = Vec::new();
+        for (index, position) in &mut found {
+            let Ok(partition) = topic.partition(*index) else { continue };
+            if matches!(position, Ok(None)) && matches!(partition.state, KafkaPartitionState::Served) {
+                let start = in_time(rejoin_start(client, topic, partition.vgroup, start_ns));
+                lookups.push(async move { *position = start.await });
+            }
+        }
+        join_all(lookups).await;
+        found
     }
 
     async fn all_partitions(&self, client: &Client) -> Result<BTreeMap<String, BTreeSet<i32>>, ErrorCode> {

@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use super::{ActiveGroup, Held, State, random_id};
 use crate::errors::ErrorCode;
+use crate::groups::rejoin::RejoinWindow;
 use crate::groups::state::Group;
 
 /// How long a reply waits for the mnode.
@@ -27,7 +28,8 @@ impl ActiveGroup {
     pub fn load(self: &Arc<Self>, stored: &StoredKafkaGroup) {
         self.resume(&stored.generation);
         self.update(|state, now_ms| {
-            for (topic, earlier) in &stored.leases {
+            state.rejoin = RejoinWindow::new(&self.engine, stored);
+            for (topic, earlier, _) in &stored.leases {
                 let lease =
                     self.term.inherit(*earlier, random_id(), &self.name, topic.id, &self.lister(topic));
                 let partitions = stored.generation.partitions.get(&topic.id);
