@@ -138,9 +138,10 @@ impl Expiry {
         }
         let has_expired_log = self.holds.has_work_below(expired);
         let oversized = self.checkpoints.oversized_below(&self.replica);
+        // Held segments are released without a search, so they are searched as soon as a topic is created or reloaded.
+        let due = if has_expired_log { expired } else { self.checkpoints.held_below(&self.replica) };
         // Before the confirmation, so that the options are as current as they can be.
-        let due = if has_expired_log { expired.max(oversized) } else { oversized };
-        let searched = self.tails.before_expiry(due).await;
+        let searched = self.tails.before_expiry(due.max(oversized)).await;
         // The size limit needs no confirmation.
         let mut log = Ok(());
         if oversized > Version::ZERO {

@@ -22,6 +22,8 @@ const OTHERS_NS: i64 = 100_000_000;
 /// How long the timer and TRIM DATABASE .. WAL wait for the others. They may have no Kafka consumer at all.
 const EXPIRY_WAIT_NS: u64 = 60_000_000_000;
 const TRIM_WAIT_NS: u64 = 5_000_000_000;
+/// How long both wait for the topics with a commit. A search that is slower than the writes must not fill the disk.
+const COMMITTED_WAIT_NS: u64 = 600_000_000_000;
 /// The first window has one version. The next one is twice as long, unless the last had this many bytes.
 const WINDOW_BYTES: usize = 4 << 20;
 const EVERYTHING: Version = Version(u64::MAX);
@@ -31,8 +33,30 @@ pub(super) struct TailSearch {
     search: UnreadSearch,
     checkpoints: Arc<Checkpoints>,
     unfinished: Mutex<BTreeMap<TopicId, Progress>>,
-    /// Since when the topics without a commit have been behind. Locked during a round, and while results are stored.
-    behind_since_ns: tokio::sync::Mutex<Option<i64>>,
+    /// Locked during a round, and while results are stored.
+    waits: tokio::sync::Mutex<Waits>,
+}
+
+/// How long deletions have waited for the search.
+#[derive(Default)]
+struct Waits {
+    /// Since when the topics without a commit have been behind.
+    others_since_ns: Option<i64>,
+    /// Since when the segments before a version have waited for topics with a commit.
+    committed: Option<(i64, Version)>,
+    overdue_below: Version,
+}
+
+impl Waits {
+    /// The version below which segments have waited long enough for topics with a commit. `due` is set if those are behind.
+    fn overdue_below(&mut self, due: Option<Version>, now_ns: i64) -> Version {
+        let ended = self.committed.take_if(|(since_ns, _)| since_ns.abs_diff(now_ns) >= COMMITTED_WAIT_NS);
+        if let Some((_, below)) = ended {
+            self.overdue_below = self.overdue_below.max(below);
+        }
+        self.committed = due.map(|due| self.committed.unwrap_or((now_ns, due)));
+        self.overdue_below
+    }
 }
 
 /// The search of one segment for one topic.
@@ -60,7 +84,7 @@ impl TailSearch {
             search,
             checkpoints,
             unfinished: Mutex::default(),
-            behind_since_ns: tokio::sync::Mutex::default(),
+            waits: tokio::sync::Mutex::default(),
         })
     }
 
@@ -85,7 +109,7 @@ impl TailSearch {
 
     /// Stores how far the deletion went. After RELOAD TOPIC and a crash, nothing else tells that it came first.
     pub(super) async fn save(&self) {
-        let _round = self.behind_since_ns.lock().await;
+        let _round = self.waits.lock().await;
         self.store().await;
     }
 
@@ -97,18 +121,21 @@ impl TailSearch {
         if due <= replica.group.log().first_version() {
             return due;
         }
-        let mut since_ns = self.behind_since_ns.lock().await;
+        let mut waits = self.waits.lock().await;
         if let Err(error) = self.run(due).await {
             tracing::warn!(vgroup = %replica.vgroup, %error, "cannot search the WAL for last messages");
             return EVERYTHING;
         }
         self.store().await;
         let (pending, now_ns) = (self.pending(due), replica.clock.now_ns());
+        let overdue_below =
+            waits.overdue_below(pending.iter().any(|it| it.has_commit).then_some(due), now_ns);
+        let since_ns = &mut waits.others_since_ns;
         *since_ns = pending.iter().any(|it| !it.has_commit).then_some(since_ns.unwrap_or(now_ns));
         let is_overdue = since_ns.is_some_and(|since_ns| since_ns.abs_diff(now_ns) >= wait_ns);
         let Some(least) = pending.into_iter().find(|it| it.has_commit || !is_overdue) else { return due };
         let needs_room = replica.group.has_failed_to_write() || replica.space.is_disk_short().await;
-        if needs_room { due } else { least.from }
+        if needs_room { due } else { least.from.max(overdue_below).min(due) }
     }
 
     async fn run(self: &Arc<Self>, due: Version) -> Result<()> {
@@ -226,4 +253,20 @@ fn has_row_commit(state: &VnodeState, topic: TopicId) -> bool {
         .groups
         .of_topic(topic)
         .any(|(_, group)| group.committed.as_ref().is_some_and(|it| it.rows.is_some()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_that_stays_behind_delays_each_segment_for_a_limited_time() {
+        let (mut waits, wait_ns) = (Waits::default(), COMMITTED_WAIT_NS.cast_signed());
+        assert_eq!(waits.overdue_below(Some(Version(10)), 0), Version::ZERO);
+        assert_eq!(waits.overdue_below(Some(Version(20)), wait_ns - 1), Version::ZERO);
+        assert_eq!(waits.overdue_below(Some(Version(30)), wait_ns), Version(10));
+        assert_eq!(waits.overdue_below(Some(Version(40)), 2 * wait_ns), Version(30));
+        assert_eq!(waits.overdue_below(None, 2 * wait_ns + 1), Version(30));
+        assert_eq!(waits.overdue_below(Some(Version(50)), 9 * wait_ns), Version(30), "a new wait begins");
+    }
 }
