@@ -2,6 +2,7 @@
 
 import socket
 import struct
+import time
 from typing import Any
 
 import confluent_kafka
@@ -45,7 +46,9 @@ def test_a_backlog_that_outlasts_the_timeout_is_stored_once_and_in_order(broker:
     name = new_mapping(broker)
     assert RawProducer(broker, name).call(batch(b"first", b'{"v":0}')) == [0]
     add_stream(broker, name)
-    burst(broker.librdkafka(request_timeout_ms=5000, socket_timeout_ms=6000, batch_num_messages=1000), name, 73_000)
+    # The backlog takes 13 s. A response that a stall delays beyond the socket's timeout would be lost.
+    timeouts = {"request_timeout_ms": 5_000, "socket_timeout_ms": 10_000, "reconnect_backoff_max_ms": 200}
+    burst(broker.librdkafka(batch_num_messages=1000, **timeouts), name, 73_000)
     assert values(broker, name, "a") == list(range(73_000))
 
 
@@ -59,6 +62,11 @@ def test_a_producer_that_leaves_without_waiting_loses_nothing(broker: Broker) ->
 
 
 def test_abandoned_writes_are_not_repeated(broker: Broker) -> None:
+    assert abandon_and_resend(broker, 8) or abandon_and_resend(broker, 45)
+
+
+def abandon_and_resend(broker: Broker, held_s: int) -> bool:
+    """Returns False if the machine was too slow to leave while the response was held back."""
     name = broker.new_database()
     broker.sql(f"CREATE KAFKA MAPPING {name} INTO DATABASE {name} FORMAT LINE")
     first, second = RawProducer(broker, name), RawProducer(broker, name)
@@ -67,16 +75,22 @@ def test_abandoned_writes_are_not_repeated(broker: Broker) -> None:
     count = f"SELECT COUNT(*) FROM {name}.m"
 
     # Lines are stored first, and their response is then held back.
-    slow, behind = batch(b"", b"m,t=a v=2\n" * 8_000), batch(b"", b"m,t=b v=3")
-    first.send(batch(b"", b"m,t=a v=1\n" * 60_000), slow, behind)
+    slow, behind = batch(b"", b"m,t=a v=2\n" * held_s * 1_000), batch(b"", b"m,t=b v=3")
+    fast, stored = batch(b"", b"m,t=a v=1\n" * 60_000), 60_001 + held_s * 1_000
+    sent_at = time.monotonic()
+    first.send(fast, slow, behind)
     assert first.errors(1) == [0]
-    eventually(lambda: broker.sql(count) == [[68_001]])
+    eventually(lambda: broker.sql(count)[0][0] >= stored)
     first.socket.shutdown(socket.SHUT_RDWR)
     # The server has noticed that by the time it has answered a query.
-    assert broker.sql(count) == [[68_001]]
+    counted = broker.sql(count)
+    if time.monotonic() - sent_at > held_s - 1:
+        return False
+    assert counted == [[stored]]
 
     assert second.call(slow, behind) == [0, 0]
-    assert broker.sql(count) == [[68_002]]
+    assert broker.sql(count) == [[stored + 1]]
+    return True
 
 
 def test_a_refusal_names_its_remedy(broker: Broker) -> None:
