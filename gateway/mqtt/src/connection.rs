@@ -97,6 +97,9 @@ impl Connection {
             if has_progressed {
                 continue;
             }
+            if self.session.is_closed() {
+                self.writes.end_grace();
+            }
             let deadlines =
                 [self.session.tick(now.instant), self.session.pings_due(), self.writes.deadline()];
             let deadline = deadlines.into_iter().flatten().min();

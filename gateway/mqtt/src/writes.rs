@@ -1,15 +1,19 @@
 //! The batches of one connection that the store has not answered yet, oldest first.
+//!
+//! At its deadline, a batch queues no further message. Those that are queued are still stored. If the node could not recognize
+//! their resends, it keeps the client waiting for their real outcomes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use model::Result;
 use model::mqtt::Message;
+use model::{Code, Result};
 use services::{Outcomes, Publisher};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -18,6 +22,9 @@ use super::packet::{Connect, Version};
 use super::resends::{FirstCopy, store_missing};
 use super::session::{Effects, Unacknowledged};
 use super::state::{Peer, State};
+
+/// How long after its deadline a client waits for queued messages. The limit lets it leave a node whose disk hangs.
+const GRACE: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct Writes {
@@ -32,13 +39,28 @@ pub(super) struct Writes {
     is_continuable: bool,
     /// Whether the client has published a new message with QoS 1 or 2. Its resends come before that.
     has_moved_on: bool,
+    /// [`GRACE`], or zero if waiting would prevent no duplicate.
+    grace: Duration,
 }
 
 struct Batch {
     messages: Vec<Arc<Message>>,
     /// Ends its waiting.
     stop: Arc<Notify>,
+    is_stopped: bool,
     deadline: Instant,
+}
+
+impl Batch {
+    /// Names the timeout as the cause for the messages that it has stopped.
+    fn explain(&self, state: &State, mut results: Vec<Result<()>>) -> Vec<Result<()>> {
+        for result in &mut results {
+            if self.is_stopped && result.as_ref().is_err_and(|error| error.code() == Code::Overloaded) {
+                *result = Err(state.timed_out());
+            }
+        }
+        results
+    }
 }
 
 impl Writes {
@@ -47,16 +69,24 @@ impl Writes {
         if has_id && connect.is_clean {
             state.resends.forget(&peer.name);
         }
+        let is_continued = has_id && !connect.is_clean;
         Self {
-            is_continued: has_id && !connect.is_clean,
+            is_continued,
+            grace: if is_continued { Duration::ZERO } else { GRACE },
             is_continuable: has_id && (!connect.is_clean || version == Version::V5),
             ..Self::default()
         }
     }
 
-    /// Whether the store is full. The connection reads nothing meanwhile.
-    pub const fn is_waiting(&self) -> bool {
-        self.waiting.is_some()
+    /// Whether the store is full, or has stopped messages that later ones must not overtake. The connection reads nothing
+    /// meanwhile.
+    pub fn is_waiting(&self) -> bool {
+        self.waiting.is_some() || self.queued.back().is_some_and(|(_, batch)| batch.is_stopped)
+    }
+
+    /// For a connection that ends. Its will and its successor must not wait beyond the timeout.
+    pub const fn end_grace(&mut self) {
+        self.grace = Duration::ZERO;
     }
 
     /// Takes the messages to store from `effects`. Call it only while no batch is waiting. `has_reason_codes` says whether
@@ -84,7 +114,8 @@ impl Writes {
             }
         }
         let deadline = now + state.settings.timeout();
-        let batch = Batch { messages: messages.clone(), stop: Arc::clone(&stop), deadline };
+        let batch =
+            Batch { messages: messages.clone(), stop: Arc::clone(&stop), is_stopped: false, deadline };
         let queueing = if copies.is_empty() {
             state.store.submit_until(&peer.publisher, messages, has_reason_codes, stop)
         } else {
@@ -116,12 +147,12 @@ impl Writes {
         }
         while let Some((queued, batch)) = self.queued.front_mut() {
             let polled = queued.poll_unpin(cx);
-            if polled.is_pending() && now < batch.deadline {
+            if polled.is_pending() && now < batch.deadline + self.grace {
                 return has_changed;
             }
             let Some((outcomes, batch)) = self.queued.pop_front() else { break };
             match polled {
-                Poll::Ready(results) => stored(results),
+                Poll::Ready(results) => stored(batch.explain(state, results)),
                 Poll::Pending => {
                     stored(timed_out(&batch));
                     self.follow(&batch, outcomes);
@@ -130,9 +161,17 @@ impl Writes {
             has_changed = true;
         }
         self.queued.shrink_to(4);
-        if let Some((queueing, batch)) = self.waiting.take_if(|(_, batch)| now >= batch.deadline) {
-            stored(timed_out(&batch));
+        if let Some((_, batch)) = &mut self.waiting
+            && !batch.is_stopped
+            && now >= batch.deadline
+        {
             batch.stop.notify_one();
+            batch.is_stopped = true;
+            has_changed = true;
+        }
+        let grace = self.grace;
+        if let Some((queueing, batch)) = self.waiting.take_if(|(_, batch)| now >= batch.deadline + grace) {
+            stored(timed_out(&batch));
             self.follow(&batch, queueing.flatten().boxed());
             has_changed = true;
         }
@@ -194,9 +233,12 @@ impl Writes {
         true
     }
 
-    /// When the oldest batch times out.
+    /// When the oldest batch is stopped or times out.
     pub fn deadline(&self) -> Option<Instant> {
-        let waiting = self.waiting.as_ref().map(|(_, batch)| batch);
-        self.queued.front().map(|(_, batch)| batch).or(waiting).map(|batch| batch.deadline)
+        if let Some((_, batch)) = self.queued.front() {
+            return Some(batch.deadline + self.grace);
+        }
+        let (_, batch) = self.waiting.as_ref()?;
+        Some(if batch.is_stopped { batch.deadline + self.grace } else { batch.deadline })
     }
 }

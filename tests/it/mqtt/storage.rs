@@ -82,16 +82,24 @@ const DUP: u8 = 8;
 
 #[test]
 fn a_message_that_times_out_and_is_resent_is_stored_once() {
+    resend_until_acknowledged(&Login { is_persistent: true, ..Login::default().with_id("c") });
+}
+
+#[test]
+fn a_slow_message_of_a_clean_session_is_stored_once() {
+    resend_until_acknowledged(&Login::default());
+}
+
+fn resend_until_acknowledged(login: &Login) {
     // Anonymous, because opening a stored session would time out too.
     let server = start_with("anonymous = true\ntimeout_ms = 1");
     server.sql(SYNCED_MAPPING);
-    let login = Login { is_persistent: true, ..Login::default().with_id("c") };
     for n in 1..=5 {
         // The spaces make it slow to decode.
         let payload = format!(r#"{{"n":{n}{}}}"#, " ".repeat(50_000));
         let mut dup = 0;
         wait_until("the message is acknowledged", || {
-            let Ok(mut client) = Client::try_connect(server.mqtt_address(), V311, &login) else {
+            let Ok(mut client) = Client::try_connect(server.mqtt_address(), V311, login) else {
                 return false;
             };
             let mut packet = client.publish_packet(&Publish::new("a", &payload), 1);

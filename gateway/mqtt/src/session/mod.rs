@@ -495,6 +495,10 @@ impl Session {
         self.is_silent = true;
     }
 
+    pub const fn is_closed(&self) -> bool {
+        self.end.is_some()
+    }
+
     /// Set once the session was closed and the store has answered every message.
     pub fn finished(&self) -> Option<&End> {
         self.end.as_ref().filter(|_| self.steps.is_empty())
