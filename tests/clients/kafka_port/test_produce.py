@@ -162,9 +162,9 @@ class RawProducer:
     def _request(self, key: int, version: int, body: bytes) -> None:
         self.socket.sendall(sized(struct.pack(">hhih", key, version, 0, -1) + body))
 
-    def send(self, *batches: bytes, version: int = 3) -> None:
+    def send(self, *batches: bytes, version: int = 3, timeout_s: int = PATIENCE_S) -> None:
         for data in batches:
-            head = struct.pack(">hhii", -1, -1, PATIENCE_S * 1000, 1)
+            head = struct.pack(">hhii", -1, -1, timeout_s * 1000, 1)
             self._request(PRODUCE, version, head + self.topic + b"\0\0\0\1\0\0\0\0" + sized(data))
 
     def errors(self, count: int) -> list[int]:

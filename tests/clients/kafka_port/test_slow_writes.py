@@ -1,5 +1,7 @@
 """Bursts and slow writes without idempotence. A stream keeps a table to 1,000 rows a second after 60,000."""
 
+import select
+import signal
 import socket
 import struct
 import time
@@ -9,6 +11,7 @@ import confluent_kafka
 from kafka.record.default_records import DefaultRecordBatchBuilder
 
 from kafka_port.broker import PATIENCE_S, Broker, eventually
+from kafka_port.nodes import Node
 from kafka_port.test_produce import INVALID_RECORD, RawProducer, new_mapping, values
 
 
@@ -91,6 +94,41 @@ def abandon_and_resend(broker: Broker, held_s: int) -> bool:
     assert second.call(slow, behind) == [0, 0]
     assert broker.sql(count) == [[stored + 1]]
     return True
+
+
+def test_producers_that_leave_a_paused_server_are_not_repeated(node: Node) -> None:
+    # A pause can also begin just as a response is written. That one is lost.
+    assert leave_paused_server(node) == 0 or leave_paused_server(node) == 0
+
+
+def leave_paused_server(node: Node) -> int:
+    """Returns how many rows are repeated."""
+    broker, name = node.broker, new_mapping(node.broker)
+    records = [b'{"v":%d}' % number for number in range(500)]
+    producers = {key: RawProducer(broker, name) for key in "abcdefghijkl"}
+    batches = {key: batch(key.encode(), *records) for key in producers}
+    for key, producer in producers.items():
+        assert producer.call(batch(key.encode(), b'{"v":-1}')) == [0]
+    for key, producer in producers.items():
+        producer.send(batches[key], timeout_s=5)
+
+    # The other writes are in progress when the first response arrives.
+    sockets = [producer.socket for producer in producers.values()]
+    select.select(sockets, [], [], PATIENCE_S)
+    time.sleep(0.005)
+    node.process.send_signal(signal.SIGSTOP)
+    time.sleep(5)
+    readable = select.select(sockets, [], [], 0)[0]
+    answered = [key for key, it in producers.items() if it.socket in readable and it.socket.recv(1)]
+    for connection in sockets:
+        connection.shutdown(socket.SHUT_RDWR)
+    node.process.send_signal(signal.SIGCONT)
+
+    for key in producers:
+        assert key in answered or RawProducer(broker, name).call(batches[key]) == [0]
+    stored = [values(broker, name, key) for key in producers]
+    assert all(set(rows) == set(range(-1, 500)) for rows in stored)
+    return sum(len(rows) - 501 for rows in stored)
 
 
 def test_a_refusal_names_its_remedy(broker: Broker) -> None:

@@ -17,6 +17,7 @@ use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use engine::RequestMemory;
@@ -28,7 +29,7 @@ use parking_lot::Mutex;
 use rand::Rng as _;
 use services::Services;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use self::decoding::{Content, Fault, content, failure};
 pub(crate) use self::message::Produce;
@@ -48,6 +49,9 @@ use crate::topics;
 const RECORDS_BYTES_MAX: usize = 32 << 20;
 /// Producer ids are random, so that nodes need not agree on them. JavaScript's numbers hold them up to here.
 const PRODUCER_ID_MAX: i64 = 1 << 53;
+/// An overdue response waits this long, so that the connection first notices a client that has left during a pause of the
+/// server. Otherwise the response would count as delivered, and the resend would be stored again.
+const OVERDUE_DELAY: Duration = Duration::from_millis(100);
 
 /// The write of one batch. It is a task, so that it ends for the batches that wait for it, whatever its connection does.
 type Write = JoinHandle<Result<Option<Kept>, Refusal>>;
@@ -122,6 +126,9 @@ impl Producers {
         Ok(Some(Box::pin(async move {
             let mut deliveries = Vec::new();
             let results = finish(&request, writes, &mut deliveries).await;
+            if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+                sleep(OVERDUE_DELAY).await;
+            }
             let response = if deadline.is_some() {
                 write_response(&mut out, request.version, &results);
                 Some(out)
