@@ -78,6 +78,16 @@ pub(crate) fn forwards_groups(engine: &Engine) -> bool {
     })
 }
 
+/// The node at which clients reach the groups of this node, which leads the mnode. `None` while all brokers are offline.
+pub(crate) fn serving_groups(engine: &Engine) -> Option<DnodeId> {
+    let (cluster, metadata) = (engine.cluster(), engine.metadata());
+    let kafka = metadata.kafka();
+    if kafka.address(cluster.id()).is_some() || kafka.addresses().next().is_none() {
+        return Some(cluster.id());
+    }
+    kafka.addresses().map(|(id, _)| id).find(|id| cluster.is_online(*id))
+}
+
 /// Fails on a node that is cut off from all other brokers and cannot serve alone. If it listed itself as the only broker,
 /// its clients would forget the others.
 pub(crate) fn check_in_contact(engine: &Engine) -> Result<()> {

@@ -2,6 +2,7 @@
 
 import contextlib
 import signal
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -121,7 +122,9 @@ def test_a_member_whose_user_or_group_was_dropped_does_not_come_back(node: Node)
     eventually(lambda: [row["consumer_group"] for row in broker.show("SHOW CONSUMERS")] == ["kept"])
 
 
-def test_the_only_listener_of_a_cluster_serves_a_group_through_a_failover(tmp_path: Path) -> None:
+@pytest.fixture
+def one_listener(tmp_path: Path) -> Iterator[Cluster]:
+    """Only dnode 3 has the listener, and it does not lead the mnode."""
     with contextlib.ExitStack() as stack:
         nodes: dict[int, Node] = {}
         for id in [1, 2, 3]:
@@ -138,21 +141,45 @@ def test_the_only_listener_of_a_cluster_serves_a_group_through_a_failover(tmp_pa
             cluster.leader(MNODE)
             first_leader.start()
             cluster.await_healthy()
-        broker = nodes[3].broker
-        ovens = Ovens(broker, "VGROUPS 2 REPLICA 3")
-        name = ovens.name
+        yield cluster
 
-        with Reader(broker, name, **LATEST) as reader:
-            await_positions(reader, ovens, broker)
-            before, admin = member_ids(broker, name), AdminClient(broker.librdkafka())
-            assert [group.group_id for group in admin.list_consumer_groups().result(PATIENCE_S).valid] == [name]
-            first_leader.stop()
-            cluster.leader(MNODE)
-            ovens.write(broker, range(300, 340))
-            read_and_commit(reader, range(300, 340))
-            assert member_ids(broker, name) == before
-            with Reader(broker, name) as second:
-                await_shares([reader, second], 2)
+
+def test_the_only_listener_of_a_cluster_serves_a_group_through_a_failover(one_listener: Cluster) -> None:
+    cluster = one_listener
+    broker, first_leader = cluster.nodes[3].broker, cluster.leader(MNODE)
+    ovens = Ovens(broker, "VGROUPS 2 REPLICA 3")
+    name = ovens.name
+
+    with Reader(broker, name, **LATEST) as reader:
+        await_positions(reader, ovens, broker)
+        before, admin = member_ids(broker, name), AdminClient(broker.librdkafka())
+        assert [group.group_id for group in admin.list_consumer_groups().result(PATIENCE_S).valid] == [name]
+        first_leader.stop()
+        cluster.leader(MNODE)
+        ovens.write(broker, range(300, 340))
+        read_and_commit(reader, range(300, 340))
+        assert member_ids(broker, name) == before
+        with Reader(broker, name) as second:
+            await_shares([reader, second], 2)
+
+
+def test_a_member_that_joins_again_gets_what_was_written_while_the_listener_was_down(one_listener: Cluster) -> None:
+    listener, other = one_listener.nodes[3], one_listener.nodes[1].broker
+    ovens = Ovens(other, "VGROUPS 1 REPLICA 3")
+    # A static member stays in the group when it closes, and its successor has no position.
+    static = {"group_instance_id": "one"} | LATEST
+    with Reader(listener.broker, ovens.name, **static) as reader:
+        poll_until([reader], reader.partitions)
+    listener.stop()
+    # The coordinator has noticed, and has closed its groups.
+    eventually(lambda: not members(other, ovens.name))
+    ovens.write(other, range(300, 340))
+    listener.start()
+    with Reader(listener.broker, ovens.name, **static) as reader:
+        poll_until([reader], reader.partitions)
+        assert reader.client.committed([TopicPartition(ovens.name, 0)], PATIENCE_S)[0].offset != OFFSET_INVALID
+        poll_until([reader], lambda: len(reader.values) >= 40)
+        assert sorted(reader.values) == list(range(300, 340))
 
 
 def test_one_synchronous_commit_outlasts_the_failover_of_the_coordinator(cluster: Cluster) -> None:

@@ -18,6 +18,7 @@ mod offsets;
 mod outages;
 mod registry;
 mod rejoin;
+mod stand_in;
 mod state;
 
 use self::membership::{JoinGroup, LeaveGroup, MemberRequest, SyncGroup};

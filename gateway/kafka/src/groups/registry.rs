@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use engine::Engine;
 use mnode::{KafkaGeneration, KafkaTerm};
-use model::{Code, Error};
+use model::{Code, DnodeId, Error};
 use parking_lot::{Mutex, MutexGuard};
 use routing::{LeaderService, Leaders};
 use services::Services;
@@ -16,6 +16,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::active::ActiveGroup;
+use super::stand_in::{Change, StandIn};
+use crate::brokers;
 use crate::errors::ErrorCode;
 
 const GROUPS_MAX: usize = 10_000;
@@ -44,6 +46,9 @@ struct Active {
     /// The term in which `groups` were loaded.
     term: Option<u64>,
     groups: BTreeMap<String, Arc<ActiveGroup>>,
+    stand_in: StandIn,
+    /// When the stand-in was lost, until the groups are loaded again.
+    lost_ms: Option<i64>,
     is_stopped: bool,
 }
 
@@ -112,8 +117,11 @@ impl Groups {
         let mut active = self.active.lock();
         let Some(term) = self.engine.mnode().kafka_term().ok().filter(|_| !active.is_stopped) else {
             active.close();
+            active.stand_in = StandIn::default();
+            active.lost_ms = None;
             return Err(ErrorCode::NotCoordinator);
         };
+        self.follow_stand_in(&mut active)?;
         if active.term != Some(term.number()) {
             active.close();
             // Older metadata may lack a member's grant, which would remove the member.
@@ -121,9 +129,10 @@ impl Groups {
                 return Err(ErrorCode::NotCoordinator);
             }
             active.term = Some(term.number());
+            let lost_ms = active.lost_ms.take();
             for stored in term.stored_groups() {
                 let group = self.new_group(&stored.name, &term);
-                group.load(&stored);
+                group.load(&stored, lost_ms);
                 active.groups.insert(stored.name, group);
             }
             if !active.groups.is_empty() {
@@ -132,6 +141,24 @@ impl Groups {
             }
         }
         Ok((active, term))
+    }
+
+    /// Closes the groups when their [`StandIn`] is lost, and fails until there is another.
+    fn follow_stand_in(&self, active: &mut Active) -> Result<(), ErrorCode> {
+        let cluster = self.engine.cluster();
+        let is_online = |id: DnodeId| cluster.is_online(id);
+        match active.stand_in.follow(brokers::serving_groups(&self.engine), is_online, self.engine.now_ms()) {
+            Change::None => {}
+            Change::Waiting => {
+                active.close();
+                return Err(ErrorCode::NotCoordinator);
+            }
+            Change::Replaced { lost_ms } => {
+                active.close();
+                active.lost_ms = Some(lost_ms);
+            }
+        }
+        Ok(())
     }
 
     fn new_group(&self, name: &str, term: &KafkaTerm) -> Arc<ActiveGroup> {

@@ -33,10 +33,11 @@ pub(super) struct RejoinWindow {
 }
 
 impl RejoinWindow {
-    pub fn new(engine: &Engine, stored: &StoredKafkaGroup) -> Self {
+    /// `lost_ms` is when the coordinator lost its stand-in, if that is the cause of the load.
+    pub fn new(engine: &Engine, stored: &StoredKafkaGroup, lost_ms: Option<i64>) -> Self {
         // The other nodes of a cluster accept writes while there is no coordinator.
         let interrupted_ns = if engine.is_clustered() {
-            engine.now_ms().saturating_mul(1_000_000).saturating_sub(FAILOVER_NS)
+            lost_ms.unwrap_or_else(|| engine.now_ms()).saturating_mul(1_000_000).saturating_sub(FAILOVER_NS)
         } else {
             engine.started_ns()
         };

@@ -25,10 +25,10 @@ impl ActiveGroup {
     }
 
     /// Gives a new group its stored members and their leases, and applies what has changed since they were stored.
-    pub fn load(self: &Arc<Self>, stored: &StoredKafkaGroup) {
+    pub fn load(self: &Arc<Self>, stored: &StoredKafkaGroup, lost_ms: Option<i64>) {
         self.resume(&stored.generation);
         self.update(|state, now_ms| {
-            state.rejoin = RejoinWindow::new(&self.engine, stored);
+            state.rejoin = RejoinWindow::new(&self.engine, stored, lost_ms);
             for (topic, earlier, _) in &stored.leases {
                 let lease =
                     self.term.inherit(*earlier, random_id(), &self.name, topic.id, &self.lister(topic));
