@@ -134,11 +134,10 @@ def leave_paused_server(node: Node) -> int:
 def test_a_refusal_names_its_remedy(broker: Broker) -> None:
     name = new_mapping(broker)
     producer = RawProducer(broker, name)
-    for key in [1, 200]:
-        producer.send(batch(struct.pack(">i", key), b'{"v":1}'), version=8)
-        response = next(producer.responses)
-        assert struct.unpack_from(">h", response, 16 + len(producer.topic)) == (INVALID_RECORD,)
-        assert b"text key" in response
+    producer.send(batch(struct.pack(">i", 200), b'{"v":1}'), version=8)
+    response = next(producer.responses)
+    assert struct.unpack_from(">h", response, 16 + len(producer.topic)) == (INVALID_RECORD,)
+    assert b"text key" in response
 
     broker.sql(f"CREATE TOPIC {name}_all AS DATABASE {name}")
     producer = RawProducer(broker, f"{name}_all")

@@ -150,10 +150,6 @@ impl Mapping {
         }
         let mut table = found.pop().flatten();
         if table.is_none() {
-            // The writer decides whether a binary key may create a table.
-            if claim.name.contains('\0') {
-                return Ok(false);
-            }
             create(engine, claim, bound).await?;
             table = engine.lookup_tables(&names).await?.into_iter().next().flatten();
         }

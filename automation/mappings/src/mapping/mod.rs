@@ -26,10 +26,6 @@ pub use self::envelope::Envelope;
 pub use self::payload::{Record, decoded_bytes};
 use self::template::{Missing, Scope, Template};
 
-/// The remedy for a Kafka key that is missing or binary.
-pub(crate) const KEY_HINT: &str =
-    "send a text key with each record, for example with Java's StringSerializer";
-
 /// A mapping with its templates parsed.
 pub struct Mapping {
     database: String,
@@ -217,7 +213,7 @@ impl Mapping {
 
 fn lacks(what: &str, missing: &Missing<'_>) -> Error {
     let hint = match missing.0 {
-        "key" => KEY_HINT,
+        "key" => "send a text key with each record, for example with Java's StringSerializer",
         _ => "send that value in each message, or narrow the mapping's filter",
     };
     bad_payload(format_args!("{what} needs a value that is missing or not UTF-8: placeholder={}", missing.0))

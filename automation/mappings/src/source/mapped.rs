@@ -8,12 +8,12 @@ use engine::{Engine, IngestProtocol, RejectedSource, RequestMemory};
 use ingest::messages::{Rejections, bad_payload};
 use model::source_pack::{Messages, Outcome};
 use model::{Clock as _, Code, Error, Result};
-use row_writer::{Binding, Bound, Receipt, RowWriter, Stored, Table, is_bad_content};
+use row_writer::{Binding, Bound, Receipt, RowWriter, Stored, is_bad_content};
 
 use super::order::Turn;
 use super::sender::Sender;
 use super::slice::{Link, Loss, Slice};
-use crate::mapping::{KEY_HINT, Mapping, decoded_bytes};
+use crate::mapping::{Mapping, decoded_bytes};
 
 /// A longer payload is a slice by itself, and reserves memory for its decoding.
 const UNRESERVED_BYTES_MAX: usize = 64 << 10;
@@ -145,7 +145,7 @@ impl MappedPack {
         }
         let count = tables.len();
         for (index, rows) in tables.into_iter().enumerate() {
-            let queued = match self.table(&rows).await {
+            let queued = match self.writer.table(&rows).await {
                 Ok(table) => {
                     self.writer.queue((table, None), rows, self.received_ns, receipt.ticket(index)).await
                 }
@@ -162,21 +162,6 @@ impl MappedPack {
             }
         }
         Ok(())
-    }
-
-    /// A binary key, such as a small integer, can be valid UTF-8 and then has NUL bytes. Like a larger one, it gets no table.
-    /// A table that an earlier release has created for it still takes its rows.
-    async fn table(&self, rows: &Bound) -> Result<Arc<Table>> {
-        let (writer, name) = (&self.writer, &rows.child.name);
-        if name.contains('\0')
-            && !writer.cached_table(&rows.database, name)?.has_owner(rows.stable.uid)
-            && writer.look_up(rows).await?.is_none()
-        {
-            return Err(
-                bad_payload(format_args!("TABLE needs a value that is text: table={name:?}")).hint(KEY_HINT)
-            );
-        }
-        writer.table(rows).await
     }
 
     fn report(&mut self, Loss { message, has_rows, mut rejected }: Loss) {

@@ -64,29 +64,15 @@ async fn batches_are_stored_in_the_order_in_which_they_began() {
 }
 
 #[tokio::test]
-async fn a_binary_key_creates_no_table() {
+async fn a_key_is_taken_as_text_and_a_missing_one_gets_a_remedy() {
     let f = Fixture::new().await;
     f.sql(&format!("{BY_KEY} COLUMNS (*)")).await;
+    // A small integer is valid UTF-8, and producers of released versions rely on that.
     let batch = [Some("a"), Some("\0\0\0\x01"), None].map(|key| (key, r#"{"v":1}"#));
     let outcomes = f.produce(&f.root, &batch).await.unwrap().await;
-    assert_eq!(marks(&outcomes), "+--");
-    for outcome in &outcomes[1..] {
-        assert!(
-            matches!(outcome, Outcome::Refused(error) if error.help().contains("text key")),
-            "{outcome:?}"
-        );
-    }
-    assert_eq!(f.sql("SELECT tbname FROM m").await, ["t_a"]);
-}
-
-#[tokio::test]
-async fn a_binary_key_creates_no_table_with_an_ambiguous_name() {
-    let f = Fixture::new().await;
-    f.sql("CREATE KAFKA MAPPING k INTO d.m TABLE 't_${key}_${header.site}' COLUMNS (*)").await;
-    let batch = [Some("a_b"), Some("\0_b")].map(|key| (key, r#"{"v":1}"#));
-    assert_eq!(marks(&f.produce(&f.root, &batch).await.unwrap().await), "+-");
-    assert_eq!(f.sql("SELECT tbname FROM m").await, ["t_a_b_north"]);
-    assert!(!f.sql("SHOW TABLES").await.concat().contains('\0'));
+    assert_eq!(marks(&outcomes), "++-");
+    assert!(matches!(&outcomes[2], Outcome::Refused(error) if error.help().contains("text key")));
+    assert_eq!(f.sql("SELECT tbname FROM m").await.len(), 2);
 }
 
 #[tokio::test]
