@@ -356,7 +356,8 @@ class KafkaCoordinator(Behavior):
     def fail_over(self, timeout_s: int) -> tuple[bool, bool]:
         """Whether the group can then read its offsets, and whether it still has its member."""
         cluster = self.cluster
-        leader, other = cluster.others(cluster.mnode_leader())
+        # Nodes campaign in a fixed order, so only two of them ever succeed each other.
+        leader, other = cluster.depose_mnode_leader(), cluster.depose_mnode_leader()
         leader.closed.add("kafka")
         cluster.restart(leader, leader.release)
         settings = kafka_settings(other) | {"group.id": "joined", "enable.auto.commit": False}

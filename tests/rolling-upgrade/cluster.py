@@ -123,14 +123,20 @@ class Cluster:
             leader = self.mnode_leader()
             if leader is wanted or leader.release is wanted:
                 return
-            note(f"pausing {leader}, which leads the mnode")
-            leader.is_up = False
-            leader.process.send_signal(signal.SIGSTOP)
-            self.mnode_leader()
-            leader.process.send_signal(signal.SIGCONT)
-            leader.is_up = True
-            self.await_healthy()
+            self.depose_mnode_leader()
         raise AssertionError(f"{wanted} has won none of {ELECTIONS_MAX} elections")
+
+    def depose_mnode_leader(self):
+        """Pauses the leader until it has a successor, and returns that."""
+        leader = self.mnode_leader()
+        note(f"pausing {leader}, which leads the mnode")
+        leader.is_up = False
+        leader.process.send_signal(signal.SIGSTOP)
+        successor = self.mnode_leader()
+        leader.process.send_signal(signal.SIGCONT)
+        leader.is_up = True
+        self.await_healthy()
+        return successor
 
     def formats(self):
         return [node.format() for node in self.nodes]
