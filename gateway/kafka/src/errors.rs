@@ -49,6 +49,7 @@ pub(crate) enum ErrorCode {
     FencedInstanceId = 82,
     GroupSubscribedToTopic = 86,
     InvalidRecord = 87,
+    UnstableOffsetCommit = 88,
 }
 
 impl ErrorCode {

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from confluent_kafka import OFFSET_INVALID, KafkaException, TopicPartition
+from confluent_kafka import OFFSET_INVALID, Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from kafka_port.broker import PATIENCE_S, Broker, Failed, eventually
@@ -180,6 +180,35 @@ def test_a_member_that_joins_again_gets_what_was_written_while_the_listener_was_
         assert reader.client.committed([TopicPartition(ovens.name, 0)], PATIENCE_S)[0].offset != OFFSET_INVALID
         poll_until([reader], lambda: len(reader.values) >= 40)
         assert sorted(reader.values) == list(range(300, 340))
+
+
+def test_a_consumer_that_asks_a_deposed_coordinator_for_its_offset_still_starts(cluster: Cluster) -> None:
+    cluster.await_healthy()
+    ovens = Ovens(cluster.broker, "VGROUPS 1 REPLICA 3")
+    ovens.write(cluster.broker, range(300, 340))
+    partition = TopicPartition(ovens.name, 0)
+    # Without heartbeats, it does not learn of the failover.
+    settings = cluster.broker.librdkafka(group_id=ovens.name, auto_offset_reset="earliest")
+    with contextlib.closing(Consumer(settings)) as consumer:
+        consumer.committed([partition], PATIENCE_S)
+        deposed = cluster.leader(MNODE)
+        deposed.process.send_signal(signal.SIGSTOP)
+        try:
+            other = next(node for node in cluster.nodes.values() if node is not deposed)
+            eventually(lambda: any(cluster.nodes[id] is not deposed for id in mnode_leaders(other.broker)))
+        finally:
+            deposed.process.send_signal(signal.SIGCONT)
+        cluster.await_healthy()
+        consumer.assign([partition])
+        message = eventually(lambda: consumer.consume(1, 0.1))[0]
+        assert message.error() is None
+
+
+def mnode_leaders(broker: Broker) -> list[int]:
+    try:
+        return [row["id"] for row in broker.show("SHOW MNODES") if row["role"] == "leader"]
+    except Failed:
+        return []
 
 
 def test_one_synchronous_commit_outlasts_the_failover_of_the_coordinator(cluster: Cluster) -> None:

@@ -358,6 +358,9 @@ impl<'a> OffsetFetch<'a> {
         if all.any(|(_, position)| matches!(position, Err(ErrorCode::CoordinatorLoadInProgress))) {
             checked = Err(ErrorCode::CoordinatorLoadInProgress);
         }
+        if let Some((_, positions)) = topics.last_mut() {
+            positions.extend(retry_hint(request.version, checked));
+        }
         out.array(topics, |out, (name, positions)| {
             out.string(name).array(positions, |out, (index, position)| {
                 write_position(out.i32(index), request.version, position);
@@ -401,6 +404,15 @@ impl<'a> OffsetFetch<'a> {
         };
         Ok(names.into_iter().filter_map(with_partitions).collect())
     }
+}
+
+/// An entry for no real partition, which makes librdkafka repeat the request at the new coordinator.
+///
+/// After NOT_COORDINATOR alone it never starts the partitions, although it stays a member. Other clients stop at the error of the
+/// response or of their own partitions.
+fn retry_hint(version: i16, checked: Result<(), ErrorCode>) -> Option<(i32, Position)> {
+    let has_moved = matches!(checked, Err(ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable));
+    (has_moved && version >= 5).then_some((i32::MAX, Err(ErrorCode::UnstableOffsetCommit)))
 }
 
 fn write_position(out: &mut Writer, version: i16, position: Position) {
