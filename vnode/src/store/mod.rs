@@ -9,7 +9,7 @@
 //!
 //! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
-//! 1. `maintenance`, `expiry`: the methods of [`Store`] for background jobs, and for KEEP.
+//! 1. `maintenance`, `expiry`, `integrity`: the methods of [`Store`] for background jobs, for KEEP, and for damaged files.
 //! 2. `memory`: the budget, page cache and scheduler that all vnodes share.
 //! 3. `compaction`: picking, scheduling and merging files.
 //! 4. `flush`: writing merged rows to files.
@@ -30,6 +30,7 @@ mod file;
 mod flush;
 mod foreground;
 mod format;
+mod integrity;
 mod maintenance;
 mod manifest;
 mod memory;
@@ -65,6 +66,7 @@ pub use file::verify_file;
 pub(crate) use file::{check_manifest_is_current, io_error};
 pub use flush::{FlushJob, FlushOutcome, SchemaSource};
 pub use format::encode::CompressionLevels;
+pub use integrity::DamagedFile;
 pub use manifest::{DeleteScope, FileMeta, Manifest, Tombstone};
 pub(crate) use memory::Registration;
 pub use memory::VnodeMemory;

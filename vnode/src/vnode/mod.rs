@@ -7,6 +7,7 @@ mod numbered;
 mod orders;
 mod replication;
 mod row_offsets;
+mod scrub;
 mod split;
 mod statements;
 mod streams;

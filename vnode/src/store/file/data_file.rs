@@ -112,6 +112,12 @@ impl DataFile {
         self.verified(self.check()?.0).map(drop)
     }
 
+    /// Like [`verify`](Self::verify), but only records corruption.
+    pub(crate) fn scrub(&self) -> Result<()> {
+        let outcome = self.damage.record(self.verify());
+        outcome.or_else(|e| if e.code() == Code::Damaged { Ok(()) } else { Err(e) })
+    }
+
     fn verified(&self, file: Arc<dyn DiskFile>) -> Result<ChecksumReader> {
         let verified = ChecksumReader::verified(file, self.meta.bytes, self.meta.checksum);
         let verified = verified.map_err(|e| io_error("read data file", &self.path, e))?;
