@@ -27,6 +27,13 @@ groups:
           summary: "{{ $labels.instance }} runs, but cannot serve requests."
           description: GET /ready on that node gives the reason.
 
+      - alert: TidemarkDiskStalled
+        expr: tidemark_disk_stalled_seconds > 30
+        labels: { severity: critical }
+        annotations:
+          summary: The disk of {{ $labels.instance }} does not answer.
+          description: Check the device and the kernel's log. Other replicas take over, and the node recovers when the disk answers.
+
       - alert: TidemarkLinkBroken
         expr: tidemark_peer_broken_links > 0
         for: 2m

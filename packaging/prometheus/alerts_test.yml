@@ -14,6 +14,8 @@ tests:
         values: 1x5 0 1x30
       - series: tidemark_ready{job="tidemark", instance="a"}
         values: 1x5 0 1x30
+      - series: tidemark_disk_stalled_seconds{job="tidemark", instance="a"}
+        values: 0x5 8 0x30
       - series: tidemark_peer_broken_links{job="tidemark", instance="a"}
         values: 0x5 1 0x30
       - series: tidemark_clock_offset_seconds{job="tidemark", instance="a"}
@@ -103,6 +105,8 @@ tests:
         values: 0x30
       - series: tidemark_ready{job="tidemark", instance="a"}
         values: 0x30
+      - series: tidemark_disk_stalled_seconds{job="tidemark", instance="a"}
+        values: 5+60x30
       - series: tidemark_peer_broken_links{job="tidemark", instance="a"}
         values: 1x30
       - series: tidemark_clock_offset_seconds{job="tidemark", instance="a"}
@@ -174,6 +178,7 @@ tests:
           - { labels: '{alertname="TidemarkNoMnodeLeader"}', value: 1 }
           - { labels: '{alertname="TidemarkTooFewMnodes"}', value: 1 }
           - { labels: '{alertname="TidemarkNotReady"}', value: 1 }
+          - { labels: '{alertname="TidemarkDiskStalled"}', value: 1 }
           - { labels: '{alertname="TidemarkLinkBroken"}', value: 1 }
           - { labels: '{alertname="TidemarkClockOff"}', value: 1 }
           - { labels: '{alertname="TidemarkExpiryPaused"}', value: 1 }

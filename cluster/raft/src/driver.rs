@@ -18,10 +18,13 @@ use crate::error::of_fatal;
 use crate::format::position_of;
 use crate::network::Network;
 use crate::replica::Replica;
+use crate::stall::DiskStanding;
 use crate::types::{MembershipExt, dnode};
 use crate::wire::{self, GroupRequest, Request};
 
 const PRE_VOTE_TIMEOUT: Duration = Duration::from_millis(500);
+/// A core that waits for the disk empties no queue, and must not keep the driver from stepping down.
+const TRIGGER_TIMEOUT: Duration = Duration::from_millis(500);
 /// The disk space that a candidate needs for its first record.
 const CAMPAIGN_BYTES: u64 = 4 << 10;
 
@@ -34,9 +37,10 @@ enum Action {
 
 impl Replica {
     /// Advances the timeouts, and wakes the driver if one has run out.
-    pub(crate) fn advance_timeouts(&self, may_lead: bool) {
+    pub(crate) fn advance_timeouts(&self, may_lead: bool, disk: &DiskStanding) {
         let shared = &self.shared;
         shared.liveness.lock().is_unfit = !may_lead;
+        shared.liveness.lock().disk.clone_from(disk);
         let committed_next = Version(shared.committed_next.load(Ordering::Acquire));
         let lost_leader = shared.liveness.lock().tick(committed_next, shared.wal.next_version());
         if lost_leader || self.due().is_some() {
@@ -114,6 +118,10 @@ impl Replica {
             }
             (Some(Action::StepDown(reason)), _) => {
                 tracing::warn!(group = self.shared.group, reason, "raft leader steps down");
+                // The core stops only when the disk returns. The status changes before that, and so must these answers.
+                if let Some(core) = core.filter(|_| self.shared.liveness.lock().is_disk_stalled()) {
+                    core.abandon_proposals(&self.shared);
+                }
                 return self.step_down().await;
             }
             (Some(Action::HandOver), _) => {
@@ -127,12 +135,20 @@ impl Replica {
             _ => {}
         }
         let Some(core) = core else { return Ok(()) };
+        // A trigger that times out is asked for again, by the follower's next answer.
+        let trigger = core.raft.trigger();
         if self.needs_heartbeat.swap(false, Ordering::AcqRel) {
-            core.raft.trigger().heartbeat().await.map_err(of_fatal)?;
+            tokio::time::timeout(TRIGGER_TIMEOUT, trigger.heartbeat())
+                .await
+                .unwrap_or(Ok(()))
+                .map_err(of_fatal)?;
         }
         if std::mem::take(&mut self.shared.liveness.lock().must_purge) {
             // openraft purges up to each new snapshot, which is the part of the log that retention has deleted.
-            core.raft.trigger().snapshot().await.map_err(of_fatal)?;
+            tokio::time::timeout(TRIGGER_TIMEOUT, trigger.snapshot())
+                .await
+                .unwrap_or(Ok(()))
+                .map_err(of_fatal)?;
         }
         Ok(())
     }

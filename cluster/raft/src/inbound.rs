@@ -15,6 +15,7 @@ use crate::format::position_of;
 use crate::network::LocalReplica;
 use crate::replica::Replica;
 use crate::shared::Shared;
+use crate::stall::DiskStanding;
 use crate::status::Role;
 use crate::type_config::TypeConfig;
 use crate::types::{LogId, NOBODY, StoredMembership, Vote};
@@ -145,8 +146,8 @@ impl LocalReplica for Replica {
         Box::pin(self.answer_request(from, request, payload))
     }
 
-    fn tick(&self, may_lead: bool) {
-        self.advance_timeouts(may_lead);
+    fn tick(&self, may_lead: bool, disk: &DiskStanding) {
+        self.advance_timeouts(may_lead, disk);
     }
 
     fn members(&self) -> Arc<StoredMembership> {

@@ -16,8 +16,8 @@
 //! 4. `peer`, `log_store`, `log_reader`, `recovery`, `machine`: openraft's traits, and the replay of the log.
 //! 5. `restore`, `snapshot`, `coverage`, `floor`, `state_files`: the files of a replica directory.
 //! 6. `shared`, `syncer`, `options`: the state that outlives a core, batched fsyncs, and the settings.
-//! 7. `network`, `liveness`, `clocks`, `wire`: node heartbeats, the timeouts and clock offsets that follow from them,
-//!    and the messages.
+//! 7. `network`, `liveness`, `clocks`, `wire`, `stall`: node heartbeats, the timeouts and clock offsets that follow from
+//!    them, the messages, and the health of disks.
 //! 8. `type_config`, `runtime`, `entry`, `reservation`, `format`: openraft's configuration, log entries, and the bytes
 //!    on disk.
 //! 9. `types`, `checkpoint`, `proposal`, `status`, `error`, `opaque`: plain types.
@@ -54,6 +54,7 @@ mod restore;
 mod runtime;
 mod shared;
 mod snapshot;
+mod stall;
 mod state_files;
 mod status;
 mod syncer;
@@ -77,5 +78,6 @@ pub use options::{Fsync, GroupOptions, MakeRoom, Replication};
 pub use proposal::{Committed, Proposal, StateMachine};
 pub use restore::{RestoreSource, RestoredLog, Until};
 pub use snapshot::{adopt_snapshot, fork};
+pub use stall::DiskHealth;
 pub use status::{Role, Status};
 pub use wal::Version;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use wal::Version;
 
+use crate::stall::DiskStanding;
 use crate::types::{Membership, MembershipExt};
 
 pub(crate) const TICK: Duration = Duration::from_millis(100);
@@ -48,6 +49,8 @@ pub(crate) struct Liveness {
     led_at: u64,
     /// Whether this node should leave the leadership to others.
     pub(crate) is_unfit: bool,
+    /// A suspect disk defers campaigns too, but starts no hand-over: the other disks may be about to stall as well.
+    pub(crate) disk: DiskStanding,
     write_failed_at: Option<u64>,
     leading: Option<Leading>,
     /// Whether this replica has campaigned since it last had a leader.
@@ -94,8 +97,10 @@ impl Liveness {
     /// Returns whether the leader has just timed out.
     pub(crate) fn tick(&mut self, committed_next: Version, appended_next: Version) -> bool {
         self.now += 1;
+        // During a stall, only a comparison of the disks tells whether another leader would commit more.
+        let is_stalled = self.is_disk_stalled();
         if let Some(leading) = &mut self.leading
-            && (committed_next > leading.committed_next || committed_next >= appended_next)
+            && (is_stalled || committed_next > leading.committed_next || committed_next >= appended_next)
         {
             (leading.committed_next, leading.committed_at) = (committed_next, self.now);
         }
@@ -155,7 +160,7 @@ impl Liveness {
     }
 
     pub(crate) fn is_campaign_due(&self) -> bool {
-        let defers = self.is_unfit && self.now - self.led_at < UNFIT_TICKS;
+        let defers = (self.is_unfit || self.disk.own.is_suspect()) && self.now - self.led_at < UNFIT_TICKS;
         self.leading.is_none() && self.now >= self.campaign_at && !defers
     }
 
@@ -201,6 +206,8 @@ impl Liveness {
         let answers = |id| id == node || self.now - answered_at(id).unwrap_or(leading.since) < QUORUM_TICKS;
         if !members.has_quorum(answers) {
             Some("no quorum answers")
+        } else if members.has_quorum(|id| self.disk.better.contains(&id) && self.is_ready(id)) {
+            Some("the disk is stalled")
         } else if self.now - leading.committed_at >= COMMIT_TICKS {
             Some("no quorum stores new records")
         } else if leading.transfer_at.is_some_and(|at| self.now - at >= TRANSFER_TICKS) {
@@ -263,8 +270,12 @@ impl Liveness {
         self.write_failed_at = Some(self.now);
     }
 
+    pub(crate) fn is_disk_stalled(&self) -> bool {
+        self.disk.own.stall().is_some()
+    }
+
     pub(crate) fn can_write(&self) -> bool {
-        self.write_failed_at.is_none_or(|at| self.now - at >= WRITE_FAILURE_TICKS)
+        !self.is_disk_stalled() && self.write_failed_at.is_none_or(|at| self.now - at >= WRITE_FAILURE_TICKS)
     }
 
     pub(crate) fn is_restart_due(&self) -> bool {
@@ -278,7 +289,29 @@ impl Liveness {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
+
+    #[test]
+    fn a_leader_with_a_stalled_disk_steps_down_only_for_a_quorum_with_better_disks() {
+        let reason = |voters: &[u64], better: &[u64]| {
+            let members =
+                Membership::new_with_defaults(vec![BTreeSet::from_iter(voters.iter().copied())], []);
+            let mut liveness = Liveness::default();
+            liveness.set_leading(Some(1));
+            liveness.disk.own.update(TICK, Duration::from_secs(60));
+            liveness.disk.better.extend(better);
+            for _ in 0..2 * COMMIT_TICKS {
+                liveness.tick(Version(1), Version(2));
+                liveness.note_answer(2, true);
+                liveness.note_answer(3, true);
+            }
+            liveness.reason_to_step_down(1, &members)
+        };
+        assert_eq!(reason(&[1, 2, 3], &[2, 3]), Some("the disk is stalled"));
+        assert_eq!([reason(&[1, 2, 3], &[2]), reason(&[1, 2], &[2, 3]), reason(&[1], &[2, 3])], [None; 3]);
+    }
 
     #[test]
     fn a_follower_is_caught_up_only_with_a_leader_that_it_still_hears() {

@@ -1,7 +1,7 @@
 //! The log as openraft writes it: the WAL and the vote file.
 //!
-//! Writes go to the page cache and are made right here, on the core's task; what waits for the disk (fsync, a new
-//! segment) goes to a blocking thread.
+//! What waits for the disk (fsync, a new segment) goes to a blocking thread. A node without a cluster writes to the page
+//! cache right here, on the core's task. A node of a cluster does not: such a write blocks on a frozen file system.
 
 use std::io;
 use std::sync::Arc;
@@ -100,10 +100,12 @@ impl LogStore {
 
     /// Keeps the batch, also after an error.
     async fn append_batch(&mut self, first: Version, now_ns: i64) -> Result<()> {
-        if self.shared.wal.try_append(first, &self.batch, now_ns).map_err(of_wal)?.is_some() {
+        if !self.shared.has_network
+            && self.shared.wal.try_append(first, &self.batch, now_ns).map_err(of_wal)?.is_some()
+        {
             return Ok(());
         }
-        // A segment is started first, or another thread is about it: that waits for the disk.
+        // This may wait for the disk: to write, to start a segment, or for another thread that does.
         let batch = std::mem::take(&mut self.batch);
         let append = move |shared: &Shared| {
             let appended = shared.wal.append(first, &batch, now_ns).map(drop).map_err(of_wal);

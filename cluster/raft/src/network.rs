@@ -2,7 +2,7 @@
 //!
 //! A heartbeat lists the groups that the sender leads. It keeps their followers from campaigning, tells every node where
 //! the leaders are, and its answer tells the leaders who follows. An idle group therefore sends nothing of its own.
-//! The answer also has the time of the peer's clock, and whether the peer is fit to lead.
+//! The answer also has the time of the peer's clock, whether the peer is fit to lead, and the health of its disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,6 +23,7 @@ use tokio::time::MissedTickBehavior;
 
 use crate::clocks::{ComparedClock, Offsets};
 use crate::liveness::TICK;
+use crate::stall::{DiskHealth, DiskStanding};
 use crate::types::{StoredMembership, dnode};
 use crate::wire::{self, Answer, Claim, GroupRequest, HeartbeatReply, Payload, Request};
 
@@ -50,7 +51,7 @@ pub(crate) trait LocalReplica: Send + Sync {
     fn handle(&self, from: u64, request: GroupRequest, payload: Payload) -> BoxFuture<'_, Result<Bytes>>;
 
     /// Advances the timeouts by one tick.
-    fn tick(&self, may_lead: bool);
+    fn tick(&self, may_lead: bool, disk: &DiskStanding);
 
     /// The last membership in the log.
     fn members(&self) -> Arc<StoredMembership>;
@@ -97,12 +98,20 @@ struct State {
     may_lead: bool,
     /// The peers that said in their last answer that they should not lead.
     unfit: BTreeSet<DnodeId>,
+    disk: DiskHealth,
+    /// From the last answer of each peer.
+    peer_disks: BTreeMap<DnodeId, DiskHealth>,
     random: ChaCha8Rng,
 }
 
 impl State {
     fn is_reachable(&self, peer: DnodeId) -> bool {
         self.answered_at.get(&peer).is_some_and(|at| self.now - at < REACHABLE_TICKS)
+    }
+
+    fn disk_standing(&self) -> DiskStanding {
+        let better = self.peer_disks.iter().filter(|(_, disk)| self.disk.yields_to(disk));
+        DiskStanding { own: self.disk, better: better.map(|(peer, _)| u64::from(peer.0)).collect() }
     }
 }
 
@@ -121,6 +130,8 @@ impl Network {
             is_outvoted: false,
             may_lead: true,
             unfit: BTreeSet::new(),
+            disk: DiskHealth::default(),
+            peer_disks: BTreeMap::new(),
             random: ChaCha8Rng::seed_from_u64(seed ^ u64::from(node.0)),
         };
         let groups = RwLock::new(BTreeMap::new());
@@ -155,12 +166,16 @@ impl Network {
             ));
         }
         match wire::decode_request(message)? {
-            (Request::Heartbeat(claims), _) => wire::encode(&HeartbeatReply {
-                answers: self.answer_heartbeat(from, &claims),
-                time_ns: self.read_clock(),
-                grace_left_ns: self.clock.get().map_or(0, |clock| clock.grace_left_ns()),
-                may_lead: self.may_lead(self.node),
-            }),
+            (Request::Heartbeat(claims), _) => {
+                let reply = HeartbeatReply {
+                    answers: self.answer_heartbeat(from, &claims),
+                    time_ns: self.read_clock(),
+                    grace_left_ns: self.clock.get().map_or(0, |clock| clock.grace_left_ns()),
+                    may_lead: self.may_lead(self.node),
+                };
+                let disk = self.state.lock().disk;
+                wire::encode_heartbeat_reply(&reply, disk)
+            }
             (Request::Group(group, request), payload) => {
                 let closed =
                     || Error::with(Code::Unreachable, format_args!("replica is not open group={group}"));
@@ -191,11 +206,31 @@ impl Network {
         self.state.lock().may_lead = may_lead;
     }
 
+    /// Sets how well this node's disk answers. While it is stalled, the node steps down in every group whose other voters
+    /// have a quorum with better disks. It is unfit to lead until the disk has been well for a while.
+    pub fn set_disk_health(&self, disk: DiskHealth) {
+        self.state.lock().disk = disk;
+    }
+
+    /// How long the disk of `node`, which may be this one, has been stalled, as far as the heartbeats tell.
+    #[must_use]
+    pub fn disk_stall(&self, node: DnodeId) -> Option<Duration> {
+        let state = self.state.lock();
+        if node == self.node {
+            return state.disk.stall();
+        }
+        state.peer_disks.get(&node).filter(|_| state.is_reachable(node))?.stall()
+    }
+
     /// Whether `node`, which may be this one, is fit to lead, as far as the heartbeats tell.
     #[must_use]
     pub fn may_lead(&self, node: DnodeId) -> bool {
         let state = self.state.lock();
-        if node == self.node { state.may_lead && !state.is_outvoted } else { !state.unfit.contains(&node) }
+        if node == self.node {
+            state.may_lead && !state.is_outvoted && !state.disk.is_suspect()
+        } else {
+            !state.unfit.contains(&node)
+        }
     }
 
     /// Whether `peer` has answered a heartbeat within the last 1.5 s. True for this node.
@@ -258,11 +293,15 @@ impl Network {
     }
 
     pub(crate) async fn call<T: DeserializeOwned>(&self, to: DnodeId, message: Vec<Bytes>) -> Result<T> {
+        wire::decode(&self.exchange(to, message).await?)
+    }
+
+    async fn exchange(&self, to: DnodeId, message: Vec<Bytes>) -> Result<Bytes> {
         let bytes: usize = message.iter().map(Bytes::len).sum();
         let timeout = CALL_TIMEOUT + Duration::from_secs((bytes >> 20) as u64);
         let answer = tokio::time::timeout(timeout, self.transport.call(to, message)).await;
         let timed_out = |_| Error::with(Code::Unreachable, format_args!("raft request timed out dnode={to}"));
-        wire::decode(&answer.map_err(timed_out)??)
+        answer.map_err(timed_out)?
     }
 
     fn replica(&self, group: u32) -> Option<Arc<dyn LocalReplica>> {
@@ -310,8 +349,11 @@ impl Network {
     /// Returns whether heartbeats are due.
     fn tick(&self) -> bool {
         self.judge_clock();
-        let may_lead = self.may_lead(self.node);
-        self.replicas().iter().for_each(|replica| replica.tick(may_lead));
+        let (may_lead, disk) = {
+            let state = self.state.lock();
+            (state.may_lead && !state.is_outvoted, state.disk_standing())
+        };
+        self.replicas().iter().for_each(|replica| replica.tick(may_lead, &disk));
         let mut state = self.state.lock();
         state.now += 1;
         state.now.is_multiple_of(HEARTBEAT_TICKS)
@@ -335,11 +377,15 @@ impl Network {
 
     async fn send_heartbeat(self: Arc<Self>, to: DnodeId, message: Vec<Bytes>) {
         let sent_ns = self.read_clock();
-        let reply = tokio::time::timeout(HEARTBEAT_TIMEOUT, self.call::<HeartbeatReply>(to, message)).await;
+        let reply = tokio::time::timeout(HEARTBEAT_TIMEOUT, self.exchange(to, message)).await;
+        let reply = reply.map(|answer| wire::decode_heartbeat_reply(&answer?));
         let answered_ns = self.read_clock();
         let mut state = self.state.lock();
         state.sending.remove(&to);
-        let Ok(Ok(HeartbeatReply { answers, time_ns, grace_left_ns, may_lead })) = reply else { return };
+        let Ok(Ok((HeartbeatReply { answers, time_ns, grace_left_ns, may_lead }, disk))) = reply else {
+            return;
+        };
+        state.peer_disks.insert(to, disk);
         let now = state.now;
         let is_first = state.answered_at.insert(to, now).is_none();
         // Under the lock, so that the answer cannot end the unchecked state before the wait begins.

@@ -24,6 +24,8 @@ const LAG_HELD_MAX: u64 = 1 << 16;
 pub(crate) struct Shared {
     pub(crate) group: u32,
     pub(crate) node: u64,
+    /// Whether the node has a network, and so heartbeats that a blocked runtime thread could stop.
+    pub(crate) has_network: bool,
     /// Where the `vote`, `floor` and `commit` files lie.
     pub(crate) dir: PathBuf,
     pub(crate) disk: Arc<dyn Disk>,
@@ -95,6 +97,7 @@ impl Shared {
         Self {
             group: options.group,
             node: options.replication.node(),
+            has_network: options.replication.network.is_some(),
             dir: options.dir.clone(),
             disk,
             clock,
@@ -125,6 +128,9 @@ impl Shared {
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
     ) -> Result<T> {
+        if let Some(wait) = self.disk.simulated_wait(false) {
+            wait.await;
+        }
         let shared = Arc::clone(self);
         tokio::task::spawn_blocking(move || work(&shared)).await.map_err(of_join).flatten()
     }
@@ -166,6 +172,9 @@ impl Shared {
 
     /// Fsyncs what is written and answers those who waited for it.
     pub(crate) async fn sync(self: &Arc<Self>) -> Result<Version> {
+        if let Some(wait) = self.disk.simulated_wait(true) {
+            wait.await;
+        }
         let blocking = Arc::clone(self);
         let synced = tokio::task::spawn_blocking(move || blocking.wal.sync()).await;
         let synced = synced.map_err(of_join).and_then(|synced| synced.map_err(of_wal));

@@ -13,6 +13,7 @@ use wal::{Kind, SchemaBlock, SchemaKey, Version};
 use crate::checkpoint::LogPosition;
 use crate::entry::{Content, Entry, Schemas};
 use crate::proposal::Committed;
+use crate::stall::DiskHealth;
 use crate::types::{LogId, Vote, log_id, next_of};
 
 /// The alignment of received bodies, the same as that of bodies read from the WAL.
@@ -129,6 +130,17 @@ pub(crate) fn encode(value: &impl Serialize) -> Result<Bytes> {
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     postcard::from_bytes(bytes).map_err(|e| malformed("cannot decode the header").caused_by(e))
+}
+
+/// The health of the disk follows the reply, where release 0.3.0 ignores it. A disk without recent waits adds nothing.
+pub(crate) fn encode_heartbeat_reply(reply: &HeartbeatReply, disk: DiskHealth) -> Result<Bytes> {
+    if disk == DiskHealth::default() { encode(reply) } else { encode(&(reply, disk)) }
+}
+
+pub(crate) fn decode_heartbeat_reply(bytes: &[u8]) -> Result<(HeartbeatReply, DiskHealth)> {
+    let (reply, rest) = postcard::take_from_bytes::<HeartbeatReply>(bytes)
+        .map_err(|e| malformed("cannot decode the header").caused_by(e))?;
+    Ok((reply, if rest.is_empty() { DiskHealth::default() } else { decode(rest)? }))
 }
 
 /// The parts of a request.
@@ -263,4 +275,24 @@ pub(crate) fn decode_entries(
         }
     }
     Ok(entries)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn the_health_of_a_disk_follows_the_heartbeat_reply_of_the_previous_release() {
+        let reply =
+            HeartbeatReply { answers: Vec::new(), time_ns: Some(1), grace_left_ns: 2, may_lead: false };
+        let (plain, mut disk) = (encode(&reply).unwrap(), DiskHealth::default());
+        assert_eq!(encode_heartbeat_reply(&reply, disk).unwrap(), plain);
+        assert_eq!(decode_heartbeat_reply(&plain).unwrap().1, disk);
+        disk.update(Duration::ZERO, Duration::from_secs(9));
+        let longer = encode_heartbeat_reply(&reply, disk).unwrap();
+        assert_eq!(decode_heartbeat_reply(&longer).unwrap().1, disk);
+        assert_eq!(encode(&decode::<HeartbeatReply>(&longer).unwrap()).unwrap(), plain);
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Weak;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use model::{ClockStatus, DnodeId, Error, Release, Result, Version};
@@ -26,6 +27,9 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
 
     /// Why this node refuses the certificate of `dnode`, if it does. Does no I/O.
     fn certificate_refusal(&self, dnode: DnodeId) -> Option<Error>;
+
+    /// How long the disk of `dnode` has not answered a call, if it is stalled. Does no I/O.
+    fn disk_stall(&self, dnode: DnodeId) -> Option<Duration>;
 
     /// Fails with the reason while this node cannot serve clients. Does no I/O.
     fn check_ready(&self) -> Result<()>;

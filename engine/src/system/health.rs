@@ -20,6 +20,11 @@ impl Engine {
         self.cache.metadata().cluster_id().is_some()
     }
 
+    /// How long this node's disk has not answered a call, if it is stalled. Does no I/O.
+    pub fn disk_stall(&self) -> Option<Duration> {
+        self.cluster.disk_stall(self.cluster.id())
+    }
+
     /// Whether a load balancer should send requests to this node. Does no I/O.
     ///
     /// # Errors

@@ -61,7 +61,9 @@ impl Engine {
         for (dnode, release) in dnodes.into_iter().zip(releases) {
             let report = topology.report(dnode.id);
             let refusal = self.cluster.certificate_refusal(dnode.id);
+            let stall = self.cluster.disk_stall(dnode.id);
             let (status, note) = match (report, dnode.leaving) {
+                (Some(_), false) if stall.is_some() => ("stalled", ""),
                 (Some(report), false) if is_starting(report, &before, &topology.metadata) => {
                     ("starting", "has not opened its replicas")
                 }
@@ -74,6 +76,9 @@ impl Engine {
             let relay = report.and_then(|_| self.cluster.relay_of(dnode.id));
             let notes = [
                 note.to_owned(),
+                stall
+                    .map(|stall| format!("its disk has not answered for {} s", stall.as_secs()))
+                    .unwrap_or_default(),
                 refusal.map(|error| format!("{}; {}", error.message(), error.help())).unwrap_or_default(),
                 relay.map(|relay| format!("reached through dnode {relay}")).unwrap_or_default(),
                 report.map(|report| report.clock.note()).unwrap_or_default(),

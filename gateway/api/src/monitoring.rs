@@ -131,6 +131,7 @@ async fn statistics(gateway: &Gateway, Peer(peer): Peer, headers: &HeaderMap) ->
 fn record_health(engine: &Engine) {
     let clock = engine.clock().status();
     gauge!("tidemark_ready").set(u8::from(engine.check_ready().is_ok()));
+    gauge!("tidemark_disk_stalled_seconds").set(engine.disk_stall().map_or(0.0, |stall| stall.as_secs_f64()));
     gauge!("tidemark_cluster_level").set(engine.metadata().level().number());
     gauge!("tidemark_cluster_level_supported").set(ClusterLevel::NEWEST.number());
     gauge!("tidemark_expiry_paused").set(u8::from(clock.is_expiry_paused()));

@@ -9,11 +9,13 @@ mod mapped_disk;
 mod mmap;
 mod read_mode;
 mod std_disk;
+mod watched;
 
 use std::fmt;
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::path::Path;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,6 +28,10 @@ pub use identity::FileIdentity;
 pub use mapped_disk::MappedDisk;
 pub use read_mode::ReadMode;
 pub use std_disk::StdDisk;
+pub use watched::WatchedDisk;
+
+/// See [`Disk::simulated_wait`].
+pub type SimulatedWait = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// What a file is opened for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,6 +92,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// What identifies an existing file or directory, and the page cache that holds its unsynced writes.
     fn identity(&self, _path: &Path) -> io::Result<FileIdentity> {
         Ok(FileIdentity::default())
+    }
+    /// How a simulated disk is slow or hangs: a task awaits this before it hands a sync or other work to a thread. A
+    /// thread that really blocked would stop paused time. Real disks return `None`.
+    fn simulated_wait(&self, _is_sync: bool) -> Option<SimulatedWait> {
+        None
     }
 }
 

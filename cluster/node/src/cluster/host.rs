@@ -21,6 +21,7 @@ use super::peers::{LEADER_TIMEOUT, Peers};
 use super::route::Route;
 use super::snapshot::{self, SnapshotRequest};
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
+use crate::local::disk_watch::check_disk;
 use crate::local::report::Reporter;
 use crate::local::scratch::blocking;
 use crate::local::vnodes::Vnodes;
@@ -228,7 +229,12 @@ impl ClusterView for Host {
         if dnode == links.id { links.connector.refusals.own() } else { links.refusal(dnode) }
     }
 
+    fn disk_stall(&self, dnode: DnodeId) -> Option<Duration> {
+        self.peers.network.disk_stall(dnode)
+    }
+
     fn check_ready(&self) -> Result<()> {
+        check_disk(self.disk_stall(self.id()))?;
         check_ready(&self.peers)?;
         if *self.opened.borrow() {
             return Ok(());

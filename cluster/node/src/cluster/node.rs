@@ -46,6 +46,7 @@ use super::wire::{PeerHandler, Service};
 use crate::local::clock_file::ClockKeeper;
 use crate::local::data_dir::DataDir;
 use crate::local::disk_reserve;
+use crate::local::disk_watch::DiskWatch;
 use crate::local::identity::Identity;
 use crate::local::report::Reporter;
 use crate::local::scratch::blocking;
@@ -142,6 +143,8 @@ impl ClusterNode {
                 origin: endpoint.clone(),
                 level: level.clone(),
             };
+            let disk_watch = DiskWatch::new(disk);
+            let disk = disk_watch.disk();
             let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
             let identity = identify(&*disk, &data_dir, &connector, &endpoint, &zone, &join).await?;
             let links = Arc::new(Links::new(&identity, connector));
@@ -155,6 +158,8 @@ impl ClusterNode {
             network.set_peers(links.identity().peers.into_keys().collect());
             let (mut monitors, routed) = (JoinSet::new(), Arc::clone(&links));
             monitors.spawn(async move { find_routes(&routed).await });
+            monitors.spawn(Arc::clone(&disk_watch).probe(data_dir.lock_file()));
+            monitors.spawn(disk_watch.judge(Some(Arc::clone(&network))));
 
             let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
             let replication = Replication { network: Some(Arc::clone(&network)), initial_voters: Vec::new() };

@@ -29,6 +29,8 @@ const RETRY_PAUSES: RangeInclusive<Duration> = Duration::from_millis(5)..=Durati
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a waiting call asks the failure detector about its peer.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a waiting call asks whether the disk of its peer is stalled.
+const STALL_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a node is asked to confirm new metadata. A change of its route interrupts the first attempt.
 const PUBLISH_ATTEMPTS: usize = 3;
 
@@ -125,7 +127,7 @@ impl Peers {
     }
 
     /// Runs `attempt` with the leader of `group`, which may be this node, and retries for [`LEADER_TIMEOUT`] while there
-    /// is none. It does not interrupt an attempt.
+    /// is none. It interrupts an attempt only if that node's disk is stalled and another node has taken over.
     ///
     /// It also retries after an unknown outcome, and an earlier attempt can arrive after a later one. So a change must
     /// carry an id, an epoch or a sequence number by which the leader applies it once.
@@ -138,12 +140,40 @@ impl Peers {
         loop {
             let error = match self.candidate(group, search.hint, search.round)? {
                 None => Error::not_leader(group, None),
-                Some(dnode) => match attempt(dnode).await {
+                Some(dnode) => match self.unless_replaced(group, dnode, Box::pin(attempt(dnode))).await {
                     Err(error) if is_retried(&error) => error,
                     outcome => return outcome,
                 },
             };
             search.pause_after(error).await.map_err(|error| self.explain(group, error))?;
+        }
+    }
+
+    /// A leader whose disk is stalled still answers heartbeats, but no request that it has begun.
+    async fn unless_replaced<T>(
+        &self,
+        group: u32,
+        leader: DnodeId,
+        attempt: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let replaced = async {
+            self.stalled(leader).await;
+            while self.network.leader_of(group).is_none_or(|current| current == leader) {
+                self.stalled(leader).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            outcome = attempt => outcome,
+            () = replaced => Err(stalled_error(leader)),
+        }
+    }
+
+    /// Returns once the disk of `dnode` is stalled, but not at once: a request may not need the disk.
+    async fn stalled(&self, dnode: DnodeId) {
+        sleep(STALL_INTERVAL).await;
+        while self.network.disk_stall(dnode).is_none() {
+            sleep(STALL_INTERVAL).await;
         }
     }
 
@@ -210,7 +240,11 @@ impl Peers {
             let wait = |(dnode, link): (DnodeId, Arc<Link>)| async move {
                 // Later leases come with the new version.
                 let lease_end = link.lease_end();
-                let error = self.confirm_on(dnode, version, service, body).await.err()?;
+                let error = tokio::select! {
+                    biased;
+                    confirmed = self.confirm_on(dnode, version, service, body) => confirmed.err()?,
+                    () = self.stalled(dnode) => stalled_error(dnode),
+                };
                 tracing::debug!(%dnode, %version, %error, "node has not confirmed the metadata");
                 if let Some(lease_end) = lease_end {
                     sleep_until(lease_end).await;
@@ -321,6 +355,10 @@ impl LeaderSearch {
         self.round += 1;
         Ok(())
     }
+}
+
+fn stalled_error(dnode: DnodeId) -> Error {
+    Error::text(Code::OutcomeUnknown, format!("the disk of dnode {dnode} is stalled"))
 }
 
 fn is_retried(error: &Error) -> bool {

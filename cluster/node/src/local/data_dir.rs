@@ -119,6 +119,11 @@ impl DataDir {
         self.path.join(IDENTITY_FILE)
     }
 
+    /// The file that holds the server's pid.
+    pub(crate) fn lock_file(&self) -> PathBuf {
+        self.path.join("LOCK")
+    }
+
     /// The file with the record of the clock.
     pub(super) fn clock_file(&self) -> PathBuf {
         self.path.join(CLOCK_FILE)

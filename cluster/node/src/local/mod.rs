@@ -7,7 +7,7 @@
 //! 3. `control`, `convert`, `disk_reserve`: apply the mnode's changes to the vnodes, and keep room for their expiry.
 //! 4. `vnodes`, `vnode_client`, `write_lease`, `write_meter`, `service_readers`, `clock_file`: the open vnodes, their clients
 //!    and readers, and the stored clock.
-//! 5. [`data_dir`], `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
+//! 5. [`data_dir`], `disk_watch`, `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
 
 mod checked_text;
 pub(crate) mod clock_file;
@@ -15,6 +15,7 @@ pub(crate) mod control;
 mod convert;
 pub mod data_dir;
 pub(crate) mod disk_reserve;
+pub(crate) mod disk_watch;
 pub(crate) mod identity;
 pub(crate) mod leaders;
 pub(crate) mod mnode_client;

@@ -7,10 +7,12 @@ use futures::future::BoxFuture;
 use mnode::{Database, Mnode, MnodeOptions, VnodeControl as _};
 use model::{Clock, ClusterLevel, Code, Error, Result, VgroupId};
 use routing::{Components, SystemClock};
+use tokio::task::JoinSet;
 use wal::Disk;
 
 use super::clock_file::ClockKeeper;
 use super::data_dir::DataDir;
+use super::disk_watch::DiskWatch;
 use super::identity::Identity;
 use super::leaders::LocalLeaders;
 use super::mnode_client::LocalMnode;
@@ -26,6 +28,8 @@ pub struct LocalNode {
     view: Arc<SingleNode>,
     clock: Arc<SystemClock>,
     clock_keeper: ClockKeeper,
+    /// Judges the disk until the node is dropped.
+    _judging: JoinSet<()>,
 }
 
 impl LocalNode {
@@ -42,6 +46,10 @@ impl LocalNode {
         storage_bytes: usize,
     ) -> BoxFuture<'static, Result<Self>> {
         Box::pin(async move {
+            // Without a probe, because no other node could take over. An idle node still stores its clock.
+            let (disk_watch, mut judging) = (DiskWatch::new(disk), JoinSet::new());
+            judging.spawn(Arc::clone(&disk_watch).judge(None));
+            let disk = disk_watch.disk();
             check_alone(&*disk, &data_dir)?;
             data_dir.check_mnode()?;
             data_dir.raise_format(ClusterLevel::PREVIOUS).await?;
@@ -74,8 +82,8 @@ impl LocalNode {
             futures::stream::iter(openings).buffer_unordered(cores).collect::<()>().await;
             // Resumes DDL that a crash interrupted, and starts the consumers' timeouts.
             mnode.start().await;
-            let view = Arc::new(SingleNode { reporter, mnode: mnode.clone() });
-            Ok(Self { mnode, vnodes, view, clock, clock_keeper })
+            let view = Arc::new(SingleNode { reporter, mnode: mnode.clone(), disk_watch });
+            Ok(Self { mnode, vnodes, view, clock, clock_keeper, _judging: judging })
         })
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use mnode::Mnode;
@@ -13,6 +14,7 @@ use routing::{
 };
 use vnode::Vnode;
 
+use super::disk_watch::{DiskWatch, check_disk};
 use super::scratch::blocking;
 use super::vnodes::{CopyFailure, Slot, Vnodes};
 
@@ -158,6 +160,7 @@ fn replica_load(vgroup: VgroupId, slot: &Slot) -> Option<ReplicaLoad> {
 pub(super) struct SingleNode {
     pub reporter: Reporter,
     pub mnode: Mnode,
+    pub disk_watch: Arc<DiskWatch>,
 }
 
 #[async_trait]
@@ -178,8 +181,12 @@ impl ClusterView for SingleNode {
         None
     }
 
+    fn disk_stall(&self, _dnode: DnodeId) -> Option<Duration> {
+        self.disk_watch.stall()
+    }
+
     fn check_ready(&self) -> Result<()> {
-        Ok(())
+        check_disk(self.disk_watch.stall())
     }
 
     async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool> {

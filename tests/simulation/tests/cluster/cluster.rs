@@ -16,7 +16,7 @@ use routing::{Components, MNODE_GROUP, SystemClock};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::common::volume::{Syncs, Volume};
+use crate::common::volume::{Delay, Syncs, Volume};
 use crate::interfaces;
 use crate::network::{self, Boot, Network};
 use crate::oracle::{Oracle, Violation};
@@ -218,6 +218,10 @@ impl Cluster {
             mnode.raise_level_if_alone().await?;
         }
         Ok(node)
+    }
+
+    pub fn set_disk_delay(&self, dnode: DnodeId, delay: Delay) {
+        self.machines.lock()[&dnode].volume.set_delay(delay);
     }
 
     /// Call it a moment before a power loss, so that anything acknowledged ahead of its fsync is lost.

@@ -20,6 +20,7 @@ mod network;
 mod oracle;
 mod scenarios;
 mod schema;
+mod stalls;
 mod workload;
 mod world;
 

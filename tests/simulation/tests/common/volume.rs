@@ -8,10 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
-use wal::disk::{Access, DirEntry, DiskFile, DiskLock};
+use tokio::time::{Instant, sleep};
+use wal::disk::{Access, DirEntry, DiskFile, DiskLock, SimulatedWait};
 use wal::{Disk, SegmentState, StdDisk};
 use wal_sim::SimDisk;
 
@@ -28,10 +30,32 @@ pub enum Syncs {
     DoNothing,
 }
 
+/// How long the work of Raft groups and the node's probe wait for the disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum Delay {
+    #[default]
+    Never,
+    SlowSyncs(Duration),
+    HungSyncs,
+    Hung,
+}
+
+impl Delay {
+    fn holds(self, is_sync: bool, waited: Duration) -> bool {
+        match self {
+            Self::Never => false,
+            Self::SlowSyncs(duration) => is_sync && waited < duration,
+            Self::HungSyncs => is_sync,
+            Self::Hung => true,
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct Volume {
     pub root: PathBuf,
     shadow: SimDisk,
+    delay: Arc<Mutex<Delay>>,
     syncs: Arc<Mutex<Syncs>>,
     /// Directories whose files take no more bytes.
     full: Arc<Mutex<Vec<PathBuf>>>,
@@ -40,7 +64,17 @@ pub struct Volume {
 impl Volume {
     pub fn new(root: PathBuf) -> Self {
         std::fs::create_dir(&root).unwrap();
-        Self { root, shadow: SimDisk::new(), syncs: Arc::default(), full: Arc::default() }
+        Self {
+            root,
+            shadow: SimDisk::new(),
+            delay: Arc::default(),
+            syncs: Arc::default(),
+            full: Arc::default(),
+        }
+    }
+
+    pub fn set_delay(&self, delay: Delay) {
+        *self.delay.lock() = delay;
     }
 
     pub fn set_syncs(&self, syncs: Syncs) {
@@ -187,6 +221,19 @@ impl Disk for Volume {
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
         StdDisk.lock(path)
+    }
+
+    fn simulated_wait(&self, is_sync: bool) -> Option<SimulatedWait> {
+        let (delay, start) = (Arc::clone(&self.delay), Instant::now());
+        let is_held = move || delay.lock().holds(is_sync, start.elapsed());
+        if !is_held() {
+            return None;
+        }
+        Some(Box::pin(async move {
+            while is_held() {
+                sleep(Duration::from_millis(50)).await;
+            }
+        }))
     }
 }
 

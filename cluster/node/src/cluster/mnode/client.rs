@@ -86,13 +86,15 @@ impl ClusterMnode {
                 id = id.map(|id| ChangeId { attempt: id.attempt + 1, ..id });
                 async move {
                     let body = body?;
+                    // Set beforehand, because the attempt may be interrupted.
+                    let was_unknown = is_unknown.swap(true, Ordering::Relaxed);
                     let reply = if leader == self.peers.id() {
                         self.service.answer(&body).await
                     } else {
                         self.peers.call(leader, Service::Mnode, body).await
                     };
-                    if reply.as_ref().is_err_and(|error| error.code() == Code::OutcomeUnknown) {
-                        is_unknown.store(true, Ordering::Relaxed);
+                    if !reply.as_ref().is_err_and(|error| error.code() == Code::OutcomeUnknown) {
+                        is_unknown.store(was_unknown, Ordering::Relaxed);
                     }
                     reply
                 }
