@@ -37,6 +37,8 @@ pub struct Wal {
     /// Its permit is held during an fsync and while the end of the log moves backwards. Lock order: before `writer`.
     pub(crate) sync_queue: SyncQueue,
     is_evicting: AtomicBool,
+    /// Shared with the writer, so that changing it does not wait for a write that the disk holds up.
+    rolling: Arc<Mutex<Rolling>>,
 }
 
 /// How long a non-blocking call waits for the writer lock. An append takes less; a longer holder is waiting for the
@@ -98,11 +100,12 @@ impl Wal {
             reservation: Reservation::new(found.marker, unclean_end),
             salts,
             batch: Batch::default(),
-            rolling: options.rolling(),
+            rolling: Arc::new(Mutex::new(options.rolling())),
         };
         let shared = Shared::new(disk, dir.to_path_buf(), options, found.segments, found.next, padding);
         let wal = Self {
             shared: Arc::new(shared),
+            rolling: Arc::clone(&writer.rolling),
             writer: Mutex::new(writer),
             sync_queue: SyncQueue::new(),
             is_evicting: AtomicBool::new(false),
@@ -282,7 +285,7 @@ impl Wal {
 
     /// Changes when segments are closed, from the next append on.
     pub fn set_rolling(&self, rolling: Rolling) {
-        self.writer.lock().rolling = rolling;
+        *self.rolling.lock() = rolling;
     }
 
     /// Closes the last segment unless it is empty. The new segment starts at the next version.
@@ -499,5 +502,19 @@ impl fmt::Debug for Wal {
             .field("next", &self.next_version())
             .field("durable_next", &self.durable_next())
             .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rolling_changes_while_the_writer_is_busy() {
+        let dir = tempfile::tempdir().unwrap();
+        let (wal, _) = Wal::open(Arc::new(crate::disk::StdDisk), dir.path(), Options::default(), 0).unwrap();
+        let (writer, rolling) = (wal.writer.lock(), Rolling { segment_bytes_max: 4_096, roll_period_ns: 1 });
+        wal.set_rolling(rolling);
+        assert_eq!(*writer.rolling.lock(), rolling);
     }
 }

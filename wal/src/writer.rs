@@ -52,7 +52,7 @@ pub(crate) struct Writer {
     pub(crate) reservation: Reservation,
     pub(crate) salts: Salts,
     pub(crate) batch: Batch,
-    pub(crate) rolling: Rolling,
+    pub(crate) rolling: Arc<parking_lot::Mutex<Rolling>>,
 }
 
 /// The last segment.
@@ -204,13 +204,13 @@ impl Writer {
     /// Whether a batch of `bytes` needs a new segment.
     pub(crate) fn must_roll(&self, shared: &Shared, bytes: u64, now_ns: i64) -> bool {
         let Some(tail) = self.tail.as_ref().filter(|tail| tail.open) else { return true };
-        let full = tail.end.offset.saturating_add(bytes) > self.rolling.segment_bytes_max;
+        let full = tail.end.offset.saturating_add(bytes) > self.rolling.lock().segment_bytes_max;
         !tail.is_empty(shared.next()) && (full || self.is_due(now_ns))
     }
 
     /// Whether the last segment is older than the roll period.
     pub(crate) fn is_due(&self, now_ns: i64) -> bool {
-        let period_ns = self.rolling.roll_period_ns;
+        let period_ns = self.rolling.lock().roll_period_ns;
         let created_ns = self.tail.as_ref().map(|tail| tail.segment.header.created_ns);
         period_ns > 0 && created_ns.is_some_and(|created| created.saturating_add(period_ns) <= now_ns)
     }
