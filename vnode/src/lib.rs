@@ -21,7 +21,7 @@
 //! 7. [`state`], `options`, `served_rows`, `marker`: the deterministic state machine; options for opening a vnode;
 //!    which row numbers clients hold; small files.
 //! 8. [`record`], [`store`]: WAL record bodies; memtables and data files.
-//! 9. `held_space`, `growth`, `arrays`, `block`, `blocking`, `conversion`, `flush_trigger`, `status`: basic types and helpers.
+//! 9. `held_space`, `growth`, `arrays`, `block`, `blocking`, `conversion`, `discarded`, `flush_trigger`, `status`: basic types and helpers.
 
 mod arrays;
 mod background;
@@ -31,6 +31,7 @@ pub mod changes;
 mod checkpoint;
 mod conversion;
 mod digest;
+mod discarded;
 mod flush_trigger;
 mod growth;
 mod held_space;
@@ -53,6 +54,7 @@ mod wire;
 pub use blocking::set_memory_release;
 pub use checkpoint::{ExportedCheckpoint, RestoredVnode, VnodeRestore, rescue_child, restore};
 pub use digest::Digest;
+pub use discarded::{Discard, DiscardedFile, InspectedFile, LostRows};
 pub use held_space::{DiskSize, HeldSpace, MeasureDisk};
 pub use options::{OptionsSource, ReaderSource, VnodeOptions, WalHold};
 pub use propose::{

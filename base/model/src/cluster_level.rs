@@ -26,6 +26,9 @@ pub enum Feature {
     /// A pending `DROP DNODE` is cancelled.
     CancelDropDnode,
 
+    /// A vnode logs that a damaged data file is given up.
+    DropDamagedFile,
+
     /// The fences of streams never evict the fence for the mnode's orders.
     LastingOrderFence,
 
@@ -78,6 +81,8 @@ impl Feature {
             Self::NewerNames => (11, "a new function or rule node"),
 
             Self::CancelDropDnode => (11, "cancelling DROP DNODE"),
+
+            Self::DropDamagedFile => (11, "DROP DAMAGED FILE"),
 
             Self::LastingOrderFence => (11, "keeping the fence for the mnode's orders"),
 

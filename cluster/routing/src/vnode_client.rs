@@ -12,7 +12,7 @@ use model::{
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use serde::{Deserialize, Serialize};
 use vnode::changes::{ChangeBatch, ChangesRequest};
-use vnode::store::{CompactionProgress, FileMeta};
+use vnode::store::{BucketKey, CompactionProgress, FileMeta};
 use vnode::subscribe::{Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest};
 use vnode::{
     CommitRequest, DeleteOutcome, DeleteRequest, Digest, Fence, GroupOffsets, KeepVersion, RowCommit,
@@ -121,6 +121,13 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// The digest of each replica's rows at one version, in the order of the placement. Reads all rows of every replica.
     async fn check(&self) -> Result<Vec<ReplicaDigest>>;
+
+    /// Reads the files of one bucket on every replica, also on the target of a move. Fails unless all that may hold rows
+    /// answer. Needs [`model::Feature::DropDamagedFile`].
+    async fn inspect_bucket(&self, key: BucketKey) -> Result<Vec<(DnodeId, Vec<vnode::InspectedFile>)>>;
+
+    /// Gives up damaged files. Needs [`model::Feature::DropDamagedFile`].
+    async fn discard_files(&self, discard: vnode::Discard) -> Result<()>;
 
     /// Runs a maintenance task to completion.
     async fn maintain(&self, task: Maintenance) -> Result<()>;

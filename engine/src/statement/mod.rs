@@ -7,6 +7,7 @@ mod clock;
 mod cluster;
 mod delete;
 mod describe;
+mod discard;
 mod documents;
 mod impact;
 mod index;
@@ -179,6 +180,9 @@ impl Engine {
                 Statement::TrimDatabase(name) => self.maintain(session, &name, Maintenance::Trim).await,
                 Statement::TrimDatabaseWal(name) => self.maintain(session, &name, Maintenance::TrimWal).await,
                 Statement::CheckDatabase(name) => self.check_replicas(session, &name).await,
+                Statement::DropDamagedFile { file, vgroup, is_dry_run } => {
+                    self.drop_damaged_file(session, cx, &file, vgroup, is_dry_run).await
+                }
                 Statement::ConfirmClock(dnode) => self.confirm_clock(session, dnode).await,
                 Statement::Compact(compact) => self.compact(session, cx, &compact),
                 Statement::KillCompact(id) => self.kill_compact(session, id),

@@ -126,6 +126,8 @@ forward! {
     fence(fence: [vnode::Fence]) -> ();
     data_files() -> Vec<vnode::store::FileMeta>;
     check() -> Vec<ReplicaDigest>;
+    inspect_bucket(key: [vnode::store::BucketKey]) -> Vec<(model::DnodeId, Vec<vnode::InspectedFile>)>;
+    discard_files(discard: [vnode::Discard]) -> ();
     status() -> VnodeStatus;
     maintain(task: [Maintenance]) -> ();
     compact(time: [TimeRange], progress: [&Arc<CompactionProgress>]) -> ();

@@ -148,6 +148,18 @@ pub const CASES: &[Case] = &[
     case("DROP DASHBOARD IF EXISTS d_{role}", ALL),
     case("RESET QUERY CACHE", ALL),
     case("ALTER ALL DNODES 'tmqMaxTopicNum' '50'", ROOT),
+    case(
+        "DROP DAMAGED FILE '7_0_1.parquet' ON VGROUP 9999",
+        [
+            PRIVILEGE,
+            PRIVILEGE,
+            PRIVILEGE,
+            PRIVILEGE,
+            PRIVILEGE,
+            PRIVILEGE,
+            model::Code::InvalidVgroup.number(),
+        ],
+    ),
     case("KILL TRANSACTION 99", [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, 0x0100]),
     case("DROP DNODE 99", [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, 0x0100]),
     case("SHOW DATABASES", ALL),

@@ -59,7 +59,10 @@ fn valid_from_ns(disk: &Arc<dyn Disk>, log: &Path, header: &Header) -> Result<i6
                     | MetaRecord::SetTags { .. }
                     | MetaRecord::SetTagsOfMany { .. }
             ),
-            Kind::Offset => matches!(OffsetRecord::decode(&record.body)?, OffsetRecord::Expire { .. }),
+            Kind::Offset => matches!(
+                OffsetRecord::decode(&record.body)?,
+                OffsetRecord::Expire { .. } | OffsetRecord::Discard(_)
+            ),
             _ => true,
         };
         if may_remove {

@@ -6,6 +6,7 @@ use wal::Kind;
 use super::{
     Checked, CommitRequest, Context, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit, SnapshotCommit, TopicDdl,
 };
+use crate::discarded::Discard;
 use crate::record::{
     Fence, OffsetRecord, OwnerRecord, SnapshotRecord, SnapshotStep, TopicDefinition, TopicRecord,
 };
@@ -160,6 +161,16 @@ pub(crate) fn guard_types(state: &VnodeState, mut checks: Vec<TypeCheck>) -> Res
 pub(crate) fn check(state: &VnodeState, context: &Context) -> Result<Option<Checked>> {
     context.check_not_sealed(state)?;
     Checked::new(Kind::Offset, OffsetRecord::Check.encode()).map(Some)
+}
+
+/// A resent or outdated request finds none of its files. Logging it could delete rows that were written or repaired since.
+pub(crate) fn discard(state: &VnodeState, context: &Context, discard: Discard) -> Result<Option<Checked>> {
+    context.check_not_sealed(state)?;
+    if !state.store.has_any_of(&discard) {
+        return Err(Error::with(Code::Conflict, "the vgroup's leader no longer has the damaged file")
+            .hint("it was repaired or given up meanwhile; SHOW VNODES shows whether damage is left"));
+    }
+    Checked::new(Kind::Offset, OffsetRecord::Discard(discard).encode()).map(Some)
 }
 
 pub(crate) fn seal(state: &VnodeState, context: &Context) -> Result<Option<Checked>> {

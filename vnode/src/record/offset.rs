@@ -5,6 +5,7 @@ use model::{ConsumerId, Epoch, TableUid, TopicId, TypeCheck, Version};
 use serde::{Deserialize, Serialize};
 
 use super::{ChangeAttempt, RecordError, SnapshotRecord, small};
+use crate::discarded::Discard;
 
 /// Body of an Offset record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,6 +106,8 @@ pub enum OffsetRecord {
     Passed(Vec<PassedRange>),
     /// Retention need not keep these records for these groups. Needs [`model::Feature::UnreadPeriod`].
     PassGroups(Vec<PassedGroup>),
+    /// Damaged data files are given up. Topics and streams do not see it. Needs [`model::Feature::DropDamagedFile`].
+    Discard(Discard),
 }
 
 /// Records that have no message for a group. Unlike with [`OffsetRecord::Pass`], its committed offset stays.

@@ -471,6 +471,7 @@ impl VnodeState {
                 }
             }
             OffsetRecord::Expire { first_kept } => self.store.expire(version, first_kept),
+            OffsetRecord::Discard(discard) => self.store.discard_files(version, &discard),
             OffsetRecord::TypeGuards(checks) => self.type_guards = TypeGuards { checks },
             OffsetRecord::Passed(ranges) => self.passed = Passed { ranges },
             OffsetRecord::Check => self.apply_check(version),

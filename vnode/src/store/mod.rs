@@ -9,7 +9,7 @@
 //!
 //! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
-//! 1. `maintenance`, `expiry`, `integrity`: the methods of [`Store`] for background jobs, for KEEP, and for damaged files.
+//! 1. `maintenance`, `discard`, `expiry`, `integrity`: the methods of [`Store`] for background jobs, for KEEP, and for damaged files.
 //! 2. `memory`: the budget, page cache and scheduler that all vnodes share.
 //! 3. `compaction`: picking, scheduling and merging files.
 //! 4. `flush`: writing merged rows to files.
@@ -25,6 +25,7 @@ mod budget;
 mod cache;
 mod compaction;
 mod deletions;
+mod discard;
 mod expiry;
 mod file;
 mod flush;
@@ -62,6 +63,8 @@ pub(crate) use compaction::CompactionPermit;
 pub use compaction::{
     BucketKey, CompactionJob, CompactionOutcome, CompactionProgress, CompactionScope, CompactionSize,
 };
+pub(crate) use discard::VerifiedFile;
+pub use discard::bucket_in_name;
 pub use file::verify_file;
 pub(crate) use file::{check_manifest_is_current, io_error};
 pub use flush::{FlushJob, FlushOutcome, SchemaSource};

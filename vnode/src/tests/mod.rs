@@ -8,6 +8,7 @@ mod cluster;
 mod compaction;
 mod compression;
 mod digest;
+mod discard;
 mod expiry;
 mod extension;
 mod full_disk;

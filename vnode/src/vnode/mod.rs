@@ -3,6 +3,7 @@
 
 mod backlogs;
 mod check;
+mod discard;
 mod numbered;
 mod orders;
 mod replication;

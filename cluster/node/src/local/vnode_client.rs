@@ -12,7 +12,7 @@ use routing::{
     TopicReader, TopicSource, VnodeClient, VnodeStatus,
 };
 use vnode::changes::{ChangeBatch, ChangesRequest};
-use vnode::store::{CompactionProgress, FileMeta};
+use vnode::store::{BucketKey, CompactionProgress, FileMeta};
 use vnode::subscribe::{
     NumberedReader, Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest, Subscription,
 };
@@ -274,6 +274,15 @@ impl VnodeClient for LocalVnode {
     async fn check(&self) -> Result<Vec<ReplicaDigest>> {
         let version = self.0.begin_check().await?;
         Ok(vec![ReplicaDigest { dnode: DnodeId::FIRST, digest: self.0.digest(version).await }])
+    }
+
+    /// Only for a node without a cluster.
+    async fn inspect_bucket(&self, key: BucketKey) -> Result<Vec<(DnodeId, Vec<vnode::InspectedFile>)>> {
+        Ok(vec![(DnodeId::FIRST, self.0.inspect_bucket(key).await?)])
+    }
+
+    async fn discard_files(&self, discard: vnode::Discard) -> Result<()> {
+        self.writable()?.discard_files(discard).await
     }
 
     async fn maintain(&self, task: Maintenance) -> Result<()> {

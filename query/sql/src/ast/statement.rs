@@ -49,6 +49,15 @@ pub enum Statement {
     TrimDatabase(String),
     /// CHECK DATABASE
     CheckDatabase(String),
+    /// DROP DAMAGED FILE
+    DropDamagedFile {
+        /// The name or path of a data file.
+        file: String,
+        /// ON VGROUP
+        vgroup: model::VgroupId,
+        /// DRY RUN: only shows what would be lost.
+        is_dry_run: bool,
+    },
     /// CONFIRM CLOCK, for one dnode or for all.
     ConfirmClock(Option<DnodeId>),
     /// COMPACT DATABASE or COMPACT VGROUPS

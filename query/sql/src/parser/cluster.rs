@@ -50,6 +50,18 @@ impl Parser<'_> {
         Ok(Statement::ConfirmClock(dnode))
     }
 
+    /// `DROP DAMAGED FILE 'name' ON VGROUP id [DRY RUN]`
+    pub(super) fn drop_damaged_file(&mut self) -> Result<Statement> {
+        for word in ["DROP", "DAMAGED", "FILE"] {
+            self.expect_word(word)?;
+        }
+        let file = self.string()?;
+        self.expect_word("ON")?;
+        self.expect_word("VGROUP")?;
+        let vgroup = VgroupId(self.id()?);
+        Ok(Statement::DropDamagedFile { file, vgroup, is_dry_run: self.take_words(&["DRY", "RUN"]) })
+    }
+
     fn drop_dnode(&mut self) -> Result<ClusterStatement> {
         if self.at(TokenKind::Minus) {
             return Err(self.unexpected().hint("name the dnode by its id in SHOW DNODES, or as 'host:port'"));

@@ -43,6 +43,7 @@ impl Parser<'_> {
         }
         match self.text_of(first).to_ascii_uppercase().as_str() {
             "CREATE" => self.create(),
+            "DROP" if self.at_words(&["DROP", "DAMAGED"]) => self.drop_damaged_file(),
             "DROP" => self.drop_statement(),
             "ALTER" => self.alter(),
             "SHOW" => self.show(),

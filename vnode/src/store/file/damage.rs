@@ -33,7 +33,7 @@ impl Damage {
             let error = self.error.get_or_init(|| {
                 tracing::error!(path = %self.path.display(), first, last, %error, "data file is damaged, its time range cannot be read");
                 Error::text(Code::Damaged, format!("{}; rows with timestamps from {first} to {last} cannot be read", error.message()))
-                    .hint("a replicated vgroup repairs itself; otherwise restore the file from a backup and restart; other time ranges work")
+                    .hint(super::error::REMEDY)
             });
             error.clone()
         })

@@ -13,7 +13,7 @@ use model::{Code, ColumnId, Error, Result};
 use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::ParquetError;
-use parquet::file::metadata::PageIndexPolicy;
+use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 use parquet::file::reader::Length as _;
 use wal::disk::{Access, Disk, DiskFile};
 
@@ -50,6 +50,8 @@ pub(crate) struct DataFile {
     /// Corruption is permanent, so the file is not opened again.
     damage: Arc<Damage>,
     obsolete: AtomicBool,
+    /// Once obsolete, it is renamed instead of deleted.
+    is_kept_aside: AtomicBool,
     /// The vnode was dropped, and its directory is deleted regardless of readers.
     discarded: AtomicBool,
 }
@@ -65,6 +67,7 @@ impl DataFile {
             cache: Arc::clone(cache),
             open: Mutex::new(None),
             obsolete: AtomicBool::new(false),
+            is_kept_aside: AtomicBool::new(false),
             discarded: AtomicBool::new(false),
         }
     }
@@ -156,6 +159,38 @@ impl DataFile {
         self.obsolete.store(true, Ordering::Relaxed);
     }
 
+    /// Keeps the bytes under another name once the file is obsolete.
+    pub(crate) fn keep_aside(&self) {
+        self.is_kept_aside.store(true, Ordering::Relaxed);
+    }
+
+    fn remove(&self) -> io::Result<()> {
+        if !self.is_kept_aside.load(Ordering::Relaxed) {
+            return self.disk.remove(&self.path);
+        }
+        match self.disk.rename(&self.path, &self.path.with_extension("parquet.discarded")) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            renamed => renamed,
+        }
+    }
+
+    /// Reads the table index of a damaged file. It and the footer have checksums of their own. Blocks.
+    pub(crate) fn salvage_table_index(&self) -> Result<TableIndex> {
+        let (path, (file, footer)) = (&self.path, self.check()?);
+        let encoded =
+            footer.get(..footer.len().saturating_sub(parquet::file::FOOTER_SIZE)).unwrap_or_default();
+        let metadata = ParquetMetaDataReader::decode_metadata(encoded).map_err(|e| parquet_error(path, e))?;
+        let Section { offset, length, checksum, .. } = section_in(path, &metadata, table_index::KEY)?;
+        let invalid = || damaged(path, "invalid table index");
+        let length = usize::try_from(length.min(self.meta.bytes)).map_err(|_| invalid())?;
+        let mut bytes = vec![0; length];
+        file.read_at(&mut bytes, offset).map_err(|e| read_error(path, e))?;
+        if u64::from(crc32fast::hash(&bytes)) != checksum {
+            return Err(invalid());
+        }
+        TableIndex::decode(&bytes, usize::try_from(self.meta.tables).map_err(|_| invalid())?)
+    }
+
     /// From now on, a missing file is not reported as corruption.
     pub(crate) fn mark_discarded(&self) {
         self.discarded.store(true, Ordering::Relaxed);
@@ -167,7 +202,7 @@ impl Drop for DataFile {
         // Close the file first, because an open handle keeps a deleted file alive.
         self.open.get_mut().take();
         if self.obsolete.load(Ordering::Relaxed)
-            && let Err(error) = self.disk.remove(&self.path)
+            && let Err(error) = self.remove()
             && !self.discarded.load(Ordering::Relaxed)
         {
             // The next startup removes it as an orphan.
@@ -353,8 +388,12 @@ struct Section {
 
 /// The footer's entry under `key`.
 fn section(path: &Path, metadata: &ArrowReaderMetadata, key: &str) -> Result<Section> {
+    section_in(path, metadata.metadata(), key)
+}
+
+fn section_in(path: &Path, metadata: &ParquetMetaData, key: &str) -> Result<Section> {
     let missing = || damaged(path, format!("footer entry {key} is missing or invalid"));
-    let pairs = metadata.metadata().file_metadata().key_value_metadata().ok_or_else(missing)?;
+    let pairs = metadata.file_metadata().key_value_metadata().ok_or_else(missing)?;
     let place = pairs.iter().find(|pair| pair.key == key).and_then(|pair| pair.value.as_deref());
     let numbers: Result<Vec<u64>, _> = place.ok_or_else(missing)?.split(',').map(str::parse).collect();
     match numbers.map_err(|_| missing())?.as_slice() {

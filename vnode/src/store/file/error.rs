@@ -6,6 +6,10 @@ use std::path::Path;
 
 use model::{Code, Error};
 
+/// The hint of every error about a damaged file.
+pub(super) const REMEDY: &str = "a replicated vgroup repairs itself; otherwise restore the file from a backup and restart, \
+    or give up its rows with DROP DAMAGED FILE 'name' ON VGROUP id; other time ranges work";
+
 /// An I/O failure. It is never reported as corruption, because the stored bytes may be intact.
 pub(crate) fn io_error(action: &str, path: &Path, error: io::Error) -> Error {
     let code = if wal::is_out_of_space(&error) { Code::NoDiskSpace } else { Code::Io };
@@ -14,6 +18,5 @@ pub(crate) fn io_error(action: &str, path: &Path, error: io::Error) -> Error {
 
 /// The file is corrupt.
 pub(crate) fn damaged(path: &Path, what: impl Display) -> Error {
-    Error::with(Code::Damaged, format!("data file {}: {what}", path.display()))
-        .hint("a replicated vgroup repairs itself; otherwise restore the file from a backup and restart; other time ranges work")
+    Error::with(Code::Damaged, format!("data file {}: {what}", path.display())).hint(REMEDY)
 }

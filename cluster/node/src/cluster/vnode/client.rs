@@ -18,7 +18,7 @@ use routing::{
 };
 use serde::de::DeserializeOwned;
 use vnode::changes::{ChangeBatch, ChangesRequest};
-use vnode::store::{CompactionProgress, FileMeta};
+use vnode::store::{BucketKey, CompactionProgress, FileMeta};
 use vnode::subscribe::{RowPosition, RowSearch, Since, SubscribeRequest};
 use vnode::{
     CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, RowCommit, RowOffset, TableDdl,
@@ -33,7 +33,7 @@ use super::reader::ClusterReader;
 use super::request::Call;
 use super::router::no_vgroup;
 use super::row_reader::ClusterRowReader;
-use super::service::catch_up;
+use super::service::{catch_up, inspect_bucket};
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, decode, encode};
 use crate::local::vnode_client::LocalVnode;
@@ -337,6 +337,37 @@ impl VnodeClient for ClusterVnode {
         let metadata = self.peers.metadata();
         let dnodes = metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?.replicas.clone();
         Ok(join_all(Vec::from_iter(dnodes.into_iter().map(ask))).await)
+    }
+
+    async fn inspect_bucket(&self, key: BucketKey) -> Result<Vec<(DnodeId, Vec<vnode::InspectedFile>)>> {
+        let ask = |dnode: DnodeId| async move {
+            if dnode == self.peers.id() {
+                inspect_bucket(&self.vnodes, self.vgroup, key).await
+            } else if self.peers.network().is_reachable(dnode) {
+                self.call(dnode, &Call::InspectBucket(key)).await
+            } else {
+                Err(Error::of(Code::DnodeOffline).hint("start that dnode, or drop it"))
+            }
+        };
+        let metadata = self.peers.metadata();
+        let placement = metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?;
+        let mut dnodes = placement.replicas.clone();
+        dnodes.extend(placement.target.iter().flatten().filter(|dnode| !placement.replicas.contains(dnode)));
+        let answers = join_all(Vec::from_iter(dnodes.iter().copied().map(ask))).await;
+        let mut replicas = Vec::new();
+        for (dnode, answer) in dnodes.into_iter().zip(answers) {
+            let files =
+                answer.map_err(|error| error.about(format_args!("(dnode={dnode} may have a good copy)")))?;
+            replicas.extend(files.map(|files| (dnode, files)));
+        }
+        Ok(replicas)
+    }
+
+    async fn discard_files(&self, discard: vnode::Discard) -> Result<()> {
+        let discard = &discard;
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.discard_files(discard.clone()).await };
+        // A repeated request finds its files gone.
+        self.on_leader(|| Ok(Call::Discard(discard.clone())), local).await
     }
 
     async fn maintain(&self, task: Maintenance) -> Result<()> {

@@ -68,6 +68,10 @@ pub(super) enum Call {
     FindRow(RowSearch),
     /// Needs [`model::Feature::UnreadPeriod`].
     UnreadHolds,
+    /// For any dnode. The reply is `None` if it has no replica. Needs [`model::Feature::DropDamagedFile`].
+    InspectBucket(vnode::store::BucketKey),
+    /// Needs [`model::Feature::DropDamagedFile`].
+    Discard(vnode::Discard),
 }
 
 /// The first message of a stream, sent with its vgroup.

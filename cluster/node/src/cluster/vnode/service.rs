@@ -9,12 +9,15 @@ use futures::StreamExt as _;
 use model::{Code, DnodeId, Error, Result, Version, VgroupId};
 use query::distributed::decode_table_list_request;
 use routing::VnodeClient as _;
+use vnode::InspectedFile;
+use vnode::store::BucketKey;
 
 use super::failover::Messages;
 use super::request::{Call, Open};
 use super::write_stream::Fences;
 use super::{compaction, row_stream, topic_stream, write_stream};
 use crate::cluster::wire::{PeerHandler, decode, encode};
+use crate::local::scratch::blocking;
 use crate::local::vnode_client::LocalVnode;
 use crate::local::vnodes::Vnodes;
 
@@ -37,6 +40,9 @@ impl VnodeService {
 impl PeerHandler for VnodeService {
     async fn call(&self, _: DnodeId, body: Bytes) -> Result<Bytes> {
         let (vgroup, call): (VgroupId, Call) = decode(&body)?;
+        if let Call::InspectBucket(key) = call {
+            return encode(&inspect_bucket(&self.vnodes, vgroup, key).await?);
+        }
         let vnode = self.vnodes.client(vgroup)?;
         match call {
             Call::Define(attempt, ddl, origin) => {
@@ -71,6 +77,8 @@ impl PeerHandler for VnodeService {
             Call::Fence(fence) => encode(&vnode.fence(fence).await?),
             Call::Status => encode(&vnode.status().await?),
             Call::DataFiles => encode(&vnode.data_files().await?),
+            Call::InspectBucket(_) => Err(Error::internal("a call for any dnode has reached a replica")),
+            Call::Discard(discard) => encode(&vnode.discard_files(discard).await?),
             Call::BeginCheck => encode(&vnode.0.begin_check().await?),
             Call::Digest(version) => encode(&vnode.0.digest(version).await?),
             Call::Maintain { task, log_end } => {
@@ -104,4 +112,22 @@ pub(super) async fn catch_up(vnodes: &Vnodes, vgroup: VgroupId, log_end: Version
         let _ = tokio::time::timeout(CATCH_UP_MAX, vnode.0.applied().passed(before_last)).await;
     }
     Ok(vnode)
+}
+
+/// `None` if this node has nothing of the vgroup, as while it waits for a copy. A closed replica may have a good file.
+pub(super) async fn inspect_bucket(
+    vnodes: &Vnodes,
+    vgroup: VgroupId,
+    key: BucketKey,
+) -> Result<Option<Vec<InspectedFile>>> {
+    if let Ok(vnode) = vnodes.get(vgroup) {
+        return vnode.inspect_bucket(key).await.map(Some);
+    }
+    let (disk, dir) = (Arc::clone(vnodes.disk()), vnodes.data_dir().vnode(vgroup));
+    blocking(move || match disk.list(&dir) {
+        Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        _ => Err(Error::with(Code::Conflict, format_args!("the replica of vgroup={vgroup} is closed"))
+            .hint("try again once SHOW VNODES shows it as open")),
+    })
+    .await
 }

@@ -37,6 +37,9 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         Statement::TrimDatabaseWal(name) => {
             format!("Trim the WAL of the database {name}. Consumers cannot read what it removes.")
         }
+        Statement::DropDamagedFile { file, is_dry_run: false, .. } => {
+            format!("Give up the rows of the data file {file}.")
+        }
         Statement::ConfirmClock(_) => {
             "Trust the clock after a jump. Data that has expired by this clock will be deleted.".to_owned()
         }
@@ -86,6 +89,7 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         | Statement::DropIndex
         | Statement::FlushDatabase(_)
         | Statement::CheckDatabase(_)
+        | Statement::DropDamagedFile { is_dry_run: true, .. }
         | Statement::Compact(_)
         | Statement::CreateStable { .. }
         | Statement::CreateTable { .. }

@@ -72,6 +72,10 @@ fn replicas_and_clocks_are_checked_without_new_reserved_words() {
     for (sql, statement) in [
         ("check database Power", Statement::CheckDatabase("power".into())),
         ("CHECK DATABASE check", Statement::CheckDatabase("check".into())),
+        (
+            "drop damaged file 'f' on vgroup 2 dry run",
+            Statement::DropDamagedFile { file: "f".into(), vgroup: model::VgroupId(2), is_dry_run: true },
+        ),
         ("CONFIRM CLOCK", Statement::ConfirmClock(None)),
         ("CONFIRM CLOCK ON DNODE 2", Statement::ConfirmClock(Some(DnodeId(2)))),
         ("SHOW CLOCKS", Statement::Show(Show::SystemTable("ins_clocks"))),

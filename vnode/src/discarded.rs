@@ -1,0 +1,54 @@
+//! What DROP DAMAGED FILE learns from each replica, and what it logs.
+
+use model::TableUid;
+use query::source::TimeRange;
+use serde::{Deserialize, Serialize};
+
+/// Damaged files of one owner to give up. The WAL stores it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Discard {
+    /// The super table or normal table.
+    pub owner: TableUid,
+    /// The files of all replicas.
+    pub files: Vec<DiscardedFile>,
+    /// Whether all rows of the owner in the files' time ranges go. Replicas divide their rows into different files, so only
+    /// that leaves several replicas equal.
+    pub deletes_ranges: bool,
+}
+
+/// Identifies a file. Replicas, and a replay of the WAL, can give one name to different files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiscardedFile {
+    /// Name within the data directory.
+    pub name: String,
+    /// CRC-32 of the intact file.
+    pub checksum: u32,
+    /// The time range of its rows.
+    pub time: TimeRange,
+}
+
+/// A data file after its replica has read all of it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct InspectedFile {
+    /// Which file it is.
+    pub file: DiscardedFile,
+    /// As in [`FileMeta::generation`](crate::store::FileMeta::generation).
+    pub generation: u64,
+    /// The rows of all its tables.
+    pub rows: u64,
+    /// The name of its super table or normal table.
+    pub owner: String,
+    /// `None` if it is intact. Otherwise the existing tables with rows in it, or all that may have some if its index is lost.
+    pub lost: Option<Vec<LostRows>>,
+}
+
+/// The rows of one table in a damaged file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostRows {
+    /// The table's name.
+    pub table: String,
+    /// `None` if the file's index is lost. The time range is then the file's.
+    pub count: Option<u64>,
+    /// Their time range.
+    pub time: TimeRange,
+}

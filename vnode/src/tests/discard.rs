@@ -1,0 +1,84 @@
+//! Giving up damaged data files.
+
+use model::Code;
+
+use super::cluster::Cluster;
+use super::*;
+use crate::store::bucket_in_name;
+
+async fn write_file(vnode: &Vnode, written: &[(&str, i64, i32)]) {
+    vnode.write(rows(written, Some(1))).await.unwrap();
+    vnode.flush().await.unwrap();
+}
+
+async fn inspect(vnode: &Vnode) -> Vec<InspectedFile> {
+    vnode.inspect_bucket(bucket_in_name(&vnode.data_files()[0].name).unwrap()).await.unwrap()
+}
+
+fn lost(table: &str, count: Option<u64>, first: i64, last: i64) -> LostRows {
+    let time = TimeRange { first: START_MS + first, last_inclusive: START_MS + last };
+    LostRows { table: table.into(), count, time }
+}
+
+#[tokio::test]
+async fn a_lone_replica_loses_only_the_file_even_if_it_crashes() {
+    for (is_missing, crashes) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+        let vnode = open(dir.path(), &time).await;
+        with_meter(&vnode).await;
+        write_file(&vnode, &[("a", 1, 1), ("a", 2, 1)]).await;
+        write_file(&vnode, &[("a", 2, 2), ("a", 3, 2), ("b", 5, 2)]).await;
+        let path = dir.path().join("data").join(&vnode.data_files()[1].name);
+        vnode.close().await.unwrap();
+        drop(vnode);
+        let mut bytes = std::fs::read(&path).unwrap();
+        bytes[10] ^= 1;
+        if is_missing { std::fs::remove_file(&path) } else { std::fs::write(&path, &bytes) }.unwrap();
+
+        let mut vnode = open(dir.path(), &time).await;
+        let files = inspect(&vnode).await;
+        let expected = match is_missing {
+            true => vec![lost("a", None, 2, 5), lost("b", None, 2, 5)],
+            false => vec![lost("a", Some(2), 2, 3), lost("b", Some(1), 5, 5)],
+        };
+        assert_eq!((&files[0].lost, &files[1].lost), (&None, &Some(expected)));
+        assert_eq!((files[1].owner.as_str(), files[1].rows), ("meter", 3));
+
+        vnode.write(rows(&[("b", 4, 3)], Some(1))).await.unwrap();
+        let discard = Discard { owner: METER, files: vec![files[1].file.clone()], deletes_ranges: false };
+        vnode.discard_files(discard.clone()).await.unwrap();
+        if crashes {
+            crash(vnode).await;
+            vnode = open(dir.path(), &time).await;
+        }
+        assert_eq!(vnode.discard_files(discard).await.unwrap_err().code(), Code::Conflict);
+        vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap();
+        assert_eq!(scan(&vnode).await, [row("a", 1, 1), row("a", 2, 1), row("b", 4, 3)]);
+        assert!(vnode.damage().is_none() && !path.exists());
+        assert_eq!(
+            std::fs::read(path.with_extension("parquet.discarded")).ok(),
+            (!is_missing).then_some(bytes)
+        );
+        vnode.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn replicas_with_different_files_lose_the_same_rows() {
+    let cluster = Cluster::start(database(1)).await;
+    let (leader_node, leader) = cluster.leader().await;
+    write_file(&leader, &[("a", 1, 1), ("a", 2, 1)]).await;
+    write_file(&leader, &[("a", 2, 2), ("a", 3, 2)]).await;
+    leader.write(rows(&[("a", 4, 3)], Some(1))).await.unwrap();
+    cluster.converge().await;
+    cluster.other_than(leader_node).1.flush().await.unwrap();
+
+    let files = vec![inspect(&leader).await[1].file.clone()];
+    leader.discard_files(Discard { owner: METER, files, deletes_ranges: true }).await.unwrap();
+    cluster.converge().await;
+    for vnode in cluster.vnodes.values() {
+        assert_eq!(scan(vnode).await, [row("a", 1, 1), row("a", 4, 3)]);
+    }
+    assert_eq!(leader.data_files().len(), 1);
+    cluster.stop().await;
+}

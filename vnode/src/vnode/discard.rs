@@ -1,0 +1,77 @@
+//! The methods of a [`Vnode`] that give up damaged data files.
+
+use futures::future::BoxFuture;
+use model::{Result, TableUid};
+
+use super::Vnode;
+use crate::blocking::blocking;
+use crate::discarded::{Discard, DiscardedFile, InspectedFile, LostRows};
+use crate::propose;
+use crate::state::VnodeState;
+use crate::store::{BucketKey, FileMeta, VerifiedFile};
+
+impl Vnode {
+    /// Reads this replica's files of one bucket whole, and says what the damaged ones held.
+    ///
+    /// # Errors
+    /// I/O errors.
+    #[inline(never)]
+    pub fn inspect_bucket(&self, key: BucketKey) -> BoxFuture<'_, Result<Vec<InspectedFile>>> {
+        Box::pin(async move {
+            let pinned = self.replica.state.read().store.pin_bucket(key);
+            let verified = blocking(move || pinned.verify()).await?;
+            let state = self.replica.state.read();
+            Ok(verified.iter().map(|file| describe(&state, file)).collect())
+        })
+    }
+
+    /// Logs that files are given up. The caller has checked [`model::Feature::DropDamagedFile`], and that no replica has a
+    /// good copy. Each replica's checkpoint lists its file until the next flush or tick.
+    ///
+    /// # Errors
+    /// [`model::Code::Conflict`] if this replica has none of the files; [`model::Code::NotLeader`];
+    /// [`model::Code::VgroupSplit`]; WAL errors.
+    #[inline(never)]
+    pub fn discard_files(&self, discard: Discard) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let proposer = &self.replica.proposer;
+            proposer
+                .pipelined(|state, context, _| propose::control::discard(state, context, discard))
+                .await
+                .map(drop)
+        })
+    }
+}
+
+fn describe(state: &VnodeState, file: &VerifiedFile) -> InspectedFile {
+    let FileMeta { name, checksum, owner, generation, rows, .. } = &file.meta;
+    let stable = state.stable_info(*owner).map(|stable| stable.name.as_str());
+    InspectedFile {
+        file: DiscardedFile { name: name.clone(), checksum: *checksum, time: file.meta.time() },
+        generation: *generation,
+        rows: *rows,
+        owner: stable.or_else(|| state.tables.name(*owner)).unwrap_or_default().to_owned(),
+        lost: file.is_damaged.then(|| lost_rows(state, file)),
+    }
+}
+
+fn lost_rows(state: &VnodeState, file: &VerifiedFile) -> Vec<LostRows> {
+    let (meta, tables) = (&file.meta, &state.tables);
+    let name = |table: TableUid| tables.name(table).filter(|_| tables.exists(table)).map(str::to_owned);
+    if let Some(index) = &file.index {
+        return index
+            .iter()
+            .filter_map(|rows| {
+                Some(LostRows { table: name(rows.table)?, count: Some(rows.count), time: rows.time })
+            })
+            .collect();
+    }
+    let mut candidates =
+        if tables.exists(meta.owner) { vec![meta.owner] } else { tables.children(meta.owner) };
+    candidates.retain(|table| (meta.first_table..=meta.last_table).contains(table));
+    candidates
+        .into_iter()
+        .filter_map(name)
+        .map(|table| LostRows { table, count: None, time: meta.time() })
+        .collect()
+}
