@@ -385,6 +385,8 @@ pub enum ClusterChange {
     KillTransaction(u64),
     /// FINALIZE UPGRADE
     FinalizeUpgrade,
+    /// DROP VGROUP .. UNSAFE. Needs [`model::Feature::DropVgroup`].
+    DropVgroup(VgroupId),
 }
 
 /// How a statement names a dnode.

@@ -26,6 +26,9 @@ pub enum Feature {
     /// A pending `DROP DNODE` is cancelled.
     CancelDropDnode,
 
+    /// A lost vgroup is replaced while its dnode stays.
+    DropVgroup,
+
     /// A vnode logs that a damaged data file is given up.
     DropDamagedFile,
 
@@ -81,6 +84,8 @@ impl Feature {
             Self::NewerNames => (11, "a new function or rule node"),
 
             Self::CancelDropDnode => (11, "cancelling DROP DNODE"),
+
+            Self::DropVgroup => (11, "DROP VGROUP"),
 
             Self::DropDamagedFile => (11, "DROP DAMAGED FILE"),
 

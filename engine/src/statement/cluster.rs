@@ -21,6 +21,9 @@ impl Engine {
             if matches!(statement, ClusterStatement::KillTransaction(_)) {
                 self.metadata().level().require(Feature::CancelDropDnode)?;
             }
+            if matches!(statement, ClusterStatement::DropVgroup(_)) {
+                self.metadata().level().require(Feature::DropVgroup)?;
+            }
             let may_drop_mnode =
                 matches!(statement, ClusterStatement::DropMnode(_) | ClusterStatement::DropDnode(..));
             let offline =
@@ -70,6 +73,7 @@ fn change(statement: ClusterStatement) -> ClusterChange {
             ClusterChange::BalanceLeaders { vgroup, database }
         }
         ClusterStatement::SplitVgroup(vgroup) => ClusterChange::SplitVgroup(vgroup),
+        ClusterStatement::DropVgroup(vgroup) => ClusterChange::DropVgroup(vgroup),
         ClusterStatement::KillTransaction(id) => ClusterChange::KillTransaction(id),
         ClusterStatement::FinalizeUpgrade => ClusterChange::FinalizeUpgrade,
     }

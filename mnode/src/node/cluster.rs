@@ -6,6 +6,7 @@
 mod causes;
 mod databases;
 mod drop_dnode;
+mod drop_vgroup;
 mod leader_plan;
 mod leaders;
 mod mnodes;

@@ -160,6 +160,18 @@ pub const CASES: &[Case] = &[
             model::Code::InvalidVgroup.number(),
         ],
     ),
+    case(
+        "DROP VGROUP 9999 UNSAFE",
+        [
+            PRIVILEGE,
+            PRIVILEGE,
+            PRIVILEGE,
+            PRIVILEGE,
+            PRIVILEGE,
+            PRIVILEGE,
+            model::Code::InvalidVgroup.number(),
+        ],
+    ),
     case("KILL TRANSACTION 99", [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, 0x0100]),
     case("DROP DNODE 99", [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, 0x0100]),
     case("SHOW DATABASES", ALL),

@@ -9,6 +9,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("ClusterChange::FinalizeUpgrade", None),
     ("HostRequest::RaiseFormat", None),
     ("ClusterChange::KillTransaction", Some(Feature::CancelDropDnode)),
+    ("ClusterChange::DropVgroup", Some(Feature::DropVgroup)),
     ("Call::Discard", Some(Feature::DropDamagedFile)),
     ("Call::InspectBucket", Some(Feature::DropDamagedFile)),
     ("OffsetRecord::Discard", Some(Feature::DropDamagedFile)),

@@ -110,7 +110,9 @@ impl Dropped {
     pub fn by(change: &MetadataChange, user: &str, metadata: &Metadata) -> Option<Self> {
         let name = match change {
             MetadataChange::DropDatabase { name, .. } => name,
-            MetadataChange::Cluster(ClusterChange::DropDnode { allow_data_loss: true, .. }) => {
+            MetadataChange::Cluster(
+                ClusterChange::DropDnode { allow_data_loss: true, .. } | ClusterChange::DropVgroup(_),
+            ) => {
                 return Some(Self::Dnode);
             }
             _ => return None,

@@ -108,7 +108,7 @@ impl Inner {
     }
 
     /// The vgroups that do not serve, and whose data no other dnode has.
-    async fn lost_with(&self, dnode: DnodeId) -> BTreeSet<VgroupId> {
+    pub(super) async fn lost_with(&self, dnode: DnodeId) -> BTreeSet<VgroupId> {
         let (is_online, suspects) = self.view(|view| {
             let suspects = hosted(view, dnode).filter(|(vgroup, placement)| {
                 let target = placement.target.as_deref().unwrap_or_default();
@@ -170,7 +170,9 @@ fn plan(view: &View<'_>, dnode: DnodeId, lost: &BTreeSet<VgroupId>) -> Result<(C
             let detail = format!(
                 "no online dnode can take the replica: dnode={dnode} vgroup={vgroup} database={database} replica={replica}"
             );
-            Error::with(Code::NotEnoughDnodes, detail).hint(if replica > 1 {
+            Error::with(Code::NotEnoughDnodes, detail).hint(if replica > 1 && !lost.is_empty() {
+                "add a dnode with --join first, or keep this one and give up only its lost vgroups with DROP VGROUP id UNSAFE"
+            } else if replica > 1 {
                 "add a dnode with --join first, or run ALTER DATABASE .. REPLICA 1; to rebuild a dead dnode, start an empty one at its address"
             } else {
                 "add a dnode with --join first"

@@ -42,6 +42,7 @@ impl Mnode {
                     inner.balance_leaders(id, vgroup, database).await
                 }
                 ClusterChange::SplitVgroup(vgroup) => inner.split(id, vgroup).await,
+                ClusterChange::DropVgroup(vgroup) => inner.drop_vgroup(id, vgroup).await,
                 ClusterChange::KillTransaction(transaction) => inner.kill_transaction(id, transaction).await,
                 ClusterChange::FinalizeUpgrade => inner.finalize_upgrade().await,
             }

@@ -42,4 +42,6 @@ pub enum ClusterCommand {
     CancelDrain { dnode: DnodeId },
     /// Every dnode has raised its data format to `level`. A lower level than the present one changes nothing.
     RaiseLevel { level: ClusterLevel },
+    /// Replaces a lost vgroup by an empty one on `host`.
+    AbandonVgroup { vgroup: VgroupId, host: DnodeId },
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Code, DatabaseId, DatabaseInfo, DnodeId, Error, Result, VgroupId};
+use model::{Code, DatabaseId, DatabaseInfo, DnodeId, Error, Feature, Result, VgroupId};
 
 use crate::state::databases::VGROUPS_MAX;
 use crate::state::intent::stale;
@@ -76,6 +76,17 @@ impl MnodeState {
             if !is_there || *host == dnode || self.is_being_replaced(*vgroup) {
                 return Err(stale("placement"));
             }
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_abandon(&self, vgroup: VgroupId, host: DnodeId) -> Result<()> {
+        self.level().require(Feature::DropVgroup)?;
+        self.check_vgroup_ids(1)?;
+        self.check_staying(host)?;
+        let is_placed = self.placements().get(&vgroup).is_some_and(|placement| !placement.creating);
+        if !is_placed || self.replicas(vgroup).len() != 1 || self.is_being_replaced(vgroup) {
+            return Err(stale("placement"));
         }
         Ok(())
     }

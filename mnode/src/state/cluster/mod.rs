@@ -61,6 +61,7 @@ impl MnodeState {
                 self.check_lost(*dnode, lost)
             }
             ClusterCommand::CancelDrain { dnode } => self.check_cancel_drain(*dnode),
+            ClusterCommand::AbandonVgroup { vgroup, host } => self.check_abandon(*vgroup, *host),
             ClusterCommand::RemoveDnode { dnode } => self.check_remove_dnode(*dnode),
             ClusterCommand::PlanMoves { targets } => {
                 targets.iter().try_for_each(|(vgroup, target)| self.check_move(*vgroup, target))
@@ -90,6 +91,9 @@ impl MnodeState {
                 }
             }
             ClusterCommand::CancelDrain { dnode } => self.cancel_drain(*dnode, time_ns),
+            ClusterCommand::AbandonVgroup { vgroup, host } => {
+                events.extend(self.abandon_vgroup(*vgroup, *host, time_ns))
+            }
             ClusterCommand::RemoveDnode { dnode } => {
                 self.cluster.dnodes.remove(dnode);
                 self.forget_kafka_address(*dnode);

@@ -120,6 +120,7 @@ oneof!(state::ClusterCommand = pb::ClusterCommand in cluster_command {
     BalanceLeaders { vgroup, database },
     FinishLeaderBalance { id },
     CancelDrain { dnode },
+    AbandonVgroup { vgroup, host },
     RaiseLevel { level },
 });
 message!(

@@ -26,6 +26,8 @@ pub enum ClusterStatement {
     },
     /// SPLIT VGROUP
     SplitVgroup(VgroupId),
+    /// DROP VGROUP .. UNSAFE
+    DropVgroup(VgroupId),
     /// KILL TRANSACTION
     KillTransaction(u64),
     /// FINALIZE UPGRADE

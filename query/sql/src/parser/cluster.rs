@@ -32,6 +32,11 @@ impl Parser<'_> {
             // In TDengine, FORCE accepts the loss of consumers' backlog. A split here keeps it.
             self.take_word("FORCE");
             ClusterStatement::SplitVgroup(vgroup)
+        } else if self.take_words(&["DROP", "VGROUP"]) {
+            let vgroup = VgroupId(self.id()?);
+            self.expect_word("UNSAFE")
+                .map_err(|error| error.hint("add UNSAFE to give up the vgroup's tables and rows"))?;
+            ClusterStatement::DropVgroup(vgroup)
         } else if self.take_words(&["KILL", "TRANSACTION"]) {
             ClusterStatement::KillTransaction(self.integer()?)
         } else if self.take_word("FINALIZE") {

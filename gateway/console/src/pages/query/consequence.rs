@@ -157,6 +157,7 @@ fn of_cluster(statement: &ClusterStatement) -> Option<String> {
         }
         ClusterStatement::DropMnode(dnode) => Some(format!("Remove the mnode on dnode {dnode}.")),
         ClusterStatement::SplitVgroup(id) => Some(format!("Split vgroup {id}. This cannot be undone.")),
+        ClusterStatement::DropVgroup(id) => Some(format!("Give up the tables and rows of vgroup {id}.")),
         ClusterStatement::KillTransaction(id) => Some(format!("Cancel the transaction {id}.")),
         ClusterStatement::FinalizeUpgrade => {
             Some("Finalize the upgrade. No node can go back to the previous release afterwards.".to_owned())

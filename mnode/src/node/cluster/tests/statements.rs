@@ -155,6 +155,23 @@ async fn losing_an_only_replica_needs_unsafe() {
 }
 
 #[tokio::test]
+async fn a_lost_vgroup_is_given_up_without_a_spare_dnode() {
+    let f = Fixture::new(3, 1, 1).await;
+    f.run(redistribute(2, &[3])).await;
+    f.mnode.create_database(ROOT, database_spec("e", 1, 3)).await.unwrap();
+    let give_up = |vgroup| ClusterChange::DropVgroup(VgroupId(vgroup));
+    assert_eq!(f.refusal(give_up(2)).await, Code::InvalidPlacement);
+    f.kill(3);
+    assert_eq!(f.refusal(drop_dnode(3, true, true)).await, Code::NotEnoughDnodes);
+    assert_eq!(f.refusal(give_up(3)).await, Code::InvalidPlacement);
+    f.run(give_up(2)).await;
+    let metadata = f.mnode.watch_metadata().borrow().clone();
+    assert!(metadata.placement(VgroupId(2)).is_none() && metadata.dnode(DnodeId(3)).is_some());
+    let replacement = metadata.placement(VgroupId(4)).unwrap();
+    assert!(replacement.database.name == "d" && !replacement.replicas.contains(&DnodeId(3)));
+}
+
+#[tokio::test]
 async fn a_move_to_a_dnode_that_dies_reports_it_and_is_redirected() {
     let f = Fixture::new(2, 1, 1).await;
     f.vnodes.0.lock().hold_moves = true;
