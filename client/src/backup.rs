@@ -36,11 +36,24 @@ impl Connection {
     /// [`Code::NoPrivilege`] unless the user is a super user, [`Code::NotSupported`] if the server is too old, or the
     /// error of a vgroup that is offline or damaged.
     #[doc(hidden)]
-    #[inline(never)]
     pub fn begin_backup(&self) -> BoxFuture<'_, Result<BackupSession>> {
+        self.begin_backup_with(BeginRequest { allows_missing: false })
+    }
+
+    /// Like [`Self::begin_backup`], but the server may leave out vgroups and name them in [`Listing::missing`].
+    ///
+    /// # Errors
+    /// As [`Self::begin_backup`].
+    #[doc(hidden)]
+    pub fn begin_partial_backup(&self) -> BoxFuture<'_, Result<BackupSession>> {
+        self.begin_backup_with(BeginRequest { allows_missing: true })
+    }
+
+    #[inline(never)]
+    fn begin_backup_with(&self, request: BeginRequest) -> BoxFuture<'_, Result<BackupSession>> {
         Box::pin(async move {
             let begin = |session: Session| async move {
-                let mut call = match session.backup().begin(session.request(BeginRequest {})).await {
+                let mut call = match session.backup().begin(session.request(request)).await {
                     Err(status)
                         if status.code() == tonic::Code::Unimplemented && status.details().is_empty() =>
                     {

@@ -20,13 +20,18 @@ use crate::session::Session;
 const IDLE_TIMEOUT_NS: i64 = 15 * 60 * 1_000_000_000;
 
 impl Engine {
-    /// Takes the snapshots of a backup.
+    /// Takes the snapshots of a backup. With `allows_missing`, the listing names the vgroups that fail, if the cluster level
+    /// allows that.
     ///
     /// # Errors
     /// [`Code::NoPrivilege`] unless the user is a super user, [`Code::BackupLimit`], [`Code::ClockUncertain`], or the
     /// error of a vgroup that is offline or damaged.
     #[inline(never)]
-    pub fn begin_backup<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Arc<Backup>>> {
+    pub fn begin_backup<'a>(
+        &'a self,
+        session: &'a Session,
+        allows_missing: bool,
+    ) -> BoxFuture<'a, Result<Arc<Backup>>> {
         Box::pin(async move {
             self.require_backup_privilege(session)?;
             // The time of the backup decides what `restore --until` may return.
@@ -38,7 +43,8 @@ impl Engine {
             let permit = Arc::clone(&self.backups.permits).try_acquire_owned();
             let permit = permit
                 .map_err(|_| Error::with(Code::BackupLimit, format_args!("backups_max={BACKUPS_MAX}")))?;
-            let mut capture = Box::pin(capture(&self.backups.snapshots, self.clock.now_ns())).await?;
+            let mut capture =
+                Box::pin(capture(&self.backups.snapshots, self.clock.now_ns(), allows_missing)).await?;
             capture.listing.add_clock(&self.clock.history());
             let id = u64::from_le_bytes(random_bytes().first_chunk().copied().unwrap_or_default()).max(1);
             tracing::info!(user = %session.user, files = capture.files.len(), "backup started");

@@ -1,6 +1,8 @@
 //! What a server tells a client about the files of an online backup. Backups store it as JSON, so a new field needs a
 //! default.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{ClockHistory, Code, Error, Result};
@@ -33,6 +35,38 @@ pub struct Listing {
     pub groups: Vec<Group>,
     /// The files of all groups.
     pub files: Vec<File>,
+    /// Empty unless the backup may lack vgroups, which needs [`Feature::PartialBackups`](crate::Feature::PartialBackups).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub databases: Vec<Database>,
+    /// The vgroups that were offline or damaged. They are not among the groups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<Missing>,
+}
+
+/// A database of the server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Database {
+    /// Its name.
+    pub name: String,
+    /// Its vgroups, whether the backup has them or not.
+    pub vgroups: Vec<u32>,
+}
+
+/// A vgroup that a backup lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Missing {
+    /// Its id.
+    pub vgroup: u32,
+    /// The name of its database.
+    pub database: String,
+    /// Why it could not be copied.
+    pub reason: String,
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "vgroup {} of database {}", self.vgroup, self.database)
+    }
 }
 
 /// The snapshot of the mnode or of one vgroup: a checkpoint, and a WAL that continues it. A vgroup that was created
@@ -93,6 +127,22 @@ impl Listing {
         if !self.clocks.contains(history) {
             self.clocks.push(history.clone());
         }
+    }
+
+    /// What the backup would lack without the file at `path`. `None` if it cannot do without it.
+    #[must_use]
+    pub fn missing_without(&self, path: &str, cause: &Error) -> Option<Missing> {
+        let vgroup: u32 = path.strip_prefix("vnode/")?.split_once('/')?.0.parse().ok()?;
+        let database = self.databases.iter().find(|database| database.vgroups.contains(&vgroup))?;
+        Some(Missing { vgroup, database: database.name.clone(), reason: cause.to_string() })
+    }
+
+    /// Whether it has every vgroup of this database. A listing that names no databases has all.
+    #[must_use]
+    pub fn has_database(&self, name: &str) -> bool {
+        let existed =
+            self.databases.is_empty() || self.databases.iter().any(|database| database.name == name);
+        existed && self.missing.iter().all(|missing| missing.database != name)
     }
 
     /// The group with this id.

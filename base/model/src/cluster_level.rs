@@ -26,6 +26,9 @@ pub enum Feature {
     /// A pending `DROP DNODE` is cancelled.
     CancelDropDnode,
 
+    /// A backup's manifest names the vgroups that it lacks.
+    PartialBackups,
+
     /// A lost vgroup is replaced while its dnode stays.
     DropVgroup,
 
@@ -84,6 +87,8 @@ impl Feature {
             Self::NewerNames => (11, "a new function or rule node"),
 
             Self::CancelDropDnode => (11, "cancelling DROP DNODE"),
+
+            Self::PartialBackups => (11, "a backup without some vgroups"),
 
             Self::DropVgroup => (11, "DROP VGROUP"),
 

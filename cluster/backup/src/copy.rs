@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use model::backup::{File, Listing};
+use model::backup::{File, Listing, Missing};
 use model::{Code, Error, Result};
 use tokio::sync::mpsc;
 
@@ -56,20 +56,39 @@ struct Piece<'a> {
 }
 
 impl<'a> Transfer<'a> {
-    /// Copies `files`, which are entries of the listing with their indexes. The result is in the order of the pieces.
-    pub(crate) async fn copy(&self, files: Vec<(usize, &'a File)>) -> Result<Vec<Stored>> {
+    /// Copies `files`, which are entries of the listing with their indexes. Returns the objects in the order of the pieces,
+    /// and the vgroups with a file that the server could not read.
+    pub(crate) async fn copy(&self, files: Vec<(usize, &'a File)>) -> Result<(Vec<Stored>, Vec<Missing>)> {
         self.progress.start(files.iter().fold(0, |sum, (_, file)| sum.saturating_add(file.len)));
         let (sender, mut receiver) = mpsc::channel(1);
         let read = async move {
-            let reads = stream::iter(files).map(|(index, file)| self.read(index, file, &sender)).boxed();
-            reads.buffer_unordered(READERS).try_collect::<()>().await
+            let reads =
+                stream::iter(files).map(|(index, file)| self.read_or_skip(index, file, &sender)).boxed();
+            reads.buffer_unordered(READERS).try_collect::<Vec<_>>().await
         };
         let pieces = stream::poll_fn(|context| receiver.poll_recv(context));
         let writes = pieces.map(|piece| self.write(piece)).boxed();
         let write = writes.buffer_unordered(WRITERS).try_collect::<Vec<_>>();
-        let ((), mut stored) = futures::try_join!(read, write)?;
+        let (missing, mut stored) = futures::try_join!(read, write)?;
         stored.sort_unstable_by_key(|stored| (stored.file, stored.index));
-        Ok(stored)
+        let mut missing = Vec::from_iter(missing.into_iter().flatten());
+        missing.sort_by_key(|missing| missing.vgroup);
+        missing.dedup_by_key(|missing| missing.vgroup);
+        Ok((stored, missing))
+    }
+
+    async fn read_or_skip(
+        &self,
+        file: usize,
+        entry: &'a File,
+        pieces: &mpsc::Sender<Piece<'a>>,
+    ) -> Result<Option<Missing>> {
+        match self.read(file, entry, pieces).await {
+            Err(error) if matches!(error.code(), Code::Damaged | Code::Io) => {
+                self.source.listing().missing_without(&entry.path, &error).map(Some).ok_or(error)
+            }
+            read => read.map(|()| None),
+        }
     }
 
     async fn read(&self, file: usize, entry: &'a File, pieces: &mpsc::Sender<Piece<'a>>) -> Result<()> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
-use model::backup::Listing;
+use model::backup::{Listing, Missing, directory_of};
 use model::{Code, Error, Result};
 
 use crate::copy::{Source, Transfer};
@@ -41,7 +41,8 @@ impl Repository {
     /// Adds a backup, and creates the repository if the destination is missing or empty. `begin` takes the server's
     /// snapshot. It runs after the backup has got its number, so a higher number means a later snapshot.
     ///
-    /// A failure or a crash at any point leaves the earlier backups as they are.
+    /// A failure or a crash at any point leaves the earlier backups as they are. A backup that lacks vgroups is a success
+    /// here, so check [`Listing::missing`].
     ///
     /// # Errors
     /// [`Code::BackupDestination`] if the destination holds other files or the backups of another server,
@@ -138,18 +139,19 @@ impl Repository {
         let transfer =
             Transfer { repository: self, source, existing: &existing, number, run: random()?, progress };
         let mut written_bytes = 0;
-        for stored in transfer.copy(missing).await? {
+        let (copied, unreadable) = transfer.copy(missing).await?;
+        for stored in copied {
             written_bytes += if stored.is_new { stored.object.len } else { 0 };
             if let Some(objects) = objects.get_mut(stored.file) {
                 objects.push(stored.object);
             }
         }
         let id = BackupId { number, taken_ns: listing.taken_ns };
-        Ok(Created {
-            backup: Backup(Manifest { id, listing: listing.clone(), objects }),
-            written_bytes,
-            lock_error: None,
-        })
+        let mut manifest = Manifest { id, listing: listing.clone(), objects };
+        for missing in unreadable {
+            leave_out(&mut manifest, missing);
+        }
+        Ok(Created { backup: Backup(manifest), written_bytes, lock_error: None })
     }
 
     async fn commit(&self, manifest: &Manifest, lock: &dyn Lock) -> Result<()> {
@@ -184,6 +186,15 @@ impl Repository {
             .filter_map(|entry| Object::parse(&entry.name).filter(|o| entry.len == Some(o.len)))
             .collect())
     }
+}
+
+/// Removes a vgroup and all its files.
+fn leave_out(manifest: &mut Manifest, missing: Missing) {
+    let (listing, prefix) = (&mut manifest.listing, format!("{}/", directory_of(missing.vgroup)));
+    let files = std::mem::take(&mut listing.files).into_iter().zip(std::mem::take(&mut manifest.objects));
+    (listing.files, manifest.objects) = files.filter(|(file, _)| !file.path.starts_with(&prefix)).unzip();
+    listing.groups.retain(|group| group.id != missing.vgroup);
+    listing.missing.push(missing);
 }
 
 /// The objects of the files that need not be read again, by identity and length.

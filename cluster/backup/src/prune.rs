@@ -23,7 +23,8 @@ pub struct Pruned {
 }
 
 impl Repository {
-    /// Keeps the newest `keep` backups. Returns `None`, and removes nothing, while another process writes a backup.
+    /// Keeps the newest `keep` backups, and for what the newest one lacks, the last backup that has that vgroup and the last
+    /// that has its whole database. Returns `None`, and removes nothing, while another process writes a backup.
     /// Files that Tidemark did not write stay.
     ///
     /// # Errors
@@ -39,17 +40,35 @@ impl Repository {
     }
 
     async fn prune_locked(&self, keep: NonZeroUsize, lock: &dyn Lock) -> Result<Pruned> {
-        let mut old = self.ids().await?;
-        let mut used = BTreeSet::new();
-        for id in old.split_off(old.len().saturating_sub(keep.get())) {
+        let (mut old, mut used) = (Vec::new(), BTreeSet::new());
+        // What the newest backup lacks, until an older one has it.
+        let (mut vgroups, mut databases) = (BTreeSet::<u32>::new(), BTreeSet::<String>::new());
+        for (age, id) in self.ids().await?.into_iter().rev().enumerate() {
+            let lacking = vgroups.len() + databases.len();
+            if age >= keep.get() && lacking == 0 {
+                old.push(id);
+                continue;
+            }
             let backup = self.load(id).await.map_err(|error| match error.code() {
                 Code::BackupDamaged => {
                     error.hint("no backup was removed; delete this manifest to give up its backup")
                 }
                 _ => error,
             })?;
-            used.extend(backup.0.objects.into_iter().flatten());
+            let listing = backup.listing();
+            if age == 0 {
+                vgroups.extend(listing.missing.iter().map(|missing| missing.vgroup));
+                databases.extend(listing.missing.iter().map(|missing| missing.database.clone()));
+            }
+            vgroups.retain(|vgroup| listing.group(*vgroup).is_none());
+            databases.retain(|name| !listing.has_database(name));
+            if age < keep.get() || vgroups.len() + databases.len() < lacking {
+                used.extend(backup.0.objects.into_iter().flatten());
+            } else {
+                old.push(id);
+            }
         }
+        old.reverse();
 
         // No manifest may outlive its objects, even after a power loss.
         self.store.delete(old.iter().map(|id| id.path()).collect()).await?;

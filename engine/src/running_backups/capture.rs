@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
-use model::backup::{Group, Listing, MNODE_GROUP};
-use model::{Code, DatabaseInfo, Error, Result, VgroupId};
+use model::backup::{Database, Group, Listing, MNODE_GROUP, Missing};
+use model::{Code, DatabaseInfo, Error, Feature, Result, VgroupId};
 use routing::{Snapshot, Snapshots, keep_minutes};
 
 /// Each takes a few fsyncs, and delays the flushes of its vgroup meanwhile.
@@ -21,6 +21,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// A vgroup, and whether it is retired. A snapshot from before a split does not serve for the retired vgroup.
 type Key = (VgroupId, bool);
 type Taken = BTreeMap<Key, Arc<dyn Snapshot>>;
+/// The vgroups that are left out. `None` if the backup must be complete.
+type Failed = Option<BTreeMap<Key, Error>>;
 
 /// The snapshots of one backup.
 #[derive(Debug)]
@@ -31,8 +33,14 @@ pub(crate) struct Capture {
 }
 
 /// `taken_ns` is the time before the call.
-pub(crate) async fn capture(snapshots: &Arc<dyn Snapshots>, taken_ns: i64) -> Result<Capture> {
+pub(crate) async fn capture(
+    snapshots: &Arc<dyn Snapshots>,
+    taken_ns: i64,
+    allows_missing: bool,
+) -> Result<Capture> {
     let mut mnode = snapshots.take(MNODE_GROUP).await?;
+    let mut failed: Failed =
+        (allows_missing && mnode.level().has(Feature::PartialBackups)).then(BTreeMap::new);
     let first_ids = Vec::from_iter(mnode.contents().catalog.databases.iter().map(|database| database.id));
     // A database that appears later has no rows yet at `taken_ns`. It is left empty, so that DDL cannot delay the backup.
     let missing = |mnode: &Arc<dyn Snapshot>, taken: &Taken| {
@@ -45,11 +53,12 @@ pub(crate) async fn capture(snapshots: &Arc<dyn Snapshots>, taken_ns: i64) -> Re
     let mut taken = Taken::new();
     let mut keys = missing(&mnode, &taken);
     for _ in 0..ROUNDS_MAX {
-        let failure = take_vgroups(snapshots, keys, &mut taken).await.err();
+        let failure = take_vgroups(snapshots, keys, &mut taken, &mut failed).await.err();
         mnode = snapshots.take(MNODE_GROUP).await?;
         keys = missing(&mnode, &taken);
+        keys.retain(|key| failure_of(&failed, *key).is_none());
         match failure {
-            _ if keys.is_empty() => return Ok(assemble(mnode, &taken, taken_ns)),
+            _ if keys.is_empty() => return Ok(assemble(mnode, &taken, &failed, taken_ns)),
             // A vgroup that was dropped meanwhile is no longer among the keys.
             Some((key, error)) if keys.contains(&key) && !is_caused_by_ddl(&error) => {
                 return Err(error.about(format_args!("(cannot back up vgroup {})", key.0)));
@@ -66,11 +75,16 @@ fn keys_of(database: &DatabaseInfo) -> Vec<Key> {
     database.log_vgroups().into_iter().map(|vgroup| (vgroup, database.is_retired(vgroup))).collect()
 }
 
-/// Stops at the first failure.
+fn failure_of(failed: &Failed, key: Key) -> Option<&Error> {
+    failed.as_ref()?.get(&key)
+}
+
+/// Stops at the first failure that `failed` does not take.
 async fn take_vgroups(
     snapshots: &Arc<dyn Snapshots>,
     keys: Vec<Key>,
     taken: &mut Taken,
+    failed: &mut Failed,
 ) -> Result<(), (Key, Error)> {
     let snapshots = Arc::clone(snapshots);
     let take = move |key: Key| {
@@ -79,7 +93,13 @@ async fn take_vgroups(
     };
     let mut results = stream::iter(keys).map(take).buffer_unordered(CONCURRENT_SNAPSHOTS).boxed();
     while let Some((key, result)) = results.next().await {
-        taken.insert(key, result.map_err(|error| (key, error))?);
+        match (result, failed.as_mut()) {
+            (Ok(snapshot), _) => drop(taken.insert(key, snapshot)),
+            (Err(error), Some(failed)) if !is_caused_by_ddl(&error) && error.code() != Code::ShuttingDown => {
+                failed.insert(key, error);
+            }
+            (Err(error), _) => return Err((key, error)),
+        }
     }
     Ok(())
 }
@@ -88,12 +108,25 @@ fn is_caused_by_ddl(error: &Error) -> bool {
     matches!(error.code(), Code::InvalidVgroup | Code::DatabaseDropping | Code::Conflict)
 }
 
-fn assemble(mnode: Arc<dyn Snapshot>, taken: &Taken, taken_ns: i64) -> Capture {
+fn assemble(mnode: Arc<dyn Snapshot>, taken: &Taken, failed: &Failed, taken_ns: i64) -> Capture {
     let catalog = &mnode.contents().catalog;
     let mut groups = vec![Group { created_ns: catalog.origin_ns, ..mnode.contents().group.clone() }];
     let mut snapshots = vec![&mnode];
+    let (mut databases, mut missing) = (Vec::new(), Vec::new());
     for database in &catalog.databases {
+        if failed.is_some() {
+            let vgroups = database.log_vgroups().iter().map(|vgroup| vgroup.0).collect();
+            databases.push(Database { name: database.name.clone(), vgroups });
+        }
         for key @ (vgroup, is_retired) in keys_of(database) {
+            if let Some(error) = failure_of(failed, key) {
+                missing.push(Missing {
+                    vgroup: vgroup.0,
+                    database: database.name.clone(),
+                    reason: error.to_string(),
+                });
+                continue;
+            }
             let snapshot = taken.get(&key);
             let contents = snapshot.map(|snapshot| snapshot.contents());
             let empty = || Group { id: vgroup.0, checkpoint_ns: i64::MAX, ..Group::default() };
@@ -119,6 +152,8 @@ fn assemble(mnode: Arc<dyn Snapshot>, taken: &Taken, taken_ns: i64) -> Capture {
         clocks: Vec::new(),
         groups,
         files: snapshots.iter().flat_map(|snapshot| snapshot.contents().files.clone()).collect(),
+        databases,
+        missing,
     };
     for snapshot in &snapshots {
         listing.add_clock(&snapshot.contents().clock);

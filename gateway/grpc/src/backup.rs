@@ -25,8 +25,9 @@ impl backup_server::Backup for BackupService {
     async fn begin(&self, request: Request<BeginRequest>) -> Reply<Self::BeginStream> {
         refuse_if_stopping(&self.0)?;
         let (session, engine) = (session(&self.0, &request)?, Arc::clone(&self.0));
+        let allows_missing = request.get_ref().allows_missing;
         let begun = async move {
-            let backup = engine.begin_backup(&session).await?;
+            let backup = engine.begin_backup(&session, allows_missing).await?;
             let json = backup.listing().encode()?;
             let piece = |bytes: &[u8]| BeginResponse { listing: bytes.to_vec().into(), backup: 0 };
             let mut pieces = Vec::from_iter(json.chunks(LISTING_PIECE_BYTES).map(piece));

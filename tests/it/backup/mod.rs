@@ -4,6 +4,7 @@
 mod cluster;
 mod compressed;
 mod contents;
+mod partial;
 mod repository;
 mod restored;
 mod s3;

@@ -49,6 +49,21 @@ impl Backups {
         (server, report)
     }
 
+    /// Starts a server on a backup that lacks a vgroup, after checking that this takes a flag.
+    pub(super) fn restore_partial(&self) -> Server {
+        let mut server = Server::start();
+        server.kill();
+        std::fs::remove_dir_all(server.data_dir()).unwrap();
+        let refused = self.run_restore(&server.data_dir(), None);
+        let error = String::from_utf8_lossy(&refused.stderr);
+        assert!(!refused.status.success() && error.contains("--allow-partial"), "{error}");
+        let mut command = tidemark();
+        command.arg("restore").arg(self.0.path().join("backups")).arg("--data-dir").arg(server.data_dir());
+        succeeded(&command.arg("--allow-partial").output().unwrap());
+        server.start_again();
+        server
+    }
+
     /// The error of a restore that must fail and leave nothing behind.
     pub(super) fn refusal(&self, until: &str) -> String {
         let dir = self.0.path().join("refused");

@@ -9,6 +9,8 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("ClusterChange::FinalizeUpgrade", None),
     ("HostRequest::RaiseFormat", None),
     ("ClusterChange::KillTransaction", Some(Feature::CancelDropDnode)),
+    ("Listing::missing", Some(Feature::PartialBackups)),
+    ("Listing::databases", Some(Feature::PartialBackups)),
     ("ClusterChange::DropVgroup", Some(Feature::DropVgroup)),
     ("Call::Discard", Some(Feature::DropDamagedFile)),
     ("Call::InspectBucket", Some(Feature::DropDamagedFile)),

@@ -5,6 +5,7 @@ mod damage;
 mod incremental;
 mod interruption;
 mod local_files;
+mod partial;
 
 use std::collections::BTreeMap;
 use std::future::ready;

@@ -95,12 +95,16 @@ fn note_on_steps(disk: &Arc<dyn Disk>, source: &RestoreSource) -> Result<Option<
     }))
 }
 
-/// The vgroups in the restored catalog. Fails unless the plan has all of them.
+/// The vgroups in the restored catalog. Fails unless the plan has all of them, or knows them to be missing.
 fn vgroups(state: &MnodeState, plan: &RestorePlan) -> Result<Vec<(VgroupId, Arc<DatabaseInfo>)>> {
     let mut vgroups = Vec::new();
     for database in state.catalog().databases().map(|database| &database.info) {
         let name = &database.name;
         for vgroup in database.log_vgroups() {
+            // Without a directory it is offline. An empty one would give wrong answers, and streams would delete their results.
+            if plan.missing.iter().any(|missing| missing.vgroup == vgroup.0) {
+                continue;
+            }
             let Some(group) = plan.groups.get(&vgroup.0) else {
                 if plan.until_ns.is_none() {
                     return Err(Error::with(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
-use model::backup::{Listing, MNODE_GROUP, directory_of};
+use model::backup::{Listing, MNODE_GROUP, Missing, directory_of};
 use model::{ClockHistory, Code, Error, Result, Version};
 use raft::Until;
 use routing::DATA_FORMAT;
@@ -25,6 +25,8 @@ pub struct RestorePlan {
     pub files: Vec<PlannedFile>,
     /// The time that is restored, in nanoseconds since the epoch.
     pub time_ns: i64,
+    /// The vgroups that the backup of that time lacks. They are offline in the restored server.
+    pub missing: Vec<Missing>,
     pub(super) until_ns: Option<i64>,
     /// Every group that may have existed at that time. The restored metadata decides.
     pub(super) groups: BTreeMap<u32, PlannedGroup>,
@@ -68,6 +70,7 @@ pub fn plan_restore(listings: &[Listing], until_ns: Option<i64>) -> Result<Resto
     let mut plan = RestorePlan {
         files: Vec::new(),
         time_ns,
+        missing: Vec::new(),
         until_ns,
         groups: BTreeMap::new(),
         covered,
@@ -81,6 +84,9 @@ pub fn plan_restore(listings: &[Listing], until_ns: Option<i64>) -> Result<Resto
     if !chains.contains_key(&MNODE_GROUP) {
         return Err(Error::with(Code::Damaged, "the backup has no metadata"));
     }
+    let last = until_ns.map_or(Some(newest), |time_ns| listings.get(backup_of(listings, time_ns)));
+    let missing = last.into_iter().flat_map(|listing| &listing.missing);
+    plan.missing = missing.filter(|missing| !chains.contains_key(&missing.vgroup)).cloned().collect();
     for (id, chain) in chains {
         plan.add(listings, id, &chain)?;
     }
@@ -91,10 +97,14 @@ fn whole(backup: usize) -> Chain {
     Chain { checkpoint: Some(backup), logs: vec![backup] }
 }
 
+/// The backup that a time belongs to. Not the first one with a later time, which a clock that was ahead may have given to it.
+fn backup_of(listings: &[Listing], time_ns: i64) -> usize {
+    listings.iter().rposition(|listing| listing.taken_ns < time_ns).map_or(0, |before| before + 1)
+}
+
 fn chains_at(listings: &[Listing], plan: &RestorePlan) -> Result<BTreeMap<u32, Chain>> {
     let time_ns = plan.time_ns;
-    // Not the first backup with a later time, which a clock that was ahead may have given to it.
-    let last = listings.iter().rposition(|listing| listing.taken_ns < time_ns).map_or(0, |before| before + 1);
+    let last = backup_of(listings, time_ns);
     let refusal = clocks::refusal(listings.get(last..).unwrap_or_default(), time_ns);
     let listings = listings.get(..=last).unwrap_or_default();
     let Some((listing, earlier)) = listings.split_last() else {

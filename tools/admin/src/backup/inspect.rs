@@ -14,12 +14,13 @@ use tool_common::{output_failed, print_error};
 
 use super::progress::Progress;
 
-const COLUMNS: [(&str, DataType); 5] = [
+const COLUMNS: [(&str, DataType); 6] = [
     ("id", DataType::Varchar(48)),
     ("time", DataType::Timestamp),
     ("files", DataType::UBigInt),
     ("bytes", DataType::UBigInt),
     ("release", DataType::Varchar(32)),
+    ("missing", DataType::Varchar(u16::MAX)),
 ];
 
 /// Prints the backups whose manifests are intact, and an error for each other one.
@@ -51,12 +52,14 @@ pub(super) async fn list(repository: &Repository, format: Format) -> Result<Exit
 
 fn row(backup: &Backup) -> Result<RecordBatch> {
     let listing = backup.listing();
-    let values: [ArrayRef; 5] = [
+    let missing = Vec::from_iter(listing.missing.iter().map(ToString::to_string)).join(", ");
+    let values: [ArrayRef; 6] = [
         Arc::new(StringArray::from(vec![backup.id().to_string()])),
         Arc::new(TimestampNanosecondArray::from(vec![listing.taken_ns])),
         Arc::new(UInt64Array::from(vec![listing.files.len() as u64])),
         Arc::new(UInt64Array::from(vec![backup.bytes()])),
         Arc::new(StringArray::from(vec![listing.release.as_str()])),
+        Arc::new(StringArray::from(vec![missing])),
     ];
     RecordBatch::try_from_iter(COLUMNS.iter().map(|(name, _)| name).zip(values)).map_err(Error::internal)
 }

@@ -21,6 +21,9 @@ pub struct RestoreArgs {
     /// Id or number of the backup to restore [default: the newest]
     #[arg(long, value_name = "ID")]
     pub(super) backup: Option<String>,
+    /// Restore a backup that lacks vgroups; they are offline afterwards
+    #[arg(long)]
+    pub(super) allow_partial: bool,
     #[command(flatten)]
     pub(super) destination: DestinationArgs,
 }

@@ -32,6 +32,12 @@ async fn restore(args: &RestoreArgs) -> Result<()> {
     let backups = load(&repository, args).await?;
     let listings: Vec<_> = backups.iter().map(|backup| backup.listing().clone()).collect();
     let plan = plan_restore(&listings, args.until)?;
+    if !plan.missing.is_empty() && !args.allow_partial {
+        let missing = Vec::from_iter(plan.missing.iter().map(ToString::to_string)).join(", ");
+        return Err(Error::text(Code::BackupDamaged, format!("the backup lacks {missing}")).hint(
+            "restore the rest with --allow-partial, or find a complete backup with `tidemark backup --list` and pass it to --backup",
+        ));
+    }
     let files = plan.files.iter().map(|planned| {
         let backup =
             backups.get(planned.backup).ok_or_else(|| Error::internal("the plan names an unknown backup"))?;
@@ -51,6 +57,12 @@ async fn restore(args: &RestoreArgs) -> Result<()> {
         time_text(plan.time_ns),
         args.data_dir.display(),
     ))?;
+    for missing in &plan.missing {
+        let vgroup = missing.vgroup;
+        note(&format!(
+            "warning: the backup lacks {missing}, which is offline until DROP VGROUP {vgroup} UNSAFE gives it up"
+        ));
+    }
     report.notes.iter().try_for_each(|line| print_line(line))
 }
 
