@@ -112,7 +112,10 @@ impl Catalog {
     }
 
     /// [`Self::database_of`] for a vgroup that a statement names.
-    pub(crate) fn vgroup_database(&self, vgroup: VgroupId) -> Result<&Arc<Database>> {
+    ///
+    /// # Errors
+    /// [`Code::VgroupNotExist`].
+    pub fn vgroup_database(&self, vgroup: VgroupId) -> Result<&Arc<Database>> {
         self.database_of(vgroup).ok_or_else(|| {
             Error::with(Code::VgroupNotExist, format_args!("vgroup={vgroup}"))
                 .hint("SHOW VGROUPS lists the vgroups of a database")

@@ -157,7 +157,7 @@ pub const CASES: &[Case] = &[
             PRIVILEGE,
             PRIVILEGE,
             PRIVILEGE,
-            model::Code::InvalidVgroup.number(),
+            model::Code::VgroupNotExist.number(),
         ],
     ),
     case(
@@ -169,7 +169,7 @@ pub const CASES: &[Case] = &[
             PRIVILEGE,
             PRIVILEGE,
             PRIVILEGE,
-            model::Code::InvalidVgroup.number(),
+            model::Code::VgroupNotExist.number(),
         ],
     ),
     case("KILL TRANSACTION 99", [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, 0x0100]),

@@ -89,7 +89,10 @@ impl Store {
             if discard.deletes_ranges {
                 self.delete(version, discard.owner, DeleteScope::All, *time);
             } else {
+                // The first resumes loads that the damage has stopped. The second is needed because a value that the
+                // file had overwritten with NULL can be the last one again.
                 self.last.delete(discard.owner, &DeleteScope::All, *time);
+                self.last.drop_owner(discard.owner);
             }
         }
         let is_covered = |meta: &FileMeta| {

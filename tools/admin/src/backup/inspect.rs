@@ -10,22 +10,21 @@ use client::Column;
 use model::{Code, DataType, Error, Precision, Result, Zone};
 use tool_common::output::{Format, Printer};
 use tool_common::print::print_line;
-use tool_common::{output_failed, print_error};
+use tool_common::{note, output_failed, print_error};
 
 use super::progress::Progress;
 
-const COLUMNS: [(&str, DataType); 6] = [
+const COLUMNS: [(&str, DataType); 5] = [
     ("id", DataType::Varchar(48)),
     ("time", DataType::Timestamp),
     ("files", DataType::UBigInt),
     ("bytes", DataType::UBigInt),
     ("release", DataType::Varchar(32)),
-    ("missing", DataType::Varchar(u16::MAX)),
 ];
 
 /// Prints the backups whose manifests are intact, and an error for each other one.
 pub(super) async fn list(repository: &Repository, format: Format) -> Result<ExitCode> {
-    let mut damage = Vec::new();
+    let (mut damage, mut warnings) = (Vec::new(), Vec::new());
     let ids = match repository.ids().await {
         Err(error) if error.code() == Code::BackupDamaged => {
             damage.push(error);
@@ -42,24 +41,27 @@ pub(super) async fn list(repository: &Repository, format: Format) -> Result<Exit
     printer.begin(&columns).map_err(output_failed)?;
     for id in ids {
         match repository.load(id).await {
-            Ok(backup) => printer.rows(&columns, &row(&backup)?).map_err(output_failed)?,
+            Ok(backup) => {
+                printer.rows(&columns, &row(&backup)?).map_err(output_failed)?;
+                let missing = backup.listing().missing.iter();
+                warnings.extend(missing.map(|missing| format!("warning: backup {id} lacks {missing}")));
+            }
             Err(error) => damage.push(error),
         }
     }
     printer.end().and_then(|()| printer.out().flush()).map_err(output_failed)?;
+    warnings.iter().for_each(|warning| note(warning));
     Ok(report(&damage))
 }
 
 fn row(backup: &Backup) -> Result<RecordBatch> {
     let listing = backup.listing();
-    let missing = Vec::from_iter(listing.missing.iter().map(ToString::to_string)).join(", ");
-    let values: [ArrayRef; 6] = [
+    let values: [ArrayRef; 5] = [
         Arc::new(StringArray::from(vec![backup.id().to_string()])),
         Arc::new(TimestampNanosecondArray::from(vec![listing.taken_ns])),
         Arc::new(UInt64Array::from(vec![listing.files.len() as u64])),
         Arc::new(UInt64Array::from(vec![backup.bytes()])),
         Arc::new(StringArray::from(vec![listing.release.as_str()])),
-        Arc::new(StringArray::from(vec![missing])),
     ];
     RecordBatch::try_from_iter(COLUMNS.iter().map(|(name, _)| name).zip(values)).map_err(Error::internal)
 }
