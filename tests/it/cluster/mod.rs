@@ -12,6 +12,7 @@ mod consumers;
 mod damage;
 mod deletes;
 mod demo;
+mod discard;
 mod failover;
 mod finalize;
 mod forwarding;
