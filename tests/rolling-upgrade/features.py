@@ -4,6 +4,7 @@ It prepares the upgraded cluster and yields the statement, which must be refused
 `yield` runs once the statement has succeeded. It checks the effect, and leaves the cluster healthy.
 """
 
+import shutil
 import subprocess
 from collections.abc import Callable
 from contextlib import contextmanager
@@ -36,6 +37,52 @@ def alter_unread_period(cluster):
     assert_unread_period(cluster, "plant", 0)
     yield "ALTER DATABASE plant WAL_UNREAD_PERIOD 86400"
     assert_unread_period(cluster, "plant", 86400)
+
+
+def flushed_vgroup(cluster, database):
+    """Creates a database with one row in a file. Returns its vgroup and the node that holds it."""
+    cluster.sql(f"CREATE DATABASE {database} VGROUPS 1")
+    cluster.sql(f"CREATE TABLE {database}.t (ts TIMESTAMP, v INT)")
+    cluster.sql(f"INSERT INTO {database}.t VALUES (now, 1)")
+    cluster.sql(f"FLUSH DATABASE {database}")
+    [vgroup] = cluster.sql(f"SHOW {database}.VGROUPS")
+    return vgroup["vgroup_id"], cluster.by_id(vgroup["v1_dnode"])
+
+
+@feature
+def drop_vgroup(cluster):
+    vgroup, node = flushed_vgroup(cluster, "lost")
+    node.stop()
+    shutil.rmtree(node.data / f"vnode/{vgroup}")
+    node.start()
+    cluster.mnode_leader()
+    yield f"DROP VGROUP {vgroup} UNSAFE"
+
+    assert cluster.sql("SHOW lost.TABLES") == []
+    cluster.sql("DROP DATABASE lost")
+
+
+@feature
+def partial_backup_and_drop_damaged_file(cluster):
+    vgroup, node = flushed_vgroup(cluster, "rotten")
+    [file] = node.data.glob(f"vnode/{vgroup}/data/*.parquet")
+    intact = file.read_bytes()
+    file.write_bytes(intact[:10] + bytes([intact[10] ^ 1]) + intact[11:])
+
+    def manifests():
+        destination = cluster.directory / "partial-backup"
+        command = [NEW.binary, "backup", destination, "--host", node.grpc]
+        assert subprocess.run(command, env=ENVIRONMENT, check=False).returncode == 1
+        return len(list(destination.glob("manifests/*.json")))
+
+    assert manifests() == 0
+    statement = f"DROP DAMAGED FILE '{file.name}' ON VGROUP {vgroup}"
+    yield f"{statement} DRY RUN"
+
+    assert manifests() == 1
+    assert [row["table_name"] for row in cluster.sql(statement)] == ["t"]
+    assert cluster.sql("SELECT v FROM rotten.t") == []
+    cluster.sql("DROP DATABASE rotten")
 
 
 @feature
