@@ -67,7 +67,7 @@ pub use state::{GENERATED_AHEAD_MAX_NS, KeepVersion};
 pub use status::{GroupOffsets, RowOffset, SnapshotOffsets, VnodeCounts, VnodePositions};
 pub use store::{DamagedFile, VnodeMemory};
 pub use verify::{FileReport, check_recoverable, has_released_rows, verify_files};
-pub use vnode::{Backlog, BacklogRequest, PendingWrite, Vnode};
+pub use vnode::{Backlog, BacklogRequest, BucketCopy, BucketRepair, BucketRequest, PendingWrite, Vnode};
 
 #[cfg(test)]
 mod tests;

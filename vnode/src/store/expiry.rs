@@ -22,6 +22,8 @@ impl Store {
         self.advance_version(version);
         self.remove_files_before(first_kept);
         let mut owners = self.owners_with_rows_before(first_kept);
+        // The copy for a repair may hold rows of the files that were just removed.
+        owners.extend(self.repairing.map(|(owner, _)| owner));
         // The tombstones of a replayed record may already be in the manifest.
         for known in self.deletions.tombstones.iter().filter(|known| known.version == version) {
             owners.remove(&known.owner);

@@ -80,7 +80,7 @@ impl Store {
             self.files.iter().filter(|file| file.meta.last_version <= checkpoint).cloned().collect();
         let mut deletions =
             Deletions { tombstones: durable.tombstones, dropped: durable.dropped, ..Deletions::default() };
-        deletions.prune(checkpoint, held.iter().map(|file| &file.meta));
+        deletions.prune(self.prunable_through(checkpoint), held.iter().map(|file| &file.meta));
         Manifest {
             files: held.iter().map(|file| file.meta.clone()).collect(),
             tombstones: deletions.tombstones,

@@ -9,7 +9,7 @@
 //!
 //! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
-//! 1. `maintenance`, `discard`, `expiry`, `integrity`: the methods of [`Store`] for background jobs, for KEEP, and for damaged files.
+//! 1. `repair`, `maintenance`, `discard`, `expiry`, `integrity`: the methods of [`Store`] for background jobs, for KEEP, and for damaged files.
 //! 2. `memory`: the budget, page cache and scheduler that all vnodes share.
 //! 3. `compaction`: picking, scheduling and merging files.
 //! 4. `flush`: writing merged rows to files.
@@ -36,6 +36,7 @@ mod maintenance;
 mod manifest;
 mod memory;
 mod memtable;
+mod repair;
 mod rows;
 mod scan;
 #[cfg(test)]
@@ -108,6 +109,8 @@ pub struct Store {
     /// Files that new scans ignore but the durable manifest still lists.
     obsolete: Vec<Arc<DataFile>>,
     deletions: Arc<Deletions>,
+    /// The owner whose bucket is being repaired, and the version after which no deletion is pruned meanwhile.
+    repairing: Option<(TableUid, Version)>,
     last: LastCache,
     /// BUFFER.
     buffer_bytes: usize,
@@ -177,6 +180,7 @@ impl Store {
             files: Arc::new(files),
             obsolete: Vec::new(),
             deletions: Arc::new(deletions),
+            repairing: None,
             next_generation: manifest.next_generation + 1,
             next_seq: 0,
             last_version,
@@ -409,8 +413,13 @@ impl Store {
     }
 
     fn prune_deletions(&mut self) {
-        let since = self.frozen.first().unwrap_or(&self.active).since;
+        let since = self.prunable_through(self.frozen.first().unwrap_or(&self.active).since);
         Arc::make_mut(&mut self.deletions).prune(since, self.files.iter().map(|file| &file.meta));
+    }
+
+    /// Lowers `version` to the start of a running repair, whose copy the later deletions may affect.
+    fn prunable_through(&self, version: Version) -> Version {
+        self.repairing.map_or(version, |(_, began)| began.min(version))
     }
 
     fn write_options(&self, compression_level: i32) -> WriteOptions {

@@ -28,6 +28,7 @@ mod optimizer;
 mod orders;
 mod power_loss;
 mod reading;
+mod repair;
 mod replicated;
 mod resends;
 mod resent_changes;

@@ -6,6 +6,7 @@ mod check;
 mod discard;
 mod numbered;
 mod orders;
+mod repair;
 mod replication;
 mod row_offsets;
 mod scrub;
@@ -15,6 +16,7 @@ mod streams;
 mod type_checks;
 
 pub use backlogs::{Backlog, BacklogRequest};
+pub use repair::{BucketCopy, BucketRepair, BucketRequest};
 
 use std::borrow::Borrow;
 use std::fmt;

@@ -6,7 +6,7 @@ mod progress;
 mod scheduler;
 
 pub use job::{CompactionJob, CompactionOutcome};
-pub(crate) use picker::Picker;
 pub use picker::{BucketKey, CompactionScope};
+pub(crate) use picker::{Pick, Picker};
 pub use progress::{CompactionProgress, CompactionSize};
 pub(crate) use scheduler::{CompactionPermit, CompactionScheduler};
