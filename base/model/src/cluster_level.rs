@@ -65,6 +65,9 @@ pub enum Feature {
     /// A vnode's checkpoint has the last message of each topic before the ends of its WAL segments.
     TopicTails,
 
+    /// A replica asks another one for a time bucket, or to verify its files.
+    BucketRepair,
+
     /// Old WAL segments are compressed.
     CompressedWal,
 
@@ -113,6 +116,8 @@ impl Feature {
             Self::SharedKafkaNames => (11, "a Kafka mapping with a topic's name"),
 
             Self::TopicTails => (11, "remembering the last deleted message of a topic"),
+
+            Self::BucketRepair => (11, "repairing a time bucket from another replica"),
 
             Self::CompressedWal => (11, "compressing WAL segments"),
 

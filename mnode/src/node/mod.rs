@@ -37,7 +37,7 @@ mod tests;
 mod type_guards;
 mod users;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -148,6 +148,8 @@ struct Inner {
     joins: tokio::sync::RwLock<()>,
     /// Checks of consumers made so far.
     checks: AtomicU64,
+    /// Why this node's last attempt at a move failed, by the move's id.
+    move_failures: Mutex<BTreeMap<u64, String>>,
     stale_databases: Mutex<BTreeSet<DatabaseId>>,
     registry: Mutex<Option<Arc<TermRegistry>>>,
     stop: watch::Sender<bool>,
@@ -216,6 +218,7 @@ impl Mnode {
                 registering: tokio::sync::Mutex::default(),
                 joins: tokio::sync::RwLock::default(),
                 checks: AtomicU64::new(0),
+                move_failures: Mutex::default(),
                 stale_databases: Mutex::default(),
                 registry: Mutex::default(),
                 stop: watch::Sender::new(false),

@@ -29,6 +29,7 @@ mod protocols;
 mod queries;
 mod quiet;
 mod recover;
+mod repair;
 mod sdk;
 mod workload;
 

@@ -17,6 +17,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("OffsetRecord::Discard", Some(Feature::DropDamagedFile)),
     ("DatabaseChange::WalUnreadPeriodS", Some(Feature::UnreadPeriod)),
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
+    ("HostRequest::Verify", Some(Feature::BucketRepair)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("LeaderService::KafkaGroups", Some(Feature::KafkaGroupForwarding)),
     ("MetadataChange::CreateDatabaseWithUnreadPeriod", Some(Feature::UnreadPeriod)),

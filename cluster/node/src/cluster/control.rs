@@ -17,6 +17,7 @@ use wal::Watermark;
 
 use super::host::{Host, HostRequest};
 use super::mnode::ClusterMnode;
+use super::verification::{Verdict, require_whole, to_verify};
 use super::wire::{PeerHandler, Service, decode, encode};
 use crate::local::control::{group_keys, idle_groups, owner_change, stable_order, topic_order};
 
@@ -57,6 +58,8 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
         Order::Ready => encode(&vnodes.ready(vgroup).await?),
         Order::TransferLeader(to) => encode(&vnodes.transfer_leader(vgroup, *to).await?),
         Order::SetReplicas(target) => {
+            // Before the vgroup is locked, because a repair needs that lock.
+            verify_move(host, vgroup, target).await?;
             let catch_up = async {
                 ClusterMnode::new(Arc::clone(peers), peers.mnode.clone()).read_barrier().await?;
                 Ok(vnodes.lock(vgroup).await)
@@ -69,7 +72,9 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
                     .is_some_and(|placement| placement.target.as_ref() == Some(target))
             };
             let _changing = confirm_move(vgroup, serving_term, catch_up, is_planned).await?;
-            encode(&vnodes.set_replicas(vgroup, target).await?)
+            vnodes.set_replicas(vgroup, target).await?;
+            host.verifications.forget(vgroup);
+            encode(&())
         }
         Order::Seal => encode(&vnodes.get(vgroup)?.seal().await?),
         Order::IsDrained => encode(&vnodes.is_drained(vgroup).await?),
@@ -79,6 +84,38 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
         Order::EmptyGroups(groups) => encode(&vnodes.get(vgroup)?.empty_groups(groups).await?),
         Order::ForgetGroups(groups) => encode(&vnodes.get(vgroup)?.forget_groups(groups, issued_at).await?),
     }
+}
+
+/// Fails until the replicas that stay are known to be whole, because those that leave may hold the only good copy.
+async fn verify_move(host: &Host, vgroup: VgroupId, target: &[DnodeId]) -> Result<()> {
+    let Host { peers, vnodes, .. } = host;
+    vnodes.get(vgroup)?.serving_term()?;
+    // The caller's metadata has been awaited, so it has the move unless that has ended.
+    let metadata = peers.metadata();
+    let placement = metadata.placement(vgroup);
+    let Some(placement) = placement.filter(|placement| placement.target.as_deref() == Some(target)) else {
+        return Err(Error::text(Code::Conflict, format!("the move was replaced: vgroup={vgroup}")));
+    };
+    let is_online = |dnode: DnodeId| dnode == peers.id() || peers.network.is_reachable(dnode);
+    let dnodes = to_verify(peers.id(), &placement.replicas, target, is_online);
+    require_whole(&host.verdicts(vgroup, &dnodes, target).await?)
+}
+
+/// Fails unless each child is whole on one of the replicas that have `forked`.
+async fn verify_children(host: &Host, children: [VgroupId; 2], forked: &[DnodeId]) -> Result<()> {
+    for child in children {
+        loop {
+            // Each round waits for the running scrubs.
+            let verdicts = host.verdicts(child, forked, forked).await?;
+            if verdicts.iter().all(|(_, verdict)| *verdict != Verdict::Running) {
+                if verdicts.iter().all(|(_, verdict)| *verdict != Verdict::Whole) {
+                    require_whole(&verdicts)?;
+                }
+                break;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// A late order from a deposed mnode leader could move the voters to a node that deletes its replica. The check needs current
@@ -139,10 +176,12 @@ impl ClusterControl {
         decode(&peers.on_leader(vgroup.0, attempt).await??)
     }
 
-    /// Succeeds if a majority does. The others download their replicas later.
-    async fn ask_replicas(&self, replicas: &[DnodeId], request: HostRequest) -> Result<()> {
+    /// Succeeds if a majority does, and returns those nodes. The others download their replicas later.
+    async fn ask_replicas(&self, replicas: &[DnodeId], request: HostRequest) -> Result<Vec<DnodeId>> {
         let host = self.host()?;
         let replies = join_all(replicas.iter().map(|dnode| host.ask(*dnode, request.clone()))).await;
+        let succeeded = replicas.iter().zip(&replies).filter(|(_, reply)| reply.is_ok());
+        let succeeded = Vec::from_iter(succeeded.map(|(dnode, _)| *dnode));
         let errors = Vec::from_iter(replies.into_iter().filter_map(Result::err));
         let has_majority = errors.len() * 2 < replicas.len();
         match errors.into_iter().next() {
@@ -150,7 +189,7 @@ impl ClusterControl {
                 Err(Error::with(Code::DnodeOffline, error.message()))
             }
             Some(error) if !has_majority => Err(error),
-            _ => Ok(()),
+            _ => Ok(succeeded),
         }
     }
 }
@@ -201,7 +240,7 @@ impl VnodeControl for ClusterControl {
     ) -> Result<()> {
         let request =
             HostRequest::Create { database: Arc::clone(database), vgroup, voters: replicas.to_vec() };
-        self.ask_replicas(replicas, request).await
+        self.ask_replicas(replicas, request).await.map(drop)
     }
 
     /// Each node takes the options from its own copy of the metadata.
@@ -223,7 +262,13 @@ impl VnodeControl for ClusterControl {
     ) -> Result<()> {
         let sealed_at: Version = self.order(parent, Order::Seal).await?;
         let (database, voters) = (Arc::clone(database_after), replicas.to_vec());
-        self.ask_replicas(replicas, HostRequest::Fork { database, parent, sealed_at, children, voters }).await
+        let fork = HostRequest::Fork { database, parent, sealed_at, children, voters };
+        let forked = self.ask_replicas(replicas, fork).await?;
+        // A fork keeps the parent's files. A replica that has not forked deletes them, and may hold the only good copy.
+        if forked.len() < replicas.len() {
+            verify_children(self.host()?, children, &forked).await?;
+        }
+        Ok(())
     }
 
     async fn is_drained(&self, vgroup: VgroupId) -> Result<bool> {

@@ -1,4 +1,4 @@
-//! Requests to one particular node: create or fork a replica, report, and send a snapshot.
+//! Requests to one particular node: create, fork or verify a replica, report, and send a snapshot or a time bucket.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -9,17 +9,19 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::BoxStream;
 use mnode::VnodeControl as _;
-use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Release, Result, Version, VgroupId};
+use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Feature, Release, Result, Version, VgroupId};
 use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
+use vnode::BucketRequest;
 
 use super::connection::Lane;
 use super::freshness::check_ready;
 use super::peers::{LEADER_TIMEOUT, Peers};
 use super::route::Route;
 use super::snapshot::{self, SnapshotRequest};
+use super::verification::{Verdict, Verifications};
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
 use crate::local::disk_watch::check_disk;
 use crate::local::report::Reporter;
@@ -52,6 +54,8 @@ pub(super) enum HostRequest {
     WalHold(VgroupId),
     /// With the number of a level that the callee has announced.
     RaiseFormat(u32),
+    /// With the replicas after the change that asks. Needs [`Feature::BucketRepair`].
+    Verify(VgroupId, Vec<DnodeId>),
 }
 
 /// The node that hosts replicas.
@@ -60,6 +64,7 @@ pub(super) struct Host {
     pub peers: Arc<Peers>,
     pub vnodes: Arc<Vnodes>,
     pub reporter: Arc<Reporter>,
+    pub verifications: Arc<Verifications>,
     exports: Arc<Semaphore>,
     /// Whether every replica on disk has been tried since the start.
     pub opened: watch::Receiver<bool>,
@@ -76,6 +81,7 @@ impl Host {
             peers,
             vnodes,
             reporter: Arc::new(reporter),
+            verifications: Arc::default(),
             exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
             opened,
         }
@@ -102,6 +108,68 @@ impl Host {
         self.reporter.report(self.peers.mnode.get().ok().as_ref())
     }
 
+    /// Verifies the replicas on `dnodes` for the change to `target`. Ask again while one is running.
+    pub async fn verdicts(
+        &self,
+        vgroup: VgroupId,
+        dnodes: &[DnodeId],
+        target: &[DnodeId],
+    ) -> Result<Vec<(DnodeId, Verdict)>> {
+        let ask = |dnode: DnodeId| async move {
+            // Another code could make the caller look for another leader.
+            let failed = |error: Error| {
+                let text = format!("cannot verify the replica on dnode {dnode}: {}", error.message());
+                Error::text(Code::Conflict, text)
+            };
+            self.verdict(vgroup, dnode, target).await.map(|verdict| (dnode, verdict)).map_err(failed)
+        };
+        join_all(Vec::from_iter(dnodes.iter().copied().map(ask))).await.into_iter().collect()
+    }
+
+    async fn verdict(&self, vgroup: VgroupId, dnode: DnodeId, target: &[DnodeId]) -> Result<Verdict> {
+        if dnode == self.peers.id() {
+            return self.own_verdict(vgroup, target).await;
+        }
+        if self.peers.metadata().level().has(Feature::BucketRepair) {
+            return decode(&self.ask_now(dnode, HostRequest::Verify(vgroup, target.to_vec())).await?);
+        }
+        // The previous release only reports the damage that it knows of.
+        let report: DnodeReport = decode(&self.ask_now(dnode, HostRequest::Report).await?)?;
+        let replica = report.replicas.into_iter().find(|replica| replica.group == vgroup.0);
+        let note = replica.ok_or_else(|| Error::not_leader(vgroup.0, None))?.note;
+        Ok(if note.is_empty() { Verdict::Whole } else { Verdict::Damaged(note) })
+    }
+
+    async fn own_verdict(&self, vgroup: VgroupId, target: &[DnodeId]) -> Result<Verdict> {
+        let Ok(vnode) = self.vnodes.get(vgroup) else {
+            return Ok(Verdict::Damaged("the replica is not open".to_owned()));
+        };
+        let has_scrubbed = self.verifications.has_scrubbed(&vnode, target).await?;
+        Ok(match self.reporter.vnode_damage(&vnode) {
+            Some(damage) => Verdict::Damaged(damage.message().to_owned()),
+            None if has_scrubbed => Verdict::Whole,
+            None => Verdict::Running,
+        })
+    }
+
+    /// The messages for [`snapshot::download_bucket`].
+    async fn send_bucket(
+        &self,
+        vgroup: VgroupId,
+        request: BucketRequest,
+    ) -> Result<BoxStream<'static, Result<Bytes>>> {
+        let permit = Arc::clone(&self.exports).acquire_owned().await.map_err(Error::internal)?;
+        let (vnode, export) = (self.vnodes.get(vgroup)?, self.vnodes.scratch()?);
+        // Spawned, so that the directory is not removed while it is written.
+        let exporting = tokio::spawn(async move {
+            let copy = vnode.export_bucket(request, export.path()).await;
+            copy.map(|copy| (copy, export, permit))
+        });
+        let (copy, export, permit) = exporting.await.map_err(raft::of_join)??;
+        let files = snapshot::send(Arc::clone(self.vnodes.disk()), export);
+        Ok(futures::stream::iter([encode(&copy)]).chain(files).inspect(move |_| _ = &permit).boxed())
+    }
+
     async fn serve(&self, request: HostRequest) -> Result<Bytes> {
         let host = self.clone();
         // Spawned, because a replica must not be left half open when the caller goes away.
@@ -111,6 +179,9 @@ impl Host {
                 HostRequest::Load => return encode(&host.reporter.load().await?),
                 HostRequest::ConfirmClock => return encode(&host.reporter.clock().end_grace()),
                 HostRequest::WalHold(vgroup) => return encode(&host.vnodes.get(vgroup)?.wal_hold().await?),
+                HostRequest::Verify(vgroup, target) => {
+                    return encode(&host.own_verdict(vgroup, &target).await?);
+                }
                 HostRequest::RaiseFormat(number) => {
                     let level = ClusterLevel::from_number(number)
                         .ok_or_else(|| malformed(format_args!("level={number}")))?;
@@ -185,6 +256,9 @@ impl PeerHandler for Host {
         mut requests: BoxStream<'static, Result<Bytes>>,
     ) -> Result<BoxStream<'static, Result<Bytes>>> {
         let request = requests.next().await.ok_or_else(|| malformed("no snapshot request"))??;
+        if let Ok((snapshot, bucket)) = decode::<(SnapshotRequest, BucketRequest)>(&request) {
+            return self.send_bucket(VgroupId(snapshot.group), bucket).await;
+        }
         let SnapshotRequest { group, lost_state } = decode(&request)?;
         let permit = Arc::clone(&self.exports).acquire_owned().await.map_err(Error::internal)?;
         let (host, export) = (self.clone(), self.vnodes.scratch()?);

@@ -3,16 +3,17 @@
 //! Each module imports only those listed after it:
 //!
 //! 1. `node`: starts and stops the rest.
-//! 2. `reconcile`, `follow`, `registrar`: keep the replicas, the metadata and the registration of this node up to date.
+//! 2. `reconcile`, `bucket_repair`, `follow`, `registrar`: keep the replicas, the metadata and the registration of this node up to date.
 //! 3. `options`, `join`, `backup`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`: the peer services and their clients.
 //! 4. `server`, `discovery`, `snapshot`, `freshness`, `cut_off`, `peers`: the gRPC services, directory transfer, the age
 //!    of the metadata, and calls that find leaders.
 //! 5. `relay`, `prober`: route around broken links.
 //! 6. `links`, `connection`, `route`, `credentials`, `keys`, `refusals`, `announcement`, `raft_body`, `wire`, `rebuild`,
-//!    `mnode_slot`: connections and the types below them.
+//!    `verification`, `mnode_slot`: connections and the types below them.
 
 mod announcement;
 mod backup;
+mod bucket_repair;
 mod connection;
 mod control;
 mod credentials;
@@ -44,6 +45,7 @@ mod relay;
 mod route;
 mod server;
 mod snapshot;
+mod verification;
 mod vnode;
 mod wire;
 

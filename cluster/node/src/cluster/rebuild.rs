@@ -1,4 +1,4 @@
-//! When a damaged replica may be replaced.
+//! When a damaged replica may be replaced, and which one should lead meanwhile.
 
 use model::DnodeId;
 use routing::DnodeReport;
@@ -19,12 +19,53 @@ pub(super) fn may_rebuild(dnode: DnodeId, group: u32, replicas: &[DnodeId], repo
     has_source && (replicas.len() > 2 || !replicas.contains(&dnode))
 }
 
+/// One of the other `voters` that is open and knows of no damage.
+pub(super) fn healthy_voter(
+    dnode: DnodeId,
+    group: u32,
+    voters: &[DnodeId],
+    reports: &[DnodeReport],
+) -> Option<DnodeId> {
+    let others = reports.iter().filter(|report| report.dnode != dnode && voters.contains(&report.dnode));
+    let healthy = others.filter_map(|report| {
+        let replica = report.replicas.iter().find(|replica| replica.group == group)?;
+        (replica.role.is_some() && replica.note.is_empty()).then_some((replica.appended, report.dnode))
+    });
+    healthy.max().map(|(_, dnode)| dnode)
+}
+
+/// Whether the leader of `group` has found damage, so that it sends no snapshot.
+pub(super) fn is_leader_damaged(group: u32, reports: &[DnodeReport]) -> bool {
+    let mut replicas = reports.iter().flat_map(|report| &report.replicas);
+    replicas.any(|replica| {
+        replica.group == group && replica.role == Some(raft::Role::Leader) && !replica.note.is_empty()
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use raft::Role::{Follower, Leader};
 
     use super::*;
     use routing::ReplicaReport;
+
+    #[test]
+    fn a_damaged_leader_hands_over_only_to_a_healthy_voter() {
+        let reports = |notes: [&str; 3]| {
+            let report = |(dnode, note): (u32, &str)| {
+                let role = Some(if dnode == 1 { Leader } else { Follower });
+                let replicas =
+                    vec![ReplicaReport { group: 5, role, note: note.into(), ..Default::default() }];
+                DnodeReport { dnode: DnodeId(dnode), started_ns: 0, clock: Default::default(), replicas }
+            };
+            Vec::from_iter((1..).zip(notes).map(report))
+        };
+        let successor = |notes| healthy_voter(DnodeId(1), 5, &[1, 2, 3].map(DnodeId), &reports(notes));
+        assert_eq!(successor(["damaged", "", "damaged"]), Some(DnodeId(2)));
+        assert_eq!(successor(["damaged"; 3]), None);
+        assert!(is_leader_damaged(5, &reports(["damaged", "", ""])));
+        assert!(!is_leader_damaged(5, &reports(["", "damaged", ""])));
+    }
 
     #[test]
     fn a_damaged_replica_is_given_up_only_while_the_others_can_replace_it() {

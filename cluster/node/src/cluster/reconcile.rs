@@ -1,4 +1,4 @@
-//! Makes the replicas on this node match the placement: opens, downloads, rebuilds and deletes them.
+//! Makes the replicas on this node match the placement: opens, downloads, repairs, rebuilds and deletes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,17 +8,18 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use mnode::Metadata;
-use model::{Backoff, Code, DnodeId, Error, Result, VgroupId};
+use model::{Backoff, Code, DnodeId, Error, Feature, Result, VgroupId};
 use rand::Rng as _;
 use routing::ClusterView as _;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use vnode::Vnode;
 
+use super::bucket_repair::repair_buckets;
 use super::connection::Lane;
 use super::follow::apply_options;
 use super::host::Host;
-use super::rebuild::may_rebuild;
+use super::rebuild::{healthy_voter, is_leader_damaged, may_rebuild};
 use super::snapshot::{self, SnapshotRequest};
 use crate::local::scratch::{Scratch, blocking};
 use crate::local::vnodes::Slot;
@@ -164,7 +165,9 @@ impl Reconciler {
         found.extend(directories.into_iter().map(|vgroup| (vgroup, Found::Directory)));
         for (vgroup, slot) in slots {
             let placement = metadata.placement(vgroup);
-            let has_peers = placement.as_ref().is_some_and(|placement| placement.replicas.len() > 1);
+            let has_peers = placement
+                .as_ref()
+                .is_some_and(|placement| placement.replicas.len() > 1 || placement.target.is_some());
             let is_retired = placement.is_some_and(|placement| placement.database.is_retired(vgroup));
             let state = match slot {
                 Slot::Lost(_) => Found::Lost,
@@ -239,7 +242,12 @@ impl Reconciler {
         let Host { peers, vnodes, .. } = &self.host;
         let error = match vnodes.slot(vgroup) {
             // Its directory might open, but it is the one that was given up.
-            Some(Slot::Restoring(reason)) if reason.code() == Code::Damaged => reason,
+            Some(Slot::Restoring(reason)) if reason.code() == Code::Damaged => {
+                if self.take_back(vgroup).await {
+                    return Ok(());
+                }
+                reason
+            }
             _ if !vnodes.data_dir().vnode(vgroup).exists() => {
                 Error::text(Code::Damaged, "the replica is not on this node")
             }
@@ -261,6 +269,31 @@ impl Reconciler {
         let dir = vnodes.data_dir().vnode(vgroup);
         blocking(move || staged.install(&dir)).await?;
         self.reopen(vgroup).await
+    }
+
+    /// Opens a replica that was given up, if its source has turned out to be damaged too. It may hold what that one lacks.
+    async fn take_back(&self, vgroup: VgroupId) -> bool {
+        let Host { vnodes, reporter, .. } = &self.host;
+        let is_needed = vnodes.data_dir().vnode(vgroup).exists()
+            && is_leader_damaged(vgroup.0, &self.host.reports().await);
+        if !is_needed || self.open(vgroup).await.is_err() {
+            return false;
+        }
+        let Ok(vnode) = vnodes.get(vgroup) else { return false };
+        tracing::warn!(%vgroup, "reopened a damaged replica, because its leader is damaged too");
+        // It has forgotten where its damage is.
+        if let Err(error) = self.until_stopped(vnode.scrub_now()).await {
+            reporter.set_damage(vgroup.0, Some(Error::relayed(Code::Damaged, error.message())));
+        }
+        true
+    }
+
+    async fn until_stopped(&self, work: impl Future<Output = Result<()>>) -> Result<()> {
+        tokio::select! {
+            biased;
+            () = self.stopped() => Err(Error::of(Code::ShuttingDown)),
+            outcome = work => outcome,
+        }
     }
 
     /// After a failure the next round tries the directory again before it downloads.
@@ -287,20 +320,53 @@ impl Reconciler {
         self.reopen(vgroup).await
     }
 
-    /// Gives up an open replica that has found damage, once the others can do without it.
+    /// Replaces the damaged time buckets of an open replica. Damage elsewhere stays.
+    async fn repair(&self, vnode: &Arc<Vnode>) -> Result<()> {
+        // The check of a snapshot does not tell the replica which file is damaged.
+        if vnode.damage().is_none() {
+            vnode.scrub_now().await?;
+        }
+        if vnode.damaged_buckets().is_empty() {
+            return Ok(());
+        }
+        let _permit = self.downloads.acquire().await.map_err(Error::internal)?;
+        repair_buckets(&self.host, vnode).await?;
+        // The next snapshot is checked again.
+        self.host.reporter.set_damage(vnode.vgroup().0, None);
+        Ok(())
+    }
+
+    /// Repairs an open replica that has found damage. If some remains, gives it up once the others can do without it.
     async fn rebuild(&self, vgroup: VgroupId) -> Result<()> {
-        let Host { peers, vnodes, .. } = &self.host;
+        let Host { peers, vnodes, reporter, .. } = &self.host;
         let vnode = vnodes.get(vgroup)?;
-        let Some(damage) = self.host.reporter.vnode_damage(&vnode) else { return Ok(()) };
+        if reporter.vnode_damage(&vnode).is_none() {
+            return Ok(());
+        }
         if vnode.serving_term().is_ok() {
-            vnode.transfer_leader(None).await?;
+            let voters = vnode.status().borrow().voters.clone();
+            let successor = healthy_voter(peers.id(), vgroup.0, &voters, &self.host.reports().await);
+            if successor.is_some()
+                && let Err(error) = vnode.transfer_leader(successor).await
+            {
+                tracing::warn!(%vgroup, %error, "a damaged replica cannot hand over its leadership");
+            }
+        }
+        let has_repair = peers.metadata().level().has(Feature::BucketRepair);
+        let repaired = if has_repair { self.until_stopped(self.repair(&vnode)).await } else { Ok(()) };
+        let Some(damage) = reporter.vnode_damage(&vnode) else { return Ok(()) };
+        if *self.stopping.borrow() {
+            return repaired;
         }
         if !may_rebuild(peers.id(), vgroup.0, &peers.replicas(vgroup.0)?, &self.host.reports().await) {
+            repaired?;
             return Err(
                 damage.hint("the replica is rebuilt when the other two are online and the leader is healthy")
             );
         }
         tracing::error!(%vgroup, error = %damage, "replica is damaged");
+        // It holds the files open, and the directory may have to be opened again.
+        drop(vnode);
         vnodes.discard(vgroup, Some(Error::relayed(Code::Damaged, damage.message()))).await;
         self.open_or_restore(vgroup).await
     }

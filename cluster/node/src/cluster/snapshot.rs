@@ -1,4 +1,4 @@
-//! Sends a replica's directory to another node.
+//! Sends a replica's directory, or the copy of one time bucket, to another node.
 
 use std::io::{self, IoSlice};
 use std::path::{Component, Path, PathBuf};
@@ -11,6 +11,7 @@ use futures::{StreamExt as _, stream};
 use model::{Code, Error, Result};
 use routing::MNODE_GROUP;
 use serde::{Deserialize, Serialize};
+use vnode::{BucketCopy, BucketRequest};
 use wal::disk::{Access, DirEntry, DiskFile};
 use wal::{Disk, SegmentState};
 
@@ -125,6 +126,25 @@ pub(super) fn download(
         let requests = stream::iter([encode(&request)?]).boxed();
         let messages = connection.stream(Service::Host, model::Version::ZERO, requests).await?;
         receive(messages, disk, staged).await
+    })
+}
+
+/// Downloads one time bucket from the replica behind `connection`. The request follows a [`SnapshotRequest`] in one message,
+/// and the description of the copy precedes its directory. Needs [`model::Feature::BucketRepair`].
+pub(super) fn download_bucket(
+    connection: Connection,
+    group: u32,
+    bucket: BucketRequest,
+    disk: Arc<dyn Disk>,
+    staged: Scratch,
+) -> BoxFuture<'static, Result<(BucketCopy, Scratch)>> {
+    Box::pin(async move {
+        let request = encode(&(SnapshotRequest { group, lost_state: false }, bucket))?;
+        let requests = stream::iter([request]).boxed();
+        let mut messages = connection.stream(Service::Host, model::Version::ZERO, requests).await?;
+        let copy = messages.next().await.ok_or_else(|| malformed("no copy of the time bucket"))??;
+        let copy: BucketCopy = decode(&copy)?;
+        Ok((copy, receive(messages, disk, staged).await?))
     })
 }
 

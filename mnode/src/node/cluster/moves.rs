@@ -64,6 +64,7 @@ async fn advance_queue(inner: &Inner, slots: &mut Slots) -> Result<()> {
     }
     let (started, mut queued): (Vec<_>, Vec<_>) =
         inner.view(runnable).into_iter().partition(|(_, pending)| pending.started);
+    inner.move_failures.lock().retain(|id, _| started.iter().any(|(_, pending)| pending.id == *id));
     queued.sort_by_key(|(_, pending)| pending.id);
     let free = MOVES_MAX.saturating_sub(slots.taken_by(&started));
     let ids: BTreeSet<u64> = queued.iter().take(free).map(|(_, pending)| pending.id).collect();
@@ -115,6 +116,7 @@ async fn attempt(inner: Arc<Inner>, vgroup: VgroupId, Move { id, target, .. }: M
             metrics::counter!("tidemark_vgroup_moves_total").increment(1);
         }
         Err(error) => {
+            inner.move_failures.lock().insert(id, error.message().to_owned());
             report("vgroup move is not finished", &error.about(format_args!("vgroup={vgroup}")));
             sleep(POLL).await;
         }

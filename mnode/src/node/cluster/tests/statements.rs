@@ -6,6 +6,18 @@ use crate::spec::{ConsumerParameters, ConsumerSpec, DropTopicSpec};
 use crate::state::{ChangeId, KafkaAddress, KafkaChange, KafkaPartitionState};
 
 #[tokio::test]
+async fn a_move_shows_why_its_last_attempt_failed() {
+    let fixture = Fixture::new(2, 1, 1).await;
+    fixture.vnodes.0.lock().hold_moves = true;
+    let other = 3 - fixture.layout()[&2][0];
+    let statement = fixture.spawn(redistribute(2, &[other]));
+    let is_shown = || fixture.mnode.pending_ddl(ROOT).iter().any(|row| row.cause.contains("catching up"));
+    until("the cause is shown", is_shown).await;
+    fixture.vnodes.0.lock().hold_moves = false;
+    statement.await.unwrap().unwrap();
+}
+
+#[tokio::test]
 async fn a_single_node_splits_but_has_no_other_dnodes() {
     let f = Fixture::new(0, 1, 1).await;
     let refused = f.mnode.create_database(ROOT, database_spec("e", 1, 3)).await.unwrap_err();

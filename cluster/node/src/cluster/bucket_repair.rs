@@ -1,0 +1,50 @@
+//! Replaces the damaged time buckets of a replica, each from any other replica that has it whole.
+
+use std::sync::Arc;
+
+use model::{Code, DnodeId, Error, Result};
+use vnode::Vnode;
+use vnode::store::BucketKey;
+
+use super::connection::Lane;
+use super::host::Host;
+use super::snapshot;
+
+/// Tries every damaged bucket, and returns the first failure. Needs [`model::Feature::BucketRepair`].
+pub(super) async fn repair_buckets(host: &Host, vnode: &Arc<Vnode>) -> Result<()> {
+    let mut outcome = Ok(());
+    for key in vnode.damaged_buckets() {
+        outcome = outcome.and(repair_bucket(host, vnode, key).await);
+    }
+    outcome
+}
+
+async fn repair_bucket(host: &Host, vnode: &Arc<Vnode>, key: BucketKey) -> Result<()> {
+    let (peers, vgroup, (owner, bucket)) = (&host.peers, vnode.vgroup(), key);
+    let mut sources = peers.replicas(vgroup.0)?;
+    sources.retain(|dnode| *dnode != peers.id());
+    let mut refusals = Vec::new();
+    for source in sources {
+        match copy_from(host, vnode, key, source).await {
+            Ok(()) => {
+                tracing::info!(%vgroup, %owner, bucket, from = %source, "repaired a time bucket");
+                metrics::counter!("tidemark_buckets_repaired_total").increment(1);
+                return Ok(());
+            }
+            Err(error) => refusals.push(format!("dnode {source}: {}", error.message())),
+        }
+    }
+    let text = format!("no replica has sent time bucket {bucket} of table {owner}: {}", refusals.join("; "));
+    Err(Error::text(Code::Damaged, text))
+}
+
+async fn copy_from(host: &Host, vnode: &Arc<Vnode>, key: BucketKey, source: DnodeId) -> Result<()> {
+    let Host { peers, vnodes, .. } = host;
+    if !peers.network.is_reachable(source) {
+        return Err(Error::of(Code::DnodeOffline));
+    }
+    let (connection, repair) = (peers.links.connection(source, Lane::Bulk)?, vnode.begin_repair(key)?);
+    let (group, disk, staged) = (vnode.vgroup().0, Arc::clone(vnodes.disk()), vnodes.scratch()?);
+    let (copy, staged) = snapshot::download_bucket(connection, group, repair.request(), disk, staged).await?;
+    repair.install(copy, staged.path().to_owned()).await
+}
