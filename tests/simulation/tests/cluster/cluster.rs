@@ -151,6 +151,11 @@ impl Cluster {
             })
     }
 
+    /// The node's data directory.
+    pub fn root_of(&self, dnode: DnodeId) -> PathBuf {
+        self.machines.lock()[&dnode].volume.root.clone()
+    }
+
     /// Sets how far a machine's clock is ahead, with or without power.
     pub fn set_clock_error(&self, dnode: DnodeId, error_ms: i64) {
         let mut machines = self.machines.lock();

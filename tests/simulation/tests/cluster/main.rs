@@ -18,6 +18,7 @@ mod faults;
 mod interfaces;
 mod network;
 mod oracle;
+mod repairs;
 mod scenarios;
 mod schema;
 mod stalls;
