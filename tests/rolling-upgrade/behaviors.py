@@ -4,7 +4,7 @@ import json
 import time
 from abc import ABC, abstractmethod
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 
 import confluent_kafka
 import pytest
@@ -115,6 +115,49 @@ class Compression(Behavior):
     def assert_new(self) -> None:
         self.backlog.await_format(self.cluster.nodes, COMPRESSED)
         self.backlog.assert_whole(self.cluster.nodes[0])
+
+
+class BucketRepair(Behavior):
+    """A damaged data file costs the whole replica at the old level, and one time bucket at the new one."""
+
+    REPAIRED = "tidemark_buckets_repaired_total"
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE rotting VGROUPS 1 REPLICA 3 DURATION 1d")
+        cluster.sql("CREATE TABLE rotting.t (ts TIMESTAMP, n INT)")
+        self.rows = 0
+
+    def damage_leader(self) -> Dnode:
+        """Flips a bit in a new file of the leader, and waits until that file is gone."""
+        self.rows += 1
+        day_ms = 86_400_000
+        time_ms = START_MS - self.rows * day_ms
+        self.cluster.sql(f"INSERT INTO rotting.t VALUES ({time_ms}, 1)")
+        self.cluster.sql("FLUSH DATABASE rotting")
+        [(vgroup, node)] = self.cluster.vgroup_leaders("rotting").items()
+        [path] = node.data.glob(f"vnode/{vgroup}/data/*_{time_ms // day_ms}_*.parquet")
+        content = bytearray(path.read_bytes())
+        content[10] ^= 1
+        path.write_bytes(content)
+        with suppress(SqlError):
+            self.cluster.sql("SELECT * FROM rotting.t")
+
+        def check() -> None:
+            with suppress(FileNotFoundError):
+                assert path.read_bytes() != content
+            self.cluster.await_healthy()
+            assert len(self.cluster.sql("SELECT * FROM rotting.t")) == self.rows
+
+        eventually(check, (AssertionError, SqlError))
+        return node
+
+    def assert_old(self) -> None:
+        assert not self.damage_leader().metric(self.REPAIRED)
+
+    def assert_new(self) -> None:
+        node = self.damage_leader()
+        wait_until("the repair is counted", lambda: node.metric(self.REPAIRED))
 
 
 class AbsentGroup(Behavior):
@@ -420,6 +463,7 @@ BEHAVIORS: list[type[Behavior]] = [
     AbsentGroup,
     Compression,
     Replay,
+    BucketRepair,
     DenseOffsets,
     KafkaPlace,
     DefaultUnreadPeriod,
