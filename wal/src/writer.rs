@@ -21,9 +21,6 @@ use crate::segment::Segment;
 use crate::shared::Shared;
 use crate::{LastRecord, Rolling, Version};
 
-/// Disk space is preallocated in multiples of this.
-const RESERVE_BYTES: u64 = 1 << 20;
-
 /// Pages are evicted in multiples of this, which no page cache folio crosses.
 const EVICT_BYTES: u64 = 2 << 20;
 
@@ -153,7 +150,7 @@ impl Tail {
             return Ok(());
         }
         // Round up, so that most small writes need no system call.
-        let wanted = wanted.checked_next_multiple_of(RESERVE_BYTES).unwrap_or(wanted);
+        let wanted = wanted.checked_next_multiple_of(shared.disk.reserve_step()).unwrap_or(wanted);
         let reserved = self.file(shared)?.reserve(wanted);
         reserved.map_err(WalError::io("reserve space", self.segment.path()))?;
         self.reserved = wanted;

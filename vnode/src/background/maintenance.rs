@@ -71,6 +71,14 @@ impl Maintenance {
         self.trigger.wake();
     }
 
+    /// Makes the task flush if there are rows in memory.
+    pub(crate) fn request_flush(&self) {
+        let state = self.replica.state.read();
+        if state.store.memtable_rows() > 0 || state.store.frozen_bytes() > 0 {
+            self.trigger.request();
+        }
+    }
+
     /// Waits for the task to end. The vnode must be closing.
     pub(crate) async fn stop(&self) {
         self.wake();

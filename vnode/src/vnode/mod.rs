@@ -415,6 +415,11 @@ impl Vnode {
         self.replica.state.read().store.manifest().files
     }
 
+    /// Starts a flush in the background if there are rows in memory.
+    pub fn request_flush(&self) {
+        self.maintenance.request_flush();
+    }
+
     /// Whether this replica has data files that are past KEEP by a trusted clock.
     #[must_use]
     pub fn has_expired_files(&self) -> bool {

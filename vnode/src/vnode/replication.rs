@@ -63,6 +63,12 @@ impl Vnode {
         Box::pin(async move { self.replica.group.transfer_leader(to).await })
     }
 
+    /// See [`raft::Group::has_quorum_with_space`].
+    #[must_use]
+    pub fn has_quorum_with_space(&self, has_space: bool) -> bool {
+        self.replica.group.has_quorum_with_space(has_space)
+    }
+
     /// Replaces the contents of `into` by a snapshot: a directory that another replica can open. Set `lost_state` if
     /// that replica was wiped or damaged, so that the snapshot has everything that it may have acknowledged.
     ///

@@ -93,6 +93,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn identity(&self, _path: &Path) -> io::Result<FileIdentity> {
         Ok(FileIdentity::default())
     }
+    /// The multiple of bytes in which a log preallocates its segments. Does not block.
+    fn reserve_step(&self) -> u64 {
+        1 << 20
+    }
     /// How a simulated disk is slow or hangs: a task awaits this before it hands a sync or other work to a thread. A
     /// thread that really blocked would stop paused time. Real disks return `None`.
     fn simulated_wait(&self, _is_sync: bool) -> Option<SimulatedWait> {

@@ -6,6 +6,7 @@ mod crash;
 mod disk;
 mod elections;
 mod faults;
+mod full_disk;
 mod group;
 mod histories;
 mod ledger;
