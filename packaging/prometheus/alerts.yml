@@ -154,6 +154,14 @@ groups:
           summary: A tenth of the WAL fsyncs on {{ $labels.instance }} take more than 0.5 s.
           description: The disk is overloaded or failing.
 
+      - alert: TidemarkDiskFilling
+        expr: tidemark_disk_available_bytes / tidemark_disk_size_bytes < 0.15
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Only {{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is available.
+          description: Writes fail on a full disk. Add space, drop data, or lower KEEP or WAL_RETENTION_PERIOD.
+
       - alert: TidemarkFlushFailed
         expr: increase(tidemark_flush_failures_total[10m]) > 0
         labels: { severity: critical }

@@ -44,6 +44,10 @@ tests:
         values: 0+100x30
       - series: tidemark_wal_fsync_duration_seconds_bucket{job="tidemark", instance="a", le="+Inf"}
         values: 0+100x30
+      - series: tidemark_disk_available_bytes{job="tidemark", instance="a"}
+        values: 50x5 10 50x30
+      - series: tidemark_disk_size_bytes{job="tidemark", instance="a"}
+        values: 100x30
       - series: tidemark_flush_failures_total{job="tidemark", instance="a"}
         values: 0x30
       - series: tidemark_compaction_failures_total{job="tidemark", instance="a"}
@@ -135,6 +139,10 @@ tests:
         values: 0+100x30
       - series: tidemark_wal_fsync_duration_seconds_bucket{job="tidemark", instance="a", le="+Inf"}
         values: 0+100x30
+      - series: tidemark_disk_available_bytes{job="tidemark", instance="a"}
+        values: 10x30
+      - series: tidemark_disk_size_bytes{job="tidemark", instance="a"}
+        values: 100x30
       - series: tidemark_flush_failures_total{job="tidemark", instance="a"}
         values: 0x24 1x5
       - series: tidemark_compaction_failures_total{job="tidemark", instance="a"}
@@ -191,6 +199,7 @@ tests:
           - { labels: '{alertname="TidemarkVgroupOffline"}', value: 1 }
           - { labels: '{alertname="TidemarkWalFsyncFailed"}', value: 1 }
           - { labels: '{alertname="TidemarkWalFsyncSlow"}', value: 1 }
+          - { labels: '{alertname="TidemarkDiskFilling"}', value: 1 }
           - { labels: '{alertname="TidemarkFlushFailed"}', value: 1 }
           - { labels: '{alertname="TidemarkCompactionFailed"}', value: 1 }
           - { labels: '{alertname="TidemarkUnreadDataLost"}', value: 1 }

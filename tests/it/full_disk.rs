@@ -7,7 +7,7 @@ use std::process::Stdio;
 
 use client::{Code, Connection};
 
-use crate::support::{ByHand, PATIENCE, Server, connect, consumer, query, tidemark};
+use crate::support::{ByHand, PATIENCE, Server, SmallDisk, connect, consumer, query, tidemark};
 
 /// 1 MiB, in 512-byte blocks.
 const LIMIT_BLOCKS: u32 = 2_048;
@@ -182,4 +182,33 @@ fn a_log_file_on_a_full_disk_does_not_stop_the_server() {
     server.kill().unwrap();
     server.wait().unwrap();
     assert!(matches!(created, Some(Ok(true))), "{ready:?} {created:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disk_is_read_and_emptied_also_after_a_restart() {
+    let mut server = Server::start();
+    server.terminate();
+    let Some(_disk) = SmallDisk::mount(&server) else { return };
+    server.start_again();
+    for takes_last_byte in [false, true] {
+        let rows = SmallDisk::fill(&connect(&server).await, 1).await;
+        server.await_log("the disk is full");
+        server.kill();
+        let other = server.data_dir().join("other");
+        if takes_last_byte {
+            std::fs::write(&other, vec![1_u8; 32 << 20]).unwrap_err();
+        }
+        server.start_again();
+        let connection = connect(&server).await;
+        assert_eq!(count(&connection).await, rows);
+        query(&connection, "CREATE TOPIC t AS DATABASE d").await;
+        let reader = consumer(&connection, "g", &[("auto.offset.reset", "earliest")]);
+        reader.subscribe(["t"]).await.expect("subscribed");
+        reader.poll(PATIENCE).await.expect("poll").expect("rows");
+        reader.unsubscribe().await.expect("unsubscribed");
+        query(&connection, "DROP TOPIC t").await;
+        query(&connection, "ALTER DATABASE d WAL_RETENTION_PERIOD 7200").await;
+        query(&connection, "DROP DATABASE d").await;
+    }
+    SmallDisk::fill(&connect(&server).await, 1).await;
 }

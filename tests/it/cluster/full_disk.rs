@@ -1,9 +1,9 @@
-//! Splits and moves that run out of disk space, and finish once there is space again.
+//! Writes, splits and moves that run out of disk space, and go on once there is space again.
 
 use client::Connection;
 
 use super::{hosts, live_vgroups};
-use crate::support::{Cluster, ClusterOptions, Server, connect, number, query, wait_for};
+use crate::support::{Cluster, ClusterOptions, Server, SmallDisk, connect, number, query, wait_for};
 
 const ROWS: i64 = 200;
 /// Leaves room for the records of the statement, but not for a data file or a checkpoint.
@@ -76,4 +76,30 @@ async fn a_snapshot_is_exported_once_there_is_space() {
     assert_serves(&connection).await;
     let scratch = cluster.node(from).data_dir().join("tmp");
     wait_for("the exports are removed", || async { std::fs::read_dir(&scratch).unwrap().count() == 0 }).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn full_replicas_elect_a_leader_answer_queries_and_make_room() {
+    let mut cluster = Cluster::start().await;
+    let mut disks = Vec::new();
+    for id in 1..=3 {
+        cluster.terminate(id);
+        let Some(disk) = SmallDisk::mount(cluster.node(id)) else { return };
+        disks.push(disk);
+        cluster.restart(id);
+    }
+    cluster.await_healthy().await;
+    let rows = SmallDisk::fill(&cluster.connect().await, 3).await;
+
+    let leader = cluster.leader(2).await;
+    cluster.kill(leader);
+    assert_eq!(number(&cluster.connect().await, "SELECT COUNT(*) FROM d.n").await, rows);
+    cluster.restart(leader);
+    cluster.await_healthy().await;
+
+    let connection = cluster.connect().await;
+    query(&connection, "ALTER DATABASE d WAL_RETENTION_PERIOD 1").await;
+    let insert = "INSERT INTO d.n VALUES (20000, 0, '')";
+    wait_for("writes resume", || async { connection.sql(insert).await.is_ok() }).await;
+    assert_eq!(number(&connection, "SELECT COUNT(*) FROM d.n").await, rows + 1);
 }

@@ -31,6 +31,8 @@ mod proxy;
 mod sdk;
 mod segments;
 mod server;
+#[cfg(target_os = "linux")]
+mod small_disk;
 mod source_files;
 
 pub use binaries::{example_path, repository, tidemark_path};
@@ -48,4 +50,6 @@ pub use port::ReservedPort;
 pub use sdk::{Shares, connect, consumer, number, query, shares, sql_refusal, wait_for};
 pub use segments::has_compressed_segment;
 pub use server::{PATIENCE, Server, Variable, send_signal, tidemark};
+#[cfg(target_os = "linux")]
+pub use small_disk::SmallDisk;
 pub use source_files::rust_files;

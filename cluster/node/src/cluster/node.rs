@@ -45,11 +45,11 @@ use super::vnode::{ClusterRouter, VnodeService};
 use super::wire::{PeerHandler, Service};
 use crate::local::clock_file::ClockKeeper;
 use crate::local::data_dir::DataDir;
-use crate::local::disk_reserve;
 use crate::local::disk_watch::DiskWatch;
 use crate::local::identity::Identity;
 use crate::local::report::Reporter;
 use crate::local::scratch::blocking;
+use crate::local::space_watch;
 use crate::local::vnodes::{Member, Vnodes};
 use crate::local::write_lease::WriteLease;
 
@@ -227,7 +227,7 @@ impl ClusterNode {
                     () = until => {}
                 }
             });
-            tasks.spawn(disk_reserve::keep(Arc::clone(&host.vnodes), stop.clone()));
+            tasks.spawn(space_watch::run(Arc::downgrade(&host.vnodes), stop.clone()));
             let reconciler = Reconciler::new(host.clone(), stop);
             tasks.spawn(async move {
                 if current.wait_for(|current| *current).await.is_ok() {

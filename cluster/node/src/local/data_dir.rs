@@ -5,7 +5,7 @@
 //! DIR/FORMAT    one line: tidemark data format N
 //! DIR/NODE      the cluster and dnode id, if the node has a cluster secret
 //! DIR/CLOCK     the last reading of the clock, what is left of its grace period, and its past jumps
-//! DIR/RESERVE   disk space that a cluster node holds back
+//! DIR/RESERVE   disk space that is held back for a full disk
 //! DIR/mnode/    the metadata group
 //! DIR/vnode/N/  vgroup N
 //! DIR/tmp/      spill files, and replicas that are being sent, received, split or removed; emptied at startup
@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use query::memory::SPILL_FILE_PREFIX;
 use routing::{DATA_FORMAT, DiskSpace};
 use rustix::fs::{FlockOperation, flock};
-use vnode::{DiskSize, HeldSpace};
+use vnode::{DiskSize, HeldSpace, MeasureDisk};
 use wal::{Disk, StdDisk};
 
 use super::identity::Identity;
@@ -109,9 +109,14 @@ impl DataDir {
     }
 
     /// The part of its file system that unread WAL segments may take.
-    pub(crate) fn held_space(&self) -> HeldSpace {
+    pub(super) fn held_space(&self, measure: MeasureDisk) -> HeldSpace {
+        HeldSpace::new(self.unread_bytes_max, measure)
+    }
+
+    /// Measures its file system.
+    pub(super) fn measurer(&self) -> MeasureDisk {
         let path = self.path.clone();
-        HeldSpace::new(self.unread_bytes_max, Arc::new(move || measure(&path)))
+        Arc::new(move || measure(&path))
     }
 
     /// The file that names the node's cluster.
@@ -127,6 +132,11 @@ impl DataDir {
     /// The file with the record of the clock.
     pub(super) fn clock_file(&self) -> PathBuf {
         self.path.join(CLOCK_FILE)
+    }
+
+    /// The directory itself.
+    pub(super) fn root(&self) -> &Path {
+        &self.path
     }
 
     /// The file that holds back disk space.

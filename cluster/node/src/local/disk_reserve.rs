@@ -1,158 +1,216 @@
-//! `DIR/RESERVE`: disk space that a cluster node holds back, so that rows can expire on a full disk.
+//! Shares out the last free space of the disk, and holds a part of it back in the file `DIR/RESERVE`.
 //!
-//! Replicas delete data files only after a majority has logged that, which needs room for elections, for the records
-//! before it and for a checkpoint. A node that is short of space and has expired files therefore deletes its reserve. It
-//! refuses writes for a while then, or they would take that room.
+//! Reading and deleting need space too: for elections, commits, the records of DROP and expiry, and checkpoints. So each
+//! kind of write stops at its own level. The levels are multiples of the reserve's size, and count the reserve as free:
+//!
+//! | Left | What stops |
+//! |---|---|
+//! | 3/2 | New rows |
+//! | 3/4 | Flushes, compaction, WAL compression and copies of data files |
+//! | 1/2 | Large appends to a vgroup's WAL, as on a follower whose majority still takes rows |
+//! | 1/4 | Copies of a WAL |
+//! | 1/16 | Small appends to a vgroup's WAL. The rest is for the mnode, votes and checkpoints. |
+//!
+//! The file only keeps other programs from that space. It is deleted when a write needs it, and made again once rows fit.
 
+use std::fmt;
 use std::io;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use routing::DiskSpace;
-use tokio::sync::watch;
-use tokio::time::timeout;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use vnode::{DiskSize, MeasureDisk};
 use wal::Disk;
+use wal::disk::Access;
 
-use super::scratch::blocking;
-use super::vnodes::Vnodes;
-
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const RESERVE_BYTES_MAX: u64 = 256 << 20;
 /// The reserve is at most this part of the file system.
 const RESERVE_SHARE: u64 = 16;
-/// There is no need for a reserve while more is free.
-const AMPLE_BYTES: u64 = 8 << 30;
-/// Expired files that stay for this many checks are stuck: a leader looks for them every 2 s.
-const STUCK_CHECKS: u32 = 4;
-/// The longest refusal of writes. It covers an election and two attempts to expire.
-const LENT_CHECKS: u32 = 20;
+/// There is no need for the file while more is free.
+pub(super) const AMPLE_BYTES: u64 = 8 << 30;
+/// What a WAL preallocates at a time on a disk that is nearly full.
+pub(super) const SMALL_STEP_BYTES: u64 = 64 << 10;
 
-/// What a check finds.
-#[derive(Clone, Copy, Debug)]
-struct Facts {
-    space: DiskSpace,
-    has_reserve: bool,
-    has_expired_files: bool,
-}
-
+/// What disk space is taken for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Action {
-    Create { bytes: u64 },
-    Release,
+pub(super) enum Purpose {
+    /// Data files and compressed segments.
+    Bulk,
+    /// The WAL of a replica in transit.
+    Copy,
+    /// Records of a vgroup.
+    VnodeLog,
+    /// Everything else.
+    Control,
 }
 
-/// Decides when the reserve is created and released. No I/O.
-#[derive(Debug, Default)]
-struct Policy {
-    stuck_checks: u32,
-    /// For how many more checks writes are refused.
-    lent_checks: u32,
+/// A measurement of the disk, less what was written since.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Room {
+    pub total_bytes: u64,
+    free_bytes: u64,
+    has_reserve: bool,
+    /// Since the measurement.
+    written_bytes: u64,
 }
 
-impl Policy {
-    fn check(&mut self, facts: Facts) -> Option<Action> {
-        let Facts { space: DiskSpace { free_bytes, total_bytes }, has_reserve, has_expired_files } = facts;
-        let bytes = RESERVE_BYTES_MAX.min(total_bytes / RESERVE_SHARE);
-        self.lent_checks = if has_expired_files { self.lent_checks.saturating_sub(1) } else { 0 };
-        let is_stuck = has_reserve && has_expired_files && free_bytes < bytes;
-        self.stuck_checks = if is_stuck { self.stuck_checks + 1 } else { 0 };
-        if self.stuck_checks >= STUCK_CHECKS {
-            (self.stuck_checks, self.lent_checks) = (0, LENT_CHECKS);
-            return Some(Action::Release);
-        }
-        // Not from the space that its release, or an operator who deleted it, has just freed.
-        (!has_reserve && (2 * bytes..AMPLE_BYTES).contains(&free_bytes)).then_some(Action::Create { bytes })
+impl Room {
+    fn reserve_bytes(self) -> u64 {
+        RESERVE_BYTES_MAX.min(self.total_bytes / RESERVE_SHARE)
+    }
+
+    fn left_bytes(self) -> u64 {
+        self.free_bytes.saturating_add(if self.has_reserve { self.reserve_bytes() } else { 0 })
+    }
+
+    /// What is free beside the reserve. Deleting the file does not change it.
+    pub fn available_bytes(self) -> u64 {
+        self.left_bytes().saturating_sub(self.reserve_bytes())
+    }
+
+    /// Whether new rows are refused.
+    pub fn is_full(self) -> bool {
+        self.available_bytes() < self.reserve_bytes() / 2
+    }
+
+    /// Whether the end is so near that preallocation should be sparing.
+    pub fn is_tight(self) -> bool {
+        self.available_bytes() < 4 * self.reserve_bytes()
+    }
+
+    /// Whether to flush early. The WAL can be deleted only after a flush, so that must not be left until it cannot fit.
+    pub fn needs_flush(self, memtable_bytes: u64) -> bool {
+        memtable_bytes > 0
+            && self.available_bytes()
+                < memtable_bytes.saturating_mul(2).saturating_add(self.reserve_bytes() / 2)
+    }
+
+    fn is_outdated_by(self, bytes: u64) -> bool {
+        self.written_bytes.saturating_add(bytes) > self.available_bytes().max(self.reserve_bytes()) / 16
+    }
+
+    fn allows(self, bytes: u64, purpose: Purpose, is_expiring: bool) -> bool {
+        let sixteenths = match purpose {
+            Purpose::Control => return true,
+            Purpose::Bulk => 12,
+            Purpose::Copy => 4,
+            Purpose::VnodeLog if bytes > SMALL_STEP_BYTES && !is_expiring => 8,
+            Purpose::VnodeLog => 1,
+        };
+        bytes == 0 || self.left_bytes().saturating_sub(bytes) >= self.reserve_bytes() / 16 * sixteenths
+    }
+
+    /// It is released early, because a checkpoint is written without asking.
+    fn needs_release(self, bytes: u64) -> bool {
+        self.has_reserve && self.free_bytes.saturating_sub(bytes) < self.reserve_bytes() / 4
     }
 }
 
-/// Keeps the reserve of a node until `stop` is set.
-pub(crate) async fn keep(vnodes: Arc<Vnodes>, mut stop: watch::Receiver<bool>) {
-    let mut policy = Policy::default();
-    loop {
-        let node = Arc::clone(&vnodes);
-        if let Ok(Some(facts)) = blocking(move || Ok(observe(&node))).await {
-            let action = policy.check(facts);
-            vnodes.refuse_writes(policy.lent_checks > 0);
-            if let Some(action) = action {
-                let (disk, path) = (Arc::clone(vnodes.disk()), vnodes.data_dir().reserve_file());
-                if let Ok(Err(error)) = blocking(move || Ok(act(&*disk, &path, action))).await {
-                    tracing::debug!(?action, %error, "cannot change the disk reserve");
-                }
+/// The space of one data directory. A file system that reports no size has no limits.
+pub(super) struct DiskReserve {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    measure: MeasureDisk,
+    /// Never held during I/O.
+    room: Mutex<Option<Room>>,
+    /// Held while the disk is measured or the file changes, so that the reserve is counted exactly once.
+    measuring: Mutex<()>,
+    is_expiring: AtomicBool,
+    /// Notified when writes have used a good part of what was left.
+    pub shrunk: Notify,
+}
+
+impl DiskReserve {
+    /// Releases the file at `path` if the disk is full, because a start needs space. Blocks.
+    pub fn open(disk: Arc<dyn Disk>, path: PathBuf, measure: MeasureDisk) -> Self {
+        let (room, measuring, is_expiring, shrunk) = Default::default();
+        let reserve = Self { disk, path, measure, room, measuring, is_expiring, shrunk };
+        if reserve.measure().is_some_and(|room| room.needs_release(0)) {
+            reserve.release();
+        }
+        reserve
+    }
+
+    /// The current estimate.
+    pub fn room(&self) -> Option<Room> {
+        *self.room.lock()
+    }
+
+    /// Renews the estimate. Blocks.
+    pub fn measure(&self) -> Option<Room> {
+        let _measuring = self.measuring.lock();
+        self.measure_locked()
+    }
+
+    fn measure_locked(&self) -> Option<Room> {
+        let room = (self.measure)().map(|DiskSize { free_bytes, total_bytes }| {
+            let has_reserve = free_bytes < AMPLE_BYTES && self.disk.open(&self.path, Access::Read).is_ok();
+            Room { total_bytes, free_bytes, has_reserve, written_bytes: 0 }
+        });
+        *self.room.lock() = room;
+        room
+    }
+
+    /// Sets whether expired files wait for their record. A follower may then use the reserve to catch up with it.
+    pub fn set_expiring(&self, is_expiring: bool) {
+        self.is_expiring.store(is_expiring, Ordering::Relaxed);
+    }
+
+    /// Counts `bytes` that are about to be written, unless they would pass the level of `purpose`. Blocks.
+    pub fn take(&self, bytes: u64, purpose: Purpose) -> io::Result<()> {
+        let Some(mut room) = self.room() else { return Ok(()) };
+        let is_expiring = self.is_expiring.load(Ordering::Relaxed);
+        // The estimate knows nothing of deletions, so it never refuses by itself.
+        if room.is_outdated_by(bytes) || !room.allows(bytes, purpose, is_expiring) {
+            room = self.measure().unwrap_or(room);
+            if !room.allows(bytes, purpose, is_expiring) {
+                let text = "the remaining disk space is reserved for reading and deleting data";
+                return Err(io::Error::new(io::ErrorKind::StorageFull, text));
             }
+            self.shrunk.notify_one();
         }
-        if timeout(CHECK_INTERVAL, stop.wait_for(|stop| *stop)).await.is_ok() {
-            return;
+        if room.needs_release(bytes) {
+            self.release();
         }
+        if let Some(room) = self.room.lock().as_mut() {
+            room.free_bytes = room.free_bytes.saturating_sub(bytes);
+            room.written_bytes = room.written_bytes.saturating_add(bytes);
+        }
+        Ok(())
+    }
+
+    /// Deletes the file, if it exists. Blocks.
+    pub fn release(&self) {
+        let _measuring = self.measuring.lock();
+        match self.disk.remove(&self.path) {
+            Ok(()) => tracing::warn!("the disk is full: released its reserve"),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => tracing::debug!(%error, "cannot release the disk reserve"),
+        }
+        self.measure_locked();
+    }
+
+    /// Renews the estimate, and makes the file if it is missing and there is room. Blocks.
+    pub fn restore(&self) -> Option<Room> {
+        let _measuring = self.measuring.lock();
+        let room = self.measure_locked()?;
+        if room.has_reserve || room.is_full() || room.free_bytes >= AMPLE_BYTES {
+            return Some(room);
+        }
+        let reserved = self.disk.create(&self.path).and_then(|file| {
+            file.reserve(room.reserve_bytes()).or_else(|error| self.disk.remove(&self.path).and(Err(error)))
+        });
+        if let Err(error) = reserved {
+            tracing::debug!(%error, "cannot make the disk reserve");
+        }
+        self.measure_locked()
     }
 }
 
-/// Blocks.
-fn observe(vnodes: &Vnodes) -> Option<Facts> {
-    let space = vnodes.data_dir().space()?;
-    let has_expired_files =
-        space.free_bytes < AMPLE_BYTES && vnodes.online().iter().any(|vnode| vnode.has_expired_files());
-    Some(Facts { space, has_reserve: vnodes.data_dir().reserve_file().exists(), has_expired_files })
-}
-
-/// Blocks.
-fn act(disk: &dyn Disk, path: &Path, action: Action) -> io::Result<()> {
-    match action {
-        Action::Create { bytes } => {
-            let reserved = disk.create(path)?.reserve(bytes);
-            reserved.or_else(|error| disk.remove(path).and(Err(error)))
-        }
-        Action::Release => {
-            tracing::warn!(
-                "the disk is full: releasing its reserve, and refusing writes until expired rows are deleted"
-            );
-            disk.remove(path)
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MIB: u64 = 1 << 20;
-
-    /// A file system of 160 MiB, whose reserve is 10 MiB.
-    fn facts(free_mib: u64, has_reserve: bool, has_expired_files: bool) -> Facts {
-        Facts {
-            space: DiskSpace { free_bytes: free_mib * MIB, total_bytes: 160 * MIB },
-            has_reserve,
-            has_expired_files,
-        }
-    }
-
-    #[test]
-    fn the_reserve_is_created_only_with_room_to_spare() {
-        let action = |free_mib| Policy::default().check(facts(free_mib, false, false));
-        assert_eq!([19, 20, 9_000].map(action), [None, Some(Action::Create { bytes: 10 * MIB }), None]);
-    }
-
-    #[test]
-    fn it_is_released_only_for_expired_files_that_a_full_disk_keeps() {
-        for (facts, releases) in
-            [(facts(0, true, true), 1), (facts(0, true, false), 0), (facts(10, true, true), 0)]
-        {
-            let mut policy = Policy::default();
-            let actions = (0..STUCK_CHECKS).filter_map(|_| policy.check(facts));
-            assert_eq!(actions.filter(|action| *action == Action::Release).count(), releases, "{facts:?}");
-        }
-    }
-
-    #[test]
-    fn writes_are_refused_until_the_files_are_gone_but_not_for_ever() {
-        for (has_expired_files, refusals) in [(false, 0), (true, LENT_CHECKS - 1)] {
-            let mut policy = Policy::default();
-            while policy.check(facts(0, true, true)).is_none() {}
-            let refused = (0..100).filter(|_| {
-                policy.check(facts(10, false, has_expired_files));
-                policy.lent_checks > 0
-            });
-            assert_eq!(refused.count(), refusals as usize);
-        }
+impl fmt::Debug for DiskReserve {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DiskReserve").field("room", &self.room()).finish_non_exhaustive()
     }
 }

@@ -4,18 +4,20 @@
 //!
 //! 1. `node`: opens and closes a node without a cluster.
 //! 2. `leaders`, `mnode_client`, `report`, `snapshots`, `snapshot`: the routing traits for the whole node.
-//! 3. `control`, `convert`, `disk_reserve`: apply the mnode's changes to the vnodes, and keep room for their expiry.
+//! 3. `control`, `convert`, `space_watch`: apply the mnode's changes to the vnodes, and watch their disk space.
 //! 4. `vnodes`, `vnode_client`, `write_lease`, `write_meter`, `service_readers`, `clock_file`: the open vnodes, their clients
 //!    and readers, and the stored clock.
-//! 5. [`data_dir`], `disk_watch`, `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
+//! 5. `write_admission`, `guarded_disk`, `disk_reserve`: who may use the last free space.
+//! 6. [`data_dir`], `disk_watch`, `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
 
 mod checked_text;
 pub(crate) mod clock_file;
 pub(crate) mod control;
 mod convert;
 pub mod data_dir;
-pub(crate) mod disk_reserve;
+mod disk_reserve;
 pub(crate) mod disk_watch;
+mod guarded_disk;
 pub(crate) mod identity;
 pub(crate) mod leaders;
 pub(crate) mod mnode_client;
@@ -26,8 +28,10 @@ pub(crate) mod scratch;
 mod service_readers;
 mod snapshot;
 pub(crate) mod snapshots;
+pub(crate) mod space_watch;
 pub(crate) mod vnode_client;
 pub(crate) mod vnodes;
+mod write_admission;
 pub(crate) mod write_lease;
 mod write_meter;
 

@@ -6,7 +6,9 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use mnode::{Database, Mnode, MnodeOptions, VnodeControl as _};
 use model::{Clock, ClusterLevel, Code, Error, Result, VgroupId};
+use parking_lot::Mutex;
 use routing::{Components, SystemClock};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use wal::Disk;
 
@@ -18,6 +20,7 @@ use super::leaders::LocalLeaders;
 use super::mnode_client::LocalMnode;
 use super::report::{Reporter, SingleNode};
 use super::snapshots::LocalSnapshots;
+use super::space_watch;
 use super::vnodes::Vnodes;
 
 /// The running mnode and vnodes of one data directory.
@@ -28,6 +31,8 @@ pub struct LocalNode {
     view: Arc<SingleNode>,
     clock: Arc<SystemClock>,
     clock_keeper: ClockKeeper,
+    stopping: watch::Sender<bool>,
+    tasks: Mutex<JoinSet<()>>,
     /// Judges the disk until the node is dropped.
     _judging: JoinSet<()>,
 }
@@ -64,6 +69,7 @@ impl LocalNode {
                 None,
             ));
             let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&clock));
+            let disk = Arc::clone(vnodes.disk());
             let mnode = Mnode::open(options, disk, dyn_clock, Arc::<Vnodes>::clone(&vnodes)).await?;
             vnodes.follow_readers(&mnode);
             let level = mnode.watch_metadata().borrow().level();
@@ -83,7 +89,18 @@ impl LocalNode {
             // Resumes DDL that a crash interrupted, and starts the consumers' timeouts.
             mnode.start().await;
             let view = Arc::new(SingleNode { reporter, mnode: mnode.clone(), disk_watch });
-            Ok(Self { mnode, vnodes, view, clock, clock_keeper, _judging: judging })
+            let ((stopping, stop), mut tasks) = (watch::channel(false), JoinSet::new());
+            tasks.spawn(space_watch::run(Arc::downgrade(&vnodes), stop));
+            Ok(Self {
+                mnode,
+                vnodes,
+                view,
+                clock,
+                clock_keeper,
+                stopping,
+                tasks: Mutex::new(tasks),
+                _judging: judging,
+            })
         })
     }
 
@@ -121,6 +138,9 @@ impl LocalNode {
     #[inline(never)]
     pub fn close(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            self.stopping.send_replace(true);
+            let mut tasks = std::mem::take(&mut *self.tasks.lock());
+            while tasks.join_next().await.is_some() {}
             let mnode = self.mnode.close().await;
             let vnodes = self.vnodes.close().await;
             self.clock_keeper.close().await;

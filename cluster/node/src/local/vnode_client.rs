@@ -1,7 +1,6 @@
 //! The client of a vnode in this process.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use futures::FutureExt as _;
@@ -21,16 +20,17 @@ use vnode::{
     RowOffset, TableDdl, Vnode, WriteId, WriteRequest,
 };
 
+use super::write_admission::WriteAdmission;
 use super::write_lease::WriteLease;
 use super::write_meter::WriteMeter;
 
-/// A follower answers every request with `NotLeader`, except those for maintenance. The flag is set while the node has
-/// lent its disk reserve to expiry. Only a node of a cluster has a lease.
+/// A follower answers every request with `NotLeader`, except those for maintenance. Only a node of a cluster has a
+/// lease.
 #[derive(Debug)]
 pub(crate) struct LocalVnode(
     pub Arc<Vnode>,
     pub(super) Arc<WriteMeter>,
-    pub(super) Arc<AtomicBool>,
+    pub(super) Arc<WriteAdmission>,
     pub(super) Option<Arc<WriteLease>>,
 );
 
@@ -53,14 +53,18 @@ impl LocalVnode {
     ) -> Result<PendingWrite> {
         let vnode = self.writable()?;
         // Refusing an applied write would make its client send a second copy.
-        if self.2.load(Ordering::Relaxed) && self.0.serving_term().is_ok() && self.0.is_new_write(id) {
-            let detail = format!(
-                "the space that is left is needed to delete expired rows: vgroup={}",
-                self.0.vgroup()
-            );
-            return self.metered(Err(Error::with(Code::NoDiskSpace, detail)));
+        if vnode.is_new_write(id) {
+            self.admit(request).await?;
         }
         self.metered(vnode.begin_write_in(term, id, request).await)
+    }
+
+    /// A replica that does not serve leaves the answer to the vnode.
+    async fn admit(&self, request: &WriteRequest) -> Result<()> {
+        if self.0.serving_term().is_err() {
+            return Ok(());
+        }
+        self.2.admit(&self.0, request).await.inspect_err(|error| self.1.record_error(error))
     }
 
     fn metered(&self, write: Result<vnode::PendingWrite>) -> Result<PendingWrite> {
@@ -96,6 +100,7 @@ impl LocalVnode {
 #[async_trait]
 impl VnodeClient for LocalVnode {
     async fn begin_write(&self, request: Arc<WriteRequest>) -> Result<PendingWrite> {
+        self.admit(&request).await?;
         self.metered(self.0.begin_write(request).await)
     }
 

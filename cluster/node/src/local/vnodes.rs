@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::{BoxFuture, join_all};
 use model::{Clock, Code, DatabaseInfo, DnodeId, Error, Result, VgroupId};
@@ -10,13 +9,16 @@ use parking_lot::{Mutex, RwLock};
 use raft::{Network, Replication};
 use routing::{VnodeClient, VnodeRouter};
 use tokio::sync::OwnedMutexGuard;
-use vnode::{HeldSpace, OptionsSource, Vnode, VnodeMemory, VnodeOptions};
+use vnode::{DiskSize, HeldSpace, OptionsSource, Vnode, VnodeMemory, VnodeOptions};
 use wal::Disk;
 
 use super::data_dir::{DataDir, unknown_vgroup};
+use super::disk_reserve::DiskReserve;
+use super::guarded_disk::GuardedDisk;
 use super::scratch::{Scratch, blocking};
 use super::service_readers::MetadataReaders;
 use super::vnode_client::LocalVnode;
+use super::write_admission::WriteAdmission;
 use super::write_lease::WriteLease;
 use super::write_meter::WriteMeter;
 
@@ -58,12 +60,12 @@ pub(crate) struct Vnodes {
     space: Arc<HeldSpace>,
     /// `None` without a cluster.
     member: Option<Member>,
-    refuses_writes: Arc<AtomicBool>,
+    admission: Arc<WriteAdmission>,
     readers: Arc<MetadataReaders>,
 }
 
 impl Vnodes {
-    /// An empty set whose vnodes share `storage_bytes` of memory.
+    /// An empty set whose vnodes share `storage_bytes` of memory. Blocks briefly.
     pub fn new(
         data_dir: DataDir,
         disk: Arc<dyn Disk>,
@@ -72,7 +74,16 @@ impl Vnodes {
         member: Option<Member>,
     ) -> Self {
         let memory = Arc::new(VnodeMemory::new(storage_bytes));
-        let space = Arc::new(data_dir.held_space());
+        let reserve =
+            Arc::new(DiskReserve::open(Arc::clone(&disk), data_dir.reserve_file(), data_dir.measurer()));
+        let measured = Arc::clone(&reserve);
+        let space = Arc::new(data_dir.held_space(Arc::new(move || {
+            let room = measured.measure()?;
+            Some(DiskSize { free_bytes: room.available_bytes(), total_bytes: room.total_bytes })
+        })));
+        let admission =
+            Arc::new(WriteAdmission::new(Arc::clone(&reserve), Arc::clone(&space), Arc::clone(&memory)));
+        let disk: Arc<dyn Disk> = Arc::new(GuardedDisk { disk, reserve, root: data_dir.root().to_owned() });
         Self {
             slots: RwLock::default(),
             locks: Mutex::default(),
@@ -83,7 +94,7 @@ impl Vnodes {
             memory,
             space,
             member,
-            refuses_writes: Arc::default(),
+            admission,
             readers: Arc::default(),
         }
     }
@@ -104,9 +115,8 @@ impl Vnodes {
         &self.disk
     }
 
-    /// Sets whether the leaders on this node refuse replicated writes, to leave the disk to expiry.
-    pub(super) fn refuse_writes(&self, refuses: bool) {
-        self.refuses_writes.store(refuses, Ordering::Relaxed);
+    pub(super) const fn admission(&self) -> &Arc<WriteAdmission> {
+        &self.admission
     }
 
     /// Makes the vnodes keep their WAL for the services that this replica of the metadata defines.
@@ -212,7 +222,7 @@ impl Vnodes {
         let lease = self.member.as_ref().map(|member| Arc::clone(&member.write_lease));
         self.slots.write().insert(
             vnode.vgroup(),
-            Slot::Online(Arc::new(LocalVnode(vnode, meter, Arc::clone(&self.refuses_writes), lease))),
+            Slot::Online(Arc::new(LocalVnode(vnode, meter, Arc::clone(&self.admission), lease))),
         );
     }
 
