@@ -15,7 +15,7 @@
 //!
 //! 1. `fuzz`, `exported`, `dump`, `last`, `verify`, [`repair`], `find`: tools that work on a log's files without opening it.
 //! 2. `compress`, `export`, `padding`, `rewind`, `log`: the methods of [`Wal`].
-//! 3. `open`, `scan`: recovery.
+//! 3. `open`, `suspect`, `scan`: recovery.
 //! 4. `time`, `reader`, `writer`, `reservation`, `batch`, `shared`: the two sides of an open log, and what they share.
 //! 5. `retention`, `retained`, `marker`: which segments the log must have.
 //! 6. `record`, `segment`, `index`, `cursor`, `content`: one segment.
@@ -90,6 +90,7 @@ mod shared;
 #[allow(dead_code, unused_imports, reason = "this crate uses only a part of it")]
 #[path = "../sim/src/lib.rs"]
 mod sim;
+mod suspect;
 mod sync;
 mod sync_queue;
 mod time;
@@ -120,6 +121,7 @@ pub use options::{Options, Rolling};
 pub use reader::{Reader, WalReader};
 pub use record::{NewRecord, Record, SchemaBlock};
 pub use retention::Retention;
+pub use suspect::SuspectRecords;
 pub use time::{ClockStep, TimeCut};
 pub use verify::{SegmentReport, SegmentState, verify};
 pub use watermark::{Passed, Watermark};

@@ -20,6 +20,7 @@ use crate::retention::{self, Candidate, Retention};
 use crate::salt::Salts;
 use crate::segment::Segment;
 use crate::shared::Shared;
+use crate::suspect::{SuspectRecords, find_suspects};
 use crate::sync_queue::SyncQueue;
 use crate::writer::{Writer, sync_or_poison};
 use crate::{LastRecord, Options, Rolling, Version};
@@ -445,6 +446,22 @@ impl Wal {
     #[must_use]
     pub fn last(&self) -> Option<LastRecord> {
         self.writer.lock().last
+    }
+
+    /// The complete records that earlier openings or truncations have left after the ends of closed segments. Those
+    /// without a known version count only in the last closed segment. Blocks.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn discarded_records(&self) -> Result<Vec<SuspectRecords>> {
+        let (segments, mut found) = (self.shared.segments(), Vec::new());
+        for (age, pair) in segments.windows(2).rev().enumerate() {
+            let [closed, next] = pair else { continue };
+            let file_len = closed.file()?.len().map_err(WalError::io("read segment", closed.path()))?;
+            let suspects = find_suspects(closed, closed.end(), next.first(), file_len)?;
+            found.extend(suspects.filter(|suspects| age == 0 || suspects.last.is_some()));
+        }
+        Ok(found)
     }
 
     /// Whether a failed sync has made the log read-only.

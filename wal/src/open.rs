@@ -16,6 +16,7 @@ use crate::retained;
 use crate::scan::{Scan, check_torn_tail, is_blank, scan};
 use crate::segment::Segment;
 use crate::shared::SYNC_FAILED_MARKER;
+use crate::suspect::{SuspectRecords, find_suspects};
 use crate::writer::Tail;
 use crate::{LastRecord, Options, Version};
 
@@ -36,7 +37,7 @@ pub struct OpenReport {
     pub ignored: Vec<IgnoredFile>,
 }
 
-/// Bytes at the end of the last segment that a crash left unfinished. They were never durable.
+/// Bytes at the end of the last segment that a crash may have left unfinished.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TornTail {
     /// The segment.
@@ -49,6 +50,8 @@ pub struct TornTail {
     pub bytes: u64,
     /// Intact blocks that were discarded because they follow a lost block.
     pub blocks: u64,
+    /// The records among them that may have been durable.
+    pub suspects: Option<SuspectRecords>,
 }
 
 /// A file that recovery ignored.
@@ -336,8 +339,20 @@ fn recover(
             version,
             bytes: file_len - offset,
             blocks: trailing.blocks,
+            suspects: find_suspects(segment, offset, version, file_len)?,
         };
-        tracing::warn!(file = %path.display(), offset, %version, bytes = torn.bytes, %fault, "discarded an incomplete write at the end of the log");
+        let (file, bytes) = (path.display(), torn.bytes);
+        match torn.suspects {
+            Some(SuspectRecords { is_damaged: true, .. }) => {
+                tracing::error!(%file, offset, %version, bytes, %fault, "discarded a damaged record at the end of the log; an acknowledged write may be lost unless another replica has it");
+            }
+            Some(_) => {
+                tracing::warn!(%file, offset, %version, bytes, %fault, "discarded a torn or damaged record at the end of the log");
+            }
+            None => {
+                tracing::warn!(%file, offset, %version, bytes, %fault, "discarded an incomplete write at the end of the log");
+            }
+        }
         report.torn = Some(torn);
     }
     // The scanned records may be only in the page cache, and from now on they count as durable.

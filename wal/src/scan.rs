@@ -14,7 +14,7 @@ use crate::writer::End;
 use crate::{LastRecord, Version};
 
 /// A disk writes a sector of this size atomically.
-const SECTOR: usize = 512;
+pub(crate) const SECTOR: usize = 512;
 
 /// The largest read of a check for zeros.
 const ZERO_CHECK_BYTES: usize = 64 << 10;

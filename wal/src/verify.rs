@@ -9,6 +9,7 @@ use crate::error::{Damage, Fault, Result, WalError};
 use crate::find::{OpenSegment, SegmentFile, find};
 use crate::open::check_link;
 use crate::scan::check_torn_tail;
+use crate::suspect::find_suspects;
 
 /// The result of verifying one segment.
 #[derive(Debug)]
@@ -47,12 +48,18 @@ pub enum SegmentState {
         /// Size of the incomplete write.
         bytes: u64,
     },
+    /// The last segment ends in a record that was written in full and is damaged. It may have been acknowledged. The next
+    /// opening discards it.
+    DamagedTail {
+        /// Size of that record and what follows it.
+        bytes: u64,
+    },
     /// Damaged or unreadable.
     Bad(WalError),
 }
 
 impl SegmentState {
-    /// Whether this is damage, as opposed to the normal result of a crash.
+    /// Whether this is damage that opening does not discard.
     #[must_use]
     pub fn is_bad(&self) -> bool {
         matches!(self, Self::Bad(_))
@@ -145,8 +152,17 @@ fn check(disk: &Arc<dyn Disk>, found: &SegmentFile, report: &mut SegmentReport) 
         }
         (Some(fault), None) if found.is_last => {
             let trailing = check_torn_tail(&opened.segment, &scanned, fault, opened.limit)?;
-            let torn = SegmentState::TornTail { bytes: opened.limit - scanned.end.offset };
-            Ok(if trailing.is_filler { SegmentState::Intact } else { torn })
+            if trailing.is_filler {
+                return Ok(SegmentState::Intact);
+            }
+            let bytes = opened.limit - scanned.end.offset;
+            let suspects = find_suspects(&opened.segment, scanned.end.offset, scanned.next, opened.limit)?;
+            let is_damaged = suspects.is_some_and(|suspects| suspects.is_damaged);
+            Ok(if is_damaged {
+                SegmentState::DamagedTail { bytes }
+            } else {
+                SegmentState::TornTail { bytes }
+            })
         }
         (None, None) if found.is_last => Ok(SegmentState::Intact),
         (_, None) if found.below == Some(scanned.next) => Ok(SegmentState::Intact),

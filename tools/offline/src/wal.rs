@@ -145,7 +145,9 @@ pub(super) fn verify_segments(
     for error in &missing {
         writeln!(out, "{} {}", path.display(), error.message()).map_err(output_failed)?;
     }
-    let is_bad = !missing.is_empty() || reports.iter().any(|report| report.state.is_bad());
+    let is_damaged =
+        |state: &SegmentState| state.is_bad() || matches!(state, SegmentState::DamagedTail { .. });
+    let is_bad = !missing.is_empty() || reports.iter().any(|report| is_damaged(&report.state));
     Ok((is_bad || !reports.is_empty()).then_some(!is_bad))
 }
 
@@ -159,6 +161,10 @@ fn line(report: &SegmentReport) -> String {
         SegmentState::TornTail { bytes } => {
             format!("ok ({bytes} bytes of torn tail after the last record; the next start truncates them)")
         }
+        SegmentState::DamagedTail { bytes } => format!(
+            "last record is damaged: version={next} is complete and may have been acknowledged; the next start \
+             discards {bytes} bytes"
+        ),
         SegmentState::Bad(error) => error.to_string(),
         other => format!("{other:?}"),
     };
@@ -407,6 +413,22 @@ mod tests {
         assert!(!verify(&disk, &file, &mut out).unwrap());
         let text = String::from_utf8(out).unwrap();
         assert!(text.contains("offset=") && text.contains("version=5"), "{text}");
+    }
+
+    #[test]
+    fn a_damaged_last_record_is_not_called_torn() {
+        let dir = tempfile::tempdir().unwrap();
+        log(dir.path());
+        let disk: Arc<dyn Disk> = Arc::new(StdDisk);
+        let file = wal::verify(&disk, dir.path()).unwrap().remove(0).file;
+        let mut bytes = std::fs::read(&file).unwrap();
+        let at = bytes.windows(3).rposition(|w| w == b"two").unwrap();
+        bytes[at] ^= 1;
+        std::fs::write(&file, &bytes).unwrap();
+        let mut out = Vec::new();
+        assert!(!verify(&disk, &file, &mut out).unwrap());
+        let text = String::from_utf8(out).unwrap();
+        assert!(text.contains("last record is damaged: version=6"), "{text}");
     }
 
     #[test]

@@ -117,7 +117,7 @@ impl Vnode {
             .await?;
             let (group, report) = opened;
             if let Some(torn) = &report.torn {
-                tracing::warn!(vgroup = %options.vgroup, ?torn, "truncated a torn write at the end of the WAL");
+                tracing::warn!(vgroup = %options.vgroup, ?torn, "truncated the end of the WAL");
             }
             if let Some(fault) = state.read().fault() {
                 return Err(fault.clone());

@@ -16,6 +16,7 @@ mod golden;
 mod handover;
 mod history;
 mod idle;
+mod last_record;
 mod layers;
 #[cfg(target_os = "linux")]
 mod mapped;
