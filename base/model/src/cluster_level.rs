@@ -68,6 +68,9 @@ pub enum Feature {
     /// A replica asks another one for a time bucket, or to verify its files.
     BucketRepair,
 
+    /// A replica stores the last record that it may have acknowledged.
+    DurableEnd,
+
     /// Old WAL segments are compressed.
     CompressedWal,
 
@@ -118,6 +121,8 @@ impl Feature {
             Self::TopicTails => (11, "remembering the last deleted message of a topic"),
 
             Self::BucketRepair => (11, "repairing a time bucket from another replica"),
+
+            Self::DurableEnd => (11, "storing the durable end of a replica's log"),
 
             Self::CompressedWal => (11, "compressing WAL segments"),
 

@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use wal::Version;
 
 use crate::core::Core;
+use crate::doubt;
 use crate::error::of_fatal;
 use crate::format::position_of;
 use crate::network::Network;
@@ -71,13 +72,17 @@ impl Replica {
             members.membership().has_voter(shared.node)
                 || shared.progress.lock().membership.membership().has_voter(shared.node)
         };
-        (is_due && votes()).then_some(Action::Campaign)
+        (is_due && votes() && shared.durable_end.doubt().is_none()).then_some(Action::Campaign)
     }
 
     /// Runs until the replica is detached.
     pub(crate) async fn drive(self: Arc<Self>, network: Arc<Network>) {
         // A transfer waits for the status that this loop publishes, so it runs as a task of its own.
         let mut hand_over = JoinSet::new();
+        let mut resolving = JoinSet::new();
+        if self.shared.durable_end.doubt().is_some() {
+            resolving.spawn(doubt::resolve(Arc::clone(&self.shared), Arc::clone(&network)));
+        }
         while !self.is_detached() {
             let core = self.current();
             let mut metrics = core.as_ref().map(|core| core.raft.server_metrics());
@@ -103,6 +108,7 @@ impl Replica {
             }
         }
         hand_over.shutdown().await;
+        resolving.shutdown().await;
     }
 
     async fn act(

@@ -1,5 +1,5 @@
-//! Bytes on disk that are this crate's: bodies of Membership records, and the `vote`, `floor` and `commit` files.
-//! Little-endian throughout.
+//! Bytes on disk that are this crate's: bodies of Membership records, and the `vote`, `floor`, `commit` and
+//! `durable-end` files. Little-endian throughout.
 
 #[cfg(test)]
 mod frozen_tests;
@@ -152,6 +152,18 @@ pub(crate) fn decode_commit(bytes: &[u8]) -> Result<LogId> {
     decode_pair(COMMIT_MAGIC, "commit", bytes).map(|(version, term)| log_id(Version(version), term))
 }
 
+const DURABLE_END_MAGIC: [u8; 8] = *b"TIDEDUR\x01";
+
+/// The `durable-end` file: the last record that the replica may have acknowledged, by version and term.
+pub(crate) fn encode_durable_end(end: &LogId) -> [u8; PAIR_BYTES] {
+    encode_pair(DURABLE_END_MAGIC, end.index, end.leader_id.term)
+}
+
+/// Reads a `durable-end` file.
+pub(crate) fn decode_durable_end(bytes: &[u8]) -> Result<LogId> {
+    decode_pair(DURABLE_END_MAGIC, "durable-end", bytes).map(|(version, term)| log_id(Version(version), term))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -175,6 +187,8 @@ mod tests {
         let alone = Membership::new_with_defaults(vec![BTreeSet::from([1])], []);
         assert_eq!(encode_membership(&alone)?, [1, 1, 1, 1, 1, 1]);
         let vote = encode_vote(&Vote::new(5, 1));
+        let end = encode_durable_end(&log_id(Version(9), 2));
+        assert_eq!(end[..24], *b"TIDEDUR\x01\x09\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0");
         assert_eq!(vote[..24], *b"TIDEVOT\x01\x05\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0");
         Ok(())
     }

@@ -53,6 +53,9 @@ impl Replica {
             GroupRequest::Vote { term, last } => {
                 let (vote, last_log_id) =
                     (Vote::new(wire::checked_term(term)?, from), wire::checked_id(last, term)?);
+                if !self.shared.durable_end.is_covered_by(last_log_id) {
+                    return wire::encode(&self.refuse_vote(&core).await?);
+                }
                 // The flag bypasses openraft's endless lease. The candidate has won a pre-vote or been handed the lead.
                 let request = VoteRequest { vote, last_log_id, leadership_transfer: true };
                 let response = core.raft.vote(request).await.map_err(of_raft)?;
@@ -66,6 +69,9 @@ impl Replica {
                 wire::encode(&self.check_snapshot(term, wire::checked_id(last, term)?).await?)
             }
             GroupRequest::Transfer { term, last } => {
+                if self.shared.durable_end.doubt().is_some() {
+                    return Err(Error::with(Code::Conflict, "replica may have lost acknowledged records"));
+                }
                 let leader = Vote::new_committed(term, from);
                 let request =
                     TransferLeaderRequest::new(leader, self.shared.node, wire::checked_id(last, term)?);
@@ -104,13 +110,24 @@ impl Replica {
 
     /// Whether this replica would vote for a candidate whose log ends with `last`. It would not while it has a leader.
     fn pre_vote(&self, core: &Core, last: Option<LogId>) -> bool {
-        let is_eligible = !core.vote().1 && last >= core.last_log_id();
+        let is_eligible =
+            !core.vote().1 && last >= core.last_log_id() && self.shared.durable_end.is_covered_by(last);
         let mut liveness = self.shared.liveness.lock();
         let supports = is_eligible && liveness.leader().is_none();
         if supports {
             liveness.postpone_campaign(SUPPORT_TICKS);
         }
         supports
+    }
+
+    /// Says where the log ends, which another replica in doubt needs to know.
+    async fn refuse_vote(&self, core: &Core) -> Result<Voted> {
+        // An empty log never gets a vote, so this changes nothing.
+        let request =
+            VoteRequest { vote: Vote::new(0, NOBODY), last_log_id: None, leadership_transfer: true };
+        let response = core.raft.vote(request).await.map_err(of_raft)?;
+        let last = response.last_log_id.as_ref().map(position_of);
+        Ok(Voted { vote: response.vote.into(), is_granted: false, last })
     }
 
     async fn check_snapshot(&self, term: u64, last: Option<LogId>) -> Result<(WireVote, bool)> {

@@ -12,10 +12,12 @@
 //! 1. `compression`, `upkeep`, `group`, `erased`: the API, and its non-generic, boxed futures.
 //! 2. `inbound`, `driver`, `membership`, `leadership`, `replica`: one open replica. The first four add its methods for
 //!    the requests of peers, elections and recovery, changes of members, and the status.
-//! 3. `core`, `direct`: one run of openraft, and the proposals of a group of one, which bypass it.
+//! 3. `doubt`, `core`, `direct`: the questions of a replica that has lost records, one run of openraft, and the proposals
+//!    of a group of one, which bypass it.
 //! 4. `peer`, `log_store`, `log_reader`, `recovery`, `machine`: openraft's traits, and the replay of the log.
 //! 5. `restore`, `snapshot`, `coverage`, `floor`, `state_files`: the files of a replica directory.
-//! 6. `shared`, `syncer`, `options`: the state that outlives a core, batched fsyncs, and the settings.
+//! 6. `shared`, `durable_end`, `syncer`, `options`: the state that outlives a core, the last acknowledged record, batched
+//!    fsyncs, and the settings.
 //! 7. `network`, `liveness`, `clocks`, `wire`, `stall`: node heartbeats, the timeouts and clock offsets that follow from
 //!    them, the messages, and the health of disks.
 //! 8. `type_config`, `runtime`, `entry`, `reservation`, `format`: openraft's configuration, log entries, and the bytes
@@ -28,7 +30,9 @@ mod compression;
 mod core;
 mod coverage;
 mod direct;
+mod doubt;
 mod driver;
+mod durable_end;
 mod entry;
 mod erased;
 mod error;

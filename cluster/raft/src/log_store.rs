@@ -153,6 +153,7 @@ impl LogStore {
                 .wal
                 .cut_from(from.max(shared.wal.first_version()), shared.clock.now_ns())
                 .map_err(of_wal)?;
+            shared.update_durable_end();
             let is_cut = next_of(*shared.members().log_id()) > from;
             is_cut.then(|| recovery::last_membership(shared)).transpose()
         };

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use model::{Clock, Code, Error, Result};
 use parking_lot::RwLock;
-use wal::{Disk, Kind, LastRecord, NewRecord, OpenReport, Version, Wal};
+use wal::{Disk, Kind, LastRecord, NewRecord, OpenReport, SuspectRecords, Version, Wal};
 
 use crate::checkpoint::{Checkpoint, LogPosition};
 use crate::entry::{Content, Entry};
@@ -47,7 +47,34 @@ pub(crate) fn open(
         return Err(Error::with(Code::ClusterMismatch, format_args!("replica has other voters path={path}"))
             .hint("start this node with its cluster secret"));
     }
+    check_end(&shared, report.torn.as_ref().and_then(|torn| torn.suspects))?;
     Ok((shared, report))
+}
+
+/// Puts the replica [in doubt](crate::durable_end) if its log may have been longer. `suspects` are the records that this
+/// opening has discarded.
+fn check_end(shared: &Shared, suspects: Option<SuspectRecords>) -> Result<()> {
+    let stored = shared.durable_end.load()?;
+    if shared.members().membership().has_only_voter(shared.node) {
+        return Ok(());
+    }
+    // No record has a higher term than the vote, which is stored first.
+    let unbounded = log_id(Version(u64::MAX), shared.vote.lock().map_or(0, |vote| vote.leader_id.term));
+    let id_of = |record: LastRecord| log_id(record.version, record.term);
+    // Without the file, as before an upgrade is finalized, only the discarded bytes remember an earlier doubt.
+    let earlier = if stored.is_none() { shared.wal.discarded_records().map_err(of_wal)? } else { Vec::new() };
+    let suspected =
+        earlier.into_iter().chain(suspects).map(|found| found.last.map_or(unbounded, id_of)).max();
+    let last = shared.wal.last().map(id_of);
+    if let Some(upto) = stored.max(suspected).filter(|upto| Some(*upto) > last) {
+        let (group, next) = (shared.group, shared.wal.next_version());
+        tracing::warn!(group, %next, "log may have lost acknowledged records; this replica votes only for one that has them, until a leader or all other replicas have answered");
+        shared.durable_end.begin_doubt(upto);
+        shared.update_durable_end();
+        // What was read may be only in the page cache.
+        shared.durable_end.flush();
+    }
+    Ok(())
 }
 
 fn restore(checkpoint: Checkpoint) -> Result<Progress> {

@@ -236,6 +236,7 @@ impl Replica {
         let synced = self.shared.sync().await;
         let release = |shared: &Shared| {
             *shared.is_open.write() = false;
+            shared.durable_end.flush();
             shared.wal.release_versions().map_err(of_wal)
         };
         if let Err(error) = self.shared.blocking(release).await {

@@ -5,12 +5,14 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use model::{Clock, Code, Error, Result};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use wal::{Disk, Retention, Rolling, Version, Wal, Watermark};
 
+use crate::durable_end::{DURABLE_END_FILE, DurableEnd};
 use crate::error::{of_join, of_wal};
 use crate::liveness::Liveness;
 use crate::options::{GroupOptions, MakeRoom};
@@ -20,6 +22,8 @@ use crate::types::{LogId, MembershipExt, StoredMembership, Vote};
 
 /// A follower that lags by more records than this no longer holds back retention.
 const LAG_HELD_MAX: u64 = 1 << 16;
+/// How long the `durable-end` file may be in the page cache only.
+const DURABLE_END_PERIOD: Duration = Duration::from_secs(1);
 
 pub(crate) struct Shared {
     pub(crate) group: u32,
@@ -32,6 +36,7 @@ pub(crate) struct Shared {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) wal: Wal,
     pub(crate) syncer: Syncer,
+    pub(crate) durable_end: DurableEnd,
     /// As stored in the `vote` file, which omits whether it is committed.
     pub(crate) vote: Mutex<Option<Vote>>,
     /// The last record that a stored checkpoint holds. Retention deletes nothing above it.
@@ -94,6 +99,8 @@ impl Shared {
         progress: Progress,
     ) -> Self {
         let applied = progress.applied.map_or(Version::ZERO, |applied| Version(applied.index));
+        let level = options.replication.network.as_ref().and_then(|network| network.level());
+        let durable_end = DurableEnd::new(Arc::clone(&disk), options.dir.join(DURABLE_END_FILE), level);
         Self {
             group: options.group,
             node: options.replication.node(),
@@ -103,6 +110,7 @@ impl Shared {
             clock,
             wal,
             syncer: Syncer::new(options.fsync),
+            durable_end,
             vote: Mutex::new(None),
             floor: Mutex::new(None),
             storing_floor: Mutex::new(()),
@@ -176,7 +184,10 @@ impl Shared {
             wait.await;
         }
         let blocking = Arc::clone(self);
-        let synced = tokio::task::spawn_blocking(move || blocking.wal.sync()).await;
+        let synced = tokio::task::spawn_blocking(move || {
+            blocking.wal.sync().inspect(|_| blocking.update_durable_end())
+        })
+        .await;
         let synced = synced.map_err(of_join).and_then(|synced| synced.map_err(of_wal));
         match &synced {
             Err(e) if self.wal.is_poisoned() => {
@@ -196,8 +207,42 @@ impl Shared {
         synced
     }
 
+    /// See [`DurableEnd::update`]. A group without other members has no use for it. Blocks.
+    pub(crate) fn update_durable_end(&self) {
+        if !self.syncer.is_replicated() {
+            return;
+        }
+        let is_open = self.is_open.read();
+        if *is_open {
+            self.durable_end.update(&self.wal);
+        }
+    }
+
     /// Fsyncs whenever that is due, until [`Syncer::stop`].
     pub(crate) async fn run_syncer(self: Arc<Self>) {
+        tokio::select! {
+            biased;
+            () = self.sync_log() => {}
+            () = self.flush_durable_end() => {}
+        }
+    }
+
+    /// No write waits for this.
+    async fn flush_durable_end(self: &Arc<Self>) {
+        let flush = |shared: &Self| {
+            shared.durable_end.flush();
+            Ok(())
+        };
+        loop {
+            self.durable_end.written.notified().await;
+            tokio::time::sleep(DURABLE_END_PERIOD).await;
+            if let Err(error) = self.blocking(flush).await {
+                tracing::debug!(group = self.group, %error, "cannot sync the durable end of the log");
+            }
+        }
+    }
+
+    async fn sync_log(self: &Arc<Self>) {
         while self.syncer.wait_until_due().await {
             // A failure is noted here and mended by the next proposal; the next write makes an fsync due again.
             let _ = self.sync().await;

@@ -7,7 +7,8 @@ use model::{DnodeId, Error, Result};
 use wal::{Disk, LastRecord, Wal};
 
 use crate::checkpoint::{Checkpoint, LogPosition};
-use crate::error::of_wal;
+use crate::durable_end::DURABLE_END_FILE;
+use crate::error::{of_io, of_wal};
 use crate::format;
 use crate::shared::Shared;
 use crate::state_files::{self, WAL_DIR};
@@ -34,7 +35,7 @@ pub(crate) fn export(shared: &Shared, into: &Path) -> Result<()> {
 
 /// Decides whether the downloaded replica in `staged` may replace the closed, intact one in `old`. Returns false if its
 /// log is not ahead: the old replica may have acknowledged records that it lacks. Otherwise the higher of the two votes
-/// is stored in `staged`. Blocks.
+/// is stored in `staged`, and so is the old durable end. Blocks.
 ///
 /// # Errors
 /// I/O errors, and [`model::Code::Damaged`] for either directory.
@@ -49,6 +50,11 @@ pub fn adopt_snapshot(disk: &Arc<dyn Disk>, staged: &Path, old: &Path) -> Result
     {
         state_files::write_vote(&**disk, staged, &vote)?;
     }
+    // The old replica may be in doubt about records that the new log lacks too.
+    let copied = wal::read_file(&**disk, &old.join(DURABLE_END_FILE)).and_then(|end| {
+        end.map_or(Ok(()), |end| wal::write_file_atomic(&**disk, &staged.join(DURABLE_END_FILE), &end))
+    });
+    copied.map_err(|e| of_io("cannot copy the raft durable-end file", e))?;
     Ok(true)
 }
 

@@ -154,6 +154,7 @@ impl ClusterNode {
             // After the refusals above, which leave an older directory to its release.
             data_dir.raise_format(ClusterLevel::PREVIOUS).await?;
             let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
+            network.share_level(level.clone());
             network.compare_clocks(Arc::<SystemClock>::clone(&clock));
             network.set_peers(links.identity().peers.into_keys().collect());
             let (mut monitors, routed) = (JoinSet::new(), Arc::clone(&links));

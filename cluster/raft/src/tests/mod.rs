@@ -10,6 +10,7 @@ mod full_disk;
 mod group;
 mod histories;
 mod ledger;
+mod lost_tail;
 mod matrix;
 mod members;
 mod messages;

@@ -229,6 +229,10 @@ impl Cluster {
         self.machines.lock()[&dnode].volume.set_delay(delay);
     }
 
+    pub fn volume(&self, dnode: DnodeId) -> Volume {
+        self.machines.lock()[&dnode].volume.clone()
+    }
+
     /// Call it a moment before a power loss, so that anything acknowledged ahead of its fsync is lost.
     pub fn stop_syncing(&self, dnode: DnodeId) {
         let is_planted = self.planted == Some(Planted::SyncDoesNothing);

@@ -16,6 +16,7 @@ mod common;
 mod consumers;
 mod faults;
 mod interfaces;
+mod lost_tail;
 mod network;
 mod oracle;
 mod repairs;

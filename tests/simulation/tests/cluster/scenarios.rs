@@ -22,12 +22,12 @@ use crate::{interfaces, run};
 const EXPIRY_TIME: Duration = Duration::from_secs(5);
 
 /// A vgroup on the three mnodes, whose leader does not lead the mnode.
-struct Cast {
-    vgroup: VgroupId,
-    mnode_leader: DnodeId,
-    leader: DnodeId,
+pub struct Cast {
+    pub vgroup: VgroupId,
+    pub mnode_leader: DnodeId,
+    pub leader: DnodeId,
     /// It leads neither.
-    follower: DnodeId,
+    pub follower: DnodeId,
 }
 
 async fn cast(faults: &mut Faults) -> Result<Cast> {
@@ -47,7 +47,7 @@ async fn cast(faults: &mut Faults) -> Result<Cast> {
 }
 
 /// The WAL is retained, so that no snapshot repairs a replica before it is checked.
-fn play(scenario: impl AsyncFnOnce(&mut Faults, &Arc<Cluster>, Cast) -> Result<()>) {
+pub fn play(scenario: impl AsyncFnOnce(&mut Faults, &Arc<Cluster>, Cast) -> Result<()>) {
     let outcome = run(0, None, async |faults: &mut Faults| {
         let cluster = Arc::clone(&faults.cluster);
         set_up(&cluster, Wal::Retained).await?;

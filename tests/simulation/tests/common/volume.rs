@@ -127,6 +127,14 @@ impl Volume {
         after
     }
 
+    /// Durably changes a file of a node that is off.
+    pub fn rewrite(&self, path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
+        let mut content = std::fs::read(path).unwrap();
+        change(&mut content);
+        std::fs::write(path, &content).unwrap();
+        self.shadow.put(path, &content);
+    }
+
     /// Finds damage that a node would hide by downloading the replica again.
     pub fn verify(&self) -> Result<()> {
         let disk: Arc<dyn Disk> = Arc::new(StdDisk);

@@ -1,0 +1,138 @@
+//! The last record that a replica may have acknowledged, kept apart from the log so that the log cannot shrink unnoticed.
+//!
+//! A replica whose log ends before that record is *in doubt*. It votes as if it still had the record, and does not
+//! campaign. This follows "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan et al., FAST 2018).
+
+use std::io::{self, IoSlice};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use model::{Code, Feature, Result, SharedLevel};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use wal::disk::Access;
+use wal::{Disk, Wal};
+
+use crate::error::{of_io, of_wal};
+use crate::format;
+use crate::types::{LogId, log_id};
+
+pub(crate) const DURABLE_END_FILE: &str = "durable-end";
+
+pub(crate) struct DurableEnd {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    level: Option<SharedLevel>,
+    /// No record that this replica has acknowledged and lost has a higher id.
+    doubt: Mutex<Option<LogId>>,
+    /// The content of the file. Locked while it is written.
+    stored: Mutex<Option<LogId>>,
+    /// Notified when the file needs a [`flush`](Self::flush).
+    pub(crate) written: Notify,
+}
+
+impl DurableEnd {
+    pub(crate) fn new(disk: Arc<dyn Disk>, path: PathBuf, level: Option<SharedLevel>) -> Self {
+        Self { disk, path, level, doubt: Mutex::new(None), stored: Mutex::new(None), written: Notify::new() }
+    }
+
+    /// Reads the file. A damaged one counts as missing, because it only repeats what an intact log says. Blocks.
+    pub(crate) fn load(&self) -> Result<Option<LogId>> {
+        let content =
+            wal::read_file(&*self.disk, &self.path).map_err(|e| of_io("cannot read raft state", e))?;
+        let stored = match content.map(|bytes| format::decode_durable_end(&bytes)).transpose() {
+            Err(error) if error.code() == Code::Damaged => {
+                tracing::warn!(path = %self.path.display(), "damaged raft file is rebuilt from the log");
+                None
+            }
+            decoded => decoded?,
+        };
+        *self.stored.lock() = stored;
+        Ok(stored)
+    }
+
+    pub(crate) fn doubt(&self) -> Option<LogId> {
+        *self.doubt.lock()
+    }
+
+    pub(crate) fn begin_doubt(&self, upto: LogId) {
+        *self.doubt.lock() = Some(upto);
+    }
+
+    /// Takes in that no lost record after `upto` is committed, or can be recovered.
+    pub(crate) fn limit_doubt(&self, upto: Option<LogId>) {
+        let mut doubt = self.doubt.lock();
+        *doubt = (*doubt).min(upto);
+    }
+
+    /// Whether a candidate whose log ends with `last` has every committed record that this replica may have lost.
+    pub(crate) fn is_covered_by(&self, last: Option<LogId>) -> bool {
+        last >= self.doubt()
+    }
+
+    /// Ends a doubt that the log has caught up with, and writes the file. Only a doubt is fsynced at once. After a failure
+    /// the next call tries again. Blocks.
+    pub(crate) fn update(&self, wal: &Wal) {
+        if let Err(error) = self.try_update(wal) {
+            tracing::debug!(path = %self.path.display(), %error, "cannot store the durable end of the log");
+        }
+    }
+
+    fn try_update(&self, wal: &Wal) -> Result<()> {
+        let mut stored = self.stored.lock();
+        // The mnode opens its log before it knows the level, but the file shows that the level was reached.
+        let may_store =
+            stored.is_some() || self.level.as_ref().is_some_and(|level| level.get().has(Feature::DurableEnd));
+        if !may_store && self.doubt().is_none() {
+            return Ok(());
+        }
+        let durable = last_durable(wal, *stored)?;
+        self.doubt.lock().take_if(|doubt| Some(*doubt) <= durable);
+        let doubt = self.doubt();
+        let Some(end) = doubt.or(durable).filter(|end| may_store && Some(*end) != *stored) else {
+            return Ok(());
+        };
+        let bytes = format::encode_durable_end(&end);
+        let written = if stored.is_some() {
+            self.overwrite(&bytes, doubt.is_some())
+        } else {
+            wal::write_file_atomic(&*self.disk, &self.path, &bytes)
+        };
+        written.map_err(|e| of_io("cannot write the raft durable-end file", e))?;
+        *stored = Some(end);
+        Ok(())
+    }
+
+    /// One sector, so it is atomic and needs no disk space.
+    fn overwrite(&self, bytes: &[u8], must_sync: bool) -> io::Result<()> {
+        let file = self.disk.open(&self.path, Access::Write)?;
+        if file.write_at(&[IoSlice::new(bytes)], 0)? < bytes.len() {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        if must_sync {
+            return file.sync();
+        }
+        self.written.notify_one();
+        Ok(())
+    }
+
+    /// Fsyncs the file, without holding up its updates. Blocks.
+    pub(crate) fn flush(&self) {
+        if self.stored.lock().is_none() {
+            return;
+        }
+        if let Err(error) = self.disk.open(&self.path, Access::Write).and_then(|file| file.sync()) {
+            tracing::debug!(path = %self.path.display(), %error, "cannot sync the durable end of the log");
+        }
+    }
+}
+
+/// The id of the last durable record. `earlier` is a previous result, which saves a read while the term is the same.
+fn last_durable(wal: &Wal, earlier: Option<LogId>) -> Result<Option<LogId>> {
+    let (Some(durable), Some(last)) = (wal.durable_next().prev(), wal.last()) else { return Ok(None) };
+    let has_same_term = earlier.is_some_and(|id| id.leader_id.term == last.term && id.index <= durable.get());
+    if last.version <= durable || has_same_term {
+        return Ok(Some(log_id(last.version.min(durable), last.term)));
+    }
+    Ok(wal.handle().identity(durable).map_err(of_wal)?.map(|found| log_id(found.version, found.term)))
+}

@@ -1,0 +1,164 @@
+//! A replica loses the end of its log. Must hold: no leader lacks an acknowledged record, and the group recovers by itself.
+
+use std::path::{Path, PathBuf};
+
+use model::{ClusterLevel, SharedLevel};
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::cluster::{Cluster, DIR, pass, until};
+use super::support::data;
+use crate::durable_end::DURABLE_END_FILE;
+
+/// The size of a record of [`Cluster::write`].
+const RECORD_BYTES: usize = 384;
+
+#[derive(Clone, Copy, Debug)]
+enum Damage {
+    /// One bit of each record.
+    Flip,
+    Garbage,
+    Zero,
+    Cut,
+}
+
+async fn three_at(level: ClusterLevel) -> Cluster {
+    let mut cluster = Cluster::new(3);
+    cluster.options.wal.segment_bytes_max = 1 << 20;
+    cluster.nodes.values().for_each(|node| node.network.share_level(SharedLevel::new(level)));
+    cluster.with_voters(&[1, 2, 3]).await
+}
+
+fn last_segment(cluster: &Cluster, id: u32) -> PathBuf {
+    let paths = cluster.nodes[&id].disk.files().into_iter().map(|(path, _)| path);
+    paths.filter(|path| path.extension().is_some_and(|extension| extension == "log")).max().unwrap()
+}
+
+fn damage(cluster: &Cluster, id: u32, damage: Damage, records: u8, random: &mut ChaCha8Rng) {
+    let is_damaged = cluster.nodes[&id].disk.damage(&last_segment(cluster, id), |bytes| {
+        let from = bytes.len() - usize::from(records) * RECORD_BYTES;
+        match damage {
+            Damage::Flip => {
+                for record in bytes[from..].chunks_mut(RECORD_BYTES) {
+                    let within: usize = if random.random_bool(0.5) { 64 } else { 364 };
+                    record[random.random_range(0..within)] ^= 1_u8 << random.random_range(0..8_u32);
+                }
+            }
+            Damage::Garbage => random.fill(&mut bytes[from..]),
+            Damage::Zero => bytes[from..].fill(0),
+            Damage::Cut => bytes.truncate(from),
+        }
+    });
+    assert!(is_damaged);
+}
+
+fn is_in_doubt(cluster: &Cluster, id: u32) -> bool {
+    cluster.group(id).shared.durable_end.doubt().is_some()
+}
+
+/// Nodes 1 and 2 acknowledge records, and node 2 loses them. Nodes 2 and 3 must wait for node 1.
+async fn lose_acknowledged_records(level: ClusterLevel, kind: Damage, restarts: u64, seed: u64) {
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    let mut cluster = three_at(level).await;
+    cluster.close(3).await;
+    let records = random.random_range(1..4_u8);
+    cluster.write(records).await;
+    pass(3).await;
+    cluster.crash(1, seed);
+    cluster.crash(2, seed);
+    damage(&cluster, 2, kind, records, &mut random);
+    cluster.open(3).await.unwrap();
+    for _ in 0..restarts {
+        cluster.open(2).await.unwrap();
+        // This starts a new segment, so the next opening finds an intact tail.
+        cluster.group(2).shared.reserve(1).await.map(drop).unwrap();
+        cluster.crash(2, random.random());
+    }
+    cluster.open(2).await.unwrap();
+    pass(10).await;
+    for id in [2, 3] {
+        assert!(cluster.group(id).serving_term().is_err(), "{kind:?}, seed {seed}: node {id} leads");
+    }
+    cluster.open(1).await.unwrap();
+    assert_eq!(cluster.converge().await.bodies().len(), usize::from(records), "{kind:?}, seed {seed}");
+    until("the doubt ends", || (!is_in_doubt(&cluster, 2)).then_some(())).await;
+    let has_file = cluster.nodes[&2].disk.files().iter().any(|(path, _)| path.ends_with(DURABLE_END_FILE));
+    assert_eq!(has_file, level == ClusterLevel::NEWEST);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_lost_acknowledged_records_elects_no_leader_without_them() {
+    for seed in 0..6 {
+        for kind in [Damage::Flip, Damage::Garbage, Damage::Zero, Damage::Cut] {
+            lose_acknowledged_records(ClusterLevel::NEWEST, kind, seed % 3, seed).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn damaged_records_are_noticed_before_the_upgrade_is_finalized() {
+    for seed in 0..4 {
+        for kind in [Damage::Flip, Damage::Garbage] {
+            lose_acknowledged_records(ClusterLevel::PREVIOUS, kind, seed % 3, seed).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_in_doubt_votes_for_one_that_has_its_records() {
+    for kind in [Damage::Flip, Damage::Zero, Damage::Cut] {
+        let mut cluster = three_at(ClusterLevel::NEWEST).await;
+        cluster.write(2).await;
+        pass(3).await;
+        (1..=3).for_each(|id| cluster.crash(id, 0));
+        damage(&cluster, 2, kind, 2, &mut ChaCha8Rng::seed_from_u64(0));
+        for id in [2, 3] {
+            cluster.open(id).await.unwrap();
+        }
+        assert_eq!(cluster.leader().await, 3, "{kind:?}");
+        assert_eq!(cluster.converge().await.bodies().len(), 2, "{kind:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_leader_ends_the_doubt_of_its_follower() {
+    let mut cluster = three_at(ClusterLevel::NEWEST).await;
+    cluster.write(1).await;
+    pass(3).await;
+    cluster.crash(2, 0);
+    damage(&cluster, 2, Damage::Garbage, 1, &mut ChaCha8Rng::seed_from_u64(0));
+    cluster.open(2).await.unwrap();
+    assert!(is_in_doubt(&cluster, 2));
+    until("the doubt ends", || (!is_in_doubt(&cluster, 2)).then_some(())).await;
+    assert_eq!(cluster.converge().await.bodies().len(), 1);
+}
+
+/// All nodes lose power during a write that nobody has acknowledged, and the nodes `started` come back.
+async fn tear_every_tail(started: &[u32], tear: impl Fn(&mut Vec<u8>)) {
+    let mut cluster = three_at(ClusterLevel::NEWEST).await;
+    cluster.write(1).await;
+    pass(3).await;
+    let end_file = Path::new(DIR).join(DURABLE_END_FILE);
+    let end = wal::read_file(&*cluster.disk(1), &end_file).unwrap().unwrap();
+    cluster.write(1).await;
+    cluster.converge().await;
+    for id in 1..=3 {
+        cluster.crash(id, 0);
+        cluster.nodes[&id].disk.put(&end_file, &end);
+        assert!(cluster.nodes[&id].disk.damage(&last_segment(&cluster, id), &tear));
+    }
+    for id in started {
+        cluster.open(*id).await.unwrap();
+    }
+    cluster.group(cluster.leader().await).propose(data("after")).await.unwrap();
+    assert_eq!(cluster.converge().await.bodies().len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn torn_tails_on_all_replicas_need_no_operator() {
+    let shorten = |bytes: &mut Vec<u8>| bytes.truncate(bytes.len() - 100);
+    tear_every_tail(&[1, 2, 3], shorten).await;
+    tear_every_tail(&[2, 3], shorten).await;
+    // These may be damaged records, so every replica is in doubt.
+    tear_every_tail(&[1, 2, 3], |bytes| bytes.iter_mut().rev().take(100).for_each(|byte| *byte = 0)).await;
+}
