@@ -219,6 +219,28 @@ class DenseOffsets(Behavior):
         self.cluster.sql("DROP DATABASE dense")
 
 
+class DurableEnd(Behavior):
+    """The old release would not keep the file current."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE ends VGROUPS 1 REPLICA 3")
+        cluster.sql("CREATE TABLE ends.t (ts TIMESTAMP, n INT)")
+        [self.vgroup] = cluster.vgroup_leaders("ends")
+
+    def assert_old(self) -> None:
+        self.cluster.sql("INSERT INTO ends.t VALUES (now, 1)")
+        assert not [file for node in self.cluster.nodes for file in node.data.glob("vnode/*/durable-end")]
+
+    def assert_new(self) -> None:
+        def is_stored() -> bool:
+            self.cluster.sql("INSERT INTO ends.t VALUES (now, 2)")
+            return any((node.data / f"vnode/{self.vgroup}/durable-end").exists() for node in self.cluster.nodes)
+
+        wait_until("the durable end is stored", is_stored)
+        self.cluster.sql("DROP DATABASE ends")
+
+
 class KafkaPlace(Behavior):
     """A quiet topic, in a database that keeps nothing for its readers."""
 
@@ -465,6 +487,7 @@ BEHAVIORS: list[type[Behavior]] = [
     Replay,
     BucketRepair,
     DenseOffsets,
+    DurableEnd,
     KafkaPlace,
     DefaultUnreadPeriod,
     EmptyGroup,
