@@ -138,6 +138,23 @@ impl Content {
         Ok(file.read_stored(file.header.index())?.as_deref().and_then(IndexFile::decode))
     }
 
+    /// Whether the parts that reads can do without are intact: the index, and both copies of the header and the table.
+    pub(crate) fn is_redundancy_intact(&self) -> io::Result<bool> {
+        let Self::Compressed(file) = self else { return Ok(true) };
+        let header = &file.header;
+        let front = file.read_stored(0..compressed::HEADER_BYTES as u64)?;
+        let back = file.read_stored(header.table().end..header.file_bytes())?;
+        let table = file.read_stored(header.table())?.and_then(|bytes| header.decode_table(&bytes));
+        let Some(table) = table.filter(|_| front == back) else { return Ok(false) };
+        for piece in table {
+            let entry = piece.offset.saturating_sub(compressed::ENTRY_BYTES as u64)..piece.offset;
+            if file.read_stored(entry)?.is_none_or(|entry| entry != piece.encode()) {
+                return Ok(false);
+            }
+        }
+        Ok(header.index().is_empty() || self.index()?.is_some())
+    }
+
     /// Writes the first `end` bytes to a new, plain segment file, and syncs it. `end` is the end of a block or the header.
     pub(crate) fn copy_prefix(&self, disk: &dyn Disk, end: u64, to: &Path) -> Result<(), ReadError> {
         let from = match self {

@@ -164,6 +164,8 @@ pub enum Fault {
         /// Where the piece starts in the file.
         file_offset: u64,
     },
+    /// A header, a table entry or the index of a compressed segment is damaged. Every record can still be read.
+    Redundancy,
 }
 
 /// Why the bytes of a segment cannot be read. The caller knows the file and the position.
@@ -205,6 +207,9 @@ impl fmt::Display for Fault {
             Self::Chain => "record does not follow the previous record",
             Self::Version => "record has an unexpected version",
             Self::BodyCrc => "record body checksum mismatch",
+            Self::Redundancy => {
+                "compressed header, table or index is not valid, but all records are readable"
+            }
             Self::Piece { file_offset } => {
                 return write!(f, "compressed piece at byte {file_offset} is not valid");
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::content::Content;
 use crate::disk::Disk;
-use crate::error::{Result, WalError};
+use crate::error::{Damage, Fault, Result, WalError};
 use crate::find::{OpenSegment, SegmentFile, find};
 use crate::format::segment::file_name;
 use crate::open::open_header;
@@ -94,6 +94,8 @@ impl ClosedSegment {
 
 fn verify(disk: &Arc<dyn Disk>, found: &SegmentFile) -> Result<()> {
     match verify_segment(disk, found).map(|report| report.state) {
+        // A backup that has every record is better than none.
+        Some(SegmentState::Bad(WalError::Damaged(Damage { what: Fault::Redundancy, .. }))) => Ok(()),
         Some(SegmentState::Bad(error)) => Err(error),
         Some(_) => Ok(()),
         None => Err(WalError::io("open segment", &found.path())(ErrorKind::NotFound.into())),

@@ -13,7 +13,7 @@
 //! # Layers
 //! A module imports only the modules that are named after it.
 //!
-//! 1. `fuzz`, `exported`, `dump`, `last`, `verify`, [`repair`], `find`: tools that work on a log's files without opening it.
+//! 1. `fuzz`, `scrub`, `exported`, `dump`, `last`, `verify`, [`repair`], `find`: tools that work on a log's files without opening it.
 //! 2. `compress`, `export`, `padding`, `rewind`, `log`: the methods of [`Wal`].
 //! 3. `open`, `suspect`, `scan`: recovery.
 //! 4. `time`, `reader`, `writer`, `reservation`, `batch`, `shared`: the two sides of an open log, and what they share.
@@ -83,6 +83,7 @@ mod retention;
 mod rewind;
 mod salt;
 mod scan;
+mod scrub;
 mod segment;
 mod shared;
 // `wal-sim` depends on this crate, so `fuzz` and the unit tests compile its source as a module.
@@ -122,6 +123,7 @@ pub use reader::{Reader, WalReader};
 pub use record::{NewRecord, Record, SchemaBlock};
 pub use retention::Retention;
 pub use suspect::SuspectRecords;
+pub use scrub::{DamagedSegments, segment_sizes};
 pub use time::{ClockStep, TimeCut};
 pub use verify::{SegmentReport, SegmentState, verify};
 pub use watermark::{Passed, Watermark};

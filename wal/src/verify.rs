@@ -141,7 +141,7 @@ fn check(disk: &Arc<dyn Disk>, found: &SegmentFile, report: &mut SegmentReport) 
     report.records = scanned.records;
     report.bytes = scanned.end.offset;
     let at = |what| Damage { file: path.clone(), offset: scanned.end.offset, version: scanned.next, what };
-    match (scanned.stopped, found.next) {
+    let state = match (scanned.stopped, found.next) {
         (None, Some(next)) => {
             if next.prev.is_some_and(|prev| prev.first == found.first && prev.end > scanned.end.offset) {
                 return Err(at(Fault::Truncated).into());
@@ -166,6 +166,10 @@ fn check(disk: &Arc<dyn Disk>, found: &SegmentFile, report: &mut SegmentReport) 
         }
         (None, None) if found.is_last => Ok(SegmentState::Intact),
         (_, None) if found.below == Some(scanned.next) => Ok(SegmentState::Intact),
-        (fault, _) => Err(at(fault.unwrap_or(Fault::Truncated)).into()),
+        (fault, _) => Err(WalError::from(at(fault.unwrap_or(Fault::Truncated)))),
+    }?;
+    if !opened.content.is_redundancy_intact().map_err(WalError::io("read segment", &path))? {
+        return Err(Damage { file: path, offset: 0, version: found.first, what: Fault::Redundancy }.into());
     }
+    Ok(state)
 }

@@ -32,6 +32,10 @@ impl Disk for MappedDisk {
         Ok(self.mapped(StdFile::open(path, access)?))
     }
 
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        StdDisk.open_uncached(path)
+    }
+
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         Ok(self.mapped(StdFile::create(path)?))
     }

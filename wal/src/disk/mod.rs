@@ -3,12 +3,14 @@
 
 mod buffer;
 mod descriptor_cache;
+mod direct_file;
 mod durable;
 mod identity;
 mod mapped_disk;
 mod mmap;
 mod read_mode;
 mod std_disk;
+mod uncached_disk;
 mod watched;
 
 use std::fmt;
@@ -28,6 +30,7 @@ pub use identity::FileIdentity;
 pub use mapped_disk::MappedDisk;
 pub use read_mode::ReadMode;
 pub use std_disk::StdDisk;
+pub use uncached_disk::{Throttle, UncachedDisk};
 pub use watched::WatchedDisk;
 
 /// See [`Disk::simulated_wait`].
@@ -67,6 +70,10 @@ pub struct ReadRange {
 pub trait Disk: Send + Sync + fmt::Debug {
     /// Opens an existing file.
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>>;
+    /// Opens an existing file for reads that neither use nor fill the page cache, where the file system allows that.
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path, Access::Read)
+    }
     /// Creates an empty file for reading and writing. An existing file is truncated.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
     /// Renames a file, replacing any file at `to`. Durable after [`sync_dir`](Disk::sync_dir).

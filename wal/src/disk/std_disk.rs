@@ -1,8 +1,4 @@
-#![allow(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "only this module accesses real files"
-)]
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "this module accesses real files")]
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
@@ -13,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rustix::fs::FlockOperation;
 
+use super::direct_file::DirectFile;
 use super::mmap::LazyMapping;
 use super::{Access, DirEntry, Disk, DiskFile, DiskLock, FileIdentity, ReadBuffer, ReadRange};
 
@@ -26,6 +23,10 @@ pub struct StdDisk;
 impl Disk for StdDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         Ok(Arc::new(StdFile::open(path, access)?))
+    }
+
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(DirectFile::open(path)?))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {

@@ -61,6 +61,16 @@ fn states(disk: &SimDisk, dir: &Path) -> Vec<(bool, bool)> {
         .collect()
 }
 
+fn has_unreadable_records(disk: &SimDisk) -> bool {
+    wal::verify(&sim(disk), dir()).unwrap().iter().any(|report| {
+        !matches!(
+            report.state,
+            SegmentState::Intact
+                | SegmentState::Bad(WalError::Damaged(Damage { what: Fault::Redundancy, .. }))
+        )
+    })
+}
+
 fn has_temp_file(disk: &SimDisk) -> bool {
     disk.files().iter().any(|(path, _)| path.to_string_lossy().ends_with(".compressed.tmp"))
 }
@@ -187,13 +197,14 @@ fn a_damaged_piece_is_reported_and_costs_no_other() {
 }
 
 #[test]
-fn damage_outside_the_pieces_costs_nothing() {
+fn damage_outside_the_pieces_is_reported_and_costs_no_record() {
     let intact = content(&compressed_log().0, &segment(0));
     let pieces = pieces(&intact);
     let check = |damage: &dyn Fn(&mut Vec<u8>)| {
         let (disk, _) = compressed_log();
         disk.damage(&segment(0), damage);
-        assert_eq!(states(&disk, dir()), [(true, true), (true, true), (false, true)]);
+        assert_eq!(states(&disk, dir()), [(true, false), (true, true), (false, true)]);
+        assert!(!has_unreadable_records(&disk));
         let wal = reopen(&disk);
         assert_holds(&wal, 0, 90);
         let file_bytes: usize = segments(&disk).iter().map(|path| content(&disk, path).len()).sum();
@@ -201,12 +212,34 @@ fn damage_outside_the_pieces_costs_nothing() {
         wal.export(Version(90), Path::new("/export")).unwrap();
         let exported = ExportedLog::open(&sim(&disk), Path::new("/export")).unwrap();
         assert_eq!(exported.closed[0].len, content(&disk, &segment(0)).len() as u64);
+        exported.closed[0].verify(&sim(&disk)).unwrap();
     };
     for at in (0..intact.len()).step_by(4).filter(|at| !pieces.iter().any(|piece| piece.contains(at))) {
         check(&|bytes| bytes[at] ^= 1);
     }
     check(&|bytes| bytes[..192].fill(0));
     check(&|bytes| bytes.truncate(pieces.last().unwrap().end));
+}
+
+#[test]
+fn a_scrub_records_damage_but_no_io_error_and_no_deleted_segment() {
+    for (disk, _wal) in [plain_log(), compressed_log()] {
+        let (name, _) = wal::segment_sizes(&disk, dir()).unwrap().remove(0);
+        let known = wal::DamagedSegments::default();
+        let scrub = || known.scrub(&sim(&disk), dir(), &name).map(|()| known.retained(Version(0)).len());
+        for (op, nth) in [Op::Open, Op::Read].into_iter().flat_map(|op| (0..8).map(move |nth| (op, nth))) {
+            disk.fail_nth(op, nth, SimFault::Errno(24));
+            assert_eq!(scrub().unwrap_or(0), 0);
+            disk.clear_faults();
+        }
+        for damaged in [1, 0, 1] {
+            disk.damage(&segment(0), |bytes| bytes[256 + 20] ^= 1);
+            assert_eq!(scrub().unwrap(), damaged);
+        }
+        assert!(known.retained(Version(40)).is_empty());
+        wal::Disk::remove(&disk, &segment(0)).unwrap();
+        assert_eq!(scrub().unwrap(), 0);
+    }
 }
 
 #[test]
@@ -232,7 +265,7 @@ fn any_damage_is_harmless_or_is_reported_and_repaired() {
         disk.damage(&segment(40), |bytes| if truncates { bytes.truncate(at) } else { bytes[at] ^= 1 });
         let damaged = content(&disk, &segment(40));
         let repair = wal::repair::plan(&sim(&disk), dir(), Version(0)).unwrap();
-        assert_eq!(repair.is_needed(), states(&disk, dir()).iter().any(|(_, is_intact)| !is_intact), "{at}");
+        assert_eq!(repair.is_needed(), has_unreadable_records(&disk), "{at}");
         repair.carry_out(&disk).unwrap();
         if repair.is_needed() {
             assert_eq!(content(&disk, &segment(40).with_extension("log.damaged")), damaged);

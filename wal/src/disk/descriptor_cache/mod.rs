@@ -168,6 +168,10 @@ impl Disk for DescriptorCache {
         self.0.admit(|| Ok(Handle::register(&self.0, path, access, self.0.disk.open(path, access)?)))
     }
 
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.0.retrying(|| self.0.disk.open_uncached(path))
+    }
+
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         self.0.admit(|| Ok(Handle::register(&self.0, path, Access::Write, self.0.disk.create(path)?)))
     }
