@@ -36,6 +36,8 @@ pub(crate) struct Replica {
     pub(crate) authority: Option<Arc<dyn OptionsSource>>,
     pub(crate) services: Services,
     pub(crate) served: Arc<ServedRows>,
+    /// What scrubs, streams and the compression have found in the WAL.
+    pub(crate) damaged_segments: wal::DamagedSegments,
     /// Set when the vnode starts to close. Ends waiting readers and background tasks.
     pub(crate) closing: watch::Sender<bool>,
 }
@@ -64,6 +66,15 @@ impl Replica {
     /// The database, with its current options.
     pub(crate) fn database(&self) -> Arc<DatabaseInfo> {
         self.proposer.database()
+    }
+
+    /// Records the damaged segment, if `error` or one of its causes names one.
+    pub(crate) fn note_log_error(&self, error: &(dyn std::error::Error + 'static)) {
+        for cause in std::iter::successors(Some(error), |&cause| cause.source()) {
+            if let Some(wal::WalError::Damaged(damage)) = cause.downcast_ref::<wal::WalError>() {
+                self.damaged_segments.record(damage);
+            }
+        }
     }
 
     /// Must return before a client learns of any row number up to `next_row`. See [`ServedRows::cover`].

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use model::Result;
+use model::{Code, Result};
 use wal::{Disk, Retention};
 
 use super::{Inner, MnodeOptions, snapshot_file};
@@ -38,6 +38,26 @@ impl Inner {
         if self.records_since_checkpoint() == 0 {
             return Ok(());
         }
+        self.write_checkpoint().await
+    }
+
+    /// Reads the snapshot past the page cache, and rewrites it from memory if it is damaged or lost.
+    pub(super) async fn scrub_snapshot(&self) -> Result<()> {
+        let _exclusive = self.checkpointing.lock().await;
+        let (dir, disk) = (self.options.dir.clone(), wal::disk::UncachedDisk::over(&self.disk, None));
+        let is_expected = self.checkpointed.load(Ordering::Acquire) > 0;
+        match blocking(move || snapshot_file::verify(&*disk, &dir, is_expected)).await {
+            // The directory of a stopped replica may belong to its replacement.
+            Err(error) if error.code() == Code::Damaged && !*self.stop.borrow() => {
+                tracing::error!(%error, "metadata snapshot is unusable and will be rewritten from memory");
+            }
+            verified => return verified,
+        }
+        self.write_checkpoint().await
+    }
+
+    /// The caller holds `checkpointing`.
+    async fn write_checkpoint(&self) -> Result<()> {
         self.machine.write().bytes_since_checkpoint = 0;
         let snapshot = self.snapshot()?;
         let applied = snapshot.state.applied();

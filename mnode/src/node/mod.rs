@@ -26,6 +26,7 @@ mod pending_ddl;
 mod probes;
 mod refusals;
 mod restore;
+mod scrub;
 mod service_readers;
 mod show;
 mod snapshot_file;
@@ -142,6 +143,8 @@ struct Inner {
     checkpointed: AtomicU64,
     /// Held during a checkpoint or an export.
     checkpointing: tokio::sync::Mutex<()>,
+    /// What scrubs have found in the log.
+    damaged_segments: wal::DamagedSegments,
     /// Held while a dnode's address changes, which can take two records.
     registering: tokio::sync::Mutex<()>,
     /// Held for reading by each join, and for writing by FINALIZE UPGRADE.
@@ -215,6 +218,7 @@ impl Mnode {
                 leases: Leases::default(),
                 checkpointed,
                 checkpointing: tokio::sync::Mutex::default(),
+                damaged_segments: wal::DamagedSegments::default(),
                 registering: tokio::sync::Mutex::default(),
                 joins: tokio::sync::RwLock::default(),
                 checks: AtomicU64::new(0),
@@ -272,10 +276,11 @@ impl Mnode {
         self.inner.group.status()
     }
 
-    /// Damage in the WAL that has stopped this replica.
+    /// Damage in the WAL that has stopped this replica, or that a scrub has found.
     #[must_use]
     pub fn damage(&self) -> Option<Error> {
-        self.inner.group.failure().filter(|error| error.code() == Code::Damaged)
+        let failure = self.inner.group.failure().filter(|error| error.code() == Code::Damaged);
+        failure.or_else(|| self.segment_damage())
     }
 
     /// Where this replica stands in the log.

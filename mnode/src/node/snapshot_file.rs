@@ -8,7 +8,7 @@ use wal::Disk;
 
 use crate::state::Snapshot;
 
-const FILE: &str = "mnode.snapshot";
+pub(super) const FILE: &str = "mnode.snapshot";
 
 /// Reads the snapshot in `dir` and checks that the log continues it. `None` if there is no snapshot and the log is
 /// complete. Startup and `tidemark verify` share this function. Writes nothing.
@@ -29,6 +29,15 @@ pub(super) fn read(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Option<Snapshot>>
             Err(with_path(&error, &text, &path, hint))
         }
         checked => checked.map(|()| snapshot),
+    }
+}
+
+/// Checks that the snapshot decodes. It may be missing unless it `is_expected`.
+pub(super) fn verify(disk: &dyn Disk, dir: &Path, is_expected: bool) -> Result<()> {
+    let path = dir.join(FILE);
+    match wal::read_file(disk, &path).map_err(|e| io_error(&path, e))? {
+        None if !is_expected => Ok(()),
+        bytes => Snapshot::decode(&bytes.unwrap_or_default()).map(drop),
     }
 }
 

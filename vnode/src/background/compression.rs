@@ -125,6 +125,7 @@ impl WalCompressor {
                 }
                 Ok(None) => break,
                 Err(error) if error.code() == Code::Damaged => {
+                    self.replica.note_log_error(&error);
                     tracing::error!(%vgroup, %error, "a damaged WAL segment is left uncompressed");
                 }
                 Err(error) => return Err(error),

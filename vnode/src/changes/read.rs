@@ -136,6 +136,7 @@ pub(crate) async fn wait(replica: &Replica, from: Version) {
 }
 
 fn unreadable(replica: &Replica, error: WalError) -> Error {
+    replica.note_log_error(&error);
     let detail = format!("vgroup={}: {error}", replica.vgroup);
     if !error.is_damage() {
         return Error::with(Code::Io, detail).caused_by(error);

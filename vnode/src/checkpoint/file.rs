@@ -81,6 +81,16 @@ impl CheckpointFile {
         wal::write_file_atomic(&*self.disk, &copy.path, &bytes).map_err(|e| copy.named(&of_redb(e)))
     }
 
+    /// Verifies that the bytes on the device are the checkpoint with the header `base`.
+    pub(super) fn verify(&self, base: &Header) -> Result<()> {
+        self.guarded(|| {
+            let disk = wal::disk::UncachedDisk::over(&self.disk, None);
+            let bytes = wal::read_file(&*disk, &self.path).map_err(of_redb)?;
+            let copy = MemoryFile::new(bytes.unwrap_or_default().into());
+            check_base(&builder().create_with_backend(copy).map_err(of_redb)?, base)
+        })
+    }
+
     /// Verifies and decodes the file; `None` if there is no checkpoint. Takes no lock and writes nothing.
     pub(super) fn read(&self, writers: Writers) -> Result<Option<Contents>> {
         self.guarded(|| match writers {

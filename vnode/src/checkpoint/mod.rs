@@ -26,9 +26,7 @@ mod tests;
 mod writer;
 
 pub use backup::ExportedCheckpoint;
-#[cfg(test)]
-pub(crate) use file::FILE;
-pub(crate) use file::{CheckpointFile, DATA_DIR, Writers};
+pub(crate) use file::{CheckpointFile, DATA_DIR, FILE, Writers};
 pub(crate) use fork::Child;
 pub(crate) use held::holds_unread;
 pub(crate) use inspect::{Recovery, inspect};

@@ -86,6 +86,13 @@ impl Checkpoints {
         saved
     }
 
+    /// Verifies the file, at full speed because flushes wait. If it is damaged, the next checkpoint replaces it.
+    pub(crate) async fn verify(&self) -> Result<()> {
+        let _jobs = self.lock().await?;
+        let (file, Some(base)) = (self.file.clone(), self.base()) else { return Ok(()) };
+        blocking_and_release(move || file.verify(&base)).await.inspect_err(|error| self.note_damage(error))
+    }
+
     /// If `error` says that the file is damaged, makes the next checkpoint replace it. The caller holds the lock.
     pub(super) fn note_damage(&self, error: &Error) {
         if error.code() == Code::Damaged {

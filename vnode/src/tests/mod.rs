@@ -37,6 +37,7 @@ mod retention;
 mod retype;
 mod row_numbers;
 mod row_offsets;
+mod scrub;
 mod served_rows;
 mod services;
 mod since;

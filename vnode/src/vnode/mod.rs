@@ -65,6 +65,7 @@ const RESERVED_VERSIONS: u64 = 1_024;
 /// [`read_barrier`](Self::read_barrier) first.
 pub struct Vnode {
     vgroup: VgroupId,
+    dir: std::path::PathBuf,
     // Opaque, because nearly every future of the node holds a vnode.
     pub(crate) replica: Opaque<Arc<Replica>>,
     checkpoints: Opaque<Arc<Checkpoints>>,
@@ -149,6 +150,7 @@ impl Vnode {
                 authority,
                 services,
                 served,
+                damaged_segments: wal::DamagedSegments::default(),
                 closing,
             });
             replica.keep_served_rows().await;
@@ -178,6 +180,7 @@ impl Vnode {
             }
             Ok(Arc::new(Self {
                 vgroup,
+                dir: options.dir,
                 planner: Opaque::new(ScanPlanner::new(Arc::clone(&replica), Arc::clone(&cache_loader))),
                 replica: Opaque::new(replica),
                 checkpoints: Opaque::new(checkpoints),
@@ -541,11 +544,12 @@ impl Vnode {
         self.topics.retyped_columns(state.topics.get(topic)?, &state)
     }
 
-    /// WAL corruption that a reader found, until retention deletes it. It blocks consumers, but not writes or
+    /// WAL corruption that a reader or a scrub found, until retention deletes it. It blocks consumers, but not writes or
     /// scans, which use memtables and data files.
     #[must_use]
     pub fn log_damage(&self) -> Option<Error> {
-        self.tracker.damage(self.replica.group.positions().first)
+        let of_segment = || self.segment_damage(|fault| fault != wal::Fault::Redundancy);
+        self.tracker.damage(self.replica.group.positions().first).or_else(of_segment)
     }
 
     // -------------------------------------------------------------------------------------------- subscription

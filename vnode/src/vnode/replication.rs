@@ -103,7 +103,7 @@ impl Vnode {
     pub fn export_for_backup<'a>(&'a self, into: &'a Path) -> BoxFuture<'a, Result<ExportedCheckpoint>> {
         Box::pin(async move {
             self.read_barrier().await?;
-            if let Some(damage) = self.damage() {
+            if let Some(damage) = self.unreadable() {
                 return Err(damage);
             }
             let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
@@ -116,6 +116,11 @@ impl Vnode {
     /// backup repairs it. A damaged checkpoint is not reported, because it is rewritten from memory.
     #[must_use]
     pub fn damage(&self) -> Option<Error> {
+        self.unreadable().or_else(|| self.segment_damage(|_| true))
+    }
+
+    /// The damage that keeps some data from being read.
+    fn unreadable(&self) -> Option<Error> {
         let stored = {
             let state = self.replica.state.read();
             state.fault().cloned().or_else(|| state.store.damage())

@@ -115,9 +115,13 @@ impl DataFile {
         self.verified(self.check()?.0).map(drop)
     }
 
-    /// Like [`verify`](Self::verify), but only records corruption.
-    pub(crate) fn scrub(&self) -> Result<()> {
-        let outcome = self.damage.record(self.verify());
+    /// Like [`verify`](Self::verify), but reads through `disk` and only records corruption.
+    pub(crate) fn scrub(&self, disk: &Arc<dyn Disk>) -> Result<()> {
+        let verified = verify_file(disk, self.path.parent().unwrap_or(&self.path), &self.meta);
+        if self.discarded.load(Ordering::Relaxed) {
+            return Err(Error::of(Code::DatabaseDropping));
+        }
+        let outcome = self.damage.record(verified);
         outcome.or_else(|e| if e.code() == Code::Damaged { Ok(()) } else { Err(e) })
     }
 
