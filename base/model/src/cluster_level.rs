@@ -82,6 +82,9 @@ pub enum Feature {
 
     /// A database has a `WAL_UNREAD_PERIOD`, and a node asks a vgroup's leader what it keeps for its readers.
     UnreadPeriod,
+
+    /// A node stores the progress of its scrub, and starts it or reports on it for another node.
+    Scrub,
 }
 
 impl Feature {
@@ -131,6 +134,8 @@ impl Feature {
             Self::KafkaGroupForwarding => (11, "forwarding the requests of Kafka groups"),
 
             Self::UnreadPeriod => (11, "WAL_UNREAD_PERIOD"),
+
+            Self::Scrub => (11, "SCRUB"),
         }
     }
 }

@@ -37,6 +37,15 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
     /// Ends the grace period that follows a jump of the clock of `dnode`, and returns whether one was running.
     async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool>;
 
+    /// Makes `dnode` read all its files now, at the highest rate that its settings allow.
+    async fn start_scrub(&self, dnode: DnodeId) -> Result<()>;
+
+    /// Asks `dnode` how far its scrub is. Fails unless it answers within two seconds.
+    async fn scrub_status(&self, dnode: DnodeId) -> Result<ScrubStatus>;
+
+    /// The number of this node's replicas that are damaged, with the mnode's. Does no I/O.
+    fn damaged_replicas(&self) -> u64;
+
     /// Asks `dnode` for its release. Fails unless it answers within two seconds.
     async fn release_of(&self, dnode: DnodeId) -> Result<Release>;
 
@@ -51,6 +60,25 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
 
     /// Sets who measures this node's memory for [`Self::loads`].
     fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>);
+}
+
+/// The progress of one node's scrub.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ScrubStatus {
+    /// Whether passes start by themselves.
+    pub is_periodic: bool,
+    /// Whether a statement has asked for a pass that has not ended.
+    pub is_requested: bool,
+    /// The part of `total_bytes` that is done.
+    pub done_bytes: u64,
+    /// The size of the files of the current pass, or of the last one.
+    pub total_bytes: u64,
+    /// When the last pass ended, in nanoseconds since the epoch.
+    pub finished_ns: Option<i64>,
+    /// As [`ClusterView::damaged_replicas`].
+    pub damaged_replicas: u64,
+    /// The latest I/O error that made this pass, or the last one, skip a file.
+    pub failure: Option<String>,
 }
 
 /// What a node says about itself.

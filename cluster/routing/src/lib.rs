@@ -30,7 +30,7 @@ mod vnode_client;
 pub use admission::Admission;
 pub use catalog_cache::{CatalogCache, Freshness};
 pub use clock::{Boot, JumpRecord, SystemClock};
-pub use cluster_view::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
+pub use cluster_view::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport, ScrubStatus};
 pub use components::Components;
 pub use leaders::{LeaderHandler, LeaderService, Leaders, NextAttempt};
 pub use load::{DiskSpace, DnodeLoad, MemoryMeter, MemoryUse, ReplicaLoad};

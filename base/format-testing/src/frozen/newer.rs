@@ -19,6 +19,8 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("HostRequest::Verify", Some(Feature::BucketRepair)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
+    ("HostRequest::StartScrub", Some(Feature::Scrub)),
+    ("HostRequest::ScrubStatus", Some(Feature::Scrub)),
     ("LeaderService::KafkaGroups", Some(Feature::KafkaGroupForwarding)),
     ("MetadataChange::CreateDatabaseWithUnreadPeriod", Some(Feature::UnreadPeriod)),
     ("Order::EmptyGroups", Some(Feature::EmptyGroupRemoval)),

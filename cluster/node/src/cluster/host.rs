@@ -10,7 +10,7 @@ use futures::future::join_all;
 use futures::stream::BoxStream;
 use mnode::VnodeControl as _;
 use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Feature, Release, Result, Version, VgroupId};
-use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter};
+use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ScrubStatus};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
@@ -56,6 +56,10 @@ pub(super) enum HostRequest {
     RaiseFormat(u32),
     /// With the replicas after the change that asks. Needs [`Feature::BucketRepair`].
     Verify(VgroupId, Vec<DnodeId>),
+    /// Needs [`model::Feature::Scrub`].
+    StartScrub,
+    /// Needs [`model::Feature::Scrub`].
+    ScrubStatus,
 }
 
 /// The node that hosts replicas.
@@ -102,6 +106,14 @@ impl Host {
             return self.serve(request).await;
         }
         self.peers.call_after(Version::ZERO, dnode, Service::Host, encode(&request)?).await
+    }
+
+    async fn ask_about_scrub(&self, dnode: DnodeId, request: HostRequest) -> Result<Bytes> {
+        if dnode != self.peers.id() {
+            self.peers.metadata().level().require(model::Feature::Scrub)?;
+        }
+        let reply = timeout(REPORT_TIMEOUT, self.ask_now(dnode, request)).await;
+        reply.map_err(|_| Error::with(Code::DnodeOffline, format_args!("dnode={dnode}")))?
     }
 
     pub fn report(&self) -> DnodeReport {
@@ -178,6 +190,10 @@ impl Host {
                 HostRequest::Report => return encode(&host.report()),
                 HostRequest::Load => return encode(&host.reporter.load().await?),
                 HostRequest::ConfirmClock => return encode(&host.reporter.clock().end_grace()),
+                HostRequest::StartScrub => host.reporter.scrubber.request(),
+                HostRequest::ScrubStatus => {
+                    return encode(&host.reporter.scrub_status(host.peers.mnode.get().ok().as_ref()));
+                }
                 HostRequest::WalHold(vgroup) => return encode(&host.vnodes.get(vgroup)?.wal_hold().await?),
                 HostRequest::Verify(vgroup, target) => {
                     return encode(&host.own_verdict(vgroup, &target).await?);
@@ -319,6 +335,18 @@ impl ClusterView for Host {
 
     async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool> {
         decode(&self.ask_now(dnode, HostRequest::ConfirmClock).await?)
+    }
+
+    async fn start_scrub(&self, dnode: DnodeId) -> Result<()> {
+        self.ask_about_scrub(dnode, HostRequest::StartScrub).await.map(drop)
+    }
+
+    async fn scrub_status(&self, dnode: DnodeId) -> Result<ScrubStatus> {
+        decode(&self.ask_about_scrub(dnode, HostRequest::ScrubStatus).await?)
+    }
+
+    fn damaged_replicas(&self) -> u64 {
+        self.reporter.damaged_replicas(self.peers.mnode.get().ok().as_ref())
     }
 
     async fn release_of(&self, dnode: DnodeId) -> Result<Release> {

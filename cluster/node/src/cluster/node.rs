@@ -229,6 +229,9 @@ impl ClusterNode {
                 }
             });
             tasks.spawn(space_watch::run(Arc::downgrade(&host.vnodes), stop.clone()));
+            let scrubbed = Arc::clone(&host.peers);
+            let scrubber = Arc::clone(&host.reporter.scrubber);
+            tasks.spawn(scrubber.run(Box::new(move || scrubbed.mnode.get().ok()), stop.clone()));
             let reconciler = Reconciler::new(host.clone(), stop);
             tasks.spawn(async move {
                 if current.wait_for(|current| *current).await.is_ok() {

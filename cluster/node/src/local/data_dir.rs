@@ -5,6 +5,7 @@
 //! DIR/FORMAT    one line: tidemark data format N
 //! DIR/NODE      the cluster and dnode id, if the node has a cluster secret
 //! DIR/CLOCK     the last reading of the clock, what is left of its grace period, and its past jumps
+//! DIR/SCRUB     how far the scrub is, and which files were damaged
 //! DIR/RESERVE   disk space that is held back for a full disk
 //! DIR/mnode/    the metadata group
 //! DIR/vnode/N/  vgroup N
@@ -37,6 +38,21 @@ const RESTORE_DIR: &str = ".restoring";
 const SCRATCH_DIR: &str = "tmp";
 const SCRATCH_PREFIX: &str = "replica-";
 
+/// How the files of a data directory are searched for damage.
+#[derive(Clone, Copy, Debug)]
+pub struct ScrubSettings {
+    /// Every file is read within this much running time. 0 leaves it to the statement SCRUB.
+    pub period_ms: u64,
+    /// The highest rate of reading. 0 for no limit.
+    pub bytes_per_s: u64,
+}
+
+impl Default for ScrubSettings {
+    fn default() -> Self {
+        Self { period_ms: 7 * 24 * 3_600_000, bytes_per_s: 16 << 20 }
+    }
+}
+
 /// A data directory that this process holds alone.
 #[derive(Debug)]
 pub struct DataDir {
@@ -48,6 +64,7 @@ pub struct DataDir {
     format: Arc<Mutex<u32>>,
     next_scratch: AtomicU64,
     unread_bytes_max: Option<u64>,
+    pub(super) scrub: ScrubSettings,
 }
 
 impl DataDir {
@@ -73,6 +90,7 @@ impl DataDir {
             format,
             next_scratch: AtomicU64::new(0),
             unread_bytes_max: None,
+            scrub: ScrubSettings::default(),
         })
     }
 
@@ -81,6 +99,19 @@ impl DataDir {
     pub fn with_unread_bytes(mut self, bytes_max: u64) -> Self {
         self.unread_bytes_max = Some(bytes_max).filter(|bytes| *bytes > 0);
         self
+    }
+
+    /// Sets the pace of the scrub.
+    #[must_use]
+    pub fn with_scrub(mut self, settings: ScrubSettings) -> Self {
+        self.scrub = settings;
+        self
+    }
+
+    /// The file with the progress of the scrub. `None` unless the directory is known to have a format that allows it.
+    pub(super) fn scrub_file(&self) -> Option<PathBuf> {
+        let level = ClusterLevel::from_number(*self.format.try_lock()?)?;
+        level.has(model::Feature::Scrub).then(|| self.path.join("SCRUB"))
     }
 
     /// Durably raises `FORMAT` to that of `level`. This precedes every write that needs the level, so that an earlier

@@ -3,7 +3,8 @@
 //! Each module imports only those listed after it:
 //!
 //! 1. `node`: opens and closes a node without a cluster.
-//! 2. `leaders`, `mnode_client`, `report`, `snapshots`, `snapshot`: the routing traits for the whole node.
+//! 2. `leaders`, `mnode_client`, `report`, `snapshots`, `snapshot`, `scrub`: the routing traits for the whole node, and
+//!    its search for damage.
 //! 3. `control`, `convert`, `space_watch`: apply the mnode's changes to the vnodes, and watch their disk space.
 //! 4. `vnodes`, `vnode_client`, `write_lease`, `write_meter`, `service_readers`, `clock_file`: the open vnodes, their clients
 //!    and readers, and the stored clock.
@@ -25,6 +26,7 @@ mod node;
 pub mod permissions;
 pub(crate) mod report;
 pub(crate) mod scratch;
+pub(crate) mod scrub;
 mod service_readers;
 mod snapshot;
 pub(crate) mod snapshots;

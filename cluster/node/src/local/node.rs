@@ -90,6 +90,8 @@ impl LocalNode {
             mnode.start().await;
             let view = Arc::new(SingleNode { reporter, mnode: mnode.clone(), disk_watch });
             let ((stopping, stop), mut tasks) = (watch::channel(false), JoinSet::new());
+            let (scrubber, scrubbed) = (Arc::clone(&view.reporter.scrubber), mnode.clone());
+            tasks.spawn(scrubber.run(Box::new(move || Some(scrubbed.clone())), stop.clone()));
             tasks.spawn(space_watch::run(Arc::downgrade(&vnodes), stop));
             Ok(Self {
                 mnode,

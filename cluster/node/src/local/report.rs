@@ -10,12 +10,14 @@ use model::{Clock as _, Code, DnodeId, Error, Release, Result, VgroupId};
 use parking_lot::Mutex;
 use raft::Role;
 use routing::{
-    ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ReplicaLoad, ReplicaReport, SystemClock,
+    ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ReplicaLoad, ReplicaReport, ScrubStatus,
+    SystemClock,
 };
 use vnode::Vnode;
 
 use super::disk_watch::{DiskWatch, check_disk};
 use super::scratch::blocking;
+use super::scrub::Scrubber;
 use super::vnodes::{CopyFailure, Slot, Vnodes};
 
 #[derive(Debug)]
@@ -28,12 +30,14 @@ pub(crate) struct Reporter {
     /// Damage that the check of a snapshot found, by group. The replica itself may never read those bytes.
     damage: Mutex<BTreeMap<u32, Error>>,
     memory_meter: Mutex<Option<Weak<dyn MemoryMeter>>>,
+    pub scrubber: Arc<Scrubber>,
 }
 
 impl Reporter {
     pub fn new(vnodes: Arc<Vnodes>, clock: Arc<SystemClock>) -> Self {
         let (roles, damage, memory_meter) = Default::default();
-        Self { vnodes, started_ns: clock.now_ns(), clock, roles, damage, memory_meter }
+        let scrubber = Arc::new(Scrubber::new(Arc::clone(&vnodes)));
+        Self { scrubber, vnodes, started_ns: clock.now_ns(), clock, roles, damage, memory_meter }
     }
 
     pub fn clock(&self) -> &SystemClock {
@@ -58,6 +62,7 @@ impl Reporter {
     }
 
     pub fn set_damage(&self, group: u32, damage: Option<Error>) {
+        self.scrubber.set_suspect(group, damage.is_some());
         let mut known = self.damage.lock();
         known.remove(&group);
         known.extend(damage.map(|damage| (group, damage)));
@@ -69,6 +74,18 @@ impl Reporter {
 
     pub fn mnode_damage(&self, mnode: &Mnode) -> Option<Error> {
         mnode.damage().or_else(|| self.damage.lock().get(&MNODE_GROUP).cloned())
+    }
+
+    pub fn damaged_replicas(&self, mnode: Option<&Mnode>) -> u64 {
+        let vnodes = self.vnodes.slots().into_values().filter(|slot| match slot {
+            Slot::Online(client) => self.vnode_damage(&client.0).is_some(),
+            Slot::Lost(error) | Slot::Restoring(error) => error.code() == Code::Damaged,
+        });
+        vnodes.count() as u64 + u64::from(mnode.is_some_and(|mnode| self.mnode_damage(mnode).is_some()))
+    }
+
+    pub fn scrub_status(&self, mnode: Option<&Mnode>) -> ScrubStatus {
+        ScrubStatus { damaged_replicas: self.damaged_replicas(mnode), ..self.scrubber.status() }
     }
 
     /// Role times are as precise as this is called often.
@@ -194,6 +211,19 @@ impl ClusterView for SingleNode {
             return Err(Error::with(Code::DnodeNotExist, format_args!("dnode={dnode}")));
         }
         Ok(self.reporter.clock.end_grace())
+    }
+
+    async fn start_scrub(&self, _dnode: DnodeId) -> Result<()> {
+        self.reporter.scrubber.request();
+        Ok(())
+    }
+
+    async fn scrub_status(&self, _dnode: DnodeId) -> Result<ScrubStatus> {
+        Ok(self.reporter.scrub_status(Some(&self.mnode)))
+    }
+
+    fn damaged_replicas(&self) -> u64 {
+        self.reporter.damaged_replicas(Some(&self.mnode))
     }
 
     async fn release_of(&self, _dnode: DnodeId) -> Result<Release> {

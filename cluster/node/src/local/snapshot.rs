@@ -16,6 +16,7 @@ use wal::disk::{Access, DiskFile};
 use wal::{ClosedSegment, Disk, WalError};
 
 use super::scratch::{Scratch, blocking, io_error};
+use super::scrub::Replica;
 
 const CHUNK_BYTES: u64 = 1 << 20;
 
@@ -28,6 +29,23 @@ pub(super) struct LocalSnapshot {
     pub sources: Vec<(PathBuf, Check)>,
     pub disk: Arc<dyn Disk>,
     pub _export: Scratch,
+    /// The replica that was exported.
+    pub replica: Replica,
+}
+
+impl LocalSnapshot {
+    /// After damage in a file, makes the replica check and record its own, which is the same unless it was replaced.
+    async fn checked<T>(&self, file: usize, outcome: Result<T>) -> Result<T> {
+        let directory = format!("{}/", model::backup::directory_of(self.contents.group.id));
+        if outcome.as_ref().is_err_and(|error| error.code() == Code::Damaged)
+            && let Some(path) =
+                self.contents.files.get(file).and_then(|file| file.path.strip_prefix(&directory))
+            && let Err(error) = self.replica.scrub(path, None).await
+        {
+            tracing::warn!(%error, path, "cannot check a file that a backup has found damaged");
+        }
+        outcome
+    }
 }
 
 /// How a file is verified. That happens when it is read, so an incremental backup does not read the files that it skips.
@@ -50,10 +68,14 @@ impl Snapshot for LocalSnapshot {
     }
 
     async fn read(self: Arc<Self>, range: FileRange) -> Result<BoxStream<'static, Result<Bytes>>> {
-        let reader = blocking(move || Reader::open(self, range)).await?;
+        let (file, snapshot) = (range.file, Arc::clone(&self));
+        let opened = blocking(move || Reader::open(snapshot, range)).await;
+        let reader = self.checked(file, opened).await?;
         // No thread waits for a slow client.
-        let chunks = stream::try_unfold(reader, |mut reader| {
-            blocking(move || Ok(reader.next_chunk()?.map(|chunk| (chunk, reader))))
+        let chunks = stream::try_unfold(reader, move |mut reader: Reader| async move {
+            let snapshot = Arc::clone(&reader.snapshot);
+            let read = blocking(move || Ok(reader.next_chunk()?.map(|chunk| (chunk, reader)))).await;
+            snapshot.checked(file, read).await
         });
         Ok(chunks.boxed())
     }

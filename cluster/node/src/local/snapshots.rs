@@ -13,6 +13,7 @@ use vnode::ExportedCheckpoint;
 use wal::{Disk, ExportedLog};
 
 use super::scratch::{Scratch, blocking, io_error};
+use super::scrub::Replica;
 use super::snapshot::{Check, LocalSnapshot, content_hash, of_wal};
 use super::vnodes::Vnodes;
 
@@ -41,16 +42,29 @@ impl Snapshots for LocalSnapshots {
 impl LocalSnapshots {
     async fn export(self, group: u32) -> Result<LocalSnapshot> {
         let export = self.vnodes.scratch()?;
-        let checkpoint = if group == MNODE_GROUP {
+        let (replica, checkpoint) = if group == MNODE_GROUP {
             let mnode = self.mnode.ok_or_else(|| Error::not_leader(group, None))?;
             mnode.read_barrier().await?;
             mnode.export(export.path(), false).await?;
-            None
+            (Replica::Mnode(mnode), None)
         } else {
-            Some(self.vnodes.get(VgroupId(group))?.export_for_backup(export.path()).await?)
+            let vnode = self.vnodes.get(VgroupId(group))?;
+            let exported = vnode.export_for_backup(export.path()).await;
+            let is_news = exported.as_ref().is_err_and(|error| error.code() == model::Code::Damaged)
+                && vnode.damage().is_none();
+            let replica = Replica::Vnode(vnode);
+            if is_news {
+                replica.scrub_log().await;
+            }
+            (replica, Some(exported?))
         };
         let (disk, clock) = (Arc::clone(self.vnodes.disk()), self.vnodes.clock().history());
-        blocking(move || describe(disk, group, export, checkpoint, clock)).await
+        let exported = replica.clone();
+        let described = blocking(move || describe(disk, group, export, exported, checkpoint, clock)).await;
+        if described.as_ref().is_err_and(|error| error.code() == model::Code::Damaged) {
+            replica.scrub_log().await;
+        }
+        described
     }
 }
 
@@ -59,6 +73,7 @@ fn describe(
     disk: Arc<dyn Disk>,
     id: u32,
     export: Scratch,
+    replica: Replica,
     checkpoint: Option<ExportedCheckpoint>,
     clock: ClockHistory,
 ) -> Result<LocalSnapshot> {
@@ -104,7 +119,7 @@ fn describe(
         sources.push((root.join(name), check));
     }
     let contents = SnapshotContents { group, log_started_ns: log.started_ns, files, catalog, clock };
-    Ok(LocalSnapshot { contents, level, sources, disk, _export: export })
+    Ok(LocalSnapshot { contents, level, sources, disk, _export: export, replica })
 }
 
 fn read_metadata(disk: &Arc<dyn Disk>, dir: &Path) -> Result<(SnapshotCatalog, ClusterLevel)> {
