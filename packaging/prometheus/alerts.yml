@@ -132,6 +132,13 @@ groups:
           summary: "Vgroups that are offline on {{ $labels.instance }}: {{ $value }}."
           description: SHOW VGROUPS gives the reason. See docs/recovery.md.
 
+      - alert: TidemarkDamagedData
+        expr: tidemark_damaged_replicas > 0 or increase(tidemark_scrub_failures_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has damaged or unreadable files."
+          description: SHOW VNODES, SHOW MNODES and SHOW SCRUBS name the file. Check the disk. See docs/operations.md.
+
       - alert: TidemarkReplicasDiffer
         expr: increase(tidemark_replica_mismatches_total[1h]) > 0
         labels: { severity: critical }

@@ -24,6 +24,8 @@ tests:
         values: 0x5 1 0x30
       - series: tidemark_replica_mismatches_total{job="tidemark", instance="a"}
         values: 0x30
+      - series: tidemark_damaged_replicas{job="tidemark", instance="a"}
+        values: 0x30
       - series: tidemark_replication_lag_versions{job="tidemark", instance="a", vgroup="2"}
         values: 50x30
       - series: tidemark_certificate_expiry_timestamp_seconds{job="tidemark", instance="a", path="cert.pem"}
@@ -119,6 +121,8 @@ tests:
         values: 1x30
       - series: tidemark_replica_mismatches_total{job="tidemark", instance="a"}
         values: 0x24 1x5
+      - series: tidemark_damaged_replicas{job="tidemark", instance="a"}
+        values: 0x24 1x5
       - series: tidemark_replication_lag_versions{job="tidemark", instance="a", vgroup="2"}
         values: 20000x30
       - series: tidemark_certificate_expiry_timestamp_seconds{job="tidemark", instance="a", path="cert.pem"}
@@ -191,6 +195,7 @@ tests:
           - { labels: '{alertname="TidemarkClockOff"}', value: 1 }
           - { labels: '{alertname="TidemarkExpiryPaused"}', value: 1 }
           - { labels: '{alertname="TidemarkReplicasDiffer"}', value: 1 }
+          - { labels: '{alertname="TidemarkDamagedData"}', value: 1 }
           - { labels: '{alertname="TidemarkReplicaBehind"}', value: 1 }
           - { labels: '{alertname="TidemarkCertificateExpiring"}', value: 1 }
           - { labels: '{alertname="TidemarkReloadFailed"}', value: 1 }

@@ -76,6 +76,12 @@ pub struct ServeArgs {
     /// Delete nothing by age for this long after the clock has jumped; 0 for no wait [default: 86400000]
     #[arg(long, value_name = "MS")]
     pub clock_grace_ms: Option<u64>,
+    /// Read every stored file within this time, to find damage; 0 for never [default: 604800000]
+    #[arg(long, value_name = "MS")]
+    pub scrub_period_ms: Option<u64>,
+    /// The most that this reads in a second; 0 for no limit [default: 16777216]
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
+    pub scrub_rate_bytes: Option<usize>,
     /// Time zone of connections that name none: a name such as Europe/Berlin, or `system` [default: UTC]
     #[arg(long, value_name = "ZONE")]
     pub timezone: Option<String>,

@@ -10,7 +10,7 @@ use futures::future::OptionFuture;
 use model::{Code, Error, Result};
 use node::cluster::ClusterNode;
 use node::local::LocalNode;
-use node::local::data_dir::DataDir;
+use node::local::data_dir::{DataDir, ScrubSettings};
 use routing::SystemClock;
 use services::{AlertSupervisor, ServiceSettings, Services, StreamSupervisor};
 use tokio::task::JoinHandle;
@@ -88,8 +88,12 @@ impl Server {
             // A new directory would have the default password, so it is not even created.
             return Err(Error::with(Code::InsecureListen, address));
         }
-        let data_dir =
-            DataDir::open(&config.data_dir.value)?.with_unread_bytes(config.wal_unread_bytes.value);
+        let data_dir = DataDir::open(&config.data_dir.value)?
+            .with_unread_bytes(config.wal_unread_bytes.value)
+            .with_scrub(ScrubSettings {
+                period_ms: config.scrub_period_ms.value,
+                bytes_per_s: config.scrub_rate_bytes.value,
+            });
         let disk =
             Arc::new(DescriptorCache::new(config.wal_read_mode.value.disk(), descriptors::cache_capacity()));
         let storage_bytes = limits.storage_bytes();

@@ -128,6 +128,8 @@ fn load(args: &ServeArgs) -> Result<Config> {
         result_idle_timeout_ms: args.result_idle_timeout_ms,
         session_idle_timeout_ms: args.session_idle_timeout_ms,
         clock_grace_ms: args.clock_grace_ms,
+        scrub_period_ms: args.scrub_period_ms,
+        scrub_rate_bytes: args.scrub_rate_bytes.map(|bytes| bytes as u64),
         timezone: args.timezone.clone(),
         insert_file_dir: args.insert_file_dir.clone(),
         wal_read_mode: args.wal_read_mode.clone(),

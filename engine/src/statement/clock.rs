@@ -3,6 +3,7 @@
 use futures::future::{BoxFuture, join_all};
 use model::{Code, DnodeId, Error, Result};
 
+use super::each_dnode::skipped;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::Session;
@@ -19,13 +20,7 @@ impl Engine {
             if !self.cache.metadata().privileges(&session.user).is_super() {
                 return Err(Error::of(Code::NoPrivilege).hint("ask root to run CONFIRM CLOCK"));
             }
-            let mut dnodes = Vec::from_iter(self.dnodes().iter().map(|dnode| dnode.id));
-            if let Some(only) = only {
-                if !dnodes.contains(&only) {
-                    return Err(Error::with(Code::DnodeNotExist, format_args!("dnode={only}")));
-                }
-                dnodes = vec![only];
-            }
+            let dnodes = self.chosen_dnodes(only)?;
             let answers = join_all(dnodes.iter().map(|&dnode| self.cluster.confirm_clock(dnode))).await;
             let (mut was_waiting, mut failed, mut first_error) = (false, Vec::new(), None);
             for (dnode, answer) in dnodes.iter().zip(answers) {
@@ -42,12 +37,7 @@ impl Engine {
                 }
             }
             if let Some(error) = first_error {
-                let (names, done) = (failed.join(","), dnodes.len() - failed.len());
-                let text = format!("skipped dnodes={names} (completed: {done}): {}", error.message());
-                let hint = "run the statement again when SHOW DNODES shows them as ready";
-                // To a client, `Unreachable` means that it has lost this node.
-                let code = if error.code() == Code::Unreachable { Code::DnodeOffline } else { error.code() };
-                return Err(Error::text(code, text).hint(hint).caused_by(error));
+                return Err(skipped(&failed, dnodes.len(), error));
             }
             Ok(if was_waiting {
                 Outcome::Done

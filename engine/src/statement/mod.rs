@@ -9,10 +9,12 @@ mod delete;
 mod describe;
 mod discard;
 mod documents;
+mod each_dnode;
 mod impact;
 mod index;
 mod kill_query;
 mod maintenance;
+mod scrub;
 mod set_tags;
 mod show;
 mod show_storage;
@@ -184,6 +186,7 @@ impl Engine {
                     self.drop_damaged_file(session, cx, &file, vgroup, is_dry_run).await
                 }
                 Statement::ConfirmClock(dnode) => self.confirm_clock(session, dnode).await,
+                Statement::Scrub(dnode) => self.scrub(session, dnode).await,
                 Statement::Compact(compact) => self.compact(session, cx, &compact),
                 Statement::KillCompact(id) => self.kill_compact(session, id),
                 Statement::KillQuery(id) => self.kill_query(session, &id),

@@ -17,6 +17,7 @@ mod obstacles;
 mod overview;
 mod queries;
 mod scope;
+mod scrubs;
 mod storage;
 mod subscriptions;
 mod table;
@@ -92,6 +93,7 @@ impl Engine {
                 "ins_compact_details" => self.ins_compact_details(session),
                 "ins_dnodes" => self.ins_dnodes(session).await,
                 "ins_clocks" => self.ins_clocks().await,
+                "ins_scrubs" => self.ins_scrubs().await,
                 "ins_mnodes" => self.ins_mnodes().await,
                 "ins_cluster" => self.ins_cluster(),
                 "ins_variables" => self.ins_variables(),

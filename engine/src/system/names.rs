@@ -17,6 +17,7 @@ const TABLES: &[&str] = &[
     "ins_filesets",
     "ins_grants",
     "ins_mnodes",
+    "ins_scrubs",
     "ins_stables",
     "ins_streams",
     "ins_subscriptions",
@@ -45,7 +46,7 @@ const SYSINFO_TABLES: &[&str] = &[
     "ins_anodes", "ins_arbgroups", "ins_bnodes", "ins_clocks", "ins_cluster", "ins_configs", "ins_disk_usage",
     "ins_dnode_variables", "ins_dnodes", "ins_encryptions", "ins_filesets", "ins_grants", "ins_grants_full",
     "ins_grants_logs", "ins_machines", "ins_mnodes", "ins_modules", "ins_qnodes", "ins_snodes", "ins_user_privileges",
-    "ins_users", "ins_users_full", "ins_variables", "ins_vgroups", "ins_vnodes", "ins_xnodes",
+    "ins_users", "ins_users_full", "ins_variables", "ins_vgroups", "ins_vnodes", "ins_xnodes", "ins_scrubs",
 ];
 
 /// Whether reading a system table needs SYSINFO.

@@ -152,6 +152,7 @@ impl Vgroup {
         // Without a cluster, the status comes from the replica itself, and its error tells more than the report.
         for replica in &mut replicas {
             (replica.status, replica.note) = match &self.status {
+                Ok(VnodeStatus { log_damage: None, .. }) if replica.status == "damaged" => continue,
                 Ok(VnodeStatus { log_damage: None, .. }) => ("leader", None),
                 Err(error) if error.code() == Code::InvalidVgroup => ("offline", Some("not open")),
                 Err(error) if error.may_retry() => ("offline", Some(error.message())),

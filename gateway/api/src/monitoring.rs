@@ -40,6 +40,7 @@ const COUNTERS: &[&str] = &[
     "tidemark_query_spilled_bytes_total",
     "tidemark_rebalances_total",
     "tidemark_replica_mismatches_total",
+    "tidemark_scrub_failures_total",
     "tidemark_stream_errors_total",
     "tidemark_subscribe_gaps_total",
     "tidemark_subscribe_skipped_versions_total",
@@ -135,6 +136,7 @@ fn record_health(engine: &Engine) {
     gauge!("tidemark_cluster_level").set(engine.metadata().level().number());
     gauge!("tidemark_cluster_level_supported").set(ClusterLevel::NEWEST.number());
     gauge!("tidemark_expiry_paused").set(u8::from(clock.is_expiry_paused()));
+    gauge!("tidemark_damaged_replicas").set(engine.damaged_replicas() as f64);
     gauge!("tidemark_clock_grace_seconds").set(clock.grace_left_ms as f64 / 1e3);
     gauge!("tidemark_clock_offset_seconds").set(clock.agreement.offset_ms() as f64 / 1e3);
     counter!("tidemark_clock_jumps_total").absolute(clock.jumps);

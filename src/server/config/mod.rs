@@ -15,6 +15,7 @@ use std::str::FromStr;
 
 use engine::SqlSettings;
 use model::{CLOCK_GRACE, Code, Error, Result, Zone};
+use node::local::data_dir::ScrubSettings;
 use query::engine::EngineSettings;
 use wal::ReadMode;
 
@@ -111,6 +112,10 @@ pub struct Config {
     pub session_idle_timeout_ms: Setting<u64>,
     /// How long nothing is deleted by age after the clock has jumped. 0 turns that off.
     pub clock_grace_ms: Setting<u64>,
+    /// The time within which the scrub reads every file. 0 turns that off.
+    pub scrub_period_ms: Setting<u64>,
+    /// The most bytes that the scrub reads in a second. 0 for no limit.
+    pub scrub_rate_bytes: Setting<u64>,
     /// The time zone of connections that name none: a name, `system`, or empty for UTC.
     pub timezone: Setting<String>,
     /// The directory from which `INSERT .. FILE` may read.
@@ -176,6 +181,8 @@ impl Config {
             result_idle_timeout_ms: Setting::by_default(RESULT_IDLE_TIMEOUT_MS),
             session_idle_timeout_ms: Setting::by_default(SESSION_IDLE_TIMEOUT_MS),
             clock_grace_ms: Setting::by_default(u64::try_from(CLOCK_GRACE.as_millis()).unwrap_or(u64::MAX)),
+            scrub_period_ms: Setting::by_default(ScrubSettings::default().period_ms),
+            scrub_rate_bytes: Setting::by_default(ScrubSettings::default().bytes_per_s),
             timezone: Setting::by_default(String::new()),
             insert_file_dir: Setting::by_default(None),
             wal_read_mode: Setting::by_default(ReadMode::default()),
@@ -213,6 +220,8 @@ impl Config {
             lay(&mut config.result_idle_timeout_ms, origin, layer.result_idle_timeout_ms);
             lay(&mut config.session_idle_timeout_ms, origin, layer.session_idle_timeout_ms);
             lay(&mut config.clock_grace_ms, origin, layer.clock_grace_ms);
+            lay(&mut config.scrub_period_ms, origin, layer.scrub_period_ms);
+            lay(&mut config.scrub_rate_bytes, origin, layer.scrub_rate_bytes);
             lay(&mut config.timezone, origin, layer.timezone);
             lay(&mut config.insert_file_dir, origin, layer.insert_file_dir.map(non_empty));
             lay(&mut config.wal_read_mode, origin, read_mode(layer.wal_read_mode)?);
@@ -436,6 +445,8 @@ impl fmt::Display for Config {
         print(f, "result_idle_timeout_ms", &self.result_idle_timeout_ms, ToString::to_string)?;
         print(f, "session_idle_timeout_ms", &self.session_idle_timeout_ms, ToString::to_string)?;
         print(f, "clock_grace_ms", &self.clock_grace_ms, ToString::to_string)?;
+        print(f, "scrub_period_ms", &self.scrub_period_ms, ToString::to_string)?;
+        print(f, "scrub_rate_bytes", &self.scrub_rate_bytes, ToString::to_string)?;
         print(f, "timezone", &self.timezone, quoted)?;
         print(f, "insert_file_dir", &self.insert_file_dir, path)?;
         print(f, "wal_read_mode", &self.wal_read_mode, quoted)?;

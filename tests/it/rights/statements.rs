@@ -21,7 +21,7 @@ macro_rules! kinds {
 }
 
 kinds!(STATEMENTS, statement(Statement):
-    CreateDatabase, AlterDatabase, DropDatabase, Use, FlushDatabase, TrimDatabase, TrimDatabaseWal, CheckDatabase, ConfirmClock, Compact, KillCompact, KillQuery,
+    CreateDatabase, AlterDatabase, DropDatabase, Use, FlushDatabase, TrimDatabase, TrimDatabaseWal, CheckDatabase, ConfirmClock, Scrub, Compact, KillCompact, KillQuery,
     CreateStable, CreateTable, CreateChildren, DropTables, DropStable, AlterTable, Describe, Delete, Query, Explain, CreateTopic,
     ReloadTopic, DropTopic, DropConsumerGroup, Show, CreateUser, AlterUser, SetZone, SetTags, DropDamagedFile, CreateIndex, DropIndex,
     CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, SetDialect, CreateView, DropView, AlterConfig, Cluster, Integration, Mqtt, Kafka, Rules, Stream,

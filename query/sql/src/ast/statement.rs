@@ -60,6 +60,8 @@ pub enum Statement {
     },
     /// CONFIRM CLOCK, for one dnode or for all.
     ConfirmClock(Option<DnodeId>),
+    /// SCRUB, for one dnode or for all.
+    Scrub(Option<DnodeId>),
     /// COMPACT DATABASE or COMPACT VGROUPS
     Compact(Compact),
     /// KILL COMPACT

@@ -67,6 +67,13 @@ impl Parser<'_> {
         Ok(Statement::DropDamagedFile { file, vgroup, is_dry_run: self.take_words(&["DRY", "RUN"]) })
     }
 
+    /// `SCRUB [ON DNODE id]`
+    pub(super) fn scrub(&mut self) -> Result<Statement> {
+        self.bump();
+        let dnode = if self.at_word("ON") { Some(self.on_dnode()?) } else { None };
+        Ok(Statement::Scrub(dnode))
+    }
+
     fn drop_dnode(&mut self) -> Result<ClusterStatement> {
         if self.at(TokenKind::Minus) {
             return Err(self.unexpected().hint("name the dnode by its id in SHOW DNODES, or as 'host:port'"));

@@ -34,6 +34,7 @@ const FIXED: &[(&[&str], Show)] = &[
     (&["STREAMS"], Show::Streams { database: None }),
     (&["CLUSTER"], Show::SystemTable("ins_cluster")),
     (&["CLOCKS"], Show::SystemTable("ins_clocks")),
+    (&["SCRUBS"], Show::SystemTable("ins_scrubs")),
     (&["DNODES"], Show::SystemTable("ins_dnodes")),
     (&["MNODES"], Show::SystemTable("ins_mnodes")),
     (&["VNODES"], Show::SystemTable("ins_vnodes")),

@@ -63,6 +63,7 @@ impl Parser<'_> {
                 self.name(NameKind::Database).map(Statement::CheckDatabase)
             }
             "CONFIRM" => self.confirm_clock(),
+            "SCRUB" => self.scrub(),
             "COMPACT" => self.compact(),
             "TRIM" => self.trim_database(),
             "RELOAD" => self.reload_topic(),

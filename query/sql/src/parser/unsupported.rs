@@ -17,7 +17,7 @@ const NO_ENCRYPTION: &str = "encrypt the file system of the data directory";
 const NO_ANALYTICS: &str = "read the rows over Flight SQL, and analyze them in the client";
 const NO_SHARED_STORAGE: &str =
     "data files stay in the data directory; `tidemark backup` can copy them to S3";
-const NO_SCANS: &str = "use CHECK DATABASE, or `tidemark verify`";
+const NO_SCANS: &str = "use SCRUB, CHECK DATABASE, or `tidemark verify`";
 const EVERY_NODE_QUERIES: &str = "leave it out: every dnode runs queries";
 const NO_STREAM_NODES: &str = "leave it out: streams run without an snode";
 const NO_BRIDGE_NODES: &str = "start the server with --mqtt instead";

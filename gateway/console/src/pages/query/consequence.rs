@@ -89,6 +89,7 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         | Statement::DropIndex
         | Statement::FlushDatabase(_)
         | Statement::CheckDatabase(_)
+        | Statement::Scrub(_)
         | Statement::DropDamagedFile { is_dry_run: true, .. }
         | Statement::Compact(_)
         | Statement::CreateStable { .. }

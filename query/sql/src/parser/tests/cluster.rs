@@ -80,6 +80,10 @@ fn replicas_and_clocks_are_checked_without_new_reserved_words() {
         ("CONFIRM CLOCK", Statement::ConfirmClock(None)),
         ("CONFIRM CLOCK ON DNODE 2", Statement::ConfirmClock(Some(DnodeId(2)))),
         ("SHOW CLOCKS", Statement::Show(Show::SystemTable("ins_clocks"))),
+        ("SCRUB", Statement::Scrub(None)),
+        ("scrub on dnode 2", Statement::Scrub(Some(DnodeId(2)))),
+        ("CHECK DATABASE scrub", Statement::CheckDatabase("scrub".into())),
+        ("SHOW SCRUBS", Statement::Show(Show::SystemTable("ins_scrubs"))),
         ("SHOW clocks.VGROUPS", Statement::Show(Show::Vgroups { database: Some("clocks".into()) })),
     ] {
         assert_eq!(parse(sql).unwrap(), statement, "{sql}");
