@@ -37,6 +37,43 @@ fn count(server: &Server) -> String {
     server.sql("SELECT COUNT(*) FROM d.n")
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_that_no_query_reads_is_shown_until_it_is_repaired() {
+    let mut server = stopped();
+    let file = std::fs::read_dir(in_vnode(&server, "data")).unwrap().next().unwrap().unwrap().path();
+    let is_damaged = |server: &Server| server.sql("SHOW VNODES").contains(".parquet");
+    for finder in ["backup", "statement", "background"] {
+        flip(&file, 10);
+        server.reconfigure(&["--scrub-period-ms", if finder == "background" { "200" } else { "0" }], None);
+        server.start_again();
+        if finder == "backup" {
+            let destination = server.scratch().join("backup");
+            assert!(!server.run("backup", &[destination.to_str().unwrap()]).status.success());
+        } else if finder == "statement" {
+            server.sql("SCRUB");
+        }
+        crate::support::wait_for(finder, || async { is_damaged(&server) }).await;
+        let counted = server.sql("SELECT damaged_replicas FROM information_schema.ins_scrubs");
+        assert_eq!(counted.lines().last(), Some("1"));
+
+        assert!(server.terminate().success());
+        server.reconfigure(&["--scrub-period-ms", "0"], None);
+        server.start_again();
+        crate::support::wait_for("it is found again", || async { is_damaged(&server) }).await;
+
+        assert!(server.terminate().success());
+        flip(&file, 10);
+        server.start_again();
+        server.sql("SCRUB");
+        crate::support::wait_for("the pass ends", || async {
+            !server.sql("SHOW SCRUBS").contains("running")
+        })
+        .await;
+        assert!(!is_damaged(&server));
+        assert!(server.terminate().success());
+    }
+}
+
 #[test]
 fn a_data_file_that_changed_is_not_read() {
     let mut server = stopped();

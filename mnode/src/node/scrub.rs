@@ -76,3 +76,43 @@ impl Mnode {
         ))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use wal::StdDisk;
+
+    use super::super::tests::Node;
+    use super::*;
+
+    async fn scrub(mnode: &Mnode) {
+        for name in mnode.files_to_scrub().await.unwrap().into_keys() {
+            mnode.scrub_file(&name, None).await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn a_damaged_snapshot_is_rewritten_and_a_damaged_segment_is_recorded() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = Node::start(dir.path()).await;
+        node.database("d", 1).await.unwrap();
+        node.mnode.inner.checkpoint().await.unwrap();
+        let flip = |name: &str| {
+            let path = dir.path().join(name);
+            let mut bytes = wal::read_file(&StdDisk, &path).unwrap().unwrap().to_vec();
+            bytes[20] ^= 1;
+            wal::write_file_atomic(&StdDisk, &path, &bytes).unwrap();
+        };
+
+        flip(snapshot_file::FILE);
+        scrub(&node.mnode).await;
+        snapshot_file::verify(&StdDisk, dir.path(), true).unwrap();
+        assert!(node.mnode.damage().is_none());
+
+        let files = node.mnode.files_to_scrub().await.unwrap();
+        let segment = files.into_keys().find(|name| name.starts_with(LOG_DIR)).unwrap();
+        flip(&segment);
+        scrub(&node.mnode).await;
+        assert!(node.mnode.damage().unwrap().message().contains(&segment));
+        assert_eq!(node.mnode.damaged_paths(), [segment]);
+    }
+}

@@ -22,6 +22,7 @@ mod oracle;
 mod repairs;
 mod scenarios;
 mod schema;
+mod scrubs;
 mod stalls;
 mod workload;
 mod world;

@@ -15,16 +15,16 @@ use crate::run;
 use crate::schema::{DAY_MS, MIDNIGHT_MS, Wal};
 use crate::world::{recover, set_up, wait_until};
 
-fn replica(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId) -> Result<Arc<Vnode>> {
+pub fn replica(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId) -> Result<Arc<Vnode>> {
     cluster.node(dnode).ok_or_else(|| Error::not_leader(vgroup.0, None))?.server.vnode(vgroup)
 }
 
-fn replicas(cluster: &Cluster, vgroup: VgroupId) -> Vec<DnodeId> {
+pub fn replicas(cluster: &Cluster, vgroup: VgroupId) -> Vec<DnodeId> {
     cluster.metadata().unwrap().placement(vgroup).unwrap().replicas.clone()
 }
 
 /// Flips a bit in the replica's `nth` data file.
-fn flip(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId, nth: usize) -> Result<()> {
+pub fn flip(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId, nth: usize) -> Result<()> {
     let mut files = replica(cluster, dnode, vgroup)?.data_files();
     files.sort_by_key(|file| file.bucket);
     let path = cluster.root_of(dnode).join(format!("vnode/{vgroup}/data")).join(&files[nth].name);
@@ -34,7 +34,7 @@ fn flip(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId, nth: usize) -> Resu
 }
 
 /// The story gets a vgroup whose replicas have one file in each of three buckets. Afterwards all must be whole.
-fn play(story: impl AsyncFnOnce(&Arc<Cluster>, &Client, VgroupId) -> Result<()>) {
+pub fn play(story: impl AsyncFnOnce(&Arc<Cluster>, &Client, VgroupId) -> Result<()>) {
     let outcome = run(0, None, async |faults: &mut Faults| {
         let cluster = Arc::clone(&faults.cluster);
         set_up(&cluster, Wal::Retained).await?;
