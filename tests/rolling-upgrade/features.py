@@ -86,6 +86,18 @@ def partial_backup_and_drop_damaged_file(cluster):
 
 
 @feature
+def scrub(cluster):
+    assert "unknown" in [row["status"] for row in cluster.sql("SHOW SCRUBS")]
+    assert not any((node.data / "SCRUB").exists() for node in cluster.nodes)
+    yield "SCRUB"
+
+    def has_finished():
+        return all(row["status"] == "background" and row["last_finished"] for row in cluster.sql("SHOW SCRUBS"))
+
+    wait_until("every node has read its files", has_finished)
+
+
+@feature
 def cancel_drop_dnode(cluster):
     """A damaged file cannot be copied, so the drop stays pending while every node is online."""
     spare = cluster.join("spare", NEW)
