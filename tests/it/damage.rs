@@ -39,7 +39,11 @@ fn count(server: &Server) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn damage_that_no_query_reads_is_shown_until_it_is_repaired() {
-    let mut server = stopped();
+    // One file, so that no compaction reads it.
+    let mut server = Server::start();
+    server.sql("CREATE DATABASE d VGROUPS 1; CREATE TABLE d.n (ts TIMESTAMP, v INT)");
+    server.sql("INSERT INTO d.n VALUES (NOW, 1); FLUSH DATABASE d");
+    assert!(server.terminate().success());
     let file = std::fs::read_dir(in_vnode(&server, "data")).unwrap().next().unwrap().unwrap().path();
     let is_damaged = |server: &Server| server.sql("SHOW VNODES").contains(".parquet");
     for finder in ["backup", "statement", "background"] {

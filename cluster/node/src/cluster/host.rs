@@ -56,9 +56,9 @@ pub(super) enum HostRequest {
     RaiseFormat(u32),
     /// With the replicas after the change that asks. Needs [`Feature::BucketRepair`].
     Verify(VgroupId, Vec<DnodeId>),
-    /// Needs [`model::Feature::Scrub`].
+    /// Needs [`Feature::Scrub`].
     StartScrub,
-    /// Needs [`model::Feature::Scrub`].
+    /// Needs [`Feature::Scrub`].
     ScrubStatus,
 }
 
@@ -110,7 +110,7 @@ impl Host {
 
     async fn ask_about_scrub(&self, dnode: DnodeId, request: HostRequest) -> Result<Bytes> {
         if dnode != self.peers.id() {
-            self.peers.metadata().level().require(model::Feature::Scrub)?;
+            self.peers.metadata().level().require(Feature::Scrub)?;
         }
         let reply = timeout(REPORT_TIMEOUT, self.ask_now(dnode, request)).await;
         reply.map_err(|_| Error::with(Code::DnodeOffline, format_args!("dnode={dnode}")))?
