@@ -103,9 +103,14 @@ impl Drop for InFlight {
 }
 
 // Copying and deleting take time in proportion to sizes that are not known here, so they are bulk calls.
+#[warn(clippy::missing_trait_methods, reason = "a default would bypass the wrapped disk")]
 impl Disk for WatchedDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         Ok(self.watched(self.calls.small.during(|| self.inner.open(path, access))?))
+    }
+
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(self.watched(self.calls.small.during(|| self.inner.open_uncached(path))?))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
@@ -146,6 +151,10 @@ impl Disk for WatchedDisk {
 
     fn identity(&self, path: &Path) -> io::Result<FileIdentity> {
         self.calls.small.during(|| self.inner.identity(path))
+    }
+
+    fn reserve_step(&self) -> u64 {
+        self.inner.reserve_step()
     }
 
     fn simulated_wait(&self, is_sync: bool) -> Option<SimulatedWait> {

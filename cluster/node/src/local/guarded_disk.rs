@@ -62,6 +62,7 @@ fn with_reserve<T>(reserve: &DiskReserve, attempt: impl Fn() -> io::Result<T>) -
     }
 }
 
+#[warn(clippy::missing_trait_methods, reason = "a default would bypass the wrapped disk")]
 impl Disk for GuardedDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         let file = self.disk.open(path, access)?;
@@ -70,6 +71,10 @@ impl Disk for GuardedDisk {
         }
         let len = file.len()?;
         Ok(self.guarded(path, file, len))
+    }
+
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.disk.open_uncached(path)
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
