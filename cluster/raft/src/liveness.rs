@@ -206,9 +206,13 @@ impl Liveness {
         let leading = self.leading.as_ref().filter(|_| !members.has_only_voter(node))?;
         let answered_at = |id| leading.followers.get(&id).and_then(|follower| follower.answered_at);
         let answers = |id| id == node || self.now - answered_at(id).unwrap_or(leading.since) < QUORUM_TICKS;
+        // A full disk counts too, because it keeps space for elections.
+        let is_better = |id: u64| {
+            self.disk.better.contains(&id) && answered_at(id).is_some_and(|at| self.now - at < LEADER_TICKS)
+        };
         if !members.has_quorum(answers) {
             Some("no quorum answers")
-        } else if members.has_quorum(|id| self.disk.better.contains(&id) && self.is_ready(id)) {
+        } else if members.has_quorum(is_better) {
             Some("the disk is stalled")
         } else if self.now - leading.committed_at >= COMMIT_TICKS {
             Some("no quorum stores new records")
@@ -255,6 +259,7 @@ impl Liveness {
     pub(crate) fn is_ready(&self, node: u64) -> bool {
         let follower = self.leading.as_ref().and_then(|leading| leading.followers.get(&node));
         follower
+            .filter(|_| !self.disk.stalled.contains(&node))
             .is_some_and(|f| !f.cannot_write && f.answered_at.is_some_and(|at| self.now - at < LEADER_TICKS))
     }
 
@@ -283,8 +288,9 @@ impl Liveness {
         self.disk.own.stall().is_some()
     }
 
+    /// False is taken for a full disk: leaders refuse rows, and retention stops waiting. So a stall does not count.
     pub(crate) fn can_write(&self) -> bool {
-        !self.is_disk_stalled() && self.write_failed_at.is_none_or(|at| self.now - at >= WRITE_FAILURE_TICKS)
+        self.write_failed_at.is_none_or(|at| self.now - at >= WRITE_FAILURE_TICKS)
     }
 
     pub(crate) fn is_restart_due(&self) -> bool {
@@ -314,12 +320,22 @@ mod tests {
             for _ in 0..2 * COMMIT_TICKS {
                 liveness.tick(Version(1), Version(2));
                 liveness.note_answer(2, true);
-                liveness.note_answer(3, true);
+                liveness.note_answer(3, false);
             }
             liveness.reason_to_step_down(1, &members)
         };
         assert_eq!(reason(&[1, 2, 3], &[2, 3]), Some("the disk is stalled"));
         assert_eq!([reason(&[1, 2, 3], &[2]), reason(&[1, 2], &[2, 3]), reason(&[1], &[2, 3])], [None; 3]);
+    }
+
+    #[test]
+    fn a_follower_with_a_stalled_disk_is_not_ready() {
+        let mut liveness = Liveness::default();
+        liveness.set_leading(Some(1));
+        liveness.disk.stalled.insert(2);
+        liveness.note_answer(2, true);
+        liveness.note_answer(3, true);
+        assert_eq!([2, 3].map(|node| liveness.is_ready(node)), [false, true]);
     }
 
     #[test]

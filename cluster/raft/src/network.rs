@@ -111,8 +111,15 @@ impl State {
     }
 
     fn disk_standing(&self) -> DiskStanding {
-        let better = self.peer_disks.iter().filter(|(_, disk)| self.disk.yields_to(disk));
-        DiskStanding { own: self.disk, better: better.map(|(peer, _)| u64::from(peer.0)).collect() }
+        let mut standing = DiskStanding { own: self.disk, ..DiskStanding::default() };
+        for (peer, disk) in &self.peer_disks {
+            if disk.stall().is_some() {
+                standing.stalled.insert(u64::from(peer.0));
+            } else if self.disk.yields_to(disk) {
+                standing.better.insert(u64::from(peer.0));
+            }
+        }
+        standing
     }
 }
 

@@ -57,6 +57,8 @@ pub(crate) struct DiskStanding {
     pub(crate) own: DiskHealth,
     /// The nodes that it [yields to](DiskHealth::yields_to).
     pub(crate) better: BTreeSet<u64>,
+    /// The peers whose disks are stalled.
+    pub(crate) stalled: BTreeSet<u64>,
 }
 
 #[cfg(test)]

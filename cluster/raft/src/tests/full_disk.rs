@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 
 use super::cluster::{Cluster, pass};
-use crate::MakeRoom;
+use crate::{DiskHealth, MakeRoom};
 
 #[derive(Debug, Default)]
 struct Space(AtomicBool);
@@ -63,4 +64,30 @@ async fn full_replicas_elect_a_leader_and_catch_up() {
     pass(10).await;
     assert!(cluster.group(1).positions().applied >= last);
     cluster.group(cluster.leader().await).read_barrier().await.unwrap();
+}
+
+fn stall(cluster: &mut Cluster, id: u32) {
+    let mut health = DiskHealth::default();
+    health.update(Duration::ZERO, Duration::from_secs(60));
+    cluster.node(id).network.set_disk_health(health);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_disk_is_not_taken_for_a_full_one() {
+    let (mut cluster, _spaces) = start().await;
+    stall(&mut cluster, 2);
+    stall(&mut cluster, 3);
+    pass(2).await;
+    assert!(cluster.group(1).has_quorum_with_space(true));
+    assert!(!cluster.group(2).has_failed_to_write());
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_replicas_take_over_from_a_leader_whose_disk_is_stalled() {
+    let (mut cluster, spaces) = start().await;
+    spaces.iter().for_each(|space| space.0.store(true, Ordering::Relaxed));
+    pass(1).await;
+    stall(&mut cluster, 1);
+    pass(5).await;
+    assert_ne!(cluster.leader().await, 1);
 }
