@@ -153,6 +153,8 @@ impl ClusterNode {
             let expects_quorum = registrar.announce().await?;
             // After the refusals above, which leave an older directory to its release.
             data_dir.raise_format(ClusterLevel::PREVIOUS).await?;
+            // Later, a frozen file system would block a runtime thread here. After a failure, the first use tries again.
+            drop(data_dir.scratch_parent(&*disk));
             let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
             network.share_level(level.clone());
             network.compare_clocks(Arc::<SystemClock>::clone(&clock));

@@ -180,12 +180,18 @@ impl DataDir {
         self.path.join(SCRATCH_DIR)
     }
 
-    /// An unused path for a temporary directory. Blocks briefly.
-    pub(crate) fn scratch(&self, disk: &Arc<dyn Disk>) -> Result<Scratch> {
+    /// The parent of temporary directories. Blocks if it has to be created.
+    pub(crate) fn scratch_parent(&self, disk: &dyn Disk) -> Result<PathBuf> {
         let parent = self.path.join(SCRATCH_DIR);
         if !parent.is_dir() {
             disk.create_dir_all(&parent).map_err(|e| io("cannot create a directory", &parent, e))?;
         }
+        Ok(parent)
+    }
+
+    /// An unused path for a temporary directory. Blocks like [`Self::scratch_parent`].
+    pub(crate) fn scratch(&self, disk: &Arc<dyn Disk>) -> Result<Scratch> {
+        let parent = self.scratch_parent(&**disk)?;
         let number = self.next_scratch.fetch_add(1, Ordering::Relaxed);
         Ok(Scratch::new(Arc::clone(disk), parent.join(format!("{SCRATCH_PREFIX}{number}"))))
     }
