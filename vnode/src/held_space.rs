@@ -1,7 +1,7 @@
 //! Bounds the disk space of the WAL segments that the vnodes of one server keep only because they are unread.
 
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -94,7 +94,6 @@ pub struct HeldSpace {
     /// Held while segments are chosen and deleted.
     releasing: tokio::sync::Mutex<()>,
     releases: AtomicU64,
-    is_full: AtomicBool,
     /// Held by the vnode that searches its WAL for retention, so that all of them use one core at most.
     pub(crate) searching: tokio::sync::Mutex<()>,
 }
@@ -104,11 +103,6 @@ impl HeldSpace {
     #[must_use]
     pub fn new(bytes_max: Option<u64>, measure: MeasureDisk) -> Self {
         Self { bytes_max, measure: Some(measure), ..Self::default() }
-    }
-
-    /// Sets whether the disk has no space for new rows, even without the held segments. Followers tell their leaders.
-    pub fn set_full(&self, is_full: bool) {
-        self.is_full.store(is_full, Ordering::Relaxed);
     }
 
     pub(crate) fn register(&self, vnode: Weak<dyn HeldSegments>) {
@@ -192,10 +186,6 @@ impl HeldSpace {
 }
 
 impl raft::MakeRoom for HeldSpace {
-    fn is_full(&self) -> bool {
-        self.is_full.load(Ordering::Relaxed)
-    }
-
     fn make_room(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let releases = self.releases.load(Ordering::Relaxed);

@@ -188,8 +188,7 @@ impl LocalReplica for Replica {
         let (vote, _) = self.current()?.vote();
         let is_current = vote == Vote::new_committed(claim.term, from)
             && self.shared.committed_next.load(Ordering::Acquire) >= claim.committed_next.get();
-        let is_full = self.shared.room.as_ref().is_some_and(|room| room.is_full());
-        let can_write = !is_full && self.shared.liveness.lock().can_write();
+        let can_write = self.shared.liveness.lock().can_write();
         Some(Answer { group: claim.group, term: vote.leader_id.term, is_current, can_write })
     }
 

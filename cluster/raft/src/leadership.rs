@@ -167,7 +167,9 @@ impl Replica {
         let group = self.shared.group;
         if let Some(to) = to.filter(|to| !candidates.is_empty() && !self.is_fit(to.0.into())) {
             let detail = format_args!("dnode={to} is unfit to lead group={group}");
-            return Err(Error::with(Code::DnodeOffline, detail).hint("SHOW DNODES shows why"));
+            return Err(
+                Error::with(Code::DnodeOffline, detail).hint("its disk is full, or SHOW DNODES shows why")
+            );
         }
         if candidates.is_empty() {
             return Err(Error::with(
@@ -191,7 +193,17 @@ impl Replica {
     }
 
     fn is_fit(&self, node: u64) -> bool {
-        self.network().is_none_or(|network| network.may_lead(dnode(node)))
+        self.network()
+            .is_none_or(|network| network.may_lead(dnode(node)) && !network.is_disk_full(dnode(node)))
+    }
+
+    pub(crate) fn has_quorum_with_space(&self, has_space: bool) -> bool {
+        let Some(network) = self.network() else { return has_space };
+        let (node, members) = (self.shared.node, self.shared.members());
+        let is_full = |id: u64| if id == node { !has_space } else { network.is_disk_full(dnode(id)) };
+        let answers = |id: u64| network.is_reachable(dnode(id));
+        !members.voter_ids().any(|id| is_full(id) && answers(id))
+            || members.membership().has_quorum(|id| !is_full(id) && answers(id))
     }
 
     /// Hands over to the most up-to-date of the voters `candidates`, and returns which. One that is unfit to lead is the

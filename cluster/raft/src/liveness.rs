@@ -83,8 +83,6 @@ struct Leading {
 struct Follower {
     answered_at: Option<u64>,
     cannot_write: bool,
-    /// Its last answer said that it cannot write.
-    is_full: bool,
     /// The version after its last append, and when that was.
     appended: Option<(Version, u64)>,
 }
@@ -237,7 +235,6 @@ impl Liveness {
         let now = self.now;
         if let Some(follower) = self.follower_mut(node) {
             (follower.answered_at, follower.cannot_write) = (Some(now), !can_write);
-            follower.is_full = !can_write;
         }
     }
 
@@ -261,12 +258,6 @@ impl Liveness {
         follower
             .filter(|_| !self.disk.stalled.contains(&node))
             .is_some_and(|f| !f.cannot_write && f.answered_at.is_some_and(|at| self.now - at < LEADER_TICKS))
-    }
-
-    /// Whether the follower `node` has disk space for new data. `None` unless it has answered recently.
-    pub(crate) fn has_space(&self, node: u64) -> Option<bool> {
-        let follower = self.leading.as_ref()?.followers.get(&node)?;
-        (self.now - follower.answered_at? < QUORUM_TICKS).then_some(!follower.is_full)
     }
 
     /// For each follower that has appended recently, the version that it needs next.

@@ -234,8 +234,20 @@ impl Network {
 
     /// Sets how well this node's disk answers. While it is stalled, the node steps down in every group whose other voters
     /// have a quorum with better disks. It is unfit to lead until the disk has been well for a while.
-    pub fn set_disk_health(&self, disk: DiskHealth) {
-        self.state.lock().disk = disk;
+    pub fn set_disk_health(&self, mut disk: DiskHealth) {
+        let mut state = self.state.lock();
+        disk.is_full = state.disk.is_full;
+        state.disk = disk;
+    }
+
+    /// Sets whether this node's disk has no space for new rows. Its replicas still vote and append.
+    pub fn set_disk_full(&self, is_full: bool) {
+        self.state.lock().disk.is_full = is_full;
+    }
+
+    /// Whether the last answer of `peer` said that its disk is full.
+    pub(crate) fn is_disk_full(&self, peer: DnodeId) -> bool {
+        self.state.lock().peer_disks.get(&peer).is_some_and(|disk| disk.is_full)
     }
 
     /// How long the disk of `node`, which may be this one, has been stalled, as far as the heartbeats tell.

@@ -28,11 +28,6 @@ pub trait MakeRoom: Send + Sync + fmt::Debug {
     /// Whether some was freed, so that a write that found the disk full is worth another attempt. It may delete segments of
     /// the calling group, and must not wait for a proposal.
     fn make_room(&self) -> BoxFuture<'_, bool>;
-
-    /// Whether the space that is left is not for new data. A follower tells its leader, but still appends. Does not block.
-    fn is_full(&self) -> bool {
-        false
-    }
 }
 
 /// Settings of one group. Disk, clock and state machine are given beside them.

@@ -25,8 +25,6 @@ use crate::wire::{self, Appended, GroupRequest, Request, Voted, WireVote};
 
 /// How long a failed request waits for the follower to come back before openraft retries it.
 const READY_WAIT_MAX: Duration = Duration::from_secs(60);
-/// The wait for a follower with a full disk. It keeps space for the records of elections, commits and deletions.
-const FULL_PAUSE: Duration = Duration::from_secs(1);
 /// The pause before openraft retries a request.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How often the leader asks a follower whether it has installed a snapshot.
@@ -108,9 +106,6 @@ impl Peer {
                     return;
                 }
                 answered.await;
-                if shared.liveness.lock().has_space(self.node) == Some(false) {
-                    return tokio::time::sleep(FULL_PAUSE).await;
-                }
             }
         };
         let _ = tokio::time::timeout(READY_WAIT_MAX, ready).await; // the retry finds out

@@ -61,7 +61,7 @@ pub(crate) struct Shared {
     /// Whether the group is open. Read-locked while a reservation may create files, so that none does after closing.
     pub(crate) is_open: RwLock<bool>,
     reserved: Arc<AtomicU64>,
-    pub(crate) room: Option<Arc<dyn MakeRoom>>,
+    room: Option<Arc<dyn MakeRoom>>,
     segment_bytes_max: AtomicU64,
     failed: AtomicBool,
     failing: Mutex<Failing>,

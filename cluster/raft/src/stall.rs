@@ -22,6 +22,8 @@ pub struct DiskHealth {
     /// The longest recent wait.
     worst: Duration,
     probation_left: Duration,
+    /// The space that is left is not for new rows.
+    pub(crate) is_full: bool,
 }
 
 impl DiskHealth {

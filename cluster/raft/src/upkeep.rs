@@ -8,7 +8,6 @@ use crate::checkpoint::Checkpoint;
 use crate::group::Group;
 use crate::options::{Fsync, rolling_of};
 use crate::proposal::StateMachine;
-use crate::types::MembershipExt as _;
 
 impl<S: StateMachine> Group<S> {
     /// A checkpoint has been stored: the floor rises to it. Consumers and lagging followers can read the records below
@@ -138,11 +137,7 @@ impl<S: StateMachine> Group<S> {
     /// about this replica.
     #[must_use]
     pub fn has_quorum_with_space(&self, has_space: bool) -> bool {
-        let (node, members) = (self.shared.node, self.shared.members());
-        let liveness = self.shared.liveness.lock();
-        let space_of = |id: u64| if id == node { Some(has_space) } else { liveness.has_space(id) };
-        members.voter_ids().all(|id| space_of(id) != Some(false))
-            || members.membership().has_quorum(|id| space_of(id) == Some(true))
+        self.erased.replica.has_quorum_with_space(has_space)
     }
 
     /// Up to where segments may go: the floor, the keep version or what a follower still needs, whichever is lowest.

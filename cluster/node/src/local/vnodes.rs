@@ -81,8 +81,13 @@ impl Vnodes {
             let room = measured.measure()?;
             Some(DiskSize { free_bytes: room.available_bytes(), total_bytes: room.total_bytes })
         })));
-        let admission =
-            Arc::new(WriteAdmission::new(Arc::clone(&reserve), Arc::clone(&space), Arc::clone(&memory)));
+        let network = member.as_ref().map(|member| Arc::clone(&member.network));
+        let admission = Arc::new(WriteAdmission::new(
+            Arc::clone(&reserve),
+            Arc::clone(&space),
+            Arc::clone(&memory),
+            network,
+        ));
         let disk: Arc<dyn Disk> = Arc::new(GuardedDisk { disk, reserve, root: data_dir.root().to_owned() });
         Self {
             slots: RwLock::default(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
-use raft::MakeRoom as _;
+use raft::{MakeRoom as _, Network};
 use tokio::time::{Instant, sleep};
 use vnode::{HeldSpace, Vnode, VnodeMemory, WriteRequest};
 
@@ -22,13 +22,20 @@ pub(super) struct WriteAdmission {
     pub reserve: Arc<DiskReserve>,
     held: Arc<HeldSpace>,
     memory: Arc<VnodeMemory>,
+    /// `None` without a cluster.
+    network: Option<Arc<Network>>,
     /// Since when the memtables have been too large for the disk.
     waiting_since: Mutex<Option<Instant>>,
 }
 
 impl WriteAdmission {
-    pub fn new(reserve: Arc<DiskReserve>, held: Arc<HeldSpace>, memory: Arc<VnodeMemory>) -> Self {
-        Self { reserve, held, memory, waiting_since: Mutex::default() }
+    pub fn new(
+        reserve: Arc<DiskReserve>,
+        held: Arc<HeldSpace>,
+        memory: Arc<VnodeMemory>,
+        network: Option<Arc<Network>>,
+    ) -> Self {
+        Self { reserve, held, memory, network, waiting_since: Mutex::default() }
     }
 
     /// Fails unless the leader `vnode` and a majority have space for `request`. If only the others have, one of them takes
@@ -42,7 +49,7 @@ impl WriteAdmission {
         if fits && vnode.has_quorum_with_space(true) {
             return Ok(());
         }
-        if self.held.is_full()
+        if self.reserve.room().is_some_and(Room::is_full)
             && vnode.has_quorum_with_space(false)
             && let Err(error) = vnode.transfer_leader(None).await
         {
@@ -89,7 +96,9 @@ impl WriteAdmission {
             let room = blocking(move || Ok(reserve.restore())).await.ok().flatten();
             let is_full = room.is_some_and(Room::is_full);
             if !is_full || !self.held.make_room().await {
-                self.held.set_full(is_full);
+                if let Some(network) = &self.network {
+                    network.set_disk_full(is_full);
+                }
                 return room;
             }
         }
