@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Weak};
 
-use model::{Result, Version};
+use model::{Code, Result, Version};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
@@ -33,7 +33,7 @@ pub(crate) struct Compactor {
 #[derive(Clone, Copy, Debug)]
 struct Compacted {
     bucket_key: BucketKey,
-    /// False if the job was stopped or its inputs were removed in the meantime.
+    /// False if the job was stopped or did not fit, or its inputs were removed in the meantime.
     merged: bool,
 }
 
@@ -78,6 +78,15 @@ impl Compactor {
         *self.current.lock() = Some(Arc::clone(progress));
         let done = self.run_jobs(scope, progress).await;
         *self.current.lock() = None;
+        done
+    }
+
+    /// Runs the automatic compaction. If that finds the disk full, the rows that are deleted may still make room.
+    pub(crate) async fn compact_automatically(&self) -> Result<()> {
+        let done = self.compact_scope(CompactionScope::Automatic, &Arc::default()).await;
+        if done.as_ref().is_err_and(|error| error.code() == Code::NoDiskSpace) {
+            self.compact_scope(CompactionScope::Deleted, &Arc::default()).await?;
+        }
         done
     }
 
@@ -127,7 +136,12 @@ impl Compactor {
             job.run(&schemas, &progress, |held_bytes| throttle.pause(held_bytes))
         })
         .await
-        .inspect_err(|_| metrics::counter!("tidemark_compaction_failures_total").increment(1))?;
+        .inspect_err(|_| metrics::counter!("tidemark_compaction_failures_total").increment(1));
+        let outcome = match outcome {
+            // Less may be left of a file in another bucket.
+            Err(error) if scope == CompactionScope::Deleted && error.code() == Code::NoDiskSpace => None,
+            outcome => outcome?,
+        };
         let Some(outcome) = outcome else { return Ok(Some(Compacted { bucket_key, merged: false })) };
         let merged = self.checkpoints.install_compaction(replica, outcome).await?;
         if merged {
@@ -142,9 +156,7 @@ impl Compactor {
 async fn run(compactor: Weak<Compactor>, wake: Arc<Notify>, mut closing: watch::Receiver<bool>) {
     while let Some(compactor) = next_wakeup(&compactor, &wake, &mut closing).await {
         // Boxed, so that an idle vnode does not hold the state of a compaction.
-        if let Err(error) =
-            Box::pin(compactor.compact_scope(CompactionScope::Automatic, &Arc::default())).await
-        {
+        if let Err(error) = Box::pin(compactor.compact_automatically()).await {
             tracing::warn!(vgroup = %compactor.replica.vgroup, %error, "compaction failed, retrying after the next flush");
         }
     }
@@ -185,5 +197,36 @@ impl Throttle {
             let _ = self.runtime.block_on(async { tokio::time::timeout(pause, stopped).await });
         }
         self.since = Instant::now();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::DropTable;
+    use crate::tests::{on_a_small_disk, rows};
+
+    const OLD_MS: i64 = -100 * 86_400_000;
+
+    #[tokio::test]
+    async fn a_dropped_child_table_makes_room_on_a_full_disk() {
+        let dir = tempfile::tempdir().unwrap();
+        let (vnode, disk) = on_a_small_disk(dir.path()).await;
+        // The rest of the older file does not fit. Nothing is left of the newer one.
+        vnode.write(rows(&[("a", OLD_MS, 1), ("b", OLD_MS, 2), ("b", 0, 3)], Some(1))).await.unwrap();
+        vnode.flush().await.unwrap();
+        let paused = vnode.compactor.exclusive.lock().await;
+        vnode.drop_tables(vec![DropTable { name: "b".into(), if_exists: false }]).await.unwrap();
+        let mut flushes = vnode.replica.memory.flushes.subscribe();
+        vnode.request_flush();
+        flushes.changed().await.unwrap();
+        assert_eq!(vnode.counts().files, 2);
+
+        disk.set_capacity(Some(0));
+        drop(paused);
+        assert_eq!(vnode.compactor.compact_automatically().await.unwrap_err().code(), Code::NoDiskSpace);
+        assert_eq!(vnode.counts().files, 1);
+        disk.set_capacity(None);
+        vnode.close().await.unwrap();
     }
 }

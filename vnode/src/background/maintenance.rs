@@ -71,10 +71,14 @@ impl Maintenance {
         self.trigger.wake();
     }
 
-    /// Makes the task flush if there are rows in memory.
+    /// Makes the task flush if there are rows in memory, or deletions that compaction has yet to learn of.
     pub(crate) fn request_flush(&self) {
+        let checkpoint = self.checkpoints.last().unwrap_or_default();
         let state = self.replica.state.read();
-        if state.store.memtable_rows() > 0 || state.store.frozen_bytes() > 0 {
+        if state.store.memtable_rows() > 0
+            || state.store.frozen_bytes() > 0
+            || state.store.has_deletions_after(checkpoint)
+        {
             self.trigger.request();
         }
     }

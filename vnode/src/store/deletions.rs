@@ -50,6 +50,12 @@ impl Deletions {
         }
     }
 
+    /// Whether a DELETE or the drop of a child table is newer than `version`.
+    pub(crate) fn has_any_after(&self, version: Version) -> bool {
+        self.tombstones.iter().any(|t| t.version > version)
+            || self.dropped.values().any(|tables| tables.values().any(|at| *at > version))
+    }
+
     /// Whether any row of the file may be deleted.
     pub(crate) fn affect(&self, file: &FileMeta) -> bool {
         self.tombstones.iter().any(|t| t.affects(file)) || self.dropped_within(file) > 0

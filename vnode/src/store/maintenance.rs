@@ -43,6 +43,11 @@ impl Store {
         Some(Picker::new(&self.files, &deletions, checkpoint).pick(scope, from)?.files.len())
     }
 
+    /// Whether rows were deleted after `checkpoint`. Compaction removes them only after the next one.
+    pub(crate) fn has_deletions_after(&self, checkpoint: Version) -> bool {
+        self.deletions.has_any_after(checkpoint)
+    }
+
     /// The amount of work needed to compact `scope`.
     #[must_use]
     pub fn compaction_size(&self, checkpoint: Version, scope: CompactionScope) -> CompactionSize {

@@ -418,7 +418,7 @@ impl Vnode {
         self.replica.state.read().store.manifest().files
     }
 
-    /// Starts a flush in the background if there are rows in memory.
+    /// Starts a flush in the background if there are rows in memory, or new deletions that may free disk space.
     pub fn request_flush(&self) {
         self.maintenance.request_flush();
     }

@@ -29,6 +29,8 @@ const DELETED_RATIO: u64 = 4;
 pub enum CompactionScope {
     /// Runs of small files, and files with many deleted rows.
     Automatic,
+    /// Only files with many deleted rows, one at a time. That frees space and needs the least of it.
+    Deleted,
     /// Every bucket in this time range that has several files or any deleted rows.
     All(TimeRange),
 }
@@ -88,6 +90,7 @@ impl<'a> Picker<'a> {
         let is_newest = self.newest.get(&bucket_key.0) == Some(&bucket_key.1);
         let (start, end) = match scope {
             CompactionScope::Automatic => pick_automatic(files, self.deletions, is_newest),
+            CompactionScope::Deleted => pick_deleted(files, self.deletions),
             CompactionScope::All(time) => pick_all(files, self.deletions, time),
         }?;
         let files: Vec<_> = files.get(start..end)?.iter().map(|file| Arc::clone(file)).collect();
@@ -127,6 +130,11 @@ fn pick_automatic(
     if files.len() - start >= files_min {
         return Some((start, files.len()));
     }
+    pick_deleted(files, deletions)
+}
+
+/// Picks one file with many deleted rows.
+fn pick_deleted(files: &[&Arc<DataFile>], deletions: &Deletions) -> Option<(usize, usize)> {
     let has_many_deleted =
         |file: &DataFile| deleted_rows(file, deletions).saturating_mul(DELETED_RATIO) >= file.meta.rows;
     let small = |file: &DataFile| file.meta.bytes <= BYTES_MAX;
