@@ -188,7 +188,7 @@ fn a_log_file_on_a_full_disk_does_not_stop_the_server() {
 async fn a_full_disk_is_read_and_emptied_also_after_a_restart() {
     let mut server = Server::start();
     server.terminate();
-    let Some(_disk) = SmallDisk::mount(&server) else { return };
+    let _disk = SmallDisk::mount(&server);
     server.start_again();
     for takes_last_byte in [false, true] {
         let rows = SmallDisk::fill(&connect(&server).await, 1).await;

@@ -84,8 +84,7 @@ async fn full_replicas_elect_a_leader_answer_queries_and_make_room() {
     let mut disks = Vec::new();
     for id in 1..=3 {
         cluster.terminate(id);
-        let Some(disk) = SmallDisk::mount(cluster.node(id)) else { return };
-        disks.push(disk);
+        disks.push(SmallDisk::mount(cluster.node(id)));
         cluster.restart(id);
     }
     cluster.await_healthy().await;

@@ -11,8 +11,8 @@ use super::{Server, query};
 pub struct SmallDisk(Child);
 
 impl SmallDisk {
-    /// Moves the data directory of a stopped server there. `None` if user namespaces are not allowed.
-    pub fn mount(server: &Server) -> Option<Self> {
+    /// Moves the data directory of a stopped server there.
+    pub fn mount(server: &Server) -> Self {
         let (dir, data) = (server.scratch().join("small"), server.data_dir());
         std::fs::create_dir(&dir).expect("a mount point");
         let script =
@@ -23,13 +23,14 @@ impl SmallDisk {
             .args([&dir, &data])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
-        let mut disk = Self(command.spawn().ok()?);
+        let mut disk = Self(command.spawn().expect("unshare, of util-linux, is installed"));
         let mut line = String::new();
-        BufReader::new(disk.0.stdout.as_mut()?).read_line(&mut line).ok().filter(|len| *len > 0)?;
+        BufReader::new(disk.0.stdout.as_mut().expect("a pipe")).read_line(&mut line).expect("its output");
+        assert_eq!(line, "mounted\n", "this test needs user namespaces: `unshare -rm true` must succeed");
         std::fs::remove_dir_all(&data).expect("the old directory is removed");
         let inside = format!("/proc/{}/root{}", disk.0.id(), dir.display());
         std::os::unix::fs::symlink(inside, &data).expect("a link to the new directory");
-        Some(disk)
+        disk
     }
 
     /// Creates the table `d.n`, and writes until that is refused. Returns the number of rows.

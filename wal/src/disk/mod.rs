@@ -104,6 +104,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn reserve_step(&self) -> u64 {
         1 << 20
     }
+    /// The free and the total bytes of a simulated disk. Real disks return `None`.
+    fn simulated_size(&self) -> Option<(u64, u64)> {
+        None
+    }
     /// How a simulated disk is slow or hangs: a task awaits this before it hands a sync or other work to a thread. A
     /// thread that really blocked would stop paused time. Real disks return `None`.
     fn simulated_wait(&self, _is_sync: bool) -> Option<SimulatedWait> {

@@ -157,6 +157,10 @@ impl Disk for WatchedDisk {
         self.inner.reserve_step()
     }
 
+    fn simulated_size(&self) -> Option<(u64, u64)> {
+        self.inner.simulated_size()
+    }
+
     fn simulated_wait(&self, is_sync: bool) -> Option<SimulatedWait> {
         let wait = self.inner.simulated_wait(is_sync)?;
         let in_flight = self.calls.small.begin();

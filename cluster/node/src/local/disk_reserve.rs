@@ -145,7 +145,9 @@ impl DiskReserve {
     }
 
     fn measure_locked(&self) -> Option<Room> {
-        let room = (self.measure)().map(|DiskSize { free_bytes, total_bytes }| {
+        let simulated =
+            self.disk.simulated_size().map(|(free_bytes, total_bytes)| DiskSize { free_bytes, total_bytes });
+        let room = simulated.or_else(|| (self.measure)()).map(|DiskSize { free_bytes, total_bytes }| {
             let has_reserve = free_bytes < AMPLE_BYTES && self.disk.open(&self.path, Access::Read).is_ok();
             Room { total_bytes, free_bytes, has_reserve, written_bytes: 0 }
         });

@@ -18,8 +18,8 @@ async fn set_full(cluster: &Cluster, full: &[u32]) {
 #[tokio::test(start_paused = true)]
 async fn the_leader_knows_whether_a_majority_has_space() {
     let cluster = Cluster::of_three().await;
-    for (full, expected) in [(&[2, 3][..], [false, false]), (&[], [true, true]), (&[2], [true, false])] {
-        set_full(&cluster, full).await;
+    for (full, expected) in [(vec![2, 3], [false, false]), (vec![], [true, true]), (vec![2], [true, false])] {
+        set_full(&cluster, &full).await;
         assert_eq!([true, false].map(|own| cluster.group(1).has_quorum_with_space(own)), expected);
     }
     cluster.isolate(3);

@@ -15,6 +15,7 @@ mod cluster;
 mod common;
 mod consumers;
 mod faults;
+mod full_disks;
 mod interfaces;
 mod lost_tail;
 mod network;

@@ -59,6 +59,8 @@ pub struct Volume {
     syncs: Arc<Mutex<Syncs>>,
     /// Directories whose files take no more bytes.
     full: Arc<Mutex<Vec<PathBuf>>>,
+    /// The free and the total bytes that the node measures, instead of those of the real file system.
+    pub size: Arc<Mutex<Option<(u64, u64)>>>,
 }
 
 impl Volume {
@@ -70,6 +72,7 @@ impl Volume {
             delay: Arc::default(),
             syncs: Arc::default(),
             full: Arc::default(),
+            size: Arc::default(),
         }
     }
 
@@ -229,6 +232,10 @@ impl Disk for Volume {
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
         StdDisk.lock(path)
+    }
+
+    fn simulated_size(&self) -> Option<(u64, u64)> {
+        *self.size.lock()
     }
 
     fn simulated_wait(&self, is_sync: bool) -> Option<SimulatedWait> {
