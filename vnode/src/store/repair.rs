@@ -73,6 +73,8 @@ impl Store {
 
     pub(crate) const fn end_repair(&mut self) {
         self.repairing = None;
+        // The damage may have stopped them.
+        self.last.resume_loads();
     }
 
     /// The job that replaces a bucket up to `version` by the copy `file`. `version` must be at or after the start of the

@@ -79,7 +79,12 @@ impl Model {
                 self.rows.extend(written.map(|(table, tick, v)| ((table, tick), v)));
             }
             5..=6 => {
-                let first = tick_in(self.chance.random_range(0..3)) + offset;
+                let age: i64 = self.chance.random_range(0..3);
+                // The leader reads the rows to count them.
+                if leader.damaged_buckets().contains(&key_of(age)) {
+                    return;
+                }
+                let first = tick_in(age) + offset;
                 delete(&leader, first, first + 1).await;
                 self.rows.retain(|(_, tick), _| !(first..=first + 1).contains(tick));
             }

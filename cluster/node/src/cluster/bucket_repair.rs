@@ -22,6 +22,10 @@ pub(super) async fn repair_buckets(host: &Host, vnode: &Arc<Vnode>) -> Result<()
 async fn repair_bucket(host: &Host, vnode: &Arc<Vnode>, key: BucketKey) -> Result<()> {
     let (peers, vgroup, (owner, bucket)) = (&host.peers, vnode.vgroup(), key);
     let mut sources = peers.replicas(vgroup.0)?;
+    // A move may have added one.
+    sources.extend(vnode.status().borrow().voters.iter().copied());
+    sources.sort_unstable();
+    sources.dedup();
     sources.retain(|dnode| *dnode != peers.id());
     let mut refusals = Vec::new();
     for source in sources {

@@ -17,7 +17,7 @@ use wal::Watermark;
 
 use super::host::{Host, HostRequest};
 use super::mnode::ClusterMnode;
-use super::verification::{Verdict, require_whole, to_verify};
+use super::verification::{has_whole, require_whole, to_verify};
 use super::wire::{PeerHandler, Service, decode, encode};
 use crate::local::control::{group_keys, idle_groups, owner_change, stable_order, topic_order};
 
@@ -89,7 +89,8 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
 /// Fails until the replicas that stay are known to be whole, because those that leave may hold the only good copy.
 async fn verify_move(host: &Host, vgroup: VgroupId, target: &[DnodeId]) -> Result<()> {
     let Host { peers, vnodes, .. } = host;
-    vnodes.get(vgroup)?.serving_term()?;
+    let vnode = vnodes.get(vgroup)?;
+    vnode.serving_term()?;
     // The caller's metadata has been awaited, so it has the move unless that has ended.
     let metadata = peers.metadata();
     let placement = metadata.placement(vgroup);
@@ -97,23 +98,19 @@ async fn verify_move(host: &Host, vgroup: VgroupId, target: &[DnodeId]) -> Resul
         return Err(Error::text(Code::Conflict, format!("the move was replaced: vgroup={vgroup}")));
     };
     let is_online = |dnode: DnodeId| dnode == peers.id() || peers.network.is_reachable(dnode);
-    let dnodes = to_verify(peers.id(), &placement.replicas, target, is_online);
+    // An abandoned move may have left a voter that the placement does not list, and that is deleted too.
+    let mut replicas = vnode.status().borrow().voters.clone();
+    replicas.retain(|dnode| !target.contains(dnode) && !placement.replicas.contains(dnode));
+    replicas.extend(&placement.replicas);
+    let dnodes = to_verify(peers.id(), &replicas, target, is_online);
     require_whole(&host.verdicts(vgroup, &dnodes, target).await?)
 }
 
 /// Fails unless each child is whole on one of the replicas that have `forked`.
 async fn verify_children(host: &Host, children: [VgroupId; 2], forked: &[DnodeId]) -> Result<()> {
     for child in children {
-        loop {
-            // Each round waits for the running scrubs.
-            let verdicts = host.verdicts(child, forked, forked).await?;
-            if verdicts.iter().all(|(_, verdict)| *verdict != Verdict::Running) {
-                if verdicts.iter().all(|(_, verdict)| *verdict != Verdict::Whole) {
-                    require_whole(&verdicts)?;
-                }
-                break;
-            }
-        }
+        // Each round waits for the running scrubs.
+        while !has_whole(&host.verdicts(child, forked, forked).await?)? {}
     }
     Ok(())
 }

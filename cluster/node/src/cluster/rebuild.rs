@@ -19,6 +19,11 @@ pub(super) fn may_rebuild(dnode: DnodeId, group: u32, replicas: &[DnodeId], repo
     has_source && (replicas.len() > 2 || !replicas.contains(&dnode))
 }
 
+/// Whether the other `voters` are no majority, as during a move to one replica. A leader then sends no snapshot.
+pub(super) fn is_needed_for_quorum(dnode: DnodeId, voters: &[DnodeId]) -> bool {
+    voters.len() <= 2 && voters.contains(&dnode)
+}
+
 /// One of the other `voters` that is open and knows of no damage.
 pub(super) fn healthy_voter(
     dnode: DnodeId,
@@ -48,6 +53,13 @@ mod tests {
 
     use super::*;
     use routing::ReplicaReport;
+
+    #[test]
+    fn one_of_two_voters_keeps_its_replica() {
+        assert!(is_needed_for_quorum(DnodeId(2), &[1, 2].map(DnodeId)));
+        assert!(!is_needed_for_quorum(DnodeId(2), &[DnodeId(1)]));
+        assert!(!is_needed_for_quorum(DnodeId(2), &[1, 2, 3].map(DnodeId)));
+    }
 
     #[test]
     fn a_damaged_leader_hands_over_only_to_a_healthy_voter() {

@@ -19,7 +19,7 @@ use super::bucket_repair::repair_buckets;
 use super::connection::Lane;
 use super::follow::apply_options;
 use super::host::Host;
-use super::rebuild::{healthy_voter, is_leader_damaged, may_rebuild};
+use super::rebuild::{healthy_voter, is_leader_damaged, is_needed_for_quorum, may_rebuild};
 use super::snapshot::{self, SnapshotRequest};
 use crate::local::scratch::{Scratch, blocking};
 use crate::local::vnodes::Slot;
@@ -358,7 +358,9 @@ impl Reconciler {
         if *self.stopping.borrow() {
             return repaired;
         }
-        if !may_rebuild(peers.id(), vgroup.0, &peers.replicas(vgroup.0)?, &self.host.reports().await) {
+        let reports = self.host.reports().await;
+        let is_needed = is_needed_for_quorum(peers.id(), &vnode.status().borrow().voters);
+        if is_needed || !may_rebuild(peers.id(), vgroup.0, &peers.replicas(vgroup.0)?, &reports) {
             repaired?;
             return Err(
                 damage.hint("the replica is rebuilt when the other two are online and the leader is healthy")

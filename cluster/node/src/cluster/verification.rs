@@ -91,6 +91,15 @@ pub(super) fn require_whole(verdicts: &[(DnodeId, Verdict)]) -> Result<()> {
     reason.map_or(Ok(()), |reason| Err(Error::text(Code::Conflict, reason)))
 }
 
+/// Whether one of these replicas is whole. Fails with the reason to wait if all are damaged.
+pub(super) fn has_whole(verdicts: &[(DnodeId, Verdict)]) -> Result<bool> {
+    let has = |wanted: Verdict| verdicts.iter().any(|(_, verdict)| *verdict == wanted);
+    if has(Verdict::Whole) {
+        return Ok(true);
+    }
+    if has(Verdict::Running) { Ok(false) } else { require_whole(verdicts).map(|()| true) }
+}
+
 /// The replicas that `leader` must find whole before it moves a vgroup from `replicas` to `target`.
 ///
 /// Only a leader that stays can finish a move, so at least one remaining replica is always verified. A new replica comes
@@ -131,6 +140,18 @@ mod tests {
         assert_eq!(check(1, &[1, 2, 3], &[1, 2, 4], 3), [1]);
         assert_eq!(check(2, &[1], &[2], 0), [2]);
         assert!(check(1, &[1], &[1, 2, 3], 0).is_empty());
+    }
+
+    #[test]
+    fn a_split_needs_one_whole_replica_and_waits_for_no_other() {
+        let check = |verdict: Verdict, other: Verdict| {
+            has_whole(&[(DnodeId(1), verdict), (DnodeId(2), other)]).map_err(|error| error.code())
+        };
+        let damaged = || Verdict::Damaged("a bit".into());
+        assert_eq!(check(Verdict::Running, Verdict::Whole), Ok(true));
+        assert_eq!(check(damaged(), Verdict::Whole), Ok(true));
+        assert_eq!(check(damaged(), Verdict::Running), Ok(false));
+        assert_eq!(check(damaged(), damaged()), Err(Code::Conflict));
     }
 
     #[test]

@@ -245,6 +245,11 @@ impl LastCache {
         (self.loading, self.loads_suspended) = (None, true);
     }
 
+    /// Lets loads start again after a failure.
+    pub(crate) const fn resume_loads(&mut self) {
+        self.loads_suspended = false;
+    }
+
     /// Replays the buffered changes on the loaded rows and caches them. Does nothing if the load was invalidated.
     pub(crate) fn finish_load(&mut self, loaded: LoadedRows) {
         let LoadedRows { number, rows: mut loaded, is_partial } = loaded;
