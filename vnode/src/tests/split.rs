@@ -550,3 +550,24 @@ async fn a_child_forgets_a_group_only_if_it_had_not_committed_in_the_parent() {
         node.stop().await;
     }
 }
+
+#[tokio::test]
+async fn the_copy_of_a_childs_bucket_has_no_rows_of_its_sibling() {
+    let mut node = Node::start().await;
+    let [left, right] = CHILDREN.map(|child| name_in(child, "t"));
+    let written = rows(&[(left.as_str(), 0, 1), (right.as_str(), 0, 2)], Some(1));
+    node.vnodes[&PARENT].write(written).await.unwrap();
+    node.split(PARENT, CHILDREN).await;
+    let (expected, staged) = (node.rows().await, tempfile::tempdir().unwrap());
+    let child = Arc::clone(&node.vnodes[&CHILDREN[0]]);
+    let repair = child.begin_repair((METER, child.data_files()[0].bucket)).unwrap();
+    let copy = child.export_bucket(repair.request(), staged.path()).await.unwrap();
+    repair.install(copy, staged.path().to_owned()).await.unwrap();
+    assert_eq!(child.data_files().iter().map(|file| file.rows).sum::<u64>(), 1);
+    drop(child);
+    for child in CHILDREN {
+        node.open(child).await;
+    }
+    assert_eq!(node.rows().await, expected);
+    node.stop().await;
+}
