@@ -1,4 +1,5 @@
 //! Seeded faults under load. `CHAOS_FAULTS` sets their number, and `CHAOS_SEED` their order and victims.
+//! `CHAOS_KINDS=Kill,HangSync` allows only those kinds.
 
 use std::time::Duration;
 
@@ -11,8 +12,10 @@ use super::deletes::Deletes;
 use super::history::Event;
 use super::quiet::QuietTopic;
 use super::workload::{Workload, contents};
-use super::{assert_replicas_agree, await_settled, checker, force_leader, hosts, live_vgroups, rest};
-use crate::support::{Cluster, ClusterOptions, query, wait_for};
+use super::{
+    assert_replicas_agree, await_settled, checker, disk_faults, force_leader, hosts, live_vgroups, rest,
+};
+use crate::support::{Cluster, ClusterOptions, SlowSync, query, wait_for};
 
 /// Three replicas, and one more node to move them to.
 const NODES: u32 = 4;
@@ -41,11 +44,17 @@ enum Fault {
     Flush,
     Move,
     Split,
+    FlipAnyBit,
+    FlipLastRecord,
+    FlipBuckets,
+    HangSync,
+    DelaySync,
+    AllDisksFull,
 }
 
 /// The default run has the first nine kinds of fault, once each.
 const FAULTS_DEFAULT: usize = 9;
-const FAULTS: [Fault; 15] = {
+const FAULTS: [Fault; 21] = {
     use Fault::*;
     [
         Kill,
@@ -63,6 +72,12 @@ const FAULTS: [Fault; 15] = {
         CutConnections,
         BreakLink,
         Flush,
+        FlipAnyBit,
+        FlipLastRecord,
+        FlipBuckets,
+        HangSync,
+        DelaySync,
+        AllDisksFull,
     ]
 };
 
@@ -83,8 +98,20 @@ async fn no_fault_loses_a_row_or_an_offset() {
 }
 
 async fn run(seed: u64, faults: usize) {
-    let cluster =
-        Cluster::start_with(ClusterOptions { nodes: NODES, kafka: true, ..ClusterOptions::default() }).await;
+    let kinds: Option<String> = variable("CHAOS_KINDS");
+    let is_allowed = |fault: &Fault| {
+        kinds.as_ref().is_none_or(|kinds| kinds.split(',').any(|kind| kind == format!("{fault:?}")))
+    };
+    let mut deck = Vec::from_iter(FAULTS.into_iter().filter(is_allowed).take(faults));
+    assert!(!deck.is_empty(), "CHAOS_KINDS names none of {FAULTS:?}");
+    let syncs = SlowSync::compile();
+    let options = ClusterOptions {
+        nodes: NODES,
+        kafka: true,
+        variables: syncs.variables(),
+        ..ClusterOptions::default()
+    };
+    let cluster = Cluster::start_with(options).await;
     let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
     let deletes = Deletes::start(&cluster, seed);
     let (connection, servers) = (cluster.connect().await, cluster.kafka_servers().unwrap());
@@ -92,7 +119,6 @@ async fn run(seed: u64, faults: usize) {
         tokio::join!(AbsentGroup::leave(&connection), QuietTopic::start(&connection, servers));
     drop(connection);
     let mut chaos = Chaos { cluster, workload, rng: StdRng::seed_from_u64(seed) };
-    let mut deck = Vec::from_iter(FAULTS.into_iter().take(faults));
     for number in 0..faults {
         if number % deck.len() == 0 {
             deck.shuffle(&mut chaos.rng);
@@ -100,11 +126,11 @@ async fn run(seed: u64, faults: usize) {
         let (fault, victim) = (deck[number % deck.len()], chaos.rng.random_range(1..=NODES));
         eprintln!("{} fault {number}: {fault:?} on dnode {victim}", chrono::Utc::now().format("%T%.3f"));
         let earlier_rows = chaos.workload.acknowledged();
-        if matches!(fault, Fault::FullDisk) {
+        if matches!(fault, Fault::FullDisk | Fault::AllDisksFull) {
             // A full disk may delete what is held.
             absent.catch_up(&chaos.cluster.connect().await).await;
         }
-        chaos.inject(fault, victim).await;
+        chaos.inject(fault, victim, &syncs).await;
         await_settled(&mut chaos.cluster).await;
         let connection = chaos.cluster.connect().await;
         let others = async {
@@ -142,12 +168,12 @@ struct Chaos {
 
 impl Chaos {
     /// Injects a fault and lifts it again.
-    async fn inject(&mut self, fault: Fault, victim: u32) {
+    async fn inject(&mut self, fault: Fault, victim: u32, syncs: &SlowSync) {
         let others = Vec::from_iter((1..=NODES).filter(|&id| id != victim));
         let other = *others.choose(&mut self.rng).unwrap();
         // Some faults end before the election timeout, and most after it.
         let hold = tokio::time::sleep(Duration::from_millis(self.rng.random_range(500..4_000)));
-        let Self { cluster, workload, .. } = self;
+        let Self { cluster, workload, rng } = self;
         match fault {
             Fault::Kill | Fault::Terminate | Fault::Wipe => {
                 if matches!(fault, Fault::Terminate) {
@@ -214,6 +240,18 @@ impl Chaos {
                 cluster.restart(victim);
             }
             Fault::Move | Fault::Split => self.change_placement(fault, victim, other).await,
+            Fault::FlipAnyBit => disk_faults::flip_any_bit(cluster, victim, rng).await,
+            Fault::FlipLastRecord => disk_faults::flip_last_record(cluster, rng).await,
+            Fault::FlipBuckets => disk_faults::flip_buckets(cluster, rng).await,
+            Fault::HangSync => disk_faults::hang_sync(cluster, syncs).await,
+            Fault::DelaySync => {
+                // Clients are served even if every disk is slow.
+                let slowed = if rng.random() { vec![victim] } else { cluster.up() };
+                let _delays = Vec::from_iter(slowed.into_iter().map(|id| syncs.slow(cluster.node(id))));
+                hold.await;
+                workload.await_delivery().await;
+            }
+            Fault::AllDisksFull => disk_faults::fill_all(cluster).await,
         }
     }
 

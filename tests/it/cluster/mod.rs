@@ -13,6 +13,7 @@ mod damage;
 mod deletes;
 mod demo;
 mod discard;
+mod disk_faults;
 mod failover;
 mod finalize;
 mod forwarding;

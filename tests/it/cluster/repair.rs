@@ -8,20 +8,21 @@ use crate::support::{Cluster, number, query, wait_for};
 const DAY_MS: i64 = 86_400_000;
 const BUCKETS: i64 = 3;
 
-/// Returns the vgroup of the database `d`, which has one flushed row in each bucket.
-async fn fill(cluster: &Cluster) -> u32 {
+/// Returns the vgroup of a new database, whose table `n` has one flushed row in each bucket.
+pub async fn fill(cluster: &Cluster, database: &str) -> u32 {
     let connection = cluster.connect().await;
-    query(&connection, "CREATE DATABASE d VGROUPS 1 REPLICA 3 DURATION 1d KEEP 36500").await;
-    query(&connection, "CREATE TABLE d.n (ts TIMESTAMP, v INT)").await;
+    query(&connection, &format!("CREATE DATABASE {database} VGROUPS 1 REPLICA 3 DURATION 1d KEEP 36500"))
+        .await;
+    query(&connection, &format!("CREATE TABLE {database}.n (ts TIMESTAMP, v INT)")).await;
     let values = Vec::from_iter((1..=BUCKETS).map(|day| format!("({}, {day})", day * DAY_MS)));
-    query(&connection, &format!("INSERT INTO d.n VALUES {}", values.join(" "))).await;
+    query(&connection, &format!("INSERT INTO {database}.n VALUES {}", values.join(" "))).await;
     // It waits until every replica has the rows.
-    query(&connection, "CHECK DATABASE d").await;
-    live_vgroups(&connection, "d").await[0]
+    query(&connection, &format!("CHECK DATABASE {database}")).await;
+    live_vgroups(&connection, database).await[0]
 }
 
 /// Stops the node, which flushes, and flips a bit in the file of one bucket.
-fn damage(cluster: &mut Cluster, dnode: u32, vgroup: u32, bucket: u32) {
+pub fn damage(cluster: &mut Cluster, dnode: u32, vgroup: u32, bucket: u32) {
     cluster.terminate(dnode);
     let dir = cluster.node(dnode).data_dir().join(format!("vnode/{vgroup}/data"));
     let mut files = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
@@ -42,7 +43,7 @@ fn has_repaired_file(cluster: &Cluster, dnode: u32, vgroup: u32) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn two_damaged_replicas_rebuild_a_third_and_the_last_one_left_is_whole() {
     let mut cluster = Cluster::start().await;
-    let vgroup = fill(&cluster).await;
+    let vgroup = fill(&cluster, "d").await;
     cluster.terminate(3);
     std::fs::remove_dir_all(cluster.node(3).data_dir().join(format!("vnode/{vgroup}"))).unwrap();
     for dnode in [1, 2] {

@@ -32,6 +32,8 @@ mod sdk;
 mod segments;
 mod server;
 #[cfg(target_os = "linux")]
+mod slow_sync;
+#[cfg(target_os = "linux")]
 mod small_disk;
 mod source_files;
 
@@ -50,6 +52,8 @@ pub use port::ReservedPort;
 pub use sdk::{Shares, connect, consumer, number, query, shares, sql_refusal, wait_for};
 pub use segments::has_compressed_segment;
 pub use server::{PATIENCE, Server, Variable, send_signal, tidemark};
+#[cfg(target_os = "linux")]
+pub use slow_sync::SlowSync;
 #[cfg(target_os = "linux")]
 pub use small_disk::SmallDisk;
 pub use source_files::rust_files;

@@ -4,23 +4,39 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
 use client::{Code, Connection};
+use tempfile::{NamedTempFile, TempPath};
 
-use super::{Server, query};
+use super::{Server, query, wait_for};
 
-/// A tmpfs of 32 MiB, in a mount namespace that lives as long as this process.
+/// What [`SmallDisk::occupy`] leaves free. It is less than the server needs to accept rows.
+const LEFT_BYTES: u64 = 1 << 20;
+
+/// A tmpfs, in a mount namespace that lives as long as this process.
 pub struct SmallDisk(Child);
 
 impl SmallDisk {
-    /// Moves the data directory of a stopped server there.
+    /// Moves the data directory of a stopped server to a disk of 32 MiB.
     pub fn mount(server: &Server) -> Self {
+        Self::mount_sized(server, 32)
+    }
+
+    /// Like [`Self::mount`], with 128 MiB beyond what the directory holds.
+    pub fn mount_with_room(server: &Server) -> Self {
+        let used_mib =
+            first_number(Command::new("du").args(["-sml", "--apparent-size"]).arg(server.data_dir()));
+        Self::mount_sized(server, used_mib + 128)
+    }
+
+    fn mount_sized(server: &Server, mib: u64) -> Self {
         let (dir, data) = (server.scratch().join("small"), server.data_dir());
-        std::fs::create_dir(&dir).expect("a mount point");
+        std::fs::create_dir_all(&dir).expect("a mount point");
         let script =
-            r#"mount -t tmpfs -o size=32m none "$0" && cp -R "$1"/. "$0" && echo mounted && exec cat"#;
+            r#"mount -t tmpfs -o size="$2"m none "$0" && cp -R "$1"/. "$0" && echo mounted && exec cat"#;
         let mut command = Command::new("unshare");
         command
             .args(["-rm", "sh", "-c", script])
             .args([&dir, &data])
+            .arg(mib.to_string())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
         let mut disk = Self(command.spawn().expect("unshare, of util-linux, is installed"));
@@ -31,6 +47,30 @@ impl SmallDisk {
         let inside = format!("/proc/{}/root{}", disk.0.id(), dir.display());
         std::os::unix::fs::symlink(inside, &data).expect("a link to the new directory");
         disk
+    }
+
+    /// Moves the data directory of the stopped server back.
+    pub fn unmount(self, server: &Server) {
+        let data = server.data_dir();
+        let inside = std::fs::read_link(&data).expect("a mounted directory");
+        std::fs::remove_file(&data).expect("the link is removed");
+        assert!(Command::new("cp").arg("-R").args([&inside, &data]).status().unwrap().success());
+        drop(self);
+    }
+
+    /// Takes the free space of a mounted server's disk, as another program would, until the result is dropped.
+    pub async fn occupy(server: &Server) -> TempPath {
+        let data = server.data_dir();
+        assert!(data.is_symlink(), "only a small disk may be filled");
+        let file = NamedTempFile::new_in(&data).unwrap().into_temp_path();
+        let stat = |format: &str| first_number(Command::new("stat").args(["-f", "-c", format]).arg(&file));
+        // It fails if the server takes space in between.
+        wait_for("the space is taken", || async {
+            let bytes = (stat("%a") * stat("%S")).saturating_sub(LEFT_BYTES).to_string();
+            Command::new("fallocate").args(["-l", &bytes]).arg(&file).status().unwrap().success()
+        })
+        .await;
+        file
     }
 
     /// Creates the table `d.n`, and writes until that is refused. Returns the number of rows.
@@ -48,6 +88,11 @@ impl SmallDisk {
         }
         panic!("the disk never filled");
     }
+}
+
+fn first_number(command: &mut Command) -> u64 {
+    let output = String::from_utf8(command.output().unwrap().stdout).unwrap();
+    output.split_whitespace().next().and_then(|word| word.parse().ok()).expect("a number")
 }
 
 impl Drop for SmallDisk {
