@@ -17,6 +17,7 @@ import point_query
 import postgres_queries
 import postgres_transfer
 import schemas
+import scrub
 import sinks
 import sources
 import vgroups
@@ -35,6 +36,7 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "idle": consumers.idle,
     "idle-vgroups": vgroups.idle,
     "point-query": point_query.latency,
+    "scrub": scrub.cost,
     "postgres-prepared": postgres_queries.prepared,
     "postgres-idle": postgres_queries.idle,
     "postgres-fetch": postgres_transfer.fetch,

@@ -7,7 +7,7 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from functools import cache
@@ -143,10 +143,14 @@ def connection_string(address: str, login: str) -> str:
 
 @contextmanager
 def tidemark(
-    binary: Path, has_mqtt: bool = False, has_postgres: bool = False, has_kafka: bool = False
+    binary: Path,
+    has_mqtt: bool = False,
+    has_postgres: bool = False,
+    has_kafka: bool = False,
+    extra_flags: Sequence[str] = (),
 ) -> Iterator[Server]:
     address, grpc, mqtt = free_address(), free_address(), free_address() if has_mqtt else "off"
-    flags, postgres = ["--http", address, "--grpc", grpc, "--mqtt", mqtt], free_address()
+    flags, postgres = ["--http", address, "--grpc", grpc, "--mqtt", mqtt, *extra_flags], free_address()
     if has_postgres:
         flags += ["--postgres", postgres]
     kafka = free_address() if has_kafka else ""
