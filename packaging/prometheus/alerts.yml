@@ -10,6 +10,7 @@ groups:
         annotations:
           summary: Prometheus cannot scrape {{ $labels.instance }}.
           description: Check that the server runs and that the scrape's credentials are valid.
+          runbook: docs/runbook.md#tidemarkdown
 
       - alert: TidemarkDnodeOffline
         expr: max by (job) (tidemark_dnodes{state="offline"}) > 0
@@ -18,6 +19,7 @@ groups:
         annotations:
           summary: "Nodes that are offline: {{ $value }}."
           description: SHOW DNODES names them. Another failure may stop the cluster.
+          runbook: docs/runbook.md#tidemarkdnodeoffline
 
       - alert: TidemarkNotReady
         expr: tidemark_ready == 0
@@ -26,6 +28,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs, but cannot serve requests."
           description: GET /ready on that node gives the reason.
+          runbook: docs/runbook.md#tidemarknotready
 
       - alert: TidemarkDiskStalled
         expr: tidemark_disk_stalled_seconds > 30
@@ -33,6 +36,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} does not answer.
           description: Check the device and the kernel's log. Other replicas take over, and the node recovers when the disk answers.
+          runbook: docs/runbook.md#tidemarkdiskstalled
 
       - alert: TidemarkLinkBroken
         expr: tidemark_peer_broken_links > 0
@@ -41,6 +45,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reaches a node only through another one."
           description: SHOW DNODES on that node names both. Check the network between them.
+          runbook: docs/runbook.md#tidemarklinkbroken
 
       - alert: TidemarkClockOff
         expr: abs(tidemark_clock_offset_seconds) > 0
@@ -49,6 +54,7 @@ groups:
         annotations:
           summary: The clock of {{ $labels.instance }} is far from those of other nodes.
           description: See SHOW CLOCKS, and correct the wrong clock.
+          runbook: docs/runbook.md#tidemarkclockoff
 
       - alert: TidemarkExpiryPaused
         expr: tidemark_expiry_paused > 0
@@ -57,6 +63,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} doubts its clock and deletes nothing by age."
           description: See SHOW CLOCKS. If the time is right, run CONFIRM CLOCK. Otherwise correct it before the grace period ends.
+          runbook: docs/runbook.md#tidemarkexpirypaused
 
       - alert: TidemarkNoMnodeLeader
         expr: max by (job) (tidemark_mnode_leader) == 0
@@ -65,6 +72,7 @@ groups:
         annotations:
           summary: No scraped node leads the mnode.
           description: Consumers and schema changes wait. Start a majority of the nodes in SHOW MNODES.
+          runbook: docs/runbook.md#tidemarknomnodeleader
 
       # A cluster of one node does not fire.
       - alert: TidemarkTooFewMnodes
@@ -74,6 +82,7 @@ groups:
         annotations:
           summary: "The cluster has {{ $value }} of 3 mnodes."
           description: The loss of one stops consumers and schema changes. Have three nodes online.
+          runbook: docs/runbook.md#tidemarktoofewmnodes
 
       # For the whole job, so that the restart of a node does not begin the week again.
       - alert: TidemarkUpgradeNotFinalized
@@ -83,6 +92,7 @@ groups:
         annotations:
           summary: An upgrade began a week ago, and the cluster still has level {{ $value }}.
           description: SHOW DNODES has each node's release. Upgrade the rest and run FINALIZE UPGRADE, or go back.
+          runbook: docs/runbook.md#tidemarkupgradenotfinalized
 
       - alert: TidemarkReplicaBehind
         expr: tidemark_replication_lag_versions > 10000
@@ -91,6 +101,7 @@ groups:
         annotations:
           summary: The replica of vgroup {{ $labels.vgroup }} on {{ $labels.instance }} is behind.
           description: See SHOW VNODES, and check that node's disk and network.
+          runbook: docs/runbook.md#tidemarkreplicabehind
 
       - alert: TidemarkCertificateExpiring
         expr: tidemark_certificate_expiry_timestamp_seconds - time() < 30 * 86400
@@ -98,6 +109,7 @@ groups:
         annotations:
           summary: A certificate in {{ $labels.path }} on {{ $labels.instance }} has expired or expires within 30 days.
           description: Renew it, and send the server SIGHUP. See docs/security.md.
+          runbook: docs/runbook.md#tidemarkcertificateexpiring
 
       - alert: TidemarkReloadFailed
         expr: tidemark_reload_failed > 0
@@ -106,6 +118,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} could not reload its certificates and secrets, and uses the old ones."
           description: The server's log names the file. Correct it and send SIGHUP, because a restart would fail.
+          runbook: docs/runbook.md#tidemarkreloadfailed
 
       - alert: TidemarkLoginFailures
         expr: rate(tidemark_auth_failures_total[5m]) > 1
@@ -114,6 +127,7 @@ groups:
         annotations:
           summary: More than one login a second fails on {{ $labels.instance }}.
           description: The server's log has the users and addresses.
+          runbook: docs/runbook.md#tidemarkloginfailures
 
       - alert: TidemarkConnectionsRefused
         expr: increase(tidemark_http_refused_connections_total[10m]) > 0
@@ -121,6 +135,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses HTTP connections."
           description: Find the client that leaks connections, or raise http_connections_max.
+          runbook: docs/runbook.md#tidemarkconnectionsrefused
 
   - name: tidemark-storage
     rules:
@@ -131,6 +146,7 @@ groups:
         annotations:
           summary: "Vgroups that are offline on {{ $labels.instance }}: {{ $value }}."
           description: SHOW VGROUPS gives the reason. See docs/recovery.md.
+          runbook: docs/runbook.md#tidemarkvgroupoffline
 
       - alert: TidemarkDamagedData
         expr: tidemark_damaged_replicas > 0 or increase(tidemark_scrub_failures_total[1h]) > 0
@@ -138,6 +154,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has damaged or unreadable files."
           description: SHOW VNODES, SHOW MNODES and SHOW SCRUBS name the file. Check the disk. See docs/operations.md.
+          runbook: docs/runbook.md#tidemarkdamageddata
 
       - alert: TidemarkReplicasDiffer
         expr: increase(tidemark_replica_mismatches_total[1h]) > 0
@@ -145,6 +162,7 @@ groups:
         annotations:
           summary: CHECK DATABASE on {{ $labels.instance }} found replicas with different rows.
           description: The server's log names the vgroup and the dnode. See docs/operations.md.
+          runbook: docs/runbook.md#tidemarkreplicasdiffer
 
       - alert: TidemarkWalFsyncFailed
         expr: increase(tidemark_wal_fsync_failures_total[10m]) > 0
@@ -152,6 +170,7 @@ groups:
         annotations:
           summary: A WAL fsync failed on {{ $labels.instance }}.
           description: A failed fsync makes the vgroup read-only. Check the disk and SHOW VGROUPS.
+          runbook: docs/runbook.md#tidemarkwalfsyncfailed
 
       - alert: TidemarkWalFsyncSlow
         expr: histogram_quantile(0.9, rate(tidemark_wal_fsync_duration_seconds_bucket[5m])) > 0.5
@@ -160,6 +179,7 @@ groups:
         annotations:
           summary: A tenth of the WAL fsyncs on {{ $labels.instance }} take more than 0.5 s.
           description: The disk is overloaded or failing.
+          runbook: docs/runbook.md#tidemarkwalfsyncslow
 
       - alert: TidemarkDiskFilling
         expr: tidemark_disk_available_bytes / tidemark_disk_size_bytes < 0.15
@@ -168,6 +188,7 @@ groups:
         annotations:
           summary: Only {{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is available.
           description: Writes fail on a full disk. Add space, drop data, or lower KEEP or WAL_RETENTION_PERIOD.
+          runbook: docs/runbook.md#tidemarkdiskfilling
 
       - alert: TidemarkFlushFailed
         expr: increase(tidemark_flush_failures_total[10m]) > 0
@@ -175,6 +196,7 @@ groups:
         annotations:
           summary: A flush failed on {{ $labels.instance }}.
           description: Writes stop when the memtables are full. Check the free disk space and the server's log.
+          runbook: docs/runbook.md#tidemarkflushfailed
 
       - alert: TidemarkCompactionFailed
         expr: increase(tidemark_compaction_failures_total[10m]) > 0
@@ -182,6 +204,7 @@ groups:
         annotations:
           summary: A compaction failed on {{ $labels.instance }}.
           description: Check the free disk space and the server's log.
+          runbook: docs/runbook.md#tidemarkcompactionfailed
 
   - name: tidemark-delivery
     rules:
@@ -191,6 +214,7 @@ groups:
         annotations:
           summary: A consumer on {{ $labels.instance }} skipped records that had left the WAL.
           description: SHOW SUBSCRIPTIONS has the group, with a nonzero skipped. Raise WAL_UNREAD_PERIOD.
+          runbook: docs/runbook.md#tidemarkunreaddatalost
 
       # A day ahead, or after half of a period below two days, so that a reader that keeps up never fires it.
       # A database that keeps messages forever has no period, but the size limits still apply.
@@ -206,6 +230,7 @@ groups:
         annotations:
           summary: The {{ $labels.kind }} {{ $labels.name }} loses unread records in {{ $value | humanizeDuration }}.
           description: Let it read again, or raise the limit that applies to database {{ $labels.database }} (WAL_UNREAD_PERIOD, WAL_RETENTION_SIZE, wal_unread_bytes or the disk).
+          runbook: docs/runbook.md#tidemarkunreaddataexpiring
 
       # A group that is catching up, or whose topic has no unread message, does not fire.
       # Each node reports only the vgroups that it leads.
@@ -220,6 +245,7 @@ groups:
         annotations:
           summary: Group {{ $labels.group }} is behind on topic {{ $labels.topic }} and is not catching up.
           description: See SHOW CONSUMERS. Start more consumers, or drop the group if it is no longer used.
+          runbook: docs/runbook.md#tidemarkconsumergroupbehind
 
       - alert: TidemarkIntegrationFailed
         expr: sum by (job, type) (tidemark_integration_state{state="failed"}) > 0
@@ -228,6 +254,7 @@ groups:
         annotations:
           summary: "Failed integrations of type {{ $labels.type }}: {{ $value }}."
           description: SHOW INTEGRATIONS names them and gives the error.
+          runbook: docs/runbook.md#tidemarkintegrationfailed
 
       - alert: TidemarkIntegrationDeadLetters
         expr: >-
@@ -237,6 +264,7 @@ groups:
         annotations:
           summary: Integration {{ $labels.integration }} gave up on messages.
           description: Its dead letters have the errors. RETRY DEAD LETTERS sends them again.
+          runbook: docs/runbook.md#tidemarkintegrationdeadletters
 
       - alert: TidemarkIntegrationBacklogOld
         expr: max by (job, integration) (tidemark_integration_oldest_seconds) > 1800
@@ -245,6 +273,7 @@ groups:
         annotations:
           summary: Integration {{ $labels.integration }} has unsent records older than 30 minutes.
           description: SHOW INTEGRATIONS gives the reason, and when they expire.
+          runbook: docs/runbook.md#tidemarkintegrationbacklogold
 
       - alert: TidemarkQueueStuck
         expr: sum by (job, queue) (tidemark_queue_stuck) > 0
@@ -253,6 +282,7 @@ groups:
         annotations:
           summary: A message blocks a partition of queue {{ $labels.queue }}.
           description: SHOW QUEUES gives the error. Correct the rule chain or skip the message.
+          runbook: docs/runbook.md#tidemarkqueuestuck
 
       - alert: TidemarkStreamFailing
         expr: increase(tidemark_stream_errors_total[5m]) > 0
@@ -261,3 +291,4 @@ groups:
         annotations:
           summary: A stream keeps failing on {{ $labels.instance }}.
           description: SHOW STREAMS names it and gives the error.
+          runbook: docs/runbook.md#tidemarkstreamfailing

@@ -223,3 +223,4 @@ tests:
             exp_annotations:
               summary: Group g is behind on topic t and is not catching up.
               description: See SHOW CONSUMERS. Start more consumers, or drop the group if it is no longer used.
+              runbook: docs/runbook.md#tidemarkconsumergroupbehind

@@ -25,6 +25,14 @@ def test_each_rule_is_valid_and_fires():
     assert set(re.findall(r"alert: (\w+)", RULES)) == set(re.findall(r'alertname="(\w+)"', CASES))
 
 
+def test_each_rule_links_to_its_entry_in_the_runbook() -> None:
+    alerts = re.findall(r"alert: (\w+)", RULES)
+    entries = (DIRECTORY / "../../docs/runbook.md").read_text().split("\n## ")[1:]
+    assert [entry.split()[0] for entry in entries] == alerts
+    assert [entry for entry in entries if "**Check:**" not in entry or "**Do:**" not in entry] == []
+    assert re.findall(r"runbook: docs/runbook.md#(\w+)", RULES) == [alert.lower() for alert in alerts]
+
+
 def series(text):
     """Each metric with its labels. Only labels from a fixed set keep their value."""
     for name, labels in re.findall(r"\b(tidemark_\w+)(\{.*\})?", text):
