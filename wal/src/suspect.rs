@@ -82,8 +82,8 @@ fn correct_one_bit(bytes: [u8; HEADER_BYTES], seed: u32) -> Option<RecordHeader>
     })
 }
 
-/// Whether the body fails its checksum, and either has no zeroed sector or is wrong in a single bit. Intact bodies often
-/// have runs of zeros too.
+/// Whether the body fails its checksum, and either has no part that looks unwritten or is wrong in a single bit. Intact
+/// bodies often have runs of zeros too.
 fn is_body_damaged(file: &dyn DiskFile, header: &RecordHeader, offset: u64) -> io::Result<bool> {
     let mut body = vec![0; header.body_len as usize];
     file.read_at(&mut body, offset)?;
@@ -92,7 +92,9 @@ fn is_body_damaged(file: &dyn DiskFile, header: &RecordHeader, offset: u64) -> i
     let with_header = usize::try_from(offset.next_multiple_of(SECTOR as u64) - offset).unwrap_or(SECTOR);
     let mut sectors = body.get(with_header..).unwrap_or_default().chunks(SECTOR);
     let has_zeroed_sector = sectors.any(|sector| sector.iter().all(|byte| *byte == 0));
-    Ok(syndrome != 0 && (!has_zeroed_sector || is_one_bit(syndrome, body.len())))
+    // A reader beside a running server sees an append over filler stop at any byte.
+    let looks_unwritten = has_zeroed_sector || body.last() == Some(&0);
+    Ok(syndrome != 0 && (!looks_unwritten || is_one_bit(syndrome, body.len())))
 }
 
 /// Whether flipping one bit of `len` bytes changes their CRC by `syndrome`.

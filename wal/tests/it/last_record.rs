@@ -60,3 +60,9 @@ fn an_unfinished_write_is_not_suspect() {
     }
     assert_eq!(suspects_after(7, |bytes| bytes[AT..512].fill(0)), (None, false));
 }
+
+#[test]
+fn an_append_that_stops_within_a_sector_is_not_damage() {
+    let found = suspects_after(7, |bytes| bytes[AT + 54 + BODY_BYTES..].fill(0));
+    assert_eq!(found, up_to(1, false));
+}
