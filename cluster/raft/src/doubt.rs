@@ -27,7 +27,7 @@ pub(crate) async fn resolve(shared: Arc<Shared>, network: Arc<Network>) {
 }
 
 /// A leader's log has every committed record. Without a leader, a committed record is in the log of some other voter, or
-/// no copy of it is left. One silent voter may be the one that has it, so all must answer.
+/// no copy of it is left. One silent voter may be the one that has it, so all must answer or report that they have no log.
 async fn ask_voters(shared: &Arc<Shared>, network: &Network) -> Result<()> {
     // Every release refuses this vote without a change of state, and its answer says where its log ends.
     let request = Request::Group(shared.group, GroupRequest::Vote { term: 0, last: None });
@@ -49,7 +49,7 @@ async fn ask_voters(shared: &Arc<Shared>, network: &Network) -> Result<()> {
         }
         ends.insert(node, last);
     }
-    if ends.len() < others.len() {
+    if others.iter().any(|node| !ends.contains_key(node) && !shared.durable_end.is_log_missing(*node)) {
         return Ok(());
     }
     limit(shared, ends.into_values().max().flatten()).await

@@ -3,6 +3,7 @@
 //! A replica whose log ends before that record is *in doubt*. It votes as if it still had the record, and does not
 //! campaign. This follows "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan et al., FAST 2018).
 
+use std::collections::BTreeSet;
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,6 +26,8 @@ pub(crate) struct DurableEnd {
     level: Option<SharedLevel>,
     /// No record that this replica has acknowledged and lost has a higher id.
     doubt: Mutex<Option<LogId>>,
+    /// The nodes that have had no log at some time during the doubt. Whatever they have now came from another replica.
+    missing_logs: Mutex<BTreeSet<u64>>,
     /// The content of the file. Locked while it is written.
     stored: Mutex<Option<LogId>>,
     /// Notified when the file needs a [`flush`](Self::flush).
@@ -33,7 +36,15 @@ pub(crate) struct DurableEnd {
 
 impl DurableEnd {
     pub(crate) fn new(disk: Arc<dyn Disk>, path: PathBuf, level: Option<SharedLevel>) -> Self {
-        Self { disk, path, level, doubt: Mutex::new(None), stored: Mutex::new(None), written: Notify::new() }
+        Self {
+            disk,
+            path,
+            level,
+            doubt: Mutex::new(None),
+            missing_logs: Mutex::default(),
+            stored: Mutex::new(None),
+            written: Notify::new(),
+        }
     }
 
     /// Reads the file. A damaged one counts as missing, because it only repeats what an intact log says. Blocks.
@@ -63,6 +74,16 @@ impl DurableEnd {
     pub(crate) fn limit_doubt(&self, upto: Option<LogId>) {
         let mut doubt = self.doubt.lock();
         *doubt = (*doubt).min(upto);
+    }
+
+    pub(crate) fn note_missing_log(&self, node: u64) {
+        if self.doubt().is_some() {
+            self.missing_logs.lock().insert(node);
+        }
+    }
+
+    pub(crate) fn is_log_missing(&self, node: u64) -> bool {
+        self.missing_logs.lock().contains(&node)
     }
 
     /// Whether a candidate whose log ends with `last` has every committed record that this replica may have lost.

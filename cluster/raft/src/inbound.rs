@@ -48,6 +48,9 @@ impl Replica {
                 wire::encode(&self.append(&core, request).await?)
             }
             GroupRequest::PreVote { last } => {
+                if last.is_none() {
+                    self.shared.durable_end.note_missing_log(from);
+                }
                 wire::encode(&self.pre_vote(&core, wire::checked_id(last, u64::MAX)?))
             }
             GroupRequest::Vote { term, last } => {

@@ -226,6 +226,26 @@ impl Network {
         self.level.get().cloned()
     }
 
+    /// Tells the peers that this node has no log of `group`. It can get one only from a leader, so a replica that has lost
+    /// records must not wait for it before it helps to elect one.
+    #[inline(never)]
+    pub fn report_missing_log(&self, group: u32) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // No candidate has an empty log, and every release refuses this without a change of state.
+            let request = Request::Group(group, GroupRequest::PreVote { last: None });
+            let Ok(message) = wire::encode_request(&request, &[]) else { return };
+            let peers = self.state.lock().peers.clone();
+            let mut calls = Vec::new();
+            for peer in peers {
+                if peer != self.node {
+                    calls.push(self.exchange(peer, message.clone()));
+                }
+            }
+            // The caller repeats the report for as long as it finds no leader.
+            drop(tokio::time::timeout(HEARTBEAT_TIMEOUT, futures::future::join_all(calls)).await);
+        })
+    }
+
     /// Sets whether this node is fit to lead. If not, it hands each leadership to a voter that is, takes none over, and
     /// campaigns only in a group that stays without a leader. It still leads where no other node can.
     pub fn set_may_lead(&self, may_lead: bool) {

@@ -112,7 +112,7 @@ async fn an_mnode_that_reads_a_damaged_record_is_rebuilt_while_it_runs() {
     let behind = leader % 3 + 1;
     let victim = behind % 3 + 1;
     cluster.terminate(behind);
-    // Damage in the last record would pass for a torn tail.
+    // Damage in the last record would only be discarded.
     for user in ["missed_user", "later_user"] {
         query(&cluster.connect_to(leader).await, &format!("CREATE USER {user} PASS 'Secret_123'")).await;
     }

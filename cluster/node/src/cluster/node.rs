@@ -185,7 +185,7 @@ impl ClusterNode {
             let control = Arc::new(ClusterControl::default());
             let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&clock));
             let opener = MnodeOpener { options, vnodes: Arc::clone(&vnodes), clock: dyn_clock, control };
-            let mnode = open_metadata(&opener, &links, &registrar).await?;
+            let mnode = open_metadata(&opener, &links, &registrar, &network).await?;
             vnodes.data_dir().raise_format(level.get()).await?;
 
             let metadata = watch::Sender::new(Arc::clone(&mnode.watch_metadata().borrow()));
@@ -461,6 +461,7 @@ fn open_metadata<'a>(
     opener: &'a MnodeOpener,
     links: &'a Links,
     registrar: &'a Registrar,
+    network: &'a Network,
 ) -> BoxFuture<'a, Result<Mnode>> {
     Box::pin(async move {
         let (data_dir, identity) = (opener.vnodes.data_dir(), links.identity());
@@ -484,7 +485,13 @@ fn open_metadata<'a>(
                 opened => return opened,
             }
         }
-        let download = || async { opener.download(links, registrar.find_leader().await?, true).await };
+        let download = || async {
+            let staged = async { opener.download(links, registrar.find_leader().await?, true).await }.await;
+            if staged.is_err() && !data_dir.has_mnode_log() {
+                network.report_missing_log(MNODE_GROUP).await;
+            }
+            staged
+        };
         let staged = retrying(download).await.map_err(|error| match damage {
             Some(damage) => {
                 damage.hint(format!("no other node could supply the metadata: {}", error.message()))

@@ -265,8 +265,12 @@ impl Reconciler {
             return Err(error);
         }
         tracing::info!(%vgroup, reason = error.message(), "restoring a replica from its leader");
-        let staged = self.download(vgroup, true).await?;
+        let staged = self.download(vgroup, true).await;
         let dir = vnodes.data_dir().vnode(vgroup);
+        if staged.is_err() && !dir.exists() {
+            peers.network.report_missing_log(vgroup.0).await;
+        }
+        let staged = staged?;
         blocking(move || staged.install(&dir)).await?;
         self.reopen(vgroup).await
     }

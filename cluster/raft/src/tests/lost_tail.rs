@@ -6,7 +6,7 @@ use model::{ClusterLevel, SharedLevel};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::cluster::{Cluster, DIR, pass, until};
+use super::cluster::{Cluster, DIR, GROUP, pass, until};
 use super::support::data;
 use crate::durable_end::DURABLE_END_FILE;
 
@@ -161,4 +161,38 @@ async fn torn_tails_on_all_replicas_need_no_operator() {
     tear_every_tail(&[2, 3], shorten).await;
     // These may be damaged records, so every replica is in doubt.
     tear_every_tail(&[1, 2, 3], |bytes| bytes.iter_mut().rev().take(100).for_each(|byte| *byte = 0)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_without_a_log_is_not_waited_for() {
+    let mut cluster = three_at(ClusterLevel::NEWEST).await;
+    cluster.write(1).await;
+    pass(3).await;
+    (1..=3).for_each(|id| cluster.crash(id, 0));
+    cluster.disk(1).remove_dir_all(Path::new(DIR)).unwrap();
+    assert!(cluster.nodes[&2].disk.damage(&last_segment(&cluster, 2), |bytes| bytes.extend([7_u8; 100])));
+    for id in [2, 3] {
+        cluster.open(id).await.unwrap();
+    }
+    pass(10).await;
+    assert!(is_in_doubt(&cluster, 2));
+    assert!([2, 3].into_iter().all(|id| cluster.group(id).serving_term().is_err()));
+
+    cluster.nodes[&1].network.report_missing_log(GROUP).await;
+    let leader = cluster.leader().await;
+    cluster.rebuild(leader, 1).await;
+    assert_eq!(cluster.converge().await.bodies().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_without_a_log_does_not_answer_for_one_that_is_down() {
+    let mut cluster = three_at(ClusterLevel::NEWEST).await;
+    cluster.write(1).await;
+    pass(3).await;
+    (1..=3).for_each(|id| cluster.crash(id, 0));
+    damage(&cluster, 2, Damage::Cut, 1, &mut ChaCha8Rng::seed_from_u64(0));
+    cluster.open(2).await.unwrap();
+    cluster.nodes[&1].network.report_missing_log(GROUP).await;
+    pass(10).await;
+    assert!(is_in_doubt(&cluster, 2));
 }
