@@ -9,7 +9,7 @@ use model::backup::{Listing, Missing, directory_of};
 use model::{Code, Error, Result};
 
 use crate::copy::{Source, Transfer};
-use crate::format::{BackupId, HEADER, Header, Manifest, OBJECTS, Object};
+use crate::format::{BackupId, FORMAT, HEADER, Header, Manifest, OBJECTS, Object, PARTIAL_FORMAT};
 use crate::repository::{Backup, Progress, Repository, if_intact};
 use crate::store::{Lock, LockMode, random};
 
@@ -108,7 +108,7 @@ impl Repository {
         let header = if_intact(self.header().await)?;
         let listed = self.listed_ids().await?.pop();
         if matches!(header, Some(None)) && listed.is_none() {
-            self.write_document(HEADER, &Header::default()).await?;
+            self.write_document(HEADER, FORMAT, &Header::default()).await?;
         }
         let newest = listed.max(header.flatten().and_then(|header| header.newest));
         Ok(newest.map_or(1, |id| id.number.saturating_add(1)))
@@ -159,9 +159,10 @@ impl Repository {
         // Another server may have completed the first backup meanwhile.
         self.previous(&manifest.listing).await?;
         lock.check().await?;
-        self.write_document(&manifest.id.path(), manifest).await?;
+        let version = if manifest.listing.missing.is_empty() { FORMAT } else { PARTIAL_FORMAT };
+        self.write_document(&manifest.id.path(), version, manifest).await?;
         let newest = self.listed_ids().await?.pop();
-        self.write_document(HEADER, &Header { newest }).await
+        self.write_document(HEADER, FORMAT, &Header { newest }).await
     }
 
     /// The newest intact manifest, which must be of the same server as `listing`.

@@ -175,8 +175,13 @@ impl Repository {
     }
 
     /// Writes a document atomically and durably.
-    pub(crate) async fn write_document(&self, name: &str, content: &impl Serialize) -> Result<()> {
-        self.store.put(name, vec![format::encode(content)?.into()]).await?;
+    pub(crate) async fn write_document(
+        &self,
+        name: &str,
+        version: u32,
+        content: &impl Serialize,
+    ) -> Result<()> {
+        self.store.put(name, vec![format::encode(version, content)?.into()]).await?;
         self.store.sync(name.rsplit_once('/').map_or("", |(dir, _)| dir)).await
     }
 

@@ -5,7 +5,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The format of the repository. The server's files have a format number of their own.
-const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 1;
+/// The format of a manifest that lacks vgroups. A release that would take it for complete, and prune by it, refuses it.
+pub(crate) const PARTIAL_FORMAT: u32 = 2;
 /// Enough for the manifest of about 100 TB.
 pub(crate) const DOCUMENT_BYTES_MAX: u64 = 1 << 30;
 const PREFIX_BYTES: usize = r#"{"crc32":"00000000","#.len();
@@ -31,9 +33,9 @@ fn prefix(rest: &[u8]) -> String {
     format!(r#"{{"crc32":"{:08x}","#, crc32fast::hash(rest))
 }
 
-pub(crate) fn encode(content: &impl Serialize) -> Result<Vec<u8>> {
+pub(crate) fn encode(format: u32, content: &impl Serialize) -> Result<Vec<u8>> {
     let content = serde_json::to_string(content).map_err(Error::internal)?;
-    let rest = format!("\"format\":{FORMAT},\"content\":{content}}}\n");
+    let rest = format!("\"format\":{format},\"content\":{content}}}\n");
     Ok((prefix(rest.as_bytes()) + &rest).into_bytes())
 }
 
@@ -44,7 +46,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Fault> {
     }
     let malformed = |cause: serde_json::Error| Fault::Damaged(cause.to_string());
     match serde_json::from_slice::<Versioned>(bytes).map_err(malformed)?.format {
-        ..=FORMAT => Ok(serde_json::from_slice::<Document<T>>(bytes).map_err(malformed)?.content),
+        ..=PARTIAL_FORMAT => Ok(serde_json::from_slice::<Document<T>>(bytes).map_err(malformed)?.content),
         newer => Err(Fault::NewerFormat(newer)),
     }
 }
@@ -55,7 +57,7 @@ mod tests {
 
     #[test]
     fn every_flipped_bit_and_every_truncation_is_damage() {
-        let bytes = encode(&["a", "b"]).unwrap();
+        let bytes = encode(FORMAT, &["a", "b"]).unwrap();
         assert_eq!(decode::<Vec<String>>(&bytes).unwrap(), ["a", "b"]);
         for position in 0..bytes.len() {
             assert!(matches!(decode::<Vec<String>>(&bytes[..position]), Err(Fault::Damaged(_))));
@@ -69,8 +71,8 @@ mod tests {
 
     #[test]
     fn a_newer_format_is_recognized_whatever_it_holds() {
-        let rest = r#""format":2,"other":[]}"#;
+        let rest = r#""format":3,"other":[]}"#;
         let bytes = prefix(rest.as_bytes()) + rest;
-        assert_eq!(decode::<Vec<String>>(bytes.as_bytes()), Err(Fault::NewerFormat(2)));
+        assert_eq!(decode::<Vec<String>>(bytes.as_bytes()), Err(Fault::NewerFormat(3)));
     }
 }

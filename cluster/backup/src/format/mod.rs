@@ -6,7 +6,7 @@ mod frozen_tests;
 mod manifest;
 mod object;
 
-pub(crate) use document::{DOCUMENT_BYTES_MAX, Fault, decode, encode};
+pub(crate) use document::{DOCUMENT_BYTES_MAX, FORMAT, Fault, PARTIAL_FORMAT, decode, encode};
 pub use manifest::BackupId;
 pub(crate) use manifest::{HEADER, Header, MANIFESTS, Manifest};
 pub(crate) use object::{OBJECT_BYTES_MAX, OBJECTS, Object};

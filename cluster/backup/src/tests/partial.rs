@@ -34,6 +34,24 @@ async fn a_damaged_vgroup_is_left_out_and_named() {
 }
 
 #[tokio::test]
+async fn only_a_partial_manifest_has_the_format_that_older_releases_refuse() {
+    let repository = repository(bucket());
+    for (taken_ns, damaged, parts) in [
+        (10, None, [r#""format":1,"content""#, r#""databases":[{"name":"a","vgroups":[2]},"#]),
+        (
+            20,
+            Some(FILES[1]),
+            [r#""format":2,"content""#, r#""missing":[{"vgroup":2,"database":"a","reason":"#],
+        ),
+    ] {
+        let id = back_up(&repository, &server(taken_ns, damaged)).await.unwrap().backup.id();
+        let bytes = repository.store.get(&id.path(), 1 << 20).await.unwrap().unwrap();
+        let text = String::from_utf8_lossy(&bytes);
+        assert!(parts.iter().all(|part| text.contains(*part)), "{text}");
+    }
+}
+
+#[tokio::test]
 async fn pruning_keeps_the_last_backup_of_what_is_missing() {
     let repository = repository(bucket());
     let (a, b) = (Some(FILES[1]), Some(FILES[2]));
