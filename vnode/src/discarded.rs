@@ -4,16 +4,16 @@ use model::TableUid;
 use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
 
-/// Damaged files of one owner to give up. The WAL stores it.
+/// A damaged file to give up. The WAL stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Discard {
     /// The super table or normal table.
     pub owner: TableUid,
-    /// The files of all replicas.
-    pub files: Vec<DiscardedFile>,
-    /// Whether all rows of the owner in the files' time ranges go. Replicas divide their rows into different files, so only
-    /// that leaves several replicas equal.
-    pub deletes_ranges: bool,
+    /// Every replica that has this file removes it.
+    pub file: DiscardedFile,
+    /// With several replicas, the file's tables. They lose all rows in its time range: replicas divide their rows into
+    /// different files, so only that leaves them equal.
+    pub deleted_tables: Option<Vec<TableUid>>,
 }
 
 /// Identifies a file. Replicas, and a replay of the WAL, can give one name to different files.
@@ -32,7 +32,7 @@ pub struct DiscardedFile {
 pub struct InspectedFile {
     /// Which file it is.
     pub file: DiscardedFile,
-    /// As in [`FileMeta::generation`](crate::store::FileMeta::generation).
+    /// The rows of a higher generation overwrite those of a lower one.
     pub generation: u64,
     /// The rows of all its tables.
     pub rows: u64,
@@ -45,7 +45,9 @@ pub struct InspectedFile {
 /// The rows of one table in a damaged file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostRows {
-    /// The table's name.
+    /// The table.
+    pub uid: TableUid,
+    /// Its name.
     pub table: String,
     /// `None` if the file's index is lost. The time range is then the file's.
     pub count: Option<u64>,

@@ -126,7 +126,7 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// answer. Needs [`model::Feature::DropDamagedFile`].
     async fn inspect_bucket(&self, key: BucketKey) -> Result<Vec<(DnodeId, Vec<vnode::InspectedFile>)>>;
 
-    /// Gives up damaged files. Needs [`model::Feature::DropDamagedFile`].
+    /// Gives up a damaged file. Needs [`model::Feature::DropDamagedFile`].
     async fn discard_files(&self, discard: vnode::Discard) -> Result<()>;
 
     /// Runs a maintenance task to completion.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, Int64Array, StringArray};
 use futures::future::BoxFuture;
-use model::{Code, DataType, DnodeId, Error, Feature, Result, TableUid, VgroupId, format_timestamp};
+use model::{Code, DataType, DnodeId, Error, Feature, Result, VgroupId, format_timestamp};
 use routing::Maintenance;
 use vnode::store::bucket_in_name;
 use vnode::{Discard, InspectedFile, LostRows};
@@ -17,7 +17,7 @@ use crate::session::{Session, StatementContext};
 type Replica = (DnodeId, Vec<InspectedFile>);
 
 impl Engine {
-    /// The result has a row for each table in each damaged file.
+    /// The result has a row for each table in the file.
     pub(super) fn drop_damaged_file<'a>(
         &'a self,
         session: &'a Session,
@@ -36,16 +36,18 @@ impl Engine {
             let key = bucket_in_name(name).ok_or_else(|| no_such_file(name))?;
             let vnode = self.vnode_with_leader(vgroup).await?;
             let replicas = vnode.inspect_bucket(key).await?;
-            let discard = plan(name, key.0, &replicas)?;
+            let (dnode, found) = choose(name, &replicas)?;
             let time_text = |ticks: i64| format_timestamp(ticks, precision, cx.zone);
-            let outcome = report(&replicas, &discard, &time_text)?
-                .with_rows_note(&consequences(&replicas, &discard, &time_text));
+            let outcome =
+                report(dnode, found, &time_text)?.with_rows_note(&consequences(found, &replicas, &time_text));
             if is_dry_run {
                 return Ok(outcome.with_rows_note("this was a dry run, which has changed nothing"));
             }
-            vnode.discard_files(discard.clone()).await?;
-            tracing::warn!(%vgroup, user = %session.user, ?discard, "damaged data files given up");
-            // Backups and moves copy the checkpoint, which lists the files until it is saved again.
+            let tables = Vec::from_iter(found.lost.iter().flatten().map(|rows| rows.uid));
+            let deleted_tables = (replicas.len() > 1).then_some(tables);
+            vnode.discard_files(Discard { owner: key.0, file: found.file.clone(), deleted_tables }).await?;
+            tracing::warn!(%vgroup, %dnode, user = %session.user, file = ?found.file, "damaged data file given up");
+            // Backups and moves copy the checkpoint, which lists the file until it is saved again.
             Ok(match vnode.maintain(Maintenance::Flush).await {
                 Ok(()) => outcome,
                 Err(error) => {
@@ -65,76 +67,80 @@ fn damaged(files: &[InspectedFile]) -> impl Iterator<Item = &InspectedFile> {
     files.iter().filter(|file| file.lost.is_some())
 }
 
-/// A lone replica loses the named file. Several lose the time ranges of all their damaged files in its bucket.
-fn plan(name: &str, owner: TableUid, replicas: &[Replica]) -> Result<Discard> {
-    let all = || replicas.iter().flat_map(|(_, files)| files);
-    if !all().any(|found| found.file.name == name) {
+/// The file to give up, and its dnode. Replicas can give one name to different files. Of those it takes the one that leaves
+/// the least damage on its replica, and then the smallest.
+fn choose<'a>(name: &str, replicas: &'a [Replica]) -> Result<(DnodeId, &'a InspectedFile)> {
+    let mut named = Vec::new();
+    for (dnode, files) in replicas {
+        let found = files.iter().find(|found| found.file.name == name);
+        named.extend(found.map(|found| (damaged(files).count(), *dnode, found)));
+    }
+    if named.is_empty() {
         return Err(no_such_file(name));
     }
-    if !all().any(|found| found.file.name == name && found.lost.is_some()) {
+    named.retain(|(_, _, found)| found.lost.is_some());
+    let Some((_, dnode, found)) = named.into_iter().min_by_key(|(count, _, found)| (*count, found.rows))
+    else {
         return Err(Error::with(Code::InvalidParameters, format_args!("data file {name} is intact"))
             .hint("if you have put it back, restart the server; DELETE removes rows"));
-    }
+    };
     if let Some((dnode, _)) = replicas.iter().find(|(_, files)| damaged(files).next().is_none()) {
         let detail = format!("dnode={dnode} has a good copy of the rows in data file {name}");
         return Err(Error::with(Code::InvalidParameters, detail)
             .hint("the damaged replica is repaired from it; SHOW VNODES shows when that is done"));
     }
-    let deletes_ranges = replicas.len() > 1;
-    let files = all().filter(|found| found.lost.is_some() && (deletes_ranges || found.file.name == name));
-    Ok(Discard { owner, files: files.map(|found| found.file.clone()).collect(), deletes_ranges })
+    Ok((dnode, found))
 }
 
 /// What the rows of the result do not show.
-fn consequences(replicas: &[Replica], discard: &Discard, time_text: &dyn Fn(i64) -> String) -> String {
-    let all = || replicas.iter().flat_map(|(_, files)| files);
-    let mut lines = Vec::new();
-    for given_up in all().filter(|found| found.lost.is_some() && discard.files.contains(&found.file)) {
-        let InspectedFile { file, owner, rows, generation, lost } = given_up;
-        let (name, first, last) =
-            (&file.name, time_text(file.time.first), time_text(file.time.last_inclusive));
-        lines.push(format!("{name} held {rows} rows of {owner} from {first} to {last}"));
-        if lost.iter().flatten().any(|rows| rows.count.is_none()) {
+fn consequences(found: &InspectedFile, replicas: &[Replica], time_text: &dyn Fn(i64) -> String) -> String {
+    let span = |of: &InspectedFile| {
+        format!("from {} to {}", time_text(of.file.time.first), time_text(of.file.time.last_inclusive))
+    };
+    let InspectedFile { file, owner, rows, generation, lost } = found;
+    let (name, times) = (&file.name, span(found));
+    let mut lines = vec![format!("{name} held {rows} rows of {owner} {times}")];
+    if lost.iter().flatten().any(|rows| rows.count.is_none()) {
+        lines.push(format!(
+            "the index of {name} is lost, so the result lists every table that it may have held"
+        ));
+    }
+    let is_overwritten = |other: &InspectedFile| {
+        other.generation < *generation && !other.file.time.intersect(file.time).is_empty()
+    };
+    if replicas.len() > 1 {
+        lines.push(format!(
+            "to keep the replicas equal, the listed tables lose all rows {times}, also intact ones"
+        ));
+    } else if replicas.iter().flat_map(|(_, files)| files).any(is_overwritten) {
+        lines.push(format!("rows that {name} had overwritten get their older values back"));
+    }
+    for (dnode, files) in replicas {
+        for other in damaged(files).filter(|other| other.file != *file) {
+            let (name, rows, times) = (&other.file.name, other.rows, span(other));
             lines.push(format!(
-                "the index of {name} is lost, so the result lists every table that it may have held"
+                "also damaged, and not given up: {name} on dnode {dnode}, with {rows} rows {times}"
             ));
-        }
-        let is_overwritten = |other: &InspectedFile| {
-            other.generation < *generation && !other.file.time.intersect(file.time).is_empty()
-        };
-        if discard.deletes_ranges {
-            lines.push(format!(
-                "to keep the replicas equal, this vgroup loses all rows of {owner} from {first} to {last}, also intact ones"
-            ));
-        } else if all().any(is_overwritten) {
-            lines.push(format!("rows that {name} had overwritten get their older values back"));
         }
     }
     lines.join("\n")
 }
 
-fn report(replicas: &[Replica], discard: &Discard, time_text: &dyn Fn(i64) -> String) -> Result<Outcome> {
-    type Row<'a> = (DnodeId, &'a InspectedFile, &'a LostRows);
-    let mut rows: Vec<Row<'_>> = Vec::new();
-    for (dnode, files) in replicas {
-        for found in files.iter().filter(|found| discard.files.contains(&found.file)) {
-            rows.extend(found.lost.iter().flatten().map(|lost| (*dnode, found, lost)));
-        }
-    }
-    let text = |of: &dyn Fn(&Row<'_>) -> String| -> ArrayRef {
+fn report(dnode: DnodeId, found: &InspectedFile, time_text: &dyn Fn(i64) -> String) -> Result<Outcome> {
+    let rows: &[LostRows] = found.lost.as_deref().unwrap_or_default();
+    let text = |of: &dyn Fn(&LostRows) -> String| -> ArrayRef {
         Arc::new(StringArray::from_iter_values(rows.iter().map(of)))
     };
-    let dnodes: ArrayRef =
-        Arc::new(Int32Array::from_iter(rows.iter().map(|row| i32::try_from(row.0.0).ok())));
+    let dnodes: ArrayRef = Arc::new(Int32Array::from(vec![i32::try_from(dnode.0).ok(); rows.len()]));
     let counts: ArrayRef =
-        Arc::new(Int64Array::from_iter(rows.iter().map(|row| i64::try_from(row.2.count?).ok())));
+        Arc::new(Int64Array::from_iter(rows.iter().map(|row| i64::try_from(row.count?).ok())));
     Outcome::rows([
         ("dnode_id", DataType::Int, dnodes),
-        ("file", DataType::Varchar(128), text(&|row| row.1.file.name.clone())),
-        ("table_name", DataType::Varchar(256), text(&|row| row.2.table.clone())),
+        ("file", DataType::Varchar(128), text(&|_| found.file.name.clone())),
+        ("table_name", DataType::Varchar(256), text(&|row| row.table.clone())),
         ("row_count", DataType::BigInt, counts),
-        ("first_time", DataType::Varchar(48), text(&|row| time_text(row.2.time.first))),
-        ("last_time", DataType::Varchar(48), text(&|row| time_text(row.2.time.last_inclusive))),
+        ("first_time", DataType::Varchar(48), text(&|row| time_text(row.time.first))),
+        ("last_time", DataType::Varchar(48), text(&|row| time_text(row.time.last_inclusive))),
     ])
 }
 
@@ -163,8 +169,7 @@ mod tests {
 
     #[test]
     fn a_file_is_given_up_only_if_no_replica_has_its_bucket_whole() {
-        let refusal =
-            |name: &str, replicas: &[Replica]| plan(name, TableUid(7), replicas).unwrap_err().to_string();
+        let refusal = |name: &str, replicas: &[Replica]| choose(name, replicas).unwrap_err().to_string();
         assert!(refusal("f3", &[replica(1, &[(1, true)])]).contains("no data file"));
         assert!(refusal("f2", &[replica(1, &[(1, true), (2, false)])]).contains("intact"));
         for good in [&[(1, false)][..], &[]] {
@@ -176,17 +181,20 @@ mod tests {
     }
 
     #[test]
+    fn of_two_files_with_one_name_it_takes_the_one_that_makes_a_replica_whole() {
+        let replicas = [replica(1, &[(1, true), (2, true)]), replica(2, &[(1, false), (2, true)])];
+        assert_eq!(choose("f2", &replicas).unwrap().0, DnodeId(2));
+    }
+
+    #[test]
     fn the_note_says_what_else_changes() {
-        let check = |replicas: &[Replica]| {
-            let discard = plan("f2", TableUid(7), replicas).unwrap();
-            (discard.files.len(), consequences(replicas, &discard, &|ticks| ticks.to_string()))
+        let note = |replicas: &[Replica]| {
+            consequences(choose("f2", replicas).unwrap().1, replicas, &|ticks| ticks.to_string())
         };
-        assert_eq!(
-            check(&[replica(1, &[(2, true), (3, true)])]),
-            (1, "f2 held 5 rows of m from 1 to 9".to_owned())
-        );
-        assert!(check(&[replica(1, &[(1, false), (2, true)])]).1.contains("older values"));
-        let (files, note) = check(&[replica(1, &[(1, false), (2, true)]), replica(2, &[(4, true)])]);
-        assert!(files == 2 && note.contains("also intact ones") && !note.contains("older values"), "{note}");
+        assert_eq!(note(&[replica(1, &[(2, true), (3, false)])]), "f2 held 5 rows of m from 1 to 9");
+        assert!(note(&[replica(1, &[(1, false), (2, true)])]).contains("older values"));
+        let note = note(&[replica(1, &[(1, false), (2, true)]), replica(2, &[(4, true)])]);
+        assert!(note.contains("also intact ones") && !note.contains("older values"), "{note}");
+        assert!(note.contains("not given up: f4 on dnode 2"), "{note}");
     }
 }

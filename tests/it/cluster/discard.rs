@@ -32,8 +32,11 @@ async fn a_file_is_given_up_only_once_no_replica_can_have_it() {
 
     cluster.restart(3);
     wait_for("the file is given up", || async { connection.sql(&discard).await.is_ok() }).await;
-    cluster.await_healthy().await;
+    wait_for("the other replicas are whole", || async {
+        let Ok(result) = connection.sql("CHECK DATABASE d").await else { return false };
+        let Ok(checked) = result.rows().await else { return false };
+        checked.iter().filter(|row| row.by_name::<String>("status").unwrap() == "ok").count() == 3
+    })
+    .await;
     assert_eq!(column::<i32>(&connection, "SELECT v FROM d.n").await, [2]);
-    let checked = query(&connection, "CHECK DATABASE d").await;
-    assert_eq!(Vec::from_iter(checked.iter().map(|row| row.by_name::<String>("status").unwrap())), ["ok"; 3]);
 }

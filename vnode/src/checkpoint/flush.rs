@@ -90,6 +90,7 @@ impl Checkpoints {
         }
         // The durable WAL must never end before the durable checkpoint.
         replica.group.sync().await?;
+        keep_discarded(replica).await;
         let header = self.save(header, snapshot).await?;
         replica.state.write().store.manifest_saved(&header.manifest);
         replica.group.compacted(&header.raft).await
@@ -186,9 +187,18 @@ impl Checkpoints {
                 snapshot.split = state.split.clone();
             }
         }
+        keep_discarded(replica).await;
         let header = self.save(header, snapshot).await?;
         replica.state.write().store.manifest_saved(&header.manifest);
         Ok(())
+    }
+}
+
+/// Call it before a manifest is saved. A failure must not stop flushes, because the rows were given up anyway.
+async fn keep_discarded(replica: &Replica) {
+    let Some(files) = replica.state.read().store.discarded_files() else { return };
+    if let Err(error) = blocking(move || files.keep()).await {
+        tracing::warn!(vgroup = %replica.vgroup, %error, "cannot keep a data file that was given up");
     }
 }
 

@@ -163,10 +163,10 @@ pub(crate) fn check(state: &VnodeState, context: &Context) -> Result<Option<Chec
     Checked::new(Kind::Offset, OffsetRecord::Check.encode()).map(Some)
 }
 
-/// A resent or outdated request finds none of its files. Logging it could delete rows that were written or repaired since.
+/// An outdated request finds no damage. Logging it could delete rows that were written or repaired since.
 pub(crate) fn discard(state: &VnodeState, context: &Context, discard: Discard) -> Result<Option<Checked>> {
     context.check_not_sealed(state)?;
-    if !state.store.has_any_of(&discard) {
+    if !state.store.awaits_discard(&discard) {
         return Err(Error::with(Code::Conflict, "the vgroup's leader no longer has the damaged file")
             .hint("it was repaired or given up meanwhile; SHOW VNODES shows whether damage is left"));
     }

@@ -106,7 +106,7 @@ pub enum OffsetRecord {
     Passed(Vec<PassedRange>),
     /// Retention need not keep these records for these groups. Needs [`model::Feature::UnreadPeriod`].
     PassGroups(Vec<PassedGroup>),
-    /// Damaged data files are given up. Topics and streams do not see it. Needs [`model::Feature::DropDamagedFile`].
+    /// A damaged data file is given up. Topics and streams do not see it. Needs [`model::Feature::DropDamagedFile`].
     Discard(Discard),
 }
 

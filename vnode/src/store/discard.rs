@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use model::{Code, Result, TableUid, Version};
 use query::source::TimeRange;
+use wal::Disk;
 
 use super::Store;
 use super::compaction::BucketKey;
 use super::file::DataFile;
 use super::manifest::{DeleteScope, FileMeta};
-use crate::discarded::{Discard, DiscardedFile};
+use crate::discarded::Discard;
 
 /// The rows of one table in a file.
 #[derive(Clone, Copy, Debug)]
@@ -32,15 +33,25 @@ pub(crate) struct VerifiedFile {
 pub(crate) struct PinnedBucket(Vec<Arc<DataFile>>);
 
 impl PinnedBucket {
-    /// Reads every file, whatever is known of it: the operator may have put it back. Blocks.
-    pub(crate) fn verify(self) -> Result<Vec<VerifiedFile>> {
-        self.0.iter().map(|file| verify(file)).collect()
+    /// Reads every file through `disk`, whatever is known of it: the operator may have put it back. Blocks.
+    pub(crate) fn verify(self, disk: &Arc<dyn Disk>) -> Result<Vec<VerifiedFile>> {
+        self.0.iter().map(|file| verify(file, disk)).collect()
     }
 }
 
-fn verify(file: &DataFile) -> Result<VerifiedFile> {
+/// The files that were given up, and that the durable manifest may still list.
+pub(crate) struct DiscardedFiles(Vec<Arc<DataFile>>);
+
+impl DiscardedFiles {
+    /// Gives each a second name, which outlives the file's removal and the removal of orphans. Blocks.
+    pub(crate) fn keep(self) -> Result<()> {
+        self.0.iter().try_for_each(|file| file.link_aside())
+    }
+}
+
+fn verify(file: &DataFile, disk: &Arc<dyn Disk>) -> Result<VerifiedFile> {
     let meta = file.meta.clone();
-    match file.verify() {
+    match file.verify_through(disk) {
         Ok(()) => return Ok(VerifiedFile { meta, is_damaged: false, index: None }),
         Err(error) if error.code() == Code::Damaged => {}
         Err(error) => {
@@ -60,7 +71,7 @@ fn verify(file: &DataFile) -> Result<VerifiedFile> {
 }
 
 fn is_named(discard: &Discard, meta: &FileMeta) -> bool {
-    discard.files.iter().any(|file| file.name == meta.name && file.checksum == meta.checksum)
+    discard.file.name == meta.name && discard.file.checksum == meta.checksum
 }
 
 /// The owner and bucket in the name of a data file.
@@ -77,32 +88,34 @@ impl Store {
         )
     }
 
-    /// Whether this replica has one of the files.
-    pub(crate) fn has_any_of(&self, discard: &Discard) -> bool {
+    /// Whether this replica has the file, or damage in the bucket of another replica's file.
+    pub(crate) fn awaits_discard(&self, discard: &Discard) -> bool {
+        let is_damaged = |key: BucketKey| self.damaged_buckets().contains(&key);
         self.files.iter().any(|file| is_named(discard, &file.meta))
+            || (discard.deleted_tables.is_some()
+                && bucket_in_name(&discard.file.name).is_some_and(is_damaged))
     }
 
-    /// Applies the record at `version`. The files get a suffix instead of being deleted, once the manifest is saved.
+    /// Applies the record at `version`. The replica that had the file can then repair the bucket of the others.
     pub(crate) fn discard_files(&mut self, version: Version, discard: &Discard) {
         self.advance_version(version);
-        for DiscardedFile { time, .. } in &discard.files {
-            if discard.deletes_ranges {
-                self.delete(version, discard.owner, DeleteScope::All, *time);
-            } else {
-                // The first resumes loads that the damage has stopped. The second is needed because a value that the
-                // file had overwritten with NULL can be the last one again.
-                self.last.delete(discard.owner, &DeleteScope::All, *time);
-                self.last.drop_owner(discard.owner);
-            }
+        let (owner, time) = (discard.owner, discard.file.time);
+        if let Some(tables) = &discard.deleted_tables {
+            self.delete(version, owner, DeleteScope::Tables(tables.as_slice().into()), time);
+        } else {
+            // The first resumes loads that the damage has stopped. The second is needed because a value that the file had
+            // overwritten with NULL can be the last one again.
+            self.last.delete(owner, &DeleteScope::All, time);
+            self.last.drop_owner(owner);
         }
-        let is_covered = |meta: &FileMeta| {
-            meta.owner == discard.owner
-                && meta.last_version < version
-                && discard.files.iter().any(|file| file.time.intersect(meta.time()) == meta.time())
-        };
-        let is_gone =
-            |meta: &FileMeta| if discard.deletes_ranges { is_covered(meta) } else { is_named(discard, meta) };
+        let is_gone = |meta: &FileMeta| is_named(discard, meta) && meta.last_version < version;
         self.files.iter().filter(|file| is_gone(&file.meta)).for_each(|file| file.keep_aside());
         self.retire(is_gone);
+    }
+
+    /// `None` if there are none.
+    pub(crate) fn discarded_files(&self) -> Option<DiscardedFiles> {
+        let files = Vec::from_iter(self.obsolete.iter().filter(|file| file.is_kept_aside()).cloned());
+        (!files.is_empty()).then_some(DiscardedFiles(files))
     }
 }

@@ -15,9 +15,12 @@ async fn inspect(vnode: &Vnode) -> Vec<InspectedFile> {
     vnode.inspect_bucket(bucket_in_name(&vnode.data_files()[0].name).unwrap()).await.unwrap()
 }
 
-fn lost(table: &str, count: Option<u64>, first: i64, last: i64) -> LostRows {
-    let time = TimeRange { first: START_MS + first, last_inclusive: START_MS + last };
-    LostRows { table: table.into(), count, time }
+/// The table, the count and the times of what a file held.
+fn lost(file: &InspectedFile) -> Vec<(&str, Option<u64>, i64, i64)> {
+    let rows = file.lost.iter().flatten();
+    Vec::from_iter(rows.map(|rows| {
+        (rows.table.as_str(), rows.count, rows.time.first - START_MS, rows.time.last_inclusive - START_MS)
+    }))
 }
 
 #[tokio::test]
@@ -38,20 +41,22 @@ async fn a_lone_replica_loses_only_the_file_even_if_it_crashes() {
         let mut vnode = open(dir.path(), &time).await;
         let files = inspect(&vnode).await;
         let expected = match is_missing {
-            true => vec![lost("a", None, 2, 5), lost("b", None, 2, 5)],
-            false => vec![lost("a", Some(2), 2, 3), lost("b", Some(1), 5, 5)],
+            true => [("a", None, 2, 5), ("b", None, 2, 5)],
+            false => [("a", Some(2), 2, 3), ("b", Some(1), 5, 5)],
         };
-        assert_eq!((&files[0].lost, &files[1].lost), (&None, &Some(expected)));
+        assert_eq!(lost(&files[1]), expected);
+        assert!(files[0].lost.is_none() && vnode.damage().is_some());
         assert_eq!((files[1].owner.as_str(), files[1].rows), ("meter", 3));
 
         vnode.write(rows(&[("b", 4, 3)], Some(1))).await.unwrap();
-        let discard = Discard { owner: METER, files: vec![files[1].file.clone()], deletes_ranges: false };
+        let discard = Discard { owner: METER, file: files[1].file.clone(), deleted_tables: None };
         vnode.discard_files(discard.clone()).await.unwrap();
         if crashes {
             crash(vnode).await;
             vnode = open(dir.path(), &time).await;
         }
         assert_eq!(vnode.discard_files(discard).await.unwrap_err().code(), Code::Conflict);
+        vnode.flush().await.unwrap();
         vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap();
         assert_eq!(scan(&vnode).await, [row("a", 1, 1), row("a", 2, 1), row("b", 4, 3)]);
         assert!(vnode.damage().is_none() && !path.exists());
@@ -69,15 +74,16 @@ async fn replicas_with_different_files_lose_the_same_rows() {
     let (leader_node, leader) = cluster.leader().await;
     write_file(&leader, &[("a", 1, 1), ("a", 2, 1)]).await;
     write_file(&leader, &[("a", 2, 2), ("a", 3, 2)]).await;
-    leader.write(rows(&[("a", 4, 3)], Some(1))).await.unwrap();
+    leader.write(rows(&[("a", 4, 3), ("b", 2, 3)], Some(1))).await.unwrap();
     cluster.converge().await;
     cluster.other_than(leader_node).1.flush().await.unwrap();
 
-    let files = vec![inspect(&leader).await[1].file.clone()];
-    leader.discard_files(Discard { owner: METER, files, deletes_ranges: true }).await.unwrap();
+    let InspectedFile { file, .. } = inspect(&leader).await.remove(1);
+    let deleted_tables = Some(vec![leader.data_files()[1].first_table]);
+    leader.discard_files(Discard { owner: METER, file, deleted_tables }).await.unwrap();
     cluster.converge().await;
     for vnode in cluster.vnodes.values() {
-        assert_eq!(scan(vnode).await, [row("a", 1, 1), row("a", 4, 3)]);
+        assert_eq!(scan(vnode).await, [row("a", 1, 1), row("a", 4, 3), row("b", 2, 3)]);
     }
     assert_eq!(leader.data_files().len(), 1);
     cluster.stop().await;

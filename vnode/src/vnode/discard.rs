@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use model::{Result, TableUid};
+use wal::disk::UncachedDisk;
 
 use super::Vnode;
 use crate::blocking::blocking;
@@ -11,7 +12,8 @@ use crate::state::VnodeState;
 use crate::store::{BucketKey, FileMeta, VerifiedFile};
 
 impl Vnode {
-    /// Reads this replica's files of one bucket whole, and says what the damaged ones held.
+    /// Reads this replica's files of one bucket past the page cache, records their damage, and says what the damaged
+    /// ones held.
     ///
     /// # Errors
     /// I/O errors.
@@ -19,17 +21,21 @@ impl Vnode {
     pub fn inspect_bucket(&self, key: BucketKey) -> BoxFuture<'_, Result<Vec<InspectedFile>>> {
         Box::pin(async move {
             let pinned = self.replica.state.read().store.pin_bucket(key);
-            let verified = blocking(move || pinned.verify()).await?;
+            let disk = UncachedDisk::over(&self.replica.disk, None);
+            let verified = blocking(move || pinned.verify(&disk)).await?;
             let state = self.replica.state.read();
-            Ok(verified.iter().map(|file| describe(&state, file)).collect())
+            let files = Vec::from_iter(verified.iter().map(|file| describe(&state, file)));
+            // They lack a table that could not be read.
+            state.tables.check()?;
+            Ok(files)
         })
     }
 
-    /// Logs that files are given up. The caller has checked [`model::Feature::DropDamagedFile`], and that no replica has a
+    /// Logs that a file is given up. The caller has checked [`model::Feature::DropDamagedFile`], and that no replica has a
     /// good copy. Each replica's checkpoint lists its file until the next flush or tick.
     ///
     /// # Errors
-    /// [`model::Code::Conflict`] if this replica has none of the files; [`model::Code::NotLeader`];
+    /// [`model::Code::Conflict`] if this replica has neither the file nor damage in its bucket; [`model::Code::NotLeader`];
     /// [`model::Code::VgroupSplit`]; WAL errors.
     #[inline(never)]
     pub fn discard_files(&self, discard: Discard) -> BoxFuture<'_, Result<()>> {
@@ -62,7 +68,12 @@ fn lost_rows(state: &VnodeState, file: &VerifiedFile) -> Vec<LostRows> {
         return index
             .iter()
             .filter_map(|rows| {
-                Some(LostRows { table: name(rows.table)?, count: Some(rows.count), time: rows.time })
+                Some(LostRows {
+                    uid: rows.table,
+                    table: name(rows.table)?,
+                    count: Some(rows.count),
+                    time: rows.time,
+                })
             })
             .collect();
     }
@@ -71,7 +82,6 @@ fn lost_rows(state: &VnodeState, file: &VerifiedFile) -> Vec<LostRows> {
     candidates.retain(|table| (meta.first_table..=meta.last_table).contains(table));
     candidates
         .into_iter()
-        .filter_map(name)
-        .map(|table| LostRows { table, count: None, time: meta.time() })
+        .filter_map(|uid| Some(LostRows { uid, table: name(uid)?, count: None, time: meta.time() }))
         .collect()
 }

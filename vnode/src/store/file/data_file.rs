@@ -50,7 +50,7 @@ pub(crate) struct DataFile {
     /// Corruption is permanent, so the file is not opened again.
     damage: Arc<Damage>,
     obsolete: AtomicBool,
-    /// Once obsolete, it is renamed instead of deleted.
+    /// It was given up, so it gets a second name before it is deleted.
     is_kept_aside: AtomicBool,
     /// The vnode was dropped, and its directory is deleted regardless of readers.
     discarded: AtomicBool,
@@ -115,14 +115,18 @@ impl DataFile {
         self.verified(self.check()?.0).map(drop)
     }
 
-    /// Like [`verify`](Self::verify), but reads through `disk` and only records corruption.
-    pub(crate) fn scrub(&self, disk: &Arc<dyn Disk>) -> Result<()> {
+    /// Like [`verify`](Self::verify), but reads through `disk` and records corruption.
+    pub(crate) fn verify_through(&self, disk: &Arc<dyn Disk>) -> Result<()> {
         let verified = verify_file(disk, self.path.parent().unwrap_or(&self.path), &self.meta);
         if self.discarded.load(Ordering::Relaxed) {
             return Err(Error::of(Code::DatabaseDropping));
         }
-        let outcome = self.damage.record(verified);
-        outcome.or_else(|e| if e.code() == Code::Damaged { Ok(()) } else { Err(e) })
+        self.damage.record(verified)
+    }
+
+    /// Like [`verify_through`](Self::verify_through), but only records corruption.
+    pub(crate) fn scrub(&self, disk: &Arc<dyn Disk>) -> Result<()> {
+        self.verify_through(disk).or_else(|e| if e.code() == Code::Damaged { Ok(()) } else { Err(e) })
     }
 
     fn verified(&self, file: Arc<dyn DiskFile>) -> Result<ChecksumReader> {
@@ -163,19 +167,23 @@ impl DataFile {
         self.obsolete.store(true, Ordering::Relaxed);
     }
 
-    /// Keeps the bytes under another name once the file is obsolete.
+    /// Marks the file as given up.
     pub(crate) fn keep_aside(&self) {
         self.is_kept_aside.store(true, Ordering::Relaxed);
     }
 
-    fn remove(&self) -> io::Result<()> {
-        if !self.is_kept_aside.load(Ordering::Relaxed) {
-            return self.disk.remove(&self.path);
-        }
-        match self.disk.rename(&self.path, &self.path.with_extension("parquet.discarded")) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            renamed => renamed,
-        }
+    pub(crate) fn is_kept_aside(&self) -> bool {
+        self.is_kept_aside.load(Ordering::Relaxed)
+    }
+
+    /// Durably links the file as `*.discarded`, unless it is missing. Blocks.
+    pub(crate) fn link_aside(&self) -> Result<()> {
+        let linked = match self.disk.link(&self.path, &self.path.with_extension("parquet.discarded")) {
+            Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists) => Ok(()),
+            linked => linked,
+        };
+        let synced = linked.and_then(|()| self.disk.sync_dir(self.path.parent().unwrap_or(&self.path)));
+        synced.map_err(|e| io_error("link data file", &self.path, e))
     }
 
     /// Reads the table index of a damaged file. It and the footer have checksums of their own. Blocks.
@@ -206,7 +214,7 @@ impl Drop for DataFile {
         // Close the file first, because an open handle keeps a deleted file alive.
         self.open.get_mut().take();
         if self.obsolete.load(Ordering::Relaxed)
-            && let Err(error) = self.remove()
+            && let Err(error) = self.disk.remove(&self.path)
             && !self.discarded.load(Ordering::Relaxed)
         {
             // The next startup removes it as an orphan.

@@ -366,7 +366,7 @@ impl VnodeClient for ClusterVnode {
     async fn discard_files(&self, discard: vnode::Discard) -> Result<()> {
         let discard = &discard;
         let local = |vnode: Arc<LocalVnode>| async move { vnode.discard_files(discard.clone()).await };
-        // A repeated request finds its files gone.
+        // A repeated request is refused, or deletes the same range again.
         self.on_leader(|| Ok(Call::Discard(discard.clone())), local).await
     }
 
