@@ -110,6 +110,15 @@ impl Wal {
         Ok(Some(Compression { claim, link, cursor, next, last_crc, pending: Vec::new(), index, output }))
     }
 
+    /// Lets [`compress`](Self::compress) take the compressed segment at `first` once more, which repairs
+    /// [`Fault::Redundancy`]. Does not block.
+    pub fn compress_again(&self, first: Version) {
+        let segments = self.shared.segments();
+        if let Some(segment) = segments.iter().find(|segment| segment.first() == first) {
+            segment.request_rewrite();
+        }
+    }
+
     fn compressible(&self, now_ns: i64, below: Version, age_s: i64) -> Option<(Arc<Segment>, PrevSegment)> {
         let segments = self.shared.segments();
         let closed =

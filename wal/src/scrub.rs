@@ -11,7 +11,7 @@ use crate::Version;
 use crate::disk::Disk;
 use crate::error::{Damage, Result, WalError};
 use crate::find::{SegmentFile, find};
-use crate::format::segment::parse_file_name;
+use crate::format::segment::{file_name, parse_file_name};
 use crate::open::{list, open_header, segment_files};
 use crate::verify::{SegmentState, verify_segment};
 
@@ -55,6 +55,11 @@ impl DamagedSegments {
         if self.0.lock().insert(name.to_owned(), damage.clone()).is_none() {
             tracing::error!(%damage, "WAL segment is damaged");
         }
+    }
+
+    /// Forgets the segment at `first`, which was replaced by an intact file.
+    pub fn forget(&self, first: Version) {
+        self.0.lock().remove(&file_name(first));
     }
 
     /// The damage in a log that now begins at `first`. Retention deletes damaged segments like any other.

@@ -48,6 +48,8 @@ pub(crate) struct Segment {
     /// The size of the file if it is compressed, otherwise 0.
     compressed_bytes: AtomicU64,
     compression_failures: AtomicU32,
+    /// Whether it is to be compressed even if it already is.
+    is_rewrite_due: AtomicBool,
 }
 
 impl Segment {
@@ -73,6 +75,7 @@ impl Segment {
             file: Mutex::new(None),
             compressed_bytes: AtomicU64::new(0),
             compression_failures: AtomicU32::new(0),
+            is_rewrite_due: AtomicBool::new(false),
         }
     }
 
@@ -114,14 +117,20 @@ impl Segment {
     /// Notes that its file is compressed. New readers open that file, so that the space of the plain one is freed soon.
     pub(crate) fn set_compressed(&self, file_bytes: u64) {
         self.compressed_bytes.store(file_bytes, Ordering::Release);
+        self.is_rewrite_due.store(false, Ordering::Relaxed);
         *self.file.lock() = None;
         *self.index.write() = None;
     }
 
-    /// How often its compression has failed. `None` if it is compressed or damaged.
+    pub(crate) fn request_rewrite(&self) {
+        self.is_rewrite_due.store(true, Ordering::Relaxed);
+    }
+
+    /// How often its compression has failed. `None` if it needs none, or is damaged.
     pub(crate) fn compression_failures(&self) -> Option<u32> {
         let failures = self.compression_failures.load(Ordering::Relaxed);
-        (!self.is_compressed() && failures != DAMAGED).then_some(failures)
+        let is_needed = !self.is_compressed() || self.is_rewrite_due.load(Ordering::Relaxed);
+        (is_needed && failures != DAMAGED).then_some(failures)
     }
 
     pub(crate) fn note_compression_failure(&self, is_damaged: bool) {

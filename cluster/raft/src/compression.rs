@@ -30,6 +30,11 @@ impl<S: StateMachine> Group<S> {
         self.shared.wal.has_compressible(due.now_ns, due.below, due.age_s)
     }
 
+    /// See [`wal::Wal::compress_again`].
+    pub fn compress_again(&self, first: Version) {
+        self.shared.wal.compress_again(first);
+    }
+
     /// Compresses one of `due`. It calls `proceed` between pieces, and gives up if that returns false. Returns `None` if no
     /// segment was replaced. Blocks, and must return before the group is closed.
     ///

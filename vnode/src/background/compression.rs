@@ -120,6 +120,7 @@ impl WalCompressor {
             }
             match compressed {
                 Ok(Some(CompressOutcome { first, plain_bytes, bytes })) => {
+                    self.replica.damaged_segments.forget(first);
                     tracing::info!(%vgroup, %first, plain_bytes, bytes, "WAL segment compressed");
                     metrics::counter!("tidemark_wal_compressed_segments_total").increment(1);
                 }

@@ -67,6 +67,28 @@ async fn the_timer_compresses_an_old_segment_and_a_consumer_reads_it_after_a_res
 }
 
 #[tokio::test]
+async fn a_compressed_segment_that_has_lost_no_record_is_rewritten_after_a_scrub() {
+    let (dir, clock) = (tempfile::tempdir().unwrap(), clock());
+    let (vnode, _) = flushed(dir.path(), &clock, -1).await;
+    let versions = row_versions(&vnode).await;
+    clock.advance_ns(3_601 * NS_PER_S);
+    vnode.maintenance.compress_log().await.unwrap();
+    let mut names = vnode.files_to_scrub().await.unwrap().into_keys();
+    let path = dir.path().join(names.find(|name| name.starts_with("wal/")).unwrap());
+    let mut bytes = std::fs::read(&path).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    std::fs::write(&path, bytes).unwrap();
+
+    vnode.scrub_now().await.unwrap();
+    assert!(vnode.damage().is_some() && vnode.log_damage().is_none());
+    vnode.maintenance.compress_log().await.unwrap();
+    assert!(vnode.damage().is_none());
+    assert_eq!(compressed(dir.path()), 1);
+    assert_eq!(row_versions(&vnode).await, versions);
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_segment_past_a_short_period_is_compressed_only_if_it_is_kept() {
     for is_kept in [false, true] {
         let (dir, clock) = (tempfile::tempdir().unwrap(), clock());

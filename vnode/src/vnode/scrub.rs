@@ -73,7 +73,10 @@ impl Vnode {
                 Some((LOG_DIR, name)) => {
                     let (replica, name) = (Arc::clone(&self.replica), name.to_owned());
                     let dir = self.dir.join(LOG_DIR);
-                    blocking(move || replica.damaged_segments.scrub(&disk, &dir, &name).map_err(failed)).await
+                    blocking(move || replica.damaged_segments.scrub(&disk, &dir, &name).map_err(failed))
+                        .await?;
+                    self.rewrite_readable_segments();
+                    Ok(())
                 }
                 _ => match self.checkpoints.verify().await {
                     Err(error) if error.code() == Code::Damaged => {
@@ -111,6 +114,14 @@ impl Vnode {
             "a replicated vgroup repairs itself; otherwise restore the file from a backup, or wait until \
              retention deletes it",
         ))
+    }
+
+    /// Has the background compression rewrite the damaged segments that have lost no record.
+    fn rewrite_readable_segments(&self) {
+        let known = self.replica.damaged_segments.retained(self.replica.group.positions().first);
+        for damage in known.into_values().filter(|damage| damage.what == Fault::Redundancy) {
+            self.replica.group.compress_again(damage.version);
+        }
     }
 
     fn check_open(&self) -> Result<()> {
