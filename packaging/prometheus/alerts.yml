@@ -153,7 +153,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has damaged or unreadable files."
-          description: SHOW VNODES, SHOW MNODES and SHOW SCRUBS name the file. Check the disk. See docs/operations.md.
+          description: The console, SHOW VNODES or SHOW SCRUBS names the file. Check the disk. See docs/operations.md.
           runbook: docs/runbook.md#tidemarkdamageddata
 
       - alert: TidemarkReplicasDiffer

@@ -39,6 +39,8 @@ pub struct NodeOverview {
     pub clock: Option<ClockStatus>,
     /// Only for super users, and only if it answers.
     pub load: Option<DnodeLoad>,
+    /// The damage in its replica of the mnode. Only for super users.
+    pub mnode_damage: Option<String>,
 }
 
 /// One vgroup.
@@ -88,6 +90,9 @@ impl Engine {
                 is_leaving: dnode.leaving,
                 clock: topology.report(dnode.id).map(|report| report.clock),
                 load: loads.iter().find(|load| is_super && load.dnode == dnode.id).cloned(),
+                mnode_damage: Some(topology.replica(MNODE_GROUP, dnode.id))
+                    .filter(|replica| is_super && replica.status == "damaged")
+                    .and_then(|replica| replica.note.map(str::to_owned)),
             });
             let databases = self.visible_databases(session, Access::any);
             ClusterOverview {

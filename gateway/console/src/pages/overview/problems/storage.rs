@@ -33,7 +33,13 @@ pub(super) fn find(cluster: &ClusterOverview) -> Vec<Problem> {
         problems.push(problem.detail("Consumers and schema changes wait."));
     }
     for node in &cluster.nodes {
-        let found = [offline(node, cluster), doubtful_clock(node), low_disk(node), memory_pressure(node)];
+        let found = [
+            offline(node, cluster),
+            damaged_mnode(node),
+            doubtful_clock(node),
+            low_disk(node),
+            memory_pressure(node),
+        ];
         problems.extend(found.into_iter().flatten());
     }
     // One entry for each database and fault, because a lost node affects many vgroups alike.
@@ -61,6 +67,14 @@ fn offline(node: &NodeOverview, cluster: &ClusterOverview) -> Option<Problem> {
         node.endpoint,
         counted(count as u64, "replica")
     )))
+}
+
+fn damaged_mnode(node: &NodeOverview) -> Option<Problem> {
+    let damage = node.mnode_damage.clone()?;
+    let remedy =
+        "A replicated mnode repairs itself. Otherwise back up the databases and run tidemark verify.";
+    let title = format!("Dnode {} has damaged metadata", node.id);
+    Some(Problem::new(Tone::Bad, title, "#nodes", remedy).detail(damage))
 }
 
 fn doubtful_clock(node: &NodeOverview) -> Option<Problem> {

@@ -21,6 +21,7 @@ fn healthy() -> Facts {
         endpoint: format!("n{id}:6030"),
         started_ns: Some(0),
         is_leaving: false,
+        mnode_damage: None,
         clock: Some(ClockStatus::default()),
         load: Some(DnodeLoad {
             dnode: id,
@@ -139,6 +140,14 @@ fn faults_of_replicas_and_resources_are_listed_worst_first() {
         "neutral: Database power has replicas that are being restored",
     ];
     assert_eq!(listed(&facts), expected);
+}
+
+#[test]
+fn damage_of_the_mnode_is_listed_with_its_file() {
+    let mut facts = healthy();
+    facts.cluster.nodes[1].mnode_damage = Some("file=mnode/wal/0.log".to_owned());
+    assert_eq!(listed(&facts), ["bad: Dnode 2 has damaged metadata"]);
+    assert!(find(&facts)[0].detail.contains("0.log"));
 }
 
 #[test]
