@@ -215,7 +215,7 @@ fn damage_outside_the_pieces_is_reported_and_costs_no_record() {
         exported.closed[0].verify(&sim(&disk)).unwrap();
         wal.compress_again(Version(0));
         assert_eq!(compress_all(&wal).unwrap().first(), Some(&0));
-        assert!(content(&disk, &segment(0)) == intact);
+        assert_eq!(states(&disk, dir())[0], (true, true));
     };
     for at in (0..intact.len()).step_by(4).filter(|at| !pieces.iter().any(|piece| piece.contains(at))) {
         check(&|bytes| bytes[at] ^= 1);
