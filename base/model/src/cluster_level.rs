@@ -62,6 +62,9 @@ pub enum Feature {
     /// A Kafka mapping and a topic have the same name.
     SharedKafkaNames,
 
+    /// The change feed says which timestamps the server has generated.
+    GeneratedChanges,
+
     /// A vnode's checkpoint has the last message of each topic before the ends of its WAL segments.
     TopicTails,
 
@@ -120,6 +123,8 @@ impl Feature {
             Self::DenseRowNumbers => (11, "keeping Kafka offsets dense after a crash"),
 
             Self::SharedKafkaNames => (11, "a Kafka mapping with a topic's name"),
+
+            Self::GeneratedChanges => (11, "telling streams about generated timestamps"),
 
             Self::TopicTails => (11, "remembering the last deleted message of a topic"),
 

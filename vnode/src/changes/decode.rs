@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::invariant::Invariant as _;
-use model::{Error, Result, TableUid};
+use model::{Error, Feature, Result, TableUid};
 use parking_lot::RwLock;
 use query::source::TimeRange;
 use wal::Kind;
@@ -14,6 +14,7 @@ use wal::Kind;
 use super::{Change, ChangesRequest, Spacing};
 use crate::propose::ticks;
 use crate::record::{BlockHeader, DataHeader, DeleteRecord, DeleteScope, MetaRecord, NewTableKind};
+use crate::replica::Replica;
 use crate::state::VnodeState;
 
 /// A record with more ranges is divided at larger gaps, so that its changes fit in a message between dnodes.
@@ -25,11 +26,20 @@ pub(super) struct Decoder<'a> {
     state: &'a RwLock<VnodeState>,
     names: HashMap<TableUid, Arc<str>>,
     has_missed_table: bool,
+    marks_generated: bool,
 }
 
 impl<'a> Decoder<'a> {
-    pub(super) fn new(request: &'a ChangesRequest, state: &'a RwLock<VnodeState>) -> Self {
-        Self { request, state, names: HashMap::new(), has_missed_table: false }
+    pub(super) fn new(request: &'a ChangesRequest, replica: &'a Replica) -> Self {
+        let marks_generated =
+            replica.authority.as_ref().is_none_or(|source| source.level().has(Feature::GeneratedChanges));
+        Self {
+            request,
+            state: &replica.state,
+            names: HashMap::new(),
+            has_missed_table: false,
+            marks_generated,
+        }
     }
 
     /// Whether rows were left out because their table is unknown. The state forgets a dropped table once retention has
@@ -54,7 +64,12 @@ impl<'a> Decoder<'a> {
         loop {
             let mut changes = Vec::new();
             for block in &blocks {
+                let start = changes.len();
                 self.add_rows(block, body, gap, &mut changes)?;
+                let added = changes.len() - start;
+                if self.marks_generated && block.is_generated && added > 0 {
+                    changes.insert(start, Change::Generated(added));
+                }
             }
             if changes.len() <= RANGES_MAX || gap == u64::MAX {
                 return Ok(changes);

@@ -46,7 +46,7 @@ pub(crate) fn fill(
 ) -> Result<ChangeBatch> {
     let log = replica.group.log();
     let mut reader = log.reader(batch.next);
-    let mut decoder = Decoder::new(request, &replica.state);
+    let mut decoder = Decoder::new(request, replica);
     let (mut bytes, mut change_count) = (0, 0);
     for _ in 0..RECORDS_MAX {
         if batch.is_caught_up() || bytes >= BYTES_MAX || change_count >= CHANGES_MAX {
@@ -85,7 +85,7 @@ pub(crate) fn find(
     deadline_ns: i64,
 ) -> (Version, bool) {
     let log = replica.group.log();
-    let (mut reader, mut decoder) = (log.reader(request.from), Decoder::new(request, &replica.state));
+    let (mut reader, mut decoder) = (log.reader(request.from), Decoder::new(request, replica));
     let mut at = request.from;
     while at < end {
         reader.seek(at);

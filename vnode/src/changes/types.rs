@@ -103,4 +103,7 @@ pub enum Change {
     Schema,
     /// A statement created a child table. One that a write creates appears only with its rows.
     Created(Arc<str>),
+    /// The server has generated the timestamps of this many [`Change::Rows`], which follow.
+    /// Needs [`model::Feature::GeneratedChanges`].
+    Generated(usize),
 }

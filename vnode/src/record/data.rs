@@ -129,7 +129,8 @@ pub struct BlockHeader {
     pub runs: Vec<BlockRun>,
     /// See [`SharedBlock::shares`].
     pub shares: Vec<Share>,
-    is_generated: bool,
+    /// See [`SharedBlock::is_generated`].
+    pub is_generated: bool,
     /// Rows of the frame before the first and in all; the descriptor may be of some of them.
     skipped: u32,
     frame_rows: u32,

@@ -246,7 +246,7 @@ impl RowWriter {
         })
     }
 
-    /// Whether a stream may read the table. Its lead then advances the watermark, which expires the rows of other tables.
+    /// Whether a stream may read the table. Its lead then advances the watermark, which closes the windows of other tables.
     fn has_stream(&self, database: &DatabaseInfo, table: &Table) -> bool {
         let (metadata, owner) = (self.engine.metadata(), table.owner.load(Ordering::Relaxed));
         metadata.streams().any(|stream| {

@@ -232,7 +232,7 @@ fn pass_on(
                     has_schema_change |= !definition.is_on_stable;
                 }
                 Change::Schema => has_schema_change = true,
-                Change::Rows { .. } | Change::Table { .. } => {}
+                Change::Rows { .. } | Change::Table { .. } | Change::Generated(_) => {}
             }
         }
     }

@@ -79,6 +79,32 @@ async fn late_and_untreated_rows_are_counted_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_burst_before_a_stream_makes_no_row_late() {
+    let f = Fixture::new().await;
+    f.sql("CREATE KAFKA MAPPING k INTO d.m TABLE 't_${key}' COLUMNS (*)").await;
+    let produce = async |key, count| {
+        f.produce(&f.root, &vec![(Some(key), r#"{"v":1}"#); count]).await.unwrap().await;
+    };
+    produce("a", 50_000).await;
+    let query = "SELECT _wstart, COUNT(*) AS n FROM m PARTITION BY tbname INTERVAL(1s)";
+    for (name, history) in [("fresh", 0), ("filled", 1)] {
+        f.sql(&format!("CREATE STREAM {name} TRIGGER AT_ONCE FILL_HISTORY {history} INTO {name} AS {query}"))
+            .await;
+    }
+    produce("a", 1).await;
+    for round in 1..=2 {
+        produce("b", 5).await;
+        f.sql(&format!("INSERT INTO t_b (ts, v) VALUES (NOW + {round}s, 1)")).await;
+        f.run_streams().await;
+        for name in ["fresh", "filled"] {
+            assert_eq!(f.counts(name).await, [0; 5]);
+            let total = f.sql(&format!("SELECT SUM(n) FROM {name} WHERE tag_tbname = 't_b'")).await;
+            assert_eq!(total, f.sql("SELECT COUNT(*) FROM t_b").await);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn rows_and_results_that_the_target_cannot_hold_are_counted() {
     let f = Fixture::new().await;
     f.sql("CREATE DATABASE recent VGROUPS 1 KEEP 30d").await;

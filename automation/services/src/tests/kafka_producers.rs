@@ -16,7 +16,11 @@ const FIRST_MS: i64 = 1_700_000_000_000;
 
 impl Fixture {
     /// Sends keys and values to the mapping `k`, one millisecond apart.
-    async fn produce(&self, session: &Session, all: &[(Option<&str>, &str)]) -> Result<PendingOutcomes> {
+    pub(super) async fn produce(
+        &self,
+        session: &Session,
+        all: &[(Option<&str>, &str)],
+    ) -> Result<PendingOutcomes> {
         let mut messages = Messages::default();
         for (&(key, value), time_ms) in all.iter().zip(FIRST_MS..) {
             let key = key.map(str::as_bytes);

@@ -151,7 +151,7 @@ impl Computation {
         self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, kept_from);
         for change in &record.changes {
             match change {
-                Change::Rows { .. } => {}
+                Change::Rows { .. } | Change::Generated(_) => {}
                 Change::Deleted { table, time } => {
                     self.worker.schedule.invalidate(
                         &self.definition.plan,

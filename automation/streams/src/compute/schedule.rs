@@ -55,7 +55,7 @@ impl Schedule {
             trigger: if plan.window() == WindowKind::Rows { Trigger::AtOnce } else { create.trigger },
             ignores_expired: create.ignore_expired,
             gap_ticks: gap_ticks(plan),
-            watermark: Watermark::new(delay_ticks, progress.max_time),
+            watermark: Watermark::new(plan.precision(), delay_ticks, progress.max_time),
             min_time: progress.min_time,
             history: History::new(plan, progress),
             ignored: progress.ignored,
@@ -111,12 +111,23 @@ impl Schedule {
         let watermark = self.watermark.before_record(vgroup, record.received_ns);
         let first_live =
             watermark.filter(|_| self.ignores_expired).map_or(i64::MIN, |at| first_live(plan, at));
-        let mut newest = None;
+        let (mut newest, mut newest_generated, mut generated_left) = (None, None, 0);
         // The tables of one write often have the same timestamps.
         let mut previous: Option<(TimeRange, TimeRange)> = None;
         for change in &record.changes {
+            if let Change::Generated(count) = change {
+                generated_left = *count;
+            }
             let Change::Rows { table, time, spacing } = change else { continue };
-            newest = newest.max(Some(time.last_inclusive));
+            // Rows that got their time from the server are never late.
+            let first_live = if generated_left > 0 {
+                generated_left -= 1;
+                newest_generated = newest_generated.max(Some(time.last_inclusive));
+                i64::MIN
+            } else {
+                newest = newest.max(Some(time.last_inclusive));
+                first_live
+            };
             let known = previous.filter(|(known, _)| known == time);
             let (_, keys) = *previous.insert(known.unwrap_or_else(|| (*time, plan.starts(*time))));
             let first = first_live.min(self.first_appended(plan, table, time.last_inclusive));
@@ -135,6 +146,9 @@ impl Schedule {
         }
         if let Some(time) = newest {
             self.watermark.after_record(vgroup, record.received_ns, time);
+        }
+        if let Some(time) = newest_generated {
+            self.watermark.after_generated(vgroup, record.received_ns, time);
         }
     }
 
