@@ -364,7 +364,9 @@ impl Drop for Cluster {
             return;
         }
         let test = std::thread::current().name().unwrap_or("test").replace("::", "-");
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("cluster-logs").join(test);
+        // Several processes may run the same test at once.
+        let name = format!("{test}-{}", std::process::id());
+        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("cluster-logs").join(name);
         let _ = std::fs::create_dir_all(&dir);
         for (id, node) in (1..).zip(&self.nodes) {
             let (log, file) = (node.server.log(), dir.join(format!("dnode{id}.log")));
