@@ -52,8 +52,8 @@ enum Fault {
     AllDisksFull,
 }
 
-/// The default run has the first nine kinds of fault, once each.
-const FAULTS_DEFAULT: usize = 9;
+/// The default run has the first eleven kinds of fault, once each.
+const FAULTS_DEFAULT: usize = 11;
 const FAULTS: [Fault; 21] = {
     use Fault::*;
     [
@@ -66,6 +66,8 @@ const FAULTS: [Fault; 21] = {
         Split,
         CutOneWay,
         ChangeKeep,
+        FlipBuckets,
+        DelaySync,
         KillAll,
         Terminate,
         LoseQuorum,
@@ -74,15 +76,22 @@ const FAULTS: [Fault; 21] = {
         Flush,
         FlipAnyBit,
         FlipLastRecord,
-        FlipBuckets,
         HangSync,
-        DelaySync,
         AllDisksFull,
     ]
 };
 
 fn variable<T: std::str::FromStr>(name: &str) -> Option<T> {
     Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} is not a number")))
+}
+
+fn allowed_kinds() -> Vec<Fault> {
+    let Ok(names) = std::env::var("CHAOS_KINDS") else { return FAULTS.to_vec() };
+    let kind = |name: &str| {
+        let found = FAULTS.into_iter().find(|fault| format!("{fault:?}") == name);
+        found.unwrap_or_else(|| panic!("CHAOS_KINDS has {name:?}, which is none of {FAULTS:?}"))
+    };
+    names.split(',').map(kind).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -98,12 +107,8 @@ async fn no_fault_loses_a_row_or_an_offset() {
 }
 
 async fn run(seed: u64, faults: usize) {
-    let kinds: Option<String> = variable("CHAOS_KINDS");
-    let is_allowed = |fault: &Fault| {
-        kinds.as_ref().is_none_or(|kinds| kinds.split(',').any(|kind| kind == format!("{fault:?}")))
-    };
-    let mut deck = Vec::from_iter(FAULTS.into_iter().filter(is_allowed).take(faults));
-    assert!(!deck.is_empty(), "CHAOS_KINDS names none of {FAULTS:?}");
+    let mut deck = allowed_kinds();
+    deck.truncate(faults);
     let syncs = SlowSync::compile();
     let options = ClusterOptions {
         nodes: NODES,

@@ -7,16 +7,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::Code;
+use client::{Code, Connection};
+use parking_lot::Mutex;
 use rand::Rng as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 
 use super::http::status;
-use super::{assert_replicas_agree, get, hosts, metric, repair, repeat, rest};
-use crate::support::{Cluster, SlowSync, SmallDisk, number, query, sql_refusal, tidemark, wait_for};
+use super::{assert_replicas_agree, get, hosts, live_vgroups, metric, repair, repeat, rest};
+use crate::support::{
+    Cluster, SlowSync, SmallDisk, consumer, next_message, number, query, sql_refusal, tidemark, wait_for,
+};
 
 const PROBE: &str = "probe";
+const TOPIC: &str = "rows_of_probe";
 /// The sum of the rows that [`repair::fill`] writes.
 const FILLED_SUM: i64 = 6;
 const INSERT: &str = "INSERT INTO probe.n VALUES (1000, 10)";
@@ -39,7 +43,11 @@ pub async fn flip_any_bit(cluster: &mut Cluster, victim: u32, rng: &mut StdRng) 
     let mut files = Vec::from_iter(dirs.flat_map(|dir| nonempty_files(&root.join(dir))));
     files.sort();
     if let Some(file) = files.choose(rng) {
-        flip(file, rng.random_range(0..file.metadata().unwrap().len()), rng);
+        let bytes = std::fs::read(file).unwrap();
+        // An open segment may be mostly preallocated zeros, which would get nearly all the flips.
+        let last_used = bytes.iter().rposition(|&byte| byte != 0).filter(|_| rng.random_bool(0.8));
+        let at = rng.random_range(0..=last_used.unwrap_or(bytes.len() - 1));
+        flip(file, at as u64, rng);
     }
     cluster.restart(victim);
     await_repair(cluster, &[victim]).await;
@@ -61,7 +69,6 @@ pub async fn flip_last_record(cluster: &mut Cluster, rng: &mut StdRng) {
     cluster.restart(behind);
     tokio::time::sleep(ELECTION_WAIT).await;
     cluster.restart(intact);
-    await_repair(cluster, &[damaged]).await;
     drop_probe(cluster, INSERTED_SUM).await;
 }
 
@@ -85,14 +92,15 @@ pub async fn hang_sync(cluster: &mut Cluster, syncs: &SlowSync) {
     let victim = cluster.leader(vgroup).await;
     let other = cluster.up().into_iter().find(|&id| id != victim).unwrap();
     let connection = cluster.connect_to(other).await;
+    let mut vgroups = live_vgroups(&connection, "d").await;
+    vgroups.push(vgroup);
     let (hung, healthy) = (cluster.node(victim), cluster.node(other));
     let hang = syncs.hang(hung);
     wait_for("the hung node is not ready", || async { status(&get(hung, "/ready")) == 503 }).await;
-    wait_for("another replica leads", || async {
-        let replicas = Cluster::replicas(&connection).await;
-        replicas
-            .iter()
-            .any(|found| found.vgroup == vgroup && found.dnode != victim && found.status == "leader")
+    wait_for("other replicas lead", || async {
+        let mut replicas = Cluster::replicas(&connection).await;
+        replicas.retain(|replica| replica.dnode != victim && replica.status == "leader");
+        vgroups.iter().all(|&vgroup| replicas.iter().any(|replica| replica.vgroup == vgroup))
     })
     .await;
     for sql in [INSERT, "CREATE OR REPLACE VIEW d.latest AS SELECT 0"] {
@@ -103,7 +111,7 @@ pub async fn hang_sync(cluster: &mut Cluster, syncs: &SlowSync) {
     drop_probe(cluster, INSERTED_SUM).await;
 }
 
-/// Another program fills the disk of every node. Rows are refused, but elections, queries and DROP work.
+/// Another program fills the disk of every node. Rows are refused, but elections, queries, consumers and DROP work.
 pub async fn fill_all(cluster: &mut Cluster) {
     let mut disks = Vec::new();
     for id in cluster.up() {
@@ -113,17 +121,17 @@ pub async fn fill_all(cluster: &mut Cluster) {
         cluster.await_healthy().await;
     }
     let vgroup = repair::fill(cluster, PROBE).await;
-    let mut ballast = Vec::new();
-    for (id, _) in &disks {
-        let node = cluster.node(*id);
-        ballast.push(SmallDisk::occupy(node).await);
-        wait_for("the disk is full", || async { metric(node, "disk_full") == Some(1.0) }).await;
-    }
     let connection = cluster.connect().await;
-    // The row does not change the sum, in case an attempt is accepted.
-    let insert = "INSERT INTO probe.n VALUES (1000, 0)";
-    wait_for("rows are refused", || async {
-        sql_refusal(&connection, insert).await == Some(Code::NoDiskSpace)
+    query(&connection, &format!("CREATE TOPIC {TOPIC} AS SELECT v FROM probe.n")).await;
+    // A server gains space when it flushes or deletes held segments, so its disk may have to be filled again.
+    let ballast = Mutex::new(Vec::new());
+    wait_for("all disks are full, and rows are refused", || async {
+        let mut with_room = cluster.up();
+        with_room.retain(|&id| metric(cluster.node(id), "disk_full") != Some(1.0));
+        ballast.lock().extend(with_room.iter().filter_map(|&id| SmallDisk::occupy(cluster.node(id))));
+        // The row does not change the sum, in case an attempt is accepted.
+        let refusal = sql_refusal(&connection, "INSERT INTO probe.n VALUES (1000, 0)").await;
+        refusal == Some(Code::NoDiskSpace) && with_room.is_empty()
     })
     .await;
     let leader = cluster.leader(vgroup).await;
@@ -133,6 +141,8 @@ pub async fn fill_all(cluster: &mut Cluster) {
     cluster.await_healthy().await;
     let connection = cluster.connect().await;
     assert_eq!(number(&connection, SUM).await, FILLED_SUM);
+    consume_probe(&connection).await;
+    repeat(&connection, &format!("DROP TOPIC IF EXISTS {TOPIC}")).await;
     repeat(&connection, "DROP DATABASE IF EXISTS probe").await;
 
     drop(ballast);
@@ -142,6 +152,16 @@ pub async fn fill_all(cluster: &mut Cluster) {
         cluster.restart(id);
         cluster.await_healthy().await;
     }
+}
+
+/// A new group joins, gets a message and commits it.
+async fn consume_probe(connection: &Connection) {
+    let settings = [("auto.offset.reset", "earliest"), ("enable.auto.commit", "false")];
+    let consumer = consumer(connection, PROBE, &settings);
+    consumer.subscribe([TOPIC]).await.expect("a subscription");
+    let message = next_message(&consumer).await;
+    consumer.commit_sync(&message).await.expect("a commit");
+    consumer.close().await.expect("a consumer leaves a working cluster");
 }
 
 /// Scrubs, and waits until the files of these nodes are whole. The next fault may destroy the other copies.

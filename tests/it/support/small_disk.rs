@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use client::{Code, Connection};
 use tempfile::{NamedTempFile, TempPath};
 
-use super::{Server, query, wait_for};
+use super::{Server, query};
 
 /// What [`SmallDisk::occupy`] leaves free. It is less than the server needs to accept rows.
 const LEFT_BYTES: u64 = 1 << 20;
@@ -30,6 +30,8 @@ impl SmallDisk {
     fn mount_sized(server: &Server, mib: u64) -> Self {
         let (dir, data) = (server.scratch().join("small"), server.data_dir());
         std::fs::create_dir_all(&dir).expect("a mount point");
+        // A copy of the reserve would hold no space.
+        let _ = std::fs::remove_file(data.join("RESERVE"));
         let script =
             r#"mount -t tmpfs -o size="$2"m none "$0" && cp -R "$1"/. "$0" && echo mounted && exec cat"#;
         let mut command = Command::new("unshare");
@@ -58,19 +60,20 @@ impl SmallDisk {
         drop(self);
     }
 
-    /// Takes the free space of a mounted server's disk, as another program would, until the result is dropped.
-    pub async fn occupy(server: &Server) -> TempPath {
+    /// Takes the free space of a mounted server's disk, as another program would, until the result is dropped. It takes
+    /// nothing once the server has released its reserve.
+    pub fn occupy(server: &Server) -> Option<TempPath> {
         let data = server.data_dir();
         assert!(data.is_symlink(), "only a small disk may be filled");
-        let file = NamedTempFile::new_in(&data).unwrap().into_temp_path();
-        let stat = |format: &str| first_number(Command::new("stat").args(["-f", "-c", format]).arg(&file));
+        let stat = |format: &str| first_number(Command::new("stat").args(["-f", "-c", format]).arg(&data));
+        let bytes = (stat("%a") * stat("%S")).saturating_sub(LEFT_BYTES);
+        if bytes == 0 || !data.join("RESERVE").exists() {
+            return None;
+        }
+        let file = NamedTempFile::new_in(&data).ok()?.into_temp_path();
         // It fails if the server takes space in between.
-        wait_for("the space is taken", || async {
-            let bytes = (stat("%a") * stat("%S")).saturating_sub(LEFT_BYTES).to_string();
-            Command::new("fallocate").args(["-l", &bytes]).arg(&file).status().unwrap().success()
-        })
-        .await;
-        file
+        let status = Command::new("fallocate").args(["-l", &bytes.to_string()]).arg(&file).status().unwrap();
+        status.success().then_some(file)
     }
 
     /// Creates the table `d.n`, and writes until that is refused. Returns the number of rows.
