@@ -12,7 +12,7 @@ use model::{Code, Feature, Result, SharedLevel};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use wal::disk::Access;
-use wal::{Disk, Wal};
+use wal::{Disk, DiskFile, Wal};
 
 use crate::error::{of_io, of_wal};
 use crate::format;
@@ -30,6 +30,8 @@ pub(crate) struct DurableEnd {
     missing_logs: Mutex<BTreeSet<u64>>,
     /// The content of the file. Locked while it is written.
     stored: Mutex<Option<LogId>>,
+    /// Kept from a write until the next [`flush`](Self::flush), so that only a busy replica holds a descriptor.
+    file: Mutex<Option<Arc<dyn DiskFile>>>,
     /// Notified when the file needs a [`flush`](Self::flush).
     pub(crate) written: Notify,
 }
@@ -43,6 +45,7 @@ impl DurableEnd {
             doubt: Mutex::new(None),
             missing_logs: Mutex::default(),
             stored: Mutex::new(None),
+            file: Mutex::new(None),
             written: Notify::new(),
         }
     }
@@ -126,15 +129,21 @@ impl DurableEnd {
 
     /// One sector, so it is atomic and needs no disk space.
     fn overwrite(&self, bytes: &[u8], must_sync: bool) -> io::Result<()> {
-        let file = self.disk.open(&self.path, Access::Write)?;
+        let file = self.take_file()?;
         if file.write_at(&[IoSlice::new(bytes)], 0)? < bytes.len() {
             return Err(io::ErrorKind::WriteZero.into());
         }
         if must_sync {
             return file.sync();
         }
+        *self.file.lock() = Some(file);
         self.written.notify_one();
         Ok(())
+    }
+
+    fn take_file(&self) -> io::Result<Arc<dyn DiskFile>> {
+        let kept = self.file.lock().take();
+        kept.map_or_else(|| self.disk.open(&self.path, Access::Write), Ok)
     }
 
     /// Fsyncs the file, without holding up its updates. Blocks.
@@ -142,7 +151,7 @@ impl DurableEnd {
         if self.stored.lock().is_none() {
             return;
         }
-        if let Err(error) = self.disk.open(&self.path, Access::Write).and_then(|file| file.sync()) {
+        if let Err(error) = self.take_file().and_then(|file| file.sync()) {
             tracing::debug!(path = %self.path.display(), %error, "cannot sync the durable end of the log");
         }
     }

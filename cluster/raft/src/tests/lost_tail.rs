@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use model::{ClusterLevel, SharedLevel};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use wal_sim::Op;
 
 use super::cluster::{Cluster, DIR, GROUP, pass, until};
 use super::support::data;
@@ -161,6 +162,32 @@ async fn torn_tails_on_all_replicas_need_no_operator() {
     tear_every_tail(&[2, 3], shorten).await;
     // These may be damaged records, so every replica is in doubt.
     tear_every_tail(&[1, 2, 3], |bytes| bytes.iter_mut().rev().take(100).for_each(|byte| *byte = 0)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_intact_log_that_has_the_torn_record_is_enough() {
+    let mut cluster = three_at(ClusterLevel::NEWEST).await;
+    cluster.write(1).await;
+    pass(3).await;
+    (1..=3).for_each(|id| cluster.crash(id, 0));
+    let tear = |bytes: &mut Vec<u8>| bytes.iter_mut().rev().take(100).for_each(|byte| *byte = 0);
+    assert!(cluster.nodes[&2].disk.damage(&last_segment(&cluster, 2), tear));
+    assert!(cluster.nodes[&3].disk.damage(&last_segment(&cluster, 3), |bytes| bytes.extend([7_u8; 40])));
+    for id in [2, 3] {
+        cluster.open(id).await.unwrap();
+    }
+    assert_eq!(cluster.leader().await, 3);
+    assert_eq!(cluster.converge().await.bodies().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_durable_end_is_not_opened_for_each_write() {
+    let cluster = three_at(ClusterLevel::NEWEST).await;
+    cluster.write(1).await;
+    let opens = || cluster.nodes[&1].disk.counts().of(Op::Open);
+    let before = opens();
+    cluster.write(40).await;
+    assert!(opens() - before < 10, "{before} opens became {}", opens());
 }
 
 #[tokio::test(start_paused = true)]
