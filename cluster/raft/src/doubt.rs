@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use model::Result;
+use tokio::time::Instant;
 
 use crate::network::Network;
 use crate::shared::Shared;
@@ -14,12 +15,21 @@ use crate::types::{LogId, dnode};
 use crate::wire::{self, GroupRequest, Request, Voted};
 
 const ASK_PAUSE: Duration = Duration::from_millis(300);
+/// Longer than an election, and than nodes that start together need to connect.
+const FIRST_WARNING: Duration = Duration::from_secs(10);
+const WARNING_PERIOD: Duration = Duration::from_secs(60);
 
 /// Runs until the doubt has ended.
 pub(crate) async fn resolve(shared: Arc<Shared>, network: Arc<Network>) {
+    let mut warn_at = Instant::now() + FIRST_WARNING;
     while shared.durable_end.doubt().is_some() {
-        if let Err(error) = ask_voters(&shared, &network).await {
+        let silent = ask_voters(&shared, &network).await.unwrap_or_else(|error| {
             tracing::debug!(group = shared.group, %error, "cannot ask the other replicas for their logs");
+            Vec::new()
+        });
+        if !silent.is_empty() && Instant::now() >= warn_at && shared.liveness.lock().leader().is_none() {
+            tracing::warn!(group = shared.group, dnodes = ?silent, "group has no leader and waits for dnodes that may have the only copy of lost records; start them, or see the cluster manual on lost records");
+            warn_at = Instant::now() + WARNING_PERIOD;
         }
         tokio::time::sleep(ASK_PAUSE).await;
     }
@@ -28,7 +38,8 @@ pub(crate) async fn resolve(shared: Arc<Shared>, network: Arc<Network>) {
 
 /// A leader's log has every committed record. Without a leader, a committed record is in the log of some other voter, or
 /// no copy of it is left. One silent voter may be the one that has it, so all must answer or report that they have no log.
-async fn ask_voters(shared: &Arc<Shared>, network: &Network) -> Result<()> {
+/// Returns the voters that it still waits for.
+async fn ask_voters(shared: &Arc<Shared>, network: &Network) -> Result<Vec<u64>> {
     // Every release refuses this vote without a change of state, and its answer says where its log ends.
     let request = Request::Group(shared.group, GroupRequest::Vote { term: 0, last: None });
     let message = wire::encode_request(&request, &[])?;
@@ -45,14 +56,17 @@ async fn ask_voters(shared: &Arc<Shared>, network: &Network) -> Result<()> {
         let last = wire::checked_id(last, vote.term)?;
         let leader = shared.liveness.lock().leader();
         if leader == Some(node) && vote.voted_for == node {
-            return limit(shared, last).await;
+            limit(shared, last).await?;
+            return Ok(Vec::new());
         }
         ends.insert(node, last);
     }
-    if others.iter().any(|node| !ends.contains_key(node) && !shared.durable_end.is_log_missing(*node)) {
-        return Ok(());
+    let is_silent = |node: &u64| !ends.contains_key(node) && !shared.durable_end.is_log_missing(*node);
+    let silent: Vec<u64> = others.iter().copied().filter(is_silent).collect();
+    if silent.is_empty() {
+        limit(shared, ends.into_values().max().flatten()).await?;
     }
-    limit(shared, ends.into_values().max().flatten()).await
+    Ok(silent)
 }
 
 async fn limit(shared: &Arc<Shared>, upto: Option<LogId>) -> Result<()> {
