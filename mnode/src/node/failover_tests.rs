@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use model::{ClusterLevel, Code, ConsumerId, DnodeId, Error, Result, Version, VgroupId};
+use model::{ClusterLevel, Code, ConsumerId, DnodeId, Error, ManualClock, Result, Version, VgroupId};
 use parking_lot::Mutex;
 use raft::{Network, Replication, Transport};
 use tokio::time::{sleep, timeout};
+use wal::{Disk, StdDisk};
 
 use super::tests::{Node, QUERY, TestVnodes, open_with, options};
-use super::{DEFAULT_PASSWORD, DdlOutcome, KafkaMembers, stored_state};
+use super::{DEFAULT_PASSWORD, DdlOutcome, KafkaMembers, Mnode, stored_state};
 use crate::coordinator::Heartbeat;
 use crate::registry::tests::{check, report};
 use crate::spec::Grant;
@@ -51,6 +52,10 @@ struct Cluster {
 
 impl Cluster {
     async fn start() -> Self {
+        Self::checkpointing_every(4).await
+    }
+
+    async fn checkpointing_every(records: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let mut cluster = Self { nodes: BTreeMap::new(), vnodes: Arc::default(), wires: Arc::default(), dir };
         for dnode in DNODES {
@@ -59,7 +64,7 @@ impl Cluster {
             network.set_peers(DNODES.into_iter().filter(|peer| *peer != dnode).collect());
             cluster.wires.networks.lock().insert(dnode, Arc::clone(&network));
             let mut options = options(&cluster.dir.path().join(dnode.to_string()));
-            options.checkpoint_records = 4;
+            options.checkpoint_records = records;
             options.replication = Replication { network: Some(network), initial_voters: DNODES.to_vec() };
             let mnode = open_with(options, &cluster.vnodes).await;
             mnode.start().await;
@@ -210,6 +215,52 @@ async fn a_briefly_absent_replica_catches_up_from_the_log() {
     cluster.heal();
     until(|| follower.mnode.catalog().stable("d", "m").is_ok()).await;
     assert!(!follower.mnode.status().borrow().needs_snapshot);
+}
+
+#[tokio::test]
+async fn a_damaged_last_record_loses_no_statement() {
+    let cluster = Cluster::checkpointing_every(4_096).await;
+    let (leader_id, leader) = cluster.leader().await;
+    let (id, damaged) = cluster.follower_of(leader_id);
+    let behind = DNODES.into_iter().find(|dnode| ![leader_id, id].contains(dnode)).unwrap();
+    let options = damaged.mnode.inner.options.clone();
+    let (commit_file, is_level) = (options.dir.join("commit"), || {
+        damaged.mnode.positions().applied == leader.mnode.positions().appended
+    });
+    until(is_level).await;
+    let earlier_commit = std::fs::read(&commit_file).unwrap();
+    cluster.isolate(behind);
+    leader.stable("m").await.unwrap();
+    leader.mnode.settled().await.unwrap();
+    until(is_level).await;
+    *cluster.wires.isolated.lock() = BTreeSet::from([leader_id]);
+    damaged.crash().await;
+
+    let disk: Arc<dyn Disk> = Arc::new(StdDisk);
+    let last = wal::verify(&disk, &options.dir.join("wal")).unwrap().pop().unwrap();
+    let mut bytes = std::fs::read(&last.file).unwrap();
+    bytes[usize::try_from(last.bytes).unwrap() - 64] ^= 1;
+    std::fs::write(&last.file, bytes).unwrap();
+
+    // A replica that has applied the record must be replaced.
+    let vnodes = Arc::clone(&cluster.vnodes);
+    let opened = Mnode::open(options.clone(), disk, Arc::new(ManualClock::at(0)), vnodes).await;
+    assert_eq!(opened.unwrap_err().code(), Code::Damaged);
+
+    // One that has only acknowledged it waits for the other copy.
+    std::fs::write(&commit_file, earlier_commit).unwrap();
+    let reopened = open_with(options, &cluster.vnodes).await;
+    reopened.start().await;
+    tokio::time::pause();
+    sleep(Duration::from_secs(15)).await;
+    tokio::time::resume();
+    for mnode in [&reopened, &cluster.nodes[&behind].mnode] {
+        assert_ne!(mnode.status().borrow().role, raft::Role::Leader);
+    }
+    cluster.heal();
+    for mnode in [&reopened, &cluster.nodes[&behind].mnode] {
+        until(|| mnode.catalog().stable("d", "m").is_ok()).await;
+    }
 }
 
 #[tokio::test]

@@ -259,7 +259,7 @@ impl Node {
     }
 
     /// Stops without farewell: no checkpoint, jobs cut off wherever they are. The vnodes live on.
-    pub(super) async fn crash_and_restart(self, dir: &Path) -> Self {
+    pub(super) async fn crash(&self) {
         let inner = &self.mnode.inner;
         inner.stop.send_replace(true);
         let driver = inner.driver.lock().take();
@@ -267,6 +267,10 @@ impl Node {
             driver.await.unwrap();
         }
         inner.group.close().await.unwrap();
+    }
+
+    pub(super) async fn crash_and_restart(self, dir: &Path) -> Self {
+        self.crash().await;
         let mnode = open(dir, &self.vnodes).await;
         mnode.start().await;
         Self { mnode, vnodes: self.vnodes }
