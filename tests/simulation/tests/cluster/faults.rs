@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mnode::ClusterChange;
-use model::{DnodeId, VgroupId};
+use model::{DnodeId, Version, VgroupId};
 use rand::Rng;
 use rand::seq::IteratorRandom as _;
 use rand_chacha::ChaCha8Rng;
 use routing::MNODE_GROUP;
 use tokio::time::sleep;
+use wal::{Disk, SegmentState, StdDisk};
 
 use crate::client::Client;
 use crate::cluster::{Cluster, DNODES};
@@ -20,6 +21,8 @@ pub const YEAR_MS: i64 = 365 * DAY_MS;
 const CLOCK_ERRORS_MS: [i64; 5] = [YEAR_MS, YEAR_MS, 10 * MINUTE_MS, -60 * MINUTE_MS, -YEAR_MS];
 /// The mnode's replica, the vnodes, or the whole data directory.
 const WIPED: [&str; 3] = ["mnode", "vnode", ""];
+/// The file that tells a node which one it is.
+const IDENTITY: &str = "NODE";
 const VGROUPS_MAX: usize = 4;
 
 /// A fault of the links replaces the previous one, and so does a wrong clock. The others add up until `Heal`.
@@ -47,6 +50,8 @@ pub enum Fault {
     Blackout,
     /// The node starts again without a directory. Raft tolerates one lost replica of three, so the cluster must be whole.
     Wipe(DnodeId, &'static str),
+    /// A replica starts again with a flipped bit in its last record. That loses a copy, so the rule of `Wipe` applies.
+    FlipLastRecord(VgroupId),
     Move {
         vgroup: VgroupId,
         left_out: DnodeId,
@@ -77,9 +82,15 @@ impl Fault {
 pub struct Faults {
     pub cluster: Arc<Cluster>,
     pub random: ChaCha8Rng,
+    /// The record that was damaged last.
+    damaged: Option<(DnodeId, VgroupId, Version)>,
 }
 
 impl Faults {
+    pub fn new(cluster: Arc<Cluster>, random: ChaCha8Rng) -> Self {
+        Self { cluster, random, damaged: None }
+    }
+
     /// A fault of one node or link, which leaves a connected majority of every group.
     pub fn choose_single(&mut self) -> Fault {
         let group = self.choose_group();
@@ -114,6 +125,7 @@ impl Faults {
             8 => Fault::Split(vgroup),
             9 => Fault::TransferLeader { group, to: other },
             10..16 => Fault::Heal,
+            16 | 17 => Fault::FlipLastRecord(vgroup),
             _ => single,
         }
     }
@@ -166,16 +178,19 @@ impl Faults {
                     .into_iter()
                     .for_each(|each| cluster.set_clock_error(each, error_ms * i64::from(each == dnode)));
             }
+            // A torn tail can make the mnode wait for all its voters, and an empty node cannot say which one it was.
+            Fault::PowerLoss(_) | Fault::Blackout if self.has_empty_node() => tracing::info!("skipped"),
             Fault::PowerLoss(dnode) => self.lose_power(&[dnode], unsynced, seed).await,
             Fault::Blackout => {
                 self.lose_power(&DNODES, unsynced, seed).await;
                 DNODES.into_iter().for_each(|dnode| cluster.power_on(dnode, &DNODES));
             }
-            Fault::Wipe(dnode, directory) if cluster.is_whole() => {
+            Fault::Wipe(dnode, directory) if self.has_all_copies() => {
                 cluster.power_off(dnode, seed, Some(directory));
                 cluster.power_on(dnode, &DNODES);
                 cluster.oracle.lock().counts.wipes += 1;
             }
+            Fault::FlipLastRecord(vgroup) if self.has_all_copies() => self.flip_last_record(vgroup, seed),
             Fault::Move { vgroup, left_out } => {
                 let dnodes = DNODES.into_iter().filter(|dnode| *dnode != left_out).collect();
                 self.start_change(through, ClusterChange::Redistribute { vgroup, dnodes });
@@ -183,7 +198,7 @@ impl Faults {
             Fault::Split(vgroup) if self.vgroups().len() < VGROUPS_MAX => {
                 self.start_change(through, ClusterChange::SplitVgroup(vgroup));
             }
-            Fault::Wipe(..) | Fault::Split(_) => tracing::info!("skipped"),
+            Fault::Wipe(..) | Fault::FlipLastRecord(_) | Fault::Split(_) => tracing::info!("skipped"),
             Fault::TransferLeader { group, to } => self.start_transfer(group, to),
             Fault::Heal => {
                 cluster.network.cut([]);
@@ -198,6 +213,41 @@ impl Faults {
                 }
             }
         }
+    }
+
+    fn has_empty_node(&self) -> bool {
+        DNODES.into_iter().any(|dnode| !self.cluster.root_of(dnode).join(IDENTITY).exists())
+    }
+
+    /// Whether the cluster is whole, and the damaged record has been replaced.
+    fn has_all_copies(&self) -> bool {
+        let is_replaced = |(dnode, vgroup, version): (DnodeId, VgroupId, Version)| {
+            // A whole cluster lacks this replica only after a move or a split.
+            let vnode = self.cluster.node(dnode).and_then(|node| node.server.vnode(vgroup).ok());
+            vnode.is_none_or(|vnode| vnode.positions().applied >= version)
+        };
+        self.cluster.is_whole() && self.damaged.is_none_or(is_replaced)
+    }
+
+    fn flip_last_record(&mut self, vgroup: VgroupId, seed: u64) {
+        let cluster = Arc::clone(&self.cluster);
+        let Some(metadata) = cluster.metadata() else { return };
+        let Some(placement) = metadata.placement(vgroup) else { return };
+        let dnode = placement.replicas[usize::try_from(seed).unwrap() % placement.replicas.len()];
+        cluster.power_off(dnode, seed, None);
+        let (volume, disk): (_, Arc<dyn Disk>) = (cluster.volume(dnode), Arc::new(StdDisk));
+        let last = wal::verify(&disk, &volume.root.join(format!("vnode/{vgroup}/wal"))).unwrap().pop();
+        // Before a torn tail, the flipped bit would be damage in the middle of the log.
+        if let Some(last) = last
+            && matches!(last.state, SegmentState::Intact)
+            && last.records > 0
+            && !last.is_compressed
+        {
+            volume.rewrite(&last.file, |bytes| bytes[usize::try_from(last.bytes).unwrap() - 64] ^= 1);
+            self.damaged = last.next.prev().map(|version| (dnode, vgroup, version));
+            cluster.oracle.lock().counts.damaged_records += 1;
+        }
+        cluster.power_on(dnode, &DNODES);
     }
 
     /// The disks stop syncing for the time `unsynced` before the nodes stop.

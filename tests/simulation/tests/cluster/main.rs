@@ -1,6 +1,6 @@
 //! A cluster of four real nodes on paused time, over simulated connections, disks and clocks. Clients write, delete,
 //! read, consume and change the schema and KEEP. Meanwhile nodes lose power, links break in one or both directions,
-//! clocks jump, replicas are wiped, and vgroups move and split.
+//! clocks jump, replicas are wiped, last records are damaged, and vgroups move and split.
 //!
 //! `oracle` states what must hold, and `scenarios` aims at single moments. A seed fixes the choices of the simulation.
 //! The nodes draw their own ids and pauses, and their disk work runs on a real thread, so a replay may differ.
@@ -62,7 +62,7 @@ fn run(seed: u64, planted: Option<Planted>, story: impl AsyncFnOnce(&mut Faults)
     let faults_only = || runtime::number("CLUSTER_SEED").map(|_| "cluster=info".to_owned());
     runtime::block_on(std::env::var("CLUSTER_LOG").ok().or_else(faults_only), async {
         let cluster = Cluster::new(seed, planted, dir.path().to_owned());
-        let mut faults = Faults { cluster: Arc::clone(&cluster), random: ChaCha8Rng::seed_from_u64(seed) };
+        let mut faults = Faults::new(Arc::clone(&cluster), ChaCha8Rng::seed_from_u64(seed));
         let played = tokio::select! {
             biased;
             () = world::until_violation(&cluster) => Ok(()),

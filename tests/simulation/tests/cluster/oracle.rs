@@ -57,6 +57,7 @@ pub struct Counts {
     pub moves: usize,
     pub splits: usize,
     pub wipes: usize,
+    pub damaged_records: usize,
 }
 
 /// A point in the order of the oracle's events.
