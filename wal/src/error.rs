@@ -166,6 +166,8 @@ pub enum Fault {
     },
     /// A header, a table entry or the index of a compressed segment is damaged. Every record can still be read.
     Redundancy,
+    /// The disk keeps failing to read a part of the file. Only a scrub concludes this.
+    BadSector,
 }
 
 /// Why the bytes of a segment cannot be read. The caller knows the file and the position.
@@ -207,6 +209,7 @@ impl fmt::Display for Fault {
             Self::Chain => "record does not follow the previous record",
             Self::Version => "record has an unexpected version",
             Self::BodyCrc => "record body checksum mismatch",
+            Self::BadSector => "the disk cannot read a part of the file",
             Self::Redundancy => {
                 "compressed header, table or index is not valid, but all records are readable"
             }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::Version;
-use crate::disk::Disk;
-use crate::error::{Damage, Result, WalError};
+use crate::disk::{Disk, find_bad_sector};
+use crate::error::{Damage, Fault, Result, WalError};
 use crate::find::{SegmentFile, find};
 use crate::format::segment::{file_name, parse_file_name};
 use crate::open::{list, open_header, segment_files};
@@ -32,14 +32,14 @@ impl DamagedSegments {
     /// Verifies the segment `name` in `dir`, and records whether it is damaged. One that is gone is not. Blocks.
     ///
     /// # Errors
-    /// I/O errors, which change no record.
+    /// I/O errors other than a bad sector. They change no record.
     pub fn scrub(&self, disk: &Arc<dyn Disk>, dir: &Path, name: &str) -> Result<()> {
         let Some(first) = parse_file_name(name) else { return Ok(()) };
         if !is_intact(disk, dir, first) {
             // An append, a truncation or a deletion during a read can look like damage, but not twice like the same.
             let path = dir.join(name);
-            if let Some(damage) = damage_of(disk, &path)?
-                && damage_of(disk, &path)?.as_ref() == Some(&damage)
+            if let Some(damage) = damage_or_bad_sector(disk, &path, first)?
+                && damage_or_bad_sector(disk, &path, first)?.as_ref() == Some(&damage)
             {
                 self.record(&damage);
                 return Ok(());
@@ -87,6 +87,13 @@ fn is_intact(disk: &Arc<dyn Disk>, dir: &Path, first: Version) -> bool {
         verify_segment(disk, &found)
     };
     check().is_some_and(|report| !report.state.is_bad())
+}
+
+fn damage_or_bad_sector(disk: &Arc<dyn Disk>, path: &Path, first: Version) -> Result<Option<Damage>> {
+    damage_of(disk, path).or_else(|error| {
+        let offset = find_bad_sector(&**disk, path).ok_or(error)?;
+        Ok(Some(Damage { file: path.to_owned(), offset, version: first, what: Fault::BadSector }))
+    })
 }
 
 fn damage_of(disk: &Arc<dyn Disk>, path: &Path) -> Result<Option<Damage>> {

@@ -37,7 +37,7 @@ impl Mnode {
     /// memory instead.
     ///
     /// # Errors
-    /// I/O errors, which are not damage.
+    /// I/O errors other than a bad sector, which is damage.
     #[inline(never)]
     pub fn scrub_file<'a>(
         &'a self,

@@ -35,7 +35,11 @@ pub(super) fn read(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Option<Snapshot>>
 /// Checks that the snapshot decodes. It may be missing unless it `is_expected`.
 pub(super) fn verify(disk: &dyn Disk, dir: &Path, is_expected: bool) -> Result<()> {
     let path = dir.join(FILE);
-    match wal::read_file(disk, &path).map_err(|e| io_error(&path, e))? {
+    let failed = |error| match wal::disk::find_bad_sector(disk, &path) {
+        Some(_) => Error::with(Code::Damaged, format_args!("the disk cannot read file={}", path.display())),
+        None => io_error(&path, error),
+    };
+    match wal::read_file(disk, &path).map_err(failed)? {
         None if !is_expected => Ok(()),
         bytes => Snapshot::decode(&bytes.unwrap_or_default()).map(drop),
     }

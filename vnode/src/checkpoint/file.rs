@@ -85,7 +85,13 @@ impl CheckpointFile {
     pub(super) fn verify(&self, base: &Header) -> Result<()> {
         self.guarded(|| {
             let disk = wal::disk::UncachedDisk::over(&self.disk, None);
-            let bytes = wal::read_file(&*disk, &self.path).map_err(of_redb)?;
+            let bytes =
+                wal::read_file(&*disk, &self.path).map_err(|error| {
+                    match wal::disk::find_bad_sector(&*disk, &self.path) {
+                        Some(_) => Error::text(Code::Damaged, "the disk cannot read a part of the file"),
+                        None => of_redb(error),
+                    }
+                })?;
             let copy = MemoryFile::new(bytes.unwrap_or_default().into());
             check_base(&builder().create_with_backend(copy).map_err(of_redb)?, base)
         })

@@ -28,6 +28,11 @@ impl Store {
         damaged.collect()
     }
 
+    /// The names of the files in which a read has failed with an I/O error since the last call.
+    pub(crate) fn take_suspects(&self) -> Vec<String> {
+        self.files.iter().filter(|file| file.take_suspicion()).map(|file| file.meta.name.clone()).collect()
+    }
+
     /// The current file with this name. It is not deleted while the caller holds it.
     pub(crate) fn pin_file(&self, name: &str) -> Option<Arc<DataFile>> {
         self.files.iter().find(|file| file.meta.name == name).cloned()

@@ -321,6 +321,10 @@ impl Core {
     }
 
     fn read_error(&self, e: WalError) -> Error {
+        if let WalError::Io { file, .. } = &e {
+            *self.log.tracker.suspect.lock() =
+                file.file_name().map(|name| name.to_string_lossy().into_owned());
+        }
         let is_damage = e.is_damage();
         let mut error = of_wal(e);
         if is_damage {

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use wal_sim::{Op, SimDisk, SimFault};
+
 use super::*;
 
 /// A vnode with a checkpoint, two data files and closed segments, and the names of those.
@@ -59,4 +61,65 @@ async fn files_that_were_compacted_meanwhile_are_no_damage() {
     }
     assert!(vnode.damage().is_none());
     vnode.close().await.unwrap();
+}
+
+const EIO: i32 = 5;
+const EMFILE: i32 = 24;
+
+/// A flushed vnode on a simulated disk, and the name of its first file in `folder`.
+async fn simulated(folder: &str) -> (Arc<Vnode>, SimDisk, String) {
+    let (vnode, disk) = on_a_small_disk(Path::new("/vnode")).await;
+    vnode.write(rows(&[("a", 0, 1)], Some(1))).await.unwrap();
+    vnode.flush().await.unwrap();
+    let name = vnode.files_to_scrub().await.unwrap().into_keys().find(|name| name.starts_with(folder));
+    (vnode, disk, name.unwrap())
+}
+
+fn fail(disk: &SimDisk, op: Op, errno: i32, times: u64) {
+    disk.clear_faults();
+    (0..times).for_each(|nth| disk.fail_nth(op, nth, SimFault::Errno(errno)));
+}
+
+#[tokio::test]
+async fn only_a_read_that_keeps_failing_with_eio_is_damage() {
+    for folder in ["data/", "wal/"] {
+        let (vnode, disk, name) = simulated(folder).await;
+        fail(&disk, Op::Read, EIO, 1);
+        vnode.scrub_file(&name, None).await.unwrap();
+        fail(&disk, Op::Open, EMFILE, 1_000);
+        assert_eq!(vnode.scrub_file(&name, None).await.unwrap_err().code(), model::Code::Io);
+        assert!(vnode.damage().is_none());
+
+        fail(&disk, Op::Read, EIO, 1_000);
+        vnode.scrub_file(&name, None).await.unwrap();
+        disk.clear_faults();
+        assert!(vnode.damage().unwrap().message().contains("the disk cannot read"));
+        assert_eq!(vnode.damaged_buckets().len(), usize::from(folder == "data/"));
+        assert_eq!(vnode.damaged_paths(), [name]);
+        crash(vnode).await;
+    }
+}
+
+#[tokio::test]
+async fn a_checkpoint_with_a_bad_sector_is_rewritten() {
+    let (vnode, disk, name) = simulated(crate::checkpoint::FILE).await;
+    let writes = disk.counts().of(Op::Write);
+    // The read, and the three that confirm it.
+    fail(&disk, Op::Read, EIO, 4);
+    vnode.scrub_file(&name, None).await.unwrap();
+    assert!(disk.counts().of(Op::Write) > writes);
+    assert!(vnode.damage().is_none());
+    crash(vnode).await;
+}
+
+#[tokio::test]
+async fn a_failed_read_makes_its_file_a_suspect_once() {
+    let (vnode, disk, name) = simulated("data/").await;
+    let file = vnode.replica.state.read().store.pin_file(name.strip_prefix("data/").unwrap()).unwrap();
+    fail(&disk, Op::Read, EIO, 1);
+    assert_eq!(file.open().unwrap_err().code(), model::Code::Io);
+    assert_eq!(vnode.take_suspects(), [name]);
+    assert!(vnode.take_suspects().is_empty() && vnode.damage().is_none());
+    drop(file);
+    crash(vnode).await;
 }

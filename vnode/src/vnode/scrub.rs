@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::{Code, Error, Result};
@@ -14,6 +15,8 @@ use crate::checkpoint::{DATA_DIR, FILE};
 use crate::store::{DamagedFile, io_error};
 
 const LOG_DIR: &str = "wal";
+/// How long I/O errors must last to be damage of a data file, which is never read again afterwards.
+const BAD_SECTOR_PAUSE: Duration = Duration::from_secs(2);
 
 impl Vnode {
     /// Reads this replica's data files, checkpoint and closed segments without a rate limit. `Ok` means that it
@@ -55,7 +58,7 @@ impl Vnode {
     /// instead. A file that the vnode no longer has is skipped.
     ///
     /// # Errors
-    /// I/O errors, which are not damage; [`Code::ShuttingDown`].
+    /// I/O errors other than a bad sector, which is damage; [`Code::ShuttingDown`].
     #[inline(never)]
     pub fn scrub_file<'a>(
         &'a self,
@@ -67,8 +70,14 @@ impl Vnode {
             let disk = UncachedDisk::over(&self.replica.disk, throttle);
             match name.split_once('/') {
                 Some((DATA_DIR, name)) => {
-                    let file = self.replica.state.read().store.pin_file(name);
-                    blocking(move || file.map_or(Ok(()), |file| file.scrub(&disk))).await
+                    let Some(file) = self.replica.state.read().store.pin_file(name) else { return Ok(()) };
+                    let (first_try, same_disk) = (Arc::clone(&file), Arc::clone(&disk));
+                    match blocking(move || first_try.verify_on(&same_disk)).await {
+                        Ok(()) => return Ok(()),
+                        Err(error) if error.code() == Code::Io => tokio::time::sleep(BAD_SECTOR_PAUSE).await,
+                        Err(_) => {}
+                    }
+                    blocking(move || file.scrub(&disk)).await
                 }
                 Some((LOG_DIR, name)) => {
                     let (replica, name) = (Arc::clone(&self.replica), name.to_owned());
@@ -87,6 +96,14 @@ impl Vnode {
                 },
             }
         })
+    }
+
+    /// The files in which a read has failed with an I/O error since the last call. A scrub tells whether that is damage.
+    #[must_use]
+    pub fn take_suspects(&self) -> Vec<String> {
+        let files = self.replica.state.read().store.take_suspects();
+        let segment = self.tracker.suspect.lock().take().map(|name| format!("{LOG_DIR}/{name}"));
+        files.into_iter().map(|name| format!("{DATA_DIR}/{name}")).chain(segment).collect()
     }
 
     /// The data files that are known to be damaged.

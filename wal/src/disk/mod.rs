@@ -1,6 +1,7 @@
 //! The file system interface. All file access of the log goes through [`Disk`] and [`DiskFile`], so that tests can
 //! substitute a simulated disk (`wal/sim`) that loses unsynced data as real ones do.
 
+mod bad_sector;
 mod buffer;
 mod descriptor_cache;
 mod direct_file;
@@ -22,6 +23,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use bad_sector::find_bad_sector;
 pub use buffer::ReadBuffer;
 pub use descriptor_cache::DescriptorCache;
 pub(crate) use durable::{copy_prefix, temp_path};

@@ -15,7 +15,7 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 use parquet::file::reader::Length as _;
-use wal::disk::{Access, Disk, DiskFile};
+use wal::disk::{Access, Disk, DiskFile, find_bad_sector};
 
 use super::checksum_reader::ChecksumReader;
 use super::damage::Damage;
@@ -101,8 +101,23 @@ impl DataFile {
 
     /// Like [`check`](Self::check), but only records corruption, so that it affects just this file's time range.
     pub(crate) fn check_at_start(&self) -> Result<()> {
-        let outcome = self.damage.record(self.check().map(drop));
+        let outcome =
+            self.damage.record(self.check().map(drop).map_err(|e| self.or_bad_sector(&*self.disk, e)));
         outcome.or_else(|e| if e.code() == Code::Damaged { Ok(()) } else { Err(e) })
+    }
+
+    /// Turns the I/O error of a read into damage, if a part of the file keeps failing. Blocks.
+    fn or_bad_sector(&self, disk: &dyn Disk, error: Error) -> Error {
+        if error.code() != Code::Io {
+            return error;
+        }
+        let Some(offset) = find_bad_sector(disk, &self.path) else { return error };
+        damaged(&self.path, format_args!("the disk cannot read a part of it: offset={offset}"))
+    }
+
+    /// Whether a read has failed with an I/O error since the last call.
+    pub(crate) fn take_suspicion(&self) -> bool {
+        self.damage.take_suspicion()
     }
 
     /// The corruption detected so far, if any.
@@ -115,13 +130,18 @@ impl DataFile {
         self.verified(self.check()?.0).map(drop)
     }
 
-    /// Like [`verify`](Self::verify), but reads through `disk` and records corruption.
+    /// Like [`verify`](Self::verify), but reads through `disk` and records corruption. A bad sector counts as that.
     pub(crate) fn verify_through(&self, disk: &Arc<dyn Disk>) -> Result<()> {
-        let verified = verify_file(disk, self.path.parent().unwrap_or(&self.path), &self.meta);
+        let verified = self.verify_on(disk).map_err(|error| self.or_bad_sector(&**disk, error));
         if self.discarded.load(Ordering::Relaxed) {
             return Err(Error::of(Code::DatabaseDropping));
         }
         self.damage.record(verified)
+    }
+
+    /// Like [`verify`](Self::verify), but reads through `disk`.
+    pub(crate) fn verify_on(&self, disk: &Arc<dyn Disk>) -> Result<()> {
+        verify_file(disk, self.path.parent().unwrap_or(&self.path), &self.meta)
     }
 
     /// Like [`verify_through`](Self::verify_through), but only records corruption.

@@ -10,7 +10,7 @@ use model::{Code, Error};
 pub(super) const REMEDY: &str = "a replicated vgroup repairs itself; otherwise restore the file from a backup and restart, \
     or give up its rows with DROP DAMAGED FILE 'name' ON VGROUP id; other time ranges work";
 
-/// An I/O failure. It is never reported as corruption, because the stored bytes may be intact.
+/// An I/O failure. One alone is not corruption, because the stored bytes may be intact.
 pub(crate) fn io_error(action: &str, path: &Path, error: io::Error) -> Error {
     let code = if wal::is_out_of_space(&error) { Code::NoDiskSpace } else { Code::Io };
     Error::with(code, format!("cannot {action} {}: {error}", path.display())).caused_by(error)

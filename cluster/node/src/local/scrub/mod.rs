@@ -32,6 +32,8 @@ const SAVE_PERIOD: Duration = Duration::from_secs(10);
 /// The wait before a file is read again after an I/O error, or a suspect's replica is looked for again.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 const TRIES: u32 = 3;
+/// How often the files are read in which another reader has had an I/O error.
+const FAILED_READS_PERIOD: Duration = Duration::from_secs(10);
 
 /// Returns this node's replica of the mnode, while that is open.
 pub(crate) type MnodeSource = Box<dyn Fn() -> Option<Mnode> + Send + Sync>;
@@ -87,7 +89,7 @@ impl Scrubber {
             let task = Task { scrubber: self, mnode, limit };
             let mut saved = task.load().await;
             let scrubbing = async {
-                tokio::join!(task.read_suspects(), task.run_passes());
+                tokio::join!(task.read_suspects(), task.follow_failed_reads(), task.run_passes());
             };
             let mut scrubbing = Box::pin(scrubbing);
             loop {
@@ -218,6 +220,24 @@ impl Task {
                 self.scrubber.progress.lock().suspects.remove(&suspect);
             }
             sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Keeps a bad sector that a query or a consumer has met from waiting for its turn in the pass.
+    async fn follow_failed_reads(&self) {
+        loop {
+            sleep(FAILED_READS_PERIOD).await;
+            for group in self.groups() {
+                let Some(Replica::Vnode(vnode)) = self.replica(group) else { continue };
+                let paths = vnode.take_suspects();
+                drop(vnode);
+                for path in paths {
+                    // The reader has reported its error, and it is no damage.
+                    if let Err(error) = self.read_suspect(&(group, path)).await {
+                        tracing::debug!(group, %error, "a file still cannot be read");
+                    }
+                }
+            }
         }
     }
 
