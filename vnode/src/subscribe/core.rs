@@ -326,6 +326,9 @@ impl Core {
                 file.file_name().map(|name| name.to_string_lossy().into_owned());
         }
         let is_damage = e.is_damage();
+        if is_damage || matches!(e, WalError::Io { .. }) {
+            *self.log.tracker.stopped_at.lock() = Some(self.position);
+        }
         let mut error = of_wal(e);
         if is_damage {
             error = error.hint(format!(

@@ -71,6 +71,8 @@ pub(crate) struct ReadTracker {
     groups: Mutex<BTreeMap<GroupKey, GroupProgress>>,
     /// The version that could not be read, and why.
     damage: Mutex<Option<(Version, Error)>>,
+    /// The version at which damage or an I/O error has last stopped a reader.
+    pub(crate) stopped_at: Mutex<Option<Version>>,
     /// The file name of the last segment in which a read has failed with an I/O error.
     pub(crate) suspect: Mutex<Option<String>>,
     /// The last term in which this replica was known to lead.
@@ -89,6 +91,7 @@ impl ReadTracker {
             vgroup,
             groups: Mutex::default(),
             damage: Mutex::default(),
+            stopped_at: Mutex::default(),
             suspect: Mutex::default(),
             term: AtomicU64::new(0),
             hidden: Mutex::default(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, Version};
 use wal::disk::{Throttle, UncachedDisk};
 use wal::{Fault, WalError};
 
@@ -104,6 +104,21 @@ impl Vnode {
         let files = self.replica.state.read().store.take_suspects();
         let segment = self.tracker.suspect.lock().take().map(|name| format!("{LOG_DIR}/{name}"));
         files.into_iter().map(|name| format!("{DATA_DIR}/{name}")).chain(segment).collect()
+    }
+
+    /// The version that a consumer has last failed to read, if one has since the last call.
+    #[must_use]
+    pub fn take_stopped_version(&self) -> Option<Version> {
+        self.tracker.stopped_at.lock().take()
+    }
+
+    /// Whether this replica's WAL has the record at `version` intact.
+    #[inline(never)]
+    pub fn can_read(&self, version: Version) -> BoxFuture<'_, bool> {
+        let log = self.replica.group.log();
+        // A bad sector in a mapped file would be a signal.
+        let read = blocking(move || log.reader(version).unmapped().next().map_err(failed));
+        Box::pin(async move { matches!(read.await, Ok(Some(_))) })
     }
 
     /// The data files that are known to be damaged.

@@ -60,6 +60,8 @@ pub(super) enum HostRequest {
     StartScrub,
     /// Needs [`Feature::Scrub`].
     ScrubStatus,
+    /// Whether the replica's WAL has this record intact. Needs [`Feature::BucketRepair`].
+    CanRead(VgroupId, Version),
 }
 
 /// The node that hosts replicas.
@@ -118,6 +120,26 @@ impl Host {
 
     pub fn report(&self) -> DnodeReport {
         self.reporter.report(self.peers.mnode.get().ok().as_ref())
+    }
+
+    /// Another one of `voters` whose WAL has the record at `version` intact. Needs [`Feature::BucketRepair`].
+    pub async fn voter_with(
+        &self,
+        vgroup: VgroupId,
+        version: Version,
+        voters: &[DnodeId],
+    ) -> Option<DnodeId> {
+        for &dnode in voters {
+            if dnode == self.peers.id() {
+                continue;
+            }
+            let reply =
+                timeout(REPORT_TIMEOUT, self.ask_now(dnode, HostRequest::CanRead(vgroup, version))).await;
+            if matches!(reply, Ok(Ok(reply)) if decode::<bool>(&reply).unwrap_or(false)) {
+                return Some(dnode);
+            }
+        }
+        None
     }
 
     /// Verifies the replicas on `dnodes` for the change to `target`. Ask again while one is running.
@@ -195,6 +217,9 @@ impl Host {
                     return encode(&host.reporter.scrub_status(host.peers.mnode.get().ok().as_ref()));
                 }
                 HostRequest::WalHold(vgroup) => return encode(&host.vnodes.get(vgroup)?.wal_hold().await?),
+                HostRequest::CanRead(vgroup, version) => {
+                    return encode(&host.vnodes.get(vgroup)?.can_read(version).await);
+                }
                 HostRequest::Verify(vgroup, target) => {
                     return encode(&host.own_verdict(vgroup, &target).await?);
                 }

@@ -330,6 +330,10 @@ impl Reconciler {
         if vnode.damage().is_none() {
             vnode.scrub_now().await?;
         }
+        // The replica forgets its damage when retention deletes the file, and the reporter never would.
+        if vnode.damage().is_some() {
+            self.host.reporter.set_damage(vnode.vgroup().0, None);
+        }
         if vnode.damaged_buckets().is_empty() {
             return Ok(());
         }
@@ -347,16 +351,21 @@ impl Reconciler {
         if reporter.vnode_damage(&vnode).is_none() {
             return Ok(());
         }
+        let has_repair = peers.metadata().level().has(Feature::BucketRepair);
+        let stopped_at = vnode.take_stopped_version().filter(|_| has_repair);
         if vnode.serving_term().is_ok() {
             let voters = vnode.status().borrow().voters.clone();
-            let successor = healthy_voter(peers.id(), vgroup.0, &voters, &self.host.reports().await);
+            let mut successor = healthy_voter(peers.id(), vgroup.0, &voters, &self.host.reports().await);
+            // If all are damaged, a consumer still gets every record that one of them has.
+            if let (None, Some(version)) = (successor, stopped_at) {
+                successor = self.host.voter_with(vgroup, version, &voters).await;
+            }
             if successor.is_some()
                 && let Err(error) = vnode.transfer_leader(successor).await
             {
                 tracing::warn!(%vgroup, %error, "a damaged replica cannot hand over its leadership");
             }
         }
-        let has_repair = peers.metadata().level().has(Feature::BucketRepair);
         let repaired = if has_repair { self.until_stopped(self.repair(&vnode)).await } else { Ok(()) };
         let Some(damage) = reporter.vnode_damage(&vnode) else { return Ok(()) };
         if *self.stopping.borrow() {
