@@ -33,6 +33,32 @@ pub fn flip(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId, nth: usize) -> 
     Ok(())
 }
 
+/// Writes until every replica has a closed segment that replay does not need.
+async fn close_segments(cluster: &Cluster, client: &Client, vgroup: VgroupId) -> Result<()> {
+    for _ in 0..100 {
+        let number = client.next_slot_in(vgroup)?;
+        client.insert(number, MIDNIGHT_MS - 1 - number % 4).await?;
+    }
+    client.check(vgroup).await?;
+    for dnode in replicas(cluster, vgroup) {
+        replica(cluster, dnode, vgroup)?.flush().await?;
+    }
+    Ok(())
+}
+
+/// Flips a bit in the middle of the replica's oldest segment, and lets a scrub find it.
+async fn damage_segment(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId) -> Result<()> {
+    let disk: Arc<dyn wal::Disk> = Arc::new(wal::StdDisk);
+    let dir = cluster.root_of(dnode).join(format!("vnode/{vgroup}/wal"));
+    let oldest = wal::verify(&disk, &dir).unwrap().remove(0);
+    let at = oldest.bytes.min(oldest.file_bytes) / 2;
+    let flipped = std::fs::read(&oldest.file).unwrap()[usize::try_from(at).unwrap()] ^ 1;
+    std::fs::OpenOptions::new().write(true).open(oldest.file).unwrap().write_all_at(&[flipped], at).unwrap();
+    let vnode = replica(cluster, dnode, vgroup)?;
+    vnode.scrub_now().await?;
+    ensure(vnode.damage().is_some(), "the scrub finds the damaged segment")
+}
+
 /// The story gets a vgroup whose replicas have one file in each of three buckets. Afterwards all must be whole.
 pub fn play(story: impl AsyncFnOnce(&Arc<Cluster>, &Client, VgroupId) -> Result<()>) {
     let outcome = run(0, None, async |faults: &mut Faults| {
@@ -89,5 +115,34 @@ fn a_move_keeps_the_only_good_copy_until_the_others_are_repaired() {
         client.change_cluster(ClusterChange::Redistribute { vgroup, dnodes }).await?;
         wait_until("the move ends", || !replicas(cluster, vgroup).contains(&before[2]) && cluster.is_whole())
             .await
+    });
+}
+
+#[test]
+fn a_replica_that_was_given_up_is_taken_back_if_it_has_the_only_good_bucket() {
+    play(async |cluster, client, vgroup| {
+        close_segments(cluster, client, vgroup).await?;
+        let dnodes = replicas(cluster, vgroup);
+        let follows =
+            |dnode: &DnodeId| replica(cluster, *dnode, vgroup).is_ok_and(|it| it.serving_term().is_err());
+        let victim = dnodes.iter().copied().find(follows).unwrap();
+        // The others learn of their damage only when the victim has closed its replica and asks for a snapshot.
+        for dnode in dnodes.iter().filter(|dnode| **dnode != victim) {
+            flip(cluster, *dnode, vgroup, 0)?;
+        }
+        damage_segment(cluster, victim, vgroup).await?;
+        let is_whole =
+            |dnode: &DnodeId| replica(cluster, *dnode, vgroup).is_ok_and(|it| it.damage().is_none());
+        // A replica that was taken back knows of no damage until its scrub has ended.
+        let disk: Arc<dyn wal::Disk> = Arc::new(wal::StdDisk);
+        let dir = cluster.root_of(victim).join(format!("vnode/{vgroup}/wal"));
+        let is_replaced =
+            || wal::verify(&disk, &dir).is_ok_and(|reports| reports.iter().all(|it| !it.state.is_bad()));
+        wait_until("the victim is replaced", || is_replaced() && is_whole(&victim)).await?;
+        // Nothing may have read the third replica's file.
+        for dnode in &dnodes {
+            replica(cluster, *dnode, vgroup)?.scrub_now().await?;
+        }
+        wait_until("the replicas are repaired", || dnodes.iter().all(is_whole)).await
     });
 }
