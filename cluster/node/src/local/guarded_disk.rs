@@ -119,6 +119,10 @@ impl Disk for GuardedDisk {
         self.disk.identity(path)
     }
 
+    fn simulated_size(&self) -> Option<(u64, u64)> {
+        self.disk.simulated_size()
+    }
+
     fn simulated_wait(&self, is_sync: bool) -> Option<SimulatedWait> {
         self.disk.simulated_wait(is_sync)
     }
