@@ -127,10 +127,16 @@ impl DiskReserve {
     pub fn open(disk: Arc<dyn Disk>, path: PathBuf, measure: MeasureDisk) -> Self {
         let (room, measuring, is_expiring, shrunk) = Default::default();
         let reserve = Self { disk, path, measure, room, measuring, is_expiring, shrunk };
-        if reserve.measure().is_some_and(|room| room.needs_release(0)) {
+        if reserve.measure().is_some_and(|room| room.needs_release(0) || !reserve.reallocate(room)) {
             reserve.release();
         }
         reserve
+    }
+
+    /// Whether the file, if it exists, holds its space. A copy of the data directory has it without the space.
+    fn reallocate(&self, room: Room) -> bool {
+        let allocate = || self.disk.open(&self.path, Access::Write)?.reserve(room.reserve_bytes());
+        !room.has_reserve || allocate().is_ok()
     }
 
     /// The current estimate.

@@ -285,6 +285,15 @@ mod tests {
     }
 
     #[test]
+    fn a_copied_reserve_that_gets_no_space_is_not_counted() {
+        let sim = SimDisk::new();
+        start(&sim).reserve.restore();
+        assert!(start(&sim).reserve.room().is_some() && has_reserve(&sim));
+        sim.fail_nth(Op::Reserve, 0, ENOSPC);
+        assert!(start(&sim).reserve.room().is_some() && !has_reserve(&sim));
+    }
+
+    #[test]
     fn a_follower_may_use_the_reserve_to_reach_an_expiry() {
         let sim = SimDisk::new();
         leave(&sim, 0);
