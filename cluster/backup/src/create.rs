@@ -31,7 +31,7 @@ pub enum Mode {
 pub struct Created {
     /// The new backup.
     pub backup: Backup,
-    /// The size of the objects that it added.
+    /// The size of the objects that it added and uses.
     pub written_bytes: u64,
     /// Why its lock could not be removed. The backup is complete, but nothing can be pruned until the lock expires.
     pub lock_error: Option<Error>,
@@ -138,10 +138,10 @@ impl Repository {
 
         let transfer =
             Transfer { repository: self, source, existing: &existing, number, run: random()?, progress };
-        let mut written_bytes = 0;
+        let mut added = BTreeSet::new();
         let (copied, unreadable) = transfer.copy(missing).await?;
         for stored in copied {
-            written_bytes += if stored.is_new { stored.object.len } else { 0 };
+            added.extend(stored.is_new.then(|| stored.object.clone()));
             if let Some(objects) = objects.get_mut(stored.file) {
                 objects.push(stored.object);
             }
@@ -151,6 +151,8 @@ impl Repository {
         for missing in unreadable {
             leave_out(&mut manifest, missing);
         }
+        let used = manifest.objects.iter().flatten();
+        let written_bytes = used.filter(|object| added.contains(*object)).map(|object| object.len).sum();
         Ok(Created { backup: Backup(manifest), written_bytes, lock_error: None })
     }
 

@@ -22,6 +22,7 @@ async fn a_damaged_vgroup_is_left_out_and_named() {
     let listing = created.backup.listing();
     assert_eq!(Vec::from_iter(listing.missing.iter().map(ToString::to_string)), ["vgroup 2 of database a"]);
     assert!(listing.group(2).is_none() && listing.has_database("b") && !listing.has_database("a"));
+    assert_eq!(created.written_bytes, created.backup.bytes());
     let restored = restore(&repository, created.backup.id()).await.unwrap();
     assert_eq!(Vec::from_iter(restored.keys().map(String::as_str)), [FILES[0], FILES[2]]);
 
