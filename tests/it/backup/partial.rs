@@ -30,7 +30,8 @@ async fn a_damaged_database_is_left_out_until_its_file_is_given_up() {
     let restored_server = backups.restore_partial();
     let restored = connect(&restored_server).await;
     assert_eq!(stored(&restored).await, Vec::from_iter(0..10));
-    assert!(restored.sql("SELECT * FROM bad.t").await.is_err());
+    let offline = restored.sql("SELECT * FROM bad.t").await.err().unwrap().to_string();
+    assert!(offline.contains("DROP VGROUP id UNSAFE"), "{offline}");
     restored_server.sql("DROP VGROUP 2 UNSAFE; CREATE TABLE bad.t (ts TIMESTAMP, v INT)");
 
     assert_eq!(query(&connection, &discard).await.iter().count(), 1);

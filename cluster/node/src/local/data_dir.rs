@@ -393,8 +393,10 @@ fn no_metadata(mnode: &Path) -> Error {
 }
 
 fn gone(wal: &Path) -> Error {
-    Error::text(Code::Damaged, format!("the vgroup's WAL is missing: path={}", wal.display()))
-        .hint("a replicated vgroup repairs itself; otherwise restore its directory from a backup and restart, or DROP DATABASE")
+    Error::text(Code::Damaged, format!("the vgroup's WAL is missing: path={}", wal.display())).hint(
+        "a replicated vgroup repairs itself; otherwise restore its directory from a backup and restart, \
+         or give up its rows with DROP VGROUP id UNSAFE",
+    )
 }
 
 fn io(what: &str, path: &Path, source: std::io::Error) -> Error {

@@ -190,7 +190,7 @@ fn describe(fault: Fault, database: &str, vgroups: &[(&VgroupOverview, String)])
         Fault::Damaged => (
             Tone::Bad,
             "damaged replicas",
-            "A replicated vgroup repairs itself. For a single replica, stop the node and run tidemark verify.",
+            "A replicated vgroup repairs itself. Otherwise restore the file and restart, or give it up with DROP DAMAGED FILE.",
         ),
         Fault::Lagging => (
             Tone::Warning,
