@@ -222,6 +222,11 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
         true
     }
 
+    /// Whether the disk of `dnode` is stalled. Does not block.
+    fn is_stalled(&self, _dnode: DnodeId) -> bool {
+        false
+    }
+
     /// Asks an online dnode for its release.
     ///
     /// # Errors

@@ -209,6 +209,10 @@ impl VnodeControl for ClusterControl {
         self.0.get().is_some_and(|host| host.peers.network.may_lead(dnode))
     }
 
+    fn is_stalled(&self, dnode: DnodeId) -> bool {
+        self.0.get().is_some_and(|host| host.peers.network.disk_stall(dnode).is_some())
+    }
+
     async fn release_of(&self, dnode: DnodeId) -> Result<Release> {
         self.host()?.release_of(dnode).await
     }

@@ -16,6 +16,7 @@ pub(super) struct Planner {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Load {
+    is_stalled: bool,
     replicas: usize,
     /// Vgroups for which it is listed first.
     first: usize,
@@ -28,6 +29,12 @@ impl Planner {
         planner
     }
 
+    /// Gives the `stalled` dnodes a replica only if there are too few others.
+    pub(super) fn avoiding(mut self, stalled: &BTreeSet<DnodeId>) -> Self {
+        self.loads.iter_mut().for_each(|(id, load)| load.is_stalled = stalled.contains(id));
+        self
+    }
+
     pub(super) fn available(&self) -> usize {
         self.loads.len()
     }
@@ -35,9 +42,9 @@ impl Planner {
     /// The replicas of a new vgroup, with the preferred leader first. `None` if there are too few dnodes.
     pub(super) fn place(&mut self, count: usize) -> Option<Vec<DnodeId>> {
         let mut by_load: Vec<_> = self.loads.iter().collect();
-        by_load.sort_by_key(|(_, load)| (load.replicas, load.first));
+        by_load.sort_by_key(|(_, load)| (load.is_stalled, load.replicas, load.first));
         // Among equals, followers go to the dnodes that lead most, which keeps the others free to lead next.
-        by_load.get_mut(1..)?.sort_by_key(|(_, load)| (load.replicas, Reverse(load.first)));
+        by_load.get_mut(1..)?.sort_by_key(|(_, load)| (load.is_stalled, load.replicas, Reverse(load.first)));
         let chosen = by_load.get_mut(..count)?;
         chosen.sort_by_key(|(_, load)| load.first);
         let replicas: Vec<DnodeId> = chosen.iter().map(|(id, _)| **id).collect();
@@ -55,14 +62,14 @@ impl Planner {
     ) -> Option<Vec<DnodeId>> {
         let mut target: Vec<DnodeId> = replicas.iter().copied().filter(|id| !leaving.contains(id)).collect();
         if target.len() > count {
-            // Offline dnodes go first, then the busiest.
+            // Offline dnodes go first, then the stalled, then the busiest.
             target.retain(|id| self.loads.contains_key(id));
-            target.sort_by_key(|id| self.loads.get(id).map(|load| Reverse(load.replicas)));
+            target.sort_by_key(|id| self.loads.get(id).map(|load| Reverse((load.is_stalled, load.replicas))));
             target.drain(..target.len().saturating_sub(count));
         }
         while target.len() < count {
             let spare = self.loads.iter().filter(|(id, _)| !target.contains(id));
-            target.push(*spare.min_by_key(|(_, load)| load.replicas)?.0);
+            target.push(*spare.min_by_key(|(_, load)| (load.is_stalled, load.replicas))?.0);
         }
         self.remove(replicas);
         self.add(&target);
@@ -70,7 +77,9 @@ impl Planner {
     }
 
     /// The new replicas of the vgroups that must move for the available dnodes to differ by at most one replica.
+    /// Stalled dnodes are left as they are.
     pub(super) fn balance(mut self, mut movable: Layout) -> Layout {
+        self.loads.retain(|_, load| !load.is_stalled);
         let mut targets = Layout::new();
         loop {
             let loads = || self.loads.iter().map(|(id, load)| (load.replicas, *id));
@@ -135,6 +144,23 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_stalled_dnode_gets_a_replica_only_if_there_are_too_few_others(layout in layouts(), id in 1..=7_u32) {
+            let (stalled, none) = (DnodeId(id), BTreeSet::new());
+            let mut planner = Planner::new(dnodes(7), &layout).avoiding(&BTreeSet::from([stalled]));
+            for (vgroup, target) in planner.clone().balance(layout.clone()) {
+                prop_assert_eq!(target.contains(&stalled), layout[&vgroup].contains(&stalled));
+            }
+            for replicas in layout.values() {
+                let count = if replicas.len() == 1 { 3 } else { 1 };
+                let target = planner.repair(replicas, count, &none).unwrap();
+                prop_assert_eq!(target.contains(&stalled), *replicas == [stalled]);
+            }
+            for count in 1..=7 {
+                prop_assert_eq!(planner.place(count).unwrap().contains(&stalled), count == 7);
+            }
+        }
+
         #[test]
         fn new_vgroups_spread_evenly(nodes in 3..12_u32, vgroups in 1..60, three: bool) {
             let count = if three { 3 } else { 1 };

@@ -14,6 +14,8 @@ pub(super) struct View<'a> {
     online: BTreeSet<DnodeId>,
     /// The online dnodes that may lead.
     eligible: BTreeSet<DnodeId>,
+    /// The online dnodes whose disks are stalled.
+    stalled: BTreeSet<DnodeId>,
 }
 
 impl Inner {
@@ -25,7 +27,8 @@ impl Inner {
             online.retain(|id| self.vnodes.is_online(*id));
         }
         let eligible = online.iter().copied().filter(|id| self.vnodes.may_lead(*id)).collect();
-        self.read(|state| look(&View { state, online, eligible }))
+        let stalled = online.iter().copied().filter(|id| self.vnodes.is_stalled(*id)).collect();
+        self.read(|state| look(&View { state, online, eligible, stalled }))
     }
 }
 
@@ -67,7 +70,7 @@ impl View<'_> {
     }
 
     pub(super) fn planner(&self) -> Planner {
-        Planner::new(self.available(), &self.layout())
+        Planner::new(self.available(), &self.layout()).avoiding(&self.stalled)
     }
 
     /// The moves that take replicas off leaving dnodes and give each vgroup its database's REPLICA, as far as dnodes are

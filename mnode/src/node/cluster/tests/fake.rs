@@ -25,6 +25,7 @@ pub(super) struct World {
     pub(super) vgroups: BTreeMap<VgroupId, FakeVgroup>,
     pub(super) offline: BTreeSet<DnodeId>,
     pub(super) wrong_clocks: BTreeSet<DnodeId>,
+    pub(super) stalled: BTreeSet<DnodeId>,
     /// The dnodes that run the previous release.
     pub(super) old: BTreeSet<DnodeId>,
     pub(super) full_disks: BTreeSet<DnodeId>,
@@ -148,6 +149,10 @@ impl VnodeControl for FakeVnodes {
 
     fn may_lead(&self, dnode: DnodeId) -> bool {
         !self.0.lock().wrong_clocks.contains(&dnode)
+    }
+
+    fn is_stalled(&self, dnode: DnodeId) -> bool {
+        self.0.lock().stalled.contains(&dnode)
     }
 
     async fn release_of(&self, dnode: DnodeId) -> Result<Release> {

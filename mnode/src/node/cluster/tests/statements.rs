@@ -311,6 +311,16 @@ async fn a_dnode_with_a_wrong_clock_is_given_no_leadership() {
 }
 
 #[tokio::test]
+async fn a_new_database_avoids_a_dnode_with_a_stalled_disk_if_it_can() {
+    let f = Fixture::new(3, 1, 3).await;
+    f.vnodes.0.lock().stalled.insert(DnodeId(3));
+    f.mnode.create_database(ROOT, database_spec("e", 6, 1)).await.unwrap();
+    assert_eq!(f.loads(), [4, 4, 1]);
+    f.mnode.create_database(ROOT, database_spec("f", 1, 3)).await.unwrap();
+    assert_eq!(f.loads(), [5, 5, 2]);
+}
+
+#[tokio::test]
 async fn a_split_that_loses_one_of_three_replicas_finishes() {
     let f = Fixture::new(3, 1, 3).await;
     f.vnodes.0.lock().hold_splits = true;
