@@ -149,23 +149,24 @@ impl Peers {
         }
     }
 
-    /// A leader whose disk is stalled still answers heartbeats, but no request that it has begun.
-    async fn unless_replaced<T>(
+    /// Gives up an `attempt` on `dnode` once its disk is stalled and another node leads `group`. Such a node still answers
+    /// heartbeats, but no request that it has begun.
+    pub async fn unless_replaced<T>(
         &self,
         group: u32,
-        leader: DnodeId,
+        dnode: DnodeId,
         attempt: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let replaced = async {
-            self.stalled(leader).await;
-            while self.network.leader_of(group).is_none_or(|current| current == leader) {
-                self.stalled(leader).await;
+            self.stalled(dnode).await;
+            while self.network.leader_of(group).is_none_or(|leader| leader == dnode) {
+                self.stalled(dnode).await;
             }
         };
         tokio::select! {
             biased;
             outcome = attempt => outcome,
-            () = replaced => Err(stalled_error(leader)),
+            () = replaced => Err(stalled_error(dnode)),
         }
     }
 

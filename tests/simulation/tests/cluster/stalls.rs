@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::{DnodeId, Error, Result};
 use rand::Rng as _;
 use routing::MNODE_GROUP;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
 use crate::cluster::{Cluster, DNODES};
@@ -81,6 +81,8 @@ fn a_node_whose_disk_hangs_loses_its_leaderships_until_it_has_been_well_for_a_wh
         for &vgroup in &client.layout()?.vgroups {
             client.write(Kind::Row, client.next_slot_in(vgroup)?).await?;
         }
+        let flushed = timeout(FAILOVER_TIME / 2, client.flush()).await;
+        ensure(matches!(flushed, Ok(Ok(()))), "a flush skips the stalled replica")?;
 
         cluster.set_disk_delay(hung, Delay::Never);
         sleep(OBSERVATION_TIME).await;

@@ -372,14 +372,14 @@ impl VnodeClient for ClusterVnode {
 
     async fn maintain(&self, task: Maintenance) -> Result<()> {
         let log_end = self.log_end().await?;
-        self.on_replicas(|dnode| async move {
+        let run = |dnode: DnodeId| async move {
             if dnode == self.peers.id() {
                 catch_up(&self.vnodes, self.vgroup, log_end).await?.maintain(task).await
             } else {
                 self.call(dnode, &Call::Maintain { task, log_end }).await
             }
-        })
-        .await
+        };
+        self.on_replicas(|dnode| self.peers.unless_replaced(self.vgroup.0, dnode, Box::pin(run(dnode)))).await
     }
 
     async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()> {
