@@ -28,8 +28,10 @@ use wal::disk::Access;
 const RESERVE_BYTES_MAX: u64 = 256 << 20;
 /// The reserve is at most this part of the file system.
 const RESERVE_SHARE: u64 = 16;
-/// There is no need for the file while more is free.
+/// While more is free, the file holds only a part of the reserve.
 pub(super) const AMPLE_BYTES: u64 = 8 << 30;
+/// That part. It is enough for elections, commits and deletions, if another program takes all the rest at once.
+const AMPLE_SHARE: u64 = 4;
 /// What a WAL preallocates at a time on a disk that is nearly full.
 pub(super) const SMALL_STEP_BYTES: u64 = 64 << 10;
 
@@ -51,7 +53,8 @@ pub(super) enum Purpose {
 pub(super) struct Room {
     pub total_bytes: u64,
     free_bytes: u64,
-    has_reserve: bool,
+    /// What the file holds, or 0 without it.
+    held_bytes: u64,
     /// Since the measurement.
     written_bytes: u64,
 }
@@ -61,8 +64,13 @@ impl Room {
         RESERVE_BYTES_MAX.min(self.total_bytes / RESERVE_SHARE)
     }
 
+    /// What the file should hold.
+    fn wanted_bytes(self) -> u64 {
+        if self.free_bytes < AMPLE_BYTES { self.reserve_bytes() } else { self.reserve_bytes() / AMPLE_SHARE }
+    }
+
     fn left_bytes(self) -> u64 {
-        self.free_bytes.saturating_add(if self.has_reserve { self.reserve_bytes() } else { 0 })
+        self.free_bytes.saturating_add(self.held_bytes)
     }
 
     /// What is free beside the reserve. Deleting the file does not change it.
@@ -102,9 +110,9 @@ impl Room {
         bytes == 0 || self.left_bytes().saturating_sub(bytes) >= self.reserve_bytes() / 16 * sixteenths
     }
 
-    /// It is released early, because a checkpoint is written without asking.
+    /// Whether `bytes` need the file's space. It is released early, because a checkpoint is written without asking.
     fn needs_release(self, bytes: u64) -> bool {
-        self.has_reserve && self.free_bytes.saturating_sub(bytes) < self.reserve_bytes() / 4
+        self.free_bytes.saturating_sub(bytes) < self.reserve_bytes() / 4
     }
 }
 
@@ -115,8 +123,9 @@ pub(super) struct DiskReserve {
     measure: MeasureDisk,
     /// Never held during I/O.
     room: Mutex<Option<Room>>,
-    /// Held while the disk is measured or the file changes, so that the reserve is counted exactly once.
-    measuring: Mutex<()>,
+    /// What was preallocated for the file, whose length does not show it. Held while the disk is measured or the file
+    /// changes, so that the reserve is counted exactly once.
+    allocated_bytes: Mutex<u64>,
     is_expiring: AtomicBool,
     /// Notified when writes have used a good part of what was left.
     pub shrunk: Notify,
@@ -125,18 +134,21 @@ pub(super) struct DiskReserve {
 impl DiskReserve {
     /// Releases the file at `path` if the disk is full, because a start needs space. Blocks.
     pub fn open(disk: Arc<dyn Disk>, path: PathBuf, measure: MeasureDisk) -> Self {
-        let (room, measuring, is_expiring, shrunk) = Default::default();
-        let reserve = Self { disk, path, measure, room, measuring, is_expiring, shrunk };
-        if reserve.measure().is_some_and(|room| room.needs_release(0) || !reserve.reallocate(room)) {
+        let (room, allocated_bytes, is_expiring, shrunk) = Default::default();
+        let reserve = Self { disk, path, measure, room, allocated_bytes, is_expiring, shrunk };
+        if reserve.measure().is_some_and(|room| room.needs_release(0) || reserve.reallocate(room).is_err()) {
             reserve.release();
         }
         reserve
     }
 
-    /// Whether the file, if it exists, holds its space. A copy of the data directory has it without the space.
-    fn reallocate(&self, room: Room) -> bool {
-        let allocate = || self.disk.open(&self.path, Access::Write)?.reserve(room.reserve_bytes());
-        !room.has_reserve || allocate().is_ok()
+    /// Fails unless the file exists and holds its space. A copy of the data directory has it without the space.
+    fn reallocate(&self, room: Room) -> io::Result<()> {
+        let mut allocated_bytes = self.allocated_bytes.lock();
+        self.disk.open(&self.path, Access::Write)?.reserve(room.wanted_bytes())?;
+        *allocated_bytes = room.wanted_bytes();
+        self.measure_locked(*allocated_bytes);
+        Ok(())
     }
 
     /// The current estimate.
@@ -146,16 +158,17 @@ impl DiskReserve {
 
     /// Renews the estimate. Blocks.
     pub fn measure(&self) -> Option<Room> {
-        let _measuring = self.measuring.lock();
-        self.measure_locked()
+        let allocated_bytes = self.allocated_bytes.lock();
+        self.measure_locked(*allocated_bytes)
     }
 
-    fn measure_locked(&self) -> Option<Room> {
+    fn measure_locked(&self, allocated_bytes: u64) -> Option<Room> {
         let simulated =
             self.disk.simulated_size().map(|(free_bytes, total_bytes)| DiskSize { free_bytes, total_bytes });
         let room = simulated.or_else(|| (self.measure)()).map(|DiskSize { free_bytes, total_bytes }| {
-            let has_reserve = free_bytes < AMPLE_BYTES && self.disk.open(&self.path, Access::Read).is_ok();
-            Room { total_bytes, free_bytes, has_reserve, written_bytes: 0 }
+            let has_file = allocated_bytes > 0 && self.disk.open(&self.path, Access::Read).is_ok();
+            let held_bytes = if has_file { allocated_bytes } else { 0 };
+            Room { total_bytes, free_bytes, held_bytes, written_bytes: 0 }
         });
         *self.room.lock() = room;
         room
@@ -179,7 +192,7 @@ impl DiskReserve {
             }
             self.shrunk.notify_one();
         }
-        if room.needs_release(bytes) {
+        if room.held_bytes > 0 && room.needs_release(bytes) {
             self.release();
         }
         if let Some(room) = self.room.lock().as_mut() {
@@ -191,34 +204,66 @@ impl DiskReserve {
 
     /// Deletes the file, if it exists. Blocks.
     pub fn release(&self) {
-        let _measuring = self.measuring.lock();
+        let allocated_bytes = self.allocated_bytes.lock();
         match self.disk.remove(&self.path) {
             Ok(()) => tracing::warn!("the disk is full: released its reserve"),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => tracing::debug!(%error, "cannot release the disk reserve"),
         }
-        self.measure_locked();
+        self.measure_locked(*allocated_bytes);
     }
 
-    /// Renews the estimate, and makes the file if it is missing and there is room. Blocks.
+    /// Renews the estimate, and makes or extends the file if there is room. Blocks.
     pub fn restore(&self) -> Option<Room> {
-        let _measuring = self.measuring.lock();
-        let room = self.measure_locked()?;
-        if room.has_reserve || room.is_full() || room.free_bytes >= AMPLE_BYTES {
+        let mut allocated_bytes = self.allocated_bytes.lock();
+        let room = self.measure_locked(*allocated_bytes)?;
+        if room.held_bytes >= room.wanted_bytes() || room.is_full() {
             return Some(room);
         }
         let reserved = self.disk.create(&self.path).and_then(|file| {
-            file.reserve(room.reserve_bytes()).or_else(|error| self.disk.remove(&self.path).and(Err(error)))
+            file.reserve(room.wanted_bytes()).or_else(|error| self.disk.remove(&self.path).and(Err(error)))
         });
-        if let Err(error) = reserved {
-            tracing::debug!(%error, "cannot make the disk reserve");
+        match reserved {
+            Ok(()) => *allocated_bytes = room.wanted_bytes(),
+            Err(error) => tracing::debug!(%error, "cannot make the disk reserve"),
         }
-        self.measure_locked()
+        self.measure_locked(*allocated_bytes)
     }
 }
 
 impl fmt::Debug for DiskReserve {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DiskReserve").field("room", &self.room()).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::sync::atomic::AtomicU64;
+
+    use wal_sim::SimDisk;
+
+    use super::*;
+
+    #[test]
+    fn a_disk_with_ample_space_has_a_part_of_the_reserve() {
+        let (sim, free) = (SimDisk::new(), Arc::new(AtomicU64::new(AMPLE_BYTES)));
+        let measured = Arc::clone(&free);
+        let measure =
+            move || Some(DiskSize { free_bytes: measured.load(Ordering::Relaxed), total_bytes: 1 << 40 });
+        let reserve = DiskReserve::open(Arc::new(sim.clone()), "/d/RESERVE".into(), Arc::new(measure));
+        let held_mib = |free_bytes: u64| {
+            free.store(free_bytes, Ordering::Relaxed);
+            reserve.restore().unwrap().held_bytes >> 20
+        };
+        assert_eq!(held_mib(AMPLE_BYTES), 64);
+
+        // Another program takes everything between two measurements.
+        assert_eq!(held_mib(0), 64);
+        reserve.take(SMALL_STEP_BYTES, Purpose::VnodeLog).unwrap();
+        assert!(sim.open(Path::new("/d/RESERVE"), Access::Read).is_err());
+
+        assert_eq!([64 << 20, AMPLE_BYTES, AMPLE_BYTES - 1, AMPLE_BYTES].map(held_mib), [0, 64, 256, 256]);
     }
 }
