@@ -10,6 +10,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeader
 use wal::{Version, WalError};
 
 use crate::core::Core;
+use crate::entry::Entry;
 use crate::error::{of_fatal, of_raft, of_wal};
 use crate::format::position_of;
 use crate::network::LocalReplica;
@@ -87,8 +88,10 @@ impl Replica {
     }
 
     async fn append(&self, core: &Core, request: AppendEntriesRequest<TypeConfig>) -> Result<Appended> {
+        let has_entries = !request.entries.is_empty();
+        let known = self.count_known(&request.entries).await?;
         let mut earlier = None;
-        let lens = request.entries.iter().flat_map(|entry| {
+        let lens = request.entries.iter().skip(known).flat_map(|entry| {
             let schemas = entry.schemas_after(earlier.replace(entry)).iter().map(|schema| schema.bytes.len());
             schemas.chain([entry.body_bytes()])
         });
@@ -98,7 +101,7 @@ impl Replica {
         let _reservation = reserved.transpose().inspect_err(|_| self.shared.note_poison())?;
         Ok(match core.raft.append_entries(request).await.map_err(of_raft)? {
             AppendEntriesResponse::Success => {
-                if bytes > 0 {
+                if has_entries {
                     self.set_needs_snapshot(false);
                 }
                 Appended::Success
@@ -109,6 +112,19 @@ impl Replica {
                 return Err(Error::internal("raft append was partial"));
             }
         })
+    }
+
+    /// How many of `entries` are in the log already, and so need no disk space. A new leader sends such entries until
+    /// it knows where the logs agree.
+    async fn count_known(&self, entries: &[Entry]) -> Result<usize> {
+        if entries.first().is_none_or(|first| first.version() >= self.shared.wal.next_version()) {
+            return Ok(0);
+        }
+        let ids: Vec<LogId> = entries.iter().map(|entry| entry.log_id).collect();
+        // Logs that share a record also share all records before it.
+        let count =
+            move |shared: &Shared| Ok(ids.partition_point(|id| has_record(shared, *id).unwrap_or(false)));
+        self.shared.blocking(count).await
     }
 
     /// Whether this replica would vote for a candidate whose log ends with `last`. It would not while it has a leader.
@@ -134,15 +150,15 @@ impl Replica {
     }
 
     async fn check_snapshot(&self, term: u64, last: Option<LogId>) -> Result<(WireVote, bool)> {
-        let has_record = match last {
-            Some(last) => self.shared.blocking(move |shared| has_committed_record(shared, last)).await?,
+        let has_last = match last {
+            Some(last) => self.shared.blocking(move |shared| has_record(shared, last)).await?,
             None => true,
         };
         let vote = self.shared.vote.lock().unwrap_or_else(|| Vote::new(0, NOBODY));
         if vote.leader_id.term <= term {
-            self.set_needs_snapshot(!has_record);
+            self.set_needs_snapshot(!has_last);
         }
-        Ok((vote.into(), has_record))
+        Ok((vote.into(), has_last))
     }
 
     fn set_needs_snapshot(&self, needs_snapshot: bool) {
@@ -215,8 +231,8 @@ impl LocalReplica for Replica {
     }
 }
 
-/// Whether the committed record `id` is durable in this replica. Blocks.
-fn has_committed_record(shared: &Shared, id: LogId) -> Result<bool> {
+/// Whether the leader's record `id` is durable in this replica. One that was purged was committed, and counts. Blocks.
+fn has_record(shared: &Shared, id: LogId) -> Result<bool> {
     if id.index >= shared.wal.durable_next().get() {
         return Ok(false);
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use model::{Code, DnodeId};
 
 use super::cluster::{Cluster, pass};
+use super::support::data;
 use crate::DiskHealth;
 
 async fn set_full(cluster: &Cluster, full: &[u32]) {
@@ -48,4 +49,24 @@ async fn a_full_replica_is_the_last_choice_as_the_next_leader() {
     cluster.group(2).transfer_leader(None).await.unwrap();
     pass(1).await;
     assert_ne!(cluster.leader().await, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_that_a_new_leader_sends_again_need_no_space() {
+    let mut cluster = Cluster::of_three().await;
+    for _ in 0..3 {
+        cluster.group(1).propose(data(vec![7; 3 << 20])).await.unwrap();
+    }
+    cluster.converge().await;
+    for id in 1..=3 {
+        cluster.close(id).await;
+    }
+    for id in 1..=3 {
+        let disk = &cluster.nodes[&id].disk;
+        let used: usize = disk.files().iter().map(|(_, content)| content.len()).sum();
+        disk.set_capacity(Some(used as u64 + (2 << 20)));
+        cluster.open(id).await.unwrap();
+    }
+    cluster.write(1).await;
+    assert_eq!(cluster.converge().await.bodies().len(), 4);
 }
