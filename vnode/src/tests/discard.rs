@@ -6,7 +6,7 @@ use super::cluster::Cluster;
 use super::*;
 use crate::store::bucket_in_name;
 
-async fn write_file(vnode: &Vnode, written: &[(&str, i64, i32)]) {
+async fn write_file(vnode: &Arc<Vnode>, written: &[(&str, i64, i32)]) {
     vnode.write(rows(written, Some(1))).await.unwrap();
     vnode.flush().await.unwrap();
 }

@@ -127,7 +127,7 @@ async fn a_failed_read_makes_its_file_a_suspect_once() {
 #[tokio::test]
 async fn a_replica_tells_whether_it_can_read_a_record() {
     let (vnode, disk, name) = simulated("wal/").await;
-    let raft::Positions { first, appended, .. } = vnode.positions();
+    let crate::VnodePositions { retained: first, appended, .. } = vnode.positions();
     assert!(vnode.can_read(first).await);
     assert!(!vnode.can_read(model::Version(appended.0 + 100)).await);
     assert!(disk.damage(&Path::new("/vnode").join(name), |bytes| bytes.fill(7)));
