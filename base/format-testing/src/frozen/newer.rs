@@ -18,6 +18,8 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("DatabaseChange::WalUnreadPeriodS", Some(Feature::UnreadPeriod)),
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("HostRequest::Verify", Some(Feature::BucketRepair)),
+    ("HostRequest::CanRead", Some(Feature::BucketRepair)),
+    ("Change::Generated", Some(Feature::GeneratedChanges)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("HostRequest::StartScrub", Some(Feature::Scrub)),
     ("HostRequest::ScrubStatus", Some(Feature::Scrub)),

@@ -134,6 +134,11 @@ async fn an_idle_leader_ends_the_doubt_of_its_follower() {
     assert_eq!(cluster.converge().await.bodies().len(), 1);
 }
 
+/// The last record has its full length, but its end was never written.
+fn keep_stale_sector(bytes: &mut [u8]) {
+    bytes.iter_mut().rev().take(100).for_each(|byte| *byte = 0x55);
+}
+
 /// All nodes lose power during a write that nobody has acknowledged, and the nodes `started` come back.
 async fn tear_every_tail(started: &[u32], tear: impl Fn(&mut Vec<u8>)) {
     let mut cluster = three_at(ClusterLevel::NEWEST).await;
@@ -161,7 +166,7 @@ async fn torn_tails_on_all_replicas_need_no_operator() {
     tear_every_tail(&[1, 2, 3], shorten).await;
     tear_every_tail(&[2, 3], shorten).await;
     // These may be damaged records, so every replica is in doubt.
-    tear_every_tail(&[1, 2, 3], |bytes| bytes.iter_mut().rev().take(100).for_each(|byte| *byte = 0)).await;
+    tear_every_tail(&[1, 2, 3], |bytes| keep_stale_sector(bytes)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -170,8 +175,7 @@ async fn one_intact_log_that_has_the_torn_record_is_enough() {
     cluster.write(1).await;
     pass(3).await;
     (1..=3).for_each(|id| cluster.crash(id, 0));
-    let tear = |bytes: &mut Vec<u8>| bytes.iter_mut().rev().take(100).for_each(|byte| *byte = 0);
-    assert!(cluster.nodes[&2].disk.damage(&last_segment(&cluster, 2), tear));
+    assert!(cluster.nodes[&2].disk.damage(&last_segment(&cluster, 2), |bytes| keep_stale_sector(bytes)));
     assert!(cluster.nodes[&3].disk.damage(&last_segment(&cluster, 3), |bytes| bytes.extend([7_u8; 40])));
     for id in [2, 3] {
         cluster.open(id).await.unwrap();

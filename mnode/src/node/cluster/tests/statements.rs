@@ -172,6 +172,7 @@ async fn a_lost_vgroup_is_given_up_without_a_spare_dnode() {
     f.run(redistribute(2, &[3])).await;
     f.mnode.create_database(ROOT, database_spec("e", 1, 3)).await.unwrap();
     let give_up = |vgroup| ClusterChange::DropVgroup(VgroupId(vgroup));
+    f.run(ClusterChange::FinalizeUpgrade).await;
     assert_eq!(f.refusal(give_up(2)).await, Code::InvalidPlacement);
     f.kill(3);
     assert_eq!(f.refusal(drop_dnode(3, true, true)).await, Code::NotEnoughDnodes);
@@ -314,10 +315,15 @@ async fn a_dnode_with_a_wrong_clock_is_given_no_leadership() {
 async fn a_new_database_avoids_a_dnode_with_a_stalled_disk_if_it_can() {
     let f = Fixture::new(3, 1, 3).await;
     f.vnodes.0.lock().stalled.insert(DnodeId(3));
+    let loads = || {
+        let metadata = f.mnode.watch_metadata().borrow().clone();
+        let hosted = |id| metadata.placements().filter(|(_, it)| it.replicas.contains(&DnodeId(id))).count();
+        [1, 2, 3].map(hosted)
+    };
     f.mnode.create_database(ROOT, database_spec("e", 6, 1)).await.unwrap();
-    assert_eq!(f.loads(), [4, 4, 1]);
+    assert_eq!(loads(), [4, 4, 1]);
     f.mnode.create_database(ROOT, database_spec("f", 1, 3)).await.unwrap();
-    assert_eq!(f.loads(), [5, 5, 2]);
+    assert_eq!(loads(), [5, 5, 2]);
 }
 
 #[tokio::test]
