@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use model::{Code, Error};
 use tokio::time::sleep;
+use wal::Disk as _;
 
 use crate::client::Client;
 use crate::cluster::{Cluster, DNODES};
@@ -35,6 +36,10 @@ fn full_disks_refuse_rows_but_elect_leaders_answer_queries_and_delete() {
             client.write(Kind::Stable, stable).await?;
 
             set_sizes(&cluster, Some(FULL));
+            // The file was sized for the real disk, and what it holds would count as free.
+            for dnode in DNODES {
+                cluster.volume(dnode).remove(&cluster.root_of(dnode).join("RESERVE")).unwrap();
+            }
             sleep(SETTLING_TIME).await;
             let refused = client.write(Kind::Row, client.next_slot_in(vgroup)?).await;
             ensure(refused.is_err_and(|error| error.code() == Code::NoDiskSpace), "rows are refused")?;
