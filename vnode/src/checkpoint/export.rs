@@ -26,10 +26,23 @@ impl Checkpoints {
         blocking(move || reset_dir(&*disk, &dir).and_then(|()| links.create(&dir.join(DATA_DIR)))).await?;
         let (file, dir, header) = (self.file.clone(), into.to_owned(), Arc::clone(&base));
         blocking(move || file.copy_to(&dir, &base)).await.inspect_err(|error| self.note_damage(error))?;
+        self.link_log(replica, into).await.map(|()| header)
+    }
+
+    /// Writes only the retained WAL and the Raft state to `into`.
+    pub(crate) async fn export_log(&self, replica: &Replica, into: &Path) -> Result<()> {
+        let _retention = self.retention.lock().await;
+        let _jobs = self.lock().await?;
+        let (disk, dir) = (Arc::clone(&replica.disk), into.to_owned());
+        blocking(move || reset_dir(&*disk, &dir)).await?;
+        self.link_log(replica, into).await
+    }
+
+    async fn link_log(&self, replica: &Replica, into: &Path) -> Result<()> {
         self.forget_removed_exports(replica).await?;
         let linked_below = replica.group.segment_ages().last().map_or(Version::ZERO, |segment| segment.next);
         self.exports.lock().push((into.to_owned(), linked_below));
-        replica.group.export_log(into).await.map(|()| header)
+        replica.group.export_log(into).await
     }
 
     /// The version after the WAL segments that an export still links. Deleting those frees no space.

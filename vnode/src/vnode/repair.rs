@@ -101,6 +101,21 @@ impl Vnode {
         })
     }
 
+    /// Replaces the contents of `into` by the leader's WAL and Raft state, for a replica that keeps its checkpoint and data
+    /// files. They have everything that it may have acknowledged. The data files here may be damaged.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`]; I/O errors.
+    #[inline(never)]
+    pub fn export_log<'a>(&'a self, into: &'a Path) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.replica.group.export_barrier().await?;
+            let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
+            let into = into.to_owned();
+            uncancellable(async move { checkpoints.export_log(&replica, &into).await }).await
+        })
+    }
+
     fn copy_job(&self, key: BucketKey, into: &Path) -> Result<(Version, Option<CompactionJob>)> {
         let state = self.replica.state.read();
         if let Some(fault) = state.fault() {

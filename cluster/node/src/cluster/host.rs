@@ -204,6 +204,20 @@ impl Host {
         Ok(futures::stream::iter([encode(&copy)]).chain(files).inspect(move |_| _ = &permit).boxed())
     }
 
+    /// The messages for [`snapshot::download_log`].
+    async fn send_log(&self, vgroup: VgroupId) -> Result<BoxStream<'static, Result<Bytes>>> {
+        let permit = Arc::clone(&self.exports).acquire_owned().await.map_err(Error::internal)?;
+        let (vnode, export) = (self.vnodes.get(vgroup)?, self.vnodes.scratch()?);
+        let disk = Arc::clone(self.vnodes.disk());
+        // Spawned, so that the directory is not removed while it is written.
+        let exporting = tokio::spawn(async move {
+            vnode.export_log(export.path()).await?;
+            blocking(move || snapshot::verify_log(&disk, export.path()).map(|()| (export, permit))).await
+        });
+        let (export, permit) = exporting.await.map_err(raft::of_join)??;
+        Ok(snapshot::send(Arc::clone(self.vnodes.disk()), export).inspect(move |_| _ = &permit).boxed())
+    }
+
     async fn serve(&self, request: HostRequest) -> Result<Bytes> {
         let host = self.clone();
         // Spawned, because a replica must not be left half open when the caller goes away.
@@ -299,6 +313,9 @@ impl PeerHandler for Host {
         let request = requests.next().await.ok_or_else(|| malformed("no snapshot request"))??;
         if let Ok((snapshot, bucket)) = decode::<(SnapshotRequest, BucketRequest)>(&request) {
             return self.send_bucket(VgroupId(snapshot.group), bucket).await;
+        }
+        if let Ok((snapshot, true)) = decode::<(SnapshotRequest, bool)>(&request) {
+            return self.send_log(VgroupId(snapshot.group)).await;
         }
         let SnapshotRequest { group, lost_state } = decode(&request)?;
         let permit = Arc::clone(&self.exports).acquire_owned().await.map_err(Error::internal)?;

@@ -3,7 +3,8 @@
 //! Each module imports only those listed after it:
 //!
 //! 1. `node`: starts and stops the rest.
-//! 2. `reconcile`, `bucket_repair`, `follow`, `registrar`: keep the replicas, the metadata and the registration of this node up to date.
+//! 2. `reconcile`, `bucket_repair`, `log_repair`, `follow`, `registrar`: keep the replicas, the metadata and the
+//!    registration of this node up to date.
 //! 3. `options`, `join`, `backup`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`: the peer services and their clients.
 //! 4. `server`, `discovery`, `snapshot`, `freshness`, `cut_off`, `peers`: the gRPC services, directory transfer, the age
 //!    of the metadata, and calls that find leaders.
@@ -28,6 +29,7 @@ mod join;
 mod keys;
 mod leaders;
 mod links;
+mod log_repair;
 mod mnode;
 mod mnode_slot;
 mod mqtt;

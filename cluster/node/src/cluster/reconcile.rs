@@ -19,6 +19,7 @@ use super::bucket_repair::repair_buckets;
 use super::connection::Lane;
 use super::follow::apply_options;
 use super::host::Host;
+use super::log_repair;
 use super::rebuild::{healthy_voter, is_leader_damaged, is_needed_for_quorum, may_rebuild};
 use super::snapshot::{self, SnapshotRequest};
 use crate::local::scratch::{Scratch, blocking};
@@ -280,7 +281,11 @@ impl Reconciler {
         let Host { vnodes, reporter, .. } = &self.host;
         let is_needed = vnodes.data_dir().vnode(vgroup).exists()
             && is_leader_damaged(vgroup.0, &self.host.reports().await);
-        if !is_needed || self.open(vgroup).await.is_err() {
+        if !is_needed {
+            return false;
+        }
+        if let Err(error) = self.open_with_any_log(vgroup).await {
+            tracing::warn!(%vgroup, %error, "cannot reopen a damaged replica, although its leader is damaged too");
             return false;
         }
         let Ok(vnode) = vnodes.get(vgroup) else { return false };
@@ -292,7 +297,25 @@ impl Reconciler {
         true
     }
 
-    async fn until_stopped(&self, work: impl Future<Output = Result<()>>) -> Result<()> {
+    /// Opens a replica with its own WAL, or else with the leader's.
+    fn open_with_any_log(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let has_repair = self.host.peers.metadata().level().has(Feature::BucketRepair);
+            match self.open(vgroup).await {
+                Err(error) if has_repair && error.code() == Code::Damaged => {}
+                opened => return opened,
+            }
+            let permit = self.downloads.acquire().await.map_err(Error::internal)?;
+            let staged = self.until_stopped(log_repair::download(&self.host, vgroup)).await?;
+            drop(permit);
+            log_repair::install(&self.host, vgroup, staged).await?;
+            tracing::info!(%vgroup, "replaced the WAL of a replica with its leader's");
+            self.host.reporter.set_damage(vgroup.0, None);
+            self.open(vgroup).await
+        })
+    }
+
+    async fn until_stopped<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         tokio::select! {
             biased;
             () = self.stopped() => Err(Error::of(Code::ShuttingDown)),

@@ -1,4 +1,4 @@
-//! Sends a replica's directory, or the copy of one time bucket, to another node.
+//! Sends a replica's directory, its WAL, or the copy of one time bucket to another node.
 
 use std::io::{self, IoSlice};
 use std::path::{Component, Path, PathBuf};
@@ -19,6 +19,7 @@ use super::connection::Connection;
 use super::wire::{Service, decode, encode, malformed};
 use crate::local::scratch::{Scratch, blocking, io_error};
 
+pub(super) const WAL_DIR: &str = "wal";
 const CHUNK_BYTES: u64 = 512 << 10;
 
 /// Asks a leader for its directory.
@@ -43,16 +44,22 @@ pub(super) enum Header {
 
 /// Compares an exported directory's WAL and data files with their checksums. Blocks.
 pub(super) fn verify(disk: &Arc<dyn Disk>, group: u32, export: &Path) -> Result<()> {
-    let of_wal = |e: wal::WalError| Error::with(if e.is_damage() { Code::Damaged } else { Code::Io }, e);
-    for segment in wal::verify(disk, &export.join("wal")).map_err(of_wal)? {
-        if let SegmentState::Bad(e) = segment.state {
-            return Err(of_wal(e));
-        }
-    }
+    verify_log(disk, export)?;
     if group == MNODE_GROUP {
         return Ok(());
     }
     vnode::verify_files(disk, export)?.into_iter().find_map(|file| file.fault).map_or(Ok(()), Err)
+}
+
+/// As [`verify`], for the WAL alone. Blocks.
+pub(super) fn verify_log(disk: &Arc<dyn Disk>, export: &Path) -> Result<()> {
+    let of_wal = |e: wal::WalError| Error::with(if e.is_damage() { Code::Damaged } else { Code::Io }, e);
+    for segment in wal::verify(disk, &export.join(WAL_DIR)).map_err(of_wal)? {
+        if let SegmentState::Bad(e) = segment.state {
+            return Err(of_wal(e));
+        }
+    }
+    Ok(())
 }
 
 /// The messages of `export`, which is removed afterwards. No thread waits for the receiver.
@@ -124,6 +131,22 @@ pub(super) fn download(
 ) -> BoxFuture<'static, Result<Scratch>> {
     Box::pin(async move {
         let requests = stream::iter([encode(&request)?]).boxed();
+        let messages = connection.stream(Service::Host, model::Version::ZERO, requests).await?;
+        receive(messages, disk, staged).await
+    })
+}
+
+/// Downloads only the WAL and the Raft state of the leader behind `connection`. A `true` follows the [`SnapshotRequest`] in
+/// one message. Needs [`model::Feature::BucketRepair`].
+pub(super) fn download_log(
+    connection: Connection,
+    group: u32,
+    disk: Arc<dyn Disk>,
+    staged: Scratch,
+) -> BoxFuture<'static, Result<Scratch>> {
+    Box::pin(async move {
+        let request = encode(&(SnapshotRequest { group, lost_state: true }, true))?;
+        let requests = stream::iter([request]).boxed();
         let messages = connection.stream(Service::Host, model::Version::ZERO, requests).await?;
         receive(messages, disk, staged).await
     })

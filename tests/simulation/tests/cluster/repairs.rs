@@ -33,27 +33,29 @@ pub fn flip(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId, nth: usize) -> 
     Ok(())
 }
 
-/// Writes until every replica has a closed segment that replay does not need.
-async fn close_segments(cluster: &Cluster, client: &Client, vgroup: VgroupId) -> Result<()> {
+/// Writes until every replica has closed segments.
+async fn close_segments(client: &Client, vgroup: VgroupId) -> Result<()> {
     for _ in 0..100 {
         let number = client.next_slot_in(vgroup)?;
         client.insert(number, MIDNIGHT_MS - 1 - number % 4).await?;
     }
-    client.check(vgroup).await?;
-    for dnode in replicas(cluster, vgroup) {
-        replica(cluster, dnode, vgroup)?.flush().await?;
-    }
-    Ok(())
+    client.check(vgroup).await
 }
 
-/// Flips a bit in the middle of the replica's oldest segment, and lets a scrub find it.
-async fn damage_segment(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId) -> Result<()> {
+/// Flips a bit in the middle of the replica's oldest or newest closed segment, and lets a scrub find it.
+async fn damage_segment(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId, is_newest: bool) -> Result<()> {
     let disk: Arc<dyn wal::Disk> = Arc::new(wal::StdDisk);
     let dir = cluster.root_of(dnode).join(format!("vnode/{vgroup}/wal"));
-    let oldest = wal::verify(&disk, &dir).unwrap().remove(0);
-    let at = oldest.bytes.min(oldest.file_bytes) / 2;
-    let flipped = std::fs::read(&oldest.file).unwrap()[usize::try_from(at).unwrap()] ^ 1;
-    std::fs::OpenOptions::new().write(true).open(oldest.file).unwrap().write_all_at(&[flipped], at).unwrap();
+    let segments = wal::verify(&disk, &dir).unwrap();
+    let segment = &segments[if is_newest { segments.len() - 2 } else { 0 }];
+    let at = segment.bytes.min(segment.file_bytes) / 2;
+    let flipped = std::fs::read(&segment.file).unwrap()[usize::try_from(at).unwrap()] ^ 1;
+    std::fs::OpenOptions::new()
+        .write(true)
+        .open(&segment.file)
+        .unwrap()
+        .write_all_at(&[flipped], at)
+        .unwrap();
     let vnode = replica(cluster, dnode, vgroup)?;
     vnode.scrub_now().await?;
     ensure(vnode.damage().is_some(), "the scrub finds the damaged segment")
@@ -120,17 +122,29 @@ fn a_move_keeps_the_only_good_copy_until_the_others_are_repaired() {
 
 #[test]
 fn a_replica_that_was_given_up_is_taken_back_if_it_has_the_only_good_bucket() {
+    take_back(false);
+}
+
+#[test]
+fn a_replica_that_cannot_replay_its_wal_is_taken_back_if_it_has_the_only_good_bucket() {
+    take_back(true);
+}
+
+fn take_back(is_needed_for_replay: bool) {
     play(async |cluster, client, vgroup| {
-        close_segments(cluster, client, vgroup).await?;
+        close_segments(client, vgroup).await?;
         let dnodes = replicas(cluster, vgroup);
         let follows =
             |dnode: &DnodeId| replica(cluster, *dnode, vgroup).is_ok_and(|it| it.serving_term().is_err());
         let victim = dnodes.iter().copied().find(follows).unwrap();
+        for dnode in dnodes.iter().filter(|dnode| **dnode != victim || !is_needed_for_replay) {
+            replica(cluster, *dnode, vgroup)?.flush().await?;
+        }
         // The others learn of their damage only when the victim has closed its replica and asks for a snapshot.
         for dnode in dnodes.iter().filter(|dnode| **dnode != victim) {
             flip(cluster, *dnode, vgroup, 0)?;
         }
-        damage_segment(cluster, victim, vgroup).await?;
+        damage_segment(cluster, victim, vgroup, is_needed_for_replay).await?;
         let is_whole =
             |dnode: &DnodeId| replica(cluster, *dnode, vgroup).is_ok_and(|it| it.damage().is_none());
         // A replica that was taken back knows of no damage until its scrub has ended.
