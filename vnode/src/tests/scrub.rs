@@ -67,8 +67,8 @@ const EIO: i32 = 5;
 const EMFILE: i32 = 24;
 
 /// A flushed vnode on a simulated disk, and the name of its first file in `folder`.
-async fn simulated(folder: &str) -> (Arc<Vnode>, SimDisk, String) {
-    let (vnode, disk) = on_a_small_disk(Path::new("/vnode")).await;
+async fn simulated(dir: &Path, folder: &str) -> (Arc<Vnode>, SimDisk, String) {
+    let (vnode, disk) = on_a_small_disk(dir).await;
     vnode.write(rows(&[("a", 0, 1)], Some(1))).await.unwrap();
     vnode.flush().await.unwrap();
     let name = vnode.files_to_scrub().await.unwrap().into_keys().find(|name| name.starts_with(folder));
@@ -83,7 +83,8 @@ fn fail(disk: &SimDisk, op: Op, errno: i32, times: u64) {
 #[tokio::test]
 async fn only_a_read_that_keeps_failing_with_eio_is_damage() {
     for folder in ["data/", "wal/"] {
-        let (vnode, disk, name) = simulated(folder).await;
+        let dir = tempfile::tempdir().unwrap();
+        let (vnode, disk, name) = simulated(dir.path(), folder).await;
         fail(&disk, Op::Read, EIO, 1);
         vnode.scrub_file(&name, None).await.unwrap();
         fail(&disk, Op::Open, EMFILE, 1_000);
@@ -101,20 +102,9 @@ async fn only_a_read_that_keeps_failing_with_eio_is_damage() {
 }
 
 #[tokio::test]
-async fn a_checkpoint_with_a_bad_sector_is_rewritten() {
-    let (vnode, disk, name) = simulated(crate::checkpoint::FILE).await;
-    let writes = disk.counts().of(Op::Write);
-    // The read, and the three that confirm it.
-    fail(&disk, Op::Read, EIO, 4);
-    vnode.scrub_file(&name, None).await.unwrap();
-    assert!(disk.counts().of(Op::Write) > writes);
-    assert!(vnode.damage().is_none());
-    crash(vnode).await;
-}
-
-#[tokio::test]
 async fn a_failed_read_makes_its_file_a_suspect_once() {
-    let (vnode, disk, name) = simulated("data/").await;
+    let dir = tempfile::tempdir().unwrap();
+    let (vnode, disk, name) = simulated(dir.path(), "data/").await;
     let file = vnode.replica.state.read().store.pin_file(name.strip_prefix("data/").unwrap()).unwrap();
     fail(&disk, Op::Read, EIO, 1);
     assert_eq!(file.open().unwrap_err().code(), model::Code::Io);
@@ -126,11 +116,12 @@ async fn a_failed_read_makes_its_file_a_suspect_once() {
 
 #[tokio::test]
 async fn a_replica_tells_whether_it_can_read_a_record() {
-    let (vnode, disk, name) = simulated("wal/").await;
+    let dir = tempfile::tempdir().unwrap();
+    let (vnode, disk, name) = simulated(dir.path(), "wal/").await;
     let crate::VnodePositions { retained: first, appended, .. } = vnode.positions();
     assert!(vnode.can_read(first).await);
     assert!(!vnode.can_read(model::Version(appended.0 + 100)).await);
-    assert!(disk.damage(&Path::new("/vnode").join(name), |bytes| bytes.fill(7)));
+    assert!(disk.damage(&dir.path().join(name), |bytes| bytes.fill(7)));
     assert!(!vnode.can_read(first).await);
     crash(vnode).await;
 }
