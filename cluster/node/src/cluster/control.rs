@@ -17,6 +17,7 @@ use wal::Watermark;
 
 use super::host::{Host, HostRequest};
 use super::mnode::ClusterMnode;
+use super::rebuild::has_no_copy;
 use super::verification::{has_whole, require_whole, to_verify};
 use super::wire::{PeerHandler, Service, decode, encode};
 use crate::local::control::{group_keys, idle_groups, owner_change, stable_order, topic_order};
@@ -99,9 +100,16 @@ async fn verify_move(host: &Host, vgroup: VgroupId, target: &[DnodeId]) -> Resul
     };
     let is_online = |dnode: DnodeId| dnode == peers.id() || peers.network.is_reachable(dnode);
     // An abandoned move may have left a voter that the placement does not list, and that is deleted too.
-    let mut replicas = vnode.status().borrow().voters.clone();
+    let voters = vnode.status().borrow().voters.clone();
+    let mut replicas = voters.clone();
     replicas.retain(|dnode| !target.contains(dnode) && !placement.replicas.contains(dnode));
     replicas.extend(&placement.replicas);
+    // The target of an abandoned move may never have got a copy. Waiting would keep the move of a damaged vgroup pending.
+    let is_abandoned = |dnode: &DnodeId| !target.contains(dnode) && !voters.contains(dnode);
+    if replicas.iter().any(is_abandoned) {
+        let reports = host.reports().await;
+        replicas.retain(|dnode| !(is_abandoned(dnode) && has_no_copy(*dnode, vgroup.0, &reports)));
+    }
     let dnodes = to_verify(peers.id(), &replicas, target, is_online);
     require_whole(&host.verdicts(vgroup, &dnodes, target).await?)
 }

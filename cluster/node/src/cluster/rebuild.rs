@@ -39,6 +39,12 @@ pub(super) fn healthy_voter(
     healthy.max().map(|(_, dnode)| dnode)
 }
 
+/// Whether `dnode` reports that it has no open replica of `group`. A silent node may have one.
+pub(super) fn has_no_copy(dnode: DnodeId, group: u32, reports: &[DnodeReport]) -> bool {
+    let report = reports.iter().find(|report| report.dnode == dnode);
+    report.is_some_and(|report| report.replicas.iter().all(|it| it.group != group || it.role.is_none()))
+}
+
 /// Whether the leader of `group` has found damage, so that it sends no snapshot.
 pub(super) fn is_leader_damaged(group: u32, reports: &[DnodeReport]) -> bool {
     let mut replicas = reports.iter().flat_map(|report| &report.replicas);
