@@ -19,9 +19,13 @@ pub(super) fn watch_freshness(peers: &Peers) -> BoxFuture<'_, ()> {
     Box::pin(async move {
         let mut lag = Lag::default();
         loop {
-            let (own, newest) = (peers.metadata().version(), peers.links.freshness.borrow().newest);
-            // A deposed leader's peers answer too, but they tell it of newer metadata.
-            let lease_end = majority_heard_at(peers).filter(|_| own >= newest).map(|at| at + LEASE);
+            // In this order, `known` includes what the answers have reported.
+            let heard_at = majority_heard_at(peers);
+            let known = *peers.links.freshness.borrow();
+            let (own, newest) = (peers.metadata().version(), known.newest);
+            let has_sessions = peers.mqtt_sessions.borrow().version() >= known.newest_mqtt_sessions;
+            // A deposed leader's peers answer too, but they tell it of newer metadata or sessions.
+            let lease_end = heard_at.filter(|_| own >= newest && has_sessions).map(|at| at + LEASE);
             *peers.links.leader_lease_end.lock() = lease_end;
             peers.links.refresh(Version::ZERO, lease_end);
             let is_behind = lag.update(own, newest, Instant::now()) >= LAG_MAX;
@@ -45,9 +49,12 @@ fn majority_heard_at(peers: &Peers) -> Option<Instant> {
         true => Some(Instant::now()),
         false => peers.links.link(dnode).ok()?.answered_at(),
     };
-    let status = peers.mnode.get().ok()?.status().borrow().clone();
-    // A new leader may not have applied its predecessor's last changes yet.
-    status.serving_term?;
+    let mnode = peers.mnode.get().ok()?;
+    let status = mnode.status().borrow().clone();
+    // A new leader may not have applied its predecessor's last changes yet, and its cache follows a moment later.
+    peers.links.note_leadership(status.serving_term?);
+    let applied = mnode.watch_mqtt_sessions().borrow().version();
+    peers.links.note_mqtt_sessions(applied);
     let mut times = Vec::from_iter(status.voters.into_iter().map(answered_at));
     times.sort_unstable();
     *times.get(times.len().saturating_sub(1) / 2)?

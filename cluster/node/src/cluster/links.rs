@@ -36,6 +36,8 @@ pub(super) struct Links {
     pub freshness: watch::Sender<Freshness>,
     /// Set while this node leads the mnode.
     pub leader_lease_end: Mutex<Option<Instant>>,
+    /// The last term in which this node was seen to lead the mnode, and when it first was.
+    led_since: Mutex<Option<(u64, Instant)>>,
     links: RwLock<BTreeMap<DnodeId, Arc<Link>>>,
 }
 
@@ -58,6 +60,7 @@ impl Links {
             connector,
             freshness: watch::Sender::default(),
             leader_lease_end: Mutex::default(),
+            led_since: Mutex::default(),
             links: RwLock::default(),
         };
         for (peer, endpoint) in &identity.peers {
@@ -151,8 +154,16 @@ impl Links {
         }
     }
 
+    /// Notes that this node leads the mnode in `term`. Returns when the leases of earlier leaders end at the latest. They
+    /// may rest on answers of other nodes, which [`Link::lease_end`] does not know of.
+    pub fn note_leadership(&self, term: u64) -> Instant {
+        let mut led_since = self.led_since.lock();
+        *led_since = led_since.filter(|(known, _)| *known == term);
+        led_since.get_or_insert((term, Instant::now())).1 + LEASE
+    }
+
     /// Notes that a node has the MQTT sessions of `version`.
-    fn note_mqtt_sessions(&self, version: Version) {
+    pub fn note_mqtt_sessions(&self, version: Version) {
         if version > self.freshness.borrow().newest_mqtt_sessions {
             self.freshness
                 .send_modify(|known| known.newest_mqtt_sessions = known.newest_mqtt_sessions.max(version));

@@ -11,10 +11,12 @@ use mnode::{ChangeId, Executors, MqttSessionBatch};
 use model::{Code, DnodeId, Error, Release, Result, Version};
 use routing::{MNODE_GROUP, MnodeClient as _};
 use serde::Serialize;
+use tokio::time::{Instant, sleep_until};
 
 use super::protocol::{Reply, Request, Watch};
 use crate::cluster::announcement;
 use crate::cluster::cut_off::{Dropped, Missed};
+use crate::cluster::links::LEASE;
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::PeerHandler;
@@ -116,7 +118,7 @@ impl MnodeService {
         })
     }
 
-    /// Returns a version of the sessions that includes the batch, once the other nodes have it.
+    /// Returns a version of the sessions that includes the batch, once each other node has it or has lost its lease.
     async fn change_mqtt_sessions(&self, mnode: &LocalMnode, batch: MqttSessionBatch) -> Result<Version> {
         mnode.change_mqtt_sessions(batch).await.map_err(|error| match error.code() {
             Code::ShuttingDown => Error::with(Code::OutcomeUnknown, "mnode"),
@@ -126,7 +128,13 @@ impl MnodeService {
         // First here, because this node's answers report the version of its cache.
         self.peers.catalog_cache().await_mqtt_sessions(version).await?;
         let request = encode(&(None::<ChangeId>, Request::AwaitMqttSessions(version)))?;
-        self.peers.confirm_everywhere(Version::ZERO, Service::Mnode, request).await;
+        let missed = self.peers.confirm_everywhere(Version::ZERO, Service::Mnode, request).await;
+        if !missed.is_empty() {
+            // They may still hold a lease from an earlier leader.
+            let term = mnode.0.status().borrow().serving_term;
+            let end = term.map(|term| self.peers.links.note_leadership(term));
+            sleep_until(end.unwrap_or_else(|| Instant::now() + LEASE)).await;
+        }
         Ok(version)
     }
 
