@@ -109,7 +109,7 @@ impl CatalogCache {
         updates.wait_for(|metadata| metadata.version() >= version).await.map(drop).map_err(shutting_down)
     }
 
-    pub(crate) async fn await_freshness(&self, holds: fn(&Freshness) -> bool) -> Result<()> {
+    pub(crate) async fn await_freshness(&self, holds: impl Fn(&Freshness) -> bool) -> Result<()> {
         let Some(mut freshness) = self.freshness.clone() else { return Ok(()) };
         freshness.wait_for(holds).await.map(drop).map_err(shutting_down)
     }

@@ -8,7 +8,7 @@
 //! Each module imports only those listed after it:
 //!
 //! 1. `components`: everything that a node gives to an engine.
-//! 2. [`layout`], `router`, `admission`: divide requests among vgroups, follow splits, and refuse stale answers.
+//! 2. [`layout`], `router`, `admission`, `session_lease`: divide requests among vgroups, follow splits, and refuse stale answers.
 //! 3. [`relay`]: passes MQTT messages between nodes.
 //! 4. `leaders`, `vnode_client`, `mnode_client`, `snapshots`, `cluster_view`: the traits and their messages.
 //! 5. `catalog_cache`, `load`, `clock`: this node's metadata, resource use and time.
@@ -24,6 +24,7 @@ mod load;
 mod mnode_client;
 pub mod relay;
 mod router;
+mod session_lease;
 mod snapshots;
 mod vnode_client;
 

@@ -100,7 +100,7 @@ async fn session_ended(state: &State, id: MqttSessionId) {
 
 async fn store(state: &State, peer: &Peer, message: &Arc<Message>) -> Result<(), Refusal> {
     check(state, peer, message)?;
-    let stored = async { state.store.submit(&peer.publisher, vec![Arc::clone(message)]).await.await };
+    let stored = state.store.store_will(&peer.publisher, Arc::clone(message), state.settings.timeout() / 2);
     let result = timeout(state.settings.timeout(), stored).await.ok().and_then(|mut results| results.pop());
     result.unwrap_or_else(|| Err(state.timed_out())).map_err(|error| refusal_of(&error))
 }

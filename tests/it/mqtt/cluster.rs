@@ -1,7 +1,9 @@
 //! MQTT clients on different nodes of a cluster.
 
+use std::time::Duration;
+
 use super::Version::V5;
-use super::sessions::persistent;
+use super::sessions::{leave_subscribed, persistent};
 use super::{Client, LISTEN, Login, Publish, Reply};
 use crate::support::{Cluster, ClusterOptions, query, wait_for};
 
@@ -104,6 +106,39 @@ async fn publishes_takeovers_and_groups_span_the_nodes() {
     assert_eq!(returned.receive().text(), "after");
     assert_eq!(returned.publish("jobs", "from the restarted node"), Some(0));
     assert_eq!(staying.receive().text(), "from the restarted node");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_missed_a_subscription_queues_what_it_acknowledges() {
+    // A message needs no row, so only the lease keeps the node from acknowledging it at once.
+    let variables = vec![("TIDEMARK_EXECUTOR_MQTT_STORE_UNMATCHED", "false".into())];
+    let args = LISTEN.map(str::to_owned).into();
+    let mut cluster = Cluster::start_with(ClusterOptions { args, variables, ..Default::default() }).await;
+    // The first session changes the metadata, which would tell the node that it is behind.
+    Client::connect(cluster.node(1), V5, &persistent(Login::root(), "first")).disconnect();
+
+    for (topic, is_paused) in [("cut", false), ("paused", true)] {
+        cluster.await_healthy().await;
+        // A follower is cut off, and the mnode's leader is paused.
+        let leader = cluster.leader(1).await;
+        let (stale, other) = if is_paused { (leader, leader % 3 + 1) } else { (leader % 3 + 1, leader) };
+        let (mut publisher, login) = (connect(&cluster, stale), persistent(Login::root(), topic));
+        if is_paused {
+            cluster.pause(stale);
+        } else {
+            cluster.isolate(stale);
+        }
+        leave_subscribed(cluster.node(other), V5, &login, &[topic], 1);
+        let id = publisher.send_publish(&Publish::new(topic, "early"));
+        // The node that is cut off reads the message before it hears of its peers.
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        cluster.resume(stale);
+        cluster.heal();
+
+        assert_eq!(publisher.next(), Reply::Puback { id, code: 0 }, "{topic}: {}", publisher.reason);
+        assert_eq!(publisher.publish(topic, "late"), Some(0));
+        assert_eq!(Client::connect(cluster.node(other), V5, &login).receive().text(), "early", "{topic}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -75,6 +75,12 @@ struct Store {
     gateways: Arc<GatewayIndex>,
 }
 
+#[derive(Clone, Copy)]
+enum Origin {
+    Client { is_refusable: bool },
+    Will,
+}
+
 impl MqttStore {
     pub(crate) fn new(
         engine: Arc<Engine>,
@@ -120,7 +126,8 @@ impl MqttStore {
     }
 
     /// Queues authorized messages in order, also for persistent sessions, and keeps or clears retained messages. Waits
-    /// while a queue is full or a schema is extended.
+    /// while a queue is full or a schema is extended. If sessions may need copies, it first waits until this node knows
+    /// their subscriptions, or fails with [`Code::NotLeader`] and stores nothing.
     ///
     /// A message past `topics_max` or `retained_max` succeeds without its row in `_mqtt`, and is logged. A client that
     /// learnt of the refusal only by a closed connection would send it again for ever, ahead of all others.
@@ -139,10 +146,6 @@ impl MqttStore {
     /// [`Notify::notify_one`] on `stop` ends the waiting. The messages that have no rows in a queue yet fail, and the
     /// others keep their real outcomes.
     #[inline(never)]
-    #[expect(
-        clippy::async_yields_async,
-        reason = "the caller queues further messages before it awaits these"
-    )]
     pub fn submit_until(
         &self,
         publisher: &Arc<Publisher>,
@@ -150,12 +153,54 @@ impl MqttStore {
         is_refusable: bool,
         stop: Arc<Notify>,
     ) -> BoxFuture<'static, Outcomes> {
+        self.submit_as(Origin::Client { is_refusable }, publisher, messages, stop)
+    }
+
+    /// Like [`Self::submit`], and waits for the outcome. Nobody sends a will again. So if this node does not know the
+    /// current subscriptions after `wait_max`, or is stopping, the will goes to those that it has.
+    #[inline(never)]
+    pub fn store_will<'a>(
+        &'a self,
+        publisher: &'a Arc<Publisher>,
+        will: Arc<Message>,
+        wait_max: Duration,
+    ) -> BoxFuture<'a, Vec<Result<()>>> {
+        Box::pin(async move {
+            let messages = vec![will];
+            tokio::select! {
+                biased;
+                _ = self.0.await_subscriptions(publisher, &messages) => {}
+                () = self.0.engine.shutting_down() => {}
+                () = tokio::time::sleep(wait_max) => {}
+            }
+            self.submit_as(Origin::Will, publisher, messages, Arc::default()).await.await
+        })
+    }
+
+    #[expect(
+        clippy::async_yields_async,
+        reason = "the caller queues further messages before it awaits these"
+    )]
+    fn submit_as(
+        &self,
+        origin: Origin,
+        publisher: &Arc<Publisher>,
+        messages: Vec<Arc<Message>>,
+        stop: Arc<Notify>,
+    ) -> BoxFuture<'static, Outcomes> {
+        let is_refusable = matches!(origin, Origin::Client { is_refusable: true });
         publisher.count(&messages);
         let (store, publisher) = (Arc::clone(&self.0), Arc::clone(publisher));
         Box::pin(async move {
             let (receipt, stored) = Receipt::new(messages.len());
-            // An old catalog may lack the mapping that a message is meant for.
-            let admit = async { store.engine.cache().admit().await.map(drop) };
+            let admit = async {
+                // Before any row is queued, because the resend of a refused message would double it.
+                if matches!(origin, Origin::Client { .. }) {
+                    store.await_subscriptions(&publisher, &messages).await?;
+                }
+                // An old catalog may lack the mapping that a message is meant for.
+                store.engine.cache().admit().await.map(drop)
+            };
             let admitted = tokio::select! {
                 biased;
                 admitted = admit => admitted,
@@ -187,6 +232,18 @@ impl MqttStore {
 }
 
 impl Store {
+    /// Waits until this node has the subscriptions that were acknowledged before `messages` arrived, if a persistent
+    /// session could queue one of them.
+    async fn await_subscriptions(&self, publisher: &Publisher, messages: &[Arc<Message>]) -> Result<()> {
+        let cache = self.engine.cache();
+        if cache.are_mqtt_sessions_current()
+            || messages.iter().all(|message| message.qos == 0 || self.is_private(publisher, &message.topic))
+        {
+            return Ok(());
+        }
+        cache.confirm_mqtt_sessions().await
+    }
+
     /// The result of a message whose write has failed. DDL can make rows invalid after they were checked.
     async fn settle(&self, publisher: &Publisher, message: &Arc<Message>, mut error: Error) -> Result<()> {
         for pause_ms in RETYPE_PAUSES_MS {
