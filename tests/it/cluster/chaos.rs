@@ -14,6 +14,7 @@ use super::quiet::QuietTopic;
 use super::workload::{Workload, contents};
 use super::{
     assert_replicas_agree, await_settled, checker, disk_faults, force_leader, hosts, live_vgroups, rest,
+    sessions,
 };
 use crate::support::{Cluster, ClusterOptions, SlowSync, query, wait_for};
 
@@ -113,7 +114,8 @@ async fn run(seed: u64, faults: usize) {
     let options = ClusterOptions {
         nodes: NODES,
         kafka: true,
-        variables: syncs.variables(),
+        mqtt: true,
+        variables: [syncs.variables(), sessions::variables()].concat(),
         ..ClusterOptions::default()
     };
     let cluster = Cluster::start_with(options).await;

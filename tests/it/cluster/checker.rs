@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::{Event, History, Partition, Row};
+use super::history::{Event, History, MqttMessage, Partition, Row};
 use super::kafka;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -42,6 +42,11 @@ pub enum Violation {
         from: i64,
         to: i64,
     },
+    /// A persistent session never got an acknowledged message that was sent after its SUBACK.
+    MissedBySession {
+        session: u32,
+        message: MqttMessage,
+    },
     /// A write was sent and acknowledged while there was no majority.
     AcknowledgedByMinority {
         writer: u32,
@@ -74,6 +79,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
         }
     }
     check_offsets(history)?;
+    check_sessions(&history.events)?;
     match history.contents.iter().zip(history.contents.iter().skip(1)).find(|(a, b)| a.1 != b.1) {
         Some(((&a, _), (&b, _))) => Err(Violation::ReplicasDiffer { dnodes: (a, b) }),
         None => Ok(()),
@@ -197,6 +203,32 @@ fn check_offsets(history: &History) -> Result<(), Violation> {
     Ok(())
 }
 
+/// A message that was under way at a SUBACK may or may not reach that session.
+fn check_sessions(events: &[Event]) -> Result<(), Violation> {
+    // For each topic, its sessions with the index of their SUBACK.
+    let mut subscribers: BTreeMap<u32, Vec<(u32, usize)>> = BTreeMap::new();
+    let (mut due, mut received) = (BTreeSet::new(), BTreeSet::new());
+    for (index, event) in events.iter().enumerate() {
+        match *event {
+            Event::Subscribed { session, topic } => {
+                subscribers.entry(topic).or_default().push((session, index))
+            }
+            Event::Published { message, began } => {
+                let earlier = subscribers.get(&message.0).into_iter().flatten().filter(|(_, at)| *at < began);
+                due.extend(earlier.map(|&(session, _)| (session, message)));
+            }
+            Event::Received { session, message } => {
+                received.insert((session, message));
+            }
+            _ => {}
+        }
+    }
+    match due.difference(&received).next() {
+        Some(&(session, message)) => Err(Violation::MissedBySession { session, message }),
+        None => Ok(()),
+    }
+}
+
 mod tests {
     use super::super::history::Contents;
     use super::*;
@@ -301,6 +333,29 @@ mod tests {
         assert_eq!(check_fetches(&all[..4]), Err(Violation::OutOfOrder { group: group(), row }));
         let reused = Violation::OffsetReused { partition: 0, offset: 5 };
         assert_eq!(check_fetches(&[&all[..], &[(0, 5, row)]].concat()), Err(reused));
+    }
+
+    #[test]
+    fn a_session_may_miss_only_what_was_sent_before_its_suback() {
+        let check_receipts = |receipts: &[(u32, MqttMessage)]| {
+            let mut history = valid();
+            let before = history.events.len();
+            history.events.extend([
+                Event::Subscribed { session: 7, topic: 1 },
+                Event::Published { message: (1, 1), began: before },
+                Event::Published { message: (1, 2), began: before + 1 },
+                Event::Published { message: (2, 2), began: before + 1 },
+            ]);
+            history
+                .events
+                .extend(receipts.iter().map(|&(session, message)| Event::Received { session, message }));
+            check(&history)
+        };
+        assert_eq!(check_receipts(&[(7, (1, 2))]), Ok(()));
+        assert_eq!(check_receipts(&[(7, (1, 1)), (7, (1, 2)), (7, (1, 2))]), Ok(()));
+        let missed = Err(Violation::MissedBySession { session: 7, message: (1, 2) });
+        assert_eq!(check_receipts(&[]), missed);
+        assert_eq!(check_receipts(&[(7, (1, 1)), (8, (1, 2))]), missed);
     }
 
     #[test]

@@ -9,6 +9,9 @@ pub type Row = (u32, u32);
 /// A consumer group and a vgroup, or for the Kafka group a partition.
 pub type Partition = (String, u32);
 
+/// An MQTT message: its topic, and the dnode that it was sent to. It is sent once.
+pub type MqttMessage = (u32, u32);
+
 #[derive(Clone, Debug)]
 pub enum Event {
     /// A writer is about to send these rows.
@@ -23,6 +26,12 @@ pub enum Event {
     Committed { partition: Partition, offset: i64 },
     /// A committed offset was read. The read began when the history had `began` events.
     OffsetRead { partition: Partition, offset: i64, began: usize },
+    /// A persistent session got the SUBACK for an MQTT topic.
+    Subscribed { session: u32, topic: u32 },
+    /// An MQTT message was acknowledged. It was sent after the history had `began` events.
+    Published { message: MqttMessage, began: usize },
+    /// A persistent session got a message.
+    Received { session: u32, message: MqttMessage },
     /// From now on no vgroup has a majority.
     QuorumLost,
     /// Nodes are about to come back.

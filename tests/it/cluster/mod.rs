@@ -32,6 +32,7 @@ mod quiet;
 mod recover;
 mod repair;
 mod sdk;
+mod sessions;
 mod workload;
 
 use client::{Connection, FromValue};

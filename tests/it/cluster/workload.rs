@@ -1,5 +1,5 @@
 //! Four writers and two consumer groups on the database `d`, which record a [`History`]. A cluster with Kafka
-//! listeners also gets a Kafka group.
+//! listeners also gets a Kafka group, and one with MQTT listeners gets persistent sessions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use super::checker;
 use super::history::{Contents, Event, History, Partition, Row};
 use super::kafka::{self, KafkaGroup};
+use super::sessions::Sessions;
 use crate::support::{Cluster, PATIENCE, consumer, query};
 
 pub const TOPIC: &str = "rows_of_s";
@@ -31,6 +32,7 @@ pub struct Workload {
     writers: JoinSet<()>,
     readers: JoinSet<()>,
     kafka: Option<KafkaGroup>,
+    sessions: Option<Sessions>,
 }
 
 #[derive(Default)]
@@ -61,6 +63,10 @@ impl Workload {
         query(&connection, &format!("CREATE TOPIC {TOPIC} AS SELECT t, n FROM d.s")).await;
         let shared = Arc::new(Shared::default());
         shared.record.lock().history.groups.extend(MEMBERS.map(str::to_owned));
+        let sessions = match cluster.mqtt_addresses() {
+            Some(addresses) => Some(Sessions::start(&connection, addresses, &shared).await),
+            None => None,
+        };
         let (mut writers, mut readers) = (JoinSet::new(), JoinSet::new());
         for writer in 0..WRITERS {
             let connection = cluster.connect().await;
@@ -76,7 +82,7 @@ impl Workload {
         readers.spawn(read_offsets(Arc::clone(&shared), connection));
         let kafka = cluster.kafka_servers().map(|servers| KafkaGroup::start(&servers, &shared));
         shared.record.lock().history.has_kafka_group = kafka.is_some();
-        let workload = Self { shared, writers, readers, kafka };
+        let workload = Self { shared, writers, readers, kafka, sessions };
         workload.await_delivery().await;
         workload
     }
@@ -157,6 +163,9 @@ impl Workload {
         self.await_writes().await;
         self.shared.writers_stop.store(true, Ordering::Relaxed);
         join(&mut self.writers).await;
+        if let Some(sessions) = self.sessions.take() {
+            sessions.stop().await;
+        }
         self.await_caught_up().await;
         self.await_fetched(self.acknowledged()).await;
         self.shared.readers_stop.store(true, Ordering::Relaxed);

@@ -183,6 +183,16 @@ impl Client {
 
     /// Sends CONNECT. `Err` is the code in CONNACK.
     pub fn log_in(mut self, login: &Login) -> Result<Self, u8> {
+        self.send_connect(login);
+        match self.next() {
+            Reply::Connack { code: 0, properties } => Ok(Self { granted: properties, ..self }),
+            Reply::Connack { code, .. } => Err(code),
+            other => panic!("expected CONNACK: {other:?}"),
+        }
+    }
+
+    /// Sends CONNECT without waiting.
+    pub fn send_connect(&mut self, login: &Login) {
         let packet = match self.version {
             Version::V31 | Version::V311 => connect_packet!(v3::Connect::builder(), login),
             Version::V5 => {
@@ -202,11 +212,6 @@ impl Client {
         };
         let body = [name, &[level | u8::from(login.is_bridge) << 7], &packet[level_at + 1..]].concat();
         self.send(&[vec![0x10], with_length(&body)].concat());
-        match self.next() {
-            Reply::Connack { code: 0, properties } => Ok(Self { granted: properties, ..self }),
-            Reply::Connack { code, .. } => Err(code),
-            other => panic!("expected CONNACK: {other:?}"),
-        }
     }
 
     /// Publishes with QoS 1 and returns the code in PUBACK, or `None` if the server ended the connection.
@@ -254,6 +259,15 @@ impl Client {
 
     /// Like [`Self::subscribe`], with the properties of MQTT 5.
     pub fn subscribe_with(&mut self, filter: &str, options: u8, properties: Properties) -> u8 {
+        self.send_subscribe(filter, options, properties);
+        match self.next() {
+            Reply::Suback(codes) => codes[0],
+            other => panic!("expected SUBACK: {other:?}"),
+        }
+    }
+
+    /// Sends SUBSCRIBE without waiting.
+    pub fn send_subscribe(&mut self, filter: &str, options: u8, properties: Properties) {
         let (id, entries) =
             (self.next_id(), vec![SubEntry::new(filter, SubOpts::from_u8(options).unwrap()).unwrap()]);
         self.send(&match self.version {
@@ -271,10 +285,6 @@ impl Client {
                 .unwrap()
                 .to_continuous_buffer(),
         });
-        match self.next() {
-            Reply::Suback(codes) => codes[0],
-            other => panic!("expected SUBACK: {other:?}"),
-        }
     }
 
     pub fn unsubscribe(&mut self, filter: &str) {

@@ -1,6 +1,7 @@
 //! A cluster of real processes on loopback, and the faults that tests inject. Nodes are named by their dnode id.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -50,8 +51,8 @@ struct Node {
     is_up: bool,
     /// Its arguments without `--join`.
     own_args: Vec<String>,
-    /// For gRPC, HTTP and Kafka.
-    ports: [ReservedPort; 3],
+    /// For gRPC, HTTP, Kafka and MQTT.
+    ports: [ReservedPort; 4],
 }
 
 impl Cluster {
@@ -73,13 +74,14 @@ impl Cluster {
 
     /// Starts a node that joins the others, and returns its id.
     pub fn add_node(&mut self) -> u32 {
-        let ports = [ReservedPort::new(), ReservedPort::new(), ReservedPort::new()];
+        let ports = [ReservedPort::new(), ReservedPort::new(), ReservedPort::new(), ReservedPort::new()];
         let mut proxy = self.options.proxies.then(|| Proxy::new(ports[0].address));
         let mut args = self.options.args.clone();
         args.extend(
             [("--grpc", &ports[0]), ("--http", &ports[1])]
                 .into_iter()
                 .chain(self.options.kafka.then_some(("--kafka", &ports[2])))
+                .chain(self.options.mqtt.then_some(("--mqtt", &ports[3])))
                 .flat_map(|(flag, port)| [flag.to_owned(), port.address.to_string()]),
         );
         if let Some(proxy) = &mut proxy {
@@ -133,6 +135,11 @@ impl Cluster {
     pub fn kafka_servers(&self) -> Option<String> {
         let addresses = self.nodes.iter().map(|node| node.ports[2].address.to_string());
         self.options.kafka.then(|| Vec::from_iter(addresses).join(","))
+    }
+
+    /// The addresses of all MQTT listeners, if the nodes have them.
+    pub fn mqtt_addresses(&self) -> Option<Vec<SocketAddr>> {
+        self.options.mqtt.then(|| self.nodes.iter().map(|node| node.ports[3].address).collect())
     }
 
     /// A connection that is given the addresses of all nodes.

@@ -21,6 +21,8 @@ pub struct ClusterOptions {
     pub ca_file: Option<String>,
     /// Give each node a Kafka listener, which `Cluster::kafka_servers` needs.
     pub kafka: bool,
+    /// Give each node an MQTT listener that keeps its address, which `Cluster::mqtt_addresses` needs.
+    pub mqtt: bool,
 }
 
 impl Default for ClusterOptions {
@@ -33,6 +35,7 @@ impl Default for ClusterOptions {
             proxies: true,
             ca_file: None,
             kafka: false,
+            mqtt: false,
         }
     }
 }
