@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use vnode::VnodeMemory;
 
 use crate::auth::{Authenticator, Credentials};
+use crate::client_memory::ClientMemory;
 use crate::compactions::Compactions;
 use crate::config::{Limits, SqlSettings};
 use crate::execution::result_memory::ResultMemory;
@@ -52,6 +53,7 @@ pub struct Engine {
     pub(crate) schemaless: SchemalessState,
     pub(crate) hooks: Hooks,
     requests: RequestBudget,
+    client_memory: ClientMemory,
     shutdown: watch::Sender<bool>,
 }
 
@@ -100,6 +102,7 @@ impl Engine {
             limits: *limits,
             sql,
             requests: RequestBudget::new(queries.memory(), limits.queries.memory_bytes),
+            client_memory: ClientMemory::of_node(limits.memory_bytes),
             queries,
             backups: Backups::new(snapshots),
             compactions: Compactions::default(),
@@ -209,6 +212,11 @@ impl Engine {
     #[inline(never)]
     pub fn reserve_request(&self, bytes: usize) -> BoxFuture<'_, Result<RequestMemory>> {
         Box::pin(async move { self.requests.reserve(bytes).await })
+    }
+
+    /// The budget for memory that clients make this node hold.
+    pub fn client_memory(&self) -> ClientMemory {
+        self.client_memory.clone()
     }
 
     /// Counts a value and adds it to the rejected log. It neither waits nor fails, and any thread may call it. The

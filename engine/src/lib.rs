@@ -15,11 +15,12 @@
 //! 5. `resolve`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
 //! 7. `hooks`, `execution`, `auth`, `session`, `connections`, `compactions`, `running_backups`, `stream_registry`,
-//!    `schemaless_state`, `request_memory`, `rejected`, `stored_text`, `config`: its parts.
+//!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `config`: its parts.
 
 mod auth;
 pub mod backup;
 mod bulk_load;
+mod client_memory;
 mod compactions;
 mod config;
 mod connections;
@@ -51,6 +52,7 @@ mod write;
 
 pub use auth::Credentials;
 pub use bulk_load::{IfExists, Ingest, IngestRequest};
+pub use client_memory::{ClientAccount, ClientMemory, Holder, HolderWatch, Holding, Reservation};
 pub use config::{IntegrationLimits, Limits, SqlSettings};
 pub use connections::ClientInfo;
 pub use ddl::find_stable;

@@ -108,6 +108,7 @@ async fn scrape(
         Ok(statistics) => {
             record_disabled(&statistics.integrations);
             record_health(&gateway.engine);
+            record_client_memory(&gateway.engine);
             exposition(&render(statistics, gateway.engine.now_ms()))
         }
         Err(error) => refusal(status_of(&error), &error),
@@ -140,6 +141,13 @@ fn record_health(engine: &Engine) {
     gauge!("tidemark_clock_grace_seconds").set(clock.grace_left_ms as f64 / 1e3);
     gauge!("tidemark_clock_offset_seconds").set(clock.agreement.offset_ms() as f64 / 1e3);
     counter!("tidemark_clock_jumps_total").absolute(clock.jumps);
+}
+
+fn record_client_memory(engine: &Engine) {
+    let memory = engine.client_memory();
+    gauge!("tidemark_client_memory_bytes").set(memory.used_bytes() as f64);
+    gauge!("tidemark_client_memory_limit_bytes").set(memory.limit_bytes() as f64);
+    gauge!("tidemark_client_memory_waiters").set(memory.waiters() as f64);
 }
 
 /// Uses the process's recorder, because the executor records the other states of this metric there.

@@ -32,6 +32,7 @@ fn apply_to(definition: &MqttMapping, topic: &str, payload: &[u8]) -> Vec<String
         received_ns: 0,
         properties: Properties::default(),
         queued_for: Default::default(),
+        charge: Default::default(),
     };
     let (mapping, mut rejected) = (Mapping::of_listener(definition, Zone::UTC), Rejections::default());
     let (records, mut lines) = (mapping.parse(payload, &mut rejected), Vec::new());

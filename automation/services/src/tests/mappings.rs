@@ -22,6 +22,7 @@ async fn publish(f: &Fixture, topic: &str, payload: &str) {
         received_ns: f.engine.clock().now_ns(),
         properties: Properties::default(),
         queued_for: Default::default(),
+        charge: Default::default(),
     };
     let stored =
         f.services.mqtt.store().submit(&crate::MqttClient::Anonymous.publisher(), vec![Arc::new(message)]);

@@ -1,5 +1,6 @@
 //! MQTT messages and topic filters, and the names under which the server stores messages.
 
+mod charge;
 mod filter;
 mod overflow;
 
@@ -7,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::charge::MemoryCharge;
 pub use self::filter::{Filter, check_client_topic, check_topic, is_system_topic};
 pub use self::overflow::{
     OVERFLOW_COLUMN, OVERFLOWED_PROPERTIES, Overflow, STORED_BLOB_BYTES_MAX, overflowed_topic,
@@ -45,6 +47,9 @@ pub struct Message {
     /// The ascending ids of the persistent sessions in whose queues it was put. They do not get it live.
     #[serde(skip)]
     pub queued_for: OnceLock<Arc<[u64]>>,
+    /// Set once it waits for a slow subscriber, and counts against the node's memory for clients.
+    #[serde(skip)]
+    pub charge: MemoryCharge,
 }
 
 /// What travels with a message besides its payload. The column `props` holds it as JSON, or NULL if it is empty.
