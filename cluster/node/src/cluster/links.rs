@@ -26,6 +26,8 @@ use crate::local::identity::Identity;
 pub(super) const LEASE: Duration = Duration::from_secs(1);
 /// A lease is extended by at least this much, so that most appends change nothing.
 const LEASE_STEP: Duration = Duration::from_millis(20);
+/// How long a deposed leader that hears of no new term goes on leading.
+const STEP_DOWN: Duration = Duration::from_secs(3);
 
 /// This node's address book.
 pub(super) struct Links {
@@ -36,9 +38,19 @@ pub(super) struct Links {
     pub freshness: watch::Sender<Freshness>,
     /// Set while this node leads the mnode.
     pub leader_lease_end: Mutex<Option<Instant>>,
-    /// The last term in which this node was seen to lead the mnode, and when it first was.
-    led_since: Mutex<Option<(u64, Instant)>>,
+    led_since: Mutex<LedSince>,
     links: RwLock<BTreeMap<DnodeId, Arc<Link>>>,
+}
+
+/// The last term in which this node was seen to lead the mnode, and when it first was.
+#[derive(Default)]
+struct LedSince(Option<(u64, Instant)>);
+
+impl LedSince {
+    fn note(&mut self, term: u64, now: Instant) -> Instant {
+        self.0 = self.0.filter(|(known, _)| *known == term);
+        now.min(self.0.get_or_insert((term, now)).1 + STEP_DOWN) + LEASE
+    }
 }
 
 /// The way to one peer at one address.
@@ -154,12 +166,11 @@ impl Links {
         }
     }
 
-    /// Notes that this node leads the mnode in `term`. Returns when the leases of earlier leaders end at the latest. They
-    /// may rest on answers of other nodes, which [`Link::lease_end`] does not know of.
+    /// Notes that this node leads the mnode in `term`. Returns when the leases end that earlier leaders have got so far.
+    /// Until it steps down, such a leader renews its lease with answers of other nodes, which [`Link::lease_end`] does not
+    /// know of.
     pub fn note_leadership(&self, term: u64) -> Instant {
-        let mut led_since = self.led_since.lock();
-        *led_since = led_since.filter(|(known, _)| *known == term);
-        led_since.get_or_insert((term, Instant::now())).1 + LEASE
+        self.led_since.lock().note(term, Instant::now())
     }
 
     /// Notes that a node has the MQTT sessions of `version`.
@@ -282,5 +293,19 @@ pub(super) fn rerouted(peer: DnodeId) -> Error {
 impl fmt::Debug for Links {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Links").field("id", &self.id).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_leader_allows_for_leases_until_its_predecessor_has_stepped_down() {
+        let (mut led_since, start) = (LedSince::default(), Instant::now());
+        let mut end =
+            |term, second| (led_since.note(term, start + Duration::from_secs(second)) - start).as_secs();
+        assert_eq!([end(1, 0), end(1, 2), end(1, 3), end(1, 60)], [1, 3, 4, 4]);
+        assert_eq!([end(2, 70), end(2, 80)], [71, 74]);
     }
 }

@@ -130,7 +130,7 @@ impl MnodeService {
         let request = encode(&(None::<ChangeId>, Request::AwaitMqttSessions(version)))?;
         let missed = self.peers.confirm_everywhere(Version::ZERO, Service::Mnode, request).await;
         if !missed.is_empty() {
-            // They may still hold a lease from an earlier leader.
+            // They may still hold a lease from an earlier leader. From now on, the others tell it of the version.
             let term = mnode.0.status().borrow().serving_term;
             let end = term.map(|term| self.peers.links.note_leadership(term));
             sleep_until(end.unwrap_or_else(|| Instant::now() + LEASE)).await;
