@@ -55,6 +55,12 @@ impl CatalogCache {
         Self { updates, mqtt_sessions, freshness: Some(freshness) }
     }
 
+    /// Whether other nodes have caches of their own.
+    #[must_use]
+    pub const fn is_in_cluster(&self) -> bool {
+        self.freshness.is_some()
+    }
+
     /// A consistent snapshot of the catalog, users and settings.
     #[must_use]
     pub fn metadata(&self) -> Arc<Metadata> {

@@ -142,6 +142,37 @@ async fn a_node_that_has_missed_a_subscription_queues_what_it_acknowledges() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_missed_an_unsubscribe_stores_the_subscription_that_it_grants() {
+    // QoS 1 without retained messages, whose lookup would wait for the other nodes.
+    const OPTIONS: u8 = 0x21;
+    let mut cluster = start().await;
+    let other = cluster.leader(1).await;
+    let (stale, login) = (other % 3 + 1, persistent(Login::root(), "c"));
+    let mut earlier = Client::connect(cluster.node(stale), V5, &login);
+    assert_eq!(earlier.subscribe("a", OPTIONS), 1);
+    cluster.await_healthy().await;
+
+    cluster.isolate(stale);
+    let mut later = Client::connect(cluster.node(other), V5, &login);
+    later.unsubscribe("a");
+    later.disconnect();
+    earlier.send_subscribe("a", OPTIONS, Vec::new());
+    // The node reads the packet before it hears of its peers.
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    cluster.heal();
+
+    match earlier.next() {
+        Reply::Suback(codes) => assert_eq!(codes, [1]),
+        // It has heard of the later connection first, and has granted nothing.
+        Reply::Disconnect(_) | Reply::Closed => return,
+        reply => panic!("expected SUBACK: {reply:?}"),
+    }
+    drop(earlier);
+    assert_eq!(connect(&cluster, other).publish("a", "kept"), Some(0));
+    assert_eq!(Client::connect(cluster.node(other), V5, &login).receive().text(), "kept");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn subscribers_get_the_messages_of_a_short_partition_and_are_closed_after_a_loss() {
     let mut cluster = start().await;
     let mut publisher = connect(&cluster, 1);

@@ -1,7 +1,7 @@
 //! The persistent sessions and their subscriptions, which the mnode stores and every node caches.
 //!
-//! A change returns once the online nodes have it. One that would change nothing makes no request. The changes of one
-//! session are applied in order, also if a caller stops waiting.
+//! A change returns once the online nodes have it. One that is known to change nothing makes no request. The changes of
+//! one session are applied in order, also if a caller stops waiting.
 
 mod batcher;
 mod index;
@@ -135,10 +135,13 @@ impl SessionCatalog {
         subscriptions: Vec<(Filter, MqttSubscription)>,
     ) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            let is_current = self.cache.are_mqtt_sessions_current();
             let session = self.settled_by_id(id).await?;
-            let is_stored =
-                subscriptions.iter().all(|(filter, new)| session.subscription(filter) == Some(new));
-            if subscriptions.is_empty() || (is_stored && !self.batcher.is_in_doubt(id)) {
+            let is_in_force = subscriptions.iter().all(|(filter, new)| {
+                // This cache can have a subscription while another node still acknowledges messages without it.
+                session.subscription(filter) == Some(new) && !(new.is_queued && self.cache.is_in_cluster())
+            });
+            if subscriptions.is_empty() || (is_in_force && is_current && !self.batcher.is_in_doubt(id)) {
                 return Ok(());
             }
             let subscriptions = subscriptions
@@ -158,8 +161,9 @@ impl SessionCatalog {
     #[inline(never)]
     pub fn unsubscribe(&self, id: MqttSessionId, mut filters: Vec<Filter>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            let is_current = self.cache.are_mqtt_sessions_current();
             let session = self.settled_by_id(id).await?;
-            if !self.batcher.is_in_doubt(id) {
+            if is_current && !self.batcher.is_in_doubt(id) {
                 filters.retain(|filter| session.subscription(filter).is_some());
             }
             if filters.is_empty() {
