@@ -32,6 +32,9 @@ pub struct Alert {
     pub severity: Severity,
     /// The integration after NOTIFY.
     pub notify: Option<IntegrationId>,
+    /// WITH ACTIVITY EVENTS.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sends_activity: bool,
 }
 
 impl Alert {
@@ -124,6 +127,7 @@ mod tests {
             "duration_ms":90000,"severity":"Major","notify":[1,1,1,1,1,1,1,1,1,1,1,1,1,1,1,1]}}"#;
         let alert = Alert::in_definition(definition).unwrap();
         assert_eq!((alert.when().as_str(), alert.notify), ("v > 5 FOR 90s", Some(IntegrationId([1; 16]))));
+        assert!(!alert.sends_activity && !serde_json::to_string(&alert).unwrap().contains("sends_activity"));
         assert_eq!(Alert::in_definition(r#"{"sql":""}"#), None);
     }
 

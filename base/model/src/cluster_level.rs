@@ -47,6 +47,9 @@ pub enum Feature {
     /// A resent call to the rule state is recognized.
     RuleStateCallIds,
 
+    /// An alert sends activity events to the queue Main.
+    ActivityEvents,
+
     /// The mnode stores the offsets of alerts, and a vnode logs which deleted records held nothing for a service.
     ServiceHolds,
 
@@ -113,6 +116,8 @@ impl Feature {
             Self::ReplayAcrossVgroups => (11, "replaying several vgroups"),
 
             Self::RuleStateCallIds => (11, "recognizing a resent rule-state call"),
+
+            Self::ActivityEvents => (11, "WITH ACTIVITY EVENTS"),
 
             Self::ServiceHolds => (11, "keeping the WAL for streams and alerts"),
 

@@ -50,6 +50,9 @@ async fn a_cluster_keeps_the_previous_format_until_it_is_finalized() {
     assert_eq!(gauges, [Some(10.0), Some(11.0)]);
     assert_eq!(backup_format(&cluster).await, Some(10));
 
+    let alert = "CREATE ALERT a ON d.m WHEN NO DATA FOR 1m WITH ACTIVITY EVENTS";
+    assert_eq!(connection.sql(alert).await.err().map(|error| error.code()), Some(Code::UpgradeNotFinalized));
+
     // An offline node stops it before any change.
     cluster.terminate(3);
     let refusal = match connection.sql("FINALIZE UPGRADE").await {

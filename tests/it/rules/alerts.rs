@@ -3,7 +3,7 @@
 use model::Code;
 use serde_json::json;
 
-use super::{Fixture, Session};
+use super::{Chain, Fixture, Session};
 use crate::integrations::receiver::Receiver;
 use crate::support::{Cluster, connect, number, wait_for};
 
@@ -174,6 +174,53 @@ async fn durations_and_alarms_survive_a_crash_and_a_restart() {
     f.await_history("held", "t0-").await;
     f.await_history("hot", "t0- t0-").await;
     f.await_history("silent", "q0- q0+ q1-").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_alert_that_asks_for_it_sends_each_activity_event_once() {
+    let (mut f, receiver) = (Fixture::start().await, Receiver::start());
+    f.run("ALTER QUEUE Main SET ('partitions' = 1, 'packProcessingTimeout' = 60000)").await;
+    let chain = Chain::new("Presence")
+        .node("type", "filter.TbMsgTypeSwitchNode", json!({}))
+        .script(
+            "wrap",
+            "transform.TbTransformMsgNode",
+            "return {msg: {state: msg, about: metadata, kind: msgType}};",
+        )
+        .post("tell", &receiver.url())
+        .link("type", "Inactivity Event", "wrap")
+        .link("type", "Activity Event", "wrap")
+        .link("wrap", "Success", "tell");
+    f.set_root("Main", &chain).await;
+    f.run("CREATE ALERT plain ON d.t1 WHEN NO DATA FOR 1s").await;
+    f.run("CREATE ALERT offline ON d.t0 WHEN NO DATA FOR 1s WITH ACTIVITY EVENTS").await;
+    let sql = f.column::<String>("SHOW CREATE ALERT offline", "create_sql").await.remove(0);
+    assert!(sql.ends_with(" WITH ACTIVITY EVENTS"), "{sql}");
+    f.await_history("plain", "t1+").await;
+    wait_for("the silence is reported", || async { !receiver.accepted().is_empty() }).await;
+    // Otherwise the queue could run the event again after the crash.
+    f.drain("Main").await;
+
+    f.server.kill();
+    f.server.start_again();
+    f.session = Session(connect(&f.server).await);
+    f.await_alert("offline", "Active").await;
+    f.report(0, &[(5, "1")]).await;
+    wait_for("the row and the next silence are reported", || async { receiver.accepted().len() >= 3 }).await;
+    f.drain("Main").await;
+
+    let mut events = Vec::from_iter(receiver.accepted().into_iter().map(|request| request.body));
+    let time = |event: &serde_json::Value, key: &str| event["state"][key].as_i64().unwrap();
+    events.sort_by_key(|event| (time(event, "lastInactivityAlarmTime"), time(event, "lastActivityTime")));
+    let kinds = Vec::from_iter(events.iter().map(|event| &event["kind"]));
+    assert_eq!(kinds, ["INACTIVITY_EVENT", "ACTIVITY_EVENT", "INACTIVITY_EVENT"]);
+    let state = json!({
+        "active": true, "lastConnectTime": 0, "lastDisconnectTime": 0, "lastActivityTime": 1_700_000_005_000_i64,
+        "lastInactivityAlarmTime": time(&events[0], "lastInactivityAlarmTime"), "inactivityTimeout": 1_000,
+    });
+    assert_eq!(events[1]["state"], state);
+    let about = ["deviceName", "deviceType", "scope", "tm_alert"].map(|key| &events[0]["about"][key]);
+    assert_eq!(about, ["t0", "m", "SERVER_SCOPE", "offline"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

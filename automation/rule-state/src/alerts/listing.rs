@@ -37,6 +37,8 @@ pub struct ListedAlert {
     pub severity: Severity,
     /// The name of the integration after NOTIFY.
     pub notify: Option<String>,
+    /// WITH ACTIVITY EVENTS.
+    pub sends_activity: bool,
     /// The user who created it.
     pub owner: String,
     /// `Active`, `Pending`, `Paused` or `Failed`.
@@ -115,6 +117,7 @@ impl RuleState {
                     duration_ms: alert.duration_ms,
                     severity: alert.severity,
                     notify: notified.map(|integration| integration.name.clone()),
+                    sends_activity: alert.sends_activity,
                     owner: alert.owner,
                     state,
                     reason,

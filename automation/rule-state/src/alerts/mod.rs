@@ -5,9 +5,12 @@
 //! - `statement` and `listing` are the SQL statements.
 //! - `supervisor` starts and stops the tasks, and `run` is the task of one alert.
 //! - `feed` reads its table's vgroups, `checkpoint` stores its state, and `raising` reads and changes its alarms.
-//! - `machine` decides what to raise and clear. It is synchronous.
+//! - `activity_events` tells the queue Main when a table falls silent or is back.
+//! - `machine` decides what to raise and clear, and `activity` which of those events are due. Both are synchronous.
 //! - `definition` reads an alert from the catalog, `waits` waits for writes, and `offsets` tells WAL retention where it resumes.
 
+mod activity;
+mod activity_events;
 pub(crate) mod checkpoint;
 mod definition;
 mod feed;

@@ -5,13 +5,18 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use model::alert::{Details, with_values};
-use model::rules::{AlarmAction, AlarmCall, EntityType, Originator};
-use model::{Result, StableInfo, TableInfo, TableKind, Value, Zone, format_timestamp};
+use model::rules::{AlarmAction, AlarmCall};
+use model::{
+    Precision, Result, StableInfo, TableInfo, TableKind, Value, Zone, format_timestamp, parse_timestamp,
+};
 use serde_json::{Map, Value as Json};
 
+use super::activity::{Activity, StoredAlarm};
+use super::activity_events::device;
 use super::definition::Definition;
 use super::feed::ENCODER;
 use super::machine::{LastAlarm, Position, Transition};
+use crate::alarms::NS_PER_MS;
 use crate::service::RuleState;
 
 /// The longest reading and the longest tags in an alarm's details. Longer ones are left out.
@@ -21,11 +26,12 @@ const TEXT_CHARS_MAX: usize = 1_000;
 const IN_FLIGHT_MAX: usize = 512;
 
 impl RuleState {
-    /// Applies the transitions of each table in order.
+    /// Applies the transitions of each table in order. With `activity`, each is followed by its event.
     pub(super) async fn apply_transitions(
         &self,
         definition: &Definition,
         transitions: Vec<Transition>,
+        mut activity: Option<&mut Activity>,
     ) -> Result<()> {
         // A wave has at most one transition of each table.
         let (mut counts, mut waves) = (HashMap::<Arc<str>, usize>::new(), BTreeMap::<usize, Vec<_>>::new());
@@ -37,6 +43,12 @@ impl RuleState {
         for wave in waves.into_values() {
             for chunk in wave.chunks(IN_FLIGHT_MAX) {
                 self.apply_chunk(definition, chunk).await?;
+                if let Some(activity) = &mut activity {
+                    let changes = Vec::from_iter(
+                        chunk.iter().filter_map(|it| activity.follow(it, definition.precision)),
+                    );
+                    self.send_activity(definition, &changes).await?;
+                }
             }
         }
         Ok(())
@@ -74,11 +86,11 @@ impl RuleState {
         &self,
         definition: &Definition,
         since_ns: i64,
-    ) -> Result<Vec<(String, LastAlarm)>> {
-        let sql = "SELECT originator, details, cause, clear_ts FROM alarms \
+    ) -> Result<BTreeMap<String, StoredAlarm>> {
+        let sql = "SELECT originator, details, cause, start_ts, clear_ts FROM alarms \
                    WHERE `type` = ? AND (clear_ts IS NULL OR clear_ts >= ?) ORDER BY row_key";
         // The times of alarms are whole milliseconds.
-        let since_ns = since_ns.saturating_sub(since_ns.rem_euclid(crate::alarms::NS_PER_MS));
+        let since_ns = since_ns.saturating_sub(since_ns.rem_euclid(NS_PER_MS));
         let mut last = BTreeMap::new();
         self.read_state_rows(
             sql,
@@ -86,21 +98,23 @@ impl RuleState {
             |mut cells| {
                 let (table, details) = (cells.text(), cells.text().and_then(parse_details));
                 let position = Position(cells.integer().unwrap_or(0).cast_unsigned());
+                let start_ms = cells.integer().unwrap_or(0) / NS_PER_MS;
                 if let (Some(table), Some(details)) =
                     (table, details.filter(|it| it.alert_id == definition.alert.id))
                 {
-                    let alarm = match cells.integer() {
+                    let state = match cells.integer() {
                         None => LastAlarm::Active(position),
                         Some(_) if details.cleared_by.is_some() => LastAlarm::Cleared(position),
                         Some(cleared_ns) => LastAlarm::ClearedByOther(cleared_ns),
                     };
-                    last.insert(table.to_owned(), alarm);
+                    let row_ms = row_ms(&details, definition.precision);
+                    last.insert(table.to_owned(), StoredAlarm { state, start_ms, row_ms });
                 }
                 Ok(())
             },
         )
         .await?;
-        Ok(Vec::from_iter(last))
+        Ok(last)
     }
 
     /// Clears the active alarms of alerts that have been dropped.
@@ -135,9 +149,10 @@ impl RuleState {
     }
 }
 
-fn device(database: &str, table: &str, stable: &str) -> Arc<Originator> {
-    let (database, name, stable) = (database.to_owned(), table.to_owned(), stable.to_owned());
-    Arc::new(Originator { entity: EntityType::Device, database, name, stable })
+/// See [`StoredAlarm::row_ms`].
+fn row_ms(details: &Details, precision: Precision) -> Option<i64> {
+    let text = details.cleared_by.as_ref().unwrap_or(&details.reading).get("ts")?.as_str()?;
+    Some(precision.convert(parse_timestamp(text, precision, Zone::UTC)?, Precision::Ms))
 }
 
 fn parse_details(text: &str) -> Option<Details> {

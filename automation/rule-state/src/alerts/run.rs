@@ -10,6 +10,7 @@ use model::{Backoff, Clock as _, Code, DatabaseInfo, Error, Result, TableKind, T
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::activity::Activity;
 use super::checkpoint::Checkpoint;
 use super::definition::{Definition, rule_of};
 use super::feed::{Feed, Round, log_ends};
@@ -92,6 +93,8 @@ struct Attempt<'a> {
     term: u64,
     feed: Feed<'a>,
     machine: Machine,
+    /// Set if the alert sends activity events.
+    activity: Option<Activity>,
     /// The offsets of the last checkpoint.
     saved: BTreeMap<VgroupId, Version>,
     next_save: Instant,
@@ -129,15 +132,25 @@ impl<'a> Attempt<'a> {
                 Checkpoint { offsets, settled_ns: engine.clock().now_ns(), tables: Vec::new() }
             }
         };
-        let mut alarms = rules.last_alarms(definition, settled_ns).await?;
+        let alarms = rules.last_alarms(definition, settled_ns).await?;
+        let activity = match definition.alert.sends_activity {
+            true => Some(Box::pin(rules.recover_activity(definition, &tables, &alarms, settled_ns)).await?),
+            false => None,
+        };
+        let mut alarms = Vec::from_iter(alarms.into_iter().map(|(table, alarm)| (table, alarm.state)));
         clamp_positions(engine, &layout, &mut alarms).await?;
         let rule = rule_of(&definition.alert, definition.precision);
+        let mut machine = Machine::new(rule, tables, alarms, engine.clock().now_ns());
+        if let Some(activity) = &activity {
+            activity.inactive().for_each(|name| machine.assume_alarm(name));
+        }
         let mut attempt = Self {
             task,
             engine,
             term,
             feed: Feed::new(engine, definition, &offsets),
-            machine: Machine::new(rule, tables, alarms, engine.clock().now_ns()),
+            machine,
+            activity,
             next_save: Instant::now() + if saved.is_empty() { Duration::ZERO } else { CHECKPOINT_PERIOD_MIN },
             saved,
             settled_ns,
@@ -209,7 +222,7 @@ impl<'a> Attempt<'a> {
         if !self.feed.is_caught_up() {
             return sleep(if has_failed { pause } else { PAUSE_MIN }).await;
         }
-        let (earliest, is_saved) = (Instant::now() + pause, self.feed.offsets() == self.saved);
+        let (earliest, is_saved) = (Instant::now() + pause, self.is_saved());
         let timer_ns = self.machine.next_timer_ns().unwrap_or(i64::MAX);
         loop {
             let now_ns = engine.clock().now_ns();
@@ -233,15 +246,20 @@ impl<'a> Attempt<'a> {
             return Ok(());
         }
         self.confirm().await?;
-        self.task.rules.apply_transitions(&self.task.definition, transitions).await
+        self.task.rules.apply_transitions(&self.task.definition, transitions, self.activity.as_mut()).await
     }
 
-    /// Stores a checkpoint, unless nothing has been read since the last one.
+    /// Whether nothing has been read, and no activity event sent, since the last checkpoint.
+    fn is_saved(&self) -> bool {
+        self.feed.offsets() == self.saved && self.activity.as_ref().is_none_or(|activity| activity.is_saved)
+    }
+
+    /// Stores a checkpoint, unless the last one is current.
     async fn save(&mut self) -> Result<()> {
-        let offsets = self.feed.offsets();
-        if offsets == self.saved {
+        if self.is_saved() {
             return Ok(());
         }
+        let offsets = self.feed.offsets();
         self.confirm().await?;
         if self.has_caught_up {
             self.settled_ns = self.engine.clock().now_ns();
@@ -254,6 +272,9 @@ impl<'a> Attempt<'a> {
             Ok(()) => {
                 self.task.offsets.add(self.task.definition.topic.id, &offsets);
                 self.saved = offsets;
+                if let Some(activity) = &mut self.activity {
+                    activity.is_saved = true;
+                }
             }
             // The alert works without one, but reads more after a restart.
             Err(error) => {

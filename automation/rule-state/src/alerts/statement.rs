@@ -9,7 +9,7 @@ use mnode::{DropTopicSpec, Executors, Metadata, TopicSpec};
 use model::alert::{ALERTS_MAX, Alert, TOPIC_PREFIX, name_of_topic};
 use model::integration::{Integration, IntegrationId};
 use model::rules::Severity;
-use model::{Clock as _, Code, Error, Result};
+use model::{Clock as _, Code, Error, Feature, Result};
 use query::ast::{CreateAlert, ObjectName};
 use query::topic::{TopicDefinition, TopicTable};
 use routing::MetadataChange;
@@ -54,6 +54,9 @@ impl RuleState {
             let text = format!("the condition of an alert has at most {CONDITION_BYTES_MAX} bytes");
             return Err(Error::text(Code::RuleLimit, text).hint("divide it among several alerts"));
         }
+        if create.sends_activity {
+            metadata.level().require(Feature::ActivityEvents)?;
+        }
         let id = i64::from_le_bytes(random_bytes().first_chunk().copied().unwrap_or_default()) & ID_MAX;
         let alert = Alert {
             id,
@@ -63,6 +66,7 @@ impl RuleState {
             duration_ms: create.duration_ms,
             severity: create.severity.unwrap_or(Severity::Major),
             notify: create.notify.as_deref().map(|name| notified(&metadata, session, name)).transpose()?,
+            sends_activity: create.sends_activity,
         };
         let spec = self.engine.compile_alert(session, cx, create, alert).await?;
         if replaces {
@@ -184,13 +188,14 @@ pub(super) fn create_sql(metadata: &Metadata, definition: &Definition) -> String
     let (alert, quote) = (&definition.alert, |name: &str| definition.dialect.quote_name(name));
     let notified = alert.notify.and_then(|id| metadata.integration_by_id(id));
     format!(
-        "CREATE ALERT {} ON {}.{} WHEN {} SEVERITY {}{}",
+        "CREATE ALERT {} ON {}.{} WHEN {} SEVERITY {}{}{}",
         quote(&definition.name),
         quote(&definition.topic.database_name),
         quote(&alert.table),
         alert.when(),
         alert.severity.name(),
-        notified.map(|integration| format!(" NOTIFY {}", quote(&integration.name))).unwrap_or_default()
+        notified.map(|integration| format!(" NOTIFY {}", quote(&integration.name))).unwrap_or_default(),
+        if alert.sends_activity { " WITH ACTIVITY EVENTS" } else { "" }
     )
 }
 

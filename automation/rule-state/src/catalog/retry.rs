@@ -132,7 +132,7 @@ impl RuleState {
         }
         let keys = Vec::from_iter(wanted.values().flatten().map(|(_, message)| message.originator.id()));
         let (_, log) = self.logs.ensure_queue_log(&queue.name).await?;
-        read_queued(&self.engine, &log, &keys, &mut |queued| {
+        read_queued(&self.engine, &log, &keys, 0, &mut |queued| {
             for (id, message) in wanted.get(&queued.message.id).into_iter().flatten() {
                 // A message that passes several checkpoints is stored at each. The last one has not led further.
                 if message.data == queued.message.data && message.metadata == queued.message.metadata {

@@ -65,18 +65,21 @@ pub async fn latest_queued_time_ns(
 }
 
 /// Passes the messages of the tables that hold those of the partition `keys` to `read`, in the order of each table.
+/// It leaves out those that were stored before `since_ns`.
 pub async fn read_queued(
     engine: &Engine,
     log: &CheckedStable,
     keys: &[Uuid],
+    since_ns: i64,
     read: &mut (dyn FnMut(Queued) + Send),
 ) -> Result<()> {
     let slots = BTreeSet::from_iter(keys.iter().copied().map(slot));
     for slot in slots {
         let table = ObjectName::new(Some(&log.database.name), &log.stable.name);
-        let sql = "SELECT v FROM t WHERE `slot` = ? ORDER BY _rowts";
-        let mut batches =
-            engine.select_column(sql, table, Queued::COLUMN, vec![Value::Int(slot.into())]).await?;
+        let sql = "SELECT v FROM t WHERE `slot` = ? AND _rowts >= ? ORDER BY _rowts";
+        let mut batches = engine
+            .select_column(sql, table, Queued::COLUMN, vec![Value::Int(slot.into()), Value::Int(since_ns)])
+            .await?;
         while let Some(batch) = batches.next().await.transpose()? {
             let column = batch.columns().first().and_then(|column| column.as_binary_opt::<i32>());
             column.into_iter().flatten().flatten().flat_map(Queued::decode).for_each(&mut *read);

@@ -9,6 +9,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("ClusterChange::FinalizeUpgrade", None),
     ("HostRequest::RaiseFormat", None),
     ("ClusterChange::KillTransaction", Some(Feature::CancelDropDnode)),
+    ("Alert::sends_activity", Some(Feature::ActivityEvents)),
     ("Listing::missing", Some(Feature::PartialBackups)),
     ("Listing::databases", Some(Feature::PartialBackups)),
     ("ClusterChange::DropVgroup", Some(Feature::DropVgroup)),

@@ -55,6 +55,8 @@ pub struct CreateAlert {
     pub severity: Option<Severity>,
     /// The integration after NOTIFY.
     pub notify: Option<String>,
+    /// WITH ACTIVITY EVENTS. Only NO DATA has it.
+    pub sends_activity: bool,
 }
 
 /// A change of ALTER QUEUE.

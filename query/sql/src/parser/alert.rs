@@ -10,6 +10,7 @@ use crate::lexer::{Token, TokenKind};
 
 const USAGE: &str =
     "write CREATE ALERT name ON table WHEN condition [FOR 5m] [SEVERITY MAJOR] [NOTIFY integration]";
+const ACTIVITY_EVENTS: &[&str] = &["WITH", "ACTIVITY", "EVENTS"];
 const DURATION_MS_MAX: u64 = 366 * 86_400_000;
 /// An operand follows these words, so a SEVERITY or NOTIFY after one is a column.
 #[rustfmt::skip]
@@ -56,6 +57,7 @@ impl Parser<'_> {
         self.expect_words(&["ON"], USAGE)?;
         let table = self.object_name(NameKind::Table)?;
         let (mut when, mut duration_ms, mut severity, mut notify) = (None, None, None, None);
+        let mut activity = None;
         loop {
             if when.is_none() && self.take_word("WHEN") {
                 when = Some((self.spot(self.peek()), self.alert_condition()?));
@@ -65,6 +67,9 @@ impl Parser<'_> {
                 severity = Some(self.alert_severity()?);
             } else if notify.is_none() && self.take_word("NOTIFY") {
                 notify = Some(self.integration_name()?);
+            } else if activity.is_none() && self.at_words(ACTIVITY_EVENTS) {
+                activity = Some(self.peek());
+                self.take_words(ACTIVITY_EVENTS);
             } else {
                 break;
             }
@@ -74,6 +79,11 @@ impl Parser<'_> {
             when.filter(|_| is_complete).ok_or_else(|| self.unexpected().hint(USAGE))?;
         if condition.is_none() && duration_ms.is_none() {
             return Err(self.unexpected().hint("say for how long, as in WHEN NO DATA FOR 10m"));
+        }
+        if let Some(token) = activity.filter(|_| condition.is_some()) {
+            let error = Error::text(Code::Syntax, "an alert with a condition has no activity events")
+                .hint("write WHEN NO DATA FOR 10m WITH ACTIVITY EVENTS");
+            return Err(self.placed_at(error, token));
         }
         let duration_ms = duration_ms.unwrap_or(0);
         Ok(CreateAlert {
@@ -86,6 +96,7 @@ impl Parser<'_> {
             duration_ms,
             severity,
             notify,
+            sends_activity: activity.is_some(),
         })
     }
 
@@ -99,6 +110,7 @@ impl Parser<'_> {
         loop {
             let token = self.peek();
             let is_clause = self.at_word("FOR")
+                || self.at_words(ACTIVITY_EVENTS)
                 || (is_after_operand && (self.at_word("SEVERITY") || self.at_word("NOTIFY")));
             let is_end = matches!(token.kind, TokenKind::End | TokenKind::Semicolon);
             if depth == 0 && (is_clause || is_end) {

@@ -102,6 +102,11 @@ impl Table {
         Self { name: name.into(), newest_ticks, ..Self::default() }
     }
 
+    /// Its name and the position of its last row, if the alert has fired for it.
+    pub fn firing(&self) -> Option<(&str, Position)> {
+        (self.phase == Phase::Firing).then_some((&*self.name, self.position))
+    }
+
     /// Whether the alarms already show what happened at this position and time.
     fn is_repeat(&self, position: Position, time_ns: i64) -> bool {
         match self.last_alarm {
@@ -169,6 +174,13 @@ impl Machine {
     /// alarm again, which has no effect if that is still active.
     pub const fn set_foreign_clears(&mut self, count: u64) {
         self.shared.foreign_clears = count;
+    }
+
+    /// Makes a table's next row or its DROP give a transition, also if somebody else has cleared its alarm.
+    pub fn assume_alarm(&mut self, name: &str) {
+        if let Some(table) = self.tables.get_mut(name) {
+            table.alarm = Some(u64::MAX);
+        }
     }
 
     /// Takes a row in which the condition is not NULL. `values` encodes it.

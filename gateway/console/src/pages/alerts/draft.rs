@@ -50,6 +50,9 @@ impl Draft {
         );
         lines.push(format!("SEVERITY {}", severity.name()));
         lines.extend(notify.map(|_| format!("NOTIFY {}", quoted(notify))));
+        if is_silence && form.flag("activity")? {
+            lines.push("WITH ACTIVITY EVENTS".to_owned());
+        }
         Ok(Self {
             name: name.unwrap_or_default().to_owned(),
             sql: lines.join("\n"),
@@ -122,11 +125,12 @@ mod tests {
             ("notify", "select"),
             ("duration", "5 m"),
             ("kind", "silence"),
+            ("activity", "true"),
         ];
         let draft = draft(&fields);
         assert_eq!(
             draft.sql,
-            "CREATE ALERT `a`` ON x` ON d.`T.1`\nWHEN NO DATA\nFOR 5m\nSEVERITY MAJOR\nNOTIFY `select`"
+            "CREATE ALERT `a`` ON x` ON d.`T.1`\nWHEN NO DATA\nFOR 5m\nSEVERITY MAJOR\nNOTIFY `select`\nWITH ACTIVITY EVENTS"
         );
         assert!(draft.statement().is_ok());
     }

@@ -59,6 +59,7 @@ fn content(operator: &Operator, title: &str, stored: Option<&ListedAlert>) -> Ma
 fn form(operator: &Operator, databases: &[String], stored: Option<&ListedAlert>) -> Markup {
     let is_silence = stored.is_some_and(|alert| alert.condition.is_none());
     let duration = stored.filter(|alert| alert.duration_ms > 0).map(|alert| duration_text(alert.duration_ms));
+    let sends_activity = stored.is_some_and(|alert| alert.sends_activity);
     let dialect = stored.map_or_else(SqlDialect::default, |alert| alert.dialect);
     html! {
         form.alert-form #alert method="post" action=(SAVE) data-statement=(STATEMENT) data-tables=(tables::PATH) {
@@ -114,6 +115,12 @@ fn form(operator: &Operator, databases: &[String], stored: Option<&ListedAlert>)
                         select name="severity" {
                             (severity_options(Some(stored.map_or(Severity::Major, |alert| alert.severity))))
                         }
+                    }
+                }
+                div data-when="silence" hidden[!is_silence] {
+                    label {
+                        input type="checkbox" name="activity" value="true" checked[sends_activity];
+                        "Send activity and inactivity events to rule chains"
                     }
                 }
                 (notify(operator, stored.and_then(|alert| alert.notify.as_deref())))

@@ -32,6 +32,8 @@ fn clauses_come_in_any_order() {
 
     let silent = alert("CREATE OR REPLACE ALERT a ON s WHEN NO DATA FOR 366d");
     assert_eq!((silent.or_replace, silent.condition, silent.duration_ms), (true, None, 366 * 86_400_000));
+    assert!(!silent.sends_activity);
+    assert!(alert("CREATE ALERT a ON s WHEN NO DATA with activity events FOR 1m").sends_activity);
     let plain = alert("CREATE ALERT a ON s WHEN open");
     assert_eq!((plain.duration_ms, plain.severity, plain.notify), (0, None, None));
 }
@@ -65,6 +67,7 @@ fn mistakes_get_a_remedy() {
         ("ON s WHERE v > 1", "WHEN condition"),
         ("ON s WHEN v > 1 FOR 1s FOR 2s", "WHEN condition"),
         ("ON s WHEN FOR 1s", "write a condition"),
+        ("ON s WHEN v > 1 WITH ACTIVITY EVENTS", "WHEN NO DATA"),
         ("ON s WHEN NO DATA", "NO DATA FOR 10m"),
         ("ON s WHEN v > 1 SEVERITY high", "CRITICAL, MAJOR"),
     ] {
