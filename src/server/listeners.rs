@@ -80,6 +80,7 @@ impl Listeners {
         services: Arc<Services>,
         peers: Option<(PeerService, PeerGuard)>,
     ) -> impl Future<Output = Result<()>> {
+        let devices = gateway_mqtt::http_routes(self.mqtt.settings.clone());
         let mqtt = self.mqtt.start(&services).map(Ok);
         let postgres = self.postgres.map(|listener| listener.serve(Arc::clone(&services.engine)));
         let postgres = OptionFuture::from(postgres).map(Ok);
@@ -94,11 +95,12 @@ impl Listeners {
             grpc::serve(Arc::clone(&services), flight, peers, grpc_tls, accept::incoming(self.grpc.socket));
         let http = async move {
             if let Some(listener) = self.http {
-                let console = console::mount(Arc::clone(&services.engine));
+                let mut mount = console::mount(Arc::clone(&services.engine));
+                mount.routes = mount.routes.merge(devices);
                 gateway_api::serve(
                     services,
                     self.settings,
-                    console,
+                    mount,
                     http_tls,
                     accept::incoming(listener.socket),
                 )

@@ -16,7 +16,7 @@ use super::tls::{Protocol, Tls};
 /// The MQTT ports, before the engine exists.
 pub(super) struct MqttListeners {
     listeners: Vec<(MqttPort, Listener, MqttTransport)>,
-    settings: MqttSettings,
+    pub settings: MqttSettings,
 }
 
 impl MqttListeners {

@@ -5,7 +5,7 @@
 //! Each layer imports only those below it:
 //!
 //! 1. `server`: accepts sockets. `greeting` reads CONNECT, and `handshake` starts a `connection`, the task that drives a
-//!    session.
+//!    session. `http_api` is the device API on the HTTP port.
 //! 2. `subscribe`, `subscriptions`, `memberships`, `persistent`, `will`, `presence`, `device_requests`, `writes`, `socket`, `websocket`: the parts of a connection that do I/O.
 //! 3. `state`, `hub`, `subscribers`, `balancer`, `shared`, `devices`, `attributes`, `device_link`, `resends`: what connections share.
 //! 4. `session`: the protocol state, without I/O.
@@ -21,6 +21,7 @@ mod device_requests;
 mod devices;
 mod greeting;
 mod handshake;
+mod http_api;
 mod hub;
 mod mailbox;
 mod memberships;
@@ -45,5 +46,6 @@ mod will;
 mod writes;
 
 pub use greeting::MqttTransport;
+pub use http_api::http_routes;
 pub use server::MqttServer;
 pub use settings::{MqttIngest, MqttNumbers, MqttSettings};

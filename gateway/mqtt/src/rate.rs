@@ -1,8 +1,11 @@
-//! The limit on how fast one connection publishes.
+//! The limit on how fast one connection publishes, or one device sends over HTTP.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+const SWEEP_PERIOD: Duration = Duration::from_secs(60);
 
 /// Token buckets that all must have a token. Each starts full and refills continuously.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +48,34 @@ impl Rate {
     }
 }
 
+/// A [`Rate`] for each device that has sent something recently.
+#[derive(Debug)]
+pub(super) struct DeviceRates {
+    full: Rate,
+    by_device: HashMap<String, Rate>,
+    next_sweep: Option<Instant>,
+}
+
+impl DeviceRates {
+    pub fn new(full: Rate) -> Self {
+        Self { full, by_device: HashMap::new(), next_sweep: None }
+    }
+
+    /// Counts a message if it is allowed. Otherwise returns when the next one is.
+    pub fn take(&mut self, device: &str, now: Instant) -> Option<Instant> {
+        if self.next_sweep.is_none_or(|at| now >= at) {
+            self.by_device.retain(|_, rate| rate.0.iter().any(|bucket| bucket.full_at > Some(now)));
+            self.next_sweep = Some(now + SWEEP_PERIOD);
+        }
+        let rate = self.by_device.entry(device.to_owned()).or_insert_with(|| self.full.clone());
+        let until = rate.blocked_until(now);
+        if until.is_none() {
+            rate.take(now);
+        }
+        until
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -58,6 +89,16 @@ mod tests {
             rate.take(at(now));
             assert_eq!(rate.blocked_until(at(now)), blocked_until.map(at));
         }
+    }
+
+    #[test]
+    fn each_device_has_its_own_rate_until_that_is_full_again() {
+        let (mut rates, start) = (DeviceRates::new(Rate::parse("1:100").unwrap()), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let waits =
+            [("a", 0), ("b", 0), ("a", 70), ("a", 100)].map(|(device, now)| rates.take(device, at(now)));
+        assert_eq!(waits, [None, None, Some(at(100)), None]);
+        assert_eq!((rates.take("a", at(150)), rates.by_device.len()), (Some(at(200)), 1));
     }
 
     #[test]

@@ -194,6 +194,12 @@ impl MqttSettings {
         Duration::from_millis(self.timeout_ms.into())
     }
 
+    /// The error of an operation that took longer than `timeout_ms`.
+    pub(super) fn timed_out(&self) -> Error {
+        let text = format!("the database did not answer in time: timeout_ms={}", self.timeout_ms);
+        Error::text(Code::Overloaded, text).hint("check the load and the disks, or raise timeout_ms")
+    }
+
     /// The most memory of a subscriber's queue.
     pub(super) fn outbound_bytes(&self) -> usize {
         self.outbound_queue.saturating_mul(OUTBOUND_BYTES_EACH).max(self.burst_bytes())

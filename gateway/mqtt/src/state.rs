@@ -6,7 +6,7 @@ use std::sync::Arc;
 use engine::Engine;
 use metrics::{Counter, counter};
 use model::mqtt::Message;
-use model::{Clock as _, Code, Error};
+use model::{Clock as _, Error};
 use parking_lot::Mutex;
 use services::{MqttClient, MqttState, MqttStore, Publisher, Services};
 use tokio::sync::Semaphore;
@@ -101,7 +101,6 @@ impl State {
 
     /// The error of an operation that took longer than `timeout_ms`.
     pub fn timed_out(&self) -> Error {
-        let text = format!("the database did not answer in time: timeout_ms={}", self.settings.timeout_ms);
-        Error::text(Code::Overloaded, text).hint("check the load and the disks, or raise timeout_ms")
+        self.settings.timed_out()
     }
 }

@@ -6,6 +6,7 @@ mod clients;
 #[cfg(target_os = "linux")]
 mod cluster;
 mod frames;
+mod http_api;
 mod limits;
 mod mappings;
 mod protocol;
