@@ -2,8 +2,10 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use metrics::atomics::AtomicU64;
 use model::Result;
 use model::dead_letter::{BODY_BYTES_MAX, TEXT_BYTES_MAX};
 use model::executor::{Event, EventKind};
@@ -13,6 +15,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::pack::GivenUp;
+use crate::statistics::Statistics;
 use crate::work::PartitionId;
 use crate::{Host, Settings};
 
@@ -30,6 +33,8 @@ pub(crate) struct Events {
     queue: mpsc::Sender<Event>,
     error_limit: Mutex<RateLimit>,
     notice_period: Duration,
+    /// The writer shares it.
+    pub(crate) statistics: Arc<Statistics>,
 }
 
 impl Events {
@@ -41,8 +46,12 @@ impl Events {
         let (queue, receiver) = mpsc::channel(QUEUE_MAX);
         let error_limit = Mutex::new(RateLimit::new(settings.error_rate_limits()?, Instant::now()));
         let notice_period = Duration::from_secs(settings.events.ttl_minutes.saturating_mul(60));
-        let events = Self { service_id: settings.service_id.clone(), queue, error_limit, notice_period };
-        Ok((events, write(host, receiver)))
+        let statistics = Arc::new(Statistics::default());
+        let writer = write(host, receiver, Arc::clone(&statistics));
+        Ok((
+            Self { service_id: settings.service_id.clone(), queue, error_limit, notice_period, statistics },
+            writer,
+        ))
     }
 
     pub(crate) fn event(&self, integration: IntegrationId, kind: EventKind) -> Event {
@@ -50,11 +59,11 @@ impl Events {
     }
 
     pub(crate) fn push(&self, integration: IntegrationId, kind: EventKind) {
-        count("total", 1);
+        count(&self.statistics.events_total, "total", 1);
         if self.queue.try_send(self.event(integration, kind)).is_err() {
-            count("failed", 1);
+            count(&self.statistics.events_failed, "failed", 1);
         }
-        set_queue_size(QUEUE_MAX - self.queue.capacity());
+        set_queue_size(&self.statistics, QUEUE_MAX - self.queue.capacity());
     }
 
     /// Records an ERROR event if the rate limits allow it. `last_notice` is when the owner last recorded that they do not.
@@ -105,14 +114,14 @@ pub(crate) fn event_bytes(kind: &EventKind) -> usize {
     }
 }
 
-async fn write(host: Arc<dyn Host>, mut queue: mpsc::Receiver<Event>) {
+async fn write(host: Arc<dyn Host>, mut queue: mpsc::Receiver<Event>, statistics: Arc<Statistics>) {
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, BATCH_MAX).await > 0 {
-        set_queue_size(queue.len());
+        set_queue_size(&statistics, queue.len());
         for attempt in 1..=ATTEMPTS {
             let error = match timeout(CALL_TIMEOUT, host.record(batch.clone())).await {
                 Ok(Ok(())) => {
-                    count("successful", batch.len());
+                    count(&statistics.events_successful, "successful", batch.len());
                     break;
                 }
                 Ok(Err(error)) => error.to_string(),
@@ -120,7 +129,7 @@ async fn write(host: Arc<dyn Host>, mut queue: mpsc::Receiver<Event>) {
             };
             if attempt == ATTEMPTS || queue.is_closed() {
                 tracing::warn!(events = batch.len(), error, "cannot record integration events");
-                count("failed", batch.len());
+                count(&statistics.events_failed, "failed", batch.len());
                 break;
             }
             sleep(RETRY_PAUSE).await;
@@ -129,12 +138,14 @@ async fn write(host: Arc<dyn Host>, mut queue: mpsc::Receiver<Event>) {
     }
 }
 
-fn count(outcome: &'static str, events: usize) {
+fn count(logged: &AtomicU64, outcome: &'static str, events: usize) {
+    logged.fetch_add(events as u64, Relaxed);
     metrics::counter!("tidemark_executor_event_queue_messages_total", "outcome" => outcome)
         .increment(events as u64);
 }
 
-fn set_queue_size(events: usize) {
+fn set_queue_size(statistics: &Statistics, events: usize) {
+    statistics.event_queue_size.store(events as u64, Relaxed);
     metrics::gauge!("tidemark_executor_event_queue_size").set(events as f64);
 }
 

@@ -16,7 +16,7 @@
 //! 7. `managed`: reads topics in a consumer group and commits what has been delivered. It knows no sink.
 //! 8. `pack`: decides what to send, retry and give up.
 //! 9. `item`, `work`: the rows and messages that are delivered.
-//! 10. `backoff`, `settings`, `address`, `slow_call`, `stop`, `workers`: settings and helpers.
+//! 10. `backoff`, `settings`, `statistics`, `address`, `slow_call`, `stop`, `workers`: settings and helpers.
 
 mod address;
 mod backoff;
@@ -37,6 +37,7 @@ mod sink;
 mod sink_context;
 mod slow_call;
 mod source;
+mod statistics;
 mod stop;
 mod supervisor;
 mod template;

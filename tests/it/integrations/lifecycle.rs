@@ -29,6 +29,22 @@ async fn rows_written_while_disabled_arrive_after_enable() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn four_groups_of_statistics_are_logged() {
+    let (fixture, receiver) = (Fixture::start_with("stats.print_interval_ms = 200").await, Receiver::start());
+    fixture.create("hook", &receiver, "").await;
+    fixture.write(0..1).await;
+    for line in [
+        r#"integration statistics integration="hook" totalMsgs=1"#,
+        r#"integration activity sink="HTTP" name="start" state="success" count=1"#,
+        r#"integration activity sink="HTTP" name="msg_uplink" state="success" count=1"#,
+        r#"integration states sink="HTTP" state="started" count=1"#,
+        "event queue statistics queueSize=",
+    ] {
+        fixture.server.await_log(line);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn events_and_gauges_follow_the_state_and_the_backlog() {
     let (fixture, receiver) = (Fixture::start().await, Receiver::start());
     fixture.create("hook", &receiver, "").await;

@@ -18,6 +18,7 @@ use crate::item::{Item, Splitter, notifications};
 use crate::managed::Handler;
 use crate::pack::{Attempt, Attempts, GivenUp, Results, Sender, Settled};
 use crate::sink::Sink;
+use crate::statistics::Statistics;
 use crate::stop::Stop;
 use crate::work::{Items, PartitionId};
 
@@ -47,7 +48,7 @@ impl Forwarder {
             context: Arc::clone(context),
             monitor: Arc::clone(monitor),
             id: integration.id,
-            exported: exported(&label, integration.sink.name()),
+            exported: exported(&label, integration.sink.name(), &context.events.statistics),
             sink,
             attempts,
             splitter: Splitter::new(integration.filters.clone(), is_per_block),
@@ -62,11 +63,11 @@ pub(super) fn label(name: &str) -> String {
     name.replace('\\', r"\\")
 }
 
-/// A counter of `/metrics`, and what an attempt adds to it.
+/// A counter of `/metrics` or of the log, and what an attempt adds to it.
 pub(super) type Exported = (Counter, fn(&Counters) -> u64);
 
 /// Registers the counters once, because looking them up costs more than a small pack's bookkeeping.
-pub(super) fn exported(label: &str, sink: &'static str) -> Vec<Exported> {
+pub(super) fn exported(label: &str, sink: &'static str, statistics: &Statistics) -> Vec<Exported> {
     let messages = |outcome: &'static str| {
         let name = label.to_owned();
         counter!("tidemark_integration_messages_total", "integration" => name, "type" => sink, "outcome" => outcome)
@@ -84,6 +85,8 @@ pub(super) fn exported(label: &str, sink: &'static str) -> Vec<Exported> {
         (iterations("failed"), |counters| counters.failed_iterations),
         (events("success"), |counters| counters.successful),
         (events("failed"), |counters| counters.given_up()),
+        (statistics.activity([sink, "msg_uplink", "success"]), |counters| counters.successful),
+        (statistics.activity([sink, "msg_uplink", "failed"]), |counters| counters.given_up()),
     ]
 }
 

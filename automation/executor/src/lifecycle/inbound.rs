@@ -36,7 +36,8 @@ pub(super) async fn read(lifecycle: &Lifecycle, inbound: &Inbound) -> Result<()>
     });
     let source = opened.await.map_err(|_| panicked())??;
     monitor.set_lag(None);
-    let exported = exported(&label(&integration.name), integration.sink.name());
+    let exported =
+        exported(&label(&integration.name), integration.sink.name(), &lifecycle.context.events.statistics);
     let run = Run {
         owner: Arc::new(SourceOwner { lifecycle: lifecycle.clone(), exported }),
         revision: integration.revision,

@@ -245,6 +245,7 @@ impl Lifecycle {
     fn count(&self, name: &'static str, state: &'static str) {
         let labels = [("name", name), ("state", state), ("type", self.integration.sink.name())];
         metrics::counter!("tidemark_integration_events_total", &labels).increment(1);
+        self.context.events.statistics.activity([self.integration.sink.name(), name, state]).increment(1);
     }
 }
 

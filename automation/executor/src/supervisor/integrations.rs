@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::lifecycle::{Context, Lifecycle, Monitor};
 use crate::source::Lease;
+use crate::statistics::States;
 use crate::stop::{Stop, request_stop};
 
 #[derive(Debug)]
@@ -111,6 +112,7 @@ impl Integrations {
 
     pub(super) fn export_states(&self) {
         let states = [(Phase::Active, "started"), (Phase::Failed, "failed"), (Phase::Pending, "pending")];
+        let mut logged = States::new();
         for sink in SinkType::ALL.into_iter().filter(|_| self.has_had_any) {
             for (phase, state) in states {
                 let entries = self.entries.values();
@@ -118,8 +120,10 @@ impl Integrations {
                     entries.filter(|entry| entry.sink == sink && entry.status().phase == phase).count();
                 metrics::gauge!("tidemark_integration_state", "type" => sink.name(), "state" => state)
                     .set(count as f64);
+                logged.extend((count > 0).then_some(([sink.name(), state], count as u64)));
             }
         }
+        self.context.events.statistics.set_states(logged);
     }
 
     fn spawn(&mut self, integration: Integration, monitor: Arc<Monitor>, workers: Handle) {

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::backoff::backoff;
 use crate::events::Events;
-use crate::lifecycle::Context;
+use crate::lifecycle::{Context, every};
 use crate::queue::Queues;
 use crate::source::Lease;
 use crate::workers::Workers;
@@ -58,6 +58,8 @@ impl Executor {
         }
         let types = settings.types()?;
         let (events, write_events) = Events::new(Arc::clone(&host), &settings)?;
+        let (statistics, print_interval_ms) =
+            (Arc::clone(&events.statistics), settings.stats.print_interval_ms);
         let context = Arc::new(Context { host, settings, events, phase_changed: Notify::new() });
         let mut event_writer = JoinSet::new();
         event_writer.spawn(write_events);
@@ -75,7 +77,12 @@ impl Executor {
             outage: None,
         };
         let mut task = JoinSet::new();
-        task.spawn(supervisor.run(event_writer));
+        task.spawn(async move {
+            tokio::select! {
+                () = supervisor.run(event_writer) => {}
+                () = every(print_interval_ms, move || statistics.log()) => {}
+            }
+        });
         Ok(Self { stop, task })
     }
 
