@@ -2,8 +2,10 @@
 
 use serde_json::json;
 
+use super::cli::ok;
 use super::{Chain, Fixture};
 use crate::integrations::receiver::{Receiver, Request};
+use crate::integrations::rest::{ROOT, http};
 use crate::mqtt::{Client, LISTEN, Login, Version};
 use crate::support::wait_for;
 
@@ -68,4 +70,31 @@ async fn telemetry_from_a_topic_raises_and_clears_an_alarm() {
 #[tokio::test(flavor = "multi_thread")]
 async fn queued_telemetry_is_saved_and_raises_and_clears_an_alarm() {
     raise_and_clear(true).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_example_with_two_limits_saves_raises_both_alarms_and_logs_a_failed_script() {
+    let fixture = Fixture::start_with("mqtt.ingest = 'queue'").await;
+    fixture.run("CREATE STABLE d.climate (ts TIMESTAMP, temperature DOUBLE, n INT) TAGS (site INT)").await;
+    fixture.run("CREATE MQTT DEVICE 'boiler' TOKEN 'boiler-token' INTO d.climate").await;
+    fixture.run("ALTER QUEUE Main SET ('partitions' = 1, 'packProcessingTimeout' = 60000)").await;
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/chains/temperature_limits.json");
+    ok(&fixture.server, &["import", file, "--root"]);
+    fixture.await_chains().await;
+
+    let temperatures = json!([50, -40, 51, -41, "broken", null]);
+    let readings =
+        temperatures.as_array().unwrap().iter().zip(0..6).map(|(t, n)| json!({"temperature": t, "n": n}));
+    let (request, body) =
+        ("POST /api/v1/boiler-token/telemetry", json!(Vec::from_iter(readings)).to_string());
+    assert_eq!(http(fixture.server.http_address(), ROOT, request, &body).0, 200);
+    let log = fixture.server.await_log("cannot check boiler: ");
+    assert!(log.contains("the temperature is not a number"), "{log}");
+    // The events of the two alarms pass through Main too.
+    fixture.await_queue("Main", "successful", 8).await;
+
+    assert_eq!(fixture.column::<i64>("SELECT COUNT(n) AS saved FROM d.boiler", "saved").await, [6]);
+    let sql = "SELECT CONCAT(`type`, ' ', details) AS alarm FROM _executor.alarms ORDER BY `type`";
+    let expected = [r#"High Temperature {"temperature":51}"#, r#"Low Temperature {"temperature":-41}"#];
+    assert_eq!(fixture.column::<String>(sql, "alarm").await, expected);
 }
