@@ -67,7 +67,12 @@ impl<'a> Frame<'a> {
     pub fn packet(&self, version: Version, blank: &Message) -> Result<Packet> {
         let (body, is_v5) = (self.body, version == Version::V5);
         match self.standard_header(version) {
+            0x38 | 0x39 if version != Version::V31 => Err(malformed("PUBLISH: QoS 0 cannot have DUP")),
             0x30..=0x3F => self.publish(is_v5, blank).map(Packet::Publish),
+            // The library would take a third byte for a reason code.
+            0x40 | 0x50 | 0x62 | 0x70 if version == Version::V311 && body.len() > 2 => {
+                Err(malformed("acknowledgement: bytes follow the packet id"))
+            }
             0x40 if is_v5 => self.id("PUBACK", v5::Puback::parse).map(Packet::Puback),
             0x40 => self.id("PUBACK", v3::Puback::parse).map(Packet::Puback),
             0x50 if is_v5 => {
@@ -92,6 +97,10 @@ impl<'a> Frame<'a> {
             0xC0 if body.is_empty() => Ok(Packet::Pingreq),
             0xE0 if body.is_empty() => Ok(Packet::Disconnect { keeps_will: false, session_expiry_sec: None }),
             0xE0 if is_v5 => disconnect_v5(body),
+            // The types that a client may send.
+            0x40..=0x8F | 0xA0..=0xAF | 0xC0..=0xCF | 0xE0..=0xEF => {
+                Err(malformed(&format!("flags or length: header={:#04x}", self.header)))
+            }
             _ => {
                 Err(Reason::ProtocolError.because(format!("unexpected packet: header={:#04x}", self.header)))
             }
@@ -126,8 +135,12 @@ impl<'a> Frame<'a> {
             (2, Some((id, rest))) => (Ack::Pubrec(nonzero(id)?), rest),
             _ => return Err(invalid()),
         };
-        let mut message =
-            Message { topic: topic.to_owned(), qos: flags >> 1 & 3, retain: flags & 1 == 1, ..blank.clone() };
+        let mut message = Message {
+            topic: text("topic", topic)?,
+            qos: flags >> 1 & 3,
+            retain: flags & 1 == 1,
+            ..blank.clone()
+        };
         let mut alias = Alias::None;
         if is_v5 {
             match (payload, skip_properties(payload)) {
@@ -195,7 +208,7 @@ fn subscribe_v3(body: &[u8]) -> Result<Packet> {
     if packet.entries().iter().any(|entry| *entry.sub_opts().to_buffer() > [2]) {
         return Err(malformed("SUBSCRIBE options"));
     }
-    let filters = packet.entries().iter().map(|entry| subscription(entry, None)).collect();
+    let filters = packet.entries().iter().map(|entry| subscription(entry, None)).collect::<Result<_>>()?;
     Ok(Packet::Subscribe { id: nonzero(packet.packet_id())?, filters })
 }
 
@@ -209,12 +222,16 @@ fn subscribe_v5(body: &[u8]) -> Result<Packet> {
     if ids.next().is_some() {
         return Err(Reason::ProtocolError.because("SUBSCRIBE has more than one subscription identifier"));
     }
-    let filters = packet.entries().iter().map(|entry| subscription(entry, subscription_id)).collect();
+    let filters =
+        packet.entries().iter().map(|entry| subscription(entry, subscription_id)).collect::<Result<_>>()?;
     Ok(Packet::Subscribe { id: nonzero(packet.packet_id())?, filters })
 }
 
-fn subscription(entry: &SubEntry, id: Option<NonZeroU32>) -> (String, Options) {
-    let options = entry.sub_opts();
+fn subscription(entry: &SubEntry, id: Option<NonZeroU32>) -> Result<(String, Options)> {
+    let (filter, options) = (text("topic filter", entry.topic_filter())?, entry.sub_opts());
+    if options.nl() && filter.starts_with("$share/") {
+        return Err(Reason::ProtocolError.because("a shared subscription cannot have No Local"));
+    }
     let options = Options {
         qos: options.qos() as u8,
         no_local: options.nl(),
@@ -226,7 +243,7 @@ fn subscription(entry: &SubEntry, id: Option<NonZeroU32>) -> (String, Options) {
         },
         id,
     };
-    (entry.topic_filter().to_owned(), options)
+    Ok((filter, options))
 }
 
 fn disconnect_v5(body: &[u8]) -> Result<Packet> {
@@ -240,14 +257,14 @@ fn disconnect_v5(body: &[u8]) -> Result<Packet> {
 }
 
 fn unsubscribe(id: u16, filters: &[impl AsRef<str>]) -> Result<Packet> {
-    let filters = filters.iter().map(|filter| filter.as_ref().to_owned()).collect();
+    let filters =
+        filters.iter().map(|filter| text("topic filter", filter.as_ref())).collect::<Result<_>>()?;
     Ok(Packet::Unsubscribe { id: nonzero(id)?, filters })
 }
 
 /// The properties that are forwarded. They are checked here, because a subscriber would disconnect on a bad one.
 pub(super) fn message_properties(list: &[Property]) -> Result<Properties> {
-    let text =
-        |text: &str| if text.contains('\0') { Err(malformed("property")) } else { Ok(text.to_owned()) };
+    let text = |value: &str| text("property", value);
     let mut properties = Properties::default();
     for property in list {
         match property {
@@ -264,6 +281,15 @@ pub(super) fn message_properties(list: &[Property]) -> Result<Properties> {
         }
     }
     Ok(properties)
+}
+
+/// The standard allows no NUL in a string.
+fn text(name: &str, value: &str) -> Result<String> {
+    if value.contains('\0') {
+        Err(malformed(&format!("{name}: it contains NUL")))
+    } else {
+        Ok(value.to_owned())
+    }
 }
 
 fn nonzero(id: u16) -> Result<u16> {

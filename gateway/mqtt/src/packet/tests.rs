@@ -1,4 +1,4 @@
-use super::fuzz::framed;
+use super::fuzz::{PACKETS, VERSIONS, framed};
 use super::*;
 
 fn connect(body: &[u8]) -> Result<(Version, Connect), Reason> {
@@ -55,7 +55,7 @@ fn mqtt_3_1_allows_what_3_1_1_has_forbidden() {
 
     for (header, body) in [(0x6A, &b"\0\x01"[..]), (0x8A, b"\0\x01\0\x01a\x02"), (0xAA, b"\0\x01\0\x01a")] {
         assert!(decode(Version::V31, header, body).is_ok());
-        assert_eq!(decode(Version::V311, header, body).err(), Some(Reason::ProtocolError));
+        assert_eq!(decode(Version::V311, header, body).err(), Some(Reason::Malformed));
     }
 }
 
@@ -98,6 +98,62 @@ fn subscribe_has_at_most_one_identifier() {
     assert_eq!(options, [(2, NonZeroU32::new(7)), (0, NonZeroU32::new(7))]);
     for body in [&b"\0\x01\x04\x0B\x07\x0B\x08\0\x01a\0"[..], b"\0\x01\x02\x0B\0\0\x01a\0"] {
         assert_eq!(decode(Version::V5, 0x82, body).err(), Some(Reason::ProtocolError));
+    }
+}
+
+#[test]
+fn a_shared_subscription_cannot_have_no_local() {
+    let refusal = |body: &[u8]| decode(Version::V5, 0x82, body).err();
+    assert_eq!(refusal(b"\0\x01\0\0\x0A$share/g/t\x05"), Some(Reason::ProtocolError));
+    assert_eq!(refusal(b"\0\x01\0\0\x01a\x05\0\x0A$share/g/t\x01"), None);
+}
+
+#[test]
+fn qos_0_cannot_have_dup() {
+    for header in [0x38, 0x39] {
+        let refusals = VERSIONS.map(|version| decode(version, header, b"\0\x01a\0").err());
+        assert_eq!(refusals, [None, Some(Reason::Malformed), Some(Reason::Malformed)]);
+    }
+}
+
+#[test]
+fn an_acknowledgement_of_mqtt_3_1_1_ends_with_its_packet_id() {
+    for header in [0x40, 0x50, 0x62, 0x70] {
+        assert!(decode(Version::V311, header, b"\0\x01").is_ok());
+        let refusals = VERSIONS.map(|version| decode(version, header, b"\0\x01\0").err());
+        assert_eq!(refusals, [None, Some(Reason::Malformed), None]);
+    }
+}
+
+#[test]
+fn nul_in_a_topic_or_filter_is_malformed() {
+    for version in VERSIONS {
+        let properties = &[0][..usize::from(version == Version::V5)];
+        for (name, refusal) in [(b"\0\x03a-b", None), (b"\0\x03a\0b", Some(Reason::Malformed))] {
+            let (name, id) = (&name[..], &[0, 1][..]);
+            for (header, body) in [
+                (0x32, [name, id, properties].concat()),
+                (0x82, [id, properties, name, &[1]].concat()),
+                (0xA2, [id, properties, name].concat()),
+            ] {
+                assert_eq!(decode(version, header, &body).err(), refusal, "{version:?} {header:#x}");
+            }
+        }
+    }
+}
+
+#[test]
+fn wrong_flags_are_malformed_and_a_wrong_type_is_a_protocol_error() {
+    for version in [Version::V311, Version::V5] {
+        for &(header, body) in PACKETS.iter().filter(|(header, _)| header >> 4 != 3) {
+            for flipped in 1..16 {
+                assert_eq!(decode(version, header ^ flipped, body).err(), Some(Reason::Malformed));
+            }
+        }
+        assert_eq!(decode(version, 0xC0, b"\0").err(), Some(Reason::Malformed));
+        for header in [0x10, 0x20, 0x90, 0xB0, 0xD0, 0xF0] {
+            assert_eq!(decode(version, header, b"").err(), Some(Reason::ProtocolError));
+        }
     }
 }
 
