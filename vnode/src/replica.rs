@@ -146,6 +146,12 @@ impl Replica {
         time.intersect(TimeRange { first, last_inclusive: i64::MAX })
     }
 
+    /// The times that a trusted clock has not put past KEEP.
+    pub(crate) fn unexpired_times(&self) -> TimeRange {
+        let first_kept = |now_ns| *self.database().options.accepted_ticks(now_ns).start();
+        TimeRange { first: self.clock.expiry_now_ns().map_or(i64::MIN, first_kept), ..TimeRange::ALL }
+    }
+
     /// The oldest timestamp within KEEP.
     pub(crate) fn first_kept(&self) -> i64 {
         let options = &self.database().options;

@@ -166,6 +166,15 @@ impl SystemClock {
         }
     }
 
+    /// The time by which to judge the age of something from `since_ns`. During a grace period, only the time since the last
+    /// jump has surely passed. Takes a lock.
+    pub fn aging_now_ns(&self, since_ns: i64) -> i64 {
+        // Read first, so that the watch knows of any jump before it.
+        let now_ns = self.hiding_now_ns();
+        let steady_ns = self.observe().watch.steady_ns();
+        steady_ns.map_or(now_ns, |steady_ns| now_ns.min(since_ns.saturating_add(steady_ns)))
+    }
+
     /// What the system clock shows, whether it is trusted, and if not, why.
     pub fn status(&self) -> ClockStatus {
         let status = self.observe().status();

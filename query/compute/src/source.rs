@@ -262,6 +262,12 @@ pub trait VnodeSource: Send + Sync + fmt::Debug {
     /// without rows older than KEEP.
     fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream>;
 
+    /// As [`scan`](Self::scan), for a reader that takes a missing row for deleted: only a trusted clock hides rows past
+    /// KEEP. Only a local vnode has it.
+    fn scan_by_trusted_clock(&self, _request: ScanRequest) -> Result<SendableRecordBatchStream> {
+        Err(Error::internal("a scan by the trusted clock needs a local vnode"))
+    }
+
     /// As [`scan`](Self::scan), for aggregates: rows that something in `summary` stands for need not be among the rows. A
     /// vnode that knows of nothing gives all rows, as here.
     fn scan_summed(&self, request: ScanRequest, _summary: &Summary) -> Result<SummedScan> {

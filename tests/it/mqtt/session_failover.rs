@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use mqtt_protocol_core::mqtt::packet::{ReceiveMaximum, SessionExpiryInterval};
+use mqtt_protocol_core::mqtt::packet::{MessageExpiryInterval, ReceiveMaximum, SessionExpiryInterval};
 
 use super::Version::{V5, V311};
 use super::sessions::{assert_drained, connect, leave_subscribed, persistent, publish_numbers};
-use super::{Client, LISTEN, Login, Reply, metric, start, start_with};
+use super::{Client, LISTEN, Login, Publish, Reply, metric, start, start_with};
 use crate::support::{self, Server, number, query, tidemark, wait_for};
 
 const TABLES: &str = "SELECT COUNT(*) FROM information_schema.ins_tables WHERE stable_name = 'sessions'";
@@ -148,6 +148,47 @@ async fn clean_start_drop_and_expiry_discard_the_session_and_its_table() {
     connect(&server, V5, &with_expiry("connected", 1), false).disconnect_with_expiry(0);
     await_tables(&server, 1).await;
     receive(&mut connect(&server, V5, &kept, true), 0..3);
+}
+
+#[test]
+fn a_wrong_clock_ends_no_session_and_none_of_its_messages() {
+    const YEAR_MS: i64 = 365 * 24 * 3_600_000;
+    let server = Server::start_with(&["--held-clock", LISTEN[0], LISTEN[1]]);
+    let logins = [V311, V5].map(|version| (version, persistent(Login::root(), &format!("{version:?}"))));
+    let publish_expiring = |payload: &str, seconds: u32| {
+        let properties = vec![MessageExpiryInterval::new(seconds).unwrap().into()];
+        let message = Publish { properties, ..Publish::new("a", payload) };
+        assert_eq!(Client::connect(&server, V5, &Login::root()).publish_with(&message), Some(0));
+    };
+    let resume_all = |numbers: Range<u32>| {
+        for (version, login) in &logins {
+            let mut client = connect(&server, *version, login, true);
+            receive(&mut client, numbers.clone());
+            client.disconnect();
+        }
+    };
+    logins.iter().for_each(|(version, login)| leave_subscribed(&server, *version, login, &["a"], 1));
+    publish(&server, 0..9);
+    publish_expiring("9", 3_600);
+
+    // The sessions, the rows of their queues and the last message all seem to be past their time.
+    server.jump(YEAR_MS);
+    resume_all(0..10);
+
+    // A client leaves, and a message is queued, while the clock is behind.
+    server.jump(-2 * YEAR_MS);
+    let late = persistent(Login::root(), "late");
+    leave_subscribed(&server, V5, &late, &["a"], 1);
+    publish_expiring("10", 3_600);
+    server.jump(YEAR_MS);
+    receive(&mut connect(&server, V5, &late, true), 10..11);
+    resume_all(10..11);
+
+    // Time that really passes still counts for a message.
+    publish_expiring("expired", 60);
+    publish(&server, 11..12);
+    server.advance(Duration::from_secs(61));
+    resume_all(11..12);
 }
 
 #[test]

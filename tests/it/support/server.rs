@@ -165,6 +165,13 @@ impl Server {
         assert_eq!(done, by.as_millis().to_string());
     }
 
+    /// Sets a held clock forward or back while no time passes.
+    pub fn jump(&self, by_ms: i64) {
+        let (mut stdin, line) = (self.child.stdin.as_ref().expect("stdin"), format!("jump {by_ms}"));
+        writeln!(stdin, "{line}").expect("the server listens");
+        assert_eq!(self.said.lock().recv_timeout(PATIENCE).expect("the server answers"), line);
+    }
+
     /// From the next start on no file may grow beyond so many 512-byte blocks: what a full disk looks like to a process.
     pub fn limit_files(&mut self, blocks: Option<u32>) {
         self.ulimit = blocks.map(|blocks| format!("-S -f {blocks}"));

@@ -91,6 +91,12 @@ impl ScanPlanner {
         Ok(snapshot.scan(plan))
     }
 
+    pub(crate) fn scan_by_trusted_clock(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
+        let time = request.time.intersect(self.replica.unexpired_times());
+        let (snapshot, plan, _) = self.plan_scan(request, false)?;
+        Ok(snapshot.scan(ScanPlan { time, ..plan }))
+    }
+
     pub(crate) fn scan_summed(&self, request: ScanRequest, summary: &Summary) -> Result<SummedScan> {
         let (snapshot, plan, last) = self.plan_scan(request, summary.latest.is_some())?;
         snapshot.scan_summed(plan, summary, last)

@@ -691,6 +691,10 @@ impl VnodeSource for Vnode {
         self.planner.scan(request)
     }
 
+    fn scan_by_trusted_clock(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
+        self.planner.scan_by_trusted_clock(request)
+    }
+
     fn scan_summed(&self, request: ScanRequest, summary: &Summary) -> Result<SummedScan> {
         self.planner.scan_summed(request, summary)
     }

@@ -74,8 +74,8 @@ pub(super) struct Counts {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Now {
     pub ns: i64,
-    /// The earliest time that may be right. A session that has not expired by then can resume.
-    pub earliest_ns: i64,
+    /// A session that has not expired by then can resume. `None` while the clock is in doubt.
+    pub expiry_ns: Option<i64>,
 }
 
 /// The rows of one write, in the order of their sessions.
@@ -300,7 +300,9 @@ impl Ledger {
             return Ok(Answer::Attached(queue.attached()));
         }
         let is_held = self.live_connection(queue).is_some();
-        if !is_held && queue.deadline_ns() <= now.earliest_ns {
+        let is_due =
+            now.expiry_ns.map_or(queue.state().expiry_sec == 0, |now_ns| queue.deadline_ns() <= now_ns);
+        if !is_held && is_due {
             return Err(Closed::Ended);
         }
         if let Some(previous) = queue.connection() {

@@ -363,7 +363,7 @@ impl Task {
 
     fn apply(&self, batch: &Batch, is_written: bool) -> Result<Answers> {
         let clock = self.shared.node.engine.clock();
-        let now = Now { ns: clock.now_ns(), earliest_ns: clock.hiding_now_ns() };
+        let now = Now { ns: clock.now_ns(), expiry_ns: clock.expiry_now_ns() };
         self.shared.with(|Loaded { ledger, .. }| -> Result<Answers> {
             let answers =
                 Vec::from_iter(batch.operations.iter().map(|operation| ledger.apply(operation, now)));

@@ -172,7 +172,8 @@ pub(super) async fn read(
     let limit = usize::try_from(scan.rows_max).ok();
     let request = ScanRequest { limit, ..scan_request(stable, Some(id), time) };
     let read = async move {
-        let (mut batches, mut rows, mut bytes) = (source.scan(request)?, Vec::<Row>::new(), 0);
+        let (mut batches, mut rows, mut bytes) =
+            (source.scan_by_trusted_clock(request)?, Vec::<Row>::new(), 0);
         while let Some(batch) = batches.try_next().await.map_err(query::from_datafusion)? {
             for (time_ns, sequence, body) in cells(&batch).ok_or_else(unexpected_columns)? {
                 if scan.sequences.contains(&sequence)

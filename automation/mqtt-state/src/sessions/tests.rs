@@ -57,7 +57,7 @@ impl World {
     }
 
     fn apply(&mut self, connection: ConnectionId, action: Action) -> Result<Answer, Closed> {
-        let now = Now { ns: self.now_ns, earliest_ns: self.now_ns };
+        let now = Now { ns: self.now_ns, expiry_ns: Some(self.now_ns) };
         let answer = self.ledger.apply(&Operation { session: ID, connection, action }, now);
         self.write();
         answer

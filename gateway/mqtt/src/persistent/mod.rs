@@ -107,6 +107,9 @@ impl Persistent {
             return Ok(None);
         }
         let dequeued = if may_receive(&next.message.topic)? {
+            // A message that is skipped as expired is gone, so a wrong clock must not age it.
+            let aged = |_| self.state.engine.clock().aging_now_ns(next.message.received_ns);
+            let now_ns = next.message.properties.expiry_sec.map_or(now_ns, aged);
             let (message, ids) = (Arc::clone(&next.message), next.subscription_ids.iter().copied().collect());
             let delivery = Delivery { message, qos: next.qos, retain: next.retain, ids };
             Dequeued::Delivered(session.deliver_queued(&delivery, id, is_dup, now_ns))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::invariant::Invariant as _;
 use model::{ColumnDef, Precision, Result, TableSchema, TableUid};
 use proto::keys::RowKeys;
-use query::source::{ScanColumn, TimeRange};
+use query::source::ScanColumn;
 
 use super::view::{MESSAGE_BYTES_MAX, View, after};
 use crate::block::{BlockRun, RowBlock};
@@ -134,10 +134,7 @@ impl Rows {
         let first = if owner == self.next.0 { self.next.1 } else { TableUid(0) };
         let mut uids = tables_from(view, &state, owner, first);
         // The group never gets a row that is left out here, so only a trusted clock may hide any.
-        let replica = &view.shared.replica;
-        let first_kept = |now_ns| *replica.database().options.accepted_ticks(now_ns).start();
-        let mut time =
-            TimeRange { first: replica.clock.expiry_now_ns().map_or(i64::MIN, first_kept), ..TimeRange::ALL };
+        let mut time = view.shared.replica.unexpired_times();
         // A table that is resumed in the middle needs its own time range.
         if let Some(last) = self.last.as_ref().filter(|last| uids.first() == Some(&last.table)) {
             uids.truncate(1);
