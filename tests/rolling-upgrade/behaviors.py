@@ -10,7 +10,7 @@ import confluent_kafka
 import pytest
 from websockets.sync.client import connect
 
-from clients import kafka_settings
+from clients import kafka_settings, mqtt_connection, mqtt_wait
 from cluster import Cluster
 from nodes import NEW, OLD, PASSWORD, USER, Dnode, Release, SqlError
 from waiting import PATIENCE_S, eventually, note, wait_until
@@ -478,6 +478,35 @@ class TopicLimit(Behavior):
             node.sql(f"CREATE TOPIC surplus{node.id} AS DATABASE filled")
 
 
+class QueuedRetained(Behavior):
+    """The packet id shows whether a message comes from the session's queue."""
+
+    TOPIC, QUEUED_ID_MIN = "state/door", 0x8000
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        with mqtt_connection(cluster.nodes[0], "door") as client:
+            mqtt_wait(client, client.publish(self.TOPIC, "open", qos=1, retain=True).is_published)
+
+    def is_queued(self, node: Dnode) -> bool:
+        messages = []
+
+        def on_message(_client, _data, message):
+            messages.append(message)
+
+        with mqtt_connection(node, f"panel-{time.time_ns()}", clean_session=False, on_message=on_message) as client:
+            client.subscribe(self.TOPIC, qos=1)
+            mqtt_wait(client, lambda: messages)
+        assert (messages[0].payload, messages[0].retain) == (b"open", True)
+        return messages[0].mid >= self.QUEUED_ID_MIN
+
+    def assert_old(self) -> None:
+        assert not any(self.is_queued(node) for node in self.cluster.nodes)
+
+    def assert_new(self) -> None:
+        assert all(self.is_queued(node) for node in self.cluster.nodes)
+
+
 # The group limit is checked before its groups disappear, and the wait for that overlaps with the other checks.
 # The topic limit leaves no room for further topics.
 BEHAVIORS: list[type[Behavior]] = [
@@ -491,6 +520,7 @@ BEHAVIORS: list[type[Behavior]] = [
     KafkaPlace,
     DefaultUnreadPeriod,
     EmptyGroup,
+    QueuedRetained,
     SharedKafkaName,
     KafkaCoordinator,
     TopicLimit,

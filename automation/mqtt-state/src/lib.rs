@@ -35,7 +35,7 @@ pub use groups::{AcknowledgedRows, GroupPartition, MqttGroups};
 pub use service::MqttState;
 pub use session_catalog::{OpenedSession, SessionCatalog, SessionMatch};
 pub use sessions::{
-    OpenSession, PersistentSessions, QueuedMessage, SessionLink, SessionProgress, SessionTerms,
+    OpenSession, PersistentSessions, QueuedMessage, RetainedCopy, SessionLink, SessionProgress, SessionTerms,
 };
 pub use settings::MqttStoreSettings;
 pub use store::{

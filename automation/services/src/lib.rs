@@ -16,8 +16,8 @@ pub use mqtt_state::{
     ATTRIBUTE_TOPICS, AcknowledgedRows, ApiRequest, FilterTrie, GATEWAY_ATTRIBUTES, GATEWAY_RPC,
     GroupPartition, KnownAttributes, MappingCounts, MappingPreview, MappingStatus, MqttClient,
     MqttConnection, MqttGroups, MqttLogin, MqttState, MqttStore, MqttStoreSettings, OpenSession, Outcomes,
-    PersistentSessions, PreviewColumn, PreviewRow, Publisher, QueuedMessage, SessionCatalog, SessionLink,
-    SessionProgress, SessionTerms, TopicForm, is_device_api, is_thingsboard_topic,
+    PersistentSessions, PreviewColumn, PreviewRow, Publisher, QueuedMessage, RetainedCopy, SessionCatalog,
+    SessionLink, SessionProgress, SessionTerms, TopicForm, is_device_api, is_thingsboard_topic,
 };
 pub use rule_state::{
     AlarmCount, AlarmFilter, AlertSupervisor, ChainChange, ChainEdit, ChainSnapshot, ImportOptions,

@@ -62,6 +62,9 @@ pub enum Feature {
     /// A vnode stores which row numbers it has served, and skips only those after a crash.
     DenseRowNumbers,
 
+    /// The retained messages of a SUBSCRIBE wait in the queue of a persistent MQTT session.
+    QueuedRetained,
+
     /// A Kafka mapping and a topic have the same name.
     SharedKafkaNames,
 
@@ -126,6 +129,8 @@ impl Feature {
             Self::MoreTopicsAndGroups => (11, "the higher limits on topics and groups"),
 
             Self::DenseRowNumbers => (11, "keeping Kafka offsets dense after a crash"),
+
+            Self::QueuedRetained => (11, "queueing retained messages for an MQTT session"),
 
             Self::SharedKafkaNames => (11, "a Kafka mapping with a topic's name"),
 

@@ -211,12 +211,17 @@ impl Connection {
         let session_id = self.persistent.as_ref().map(|persistent| persistent.id());
         let change = Change::new(&self.state, &self.peer, &mut self.subscriptions, session_id);
         match request {
-            Request::Subscribe { id, filters } => match change.subscribe(filters).await {
-                Ok(results) => self.session.output.suback(id, &results),
-                Err(refusal) => self.session.abort(refusal),
-            },
+            Request::Subscribe { id, filters } => {
+                match change.subscribe(filters, self.persistent.as_deref_mut()).await {
+                    Ok(results) => self.session.output.suback(id, &results),
+                    Err(refusal) => self.session.abort(refusal),
+                }
+            }
             Request::Unsubscribe { id, filters } => match change.unsubscribe(filters).await {
-                Ok(existed) => self.session.output.unsuback(id, &existed),
+                Ok(existed) => {
+                    self.persistent.iter_mut().for_each(|it| it.unsubscribed());
+                    self.session.output.unsuback(id, &existed);
+                }
                 Err(refusal) => self.session.abort(refusal),
             },
             Request::Device { ack, message } => {

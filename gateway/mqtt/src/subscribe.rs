@@ -3,6 +3,8 @@
 //! If a change of the session fails, it may still take effect. The connection is then closed, and the next one restores
 //! whatever the session has.
 
+use std::ops::Range;
+
 use metrics::counter;
 use model::mqtt::Filter;
 use model::{Code, Result};
@@ -10,7 +12,7 @@ use services::{MqttSession, MqttSessionId, MqttSubscription};
 use tokio::time::{Instant, timeout_at};
 
 use super::packet::{Options, Reason, Refusal, SendRetained};
-use super::persistent::session_refusal;
+use super::persistent::{Persistent, session_refusal};
 use super::state::{Peer, State};
 use super::subscriptions::{Subscriptions, refusal_of};
 
@@ -37,11 +39,13 @@ impl<'a> Change<'a> {
     pub async fn subscribe(
         mut self,
         filters: Vec<(String, Options)>,
+        mut queue: Option<&mut Persistent>,
     ) -> Result<Vec<Result<u8, Refusal>>, Refusal> {
         let retained_before = self.subscriptions.retained_count();
+        let queued_bytes = queue.as_ref().map_or(0, |queue| queue.retained_bytes());
         let (mut results, mut changed) = (Vec::new(), Vec::new());
         for (filter, options) in filters {
-            let added = match self.subscriptions.admit(filter) {
+            let added = match self.subscriptions.admit(filter, queued_bytes) {
                 Ok(filter) => {
                     let added = self.subscriptions.add(self.peer, &filter, options, self.deadline).await;
                     changed.push((filter, options));
@@ -55,7 +59,12 @@ impl<'a> Change<'a> {
                 result => results.push(result),
             }
         }
+        // Queued first, so that they precede the subscription's messages, and a stored subscription never lacks them.
+        let queued = self.queue_retained(queue.as_deref_mut(), retained_before).await?;
         if let Some(refusal) = self.store(changed).await.map_err(|error| session_refusal(&error))? {
+            if let Some((queue, sequences)) = queue.zip(queued) {
+                queue.withdraw_retained(sequences);
+            }
             self.subscriptions.truncate_retained(retained_before);
             results
                 .iter_mut()
@@ -73,6 +82,24 @@ impl<'a> Change<'a> {
             }
         }
         Ok(results)
+    }
+
+    /// Moves the retained messages with QoS 1 or 2, after the first `count`, to the session's queue. Returns where they are.
+    async fn queue_retained(
+        &mut self,
+        queue: Option<&mut Persistent>,
+        count: usize,
+    ) -> Result<Option<Range<u64>>, Refusal> {
+        let Some(queue) = queue.filter(|_| self.state.mqtt.sessions().queues_retained()) else {
+            return Ok(None);
+        };
+        let deliveries = self.subscriptions.take_reliable_retained(count);
+        if deliveries.is_empty() {
+            return Ok(None);
+        }
+        let sequences = queue.queue_retained(deliveries).await?;
+        self.deadline = Instant::now() + self.state.settings.timeout();
+        Ok(Some(sequences))
     }
 
     /// Stores what has become of these filters. If the catalog is full, it removes them all and returns the cause.

@@ -26,7 +26,7 @@ pub(super) struct Subscriptions {
     memberships: Memberships,
     /// The length of the filters in `live` and `memberships`.
     filter_bytes: usize,
-    /// They are sent before the mailbox and the session's queue, whose messages may be newer.
+    /// Those that are not in the session's queue. They are sent before it and the mailbox, whose messages may be newer.
     retained: VecDeque<Delivery>,
     retained_bytes: usize,
     /// The metadata with which all of `live` was last authorized.
@@ -56,8 +56,8 @@ impl Subscriptions {
         }
     }
 
-    /// Checks a filter from SUBSCRIBE against the limits.
-    pub fn admit(&self, filter: String) -> Result<Filter> {
+    /// Checks a filter from SUBSCRIBE against the limits. `queued_bytes` of retained messages wait in the session's queue.
+    pub fn admit(&self, filter: String, queued_bytes: usize) -> Result<Filter> {
         let (settings, filter) = (&self.state.settings, Filter::try_from(filter)?);
         settings.check_levels(filter.as_str())?;
         if !self.contains(&filter) {
@@ -73,7 +73,7 @@ impl Subscriptions {
                 ));
             }
         }
-        if self.retained_bytes >= settings.outbound_bytes() {
+        if self.retained_bytes + queued_bytes >= settings.outbound_bytes() {
             return Err(Error::with(Code::MqttLimit, "too many retained messages wait for this client")
                 .hint("receive them before subscribing again"));
         }
@@ -176,6 +176,15 @@ impl Subscriptions {
         self.retained.len()
     }
 
+    /// Takes those of the retained messages after the first `count` that have QoS 1 or 2.
+    pub fn take_reliable_retained(&mut self, count: usize) -> Vec<Delivery> {
+        let later = self.retained.drain(count.min(self.retained.len())..);
+        let (reliable, others): (Vec<_>, Vec<_>) = later.partition(|delivery| delivery.qos > 0);
+        self.retained.extend(others);
+        self.retained_bytes -= reliable.iter().map(Delivery::bytes).sum::<usize>();
+        reliable
+    }
+
     /// Discards the retained messages after the first `count`.
     pub fn truncate_retained(&mut self, count: usize) {
         self.retained.truncate(count);
@@ -233,7 +242,10 @@ impl Subscriptions {
             let mut has_progressed = tally(self.memberships.deliver(cx, session, now_ns)?, &mut count);
             // A retained message is no older than what was queued for its topic before this connection.
             let has_backlog = queue.as_ref().is_some_and(|queue| queue.has_backlog());
-            let own = if has_backlog && !self.retained.is_empty() { None } else { self.next(session) };
+            // The mailbox also waits for the retained messages in the queue, because its own may be newer.
+            let has_retained = queue.as_ref().is_some_and(|queue| queue.has_retained());
+            let is_held = if self.retained.is_empty() { has_retained } else { has_backlog };
+            let own = if is_held { None } else { self.next(session) };
             // With QoS 1 or 2, these were published before the session had their subscription.
             let is_queues_turn = own.as_ref().is_none_or(|own| own.qos == 0) && self.retained.is_empty();
             has_progressed |= tally(own.map(|delivery| session.deliver(&delivery, now_ns)), &mut count);
@@ -244,7 +256,11 @@ impl Subscriptions {
                         count_dropped("denied");
                         has_progressed = true;
                     }
-                    None => has_progressed |= has_backlog != queue.has_backlog(),
+                    Some(Dequeued::Withdrawn) => has_progressed = true,
+                    None => {
+                        has_progressed |=
+                            (has_backlog, has_retained) != (queue.has_backlog(), queue.has_retained())
+                    }
                 }
             }
             if !has_progressed {

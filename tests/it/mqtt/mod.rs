@@ -15,6 +15,7 @@ mod retained;
 mod scripted;
 pub mod secured;
 mod session_failover;
+mod session_retained;
 mod sessions;
 mod shared;
 mod shared_filters;

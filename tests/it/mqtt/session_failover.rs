@@ -91,6 +91,11 @@ async fn a_session_moves_between_nodes_and_survives_the_loss_of_its_owner() {
     let again = later.receive_unacknowledged();
     assert_eq!((again.id, again.text(), again.is_dup), (first.id, "0", true));
 
+    // The retained message of a SUBSCRIBE waits in the queue too.
+    let retained = Publish { retain: true, ..Publish::new("r", "kept") };
+    assert_eq!(Client::connect(cluster.node(other), V5, &Login::root()).publish_with(&retained), Some(0));
+    assert_eq!(later.subscribe("r", 1), 1);
+
     // Another user's session with that id is separate.
     cluster.node(one).sql("CREATE USER u PASS 'Secret_123'");
     connect(cluster.node(one), V5, &persistent(Login::user("u", "Secret_123"), "c"), false).disconnect();
@@ -106,7 +111,10 @@ async fn a_session_moves_between_nodes_and_survives_the_loss_of_its_owner() {
     client.disconnect();
 
     let mut client = connect(cluster.node(other), V5, &login, true);
-    receive(&mut client, 100..1_000);
+    receive(&mut client, 100..500);
+    let kept = client.receive();
+    assert_eq!((kept.text(), kept.retain), ("kept", true));
+    receive(&mut client, 500..1_000);
     assert_drained(cluster.node(one), &mut client, "a");
 }
 

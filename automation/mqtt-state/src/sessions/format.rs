@@ -32,6 +32,10 @@ pub(super) struct State {
     /// When the last connection ended. While there is one, when this must be renewed, so that it bounds a crash.
     pub seen_ns: i64,
     pub connection: Option<Connection>,
+    /// The [retained copies](is_retained_copy) that are not acknowledged. The limit of the queue neither counts nor drops
+    /// them. They are stored behind the other fields, and only if there are any.
+    #[serde(skip)]
+    pub retained: Sequences,
 }
 
 /// Where a scan for a sequence starts: earlier messages have earlier timestamps, and no others do.
@@ -84,15 +88,23 @@ struct MessageHeader<'a> {
 
 impl State {
     pub fn encode(&self) -> Result<Vec<u8>> {
-        postcard::to_stdvec(&(VERSION, self)).map_err(Error::internal)
+        let bytes = postcard::to_stdvec(&(VERSION, self)).map_err(Error::internal)?;
+        if self.retained.is_empty() {
+            return Ok(bytes);
+        }
+        postcard::to_extend(&self.retained, bytes).map_err(Error::internal)
     }
 
     /// `None` for a row that the server has not written.
     pub fn decode(body: &[u8]) -> Option<Self> {
-        let state: Self = postcard::from_bytes(body.strip_prefix(&[VERSION])?).ok()?;
+        let (mut state, rest): (Self, _) = postcard::take_from_bytes(body.strip_prefix(&[VERSION])?).ok()?;
+        if !rest.is_empty() {
+            state.retained = postcard::from_bytes(rest).ok()?;
+        }
         let is_valid = i64::try_from(state.next).is_ok()
             && state.sent <= state.next
             && state.pending.is_valid(state.next)
+            && state.retained.is_valid(state.next)
             && state.marks.is_sorted_by(|a, b| a.sequence < b.sequence);
         is_valid.then_some(state)
     }
@@ -126,6 +138,11 @@ pub(super) fn encode_copy(options: &CopyOptions, message: &[u8]) -> Result<Bytes
     let mut bytes = postcard::to_extend(&(VERSION, options), room).map_err(Error::internal)?;
     bytes.extend_from_slice(message);
     Ok(bytes.into())
+}
+
+/// Whether a SUBSCRIBE has queued this copy. It then has the retain flag and its message has none, which no publish causes.
+pub(super) fn is_retained_copy(options: &CopyOptions, message: &[u8]) -> bool {
+    options.retain && postcard::from_bytes::<MessageHeader<'_>>(message).is_ok_and(|header| !header.retain)
 }
 
 /// `None` for a row that the server has not written.
@@ -171,11 +188,16 @@ mod tests {
             expiry_sec: 60,
             seen_ns: -1,
             connection: Some(Connection { id: ConnectionId { process: 11, number: 12 }, window: 13 }),
+            retained: Sequences::default(),
         };
         let bytes = [1, 7, 100, 2, 2, 3, 5, 7, 1, 1, 80, 3, 1, 0xac, 2, 1, 9, 60, 1, 1, 11, 12, 13];
         assert_eq!(state.encode().unwrap(), bytes);
         assert_eq!(State::decode(&bytes), Some(state.clone()));
         assert!((0..bytes.len()).all(|end| State::decode(&bytes[..end]).is_none()));
+        let with_retained = State { retained: Sequences::of(vec![5, 6]), ..state.clone() };
+        let longer = [&bytes[..], &[1, 5, 7]].concat();
+        assert_eq!(with_retained.encode().unwrap(), longer);
+        assert_eq!(State::decode(&longer), Some(with_retained));
         assert_eq!(State::decode(&State { next: 6, ..state }.encode().unwrap()), None);
     }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use mnode::MqttSessionId;
 use model::Result;
 
-use super::format::{Connection, ConnectionId, State, encode_copy};
+use super::format::{Connection, ConnectionId, State, encode_copy, is_retained_copy};
 use super::protocol::{
     Action, Answer, Closed, Event, News, Operation, Page, Publication, Read, Roster, SessionStatus,
 };
@@ -140,6 +140,10 @@ impl Ledger {
                     queue.detach(progress.as_ref(), expiry_sec, now.ns)
                 })?;
             }
+            Action::RetainedEnd => {
+                return self
+                    .on_held(session, connection, |queue| Answer::RetainedEnd(queue.state().retained.end()));
+            }
         }
         self.changed.insert(session);
         Ok(Answer::Done)
@@ -157,11 +161,19 @@ impl Ledger {
             if !self.takes_messages(id) {
                 continue;
             }
-            let bodies = copies.into_iter().map(|(options, message)| encode_copy(options, message));
+            let bodies = copies.into_iter().map(|(options, message)| {
+                encode_copy(options, message).map(|body| (body, is_retained_copy(options, message)))
+            });
             let (bodies, may_cache) =
                 (bodies.collect::<Result<Vec<_>>>()?, self.index.tail_bytes < TAILS_BYTES_MAX);
             let pushed = self.update(id, |queue| {
-                let rows = bodies.into_iter().map(|body| queue.push(body, queue_max, may_cache, now_ns));
+                let rows = bodies.into_iter().map(|(body, is_retained)| {
+                    let row = queue.push(body, queue_max, may_cache, now_ns);
+                    if is_retained {
+                        queue.exempt(&row);
+                    }
+                    row
+                });
                 (Vec::from_iter(rows), queue.trim(queue_max))
             });
             let (rows, dropped) = pushed.unwrap_or_default();

@@ -39,7 +39,7 @@ pub struct SessionProgress {
 pub struct QueuedMessage {
     /// Rises within the session, with gaps.
     pub sequence: u64,
-    /// As it was published.
+    /// As it was published, except that a [retained copy](Self::is_retained_copy) has no retain flag here.
     pub message: Arc<Message>,
     /// The QoS of its delivery: 1 or 2.
     pub qos: u8,
@@ -47,6 +47,14 @@ pub struct QueuedMessage {
     pub retain: bool,
     /// Those of the subscriptions that matched it.
     pub subscription_ids: Vec<u32>,
+}
+
+impl QueuedMessage {
+    /// Whether a SUBSCRIBE has queued it as a retained message.
+    #[must_use]
+    pub fn is_retained_copy(&self) -> bool {
+        self.retain && !self.message.retain
+    }
 }
 
 /// Lets one connection read and acknowledge the messages of its session. Dropping it starts the session's expiry.
@@ -101,6 +109,16 @@ impl SessionLink {
                 _ => return Err(malformed("the connection was not attached")),
             }
         }
+    }
+
+    /// Asks where the retained copies in the queue end. For later reads, the backlog includes them.
+    pub(super) async fn retained_end(&mut self) -> Result<u64> {
+        let answered = self.lane.request(&self.holder, Some(Action::RetainedEnd));
+        let Answer::RetainedEnd(end) = answer_of(answered).await? else {
+            return Err(malformed("the end of the retained messages is missing"));
+        };
+        self.backlog_end = self.backlog_end.max(end);
+        Ok(end)
     }
 
     /// The session.

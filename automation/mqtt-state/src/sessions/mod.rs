@@ -5,7 +5,7 @@
 //!
 //! A module imports only those that are listed after it:
 //!
-//! 1. `service`: the entry point.
+//! 1. `retained`, `service`: the entry points.
 //! 2. `fan_out`, `link`, `lane`, `feeds`: the side of publishers and connections.
 //! 3. `owners`, `owner`: the owner's tasks.
 //! 4. `node`, `table`: calls and storage.
@@ -25,6 +25,7 @@ mod owner;
 mod owners;
 mod protocol;
 mod queue;
+mod retained;
 mod sequences;
 mod service;
 mod table;
@@ -34,5 +35,6 @@ mod watchers;
 
 pub(crate) use self::fan_out::{FanOut, QueuedCopies};
 pub use self::link::{QueuedMessage, SessionLink, SessionProgress};
+pub use self::retained::RetainedCopy;
 pub use self::service::{OpenSession, PersistentSessions, SessionTerms};
 pub(crate) use self::table::table_name;

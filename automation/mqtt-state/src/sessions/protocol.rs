@@ -64,6 +64,8 @@ pub(super) enum Action {
         progress: Option<Progress>,
         expiry_sec: Option<u32>,
     },
+    /// Asks for [`Answer::RetainedEnd`], and changes nothing.
+    RetainedEnd,
 }
 
 /// What a connection has done, as in `SessionProgress`.
@@ -82,6 +84,8 @@ pub(super) enum Answer {
     /// Another connection has been asked to leave.
     Busy,
     Attached(Attached),
+    /// The retained copies in the queue are below this sequence.
+    RetainedEnd(u64),
 }
 
 #[derive(Debug, Serialize, Deserialize)]

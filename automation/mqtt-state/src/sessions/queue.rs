@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::format::{Connection, ConnectionId, Mark, State};
 use super::protocol::{Attached, Blob, Closed, Page, Progress, Read};
+use super::sequences::Sequences;
 
 const NS_PER_SECOND: i64 = 1_000_000_000;
 /// How long a session may be in the catalog before its first connection has stored its state.
@@ -19,6 +20,8 @@ const MARK_SPACING_BYTES: usize = 16 << 20;
 /// A queue with a higher limit has wider spacing, because each write of its state repeats the marks.
 const MARKS_IN_FULL_QUEUE: u64 = 16;
 const TAIL_BYTES_MAX: usize = 256 << 10;
+/// A connection limits its own retained copies. This bounds those that earlier connections have left.
+const RETAINED_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Debug)]
 pub(super) struct Queue {
@@ -26,6 +29,8 @@ pub(super) struct Queue {
     /// The messages below it are written. A later sequence is used again if its write fails.
     readable: u64,
     unmarked_bytes: usize,
+    /// Of the retained copies that were added since there was none, or since the load.
+    retained_bytes: usize,
     phase: Phase,
 }
 
@@ -80,7 +85,7 @@ impl Queue {
     pub fn unopened(created_ms: i64) -> Self {
         let seen_ns = created_ms.saturating_mul(1_000_000);
         let state = State { seen_ns, expiry_sec: OPENING_SEC, ..State::default() };
-        Self { state, readable: 0, unmarked_bytes: 0, phase: Phase::Unopened }
+        Self { state, readable: 0, unmarked_bytes: 0, retained_bytes: 0, phase: Phase::Unopened }
     }
 
     pub fn loaded(state: State) -> Self {
@@ -89,7 +94,7 @@ impl Queue {
             Some(_) => Phase::Connected(Box::new(Reader { fetched: state.next, ..Reader::default() })),
             None => Phase::Offline,
         };
-        Self { readable: state.next, unmarked_bytes: 0, state, phase }
+        Self { readable: state.next, unmarked_bytes: 0, retained_bytes: 0, state, phase }
     }
 
     pub const fn state(&self) -> &State {
@@ -141,6 +146,9 @@ impl Queue {
         self.phase = Phase::Connected(Box::new(Reader { fetched: self.state.sent, ..Reader::default() }));
         (self.state.connection, self.state.expiry_sec) = (Some(connection), expiry_sec);
         self.renew(now_ns);
+        if self.retained_bytes > RETAINED_BYTES_MAX {
+            self.state.retained = Sequences::default();
+        }
         Attached { was_open, ..self.attached() }
     }
 
@@ -171,9 +179,11 @@ impl Queue {
 
     pub fn save(&mut self, progress: &Progress) {
         let (state, end) = (&mut self.state, self.readable);
-        state.pending.remove(0..progress.acknowledged.min(end));
-        for done in progress.done.ranges() {
-            state.pending.remove(done.start..done.end.min(end));
+        for set in [&mut state.pending, &mut state.retained] {
+            set.remove(0..progress.acknowledged.min(end));
+            for done in progress.done.ranges() {
+                set.remove(done.start..done.end.min(end));
+            }
         }
         state.sent = state.sent.max(progress.sent.min(end));
         state.released.clone_from(&progress.released);
@@ -226,10 +236,18 @@ impl Queue {
         row
     }
 
+    /// Exempts the last row, a retained copy, from the limit.
+    pub fn exempt(&mut self, row: &Row) {
+        let earlier_bytes = if self.state.retained.is_empty() { 0 } else { self.retained_bytes };
+        self.retained_bytes = earlier_bytes.saturating_add(row.memory_bytes());
+        self.state.retained.push(row.sequence);
+    }
+
     /// Drops the oldest unsent messages beyond `queue_max`, and returns their number. Those that fit into a connection's
     /// window count as sent.
     pub fn trim(&mut self, queue_max: u64) -> u64 {
         let pending = &mut self.state.pending;
+        let exempt = pending.extract(&self.state.retained);
         let (first_unsent, window) = match (&self.phase, self.state.connection) {
             (Phase::Connected(reader), Some(connection)) => {
                 (reader.fetched.max(self.state.sent), u64::from(connection.window))
@@ -239,8 +257,9 @@ impl Queue {
         let unsent = pending.count_from(first_unsent);
         let room = queue_max.saturating_add(window.saturating_sub(pending.len() - unsent));
         let excess = unsent.saturating_sub(room);
+        pending.remove_lowest(first_unsent, excess);
+        pending.merge(exempt);
         if excess > 0 {
-            pending.remove_lowest(first_unsent, excess);
             self.prune_marks();
         }
         excess

@@ -31,6 +31,15 @@ impl Sequences {
         self.count_from(0)
     }
 
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Behind the highest member, or 0.
+    pub fn end(&self) -> u64 {
+        self.0.last().map_or(0, |last| last.end)
+    }
+
     pub fn count_from(&self, first: u64) -> u64 {
         self.ranges_from(first).map(|range| range.end - range.start).sum()
     }
@@ -79,6 +88,33 @@ impl Sequences {
         self.remove(first..end);
     }
 
+    /// Removes and returns the members that `other` has too.
+    pub fn extract(&mut self, other: &Self) -> Self {
+        let mut taken = Vec::new();
+        for wanted in &other.0 {
+            let found = self.ranges_from(wanted.start).take_while(|range| range.start < wanted.end);
+            taken.extend(found.map(|range| range.start..range.end.min(wanted.end)));
+            self.remove(wanted.clone());
+        }
+        Self(taken)
+    }
+
+    /// Adds sequences of which none is a member.
+    pub fn merge(&mut self, other: Self) {
+        if other.is_empty() {
+            return;
+        }
+        self.0.extend(other.0);
+        self.0.sort_unstable_by_key(|range| range.start);
+        self.0.dedup_by(|next, previous| {
+            let is_adjacent = previous.end == next.start;
+            if is_adjacent {
+                previous.end = next.end;
+            }
+            is_adjacent
+        });
+    }
+
     fn ranges_from(&self, first: u64) -> impl Iterator<Item = Range<u64>> {
         let skipped = self.0.partition_point(|range| range.end <= first);
         self.0.iter().skip(skipped).map(move |range| range.start.max(first)..range.end)
@@ -118,6 +154,15 @@ mod tests {
                     next += 1;
                 }
             }
+            let (whole, wanted) = (set.clone(), vec![at, at + 1, at + 3 + count]);
+            let taken = set.extract(&Sequences::of(wanted.clone()));
+            assert_eq!(
+                taken,
+                Sequences::of(Vec::from_iter(wanted.into_iter().filter(|it| model.contains(it))))
+            );
+            assert_eq!(set.len() + taken.len(), whole.len());
+            set.merge(taken);
+            assert_eq!(set, whole);
             assert!(set.is_valid(next));
             assert_eq!(set.next_from(at), model.range(at..).next().copied());
             assert_eq!(set.count_from(at), model.range(at..).count() as u64);

@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use mnode::MqttSessionId;
 use model::mqtt::Message;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::format::{ConnectionId, CopyOptions, State, decode_copy, encode_message};
+use super::format::{Connection, ConnectionId, CopyOptions, State, decode_copy, encode_message};
 use super::ledger::{Changes, Ledger, Now};
 use super::protocol::{
     Action, Answer, Attached, Blob, Closed, Event, Held, News, Operation, Progress, Publication, Read, Roster,
 };
-use super::queue::{Reading, Row};
+use super::queue::{Queue, Reading, Row};
 use super::sequences::Sequences;
 
 const ID: MqttSessionId = MqttSessionId(7);
@@ -30,6 +31,8 @@ struct World {
     connections: u64,
     /// The rows that scans have visited.
     scanned: usize,
+    /// Whether the next messages are retained copies.
+    is_retaining: bool,
 }
 
 impl World {
@@ -37,7 +40,16 @@ impl World {
         let mut ledger = Ledger::new(Vec::new(), 0);
         ledger.add(ID, 1_000_000);
         let (state_row, rows) = Default::default();
-        Self { ledger, state_row, rows, now_ns: 1_000 * SECOND, queue_max, connections: 0, scanned: 0 }
+        Self {
+            ledger,
+            state_row,
+            rows,
+            now_ns: 1_000 * SECOND,
+            queue_max,
+            connections: 0,
+            scanned: 0,
+            is_retaining: false,
+        }
     }
 
     fn write(&mut self) {
@@ -89,7 +101,7 @@ impl World {
     fn publish_unwritten(&mut self, numbers: std::ops::Range<u64>, bytes: usize) {
         let publication = |number: u64| {
             let message = Message { payload: number.to_le_bytes().repeat(bytes / 8), ..Message::default() };
-            let options = CopyOptions { qos: 1, retain: false, subscription_ids: Vec::new() };
+            let options = CopyOptions { qos: 1, retain: self.is_retaining, subscription_ids: Vec::new() };
             Publication { message: Blob(encode_message(&message).unwrap()), copies: vec![(ID, options)] }
         };
         self.ledger.publish(&Vec::from_iter(numbers.map(publication)), self.queue_max, self.now_ns).unwrap();
@@ -191,15 +203,17 @@ impl Client {
 }
 
 /// Under any order of publishes, acknowledgements, takeovers and failovers: messages come in order, none is lost unless the
-/// limit has dropped it unsent, none returns once its acknowledgement is stored, and each repeat is known as one.
+/// limit has dropped it unsent, none returns once its acknowledgement is stored, and each repeat is known as one. The limit
+/// drops no retained copy.
 fn run(seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let mut world = World::new([5, 100_000][usize::from(seed.is_multiple_of(2))]);
     let (first, _) = world.attach();
     world.detach(first, Progress::default());
     let (mut published, mut dropped, mut client) = (0, 0, None::<Client>);
-    let (mut seen, mut settled) = (BTreeSet::new(), BTreeSet::new());
-    for _ in 0..300 {
+    let (mut seen, mut settled, mut retained) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    for step in 0..300 {
+        world.is_retaining = step % 5 == 4;
         // The clock is sometimes set back.
         world.now_ns += random.random_range(-2..4) * SECOND / 100;
         match (random.random_range(0..12), &mut client) {
@@ -212,6 +226,9 @@ fn run(seed: u64) {
                     world.fail_over();
                 } else {
                     world.write();
+                    if world.is_retaining {
+                        retained.extend(published..published + count);
+                    }
                     (published, dropped) = (published + count, dropped + counts.dropped);
                 }
             }
@@ -257,7 +274,10 @@ fn run(seed: u64) {
     let rest = BTreeSet::from_iter(world.read_all(connection, progress.acknowledged, published));
     assert_eq!(world.ledger.pending(), rest.len() as u64, "seed={seed}");
     assert!(rest.is_disjoint(&settled), "seed={seed}");
-    assert!(seen.iter().all(|sequence| rest.contains(sequence) || settled.contains(sequence)), "seed={seed}");
+    assert!(
+        seen.union(&retained).all(|sequence| rest.contains(sequence) || settled.contains(sequence)),
+        "seed={seed}"
+    );
     assert_eq!((rest.len() + settled.len()) as u64 + dropped, published, "seed={seed}");
     assert_eq!(dropped > 0, world.queue_max == 5, "seed={seed}");
 }
@@ -283,6 +303,44 @@ fn a_full_queue_drops_its_oldest_unsent_messages_and_scans_skip_them() {
     let (connection, _) = world.attach();
     assert!(world.read_all(connection, 1, 5_002).into_iter().eq([1].into_iter().chain(4_992..5_002)));
     assert!(world.scanned < 1_100, "{}", world.scanned);
+}
+
+#[test]
+fn the_limit_neither_counts_nor_drops_retained_copies() {
+    let retained_end = |world: &mut World, connection| match world.apply(connection, Action::RetainedEnd) {
+        Ok(Answer::RetainedEnd(end)) => end,
+        other => panic!("{other:?}"),
+    };
+    let mut world = World::new(2);
+    let (connection, _) = world.attach();
+    world.detach(connection, Progress::default());
+    world.publish(0..2);
+    world.is_retaining = true;
+    world.publish(2..3_000);
+    assert_eq!(world.ledger.counts.dropped, 0);
+
+    world.fail_over();
+    world.is_retaining = false;
+    world.publish(3_000..3_003);
+    let (connection, _) = world.attach();
+    assert!(world.read_all(connection, 0, 3_003).into_iter().eq((2..3_000).chain(3_001..3_003)));
+    assert_eq!(retained_end(&mut world, connection), 3_000);
+    world.apply(connection, Action::Save(acknowledged(3_000, 3_003))).unwrap();
+    assert_eq!(retained_end(&mut world, connection), 0);
+}
+
+#[test]
+fn retained_copies_that_connections_leave_behind_are_bounded() {
+    let (mut queue, body) = (Queue::loaded(State::default()), Bytes::from(vec![0; 1 << 20]));
+    let connection = Connection { id: ConnectionId { process: 1, number: 1 }, window: 0 };
+    for expected in [0, 0, 298] {
+        for _ in 0..100 {
+            let row = queue.push(body.clone(), 2, false, 0);
+            queue.exempt(&row);
+        }
+        queue.connect(connection, EXPIRY_SEC, 0);
+        assert_eq!(queue.trim(2), expected);
+    }
 }
 
 #[test]

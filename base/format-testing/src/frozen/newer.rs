@@ -20,6 +20,8 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("HostRequest::Verify", Some(Feature::BucketRepair)),
     ("HostRequest::CanRead", Some(Feature::BucketRepair)),
+    ("Action::RetainedEnd", Some(Feature::QueuedRetained)),
+    ("Answer::RetainedEnd", Some(Feature::QueuedRetained)),
     ("Change::Generated", Some(Feature::GeneratedChanges)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("HostRequest::StartScrub", Some(Feature::Scrub)),

@@ -1,6 +1,7 @@
 //! How far a connection has come in the queue of its session.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 
 use services::{QueuedMessage, SessionProgress};
 
@@ -23,6 +24,8 @@ pub(super) struct Cursor {
     first_unsent: u64,
     /// Earlier messages were queued before this connection.
     backlog_end: u64,
+    /// The retained copies in the queue are below it.
+    retained_end: u64,
 }
 
 impl Cursor {
@@ -34,6 +37,7 @@ impl Cursor {
             done: BTreeSet::new(),
             first_unsent: stored.sent,
             backlog_end,
+            retained_end: 0,
         }
     }
 
@@ -42,9 +46,9 @@ impl Cursor {
         self.waiting.is_empty().then_some(self.first_unread)
     }
 
-    /// Takes the result of a read. It is empty if nothing is left of the backlog.
+    /// Takes the result of a read. It is empty if nothing is left of the backlog and the retained copies.
     pub fn extend(&mut self, messages: Vec<QueuedMessage>) {
-        let end = messages.last().map_or(self.backlog_end, |last| last.sequence.saturating_add(1));
+        let end = messages.last().map_or(self.known_end(), |last| last.sequence.saturating_add(1));
         self.first_unread = self.first_unread.max(end);
         self.waiting.extend(messages);
     }
@@ -52,6 +56,18 @@ impl Cursor {
     /// Whether messages from before this connection are still to be sent.
     pub fn has_backlog(&self) -> bool {
         self.first_waiting() < self.backlog_end
+    }
+
+    /// Notes that the queue has retained copies below `end`. Returns the sequences that the new ones are among.
+    pub fn await_retained(&mut self, end: u64) -> Range<u64> {
+        let start = self.known_end();
+        self.retained_end = self.retained_end.max(end);
+        start..end
+    }
+
+    /// Whether retained copies are still to be sent.
+    pub fn has_retained(&self) -> bool {
+        self.first_waiting() < self.retained_end
     }
 
     /// The message to send next, and whether it is a duplicate. It stays until [`Self::send`] or [`Self::skip`].
@@ -99,6 +115,10 @@ impl Cursor {
             sent: self.first_unsent,
             ..SessionProgress::default()
         }
+    }
+
+    fn known_end(&self) -> u64 {
+        self.backlog_end.max(self.retained_end)
     }
 
     fn first_waiting(&self) -> u64 {
@@ -186,6 +206,20 @@ mod tests {
             assert_eq!(cursor.has_backlog(), rest == [4]);
             send_all(&mut cursor);
             assert!(!cursor.has_backlog());
+        }
+    }
+
+    #[test]
+    fn retained_copies_end_with_their_last_message_or_an_empty_read() {
+        for rest in [vec![], vec![8]] {
+            let mut cursor = Cursor::new(&SessionProgress::default(), 5);
+            assert_eq!(cursor.await_retained(9), 5..9);
+            cursor.extend(read([4, 7]));
+            send_all(&mut cursor);
+            assert!(cursor.has_retained() && !cursor.has_backlog());
+            cursor.extend(read(rest));
+            send_all(&mut cursor);
+            assert_eq!((cursor.has_retained(), cursor.read_from()), (false, Some(9)));
         }
     }
 

@@ -2,19 +2,22 @@
 
 mod cursor;
 mod gate;
+mod retained;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Fuse};
 use model::{Code, Error, Result};
-use services::{MqttSessionId, OpenSession, QueuedMessage, SessionLink, SessionProgress};
+use services::{MqttSessionId, OpenSession, QueuedMessage, RetainedCopy, SessionLink, SessionProgress};
 use tokio::time::timeout;
 
 use self::cursor::Cursor;
 use self::gate::Gate;
-use super::mailbox::Delivery;
+use self::retained::RetainedFilter;
+use super::mailbox::{Delivery, message_bytes};
 use super::packet::{Reason, Refusal};
 use super::session::{Effects, End, Sent, Session, queued_id};
 use super::state::State;
@@ -30,6 +33,7 @@ pub(super) struct Persistent {
     read_messages_max: usize,
     cursor: Cursor,
     gate: Gate,
+    retained: RetainedFilter,
     reading: Option<BoxFuture<'static, Result<Vec<QueuedMessage>>>>,
     saving: Option<BoxFuture<'static, Result<()>>>,
     closed: Fuse<BoxFuture<'static, Error>>,
@@ -43,6 +47,8 @@ pub(super) enum Dequeued {
     Delivered(Sent),
     /// No grant covers it any more.
     Denied,
+    /// A retained copy that is out of date, or whose subscription was refused.
+    Withdrawn,
 }
 
 /// A session that outlives its connection.
@@ -55,12 +61,15 @@ pub(super) struct Kept {
 impl Persistent {
     /// `window` is the most messages that the client takes without acknowledging.
     pub fn new(state: Arc<State>, open: OpenSession, window: u16) -> Self {
+        let mut cursor = Cursor::new(&open.progress, open.backlog_end);
+        cursor.await_retained(open.retained_end);
         Self {
             state,
             expiry_sec: open.expiry_sec,
             read_messages_max: usize::from(window).max(READ_MESSAGES_MIN),
-            cursor: Cursor::new(&open.progress, open.backlog_end),
+            cursor,
             gate: Gate::default(),
+            retained: RetainedFilter::default(),
             reading: None,
             saving: None,
             closed: open.link.closed().fuse(),
@@ -77,6 +86,42 @@ impl Persistent {
     /// Whether messages from before this connection are still to be sent.
     pub fn has_backlog(&self) -> bool {
         self.cursor.has_backlog()
+    }
+
+    /// Whether retained messages in the queue are still to be sent.
+    pub fn has_retained(&self) -> bool {
+        self.cursor.has_retained()
+    }
+
+    /// The size of those that this connection has queued.
+    pub fn retained_bytes(&self) -> usize {
+        if self.has_retained() { self.retained.waiting_bytes } else { 0 }
+    }
+
+    /// Queues the retained messages of a SUBSCRIBE. Returns the sequences that they are among.
+    pub async fn queue_retained(&mut self, deliveries: Vec<Delivery>) -> Result<Range<u64>, Refusal> {
+        let bytes: usize = deliveries.iter().map(|delivery| message_bytes(&delivery.message)).sum();
+        self.retained.waiting_bytes = self.retained_bytes() + bytes;
+        let copies = Vec::from_iter(deliveries.into_iter().map(|Delivery { message, qos, ids, .. }| {
+            RetainedCopy { message, qos, subscription_ids: ids.as_slice().to_vec() }
+        }));
+        let state = Arc::clone(&self.state);
+        let queued = state.mqtt.sessions().queue_retained(&mut self.link, copies);
+        let end = timeout(state.settings.timeout(), queued).await.unwrap_or_else(|_| Err(state.timed_out()));
+        let end = end.map_err(|error| self.failed(&error))?;
+        // A read that has begun could end empty, and the cursor would then skip the copies.
+        self.reading = None;
+        Ok(self.cursor.await_retained(end))
+    }
+
+    /// Skips what [`Self::queue_retained`] has queued.
+    pub fn withdraw_retained(&mut self, sequences: Range<u64>) {
+        self.retained.refused.push(sequences);
+    }
+
+    /// The client has sent UNSUBSCRIBE.
+    pub fn unsubscribed(&mut self) {
+        self.retained.forget_topics();
     }
 
     /// Takes the effects of the packets whose answers start at `output_position`.
@@ -106,7 +151,9 @@ impl Persistent {
         if session.is_in_flight(id) {
             return Ok(None);
         }
-        let dequeued = if may_receive(&next.message.topic)? {
+        let dequeued = if !self.retained.passes(next, is_dup, self.cursor.has_retained()) {
+            Dequeued::Withdrawn
+        } else if may_receive(&next.message.topic)? {
             // A message that is skipped as expired is gone, so a wrong clock must not age it.
             let aged = |_| self.state.engine.clock().aging_now_ns(next.message.received_ns);
             let now_ns = next.message.properties.expiry_sec.map_or(now_ns, aged);

@@ -1,0 +1,50 @@
+//! Queues the retained messages of a SUBSCRIBE, so that they outlast the connection.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use model::Result;
+use model::mqtt::Message;
+
+use super::link::SessionLink;
+use super::service::PersistentSessions;
+use crate::session_catalog::SessionMatch;
+
+/// A retained message, as a subscription gets it.
+#[derive(Debug)]
+pub struct RetainedCopy {
+    /// From the store.
+    pub message: Arc<Message>,
+    /// 1 or 2.
+    pub qos: u8,
+    /// That of the subscription, if it has one.
+    pub subscription_ids: Vec<u32>,
+}
+
+impl PersistentSessions {
+    /// Appends the copies to the queue of `link`, outside its limit. Returns the sequence behind the last one. Call it only
+    /// if [`Self::queues_retained`].
+    ///
+    /// # Errors
+    /// Those of `link`, or the reason why `_mqtt` is unavailable. Some copies may be queued.
+    #[inline(never)]
+    pub fn queue_retained<'a>(
+        &'a self,
+        link: &'a mut SessionLink,
+        copies: Vec<RetainedCopy>,
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let (id, mut results, progressed) = (link.id(), vec![Ok(()); copies.len()], || ());
+            let mut fan_out = self.fan_out(&progressed).await?;
+            for (index, RetainedCopy { message, qos, subscription_ids }) in copies.into_iter().enumerate() {
+                // The missing flag tells it from a live message.
+                let message = Message { retain: false, ..Arc::unwrap_or_clone(message) };
+                let session = SessionMatch { id, qos, retain: true, subscription_ids };
+                fan_out.push(index, &message, vec![session]).await?;
+            }
+            fan_out.finish().await?.settle(&mut results).await;
+            results.into_iter().collect::<Result<()>>()?;
+            link.retained_end().await
+        })
+    }
+}

@@ -1,0 +1,81 @@
+//! The retained messages of a SUBSCRIBE in a persistent session.
+
+use mqtt_protocol_core::mqtt::packet::{Property, ReceiveMaximum, SubscriptionIdentifier};
+
+use super::Version::V5;
+use super::sessions::{assert_drained, connect, persistent};
+use super::{Client, Login, Publish, Received, Reply, start, start_with};
+
+const RETAINED_IF_NEW: u8 = 0x10;
+const NO_RETAINED: u8 = 0x20;
+
+fn retained(topic: &str, payload: &str) -> Publish {
+    Publish { retain: true, ..Publish::new(topic, payload) }
+}
+
+fn with_window(window: u16) -> Login {
+    let mut login = persistent(Login::root(), "c");
+    login.properties.push(ReceiveMaximum::new(window).unwrap().into());
+    login
+}
+
+#[test]
+fn retained_messages_beyond_the_queue_limit_survive_a_reconnect_and_a_crash() {
+    let mut server = start_with("session_queue_max = 5");
+    let (login, topic) = (with_window(1), |n: u32| format!("r/{n:02}"));
+    let mut publisher = Client::connect(&server, V5, &Login::root());
+    (0..50).for_each(|n| assert_eq!(publisher.publish_with(&retained(&topic(n), "old")), Some(0)));
+    let id = vec![Property::from(SubscriptionIdentifier::new(7).unwrap())];
+    let mut client = connect(&server, V5, &login, false);
+    assert_eq!(client.subscribe_with("r/+", 1 | RETAINED_IF_NEW, id.clone()), 1);
+    (0..5).for_each(|n| assert_eq!(client.receive().topic, topic(n)));
+    let resent = Received { is_dup: true, ..client.receive_unacknowledged() };
+    assert_eq!((&resent.topic, resent.retain, &resent.properties), (&topic(5), true, &id));
+    client.disconnect();
+
+    // Repeating the subscription adds none with these options.
+    let mut client = connect(&server, V5, &login, true);
+    assert_eq!(client.receive_unacknowledged(), resent);
+    for option in [RETAINED_IF_NEW, NO_RETAINED] {
+        assert_eq!(client.subscribe_with("r/+", 1 | option, id.clone()), 1);
+    }
+    server.kill();
+    server.start_again();
+
+    // Newer messages neither displace nor overtake them, with or without the queue.
+    let mut client = connect(&server, V5, &login, true);
+    assert_eq!(client.receive_unacknowledged(), resent);
+    let mut publisher = Client::connect(&server, V5, &Login::root());
+    publisher.send_publish(&Publish { qos: 0, ..Publish::new(&topic(49), "live") });
+    assert_eq!(publisher.publish_with(&retained(&topic(49), "queued")), Some(0));
+    client.acknowledge(&resent);
+    for n in 6..50 {
+        let message = client.receive();
+        assert_eq!((&message.topic, message.text()), (&topic(n), "old"));
+        assert_eq!((message.retain, &message.properties), (true, &id));
+    }
+    let mut newer = [(); 2].map(|()| client.receive()).map(|it| (it.text().to_owned(), it.retain));
+    newer.sort();
+    assert_eq!(newer, [("live".to_owned(), false), ("queued".to_owned(), false)]);
+    assert_drained(&server, &mut client, "r/end");
+}
+
+#[test]
+fn a_retained_message_returns_with_qos_2_and_not_with_qos_0() {
+    let server = start();
+    let mut publisher = Client::connect(&server, V5, &Login::root());
+    publisher.send_publish(&Publish { qos: 0, ..retained("r/0", "m") });
+    let id = publisher.send_publish(&Publish { qos: 2, ..retained("r/2", "m") });
+    assert_eq!(publisher.next(), Reply::Pubrec { id, code: 0 });
+    let login = with_window(10);
+    let mut client = connect(&server, V5, &login, false);
+    assert_eq!(client.subscribe("r/+", 2), 2);
+    let [once, kept] = [(); 2].map(|()| client.receive_unacknowledged());
+    assert_eq!([(once.qos, once.retain), (kept.qos, kept.retain)], [(0, true), (2, true)]);
+    drop(client);
+
+    let mut client = connect(&server, V5, &login, true);
+    assert_eq!(client.receive(), Received { is_dup: true, ..kept });
+    client.disconnect();
+    assert_drained(&server, &mut connect(&server, V5, &login, true), "r/end");
+}
