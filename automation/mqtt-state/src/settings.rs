@@ -28,6 +28,8 @@ pub struct MqttStoreSettings {
     pub sessions_max: usize,
     /// The most messages that wait in the queue of one session.
     pub session_queue_max: usize,
+    /// The most bytes of messages that wait there.
+    pub session_queue_bytes_max: usize,
     /// Whether what devices send goes to the queue Main instead of their tables.
     pub ingests_into_queue: bool,
 }
@@ -46,6 +48,7 @@ impl Default for MqttStoreSettings {
             session_expiry_max_sec: 604_800,
             sessions_max: 100_000,
             session_queue_max: 10_000,
+            session_queue_bytes_max: 256 << 20,
             ingests_into_queue: false,
         }
     }

@@ -68,6 +68,12 @@ pub enum Feature {
     /// A Kafka mapping and a topic have the same name.
     SharedKafkaNames,
 
+    /// The queues of MQTT sessions refer to messages in `_mqtt.payloads`.
+    SharedPayloads,
+
+    /// The state of an MQTT session has the sizes of its messages.
+    SessionQueueBytes,
+
     /// The change feed says which timestamps the server has generated.
     GeneratedChanges,
 
@@ -133,6 +139,10 @@ impl Feature {
             Self::QueuedRetained => (11, "queueing retained messages for an MQTT session"),
 
             Self::SharedKafkaNames => (11, "a Kafka mapping with a topic's name"),
+
+            Self::SharedPayloads => (11, "sharing a message among MQTT sessions"),
+
+            Self::SessionQueueBytes => (11, "session_queue_bytes_max"),
 
             Self::GeneratedChanges => (11, "telling streams about generated timestamps"),
 

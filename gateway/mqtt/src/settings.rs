@@ -65,6 +65,8 @@ pub struct MqttSettings {
     pub sessions_max: usize,
     /// The most messages that wait in the queue of one session.
     pub session_queue_max: usize,
+    /// The most bytes of messages that wait there.
+    pub session_queue_bytes_max: usize,
     /// The time for the TLS handshake, the WebSocket upgrade and CONNECT.
     pub connect_timeout_ms: u32,
     /// The time for storing a message, or for answering a request.
@@ -125,6 +127,7 @@ impl Default for MqttSettings {
             session_expiry_max_sec: store.session_expiry_max_sec,
             sessions_max: store.sessions_max,
             session_queue_max: store.session_queue_max,
+            session_queue_bytes_max: store.session_queue_bytes_max,
             connect_timeout_ms: 10_000,
             timeout_ms: 10_000,
             client_rate: String::new(),
@@ -154,6 +157,7 @@ impl MqttSettings {
             ("session_expiry_max_sec", self.session_expiry_max_sec.into(), 1..=u32::MAX.into()),
             ("sessions_max", self.sessions_max as u64, 0..=10_000_000),
             ("session_queue_max", self.session_queue_max as u64, 1..=10_000_000),
+            ("session_queue_bytes_max", self.session_queue_bytes_max as u64, 1_024..=1 << 40),
             ("connect_timeout_ms", self.connect_timeout_ms.into(), 1..=3_600_000),
             ("timeout_ms", self.timeout_ms.into(), 1..=3_600_000),
             ("outbound_queue", self.outbound_queue as u64, 1..=10_000_000),
@@ -186,6 +190,7 @@ impl MqttSettings {
             session_expiry_max_sec: self.session_expiry_max_sec,
             sessions_max: self.sessions_max,
             session_queue_max: self.session_queue_max,
+            session_queue_bytes_max: self.session_queue_bytes_max,
             ingests_into_queue: self.ingest == MqttIngest::Queue,
         }
     }
@@ -231,6 +236,7 @@ mod tests {
             ("receive_maximum=0", MqttSettings { receive_maximum: 0, ..default() }),
             ("topics_max=0", MqttSettings { topics_max: 0, ..default() }),
             ("session_queue_max=0", MqttSettings { session_queue_max: 0, ..default() }),
+            ("session_queue_bytes_max=0", MqttSettings { session_queue_bytes_max: 0, ..default() }),
             ("session_expiry_max_sec=0", MqttSettings { session_expiry_max_sec: 0, ..default() }),
             ("max_packet_bytes", MqttSettings { max_packet_bytes: u32::MAX, ..default() }),
             ("client_rate", MqttSettings { client_rate: "10".into(), ..default() }),

@@ -9,7 +9,8 @@ use tokio::sync::oneshot;
 
 use super::format::{CopyOptions, encode_message};
 use super::lane::{BATCH_BYTES, Lane, Lanes, answer_of};
-use super::protocol::{Blob, Publication};
+use super::payload_table;
+use super::protocol::{Blob, Publication, is_worth_sharing};
 use crate::session_catalog::SessionMatch;
 
 /// What a copy counts for besides its message.
@@ -45,24 +46,37 @@ impl<'a> FanOut<'a> {
     /// `index` is the position of the message among those that the publisher has submitted.
     pub async fn push(&mut self, index: usize, message: &Message, sessions: Vec<SessionMatch>) -> Result<()> {
         let message = Blob(encode_message(message)?);
+        let may_share = is_worth_sharing(message.0.len(), sessions.len())
+            && Box::pin(payload_table::ensure(&self.lanes.node.engine)).await;
+        // A part that ended among the copies of a shared message would store it again.
+        let bytes_max = if may_share { 2 * BATCH_BYTES + message.0.len() } else { BATCH_BYTES };
         for SessionMatch { id, qos, retain, subscription_ids } in sessions {
             let lane = self.lanes.of(id)?;
             let new =
                 || Part { lane: Arc::clone(lane), publications: Vec::new(), indexes: Vec::new(), bytes: 0 };
             let part = self.parts.entry(lane.vgroup).or_insert_with(new);
-            part.bytes += COPY_BYTES + message.0.len() + 4 * subscription_ids.len();
+            let publication = part.publications.last_mut().filter(|_| part.indexes.last() == Some(&index));
+            let is_counted = may_share && publication.as_deref().is_some_and(Publication::is_worth_sharing);
+            let message_bytes = if is_counted { 0 } else { message.0.len() };
+            part.bytes += COPY_BYTES + message_bytes + 4 * subscription_ids.len();
             let copy = (id, CopyOptions { qos, retain, subscription_ids });
-            match part.publications.last_mut().filter(|_| part.indexes.last() == Some(&index)) {
+            match publication {
                 Some(publication) => publication.copies.push(copy),
                 None => {
                     part.publications.push(Publication { message: message.clone(), copies: vec![copy] });
                     part.indexes.push(index);
                 }
             }
-            if part.bytes >= BATCH_BYTES
+            if part.bytes >= bytes_max
                 && let Some(full) = self.parts.remove(&lane.vgroup)
             {
                 self.send(full).await?;
+            }
+        }
+        if may_share {
+            let full = Vec::from_iter(self.parts.extract_if(.., |_, part| part.bytes >= BATCH_BYTES));
+            for (_, part) in full {
+                self.send(part).await?;
             }
         }
         Ok(())

@@ -1,15 +1,21 @@
-//! The bytes in the column `body` of `_mqtt.sessions`: a session's state, and the copies of its messages.
+//! The bytes in the column `body` of `_mqtt.sessions`: a session's state, and the copies of its messages. Also those of
+//! `_mqtt.payloads`: a message that copies refer to, and the list of those copies.
 //!
-//! Each begins with a version byte, and goes on in postcard's encoding. A message ends with its payload.
+//! Each begins with a version byte, and goes on in postcard's encoding. A message ends with its payload. In
+//! `_mqtt.payloads` it has the version of its references instead of its own.
 
 use bytes::Bytes;
+use mnode::MqttSessionId;
 use model::mqtt::{Message, Properties};
 use model::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::sequences::Sequences;
+use super::spans::Spans;
 
 const VERSION: u8 = 1;
+/// That of a copy with a [`Reference`] in place of its message.
+const REFERENCE_VERSION: u8 = 2;
 
 /// All that a session stores besides its messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,9 +39,12 @@ pub(super) struct State {
     pub seen_ns: i64,
     pub connection: Option<Connection>,
     /// The [retained copies](is_retained_copy) that are not acknowledged. The limit of the queue neither counts nor drops
-    /// them. They are stored behind the other fields, and only if there are any.
+    /// them. They are stored behind the other fields, if there are any or if spans follow.
     #[serde(skip)]
     pub retained: Sequences,
+    /// Stored behind `retained`, unless it is empty.
+    #[serde(skip)]
+    pub spans: Spans,
 }
 
 /// Where a scan for a sequence starts: earlier messages have earlier timestamps, and no others do.
@@ -70,6 +79,30 @@ pub(super) struct CopyOptions {
     pub subscription_ids: Vec<u32>,
 }
 
+/// Names a child table of `_mqtt.payloads`. It is random.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct PayloadId(pub u64);
+
+/// What a copy has in place of a shared message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Reference {
+    pub payload: PayloadId,
+    pub bytes: u32,
+}
+
+/// All copies that have ever referred to a payload.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct PayloadCopies {
+    pub payload: PayloadId,
+    pub copies: Vec<CopyId>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct CopyId {
+    pub session: MqttSessionId,
+    pub sequence: u64,
+}
+
 #[derive(Serialize, Deserialize)]
 struct MessageHeader<'a> {
     topic: &'a str,
@@ -88,18 +121,23 @@ struct MessageHeader<'a> {
 
 impl State {
     pub fn encode(&self) -> Result<Vec<u8>> {
-        let bytes = postcard::to_stdvec(&(VERSION, self)).map_err(Error::internal)?;
-        if self.retained.is_empty() {
-            return Ok(bytes);
-        }
-        postcard::to_extend(&self.retained, bytes).map_err(Error::internal)
+        let bytes = match (self.retained.is_empty(), self.spans.is_empty()) {
+            (true, true) => postcard::to_stdvec(&(VERSION, self)),
+            (false, true) => postcard::to_stdvec(&(VERSION, self, &self.retained)),
+            (_, false) => postcard::to_stdvec(&(VERSION, self, &self.retained, &self.spans)),
+        };
+        bytes.map_err(Error::internal)
     }
 
     /// `None` for a row that the server has not written.
     pub fn decode(body: &[u8]) -> Option<Self> {
         let (mut state, rest): (Self, _) = postcard::take_from_bytes(body.strip_prefix(&[VERSION])?).ok()?;
         if !rest.is_empty() {
-            state.retained = postcard::from_bytes(rest).ok()?;
+            let (retained, rest): (Sequences, _) = postcard::take_from_bytes(rest).ok()?;
+            state.retained = retained;
+            if !rest.is_empty() {
+                state.spans = postcard::from_bytes(rest).ok()?;
+            }
         }
         let is_valid = i64::try_from(state.next).is_ok()
             && state.sent <= state.next
@@ -107,6 +145,17 @@ impl State {
             && state.retained.is_valid(state.next)
             && state.marks.is_sorted_by(|a, b| a.sequence < b.sequence);
         is_valid.then_some(state)
+    }
+}
+
+impl PayloadCopies {
+    pub fn encode(&self) -> Result<Vec<u8>> {
+        postcard::to_stdvec(&(VERSION, self)).map_err(Error::internal)
+    }
+
+    /// `None` for a row that the server has not written.
+    pub fn decode(body: &[u8]) -> Option<Self> {
+        postcard::from_bytes(body.strip_prefix(&[VERSION])?).ok()
     }
 }
 
@@ -145,10 +194,34 @@ pub(super) fn is_retained_copy(options: &CopyOptions, message: &[u8]) -> bool {
     options.retain && postcard::from_bytes::<MessageHeader<'_>>(message).is_ok_and(|header| !header.retain)
 }
 
-/// `None` for a row that the server has not written.
+/// A copy of a shared message.
+pub(super) fn encode_reference(options: &CopyOptions, reference: Reference) -> Result<Bytes> {
+    postcard::to_stdvec(&(REFERENCE_VERSION, reference, options)).map(Bytes::from).map_err(Error::internal)
+}
+
+/// `None` for a row that is not from [`encode_reference`].
+pub(super) fn decode_reference(body: &[u8]) -> Option<(CopyOptions, Reference)> {
+    let (reference, options): (Reference, CopyOptions) =
+        postcard::from_bytes(body.strip_prefix(&[REFERENCE_VERSION])?).ok()?;
+    (1..=2).contains(&options.qos).then_some((options, reference))
+}
+
+/// The size of a copy of either kind, once it has its message.
+pub(super) fn copy_bytes(body: &[u8]) -> usize {
+    decode_reference(body).map_or(body.len(), |(_, reference)| reference.bytes as usize)
+}
+
+/// `None` for a row that is not from [`encode_copy`].
 pub(super) fn decode_copy(body: &[u8]) -> Option<(CopyOptions, Message)> {
-    let ((options, header), payload): ((CopyOptions, MessageHeader<'_>), _) =
+    let (options, message): (CopyOptions, _) =
         postcard::take_from_bytes(body.strip_prefix(&[VERSION])?).ok()?;
+    let message = decode_message(message)?;
+    (1..=2).contains(&options.qos).then_some((options, message))
+}
+
+/// The inverse of [`encode_message`].
+pub(super) fn decode_message(bytes: &[u8]) -> Option<Message> {
+    let (header, payload): (MessageHeader<'_>, _) = postcard::take_from_bytes(bytes).ok()?;
     let properties = Properties {
         user: Vec::from_iter(header.user.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()))),
         content_type: header.content_type.map(str::to_owned),
@@ -158,7 +231,7 @@ pub(super) fn decode_copy(body: &[u8]) -> Option<(CopyOptions, Message)> {
         expiry_sec: header.expiry_sec,
         ..Properties::default()
     };
-    let message = Message {
+    Some(Message {
         topic: header.topic.to_owned(),
         payload: payload.to_vec(),
         qos: header.qos,
@@ -167,13 +240,13 @@ pub(super) fn decode_copy(body: &[u8]) -> Option<(CopyOptions, Message)> {
         received_ns: header.received_ns,
         properties,
         ..Message::default()
-    };
-    (1..=2).contains(&options.qos).then_some((options, message))
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sessions::spans::Span;
 
     #[test]
     fn a_state_has_fixed_bytes() {
@@ -189,6 +262,7 @@ mod tests {
             seen_ns: -1,
             connection: Some(Connection { id: ConnectionId { process: 11, number: 12 }, window: 13 }),
             retained: Sequences::default(),
+            spans: Spans::default(),
         };
         let bytes = [1, 7, 100, 2, 2, 3, 5, 7, 1, 1, 80, 3, 1, 0xac, 2, 1, 9, 60, 1, 1, 11, 12, 13];
         assert_eq!(state.encode().unwrap(), bytes);
@@ -198,7 +272,28 @@ mod tests {
         let longer = [&bytes[..], &[1, 5, 7]].concat();
         assert_eq!(with_retained.encode().unwrap(), longer);
         assert_eq!(State::decode(&longer), Some(with_retained));
+
+        let mut sized = state.clone();
+        sized.spans.push(Span { sequences: 5..7, first_ns: 45, last_ns: 50, bytes: 20, row_bytes: 10 }, 1);
+        let longer = [&bytes[..], &[0, 1, 5, 7, 90, 100, 20, 10][..]].concat();
+        assert_eq!(sized.encode().unwrap(), longer);
+        assert_eq!(State::decode(&longer), Some(sized));
         assert_eq!(State::decode(&State { next: 6, ..state }.encode().unwrap()), None);
+    }
+
+    #[test]
+    fn a_reference_and_a_list_of_copies_have_fixed_bytes() {
+        let options = CopyOptions { qos: 1, retain: true, subscription_ids: vec![5] };
+        let reference = Reference { payload: PayloadId(9), bytes: 300 };
+        let bytes: &[u8] = &[2, 9, 0xac, 2, 1, 1, 1, 5];
+        assert_eq!(encode_reference(&options, reference).unwrap(), bytes);
+        assert_eq!((decode_reference(bytes), copy_bytes(bytes)), (Some((options, reference)), 300));
+        assert_eq!(decode_copy(bytes), None);
+
+        let copies = vec![CopyId { session: MqttSessionId(7), sequence: 3 }];
+        let listed = PayloadCopies { payload: PayloadId(9), copies };
+        assert_eq!(listed.encode().unwrap(), [1, 9, 1, 7, 3]);
+        assert_eq!(PayloadCopies::decode(&[1, 9, 1, 7, 3]), Some(listed));
     }
 
     #[test]

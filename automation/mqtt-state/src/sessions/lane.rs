@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use mnode::MqttSessionId;
-use model::{Code, DatabaseInfo, Error, Result, VgroupId};
+use model::{Code, DatabaseInfo, Error, Feature, Result, VgroupId};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use routing::LeaderService;
@@ -23,6 +23,7 @@ use super::node::Node;
 use super::protocol::{
     Action, Answer, Answers, Batch, Call, Operation, Progress, Publication, decode, encode, malformed,
 };
+use super::queue::Limits;
 use super::table::vgroup_of;
 
 /// A batch takes no further copies once their rows have this size.
@@ -37,6 +38,7 @@ const NOTE_DELAY: Duration = Duration::from_millis(250);
 pub(super) struct Lanes {
     /// The layout at their creation.
     pub layout: Arc<DatabaseInfo>,
+    pub node: Arc<Node>,
     by_vgroup: BTreeMap<VgroupId, Arc<Lane>>,
 }
 
@@ -46,7 +48,7 @@ pub(super) struct Lane {
     feeds: Arc<Feeds>,
     layout: Arc<DatabaseInfo>,
     pub vgroup: VgroupId,
-    queue_max: u64,
+    limits: Limits,
     room: Arc<Semaphore>,
     waiting: Mutex<Waiting>,
     urgent: Notify,
@@ -95,7 +97,7 @@ struct Senders {
 }
 
 impl Lanes {
-    pub fn new(node: &Arc<Node>, feeds: &Arc<Feeds>, layout: Arc<DatabaseInfo>, queue_max: u64) -> Self {
+    pub fn new(node: &Arc<Node>, feeds: &Arc<Feeds>, layout: Arc<DatabaseInfo>, limits: Limits) -> Self {
         let lane = |vgroup: VgroupId| {
             let (requests, copies, noted) = Default::default();
             let last_batch = WriteId { producer: rand::rng().random(), sequence: 0 };
@@ -104,7 +106,7 @@ impl Lanes {
                 feeds: Arc::clone(feeds),
                 layout: Arc::clone(&layout),
                 vgroup,
-                queue_max,
+                limits,
                 room: Arc::new(Semaphore::new(ROOM_BYTES as usize)),
                 waiting: Mutex::new(Waiting { requests, copies, noted, is_running: false, last_batch }),
                 urgent: Notify::new(),
@@ -112,7 +114,7 @@ impl Lanes {
         };
         let by_vgroup =
             BTreeMap::from_iter(layout.vgroups.iter().map(|vgroup| (*vgroup, Arc::new(lane(*vgroup)))));
-        Self { layout, by_vgroup }
+        Self { layout, node: Arc::clone(node), by_vgroup }
     }
 
     pub fn of(&self, session: MqttSessionId) -> Result<&Arc<Lane>> {
@@ -211,7 +213,9 @@ impl Lane {
     }
 
     fn take_batch(&self) -> (WriteId, Batch, Senders) {
-        let mut batch = Batch { queue_max: self.queue_max, ..Batch::default() };
+        let level = self.node.engine.metadata().level();
+        let queue_bytes_max = self.limits.bytes.filter(|_| level.has(Feature::SessionQueueBytes));
+        let mut batch = Batch { queue_max: self.limits.messages, queue_bytes_max, ..Batch::default() };
         let (mut senders, mut bytes) = (Senders { requests: Vec::new(), copies: Vec::new() }, 0);
         let waiting = &mut *self.waiting.lock();
         for Request { holder, action, answer } in
@@ -272,7 +276,7 @@ impl Lane {
     ) -> Result<Answers> {
         let request = || {
             let attempt = ChangeAttempt { id, number: attempts.fetch_add(1, Ordering::Relaxed) };
-            encode(&(Call::Change(attempt), batch))
+            encode(&(Call::Change(attempt), batch, batch.queue_bytes_max))
         };
         decode(&self.node.leaders.call(LeaderService::MqttSessions, vgroup, &request).await?)
     }

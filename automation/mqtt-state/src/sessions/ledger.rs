@@ -3,16 +3,22 @@
 //! The owner writes what [`Ledger::take_changes`] returns as one record, and then calls [`Ledger::commit`]. If a write
 //! fails, it discards the ledger and loads another.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use mnode::MqttSessionId;
-use model::Result;
+use model::{Error, Result};
 
-use super::format::{Connection, ConnectionId, State, encode_copy, is_retained_copy};
+use super::format::{
+    Connection, ConnectionId, CopyId, PayloadCopies, PayloadId, Reference, State, encode_copy,
+    encode_reference, is_retained_copy,
+};
 use super::protocol::{
     Action, Answer, Closed, Event, News, Operation, Page, Publication, Read, Roster, SessionStatus,
 };
-use super::queue::{Queue, Reading, Row, Scan};
+use super::queue::{Limits, Queue, Reading, Row, Scan};
+use super::spans::FinishedRows;
 use super::watchers::Watchers;
 
 /// The memory for the newest messages of all connected sessions.
@@ -27,6 +33,8 @@ pub(super) struct Ledger {
     /// The sessions whose state must be written.
     changed: BTreeSet<MqttSessionId>,
     rows: BTreeMap<MqttSessionId, Vec<Row>>,
+    /// Those that `rows` refer to.
+    payloads: Vec<Payload>,
     /// The sessions with messages that are being written.
     uncommitted: Vec<MqttSessionId>,
     /// The sessions whose tables must be dropped.
@@ -64,7 +72,7 @@ enum Place {
 pub(super) struct Counts {
     pub opened: u64,
     pub queued: u64,
-    /// By the limit of the queue.
+    /// By the limits of the queue.
     pub dropped: u64,
     pub last_full: Option<MqttSessionId>,
     /// Pending messages that were no longer in their table.
@@ -83,14 +91,23 @@ pub(super) struct Now {
 pub(super) struct Changes {
     pub states: Vec<(MqttSessionId, State)>,
     pub messages: BTreeMap<MqttSessionId, Vec<Row>>,
+    pub payloads: Vec<Payload>,
+}
+
+/// A message that copies refer to.
+#[derive(Debug)]
+pub(super) struct Payload {
+    pub message: Bytes,
+    pub listed: PayloadCopies,
 }
 
 impl Ledger {
     /// `seed` is random.
     pub fn new(states: Vec<(MqttSessionId, State)>, seed: u64) -> Self {
-        let (queues, index, changed, rows, uncommitted, ended, counts) = Default::default();
+        let (queues, index, changed, rows, payloads, uncommitted, ended, counts) = Default::default();
         let watchers = Watchers::new(seed);
-        let mut ledger = Self { queues, index, watchers, changed, rows, uncommitted, ended, counts };
+        let mut ledger =
+            Self { queues, index, watchers, changed, rows, payloads, uncommitted, ended, counts };
         for (id, state) in states {
             if let Some(connection) = state.connection {
                 ledger.watchers.expect(connection.id.process);
@@ -150,33 +167,55 @@ impl Ledger {
     }
 
     /// Appends the copies to their queues. Those for sessions that have ended, or that are elsewhere, are skipped.
-    pub fn publish(&mut self, publications: &[Publication], queue_max: u64, now_ns: i64) -> Result<()> {
+    ///
+    /// `shared` has the ids of the publications that become payloads, by their index.
+    pub fn publish(
+        &mut self,
+        publications: &[Publication],
+        shared: &BTreeMap<usize, PayloadId>,
+        limits: Limits,
+        now_ns: i64,
+    ) -> Result<()> {
         let mut by_session: BTreeMap<MqttSessionId, Vec<_>> = BTreeMap::new();
-        for Publication { message, copies } in publications {
+        let mut payloads = BTreeMap::new();
+        for (index, Publication { message, copies }) in publications.iter().enumerate() {
+            let bytes = u32::try_from(message.0.len()).map_err(Error::internal)?;
+            let reference = shared.get(&index).map(|id| Reference { payload: *id, bytes });
             for (id, options) in copies {
-                by_session.entry(*id).or_default().push((options, &message.0));
+                by_session.entry(*id).or_default().push((options, &message.0, reference));
             }
         }
         for (id, copies) in by_session {
             if !self.takes_messages(id) {
                 continue;
             }
-            let bodies = copies.into_iter().map(|(options, message)| {
-                encode_copy(options, message).map(|body| (body, is_retained_copy(options, message)))
+            let bodies = copies.iter().map(|&(options, message, reference)| {
+                let body = match reference {
+                    Some(reference) => encode_reference(options, reference),
+                    None => encode_copy(options, message),
+                };
+                body.map(|body| (body, is_retained_copy(options, message)))
             });
             let (bodies, may_cache) =
                 (bodies.collect::<Result<Vec<_>>>()?, self.index.tail_bytes < TAILS_BYTES_MAX);
             let pushed = self.update(id, |queue| {
                 let rows = bodies.into_iter().map(|(body, is_retained)| {
-                    let row = queue.push(body, queue_max, may_cache, now_ns);
+                    let row = queue.push(body, limits, may_cache, now_ns);
                     if is_retained {
                         queue.exempt(&row);
                     }
                     row
                 });
-                (Vec::from_iter(rows), queue.trim(queue_max))
+                (Vec::from_iter(rows), queue.trim(limits))
             });
             let (rows, dropped) = pushed.unwrap_or_default();
+            for (row, (_, message, reference)) in rows.iter().zip(copies) {
+                let Some(Reference { payload, .. }) = reference else { continue };
+                let listed = PayloadCopies { payload, copies: Vec::new() };
+                let stored =
+                    payloads.entry(payload).or_insert_with(|| Payload { message: message.clone(), listed });
+                stored.listed.copies.push(CopyId { session: id, sequence: row.sequence });
+            }
             self.counts.queued += rows.len() as u64;
             if dropped > 0 {
                 (self.counts.dropped, self.counts.last_full) = (self.counts.dropped + dropped, Some(id));
@@ -184,7 +223,34 @@ impl Ledger {
             self.rows.entry(id).or_default().extend(rows);
             self.changed.insert(id);
         }
+        self.payloads.extend(payloads.into_values());
         Ok(())
+    }
+
+    /// Whether a copy of the payload is pending here. A `false` holds only once the changes are written.
+    pub fn needs(&self, listed: &PayloadCopies) -> bool {
+        listed.copies.iter().any(|copy| {
+            self.queues.get(&copy.session).is_some_and(|queue| queue.state().pending.contains(copy.sequence))
+        })
+    }
+
+    /// The `count_max` largest runs of rows that have `bytes_min`, and can be deleted once the changes are written.
+    pub fn finished_rows(&self, bytes_min: u64, count_max: usize) -> Vec<(MqttSessionId, FinishedRows)> {
+        let mut all = Vec::from_iter(self.queues.iter().filter_map(|(id, queue)| {
+            let State { spans, pending, .. } = queue.state();
+            Some((*id, spans.finished(pending, bytes_min)?))
+        }));
+        all.sort_by_key(|(_, rows)| Reverse(rows.bytes));
+        all.truncate(count_max);
+        all
+    }
+
+    /// Notes that rows from [`Self::finished_rows`] are deleted.
+    pub fn note_deleted(&mut self, id: MqttSessionId, rows: &FinishedRows) {
+        if self.takes_messages(id) {
+            self.changed.insert(id);
+        }
+        self.update(id, |queue| queue.deleted(rows));
     }
 
     /// Whether there are states to write or tables to drop.
@@ -195,8 +261,9 @@ impl Ledger {
     pub fn take_changes(&mut self) -> Changes {
         let (changed, messages) = (std::mem::take(&mut self.changed), std::mem::take(&mut self.rows));
         self.uncommitted.extend(messages.keys());
+        let payloads = std::mem::take(&mut self.payloads);
         let state = |id| Some((id, self.queues.get(&id)?.state().clone()));
-        Changes { states: Vec::from_iter(changed.into_iter().filter_map(state)), messages }
+        Changes { states: Vec::from_iter(changed.into_iter().filter_map(state)), messages, payloads }
     }
 
     /// Notes that all changes are written, and tells the connections of their new messages.

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use metrics::counter;
 use mnode::MqttSessionId;
 use model::mqtt::Message;
 use model::{Error, Result};
 
-use super::format::{CopyOptions, decode_copy};
+use super::format::{CopyOptions, decode_copy, decode_reference};
 use super::lane::{Holder, Lane, answer_of};
 use super::node::Node;
 use super::protocol::{Action, Answer, Attached, Blob, Call, Closed, Page, Progress, Read, malformed};
@@ -158,9 +159,11 @@ impl SessionLink {
                 }
                 let page: Result<Page, Closed> =
                     Box::pin(node.call_owner(session, &Call::Read(read))).await?;
-                let Page { messages, end } = page?;
-                let messages =
-                    Vec::from_iter(messages.into_iter().filter_map(|row| queued_message(session, row)));
+                let Page { messages: rows, end } = page?;
+                let mut messages = Vec::with_capacity(rows.len());
+                for row in rows {
+                    messages.extend(queued_message(&node, session, row).await?);
+                }
                 if !messages.is_empty() || backlog_end.is_some_and(|backlog_end| end >= backlog_end) {
                     return Ok(messages);
                 }
@@ -240,11 +243,24 @@ impl From<&SessionProgress> for Progress {
     }
 }
 
-/// Skips a row that somebody else has written.
-fn queued_message(session: MqttSessionId, (sequence, Blob(body)): (u64, Blob)) -> Option<QueuedMessage> {
-    let Some((CopyOptions { qos, retain, subscription_ids }, message)) = decode_copy(&body) else {
+/// Skips a row that somebody else has written, and one whose payload KEEP or a user has removed.
+async fn queued_message(
+    node: &Arc<Node>,
+    session: MqttSessionId,
+    (sequence, Blob(body)): (u64, Blob),
+) -> Result<Option<QueuedMessage>> {
+    let (options, message) = if let Some((options, message)) = decode_copy(&body) {
+        (options, Arc::new(message))
+    } else if let Some((options, reference)) = decode_reference(&body) {
+        let Some(message) = node.payload(reference).await? else {
+            counter!("tidemark_mqtt_dropped_total", "reason" => "expired").increment(1);
+            return Ok(None);
+        };
+        (options, message)
+    } else {
         tracing::warn!(%session, sequence, "skipping an invalid row of an MQTT session");
-        return None;
+        return Ok(None);
     };
-    Some(QueuedMessage { sequence, message: Arc::new(message), qos, retain, subscription_ids })
+    let CopyOptions { qos, retain, subscription_ids } = options;
+    Ok(Some(QueuedMessage { sequence, message, qos, retain, subscription_ids }))
 }

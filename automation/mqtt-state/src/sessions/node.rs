@@ -3,19 +3,27 @@
 use std::sync::Arc;
 
 use engine::Engine;
+use futures::FutureExt as _;
 use mnode::MqttSessionId;
-use model::{Result, VgroupId};
+use model::mqtt::Message;
+use model::{Code, Error, Result, VgroupId};
+use parking_lot::Mutex;
+use routing::layout::vgroup_for;
 use routing::{LeaderService, Leaders};
 use serde::de::DeserializeOwned;
 
-use super::protocol::{Call, decode, encode};
-use super::table::{locate, vgroup_of};
+use super::format::{PayloadId, Reference, decode_message};
+use super::payload_cache::{Loading, PayloadCache};
+use super::payload_table;
+use super::protocol::{Blob, Call, decode, encode};
+use super::table::{locate, table_name};
 
 pub(super) struct Node {
     pub engine: Arc<Engine>,
     pub leaders: Arc<dyn Leaders>,
     /// Random for each start of the server.
     pub process: u64,
+    pub payloads: Mutex<PayloadCache>,
 }
 
 impl Node {
@@ -26,9 +34,30 @@ impl Node {
 
     /// Like [`Self::call`], and also follows the session through splits.
     pub async fn call_owner<T: DeserializeOwned>(&self, session: MqttSessionId, call: &Call) -> Result<T> {
+        self.call_table(&table_name(session), call).await
+    }
+
+    /// The message that a copy refers to.
+    pub fn payload(self: &Arc<Self>, reference: Reference) -> Loading {
+        let load = || {
+            // A task, because a connection stops polling while its client does not read.
+            let task = tokio::spawn(Arc::clone(self).read_payload(reference.payload));
+            async move { task.await.unwrap_or_else(|_| Err(Error::of(Code::ShuttingDown))) }.boxed().shared()
+        };
+        self.payloads.lock().get_or_load(reference, load)
+    }
+
+    async fn read_payload(self: Arc<Self>, id: PayloadId) -> Result<Option<Arc<Message>>> {
+        let message: Option<Blob> =
+            self.call_table(&payload_table::table_name(id), &Call::ReadPayload(id)).await?;
+        Ok(message.and_then(|Blob(message)| decode_message(&message)).map(Arc::new))
+    }
+
+    /// Calls the owner in the vgroup that has `table`.
+    async fn call_table<T: DeserializeOwned>(&self, table: &str, call: &Call) -> Result<T> {
         let mut layout = locate(&self.engine)?.database;
         loop {
-            let error = match self.call(vgroup_of(&layout, session)?, call).await {
+            let error = match self.call(vgroup_for(&layout, table)?, call).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };

@@ -3,6 +3,7 @@
 //! One task loads the ledger, applies batches in order and writes their rows. Its writes are bound to its Raft term, so a
 //! former leader cannot change what the next one has loaded. Reads and watches use the ledger beside that task.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,10 +20,15 @@ use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
 use vnode::{ChangeAttempt, WriteId};
 
+use super::format::{PayloadCopies, PayloadId};
 use super::ledger::{Counts, Ledger, Now};
 use super::node::Node;
-use super::protocol::{Answers, Batch, Closed, News, Page, Read, SessionStatus, Since, WATCH_TIMEOUT, Watch};
-use super::queue::Reading;
+use super::payload_table;
+use super::protocol::{
+    Answers, Batch, Blob, Closed, News, Page, Read, SessionStatus, Since, WATCH_TIMEOUT, Watch,
+};
+use super::queue::{Limits, Reading};
+use super::spans::FinishedRows;
 use super::table::{self, Stored, locate, vgroup_of};
 
 /// The requests that can wait, which is also the most in one round. Further callers wait for room.
@@ -54,6 +60,8 @@ struct Shared {
 }
 
 struct Loaded {
+    /// Counts the task's loads. After a failed write, it loads again in the same tenure.
+    number: u64,
     tenure: Tenure,
     table: CheckedStable,
     /// The snapshot that the ledger has followed.
@@ -81,8 +89,14 @@ impl Owner {
         let (jobs, receiver) = mpsc::channel(JOBS_MAX);
         let last_write = WriteId { producer: rand::rng().random(), sequence: 0 };
         tokio::spawn(
-            Task { shared: Arc::clone(&shared), last_write, next_load: Instant::now(), logged: None }
-                .run(receiver),
+            Task {
+                shared: Arc::clone(&shared),
+                last_write,
+                loads: 0,
+                next_load: Instant::now(),
+                logged: None,
+            }
+            .run(receiver),
         );
         Self { shared, jobs, scans: Semaphore::new(SCANS_MAX) }
     }
@@ -117,6 +131,36 @@ impl Owner {
             (loaded.tenure == tenure).then(|| loaded.ledger.finish_scan(read, &scan, rows))
         };
         self.shared.with(finish)?.ok_or_else(|| Error::not_leader(vgroup.0, None))
+    }
+
+    pub async fn read_payload(&self, id: PayloadId) -> Result<Option<Blob>> {
+        let _permit = self.scans.acquire().await.map_err(Error::internal)?;
+        Ok(payload_table::read(&self.shared.node.engine, self.shared.vgroup, id).await?.map(Blob))
+    }
+
+    /// Those of the payloads that no session of this vgroup will ever need again.
+    pub async fn keep_unneeded(&self, mut payloads: Vec<PayloadCopies>) -> Result<Vec<PayloadCopies>> {
+        self.confirm().await?;
+        let number = self.shared.with(|loaded| {
+            payloads.retain(|listed| !loaded.ledger.needs(listed));
+            loaded.number
+        })?;
+        self.settle(number, payloads).await
+    }
+
+    /// Rows that no session will ever need again. The caller deletes them, and calls [`Self::note_deleted`].
+    pub async fn finished_rows(
+        &self,
+        bytes_min: u64,
+        count_max: usize,
+    ) -> Result<Vec<(MqttSessionId, FinishedRows)>> {
+        let (number, rows) =
+            self.shared.with(|loaded| (loaded.number, loaded.ledger.finished_rows(bytes_min, count_max)))?;
+        self.settle(number, rows).await
+    }
+
+    pub fn note_deleted(&self, id: MqttSessionId, rows: &FinishedRows) -> Result<()> {
+        self.shared.with(|loaded| loaded.ledger.note_deleted(id, rows))
     }
 
     pub async fn watch(&self, Watch { process, since }: Watch) -> Result<News> {
@@ -155,10 +199,16 @@ impl Owner {
         self.shared.with(|loaded| loaded.ledger.describe())
     }
 
+    /// Whether this node leads the vgroup, as far as it knows.
+    pub fn is_led(&self) -> bool {
+        let engine = &self.shared.node.engine;
+        engine.cluster().leader(self.shared.vgroup.0) == Some(engine.cluster().id())
+    }
+
     /// Lets one [tick](super::watchers::TICK) pass. Returns the number of queued messages.
     pub fn tick(&self, table: &CheckedStable) -> u64 {
         let engine = &self.shared.node.engine;
-        let is_led = engine.cluster().leader(self.shared.vgroup.0) == Some(engine.cluster().id());
+        let is_led = self.is_led();
         let ticked = self.shared.with(|loaded| {
             loaded.ledger.tick(engine.clock().now_ns());
             let is_current = is_led && loaded.tenure.stable == table.stable.uid;
@@ -219,6 +269,15 @@ impl Owner {
         self.submit(None).await.map(drop)
     }
 
+    /// Returns what the ledger `number` has said, once it is written. A ledger may be stale, or ahead of a write that fails.
+    async fn settle<T>(&self, number: u64, found: Vec<T>) -> Result<Vec<T>> {
+        if found.is_empty() {
+            return Ok(found);
+        }
+        self.confirm().await?;
+        self.shared.with(|loaded| if loaded.number == number { found } else { Vec::new() })
+    }
+
     async fn submit(&self, change: Option<(ChangeAttempt, Batch)>) -> Result<Answers> {
         let (answer, answered) = oneshot::channel();
         self.jobs.send(Job { change, answer }).await.map_err(|_| Error::of(Code::ShuttingDown))?;
@@ -259,6 +318,7 @@ struct Task {
     shared: Arc<Shared>,
     /// Of the writes that belong to no batch.
     last_write: WriteId,
+    loads: u64,
     /// While every write fails, as on a full disk, loading takes at most a fifth of the time.
     next_load: Instant,
     /// When a full queue was last logged.
@@ -315,7 +375,8 @@ impl Task {
         if !node.engine.is_clustered() {
             ledger.keep_only(node.process, node.engine.clock().now_ns());
         }
-        let mut loaded = Loaded { tenure, table, catalog: Arc::default(), ledger };
+        self.loads += 1;
+        let mut loaded = Loaded { number: self.loads, tenure, table, catalog: Arc::default(), ledger };
         loaded.follow(catalog, vgroup);
         self.shared.replace(Some(loaded));
         self.next_load = Instant::now() + (4 * started.elapsed()).min(LOAD_PAUSE_MAX);
@@ -335,14 +396,18 @@ impl Task {
                 answers.push(Ok(Vec::new()));
                 continue;
             };
-            let is_written = match self.admit(attempt).await {
-                Ok(is_written) => is_written,
+            let (engine, vgroup) = (&self.shared.node.engine, self.shared.vgroup);
+            let admitted = self.admit(attempt).await.and_then(|is_written| {
+                payload_table::assign_ids(engine, vgroup, &batch.publications).map(|ids| (is_written, ids))
+            });
+            let (is_written, shared) = match admitted {
+                Ok(admitted) => admitted,
                 Err(error) => {
                     answers.push(Err(error));
                     continue;
                 }
             };
-            answers.push(Ok(self.apply(&batch, is_written)?));
+            answers.push(Ok(self.apply(&batch, &shared, is_written)?));
             writes.extend(self.write(term, (!is_written).then_some(attempt.id)).await?);
         }
         writes.extend(self.write(term, None).await?);
@@ -361,14 +426,15 @@ impl Task {
         Ok(!written.is_empty())
     }
 
-    fn apply(&self, batch: &Batch, is_written: bool) -> Result<Answers> {
+    fn apply(&self, batch: &Batch, shared: &BTreeMap<usize, PayloadId>, is_written: bool) -> Result<Answers> {
         let clock = self.shared.node.engine.clock();
         let now = Now { ns: clock.now_ns(), expiry_ns: clock.expiry_now_ns() };
         self.shared.with(|Loaded { ledger, .. }| -> Result<Answers> {
             let answers =
                 Vec::from_iter(batch.operations.iter().map(|operation| ledger.apply(operation, now)));
             if !is_written {
-                ledger.publish(&batch.publications, batch.queue_max, now.ns)?;
+                let limits = Limits { messages: batch.queue_max, bytes: batch.queue_bytes_max };
+                ledger.publish(&batch.publications, shared, limits, now.ns)?;
             }
             Ok(answers)
         })?
@@ -380,7 +446,16 @@ impl Task {
             (loaded.ledger.take_changes(), Arc::clone(&loaded.table.stable), Arc::clone(&loaded.catalog))
         })?;
         let now_ns = self.shared.node.engine.clock().now_ns();
-        let Some(request) = table::write_of(&stable, &catalog, &changes, now_ns)? else { return Ok(None) };
+        let Some(mut request) = table::write_of(&stable, &catalog, &changes, now_ns)? else {
+            return Ok(None);
+        };
+        if !changes.payloads.is_empty() {
+            request.blocks.extend(payload_table::blocks_of(
+                &self.shared.node.engine,
+                &changes.payloads,
+                now_ns,
+            )?);
+        }
         self.last_write.sequence += 1;
         let (id, Shared { node, vgroup, .. }) = (id.unwrap_or(self.last_write), &*self.shared);
         node.leaders.begin_write_in(*vgroup, term, id, &request).await.map(Some)
@@ -393,8 +468,9 @@ impl Task {
             ended.split_off(ended.len().saturating_sub(ENDS_MAX))
         });
         let Some(ids) = ids.ok().filter(|ids| !ids.is_empty()) else { return };
-        let vgroup = self.shared.vgroup;
-        if let Err(error) = table::drop_tables(&self.shared.node.engine, vgroup, &ids).await {
+        let (vgroup, names) =
+            (self.shared.vgroup, Vec::from_iter(ids.iter().copied().map(table::table_name)));
+        if let Err(error) = table::drop_tables(&self.shared.node.engine, vgroup, names).await {
             tracing::debug!(%vgroup, %error, "cannot drop the tables of ended MQTT sessions, will retry");
             let _ = self.shared.with(|loaded| loaded.ledger.ended.extend(ids));
         }
@@ -417,7 +493,7 @@ impl Task {
             tracing::warn!(
                 client,
                 dropped,
-                "MQTT session is at session_queue_max, dropping its oldest messages"
+                "MQTT session is at session_queue_max or session_queue_bytes_max, dropping its oldest messages"
             );
         }
     }

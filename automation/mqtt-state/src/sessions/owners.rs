@@ -11,16 +11,24 @@ use metrics::{counter, gauge};
 use model::{Clock as _, Result, VgroupId};
 use parking_lot::Mutex;
 use routing::{LeaderHandler, Maintenance};
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::node::Node;
 use super::owner::Owner;
-use super::protocol::{Call, decode, encode, malformed};
+use super::payload_cache::PayloadCache;
+use super::protocol::{Batch, Call, decode, encode, malformed};
+use super::reclaim::reclaim;
 use super::table::locate;
 use super::watchers::TICK;
 use crate::session_catalog::SessionCatalog;
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause between two passes that delete finished messages is this many times the last pass, within these bounds.
+const RECLAIM_REST: u32 = 20;
+const RECLAIM_PAUSE_MIN: Duration = Duration::from_secs(2);
+const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// Compaction learns of deletions with the next flush, which a quiet vnode needs once it has deleted this much.
+const RECLAIM_FLUSH_BYTES: u64 = 256 << 10;
 
 pub(super) struct Owners {
     node: Arc<Node>,
@@ -57,6 +65,33 @@ impl Owners {
         tokio::select! {
             () = ticks => {}
             () = chores => {}
+            () = Box::pin(self.reclaim_space()) => {}
+        }
+    }
+
+    /// Never returns.
+    async fn reclaim_space(&self) {
+        let (mut pause, mut unflushed) = (RECLAIM_PAUSE_MIN, BTreeMap::<VgroupId, u64>::new());
+        loop {
+            self.table_exists().await;
+            sleep(pause).await;
+            *self.node.payloads.lock() = PayloadCache::default();
+            let mut busy = Duration::ZERO;
+            for (vgroup, owner) in self.all() {
+                if !owner.is_led() {
+                    continue;
+                }
+                let started = Instant::now();
+                let deleted = reclaim(&self.node, vgroup, &owner).await;
+                busy += started.elapsed();
+                let bytes = unflushed.remove(&vgroup).unwrap_or(0).saturating_add(deleted);
+                if deleted == 0 && bytes >= RECLAIM_FLUSH_BYTES {
+                    self.flush(vgroup).await;
+                } else {
+                    unflushed.insert(vgroup, bytes);
+                }
+            }
+            pause = (busy * RECLAIM_REST).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
         }
     }
 
@@ -82,12 +117,16 @@ impl Owners {
             join_all(Vec::from_iter(owners.iter().map(|(_, owner)| self.end_expired(owner, now_ns)))).await;
         }
         for (vgroup, owner) in &owners {
-            if owner.take_flush()
-                && let Ok(vnode) = self.node.engine.router().route(*vgroup)
-            {
-                // It only saves memory, and the vnode logs a failure.
-                let _ = timeout(FLUSH_TIMEOUT, vnode.maintain(Maintenance::Flush)).await;
+            if owner.take_flush() {
+                self.flush(*vgroup).await;
             }
+        }
+    }
+
+    async fn flush(&self, vgroup: VgroupId) {
+        if let Ok(vnode) = self.node.engine.router().route(vgroup) {
+            // It only saves memory or space, and the vnode logs a failure.
+            let _ = timeout(FLUSH_TIMEOUT, vnode.maintain(Maintenance::Flush)).await;
         }
     }
 
@@ -128,12 +167,17 @@ impl LeaderHandler for Owners {
         let owner = self.get(vgroup);
         match call {
             Call::Change(attempt) => {
-                let batch = decode(rest)?;
+                let (mut batch, rest): (Batch, _) = postcard::take_from_bytes(rest).map_err(malformed)?;
+                if !rest.is_empty() {
+                    batch.queue_bytes_max = decode(rest)?;
+                }
                 encode(&owner.change(attempt, batch).await?)
             }
             Call::Read(read) => encode(&owner.read(&read).await?),
             Call::Watch(watch) => encode(&owner.watch(watch).await?),
             Call::Describe => encode(&owner.describe().await?),
+            Call::ReadPayload(id) => encode(&owner.read_payload(id).await?),
+            Call::KeepUnneeded(payloads) => encode(&owner.keep_unneeded(payloads).await?),
         }
     }
 }

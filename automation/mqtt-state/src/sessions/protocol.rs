@@ -9,11 +9,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use vnode::ChangeAttempt;
 
-use super::format::{ConnectionId, CopyOptions};
+use super::format::{ConnectionId, CopyOptions, PayloadCopies, PayloadId};
 use super::sequences::Sequences;
 
 /// How long a [`Watch`] waits for news. Its repetition shows that the process is alive.
 pub(super) const WATCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// A shared payload costs a table and a further read. So its message must have this size, and its copies that size together.
+const SHARED_MESSAGE_BYTES_MIN: usize = 4 << 10;
+const SHARED_COPIES_BYTES_MIN: usize = 64 << 10;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Call {
@@ -25,6 +28,10 @@ pub(super) enum Call {
     Watch(Watch),
     /// The answer lists each session with its [`SessionStatus`].
     Describe,
+    /// The answer is its message as a [`Blob`], if it exists.
+    ReadPayload(PayloadId),
+    /// The answer lists those of the payloads of which no copy is pending in this vgroup.
+    KeepUnneeded(Vec<PayloadCopies>),
 }
 
 /// Changes that become one write. The owner skips the sessions of other vgroups.
@@ -36,6 +43,9 @@ pub(super) struct Batch {
     /// Applying one twice has no further effect.
     pub operations: Vec<Operation>,
     pub publications: Vec<Publication>,
+    /// Sent behind the batch, where the previous release ignores it. `None` before [`model::Feature::SessionQueueBytes`].
+    #[serde(skip)]
+    pub queue_bytes_max: Option<u64>,
 }
 
 /// One for each operation of a batch.
@@ -111,6 +121,18 @@ pub(super) enum Closed {
 pub(super) struct Publication {
     pub message: Blob,
     pub copies: Vec<(MqttSessionId, CopyOptions)>,
+}
+
+impl Publication {
+    pub fn is_worth_sharing(&self) -> bool {
+        is_worth_sharing(self.message.0.len(), self.copies.len())
+    }
+}
+
+/// Whether the copies of a message should refer to one payload.
+pub(super) const fn is_worth_sharing(message_bytes: usize, copies: usize) -> bool {
+    message_bytes >= SHARED_MESSAGE_BYTES_MIN
+        && message_bytes.saturating_mul(copies) >= SHARED_COPIES_BYTES_MIN
 }
 
 /// Asks for pending messages. The owner must have announced a sequence above `from`.

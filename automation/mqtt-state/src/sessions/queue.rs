@@ -5,9 +5,10 @@ use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
 
-use super::format::{Connection, ConnectionId, Mark, State};
+use super::format::{Connection, ConnectionId, Mark, State, copy_bytes};
 use super::protocol::{Attached, Blob, Closed, Page, Progress, Read};
 use super::sequences::Sequences;
+use super::spans::{FinishedRows, Span};
 
 const NS_PER_SECOND: i64 = 1_000_000_000;
 /// How long a session may be in the catalog before its first connection has stored its state.
@@ -56,6 +57,14 @@ struct Reader {
     is_evicted: bool,
 }
 
+/// How much may wait unsent in a queue.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limits {
+    pub messages: u64,
+    /// Without it, the sizes of messages are not stored.
+    pub bytes: Option<u64>,
+}
+
 /// A copy of a message.
 #[derive(Clone, Debug)]
 pub(super) struct Row {
@@ -77,7 +86,7 @@ pub(super) struct Scan {
     pub times_ns: RangeInclusive<i64>,
     /// They are among this many first rows.
     pub rows_max: u64,
-    /// It stops after the row with which the bodies reach this size.
+    /// It stops after the row with which the messages reach this size, shared payloads included.
     pub bytes_max: usize,
 }
 
@@ -188,7 +197,7 @@ impl Queue {
         state.sent = state.sent.max(progress.sent.min(end));
         state.released.clone_from(&progress.released);
         state.received.clone_from(&progress.received);
-        self.prune_marks();
+        self.prune();
     }
 
     /// Ends the connection at its own request.
@@ -217,12 +226,17 @@ impl Queue {
     }
 
     /// Appends a message, and returns its row.
-    pub fn push(&mut self, body: Bytes, queue_max: u64, may_cache: bool, now_ns: i64) -> Row {
+    pub fn push(&mut self, body: Bytes, limits: Limits, may_cache: bool, now_ns: i64) -> Row {
         let state = &mut self.state;
         let row = Row { sequence: state.next, time_ns: now_ns.max(state.last_ns.saturating_add(1)), body };
         (state.next, state.last_ns) = (row.sequence + 1, row.time_ns);
         state.pending.push(row.sequence);
-        let spacing = MARK_SPACING.max(queue_max / MARKS_IN_FULL_QUEUE);
+        if let Some(bytes_max) = limits.bytes {
+            let (bytes, row_bytes) = (copy_bytes(&row.body) as u64, row.body.len() as u64);
+            let (sequences, first_ns, last_ns) = (row.sequence..state.next, row.time_ns, row.time_ns);
+            state.spans.push(Span { sequences, first_ns, last_ns, bytes, row_bytes }, bytes_max);
+        }
+        let spacing = MARK_SPACING.max(limits.messages / MARKS_IN_FULL_QUEUE);
         let is_near = |mark: &Mark| row.sequence.saturating_sub(mark.sequence) < spacing;
         if self.unmarked_bytes >= MARK_SPACING_BYTES || !state.marks.last().is_some_and(is_near) {
             state.marks.reserve_exact(1);
@@ -236,16 +250,16 @@ impl Queue {
         row
     }
 
-    /// Exempts the last row, a retained copy, from the limit.
+    /// Exempts the last row, a retained copy, from the limits.
     pub fn exempt(&mut self, row: &Row) {
         let earlier_bytes = if self.state.retained.is_empty() { 0 } else { self.retained_bytes };
-        self.retained_bytes = earlier_bytes.saturating_add(row.memory_bytes());
+        self.retained_bytes = earlier_bytes.saturating_add(2 * size_of::<Row>() + copy_bytes(&row.body));
         self.state.retained.push(row.sequence);
     }
 
-    /// Drops the oldest unsent messages beyond `queue_max`, and returns their number. Those that fit into a connection's
-    /// window count as sent.
-    pub fn trim(&mut self, queue_max: u64) -> u64 {
+    /// Drops the oldest unsent messages beyond `limits`, and returns their number. Those that fit into a connection's
+    /// window count as sent, except for their bytes: a window has no limit in bytes.
+    pub fn trim(&mut self, limits: Limits) -> u64 {
         let pending = &mut self.state.pending;
         let exempt = pending.extract(&self.state.retained);
         let (first_unsent, window) = match (&self.phase, self.state.connection) {
@@ -255,14 +269,25 @@ impl Queue {
             _ => (self.state.sent, 0),
         };
         let unsent = pending.count_from(first_unsent);
-        let room = queue_max.saturating_add(window.saturating_sub(pending.len() - unsent));
+        let room = limits.messages.saturating_add(window.saturating_sub(pending.len() - unsent));
         let excess = unsent.saturating_sub(room);
         pending.remove_lowest(first_unsent, excess);
-        pending.merge(exempt);
-        if excess > 0 {
-            self.prune_marks();
+        if let Some(bytes_max) = limits.bytes
+            && let Some(sequences) = self.state.spans.excess(pending, first_unsent, bytes_max)
+        {
+            pending.remove(sequences);
         }
-        excess
+        let dropped = unsent - pending.count_from(first_unsent);
+        pending.merge(exempt);
+        if dropped > 0 {
+            self.prune();
+        }
+        dropped
+    }
+
+    /// Notes that rows are deleted from its table.
+    pub fn deleted(&mut self, rows: &FinishedRows) {
+        self.state.spans.deleted(rows);
     }
 
     /// Makes all messages readable, once they are written.
@@ -300,7 +325,7 @@ impl Queue {
     /// KEEP or DELETE has removed them. Those are forgotten.
     pub fn finish_scan(&mut self, scan: &Scan, rows: Vec<Row>) -> Result<(Page, u64), Closed> {
         let reader = active_reader(&mut self.phase)?;
-        let is_cut = rows.iter().map(|row| row.body.len()).sum::<usize>() >= scan.bytes_max;
+        let is_cut = rows.iter().map(|row| copy_bytes(&row.body)).sum::<usize>() >= scan.bytes_max;
         let end = rows.last().filter(|_| is_cut).map_or(scan.sequences.end, |last| last.sequence + 1);
         let (before, mut next) = (self.state.pending.len(), scan.sequences.start);
         for found in rows.iter().map(|row| row.sequence).chain([end]) {
@@ -311,9 +336,10 @@ impl Queue {
         Ok((page, before - self.state.pending.len()))
     }
 
-    /// Keeps the marks that are the last before a pending message.
-    fn prune_marks(&mut self) {
-        let State { marks, pending, .. } = &mut self.state;
+    /// Keeps the marks that are the last before a pending message, and joins the spans that have none.
+    fn prune(&mut self) {
+        let State { marks, pending, spans, .. } = &mut self.state;
+        spans.join_finished(pending);
         let ends = Vec::from_iter(marks.iter().skip(1).map(|mark| mark.sequence));
         let mut ends = ends.into_iter();
         marks.retain(|mark| {
@@ -345,7 +371,7 @@ impl Reader {
         while self.pop_below(sequences.start).is_some() {}
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while let Some(row) = self.pop_below(sequences.end) {
-            bytes += row.body.len();
+            bytes += copy_bytes(&row.body);
             rows.push(row);
             if bytes >= bytes_max {
                 break;

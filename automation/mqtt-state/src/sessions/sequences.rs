@@ -53,6 +53,10 @@ impl Sequences {
         self.next_from(sequence) == Some(sequence)
     }
 
+    pub fn intersects(&self, sequences: Range<u64>) -> bool {
+        self.next_from(sequences.start).is_some_and(|first| first < sequences.end)
+    }
+
     /// Adds a sequence that is above all members.
     pub fn push(&mut self, sequence: u64) {
         let end = sequence.saturating_add(1);

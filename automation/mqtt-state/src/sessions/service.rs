@@ -22,6 +22,7 @@ use super::link::{Expiry, SessionLink, SessionProgress};
 use super::node::Node;
 use super::owners::Owners;
 use super::protocol::{Attached, Call, Closed, Progress, SessionStatus};
+use super::queue::Limits;
 use super::table::{SESSIONS, session_of, vgroup_of};
 use crate::session_catalog::{OpenedSession, SessionCatalog};
 use crate::settings::MqttStoreSettings;
@@ -38,7 +39,7 @@ pub struct PersistentSessions {
     feeds: Arc<Feeds>,
     lanes: Mutex<Option<Arc<Lanes>>>,
     expiry_max_sec: u32,
-    queue_max: u64,
+    limits: Limits,
 }
 
 /// What a client asks for when it connects.
@@ -79,7 +80,8 @@ impl PersistentSessions {
         settings: &MqttStoreSettings,
     ) -> Arc<Self> {
         let catalog = SessionCatalog::new(Arc::clone(&engine), settings.sessions_max);
-        let node = Arc::new(Node { engine, leaders, process: rand::rng().random() });
+        let node =
+            Arc::new(Node { engine, leaders, process: rand::rng().random(), payloads: Mutex::default() });
         let owners = Arc::new(Owners::new(Arc::clone(&node), Arc::clone(&catalog)));
         node.leaders.set_handler(LeaderService::MqttSessions, Arc::<Owners>::downgrade(&owners));
         Arc::new(Self {
@@ -90,7 +92,10 @@ impl PersistentSessions {
             owners,
             lanes: Mutex::default(),
             expiry_max_sec: settings.session_expiry_max_sec,
-            queue_max: settings.session_queue_max as u64,
+            limits: Limits {
+                messages: settings.session_queue_max as u64,
+                bytes: Some(settings.session_queue_bytes_max as u64),
+            },
         })
     }
 
@@ -146,7 +151,8 @@ impl PersistentSessions {
         self.catalog.discard(key)
     }
 
-    /// Expires sessions, drops the tables of those that have ended, and notices lost nodes. Never returns.
+    /// Expires sessions, drops the tables of those that have ended, deletes finished messages, and notices lost nodes.
+    /// Never returns.
     #[inline(never)]
     pub fn maintain(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.owners.maintain())
@@ -244,7 +250,7 @@ impl PersistentSessions {
             &self.node,
             &self.feeds,
             Arc::clone(layout),
-            self.queue_max,
+            self.limits,
         ))))
     }
 }

@@ -3,6 +3,7 @@
 //! A child has a row for each message, at strictly increasing times, and one row with the session's state. Reads scan the
 //! local vnode directly, because planning SQL would cost more than they do.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _, BinaryBuilder, Int64Array, TimestampNanosecondArray};
@@ -24,9 +25,9 @@ use query::source::{
 };
 use routing::Location;
 use routing::layout::vgroup_for;
-use vnode::{DropTable, TableDdl, WriteRequest};
+use vnode::{DeleteRequest, DeleteTarget, DropTable, TableDdl, WriteRequest};
 
-use super::format::State;
+use super::format::{State, copy_bytes};
 use super::ledger::Changes;
 use super::queue::{Row, Scan};
 
@@ -39,7 +40,7 @@ pub(super) const SESSIONS: SystemStable = SystemStable {
     tag: ("client_id", Varchar(CLIENT_ID_BYTES_MAX)),
 };
 /// The timestamp of a session's state: 2200-01-01, which KEEP does not reach.
-const STATE_TIME_NS: i64 = 7_258_118_400_000_000_000;
+pub(super) const STATE_TIME_NS: i64 = 7_258_118_400_000_000_000;
 const PREFIX: &str = "session_";
 
 pub(crate) fn table_name(id: MqttSessionId) -> String {
@@ -89,7 +90,8 @@ pub(super) fn write_of(
     Ok((!request.blocks.is_empty()).then_some(request))
 }
 
-struct Block {
+/// Rows of a timestamp, a BIGINT and a BLOB.
+pub(super) struct Block {
     times_ns: Vec<i64>,
     sequences: Vec<i64>,
     bodies: BinaryBuilder,
@@ -104,19 +106,19 @@ impl Default for Block {
 }
 
 impl Block {
-    fn push(&mut self, time_ns: i64, sequence: u64, body: &[u8]) {
+    pub fn push(&mut self, time_ns: i64, sequence: u64, body: &[u8]) {
         self.times_ns.push(time_ns);
         self.sequences.push(sequence.cast_signed());
         self.bodies.append_value(body);
     }
 
-    fn end_run(&mut self, table: Arc<TableName>) -> Result<()> {
+    pub fn end_run(&mut self, table: Arc<TableName>) -> Result<()> {
         let end = u32::try_from(self.times_ns.len()).map_err(Error::internal)?;
         self.runs.push(TableRun { table, end });
         Ok(())
     }
 
-    fn finish(mut self, stable: &StableInfo) -> WriteBlock {
+    pub fn finish(mut self, stable: &StableInfo) -> WriteBlock {
         let arrays: [ArrayRef; 3] = [
             Arc::new(TimestampNanosecondArray::from(self.times_ns)),
             Arc::new(Int64Array::from(self.sequences)),
@@ -170,7 +172,7 @@ pub(super) async fn read(
     let source = local_source(engine, vgroup).await?;
     let time = TimeRange { first: *scan.times_ns.start(), last_inclusive: *scan.times_ns.end() };
     let limit = usize::try_from(scan.rows_max).ok();
-    let request = ScanRequest { limit, ..scan_request(stable, Some(id), time) };
+    let request = ScanRequest { limit, ..scan_request(stable, Some(vec![table_name(id)]), time) };
     let read = async move {
         let (mut batches, mut rows, mut bytes) =
             (source.scan_by_trusted_clock(request)?, Vec::<Row>::new(), 0);
@@ -180,7 +182,7 @@ pub(super) async fn read(
                     && rows.last().is_none_or(|last| last.sequence < sequence)
                 {
                     rows.push(Row { sequence, time_ns, body: Bytes::copy_from_slice(body) });
-                    bytes += body.len();
+                    bytes += copy_bytes(body);
                     if bytes >= scan.bytes_max {
                         return Ok(rows);
                     }
@@ -192,38 +194,51 @@ pub(super) async fn read(
     engine.on_query_thread(read).await
 }
 
-pub(super) async fn drop_tables(engine: &Engine, vgroup: VgroupId, ids: &[MqttSessionId]) -> Result<()> {
-    let tables = Vec::from_iter(ids.iter().map(|id| DropTable { name: table_name(*id), if_exists: true }));
+/// Deletes the messages of a session that have these times.
+pub(super) async fn delete(
+    engine: &Engine,
+    vgroup: VgroupId,
+    id: MqttSessionId,
+    times_ns: &RangeInclusive<i64>,
+) -> Result<()> {
+    let range = TimeRange { first: *times_ns.start(), last_inclusive: *times_ns.end() };
+    let target = DeleteTarget::Table(table_name(id));
+    let request = DeleteRequest { target, range, origin: Origin::Client, fence: None };
+    engine.router().route(vgroup)?.delete(request).await.map(drop)
+}
+
+pub(super) async fn drop_tables(engine: &Engine, vgroup: VgroupId, names: Vec<String>) -> Result<()> {
+    let tables = Vec::from_iter(names.into_iter().map(|name| DropTable { name, if_exists: true }));
     engine.router().route(vgroup)?.define(TableDdl::Drop(tables), Origin::Client).await
 }
 
 /// The vnode, once it has every acknowledged write.
-async fn local_source(engine: &Engine, vgroup: VgroupId) -> Result<Arc<dyn VnodeSource>> {
+pub(super) async fn local_source(engine: &Engine, vgroup: VgroupId) -> Result<Arc<dyn VnodeSource>> {
     match engine.router().route(vgroup)?.locate().await? {
         Location::Local(source) => Ok(source),
         Location::Remote(leader) => Err(Error::not_leader(vgroup.0, Some(leader))),
     }
 }
 
-/// Reads all columns of one session, or those and the table name of all sessions.
-fn scan_request(stable: &StableInfo, session: Option<MqttSessionId>, time: TimeRange) -> ScanRequest {
+/// Reads all columns of some tables, or those and the name of all tables.
+pub(super) fn scan_request(stable: &StableInfo, tables: Option<Vec<String>>, time: TimeRange) -> ScanRequest {
     let (mut columns, mut fields) = (Vec::new(), Vec::new());
     for column in &stable.schema.columns {
         columns.push(ScanColumn::Column(column.id));
         fields.push(Field::new(column.name.as_str(), column.data_type.arrow(Precision::Ns), true));
     }
-    if session.is_none() {
+    if tables.is_none() {
         columns.push(ScanColumn::Tbname);
         fields.push(Field::new_dictionary("tbname", DataType::Int32, DataType::Utf8, true));
     }
-    let named = |id| TableFilter { names: Some(vec![table_name(id)]), ..TableFilter::all() };
+    let named = |names| TableFilter { names: Some(names), ..TableFilter::all() };
     ScanRequest {
         relation: stable.uid,
         child: None,
         columns,
         schema: Arc::new(Schema::new(fields)),
         time,
-        table_filter: session.map(named),
+        table_filter: tables.map(named),
         row_filters: Vec::new(),
         order: ScanOrder::TableTime,
         limit: None,
@@ -234,7 +249,7 @@ fn scan_request(stable: &StableInfo, session: Option<MqttSessionId>, time: TimeR
 }
 
 /// The time, sequence and body of each row that has all three.
-fn cells(batch: &RecordBatch) -> Option<impl Iterator<Item = (i64, u64, &[u8])>> {
+pub(super) fn cells(batch: &RecordBatch) -> Option<impl Iterator<Item = (i64, u64, &[u8])>> {
     let [times, sequences, bodies] = batch.columns() else { return None };
     let times = times.as_primitive_opt::<TimestampNanosecondType>()?;
     let (sequences, bodies) = (sequences.as_primitive_opt::<Int64Type>()?, bodies.as_binary_opt::<i32>()?);
@@ -242,6 +257,6 @@ fn cells(batch: &RecordBatch) -> Option<impl Iterator<Item = (i64, u64, &[u8])>>
     Some(complete.map(move |row| (times.value(row), sequences.value(row).cast_unsigned(), bodies.value(row))))
 }
 
-fn unexpected_columns() -> Error {
+pub(super) fn unexpected_columns() -> Error {
     Error::internal("a scan of MQTT sessions returned other columns")
 }

@@ -13,7 +13,7 @@ use super::ledger::{Changes, Ledger, Now};
 use super::protocol::{
     Action, Answer, Attached, Blob, Closed, Event, Held, News, Operation, Progress, Publication, Read, Roster,
 };
-use super::queue::{Queue, Reading, Row};
+use super::queue::{Limits, Queue, Reading, Row};
 use super::sequences::Sequences;
 
 const ID: MqttSessionId = MqttSessionId(7);
@@ -53,7 +53,7 @@ impl World {
     }
 
     fn write(&mut self) {
-        let Changes { states, messages } = self.ledger.take_changes();
+        let Changes { states, messages, .. } = self.ledger.take_changes();
         for row in messages.into_values().flatten() {
             assert!(self.rows.last_key_value().is_none_or(|(last_ns, _)| *last_ns < row.time_ns));
             self.rows.insert(row.time_ns, row);
@@ -104,7 +104,10 @@ impl World {
             let options = CopyOptions { qos: 1, retain: self.is_retaining, subscription_ids: Vec::new() };
             Publication { message: Blob(encode_message(&message).unwrap()), copies: vec![(ID, options)] }
         };
-        self.ledger.publish(&Vec::from_iter(numbers.map(publication)), self.queue_max, self.now_ns).unwrap();
+        let limits = Limits { messages: self.queue_max, bytes: None };
+        self.ledger
+            .publish(&Vec::from_iter(numbers.map(publication)), &BTreeMap::new(), limits, self.now_ns)
+            .unwrap();
     }
 
     fn publish(&mut self, numbers: std::ops::Range<u64>) {
@@ -333,13 +336,14 @@ fn the_limit_neither_counts_nor_drops_retained_copies() {
 fn retained_copies_that_connections_leave_behind_are_bounded() {
     let (mut queue, body) = (Queue::loaded(State::default()), Bytes::from(vec![0; 1 << 20]));
     let connection = Connection { id: ConnectionId { process: 1, number: 1 }, window: 0 };
+    let limits = Limits { messages: 2, bytes: None };
     for expected in [0, 0, 298] {
         for _ in 0..100 {
-            let row = queue.push(body.clone(), 2, false, 0);
+            let row = queue.push(body.clone(), limits, false, 0);
             queue.exempt(&row);
         }
         queue.connect(connection, EXPIRY_SEC, 0);
-        assert_eq!(queue.trim(2), expected);
+        assert_eq!(queue.trim(limits), expected);
     }
 }
 

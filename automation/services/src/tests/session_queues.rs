@@ -1,6 +1,7 @@
 //! The queues of persistent MQTT sessions on real vnodes, with calls that are lost or late.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::mqtt::Message;
 use model::{Clock as _, Code};
@@ -119,5 +120,68 @@ async fn a_session_whose_storage_is_dropped_ends() {
     leave(subscribe(&db, "a").await).await;
     publish(&db, &["again"]).await;
     assert_eq!(backlog(&db, "a").await, ["again"]);
+    maintenance.abort();
+}
+
+/// Waits until this many rows of a super table in `_mqtt` have more than 10,000 bytes.
+async fn await_large_rows(db: &Fixture, stable: &str, count: usize) {
+    let sql = format!("SELECT ts FROM _mqtt.{stable} WHERE LENGTH(`body`) > 10000");
+    let wait = async {
+        while db.sql(&sql).await.len() != count {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), wait).await.expect(&sql);
+}
+
+async fn acknowledge(db: &Fixture, id: &str, acknowledged: u64) {
+    let progress = SessionProgress { acknowledged, sent: acknowledged, ..SessionProgress::default() };
+    open(db, id).await.link.close(&progress, None).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_payload_is_stored_once_and_stays_until_its_last_session_is_done_also_across_a_split() {
+    let db = Fixture::new().await;
+    db.sql("CREATE DATABASE _mqtt VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 7d").await;
+    let ids = ["a", "b", "c", "d"];
+    for id in ids {
+        leave(subscribe(&db, id).await).await;
+    }
+    // After the split, some of them are in another vgroup than the session that needs them longest.
+    let payloads = Vec::from_iter((10..26).map(|number: u32| number.to_string().repeat(10_000)));
+    publish(&db, &Vec::from_iter(payloads.iter().map(String::as_str))).await;
+    await_large_rows(&db, "payloads", 16).await;
+    await_large_rows(&db, "sessions", 0).await;
+
+    split_all(&db).await;
+    let services = Arc::clone(&db.services);
+    let maintenance = tokio::spawn(async move { services.mqtt.sessions().maintain().await });
+    for (id, acknowledged) in ids.into_iter().zip([16, 16, 16, 6]) {
+        acknowledge(&db, id, acknowledged).await;
+    }
+    await_large_rows(&db, "payloads", 10).await;
+    assert!(backlog(&db, "d").await == payloads[6..]);
+    // A page ends with the payload that fills it.
+    let opened = open(&db, "d").await;
+    assert_eq!(opened.link.read(6, 100, 30_000).await.unwrap().len(), 2);
+
+    db.sql("DROP MQTT SESSION 'd'").await;
+    await_large_rows(&db, "payloads", 0).await;
+    maintenance.abort();
+}
+
+#[tokio::test]
+async fn the_rows_of_acknowledged_messages_are_deleted() {
+    let db = Fixture::new().await;
+    leave(subscribe(&db, "a").await).await;
+    publish(&db, &["x".repeat(30_000).as_str(); 10]).await;
+    await_large_rows(&db, "sessions", 10).await;
+    acknowledge(&db, "a", 10).await;
+
+    let services = Arc::clone(&db.services);
+    let maintenance = tokio::spawn(async move { services.mqtt.sessions().maintain().await });
+    await_large_rows(&db, "sessions", 0).await;
+    publish(&db, &["later"]).await;
+    assert_eq!(backlog(&db, "a").await, ["later"]);
     maintenance.abort();
 }

@@ -18,6 +18,8 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("OffsetRecord::Discard", Some(Feature::DropDamagedFile)),
     ("DatabaseChange::WalUnreadPeriodS", Some(Feature::UnreadPeriod)),
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
+    ("Call::ReadPayload", Some(Feature::SharedPayloads)),
+    ("Call::KeepUnneeded", Some(Feature::SharedPayloads)),
     ("HostRequest::Verify", Some(Feature::BucketRepair)),
     ("HostRequest::CanRead", Some(Feature::BucketRepair)),
     ("Action::RetainedEnd", Some(Feature::QueuedRetained)),
