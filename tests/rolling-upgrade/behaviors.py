@@ -450,6 +450,35 @@ class KafkaCoordinator(Behavior):
         assert self.fail_over(PATIENCE_S) == (True, True)
 
 
+class SharedPayload(Behavior):
+    """A session gets a large message at either level, and only the new one stores it in `_mqtt.payloads`."""
+
+    PAYLOAD = b"x" * 100_000
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        with mqtt_connection(cluster.nodes[0], "firmware", clean_session=False) as client:
+            granted = []
+            client.on_subscribe = lambda _client, _data, _id, codes, _properties: granted.extend(codes)
+            client.subscribe("firmware", qos=1)
+            mqtt_wait(client, lambda: granted)
+
+    def is_shared(self, mark: bytes) -> bool:
+        first, second, *_ = self.cluster.nodes
+        with mqtt_connection(first, "firmware-publisher") as client:
+            mqtt_wait(client, client.publish("firmware", self.PAYLOAD + mark, qos=1).is_published)
+        received = []
+        with mqtt_connection(second, "firmware", False, lambda _c, _d, it: received.append(it.payload)) as client:
+            mqtt_wait(client, lambda: self.PAYLOAD + mark in received)
+        return any(row["stable_name"] == "payloads" for row in self.cluster.sql("SHOW _mqtt.STABLES"))
+
+    def assert_old(self) -> None:
+        assert not self.is_shared(b"old")
+
+    def assert_new(self) -> None:
+        assert self.is_shared(b"new")
+
+
 class TopicLimit(Behavior):
     OLD_MAX, NEW_MAX = 20, 1_000
 
@@ -522,6 +551,7 @@ BEHAVIORS: list[type[Behavior]] = [
     EmptyGroup,
     QueuedRetained,
     SharedKafkaName,
+    SharedPayload,
     KafkaCoordinator,
     TopicLimit,
 ]

@@ -1,9 +1,12 @@
 //! Persistent sessions through crashes, failovers, splits and restores, and how they end.
 
 use std::ops::Range;
+use std::path::Path;
 use std::time::Duration;
 
 use mqtt_protocol_core::mqtt::packet::{MessageExpiryInterval, ReceiveMaximum, SessionExpiryInterval};
+use rand::rngs::StdRng;
+use rand::{RngCore as _, SeedableRng as _};
 
 use super::Version::{V5, V311};
 use super::sessions::{assert_drained, connect, leave_subscribed, persistent, publish_numbers};
@@ -211,4 +214,37 @@ fn a_full_queue_drops_its_oldest_messages_and_accepts_the_publisher() {
     let mut client = connect(&server, V311, &login, true);
     receive(&mut client, 150..250);
     assert_drained(&server, &mut client, "a");
+}
+
+/// The size of the data files below `path`. Compaction may remove some meanwhile.
+fn data_bytes(path: &Path) -> u64 {
+    if path.extension().is_some_and(|extension| extension == "parquet") {
+        return path.metadata().map_or(0, |metadata| metadata.len());
+    }
+    std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| data_bytes(&entry.path())).sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_messages_are_shared_and_bounded_in_bytes_and_their_space_returns() {
+    let mut server = start_with("session_queue_bytes_max = 700000\nstore_unmatched = false");
+    server.sql("CREATE DATABASE _mqtt VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 7d");
+    let logins = Vec::from_iter((0..6).map(|number| persistent(Login::root(), &format!("c{number}"))));
+    logins.iter().for_each(|login| leave_subscribed(&server, V5, login, &["a"], 1));
+    let mut noise = vec![0; 900_000];
+    StdRng::seed_from_u64(1).fill_bytes(&mut noise);
+    let mut publisher = Client::connect(&server, V5, &Login::root());
+    noise.chunks(300_000).for_each(|payload| assert_eq!(publisher.publish("a", payload), Some(0)));
+    assert_eq!(metric(&server, "mqtt_dropped_total{reason=\"session_queue_full\"}"), 6.0);
+    server.sql("FLUSH DATABASE _mqtt");
+    server.kill();
+    let (directory, stored) = (server.data_dir(), data_bytes(&server.data_dir()));
+    assert!((600_000..2_000_000).contains(&stored), "{stored}");
+
+    server.start_again();
+    for login in &logins {
+        let mut client = connect(&server, V5, login, true);
+        noise.chunks(300_000).skip(1).for_each(|payload| assert!(client.receive().payload == payload));
+        client.disconnect();
+    }
+    wait_for("the space to return", || async { data_bytes(&directory) < 200_000 }).await;
 }

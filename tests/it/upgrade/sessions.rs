@@ -69,3 +69,17 @@ fn sessions_gateways_and_large_messages_of_format_10_continue() {
         assert_eq!(stored.lines().last(), Some("2"));
     }
 }
+
+#[test]
+fn sessions_of_format_11_get_their_shared_payload() {
+    let server = start("format-11");
+    let payloads = || server.sql("SELECT COUNT(*) FROM _mqtt.payloads WHERE LENGTH(`body`) > 100000");
+    assert_ne!(payloads().lines().last(), Some("0"));
+    for round in ROUNDS {
+        for number in 1..=3 {
+            let mut meter = connect(&server, &persistent(Login::root(), &format!("meter{number}_{round}")));
+            assert!(meter.is_session_present);
+            assert!(meter.receive().text() == "0".repeat(99_999) + "8", "{round} {number}");
+        }
+    }
+}
