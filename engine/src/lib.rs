@@ -52,7 +52,7 @@ mod write;
 
 pub use auth::Credentials;
 pub use bulk_load::{IfExists, Ingest, IngestRequest};
-pub use client_memory::{ClientAccount, ClientMemory, Holder, HolderWatch, Holding, Reservation};
+pub use client_memory::{ClientAccount, ClientMemory, Holder, HolderWatch, Holding, Reservation, keep_with};
 pub use config::{IntegrationLimits, Limits, SqlSettings};
 pub use connections::ClientInfo;
 pub use ddl::find_stable;

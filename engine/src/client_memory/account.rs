@@ -115,6 +115,23 @@ impl ClientAccount {
         })
     }
 
+    /// Counts `bytes` of output whose write has just blocked, until it is dropped. Completes like [`Self::evicted`].
+    #[inline(never)]
+    pub fn hold_unread(&self, bytes: usize) -> BoxFuture<'static, Error> {
+        self.note_progress();
+        let (unread, evicted) = (self.charge(bytes), self.evicted());
+        Box::pin(async move {
+            let _unread = unread;
+            evicted.await
+        })
+    }
+
+    /// See [`ClientMemory::is_scarce`].
+    #[must_use]
+    pub fn is_scarce(&self) -> bool {
+        self.0.memory.is_scarce()
+    }
+
     /// The client has sent or read something. A trickle should not count: call it once for [`ClientMemory::SMALL_BYTES`].
     pub fn note_progress(&self) {
         self.0.progress.store(self.0.progress.load(Relaxed).wrapping_add(1), Relaxed);

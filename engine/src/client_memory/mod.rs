@@ -5,6 +5,7 @@
 
 mod account;
 mod eviction;
+mod owned_bytes;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +23,7 @@ use tokio::sync::oneshot;
 pub use self::account::{ClientAccount, Reservation};
 use self::eviction::{Evictor, Load, TICK};
 pub use self::eviction::{Holder, Holding};
+pub use self::owned_bytes::keep_with;
 
 /// Two of the largest MQTT packets. A larger request passes alone.
 const LIMIT_BYTES_MIN: usize = 32 << 20;

@@ -4,11 +4,13 @@
 //! consume streams: `stream` handles a client's requests, and one `reader` for each topic and vgroup pushes messages
 //! into the stream's `outbox`, as far as the client's credit allows. `split_order` holds back the children of a split vgroup.
 //! In a `replay`, the readers take turns by the `replay_order`. `start_offsets` commits where a consumer has not.
+//! `message_memory` counts the messages that a client has not taken yet.
 //!
 //! `status`, `tail` and `reset` serve operators, who inspect topics and groups without being consumers.
 //! `row_reader` reads by row number, for consumers that keep their own position.
 
 mod membership;
+mod message_memory;
 mod offsets;
 mod outbox;
 mod pace;

@@ -12,10 +12,12 @@ use tokio::sync::Semaphore;
 use vnode::subscribe::{Batch, OffsetReset, Range, Read, ReadOptions, SubscribeRequest, Tables};
 
 use super::membership::error_context;
+use super::message_memory::MessageMemory;
 use super::replay::{Replay, ReplayReader};
 use super::schemas::{Announced, SchemaNumbers};
 use super::split_order::{self, SplitOrder};
 use super::{outbox, wire};
+use crate::client_memory::ClientAccount;
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::stream_registry::{ReaderStart, Starts};
@@ -24,6 +26,8 @@ use crate::stream_registry::{ReaderStart, Starts};
 pub(super) struct StreamContext {
     pub engine: Arc<Engine>,
     pub session: Session,
+    /// `None` for the server's own consumers.
+    pub account: Option<ClientAccount>,
     pub consumer: ConsumerId,
     pub group: String,
     pub fetch_max_wait_ns: i64,
@@ -48,6 +52,7 @@ pub(super) async fn run(stream: Arc<StreamContext>, start: v1::ConsumeStart, rep
         start: start.clone(),
         precision: 0,
         announced: Announced::new(Arc::clone(&stream.schemas)),
+        memory: stream.account.clone().map(MessageMemory::new),
         replay,
         reported: None,
         retired_end: None,
@@ -86,6 +91,7 @@ struct Reader<'a> {
     start: v1::ConsumeStart,
     precision: u32,
     announced: Announced,
+    memory: Option<MessageMemory>,
     replay: Option<ReplayReader>,
     /// The last idle state that the client knows, so that it is sent only once.
     reported: Option<(Range, Idle)>,
@@ -118,6 +124,9 @@ impl Reader<'_> {
         let mut has_changed = false;
         loop {
             self.stream.split_order.wait_for_turn((topic, vgroup), Epoch(self.start.epoch), &ancestors).await;
+            if let Some(memory) = &mut self.memory {
+                memory.wait_for_room().await;
+            }
             // Only a replay reads ahead of the client's credit: it needs the next write of every vgroup to order them.
             let permit = match self.replay {
                 None => Some(credit.acquire().await.map_err(Error::internal)?),
@@ -294,6 +303,9 @@ impl Reader<'_> {
             let frame = block.frame()?;
             let Tables { names: tables, name_bytes, rows: table_rows } = block.tables;
             blocks.push(v1::RowBlock { tables, name_bytes, table_rows, schema, frame });
+        }
+        if let Some(memory) = &mut self.memory {
+            memory.count(&mut blocks);
         }
         self.stream.outbox.send(Event::Message(wire::message(&self.start, batch, blocks))).await
     }

@@ -15,6 +15,7 @@ use routing::WatchMode;
 use super::pace::Pace;
 use super::wire::{self, for_client};
 use super::{membership, offsets, stream};
+use crate::client_memory::ClientAccount;
 use crate::engine::Engine;
 use crate::session::Session;
 
@@ -24,16 +25,23 @@ pub struct Subscriptions {
     engine: Arc<Engine>,
     session: Session,
     peer: Option<SocketAddr>,
+    account: Option<ClientAccount>,
 }
 
 impl Engine {
     /// The subscription service for `session`. SHOW CONSUMERS lists `peer` as the end point of its consumers.
     pub fn subscriptions(self: &Arc<Self>, session: Session, peer: Option<SocketAddr>) -> Subscriptions {
-        Subscriptions { engine: Arc::clone(self), session, peer }
+        Subscriptions { engine: Arc::clone(self), session, peer, account: None }
     }
 }
 
 impl Subscriptions {
+    /// Counts unsent messages against `account`. Close the client's connection when that is evicted.
+    #[must_use]
+    pub fn with_account(self, account: ClientAccount) -> Self {
+        Self { account: Some(account), ..self }
+    }
+
     /// An in-process consumer keeps this service for its lifetime, so each call checks that the session is still open.
     fn user(&self) -> Result<&str> {
         self.session.check_open().map(|()| &*self.session.user)
@@ -95,7 +103,8 @@ impl SubscriptionService for Subscriptions {
         self.engine.require_group_access(&self.session, &open.group)?;
         self.own_consumer(open.consumer).await?;
         let pace = Pace::at_speed(open.replay_speed)?;
-        Ok(stream::spawn(Arc::clone(&self.engine), self.session.clone(), open, pace, requests).boxed())
+        let (engine, account) = (Arc::clone(&self.engine), self.account.clone());
+        Ok(stream::spawn(engine, self.session.clone(), account, open, pace, requests).boxed())
     }
 
     async fn commit(&self, request: v1::CommitRequest) -> Result<v1::CommitResponse> {

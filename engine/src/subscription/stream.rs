@@ -18,6 +18,7 @@ use super::reader::{self, StreamContext};
 use super::replay::Replay;
 use super::split_order::SplitOrder;
 use super::{membership, outbox, start_offsets, wire};
+use crate::client_memory::ClientAccount;
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::stream_registry::{Registration, Starts};
@@ -33,6 +34,7 @@ const HEARTBEATS_QUEUED: usize = 16;
 pub(super) fn spawn(
     engine: Arc<Engine>,
     session: Session,
+    account: Option<ClientAccount>,
     open: v1::ConsumeOpen,
     pace: Pace,
     requests: BoxStream<'static, v1::ConsumeRequest>,
@@ -44,6 +46,7 @@ pub(super) fn spawn(
     let context = Arc::new(StreamContext {
         engine,
         session,
+        account,
         consumer,
         fetch_max_wait_ns: i64::from(open.fetch_max_wait_ms) * 1_000_000,
         options: wire::read_options(&open),
