@@ -6,7 +6,7 @@
 //! 2. `consume_route`: encodes the messages of `subscription`.
 //! 3. `session`, `sql`, `writer`, `subscription`, `backup`, `executor`: one service each.
 //! 4. `failover`, `in_flight`, `pause`, `call`: what the services share.
-//! 5. `handshake`: TLS.
+//! 5. `memory`, `handshake`: the budget for clients, and TLS.
 
 mod backup;
 mod call;
@@ -17,6 +17,7 @@ mod failover;
 mod frozen_tests;
 mod handshake;
 mod in_flight;
+mod memory;
 mod pause;
 mod server;
 mod session;

@@ -21,10 +21,12 @@ use tokio_rustls::TlsAcceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::service::{InterceptorLayer, Routes};
 use tonic::transport::Server;
+use tonic::transport::server::Connected as _;
 use tonic::{Request, Status};
 
 use crate::consume_route::SubscriptionRoutes;
 use crate::handshake::secure;
+use crate::memory::{CountLayer, CountedSocket};
 use crate::{backup, call, executor, session, sql, writer};
 
 /// Large enough that round trips do not limit a stream's throughput.
@@ -73,6 +75,12 @@ async fn serve_until_shutdown(
     let sessions = Arc::clone(&engine);
     let known = move |request: Request<()>| call::session(&sessions, &request).map(|_| request);
     let guard = peers.as_ref().map(|(_, guard)| guard.clone());
+    let count = CountLayer(guard.clone().map(Arc::new));
+    let memory = engine.client_memory();
+    let connections = secure(connections, tls).map(move |socket| {
+        let tcp = socket.connect_info();
+        std::io::Result::Ok(CountedSocket::new(socket, tcp, memory.account("grpc"), STREAM_WINDOW_BYTES))
+    });
     let query_worker =
         engine.query_worker().zip(guard).map(|(worker, guard)| InterceptedService::new(worker, guard));
     let peer_service = peers.map(|(service, _)| service);
@@ -91,6 +99,7 @@ async fn serve_until_shutdown(
         .http2_keepalive_timeout(Some(KEEPALIVE))
         .http2_max_pending_accept_reset_streams(Some(ABANDONED_CALLS_MAX))
         .layer(InterceptorLayer::new(count_request))
+        .layer(count)
         .add_routes(other_routes)
         .add_service(SessionServer::new(session::SessionService(Arc::clone(&engine))))
         .add_service(InterceptedService::new(
@@ -112,10 +121,7 @@ async fn serve_until_shutdown(
         .add_optional_service(peer_service)
         .add_optional_service(query_worker)
         .add_optional_service(executor_service)
-        .serve_with_incoming_shutdown(
-            secure(connections, tls).map(std::io::Result::Ok),
-            engine.shutting_down(),
-        )
+        .serve_with_incoming_shutdown(connections.boxed(), engine.shutting_down())
         .await
         .map_err(listener_failed)
 }

@@ -12,6 +12,7 @@ use proto::v1;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::call::{Reply, reply, session, with_statuses};
+use crate::memory::Caller;
 
 #[derive(Debug)]
 pub(super) struct SubscriptionService(pub Arc<Engine>);
@@ -44,7 +45,10 @@ impl v1::subscription_server::Subscription for SubscriptionService {
     }
 
     async fn consume(&self, request: Request<Streaming<v1::ConsumeRequest>>) -> Reply<Self::ConsumeStream> {
-        let service = self.of(&request)?;
+        let mut service = self.of(&request)?;
+        if let Some(caller) = request.extensions().get::<Arc<Caller>>() {
+            service = service.with_account(caller.account.clone());
+        }
         let mut requests = request.into_inner();
         // A first message that does not decode fails the call. A later one ends the stream.
         let first = futures::stream::iter(requests.message().await?);

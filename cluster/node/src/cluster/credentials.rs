@@ -10,6 +10,7 @@ use model::{ClusterLevel, Code, DnodeId, Error, Result, SharedLevel};
 use parking_lot::Mutex;
 use proto::status::to_status;
 use tokio::time::Instant;
+use tonic::codegen::http::HeaderMap;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
@@ -126,6 +127,13 @@ pub struct PeerGuard {
 impl PeerGuard {
     pub(super) fn new(secret: ClusterSecret, cluster: u64, id: DnodeId, level: SharedLevel) -> Self {
         Self { secret, cluster, id, level, foreign_logged_at: Arc::default() }
+    }
+
+    /// Whether a call is signed with the cluster secret, whichever node it is for.
+    #[must_use]
+    pub fn is_signed(&self, headers: &HeaderMap) -> bool {
+        headers.contains_key(HEADER)
+            && self.secret.verify(&MetadataMap::from_headers(headers.clone())).is_ok()
     }
 
     fn admit(&self, metadata: &MetadataMap) -> Result<Claim> {
