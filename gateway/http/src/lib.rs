@@ -6,8 +6,8 @@
 //! Each module imports only those after it:
 //!
 //! 1. `server`, `origin`, `body`: serve connections, check requests and read their bodies.
-//! 2. `socket`, `bad_head`, `auth`, `params`, `response`, `batch`, `fragmenter`: the parts of a connection, a
-//!    request, a result and a WebSocket.
+//! 2. `socket`, `unread`, `bad_head`, `auth`, `params`, `response`, `batch`, `fragmenter`: the parts of a connection,
+//!    a request, a result and a WebSocket.
 //! 3. `state`: the settings and services that handlers get.
 
 mod auth;
@@ -21,6 +21,7 @@ mod response;
 mod server;
 mod socket;
 mod state;
+mod unread;
 
 pub use auth::{Authorization, AuthorizationError};
 pub use batch::plain_arrays;

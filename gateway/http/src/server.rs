@@ -30,6 +30,7 @@ use crate::bad_head::{Explained, HEAD_BYTES_MAX};
 use crate::response::refusal;
 use crate::socket::Socket;
 use crate::state::Settings;
+use crate::unread::CountUnread;
 
 /// Connections beyond the limit that are being told so. Further ones are closed without a response.
 const REFUSALS_MAX: usize = 32;
@@ -120,7 +121,10 @@ impl Connection {
         self.serve_requests(Box::new(socket)).await
     }
 
-    async fn serve_requests(self, socket: Box<dyn Transport>) -> io::Result<()> {
+    async fn serve_requests(self, mut socket: Box<dyn Transport>) -> io::Result<()> {
+        if let Some(engine) = &self.engine {
+            socket = Box::new(CountUnread::new(socket, engine.client_memory().account("http")));
+        }
         let router = TowerToHyperService::new(self.router);
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(self.peer);

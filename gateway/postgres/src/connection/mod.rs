@@ -51,7 +51,7 @@ pub(crate) async fn run(shared: Arc<Shared>, stream: TcpStream) {
         () = shared.engine.shutting_down() => return,
     };
     let (Ok(Ok(1)), Ok(peer)) = (peeked, stream.peer_addr()) else { return };
-    let mut socket = Socket::new(stream);
+    let mut socket = Socket::new(stream, shared.engine.client_memory().account("postgres"));
     let login = Box::pin(startup::log_in(&shared, &mut socket, peer, first == [TLS_HANDSHAKE]));
     let login = tokio::select! {
         login = login => login,

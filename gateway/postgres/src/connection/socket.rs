@@ -5,6 +5,7 @@ use std::mem;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use engine::ClientAccount;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -33,16 +34,18 @@ pub(super) struct Socket {
     /// Doubles while reads fill it.
     read_bytes: usize,
     has_large_output: bool,
+    account: ClientAccount,
 }
 
 impl Socket {
-    pub fn new(stream: TcpStream) -> Self {
+    pub fn new(stream: TcpStream, account: ClientAccount) -> Self {
         Self {
             stream: Box::new(stream),
             input: BytesMut::new(),
             output: Output::default(),
             read_bytes: READ_BYTES_MIN,
             has_large_output: false,
+            account,
         }
     }
 
@@ -72,10 +75,22 @@ impl Socket {
         }
     }
 
-    /// Sends all output.
+    /// Sends all output. What the client does not read counts against the budget for clients.
     pub async fn flush(&mut self) -> Handled {
         self.has_large_output |= self.output.bytes.len() > IDLE_BYTES_MAX / 2;
-        self.stream.write_all_buf(&mut self.output.bytes).await?;
+        while !self.output.bytes.is_empty() {
+            let (account, unsent) = (&self.account, self.output.bytes.len());
+            // It does nothing unless the write blocks.
+            let evicted = async move { account.hold_unread(unsent).await };
+            let written = tokio::select! {
+                biased;
+                written = self.stream.write_buf(&mut self.output.bytes) => written?,
+                reason = evicted => return Err(Failure::Fatal(reason.into())),
+            };
+            if written == 0 {
+                return Err(Failure::Closed);
+            }
+        }
         Ok(self.stream.flush().await?)
     }
 

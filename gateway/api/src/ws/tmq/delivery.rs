@@ -4,6 +4,7 @@
 //! id, or polls past it. Only then is the part confirmed to the consumer, which commits nothing beyond that.
 
 use client::{Consumer, Message, MessageKind};
+use engine::{ClientAccount, Reservation};
 use model::Result;
 use serde_json::json;
 
@@ -15,6 +16,7 @@ const IDLE_BYTES_MAX: usize = 16 << 10;
 
 pub(super) struct Delivery {
     format: Format,
+    account: ClientAccount,
     last_id: u64,
     /// The last announced part.
     held: Option<Held>,
@@ -30,11 +32,12 @@ pub(super) struct Held {
     /// The client has polled past it.
     is_passed: bool,
     was_repeated: bool,
+    _memory: Reservation,
 }
 
 impl Delivery {
-    pub fn new(format: Format) -> Self {
-        Self { format, last_id: 0, held: None, rest: None }
+    pub fn new(format: Format, account: ClientAccount) -> Self {
+        Self { format, account, last_id: 0, held: None, rest: None }
     }
 
     /// Answers a poll from the current message, or returns `None` if the consumer has to be polled. `seen` is the last
@@ -52,6 +55,10 @@ impl Delivery {
         }
         if self.rest.is_some() {
             consumer.keep_polling();
+        }
+        if self.account.is_scarce() {
+            // The next message is not read until the last one is freed.
+            self.trim();
         }
         self.announce_next()
     }
@@ -71,6 +78,7 @@ impl Delivery {
         self.last_id += 1;
         let reply = announcement(self.last_id, &part);
         self.held = Some(Held {
+            _memory: self.account.charge(part.payload.len()),
             part,
             is_received: false,
             blocks_announced: 0,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Consumer, Skipped};
-use engine::Engine;
+use engine::{ClientAccount, Engine};
 use futures::FutureExt as _;
 use model::Result;
 use parking_lot::Mutex;
@@ -31,8 +31,9 @@ pub(super) struct Member {
 }
 
 impl Member {
-    pub fn new(consumer: Consumer, format: Format) -> Self {
-        Self { consumer, delivery: Mutex::new(Delivery::new(format)), interrupt: watch::Sender::new(()) }
+    pub fn new(consumer: Consumer, format: Format, account: ClientAccount) -> Self {
+        let delivery = Mutex::new(Delivery::new(format, account));
+        Self { consumer, delivery, interrupt: watch::Sender::new(()) }
     }
 
     pub async fn poll(self: Arc<Self>, engine: &Arc<Engine>, request: &Request) -> Result<Reply> {

@@ -12,6 +12,7 @@ mod tag_events;
 use std::sync::Arc;
 
 use client::{Consumer, ConsumerState};
+use engine::ClientAccount;
 use gateway_http::Gateway;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
@@ -29,13 +30,16 @@ pub(super) struct TmqSocket {
     gateway: Gateway,
     login: Arc<Login>,
     member: Mutex<Option<Arc<Member>>>,
+    /// For the messages that the consumer has read ahead or is delivering.
+    account: ClientAccount,
 }
 
 impl Protocol for TmqSocket {
     const MESSAGE_BYTES_MAX: usize = 1 << 20;
 
     fn new(gateway: Gateway, login: Arc<Login>) -> Self {
-        Self { gateway, login, member: Mutex::default() }
+        let account = gateway.engine.client_memory().account("websocket");
+        Self { gateway, login, member: Mutex::default(), account }
     }
 
     fn lane(_: &Request) -> Option<Lane> {
@@ -43,6 +47,7 @@ impl Protocol for TmqSocket {
     }
 
     async fn handle(&self, request: &Request) -> Result<Reply> {
+        self.account.note_progress();
         match request.action.as_str() {
             "version" => Ok(Reply::version(None)),
             "subscribe" => Box::pin(self.subscribe(request.args()?, request.args()?)).await,
@@ -62,6 +67,10 @@ impl Protocol for TmqSocket {
             "seek" => offsets::seek(&self.member()?.consumer, request).await,
             _ => Err(request.unknown_action()),
         }
+    }
+
+    async fn evicted(&self) -> Error {
+        self.account.evicted().await
     }
 
     async fn close(&self) {
@@ -117,7 +126,8 @@ impl TmqSocket {
     async fn log_in(&self, args: &Subscribe, client: Description) -> Result<Member> {
         let (engine, peer) = (&self.gateway.engine, self.login.peer);
         let session = self.login.authenticate(engine, args.token(), args.password()).await?;
-        let service = Arc::new(engine.subscriptions(session.clone(), Some(peer)));
+        let service =
+            Arc::new(engine.subscriptions(session.clone(), Some(peer)).with_account(self.account.clone()));
         let consumer = Consumer::for_relay(service, args.consumer_config()?, peer.ip().to_string())?;
         if let Some(speed) = args.replay_speed()? {
             consumer.set_replay_speed(speed)?;
@@ -125,6 +135,6 @@ impl TmqSocket {
         let format = args.format(consumer.config());
         self.login.describe(&session, client.into());
         self.login.accept(session);
-        Ok(Member::new(consumer, format))
+        Ok(Member::new(consumer, format, self.account.clone()))
     }
 }

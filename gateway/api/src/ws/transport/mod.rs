@@ -9,7 +9,7 @@ mod socket;
 use std::sync::Arc;
 
 use gateway_http::Gateway;
-use model::Result;
+use model::{Error, Result};
 
 pub(super) use self::handshake::upgrade;
 use super::login::Login;
@@ -36,6 +36,11 @@ pub(super) trait Protocol: Send + Sync + 'static {
 
     /// Runs in a task of its own, which is cancelled if the socket closes.
     fn handle(&self, request: &Request) -> impl Future<Output = Result<Reply>> + Send;
+
+    /// Returns when the socket holds too much memory. It is awaited only while no request runs.
+    fn evicted(&self) -> impl Future<Output = Error> + Send {
+        std::future::pending()
+    }
 
     /// Runs when the socket has closed and its requests have ended.
     fn close(&self) -> impl Future<Output = ()> + Send {

@@ -33,10 +33,11 @@ pub(super) async fn serve<P: Protocol>(
     mut stream: Stream,
     extension: Option<&str>,
 ) {
-    let mut scheduler = Scheduler::new(Arc::new(P::new(gateway.clone(), Arc::clone(&login))));
+    let protocol = Arc::new(P::new(gateway.clone(), Arc::clone(&login)));
+    let mut scheduler = Scheduler::new(Arc::clone(&protocol));
     let served = async {
         let link = Link::new(&gateway, &login, &mut stream, extension, P::MESSAGE_BYTES_MAX)?;
-        exchange(&gateway, &login, &link, &mut scheduler).await?;
+        exchange(&gateway, &login, &link, &*protocol, &mut scheduler).await?;
         while !scheduler.is_idle() {
             if let Some(frame) = scheduler.next_reply().await? {
                 link.send(frame).await?;
@@ -55,6 +56,7 @@ pub(super) async fn serve<P: Protocol>(
         () = grace => End::Disconnect,
     };
     tracing::debug!(peer = %login.peer, ?end, "WebSocket ended");
+    drop(protocol);
     scheduler.close().await;
     // Fails only if the client has left.
     let _ = end.send(stream).await;
@@ -65,6 +67,7 @@ async fn exchange<P: Protocol>(
     gateway: &Gateway,
     login: &Login,
     link: &Link<'_>,
+    protocol: &P,
     scheduler: &mut Scheduler<P>,
 ) -> Result<(), End> {
     let mut messages = pin!(stream::repeat(()).then(|()| link.receive()));
@@ -75,6 +78,7 @@ async fn exchange<P: Protocol>(
         // One request at a time before login, so that what a client pipelines behind its login finds the session.
         let awaits_login = !scheduler.is_idle() && !login.is_open();
         let is_throttled = scheduler.is_full() && progressed.elapsed() < BACKPRESSURE_MAX;
+        let is_idle = scheduler.is_idle();
         let frame = tokio::select! {
             biased;
             () = &mut shutdown => return Ok(()),
@@ -91,6 +95,7 @@ async fn exchange<P: Protocol>(
                 }
                 submit(scheduler, message?)?
             }
+            reason = protocol.evicted(), if is_idle => return Err(reason.into()),
         };
         if let Some(frame) = frame {
             link.send(frame).await?;
