@@ -48,6 +48,8 @@ mod last_cache;
 mod lifecycle;
 mod lines;
 #[cfg(target_os = "linux")]
+mod listener_memory;
+#[cfg(target_os = "linux")]
 mod memory;
 #[cfg(target_os = "linux")]
 mod mqtt;
