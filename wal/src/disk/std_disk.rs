@@ -108,7 +108,14 @@ impl Disk for StdDisk {
 }
 
 #[derive(Debug)]
-struct StdLock(#[expect(dead_code, reason = "closing the file releases the lock")] File);
+struct StdLock(File);
+
+impl Drop for StdLock {
+    /// Closing is not enough: a child process that is being started shares the descriptor until its `exec`.
+    fn drop(&mut self) {
+        let _ = rustix::fs::flock(&self.0, FlockOperation::Unlock);
+    }
+}
 
 impl DiskLock for StdLock {}
 
