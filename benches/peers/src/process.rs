@@ -48,7 +48,11 @@ impl Process {
     /// CPU seconds so far, its own and the kernel's on its behalf; with those of the processes that it started, ended or not.
     pub fn cpu_seconds(&self) -> Result<f64> {
         let own = Times::of(self.id())?;
-        let children = proc_file(self.id(), &format!("task/{}/children", self.id()))?;
+        // Each thread lists the processes that it has started.
+        let tasks = format!("/proc/{}/task", self.id());
+        let tasks = std::fs::read_dir(&tasks).map_err(Error::io(tasks))?.flatten();
+        let lists = tasks.filter_map(|task| std::fs::read_to_string(task.path().join("children")).ok());
+        let children = Vec::from_iter(lists).join(" ");
         // One that has ended meanwhile has no file any more, and is among those waited for the next time.
         let living = children.split_whitespace().filter_map(|id| Times::of(id.parse().ok()?).ok());
         Ok(own.own_s + own.ended_s + living.map(|times| times.own_s + times.ended_s).sum::<f64>())
