@@ -55,6 +55,7 @@ use model::rules::{CallId, Reply, Request};
 use model::source_pack::{Outcome, Pack, WalEpoch};
 
 pub use compiler::compiler;
+pub use rules::serve_if_script_process;
 pub use settings::{
     AckStrategy, EventSettings, IntegrationSettings, MessageSettings, RuleSettings, Settings, SmtpSecurity,
     SmtpSettings, StatsSettings,

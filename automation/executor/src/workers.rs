@@ -16,7 +16,7 @@ impl Workers {
         Self { name: "executor", cores_per_thread: 2, runtime: None }
     }
 
-    /// Apart from those of the sinks, because a script blocks its thread.
+    /// Apart from those of the sinks, because a pack keeps its thread busy.
     pub(crate) const fn for_rules() -> Self {
         Self { name: "rules", cores_per_thread: 1, runtime: None }
     }

@@ -7,6 +7,8 @@ use model::Result;
 use model::rules::{Call, MAIN, Message, NodeId, Queue, Queued, Reply, Request, Route, Uuid};
 
 use crate::output::Output;
+use crate::script::{Script, ScriptResult};
+use crate::script_lane::ScriptLane;
 
 /// The world outside the chains. Timers are tokio's, so tests can pause them.
 #[async_trait]
@@ -37,6 +39,11 @@ pub trait Services: Send + Sync {
     /// what a node has cached about an originator may be stale.
     fn assignment_epoch(&self) -> u64 {
         0
+    }
+
+    /// What messages that run at the same time share. Without one, each call of a script makes its own round trip.
+    fn script_lane(&self) -> Option<&ScriptLane> {
+        None
     }
 
     /// Is told what each node has done with a message.
@@ -82,6 +89,19 @@ impl Context<'_> {
     pub fn call(&self, call: Call) -> impl Future<Output = Result<Reply>> + Send + '_ {
         let mark = self.queue.map_or(0, |queue| queue.mark);
         self.services.call(Request { chain: self.node.id.chain, mark, executions: self.executions, call })
+    }
+
+    /// Runs `script` in a script process, and converts its result.
+    pub(crate) async fn run_script<T: ScriptResult>(&self, script: &Script, message: &Message) -> Result<T> {
+        let own;
+        let lane = match self.services.script_lane() {
+            Some(lane) => lane,
+            None => {
+                own = ScriptLane::default();
+                &own
+            }
+        };
+        lane.call(script, message, self.executions).await
     }
 
     /// `message` at the position behind this node's `relation`.

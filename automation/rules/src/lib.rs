@@ -2,6 +2,7 @@
 //!
 //! Nodes reach the server, the clock and randomness only through [`Services`]. This crate knows no queue and opens no
 //! connection: the executor has the queues and the nodes that call other systems.
+//! A program that uses it must call [`serve_if_script_process`].
 //!
 //! Each module imports only those after it:
 //!
@@ -9,8 +10,8 @@
 //! 2. `file`: imports and exports chains, and builds their nodes.
 //! 3. `fixtures`: chain files for tests.
 //! 4. `node_types`, `nodes`: the registry of node types, and the built-in ones.
-//! 5. `script`: runs JavaScript and TBEL.
-//! 6. `node`, `context`, `output`: what a node implements, can reach and returns.
+//! 5. `node`, `context`, `output`: what a node implements, can reach and returns.
+//! 6. `script_lane`, `script`: run JavaScript and TBEL in child processes, in batches and in order.
 //! 7. `script_settings`, `template`, `perimeter`, `json_number`: what nodes and scripts share.
 
 mod chain;
@@ -26,6 +27,7 @@ mod output;
 mod perimeter;
 mod route;
 mod script;
+mod script_lane;
 mod script_settings;
 mod template;
 #[cfg(test)]
@@ -38,6 +40,8 @@ pub use node::{Background, Node, NodeType, Setup};
 pub use node_types::NodeTypes;
 pub use output::{FAILURE, Output, SUCCESS};
 pub use route::{Failure, Outcome, Progress};
+pub use script::serve_if_script_process;
+pub use script_lane::ScriptLane;
 pub use script_settings::ScriptSettings;
 pub use template::Template;
 

@@ -23,6 +23,16 @@ pub trait Node: Send + Sync {
         false
     }
 
+    /// Whether it only computes its output from the message. A message may then pass it before earlier ones.
+    fn is_pure(&self) -> bool {
+        false
+    }
+
+    /// Whether it waits for a script, and for nothing else. Later messages do not overtake its message meanwhile.
+    fn runs_script(&self) -> bool {
+        false
+    }
+
     /// Its relations besides `Failure`, if an import is to warn about connections of other types.
     fn relations(&self) -> Option<&'static [&'static str]> {
         None
@@ -83,4 +93,6 @@ pub struct Setup<'a> {
     pub version: u32,
     /// The limits of scripts.
     pub scripts: &'a ScriptSettings,
+    /// Whether a script is compiled at once, to find its errors. That blocks.
+    pub checks_scripts: bool,
 }

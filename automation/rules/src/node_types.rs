@@ -20,6 +20,7 @@ type Build = Arc<dyn Fn(&mut Setup<'_>) -> Result<Box<dyn Node>> + Send + Sync>;
 pub struct NodeTypes {
     types: Vec<Registered>,
     scripts: ScriptSettings,
+    checks_scripts: bool,
 }
 
 #[derive(Clone)]
@@ -35,7 +36,7 @@ impl NodeTypes {
     pub fn new(scripts: ScriptSettings) -> Self {
         crate::nodes::TYPES
             .into_iter()
-            .fold(Self { types: Vec::new(), scripts }, |all, types| all.with(types, ()))
+            .fold(Self { types: Vec::new(), scripts, checks_scripts: true }, |all, types| all.with(types, ()))
     }
 
     /// Adds types whose nodes are built from `environment`.
@@ -48,6 +49,11 @@ impl NodeTypes {
             self.types.push(Registered { class, alias, build });
         }
         self
+    }
+
+    /// For chains whose import has checked the scripts. Loading them needs no script process, so it cannot fail for lack of one.
+    pub(crate) fn for_stored_chains(&self) -> Self {
+        Self { checks_scripts: false, ..self.clone() }
     }
 
     pub(crate) const fn scripts(&self) -> &ScriptSettings {
@@ -74,7 +80,13 @@ impl NodeTypes {
         version: u32,
     ) -> Result<Box<dyn Node>> {
         let found = self.find(kind).ok_or_else(|| Error::of(Code::NodeUnsupported))?;
-        (found.build)(&mut Setup { info, config, version, scripts: &self.scripts })
+        (found.build)(&mut Setup {
+            info,
+            config,
+            version,
+            scripts: &self.scripts,
+            checks_scripts: self.checks_scripts,
+        })
     }
 
     fn find(&self, kind: &str) -> Option<&Registered> {

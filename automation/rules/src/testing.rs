@@ -15,6 +15,7 @@ use crate::context::{Context, NodeInfo, Services};
 use crate::node::Node;
 use crate::node_types::NodeTypes;
 use crate::output::{FAILURE, Output, SUCCESS};
+use crate::script_lane::ScriptLane;
 use crate::script_settings::ScriptSettings;
 
 /// The time of [`message`], and of [`TestServices`] when they are made.
@@ -30,6 +31,7 @@ pub(crate) struct TestServices {
     calls: Mutex<Vec<Call>>,
     ids: AtomicU64,
     started: Instant,
+    scripts: ScriptLane,
 }
 
 impl Default for TestServices {
@@ -48,6 +50,7 @@ impl TestServices {
             calls: Mutex::default(),
             ids: AtomicU64::new(1),
             started: Instant::now(),
+            scripts: ScriptLane::default(),
         }
     }
 
@@ -75,6 +78,10 @@ impl Services for TestServices {
 
     fn service_id(&self) -> &str {
         "test"
+    }
+
+    fn script_lane(&self) -> Option<&ScriptLane> {
+        Some(&self.scripts)
     }
 
     fn assignment_epoch(&self) -> u64 {

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use super::{Chain, Fixture};
 use crate::integrations::receiver::Receiver;
+use crate::support::wait_for;
 
 const IN_ORDER: &str = "'submitStrategy.type' = 'SEQUENTIAL_BY_ORIGINATOR'";
 const FAULTY: &str = "
@@ -71,4 +73,46 @@ async fn a_failing_script_fails_only_its_own_messages() {
         fixture.error(&Chain::new("bad").node("Hot", "filter.TbJsFilterNode", tbel).statement("")).await;
     let error = error.to_string();
     assert!(["0x7123", "Hot", "line 2, column 1"].iter().all(|part| error.contains(part)), "{error}");
+}
+
+/// The parent of a process, and its user time in ticks of 10 ms. `None` once it has ended.
+fn parent_and_ticks(pid: i32) -> Option<(u32, u64)> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let fields = Vec::from_iter(stat.rsplit_once(')')?.1.split_whitespace());
+    (fields[0] != "Z").then(|| (fields[1].parse().unwrap(), fields[11].parse().unwrap()))
+}
+
+/// Waits for a child of `server` other than `except` that has been computing for a while.
+async fn busy_child(server: u32, except: Option<i32>) -> i32 {
+    let find = || {
+        let entries = std::fs::read_dir("/proc").unwrap().flatten();
+        let mut pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+        pids.find(|pid| {
+            Some(*pid) != except
+                && parent_and_ticks(*pid).is_some_and(|(parent, ticks)| parent == server && ticks >= 30)
+        })
+    };
+    wait_for("a script process is busy", || std::future::ready(find().is_some())).await;
+    find().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_killed_script_process_is_replaced_and_none_outlives_the_server() {
+    let mut fixture = Fixture::start_with("script.timeout_ms = 60000").await;
+    let endless = "Array.prototype.reverse.call({length: 2 ** 50}); return true;";
+    let chain = Chain::new("c").script("check", "filter.TbJsFilterNode", endless);
+    fixture.create_queue("q", "", &chain).await;
+    fixture.write(0..1).await;
+
+    // The message goes on in a new process.
+    let first = busy_child(fixture.server.pid(), None).await;
+    kill_process(Pid::from_raw(first).unwrap(), Signal::KILL).unwrap();
+    let second = busy_child(fixture.server.pid(), Some(first)).await;
+    for descriptor in std::fs::read_dir(format!("/proc/{second}/fd")).unwrap().flatten() {
+        let target = std::fs::read_link(descriptor.path()).unwrap_or_default();
+        assert!(!target.starts_with(fixture.server.scratch()), "{target:?}");
+    }
+
+    fixture.server.kill();
+    wait_for("the script process has ended", || std::future::ready(parent_and_ticks(second).is_none())).await;
 }

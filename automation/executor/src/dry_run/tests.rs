@@ -29,6 +29,9 @@ async fn run(nodes: &[(&str, Value)], readings: &[(&str, i64, &str)]) -> Report 
 }
 
 async fn run_file(file: &Value, readings: &[(&str, i64, &str)]) -> Report {
+    rules::serve_if_script_process(Some(
+        "dry_run::tests::saved_attributes_are_read_back_and_failures_are_counted",
+    ));
     let (catalog, settings) = (&RuleCatalog::default(), Settings::default());
     let import = Import {
         catalog,

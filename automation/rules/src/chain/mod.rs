@@ -47,6 +47,7 @@ impl Chains {
         types: &NodeTypes,
         executions_max: u32,
     ) -> Self {
+        let types = &types.for_stored_chains();
         let compile = |chain: &Arc<Chain>| {
             let old = previous.and_then(|previous| previous.chains.get(&chain.id));
             let old_graph = old.and_then(|old| old.graph.as_deref().ok());

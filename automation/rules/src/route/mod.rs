@@ -6,6 +6,8 @@ mod router;
 mod tests;
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +23,7 @@ use self::router::{Done, Position, Router, Step};
 use crate::chain::Chains;
 use crate::context::{Context, Services};
 use crate::output::{FAILURE, Output, SUCCESS};
+use crate::script_lane::{ORDERED_NODES_MAX, Place, ScriptLane};
 
 /// The branches of one message that run at the same time.
 const RUNNING_MAX: usize = 256;
@@ -41,21 +44,32 @@ impl Chains {
         services: &dyn Services,
         progress: &Progress,
     ) -> Outcome {
-        let driver = Driver { chains: self, queue, services, progress };
+        let place = ScriptLane::place(services.script_lane());
+        let driver = Driver { chains: self, queue, services, progress, place: &place };
         let mut router = Router::new(self, queued, queue, services.is_only_executor());
         if router.is_waiting() && router.has_succeeded() {
             progress.acknowledge();
         }
         let mut slice = Slice::default();
-        while let Some(step) = router.next_step() {
-            if router.is_waiting() {
-                // Boxed, so that the future of a message without branches stays small.
-                Box::pin(driver.run_branches(step, &mut router, &mut slice)).await;
-            } else {
-                let (at, done) = driver.run(step).await;
-                driver.finish(&mut router, at, done, false);
-                slice.count_step().await;
-            }
+        {
+            let mut steps = pin!(async {
+                while let Some(step) = router.next_step() {
+                    if router.is_waiting() {
+                        // Boxed, so that the future of a message without branches stays small.
+                        Box::pin(driver.run_branches(step, &mut router, &mut slice)).await;
+                    } else {
+                        let (at, done) = driver.run(step).await;
+                        driver.finish(&mut router, at, done, false);
+                        slice.count_step(&place).await;
+                    }
+                }
+            });
+            poll_fn(|cx| {
+                let polled = steps.as_mut().poll(cx);
+                place.end_poll();
+                polled
+            })
+            .await;
         }
         router.into_outcome()
     }
@@ -66,6 +80,7 @@ struct Driver<'a> {
     queue: &'a Arc<Queue>,
     services: &'a dyn Services,
     progress: &'a Progress,
+    place: &'a Place<'a>,
 }
 
 impl<'a> Driver<'a> {
@@ -89,7 +104,7 @@ impl<'a> Driver<'a> {
                 self.progress.enter(*oldest);
             }
             self.finish(router, at, done, !running.is_empty());
-            slice.count_step().await;
+            slice.count_step(self.place).await;
         }
     }
 
@@ -111,6 +126,13 @@ impl<'a> Driver<'a> {
             executions: at.executions,
         };
         self.progress.enter(vertex.info.id);
+        let is_ordered = at.executions <= ORDERED_NODES_MAX;
+        if is_ordered
+            && self.place.is_line_used()
+            && (is_enqueued || vertex.debug.is_set() || !vertex.node.is_pure())
+        {
+            self.place.turn(vertex.info.id).await;
+        }
         if is_enqueued {
             let stored = Box::pin(self.enqueue(&at, message, &cx)).await;
             return (at, Done::Enqueued(stored));
@@ -121,6 +143,7 @@ impl<'a> Driver<'a> {
         let result = if self.is_taken_for_reading(&at, &message) {
             Ok(Output::verdict(message, false))
         } else {
+            let _hold = (is_ordered && vertex.node.runs_script()).then(|| self.place.hold());
             vertex.node.process(message, &cx).await.map(|output| at.refuse_loop(output))
         };
         let elapsed = started.map(|started| started.elapsed());
@@ -205,13 +228,15 @@ struct Slice {
 }
 
 impl Slice {
-    async fn count_step(&mut self) {
+    async fn count_step(&mut self, place: &Place<'_>) {
         self.steps += 1;
         if !self.steps.is_multiple_of(STEPS_PER_CLOCK_READ) {
             return;
         }
         let now = Instant::now();
-        if self.steps >= SLICE_STEPS || now.duration_since(*self.started.get_or_insert(now)) >= SLICE {
+        let is_over = now.duration_since(*self.started.get_or_insert(now)) >= SLICE;
+        // A message in the line has spent that time waiting, and would lose its place.
+        if self.steps >= SLICE_STEPS || (is_over && !place.is_in_line()) {
             *self = Self::default();
             tokio::task::yield_now().await;
         }

@@ -327,3 +327,33 @@ async fn an_alarm_event_reaches_an_alarm_node_only_behind_a_check_of_its_type() 
         }
     }
 }
+
+#[tokio::test]
+async fn messages_keep_their_order_however_many_scripts_they_pass() {
+    let script = |source: &str| node_json("if", "script filter", json!({"jsScript": source}));
+    let nodes = [
+        node_json("has", "message type filter", json!({"messageTypes": ["SCRIPTED"]})),
+        script("return msg > 1;"),
+        script("return msg > 2;"),
+        plain("0"),
+        plain("1"),
+        plain("2"),
+        plain("3"),
+    ];
+    let links =
+        [(0, "False", 3), (0, "True", 1), (1, "False", 4), (1, "True", 2), (2, "False", 5), (2, "True", 6)];
+    let (world, progress) = (World::of(nodes, &links), Progress::default());
+    let paths = Vec::from_iter((0..200_u32).map(|n| (n * n / 7 + 3) % 4).map(|path| path.to_string()));
+    let run = |path: &String| {
+        let kind = if path == "0" { "PLAIN" } else { "SCRIPTED" };
+        let queued = Queued { message: Message { kind: kind.into(), ..message(path) }, ..fresh() };
+        world.chains.process(queued, &world.catalog.queues[0], &world.services, &progress)
+    };
+    let outcomes = join_all(paths.iter().map(run)).await;
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Success)));
+    let visited = world.services.take_calls().into_iter().map(|call| match call {
+        Call::Device { name, .. } => name,
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(Vec::from_iter(visited), paths);
+}

@@ -1,4 +1,4 @@
-//! Each thread's sandboxes. A QuickJS runtime cannot move between threads.
+//! The sandboxes of a script process. A QuickJS runtime cannot move between threads.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use model::Result;
 
 use super::sandbox::{Program, Sandbox};
 
-/// The most sandboxes of one thread. The least recently used one makes room.
+/// The most sandboxes of one process. The least recently used one makes room.
 pub(super) const SANDBOXES_MAX: usize = 512;
 
 thread_local! {
@@ -28,7 +28,7 @@ struct Entry {
     last_call: u64,
 }
 
-/// Calls `run` with this thread's sandbox for `program`.
+/// Calls `run` with the sandbox for `program`.
 pub(super) fn with_sandbox<T>(program: &Arc<Program>, run: impl FnOnce(&Sandbox) -> T) -> Result<T> {
     CACHE.with_borrow_mut(|cache| {
         let key = Arc::as_ptr(program).addr();

@@ -3,8 +3,6 @@
 use model::Zone;
 use rquickjs::{Ctx, Function, Object, Value};
 
-use super::preempt::uninterruptible;
-
 /// No zone has a longer name.
 const NAME_BYTES_MAX: usize = 64;
 
@@ -15,15 +13,11 @@ pub(super) fn load<'js>(ctx: &Ctx<'js>) -> rquickjs::Result<Object<'js>> {
 }
 
 /// Seconds east of UTC at an instant, or with `is_local` at a wall-clock time. `None` for an unknown zone.
-///
-/// It converts the arguments itself, because the error of a failed conversion allocates.
 fn zone_offset(name: Value<'_>, seconds: Value<'_>, is_local: Value<'_>) -> Option<i32> {
-    uninterruptible(|| {
-        let name = name.get::<String>().ok().filter(|name| name.len() <= NAME_BYTES_MAX)?;
-        let (seconds, is_local) = (seconds.get::<i64>().ok()?, is_local.as_bool()?);
-        Some(match Zone::parse(&name)? {
-            Zone::Named(zone) if is_local => zone.offset_at_local(seconds),
-            zone => zone.offset_at(seconds),
-        })
+    let name = name.get::<String>().ok().filter(|name| name.len() <= NAME_BYTES_MAX)?;
+    let (seconds, is_local) = (seconds.get::<i64>().ok()?, is_local.as_bool()?);
+    Some(match Zone::parse(&name)? {
+        Zone::Named(zone) if is_local => zone.offset_at_local(seconds),
+        zone => zone.offset_at(seconds),
     })
 }

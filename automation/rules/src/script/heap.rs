@@ -2,32 +2,38 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rquickjs::{Context, Ctx, Function, Runtime};
+use rquickjs::allocator::RustAllocator;
+use rquickjs::{Context, Function, Runtime};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::preempt::{self, Blocks, Ending};
+use super::process::watchdog::{self, Budget};
 
 /// A quarter of a thread's stack. QuickJS counts it from where the runtime was created.
 const STACK_BYTES: usize = 512 << 10;
 /// The limit while a script is compiled. The longest script that the settings allow needs less.
 const COMPILE_BYTES_MAX: usize = 64 << 20;
 
+static HAS_LEAKED: AtomicBool = AtomicBool::new(false);
+
+/// Whether a runtime could not be freed. Only the end of the process releases its memory.
+pub(super) fn has_leaked() -> bool {
+    HAS_LEAKED.load(Ordering::Relaxed)
+}
+
 /// A runtime. It must outlive its contexts and values.
 pub(super) struct Heap {
     pub(super) runtime: Runtime,
-    pub(super) blocks: Blocks,
     pub(super) timer: Rc<Timer>,
     /// The objects that rquickjs itself holds.
     own_objects: i64,
-    is_abandoned: Cell<bool>,
 }
 
 impl Heap {
     pub(super) fn new(has_rust_functions: bool) -> rquickjs::Result<Self> {
-        let blocks = Blocks::default();
-        let runtime = Runtime::new_with_alloc(blocks.clone())?;
+        let runtime = Runtime::new_with_alloc(RustAllocator)?;
         runtime.set_max_stack_size(STACK_BYTES);
         runtime.set_memory_limit(COMPILE_BYTES_MAX);
         let timer = Rc::new(Timer::default());
@@ -39,27 +45,14 @@ impl Heap {
         }
         runtime.run_gc();
         let own_objects = runtime.memory_usage().obj_count;
-        Ok(Self { runtime, blocks, timer, own_objects, is_abandoned: Cell::new(false) })
+        Ok(Self { runtime, timer, own_objects })
     }
 
-    /// The result of `body`, or `None` if it needs more than `limit` of CPU time. The heap must then be dropped.
-    pub(super) fn run<T>(&self, ctx: &Ctx<'_>, limit: Duration, body: impl FnOnce() -> T) -> Option<T> {
-        self.timer.reset(limit);
-        match preempt::run(ctx, limit, body) {
-            Ending::InTime(result) if !self.timer.has_expired.get() => Some(result),
-            Ending::InTime(_) | Ending::Expired => None,
-            Ending::Abandoned => {
-                self.is_abandoned.set(true);
-                // With one more reference, the context is never freed.
-                std::mem::forget(ctx.clone());
-                None
-            }
-        }
-    }
-
-    /// Whether a call was left in the middle. No value may be freed then.
-    pub(super) fn is_abandoned(&self) -> bool {
-        self.is_abandoned.get()
+    /// The result of `body`, or `None` if QuickJS has stopped it at the time limit. The heap must then be dropped.
+    pub(super) fn run<T>(&self, budget: Budget, body: impl FnOnce() -> T) -> Option<T> {
+        self.timer.reset(budget.time);
+        let result = watchdog::limited(budget, body);
+        (!self.timer.has_expired.get()).then_some(result)
     }
 
     /// Frees what only the runtime still holds, and returns whether that was everything.
@@ -80,9 +73,10 @@ impl Heap {
 impl Drop for Heap {
     fn drop(&mut self) {
         // QuickJS aborts the process when it frees a runtime with a leaked object, and its paths for running out of
-        // memory may leak one. This also runs while a thread exits, when logging is not safe.
-        if self.is_abandoned() || !self.empty() {
-            self.blocks.discard(&self.runtime);
+        // memory may leak one.
+        if !self.empty() {
+            std::mem::forget(self.runtime.clone());
+            HAS_LEAKED.store(true, Ordering::Relaxed);
         }
     }
 }

@@ -3,7 +3,6 @@
 use rquickjs::{Array, BigInt, Ctx, Function, Persistent, Value};
 
 use super::numbers::{self, Found};
-use super::preempt::interruptible;
 
 /// From here on, a JavaScript number does not identify one integer.
 const INEXACT_MIN: f64 = 9_007_199_254_740_992.0;
@@ -81,16 +80,15 @@ impl<'js> Parser<'_, 'js> {
         let value = numbers::visit(value, data, wanted, &mut |found| {
             let first = next;
             next += 3;
-            // An earlier call of the script can have put setters on the prototypes.
-            interruptible(|| places.set(first, found.holder.clone()))?;
-            interruptible(|| places.set(first + 1, found.key))?;
-            interruptible(|| places.set(first + 2, found.text))
+            places.set(first, found.holder.clone())?;
+            places.set(first + 1, found.key)?;
+            places.set(first + 2, found.text)
         })?;
         if next == 0 {
             return Ok((value, Writer::default()));
         }
         let support = self.support.clone().restore(self.ctx)?;
-        let replacer = interruptible(|| support.call::<_, Function<'js>>((places,)))?;
+        let replacer = support.call::<_, Function<'js>>((places,))?;
         Ok((value, Writer { replacer: Some(replacer) }))
     }
 
@@ -99,7 +97,7 @@ impl<'js> Parser<'_, 'js> {
             Ok(long) => BigInt::from_i64(self.ctx.clone(), long)?.into_value(),
             Err(_) => {
                 let support = self.support.clone().restore(self.ctx)?;
-                interruptible(|| support.call((found.text,)))?
+                support.call((found.text,))?
             }
         };
         found.holder.set(found.key, typed)
@@ -110,16 +108,16 @@ impl<'js> Writer<'js> {
     /// `None` for a value that JSON cannot express, such as `undefined`.
     pub(super) fn write(&self, value: &Value<'js>) -> rquickjs::Result<Option<rquickjs::String<'js>>> {
         let ctx = value.ctx();
-        interruptible(|| match &self.replacer {
+        match &self.replacer {
             Some(replacer) => ctx.json_stringify_replacer(value.clone(), replacer.clone()),
             None => ctx.json_stringify(value.clone()),
-        })
+        }
     }
 }
 
 /// A member of `object`. Its getter is the script's code.
 pub(super) fn member<'js>(object: &rquickjs::Object<'js>, name: &str) -> rquickjs::Result<Value<'js>> {
-    interruptible(|| object.get(name))
+    object.get(name)
 }
 
 /// A member of `object`, if it is a string.

@@ -10,7 +10,7 @@
   }
   const names = ['eval', 'performance', 'queueMicrotask', 'Atomics', 'SharedArrayBuffer', 'FinalizationRegistry'];
   for (const name of names) delete globalThis[name];
-  // With these, making any error would run the script's code, also where the time limit cannot stop it.
+  // With these, making any error would run the script's code.
   delete Error.prepareStackTrace;
   delete Error.stackTraceLimit;
   // These ignore their arguments. A script that names one gets those of intl.js.

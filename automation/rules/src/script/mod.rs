@@ -1,11 +1,14 @@
 //! Runs the JavaScript and TBEL scripts of nodes, within limits and without I/O.
+//!
+//! The engine runs only in the child processes of `process`.
 
+mod batcher;
 mod cache;
 mod calendar;
 mod heap;
 mod json;
 mod numbers;
-mod preempt;
+mod process;
 mod result;
 mod sandbox;
 mod tbel;
@@ -22,10 +25,13 @@ use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+pub(crate) use self::batcher::Batcher;
+pub use self::process::serve_if_script_process;
+use self::process::{Answer, Call, pool};
 pub(crate) use self::result::{Change, Relations, ScriptResult};
-use self::sandbox::{Failure, Program, Sandbox};
+use self::result::{Returned, Shape};
+use self::sandbox::{Failure, Program};
 pub(crate) use self::trial::test_script;
-use crate::node::Setup;
 use crate::script_settings::ScriptSettings;
 
 /// The names of a script's parameters.
@@ -47,66 +53,44 @@ impl Signature {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Language {
+pub(crate) enum Language {
     JavaScript,
     Tbel,
 }
 
 impl Language {
-    const CHOICES: &[(&str, Self)] = &[("JS", Self::JavaScript), ("TBEL", Self::Tbel)];
+    pub(crate) const CHOICES: &[(&str, Self)] = &[("JS", Self::JavaScript), ("TBEL", Self::Tbel)];
 }
 
-/// A script that compiles. Any thread can call it.
+/// A script. Any thread can call it.
+#[derive(Clone)]
 pub(crate) struct Script {
     program: Arc<Program>,
-    /// The consecutive calls that have exceeded the time, memory or stack limit.
-    faults: AtomicU32,
+    faults: Arc<Faults>,
+}
+
+#[derive(Default)]
+struct Faults {
+    /// The consecutive calls that have exceeded the time, memory or stack limit, or have crashed.
+    count: AtomicU32,
     refused_until: Mutex<Option<Instant>>,
 }
 
 impl Script {
-    /// Reads `scriptLang` and the script of that language, which is required.
-    pub(crate) fn of_config(
-        setup: &mut Setup<'_>,
-        js_key: &str,
-        tbel_key: &str,
+    /// Like [`Self::new`], and blocks until a script process has compiled it.
+    pub(crate) fn compile(
+        source: &str,
+        language: Language,
         signature: Signature,
+        limits: &ScriptSettings,
     ) -> Result<Self> {
-        Self::read(setup, [js_key, tbel_key], signature, None)
+        let script = Self::new(source, language, signature, limits)?;
+        script.run_apart(None)?;
+        Ok(script)
     }
 
-    /// Like [`Self::of_config`], but a configuration with neither script gets `default_js`.
-    pub(crate) fn of_config_or(
-        setup: &mut Setup<'_>,
-        js_key: &str,
-        tbel_key: &str,
-        signature: Signature,
-        default_js: &str,
-    ) -> Result<Self> {
-        Self::read(setup, [js_key, tbel_key], signature, Some(default_js))
-    }
-
-    fn read(
-        setup: &mut Setup<'_>,
-        keys: [&str; 2],
-        signature: Signature,
-        default_js: Option<&str>,
-    ) -> Result<Self> {
-        let ([js_key, tbel_key], config) = (keys, &mut *setup.config);
-        let (js, tbel) = (config.text(js_key)?, config.text(tbel_key)?);
-        // Files that are older than TBEL have no `scriptLang`.
-        let implied = if js.is_some() { Language::JavaScript } else { Language::Tbel };
-        let language = config.choice("scriptLang", Language::CHOICES)?.unwrap_or(implied);
-        if let (None, None, Some(source)) = (&js, &tbel, default_js) {
-            return Self::compile(source, Language::JavaScript, signature, setup.scripts);
-        }
-        // The other language's key often holds a stale script, so it is never a fallback.
-        let (key, source) = if language == Language::Tbel { (tbel_key, tbel) } else { (js_key, js) };
-        let source = source.ok_or_else(|| config.invalid(key, "is required"))?;
-        Self::compile(&source, language, signature, setup.scripts)
-    }
-
-    fn compile(
+    /// Checks the length, and translates TBEL. A process compiles the result at its first call.
+    pub(crate) fn new(
         source: &str,
         language: Language,
         signature: Signature,
@@ -125,8 +109,7 @@ impl Script {
         let reads = parameters.map(|name| may_read(source, name));
         let has_intl = library.is_none() && (source.contains("toLocale") || source.contains("Intl"));
         let program = Arc::new(Program { function, library, has_intl, reads, limits: *limits });
-        Sandbox::new(&program)?;
-        Ok(Self { program, faults: AtomicU32::new(0), refused_until: Mutex::new(None) })
+        Ok(Self { program, faults: Arc::default() })
     }
 
     /// Whether it may read the message's type.
@@ -135,28 +118,35 @@ impl Script {
         reads_type
     }
 
-    /// Runs the script on the calling thread, and converts its result.
-    pub(crate) fn call<T: ScriptResult>(&self, message: &Message) -> Result<T> {
+    /// Runs the script, and converts its result. It blocks, so nodes use a [`Batcher`].
+    fn call<T: ScriptResult>(&self, message: &Message) -> Result<T> {
         self.check_arguments(message)?;
-        let has_faults = self.faults.load(Ordering::Relaxed) > 0;
-        if has_faults {
-            self.check_refusal()?;
-        }
-        let outcome = cache::with_sandbox(&self.program, |sandbox| sandbox.call(&self.program, message))?;
-        match outcome {
+        self.check_refusal()?;
+        convert(self.run_apart(Some((T::SHAPE, message.clone())))?)
+    }
+
+    fn run_apart(&self, input: Option<(Shape, Message)>) -> Result<Returned> {
+        let answer = pool::run_apart(&[Call { script: self.clone(), input }])?.pop();
+        self.settle(answer.ok_or_else(|| Error::internal("a script process gave no answer"))?)
+    }
+
+    /// Counts a fault, or ends a series of them.
+    fn settle(&self, answer: Answer) -> Result<Returned> {
+        match answer {
             Err(Failure::Fault(_)) => self.count_fault(),
-            _ if has_faults => self.faults.store(0, Ordering::Relaxed),
+            _ if self.faults.count.load(Ordering::Relaxed) > 0 => {
+                self.faults.count.store(0, Ordering::Relaxed)
+            }
             _ => {}
         }
-        outcome.map_err(|(Failure::Fault(error) | Failure::Exception(error))| error)
+        answer.map_err(|(Failure::Fault(error) | Failure::Exception(error))| error)
     }
 
     fn check_arguments(&self, message: &Message) -> Result<()> {
         let limit = self.program.limits.max_arguments_chars;
-        let pairs = || message.metadata.iter().flat_map(|(key, value)| [key, value]);
-        let texts = || pairs().chain([&*message.data, &*message.kind]);
-        let bytes: usize = texts().map(str::len).sum();
-        if bytes > limit as usize && exceeds(&texts().collect::<Vec<_>>(), limit) {
+        if argument_bytes(message) > limit as usize
+            && exceeds(&Vec::from_iter(argument_texts(message)), limit)
+        {
             let error = failed(format_args!("the message is longer than {limit} characters"));
             return Err(error.hint("send smaller messages, or raise executor.script.max_arguments_chars"));
         }
@@ -164,8 +154,11 @@ impl Script {
     }
 
     fn check_refusal(&self) -> Result<()> {
+        if self.faults.count.load(Ordering::Relaxed) == 0 {
+            return Ok(());
+        }
         let ScriptSettings { max_faults, refusal_sec, .. } = self.program.limits;
-        let mut until = self.refused_until.lock();
+        let mut until = self.faults.refused_until.lock();
         if until.is_some_and(|until| Instant::now() < until) {
             let problem = format_args!(
                 "it is refused for {refusal_sec} s, because {max_faults} consecutive calls exceeded a limit"
@@ -173,18 +166,31 @@ impl Script {
             return Err(failed(problem).hint("fix the script and import the chain again"));
         }
         if until.take().is_some() {
-            self.faults.store(0, Ordering::Relaxed);
+            self.faults.count.store(0, Ordering::Relaxed);
         }
         Ok(())
     }
 
     fn count_fault(&self) {
         let ScriptSettings { max_faults, refusal_sec, .. } = self.program.limits;
-        let faults = self.faults.fetch_add(1, Ordering::Relaxed).saturating_add(1);
+        let faults = self.faults.count.fetch_add(1, Ordering::Relaxed).saturating_add(1);
         let is_refused = max_faults > 0 && faults >= max_faults;
-        *self.refused_until.lock() =
+        *self.faults.refused_until.lock() =
             is_refused.then(|| Instant::now() + Duration::from_secs(refusal_sec.into()));
     }
+}
+
+fn convert<T: ScriptResult>(returned: Returned) -> Result<T> {
+    T::of(returned)
+        .ok_or_else(|| Error::internal("a script process returned another type than was asked for"))
+}
+
+fn argument_texts(message: &Message) -> impl Iterator<Item = &str> {
+    message.metadata.iter().flat_map(|(key, value)| [key, value]).chain([&*message.data, &*message.kind])
+}
+
+fn argument_bytes(message: &Message) -> usize {
+    argument_texts(message).map(str::len).sum()
 }
 
 /// Whether `source` may use the parameter `name`. An argument that it cannot use is not built.

@@ -2,9 +2,6 @@
 
 use rquickjs::{Array, Ctx, IntoJs, Object, Value};
 
-// Getters and setters that an earlier call has put on the prototypes are the script's code.
-use super::preempt::interruptible;
-
 /// A number, and the array or object that it is in.
 pub(super) struct Found<'a, 'js> {
     pub(super) holder: &'a Object<'js>,
@@ -63,7 +60,7 @@ pub(super) fn visit<'js>(
         }
     }
     match cursor.holders.first() {
-        Some(Some(outermost)) => interruptible(|| outermost.get(0_u32)),
+        Some(Some(outermost)) => outermost.get(0_u32),
         _ => Ok(cursor.root),
     }
 }
@@ -92,14 +89,14 @@ impl<'js> Cursor<'_, 'js> {
         let ctx = self.root.ctx();
         if self.holders.is_empty() {
             let outermost = Array::new(ctx.clone())?;
-            interruptible(|| outermost.set(0, self.root.clone()))?;
+            outermost.set(0, self.root.clone())?;
             self.holders.push(Some(outermost.into_object()));
         }
         while self.holders.len() < self.path.len() {
             let inner = match (self.holders.last(), self.path.get(self.holders.len() - 1)) {
                 (Some(Some(holder)), Some(step)) => {
                     let key = step.key(ctx)?;
-                    interruptible(|| holder.get::<_, Value<'js>>(key))?.into_object()
+                    holder.get::<_, Value<'js>>(key)?.into_object()
                 }
                 _ => None,
             };
@@ -109,8 +106,7 @@ impl<'js> Cursor<'_, 'js> {
             return Ok(None);
         };
         let key = step.key(ctx)?;
-        let is_there =
-            interruptible(|| holder.get::<_, Value<'js>>(key.clone()))?.as_number() == text.parse().ok();
+        let is_there = holder.get::<_, Value<'js>>(key.clone())?.as_number() == text.parse().ok();
         Ok(is_there.then_some(Found { holder, key, text }))
     }
 }

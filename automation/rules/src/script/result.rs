@@ -6,20 +6,69 @@ use std::sync::Arc;
 use model::Error;
 use model::rules::{MESSAGE_TYPE_BYTES_MAX, Message, Metadata};
 use rquickjs::Value;
+use serde::{Deserialize, Serialize};
 
 use super::failed;
 use super::json::{Parser, Writer, has_long_digit_run, member};
-use super::preempt::interruptible;
+use super::sandbox::Input;
 
 /// The most messages or relations that one call may return.
 const ITEMS_MAX: u32 = 10_000;
 
 /// A type that a node expects from its script.
 pub(crate) trait ScriptResult: Sized {
-    /// Whether numbers of the message can be in it.
-    const HAS_NUMBERS: bool = true;
+    const SHAPE: Shape;
+
+    /// Takes it out of what [`Shape::read`] has made.
+    fn of(returned: Returned) -> Option<Self>;
 
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable>;
+}
+
+/// Names a [`ScriptResult`] for the script process.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Shape {
+    Boolean,
+    Text,
+    Json,
+    Relations,
+    Change,
+    Changes,
+}
+
+/// A [`ScriptResult`] on its way from the script process.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Returned {
+    /// The script was only compiled.
+    Nothing,
+    Boolean(bool),
+    /// Also JSON, which postcard cannot decode as a value.
+    Text(String),
+    Relations(Relations),
+    Change(Change),
+    Changes(Vec<Change>),
+}
+
+impl Shape {
+    /// Whether numbers of the message can be in the result.
+    pub(super) const fn has_numbers(self) -> bool {
+        !matches!(self, Self::Boolean | Self::Relations)
+    }
+
+    pub(super) fn read<'js>(
+        self,
+        value: Value<'js>,
+        reader: &mut Reader<'_, 'js>,
+    ) -> Result<Returned, Unreadable> {
+        Ok(match self {
+            Self::Boolean => Returned::Boolean(bool::read(value, reader)?),
+            Self::Text => Returned::Text(String::read(value, reader)?),
+            Self::Json => Returned::Text(serde_json::Value::read(value, reader)?.to_string()),
+            Self::Relations => Returned::Relations(Relations::read(value, reader)?),
+            Self::Change => Returned::Change(Change::read(value, reader)?),
+            Self::Changes => Returned::Changes(Vec::<Change>::read(value, reader)?),
+        })
+    }
 }
 
 /// Why a result cannot be converted.
@@ -40,7 +89,7 @@ impl From<rquickjs::Error> for Unreadable {
 pub(crate) struct Reader<'a, 'js> {
     parser: Parser<'a, 'js>,
     writer: Writer<'js>,
-    input: &'a Message,
+    input: &'a Input<'a>,
     chars_max: u32,
     chars: usize,
 }
@@ -49,7 +98,7 @@ impl<'a, 'js> Reader<'a, 'js> {
     pub(super) const fn new(
         parser: Parser<'a, 'js>,
         writer: Writer<'js>,
-        input: &'a Message,
+        input: &'a Input<'a>,
         chars_max: u32,
     ) -> Self {
         Self { parser, writer, input, chars_max, chars: 0 }
@@ -98,18 +147,18 @@ impl<'a, 'js> Reader<'a, 'js> {
         }
         (0..)
             .take_while(|index: &u32| f64::from(*index) < len)
-            .map(|index| read(interruptible(|| array.get(index))?, self))
+            .map(|index| read(array.get(index)?, self))
             .collect()
     }
 
     /// Whether `json` is the input's data, spelled as JavaScript spells it. The original text is then kept, because
     /// it may be a stored row, have digits that JavaScript rounds, or not be JSON.
     fn is_input(&self, json: &str) -> Result<bool, Unreadable> {
-        let Message { data, is_stored, .. } = self.input;
-        if json == &**data {
+        let Input { data, is_stored, .. } = *self.input;
+        if json == data {
             return Ok(true);
         }
-        if !(*is_stored || json.starts_with('"') || has_long_digit_run(data)) {
+        if !(is_stored || json.starts_with('"') || has_long_digit_run(data)) {
             return Ok(false);
         }
         let (value, writer) = self.parser.parse(data)?;
@@ -138,7 +187,11 @@ fn parse<T: serde::de::DeserializeOwned>(json: &str) -> Result<T, Unreadable> {
 }
 
 impl ScriptResult for bool {
-    const HAS_NUMBERS: bool = false;
+    const SHAPE: Shape = Shape::Boolean;
+
+    fn of(returned: Returned) -> Option<Self> {
+        if let Returned::Boolean(result) = returned { Some(result) } else { None }
+    }
 
     fn read<'js>(value: Value<'js>, _: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
         value.as_bool().ok_or_else(|| wrong_type(&value, "a boolean"))
@@ -147,6 +200,12 @@ impl ScriptResult for bool {
 
 /// A string as it is, and any other value as JSON.
 impl ScriptResult for String {
+    const SHAPE: Shape = Shape::Text;
+
+    fn of(returned: Returned) -> Option<Self> {
+        if let Returned::Text(result) = returned { Some(result) } else { None }
+    }
+
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
         match value.as_string() {
             Some(string) => reader.text(string),
@@ -156,17 +215,27 @@ impl ScriptResult for String {
 }
 
 impl ScriptResult for serde_json::Value {
+    const SHAPE: Shape = Shape::Json;
+
+    fn of(returned: Returned) -> Option<Self> {
+        serde_json::from_str(&String::of(returned)?).ok()
+    }
+
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
         parse(&reader.json(&value)?.ok_or_else(|| wrong_type(&value, "a JSON value"))?)
     }
 }
 
 /// The relations that a switch has chosen, each once and sorted.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Relations(pub(crate) Vec<String>);
 
 impl ScriptResult for Relations {
-    const HAS_NUMBERS: bool = false;
+    const SHAPE: Shape = Shape::Relations;
+
+    fn of(returned: Returned) -> Option<Self> {
+        if let Returned::Relations(result) = returned { Some(result) } else { None }
+    }
 
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
         let mut names = reader.items(value, |item, reader| {
@@ -179,7 +248,7 @@ impl ScriptResult for Relations {
 }
 
 /// The parts of a message that a script has replaced.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Change {
     data: Option<String>,
     metadata: Option<Metadata>,
@@ -200,6 +269,12 @@ impl Change {
 }
 
 impl ScriptResult for Change {
+    const SHAPE: Shape = Shape::Change;
+
+    fn of(returned: Returned) -> Option<Self> {
+        if let Returned::Change(result) = returned { Some(result) } else { None }
+    }
+
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
         let object = value.as_object().filter(|_| is_map(&value));
         let object = object.ok_or_else(|| wrong_type(&value, "an object with msg, metadata and msgType"))?;
@@ -213,6 +288,12 @@ impl ScriptResult for Change {
 }
 
 impl ScriptResult for Vec<Change> {
+    const SHAPE: Shape = Shape::Changes;
+
+    fn of(returned: Returned) -> Option<Self> {
+        if let Returned::Changes(result) = returned { Some(result) } else { None }
+    }
+
     fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
         let changes = reader.items(value, Change::read)?;
         if changes.is_empty() {

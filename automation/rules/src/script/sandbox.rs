@@ -7,11 +7,12 @@ use model::rules::Message;
 use model::{Code, Error, Result};
 use rquickjs::object::Property;
 use rquickjs::{Coerced, Context, Ctx, FromJs, Function, Object, Persistent, Value};
+use serde::{Deserialize, Serialize};
 
 use super::heap::Heap;
 use super::json::{Numbers, Parser, Writer, text_member};
-use super::preempt::interruptible;
-use super::result::{Reader, ScriptResult, Unreadable};
+use super::process::watchdog::Budget;
+use super::result::{Reader, Returned, Shape, Unreadable};
 use super::tbel::Library;
 use super::{calendar, failed};
 use crate::script_settings::ScriptSettings;
@@ -20,10 +21,13 @@ use crate::script_settings::ScriptSettings;
 const RETAINED_BYTES_MAX: usize = 256 << 10;
 /// Compiling may take this long, even if a call may not.
 const COMPILE_TIME_MIN: Duration = Duration::from_millis(500);
+/// What a process may grow by during any call. The limits of the script add to it.
+const GROWTH_BYTES_MIN: u64 = 128 << 20;
 /// The file name that `eval` gives the script in stack traces.
 const FILE: &str = "<input>";
 
 /// What a sandbox is built from.
+#[derive(Serialize, Deserialize)]
 pub(super) struct Program {
     /// JavaScript whose value is a function. Its second line is the script's first.
     pub(super) function: String,
@@ -36,9 +40,21 @@ pub(super) struct Program {
     pub(super) limits: ScriptSettings,
 }
 
+/// What a script gets of a message.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Input<'a> {
+    pub(super) data: &'a str,
+    pub(super) kind: &'a str,
+    /// Empty if the script cannot read it.
+    #[serde(borrow)]
+    metadata: Vec<(&'a str, &'a str)>,
+    pub(super) is_stored: bool,
+}
+
 /// Why a call has no result.
+#[derive(Serialize, Deserialize)]
 pub(super) enum Failure {
-    /// The script exceeded the time, memory or stack limit.
+    /// The script exceeded the time, memory or stack limit, or has crashed its process.
     Fault(Error),
     /// It threw an exception, or its arguments or its result are not valid.
     Exception(Error),
@@ -63,8 +79,37 @@ struct Functions {
 }
 
 impl Program {
-    fn timeout(&self) -> Duration {
+    pub(super) fn timeout(&self) -> Duration {
         Duration::from_millis(self.limits.timeout_ms.into())
+    }
+
+    /// QuickJS limits its own heap. The budget also covers copies of it, and JSON that is parsed outside it.
+    fn budget(&self, time: Duration) -> Budget {
+        let ScriptSettings { max_memory_bytes, max_arguments_chars, max_result_chars, .. } = self.limits;
+        let json_chars = u64::from(max_arguments_chars) + u64::from(max_result_chars);
+        Budget { time, bytes: GROWTH_BYTES_MIN + 4 * u64::from(max_memory_bytes) + 64 * json_chars }
+    }
+
+    pub(super) fn out_of_time(&self) -> Error {
+        failed(format_args!("it ran longer than {} ms", self.limits.timeout_ms))
+            .hint("look for an endless loop, or raise executor.script.timeout_ms")
+    }
+
+    pub(super) fn out_of_memory(&self) -> Error {
+        failed(format_args!("it needs more than {} bytes of memory", self.limits.max_memory_bytes))
+            .hint("build smaller values, or raise executor.script.max_memory_bytes")
+    }
+}
+
+pub(super) fn compiles_too_long() -> Error {
+    Error::with(Code::ScriptSyntax, "compiling it takes too long")
+}
+
+impl<'a> Input<'a> {
+    pub(super) fn of(message: &'a Message, program: &Program) -> Self {
+        let [_, reads_metadata, _] = program.reads;
+        let metadata = if reads_metadata { message.metadata.iter().collect() } else { Vec::new() };
+        Self { data: &message.data, kind: &message.kind, metadata, is_stored: message.is_stored }
     }
 }
 
@@ -77,10 +122,11 @@ impl Sandbox {
         let functions = context.with(|ctx| {
             let compile =
                 || load(&ctx, program).map_err(|error| Thrown::catch(&ctx, &error).describe(program));
-            let loaded = heap.run(&ctx, program.timeout().max(COMPILE_TIME_MIN), compile);
-            loaded.unwrap_or_else(|| Err("compiling it takes too long".to_owned()))
+            heap.run(program.budget(program.timeout().max(COMPILE_TIME_MIN)), compile)
         });
-        let functions = functions.map_err(|problem| Error::with(Code::ScriptSyntax, problem))?;
+        let functions = functions
+            .ok_or_else(compiles_too_long)?
+            .map_err(|problem| Error::with(Code::ScriptSyntax, problem))?;
         let base_bytes = usize::try_from(heap.runtime.memory_usage().malloc_size).unwrap_or(0);
         let call_bytes = program.limits.max_memory_bytes as usize;
         heap.runtime.set_memory_limit(base_bytes + call_bytes);
@@ -89,26 +135,31 @@ impl Sandbox {
         Ok(Self { functions, context, heap, base_bytes, call_bytes, has_faulted: Cell::new(false) })
     }
 
-    pub(super) fn call<T: ScriptResult>(&self, program: &Program, message: &Message) -> Result<T, Failure> {
-        let outcome = self
-            .context
-            .with(|ctx| self.heap.run(&ctx, program.timeout(), || self.evaluate(&ctx, program, message)));
+    pub(super) fn call(
+        &self,
+        program: &Program,
+        shape: Shape,
+        message: &Input<'_>,
+    ) -> Result<Returned, Failure> {
+        let budget = program.budget(program.timeout());
+        let outcome =
+            self.context.with(|ctx| self.heap.run(budget, || self.evaluate(&ctx, program, shape, message)));
         outcome.unwrap_or_else(|| {
             self.has_faulted.set(true);
-            let error = failed(format_args!("it ran longer than {} ms", program.limits.timeout_ms));
-            Err(Failure::Fault(error.hint("look for an endless loop, or raise executor.script.timeout_ms")))
+            Err(Failure::Fault(program.out_of_time()))
         })
     }
 
-    fn evaluate<T: ScriptResult>(
+    fn evaluate(
         &self,
         ctx: &Ctx<'_>,
         program: &Program,
-        message: &Message,
-    ) -> Result<T, Failure> {
+        shape: Shape,
+        message: &Input<'_>,
+    ) -> Result<Returned, Failure> {
         let numbers = match program.library {
             Some(library) => Numbers::Typed { has_division: library.has_division },
-            None if T::HAS_NUMBERS => Numbers::Restored,
+            None if shape.has_numbers() => Numbers::Restored,
             None => Numbers::Rounded,
         };
         let parser = Parser { ctx, numbers, support: &self.functions.support };
@@ -117,14 +168,12 @@ impl Sandbox {
             let problem = Thrown::catch(ctx, &error).text;
             Failure::Exception(failed(format_args!("cannot pass the message to it: {problem}")))
         })?;
-        let value = self.functions.script.clone().restore(ctx).and_then(|function| {
-            interruptible(|| match program.library {
-                Some(_) => function.call((data, metadata, kind, message.data.contains("null"))),
-                None => function.call((data, metadata, kind)),
-            })
+        let value = self.functions.script.clone().restore(ctx).and_then(|function| match program.library {
+            Some(_) => function.call((data, metadata, kind, message.data.contains("null"))),
+            None => function.call((data, metadata, kind)),
         });
         let mut reader = Reader::new(parser, writer, message, program.limits.max_result_chars);
-        match value.map_err(Into::into).and_then(|value| T::read(value, &mut reader)) {
+        match value.map_err(Into::into).and_then(|value| shape.read(value, &mut reader)) {
             Ok(result) => Ok(result),
             Err(Unreadable::Invalid(error)) => Err(Failure::Exception(error)),
             Err(Unreadable::Engine(error)) => Err(self.failure(ctx, program, &error)),
@@ -139,8 +188,7 @@ impl Sandbox {
                 "throw an Error instead of null; otherwise build smaller values, or raise executor.script.max_memory_bytes",
             )
         } else if thrown.kind == ThrownKind::Object && thrown.text.starts_with("InternalError: ") {
-            failed(format_args!("it needs more than {max_memory_bytes} bytes of memory"))
-                .hint("build smaller values, or raise executor.script.max_memory_bytes")
+            program.out_of_memory()
         } else if thrown.kind == ThrownKind::Object
             && thrown.text == "RangeError: Maximum call stack size exceeded"
         {
@@ -168,17 +216,8 @@ impl Sandbox {
     }
 }
 
-impl Drop for Sandbox {
-    fn drop(&mut self) {
-        if self.heap.is_abandoned() {
-            // With one more reference, the functions are never freed.
-            std::mem::forget(self.functions.clone());
-        }
-    }
-}
-
 fn load<'js>(ctx: &Ctx<'js>, program: &Program) -> rquickjs::Result<Functions> {
-    // Unlike `Ctx::eval`, a call of this function is interruptible.
+    // Unlike `Ctx::eval`, this does not force strict mode. The lockdown removes it.
     let eval: Function<'js> = ctx.globals().get("eval")?;
     let support: Function<'js> = match program.library {
         Some(library) => library.install(ctx)?,
@@ -190,25 +229,24 @@ fn load<'js>(ctx: &Ctx<'js>, program: &Program) -> rquickjs::Result<Functions> {
     if program.has_intl {
         ctx.eval::<Function<'js>, _>(include_str!("intl.js"))?.call::<_, ()>((calendar::load(ctx)?,))?;
     }
-    let script = interruptible(|| eval.call::<_, Function<'js>>((program.function.as_str(),)))?;
+    let script = eval.call::<_, Function<'js>>((program.function.as_str(),))?;
     Ok(Functions { script: Persistent::save(ctx, script), support: Persistent::save(ctx, support) })
 }
 
 fn arguments<'js>(
     parser: Parser<'_, 'js>,
     program: &Program,
-    message: &Message,
+    message: &Input<'_>,
 ) -> rquickjs::Result<([Value<'js>; 3], Writer<'js>)> {
     let (ctx, [reads_data, reads_metadata, reads_kind]) = (parser.ctx, program.reads);
     let unread = || Value::new_undefined(ctx.clone());
-    let (data, writer) =
-        if reads_data { parser.parse(&message.data)? } else { (unread(), Writer::default()) };
-    let kind = if reads_kind { string(ctx, &message.kind)? } else { unread() };
+    let (data, writer) = if reads_data { parser.parse(message.data)? } else { (unread(), Writer::default()) };
+    let kind = if reads_kind { string(ctx, message.kind)? } else { unread() };
     if !reads_metadata {
         return Ok(([data, unread(), kind], writer));
     }
     let metadata = Object::new(ctx.clone())?;
-    for (key, value) in message.metadata.iter() {
+    for &(key, value) in &message.metadata {
         // An assignment would lose the key `__proto__`.
         metadata.prop(key, Property::from(value).writable().enumerable().configurable())?;
     }
@@ -248,7 +286,7 @@ impl Thrown {
             None => ThrownKind::Other,
         };
         let stack = value.as_object().and_then(|error| text_member(error, "stack"));
-        let text = interruptible(|| Coerced::<rquickjs::String<'_>>::from_js(ctx, value));
+        let text = Coerced::<rquickjs::String<'_>>::from_js(ctx, value);
         let text = text.and_then(|text| text.0.to_string());
         // Both conversions can run the script's code, which can throw again.
         ctx.catch();
@@ -290,31 +328,13 @@ mod tests {
         ] {
             let limits =
                 ScriptSettings { timeout_ms: 20, max_memory_bytes: 1 << 20, ..ScriptSettings::default() };
-            let program = Script::compile(source, language, Signature::Message, &limits).unwrap().program;
+            let program = Script::new(source, language, Signature::Message, &limits).unwrap().program;
             let sandbox = Sandbox::new(&program).unwrap();
-            drop(sandbox.call::<bool>(&program, &message("{}")));
+            drop(sandbox.call(&program, Shape::Boolean, &Input::of(&message("{}"), &program)));
             // The runtime's interrupt handler holds the timer.
             let timer = Rc::downgrade(&sandbox.heap.timer);
             drop(sandbox);
             assert_eq!(timer.strong_count(), 0, "{source}");
-        }
-    }
-
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn the_memory_of_abandoned_calls_is_released() {
-        let source = "kept = 'x'.repeat(1e5); return new Array(2e9).join('');";
-        let limits = ScriptSettings { timeout_ms: 1, ..ScriptSettings::default() };
-        let program =
-            Script::compile(source, Language::JavaScript, Signature::Message, &limits).unwrap().program;
-        for _ in 0..20 {
-            let sandbox = Sandbox::new(&program).unwrap();
-            assert!(matches!(sandbox.call::<bool>(&program, &message("{}")), Err(Failure::Fault(_))));
-            assert!(sandbox.heap.is_abandoned() && !sandbox.is_reusable());
-            let blocks = sandbox.heap.blocks.clone();
-            assert!(blocks.count() > 0);
-            drop(sandbox);
-            assert_eq!(blocks.count(), 0);
         }
     }
 }

@@ -50,7 +50,6 @@ fn limits_stop_a_call_and_the_next_one_works() {
 }
 
 /// Each of these would take from seconds to hours.
-#[cfg(target_os = "linux")]
 #[test]
 fn built_in_functions_are_stopped_at_the_time_limit() {
     // With the default, the sort could run out of memory first.
@@ -76,7 +75,6 @@ fn built_in_functions_are_stopped_at_the_time_limit() {
 }
 
 /// The first call leaves code where the engine could run it while it parses the next message.
-#[cfg(target_os = "linux")]
 #[test]
 fn hooks_that_a_script_leaves_behind_do_not_outlast_the_time_limit() {
     let limits = ScriptSettings { timeout_ms: 10, ..ScriptSettings::default() };
@@ -252,18 +250,23 @@ fn scripts_share_no_state_and_cannot_hoard_memory() {
     let hoarder = js("(globalThis.all ??= []).push(new Uint8Array(1e5)); return all.length < 5;");
     assert!((0..100).all(|_| hoarder.call::<bool>(&message("")).unwrap()));
     let cycles = js("var a = {}; a.a = a; return globalThis.calls = (globalThis.calls ?? 0) + 1;");
-    assert!((1..20_000).all(|calls| cycles.call::<Value>(&message("")).unwrap() == calls));
+    let call = || Call { script: cycles.clone(), input: Some((Shape::Json, message(""))) };
+    let (batch, mut calls) = (Vec::from_iter(std::iter::repeat_with(call).take(200)), 0);
+    while calls < 20_000 {
+        calls += pool::run_apart(&batch).unwrap().len();
+    }
+    assert_eq!(cycles.call::<Value>(&message("")).unwrap(), calls + 1);
 }
 
 #[test]
 fn sandboxes_are_bounded_and_those_of_dropped_scripts_are_freed() {
     let scripts = Vec::from_iter((0..cache::SANDBOXES_MAX + 2).map(|n| js(&format!("return {n};"))));
-    for (n, script) in scripts.iter().enumerate() {
-        assert_eq!(script.call::<Value>(&message("")).unwrap(), n);
+    for script in &scripts {
+        cache::with_sandbox(&script.program, |_| ()).unwrap();
     }
     assert_eq!(cache::len(), cache::SANDBOXES_MAX);
     drop(scripts);
-    js("return true;").call::<bool>(&message("")).unwrap();
+    cache::with_sandbox(&js("return true;").program, |_| ()).unwrap();
     assert_eq!(cache::len(), 1);
 }
 

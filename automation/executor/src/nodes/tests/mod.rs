@@ -51,7 +51,13 @@ impl Subject {
         let info = NodeInfo { id, name: "n".into(), chain_name: "c".into(), queue_name: None };
         let mut config = Fields::parse(Code::NodeConfig, "configuration", &configuration.to_string())?;
         let settings = Arc::new(settings);
-        let mut setup = Setup { info: &info, config: &mut config, version: 0, scripts: &settings.script };
+        let mut setup = Setup {
+            info: &info,
+            config: &mut config,
+            version: 0,
+            scripts: &settings.script,
+            checks_scripts: true,
+        };
         let node = (TYPES.iter().find(|node| node.alias == alias).unwrap().build)(&mut setup, &settings)?;
         Ok(Self { node, info, warnings: config.finish(), is_dry_run: false })
     }

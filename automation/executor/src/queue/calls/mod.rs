@@ -18,7 +18,7 @@ use futures::channel::oneshot;
 use model::rules::{AlarmAction, Call, CallId, HeldCall, Originator, Queued, Reply, Request, Uuid};
 use model::{Code, Error, ErrorKind, Result};
 use parking_lot::Mutex;
-use rules::Services;
+use rules::{ScriptLane, Services};
 use tokio::time::sleep;
 
 use self::alarm_order::AlarmOrder;
@@ -43,6 +43,7 @@ struct Lane {
     shared: Arc<Shared>,
     sender: u64,
     state: Mutex<State>,
+    scripts: ScriptLane,
 }
 
 #[derive(Default)]
@@ -63,12 +64,17 @@ struct Waiting {
 
 impl Calls {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Self(Arc::new(Lane { shared, sender: rand::random_range(0..=u64::MAX), state: Mutex::default() }))
+        Self(Arc::new(Lane {
+            shared,
+            sender: rand::random_range(0..=u64::MAX),
+            state: Mutex::default(),
+            scripts: ScriptLane::default(),
+        }))
     }
 
-    /// Whether a message is waiting for the server. A device's answer to an RPC does not count.
+    /// Whether a message is waiting for the server or a script. A device's answer to an RPC does not count.
     pub(super) fn is_waiting(&self) -> bool {
-        self.0.state.lock().is_sending
+        self.0.scripts.is_waiting() || self.0.state.lock().is_sending
     }
 
     pub(super) fn outage(&self) -> Option<Error> {
@@ -122,6 +128,10 @@ impl Services for Calls {
 
     fn service_id(&self) -> &str {
         &self.0.shared.context.settings.service_id
+    }
+
+    fn script_lane(&self) -> Option<&ScriptLane> {
+        Some(&self.0.scripts)
     }
 
     fn is_only_executor(&self) -> bool {

@@ -71,7 +71,15 @@ struct Test {
 
 /// A chain that passes `nodes` one after the other.
 fn catalog(queue: &Arc<Queue>, nodes: &[&str]) -> Arc<RuleCatalog> {
-    let node = |name: &&str| json!({"type": if *name == "ack" { "flow.TbAckNode" } else { "test" }, "name": name, "configuration": {}});
+    let node = |name: &&str| {
+        let slow = "for (var end = Date.now() + 200; Date.now() < end;) {} return true;";
+        let (kind, configuration) = match *name {
+            "ack" => ("flow.TbAckNode", json!({})),
+            "script" => ("script filter", json!({"jsScript": slow})),
+            _ => ("test", json!({})),
+        };
+        json!({"type": kind, "name": name, "configuration": configuration})
+    };
     let links = Vec::from_iter(
         (1..nodes.len()).map(|to| json!({"fromIndex": to - 1, "toIndex": to, "type": "Success"})),
     );
@@ -199,6 +207,14 @@ async fn a_failure_names_its_node_and_a_panic_is_a_failure() {
     assert_eq!(test.ended(), ["fine at 0"]);
     sleep(Duration::from_secs(1)).await;
     assert_eq!(test.server.events.lock().len(), 2);
+}
+
+#[tokio::test]
+async fn waiting_for_a_script_is_no_timeout() {
+    rules::serve_if_script_process(Some("queue::runner::tests::waiting_for_a_script_is_no_timeout"));
+    let settings = QueueSettings { pack_timeout_ms: 16, ..settings(Burst, SkipAllFailuresAndTimedOut) };
+    let settled = Test::with_nodes(settings, &["script"]).await.run(&["1", "2"]).await;
+    assert_eq!((given_up(&settled), settled.first_unsettled), (vec![], None));
 }
 
 #[tokio::test(start_paused = true)]

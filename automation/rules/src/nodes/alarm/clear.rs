@@ -34,7 +34,7 @@ impl Node for ClearAlarm {
         let Some(current) = subject.call(AlarmAction::Current).await? else {
             return Ok(Output::verdict(message, false));
         };
-        let details = Some(details(&self.details, &message, Some(&current.alarm))?);
+        let details = Some(details(cx, &self.details, &message, Some(&current.alarm)).await?);
         let [.., cleared] = FLAGS;
         Ok(match subject.call(AlarmAction::Clear { details }).await? {
             Some(state) => output(message, &state.alarm, cleared, "Cleared"),

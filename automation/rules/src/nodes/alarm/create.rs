@@ -82,7 +82,8 @@ impl Node for CreateAlarm {
         let details = match &self.details {
             Some(script) => {
                 let active = subject.call(AlarmAction::Current).await?.map(|state| state.alarm);
-                details(script, &message, active.as_ref().filter(|alarm| alarm.clear_ms.is_none()))?
+                let active = active.filter(|alarm| alarm.clear_ms.is_none());
+                details(cx, script, &message, active.as_ref()).await?
             }
             None => given.get("details").unwrap_or(&Value::Null).to_string(),
         };

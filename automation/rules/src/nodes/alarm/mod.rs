@@ -114,13 +114,18 @@ fn details_script(setup: &mut Setup<'_>) -> Result<Script> {
     )
 }
 
-fn details(script: &Script, message: &Message, previous: Option<&Alarm>) -> Result<String> {
+async fn details(
+    cx: &Context<'_>,
+    script: &Script,
+    message: &Message,
+    previous: Option<&Alarm>,
+) -> Result<String> {
     let mut message = message.clone();
     match previous {
         Some(alarm) => message.metadata.set("prevAlarmDetails", alarm.details.clone()),
         None => drop(message.metadata.remove("prevAlarmDetails")),
     }
-    script.call::<Value>(&message).map(|details| details.to_string())
+    cx.run_script::<Value>(script, &message).await.map(|details| details.to_string())
 }
 
 /// The message with `alarm` as its data, and `flag` as the only one of [`FLAGS`].

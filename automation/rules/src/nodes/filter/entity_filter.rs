@@ -29,6 +29,10 @@ impl Node for EntityFilter {
         Ok(Output::verdict(message, is_listed))
     }
 
+    fn is_pure(&self) -> bool {
+        true
+    }
+
     fn relations(&self) -> Option<&'static [&'static str]> {
         Some(VERDICTS)
     }

@@ -25,4 +25,8 @@ impl Node for EntitySwitch {
         };
         Ok(Output::Next(message, relation.into()))
     }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
 }

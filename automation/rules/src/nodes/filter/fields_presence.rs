@@ -35,6 +35,10 @@ impl Node for FieldsPresence {
         Ok(Output::verdict(message, is_present))
     }
 
+    fn is_pure(&self) -> bool {
+        true
+    }
+
     fn relations(&self) -> Option<&'static [&'static str]> {
         Some(VERDICTS)
     }

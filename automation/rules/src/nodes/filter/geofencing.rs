@@ -21,6 +21,10 @@ impl Node for GeofencingFilter {
         Ok(Output::verdict(message, is_inside))
     }
 
+    fn is_pure(&self) -> bool {
+        true
+    }
+
     fn relations(&self) -> Option<&'static [&'static str]> {
         Some(VERDICTS)
     }

@@ -22,4 +22,8 @@ impl Node for ProfileSwitch {
         let relation = if stable.is_empty() { "default".into() } else { stable.clone().into() };
         Ok(Output::Next(message, relation))
     }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
 }

@@ -21,6 +21,10 @@ impl Node for TypeFilter {
         Ok(Output::verdict(message, is_listed))
     }
 
+    fn is_pure(&self) -> bool {
+        true
+    }
+
     fn relations(&self) -> Option<&'static [&'static str]> {
         Some(VERDICTS)
     }

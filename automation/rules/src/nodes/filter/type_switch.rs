@@ -20,6 +20,10 @@ impl Node for TypeSwitch {
         Ok(Output::Next(message, relation.into()))
     }
 
+    fn is_pure(&self) -> bool {
+        true
+    }
+
     fn checks_type(&self) -> bool {
         true
     }

@@ -18,4 +18,8 @@ impl Node for Acknowledge {
     async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
         Ok(Output::Acknowledge(message))
     }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
 }

@@ -18,4 +18,8 @@ impl Node for Leave {
     async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
         Ok(Output::Leave(message))
     }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
 }

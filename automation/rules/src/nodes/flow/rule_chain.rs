@@ -38,6 +38,10 @@ impl Node for Enter {
         Ok(Output::Enter(message, self.0))
     }
 
+    fn is_pure(&self) -> bool {
+        true
+    }
+
     /// The called chain may do so before the message returns.
     fn checks_type(&self) -> bool {
         true

@@ -17,9 +17,17 @@ pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
 
 #[async_trait]
 impl Node for Filter {
-    async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
-        let is_true = self.0.call(&message)?;
+    async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output> {
+        let is_true = cx.run_script(&self.0, &message).await?;
         Ok(Output::verdict(message, is_true))
+    }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
+
+    fn runs_script(&self) -> bool {
+        true
     }
 
     fn relations(&self) -> Option<&'static [&'static str]> {

@@ -26,9 +26,13 @@ pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
 #[async_trait]
 impl Node for Log {
     async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output> {
-        let text: String = self.0.call(&message)?;
+        let text: String = cx.run_script(&self.0, &message).await?;
         // As a field, the text is quoted and cannot imitate another line.
         tracing::info!(chain = cx.node.chain_name, node = cx.node.name, text, "log node");
         Ok(Output::success(message))
+    }
+
+    fn runs_script(&self) -> bool {
+        true
     }
 }

@@ -17,9 +17,17 @@ pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
 
 #[async_trait]
 impl Node for Switch {
-    async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
-        let Relations(relations) = self.0.call(&message)?;
+    async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output> {
+        let Relations(relations) = cx.run_script(&self.0, &message).await?;
         Ok(if relations.is_empty() { Output::Done } else { Output::Switch(message, relations) })
+    }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
+
+    fn runs_script(&self) -> bool {
+        true
     }
 
     fn checks_type(&self) -> bool {

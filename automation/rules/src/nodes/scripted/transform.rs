@@ -18,12 +18,21 @@ pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
 #[async_trait]
 impl Node for Transform {
     async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output> {
-        Ok(match <[Change; 1]>::try_from(self.0.call::<Vec<Change>>(&message)?) {
+        let changes: Vec<Change> = cx.run_script(&self.0, &message).await?;
+        Ok(match <[Change; 1]>::try_from(changes) {
             Ok([change]) => Output::success(change.apply(message)),
             Err(changes) => {
                 let copy = || Message { id: cx.services.new_id(), ..message.clone() };
                 Output::Split(changes.into_iter().map(|change| change.apply(copy())).collect())
             }
         })
+    }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
+
+    fn runs_script(&self) -> bool {
+        true
     }
 }

@@ -155,7 +155,8 @@ impl Generator {
 
     async fn make(&self, cx: &Context<'_>, previous: Message) -> Result<Message> {
         let originator = self.originator(cx).await?;
-        let message = self.script.call::<Change>(&previous)?.apply(previous).with_originator(originator);
+        let change: Change = cx.run_script(&self.script, &previous).await?;
+        let message = change.apply(previous).with_originator(originator);
         let bytes = serde_json::to_vec(&message).map_err(Error::internal)?.len();
         if bytes > MESSAGE_BYTES_MAX {
             return Err(Error::with(Code::RuleLimit, format_args!("generated message of {bytes} bytes"))

@@ -36,4 +36,8 @@ impl Node for CopyKeys {
         members.extend(pairs);
         Ok(Output::success(data::with_object(message, members)))
     }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
 }

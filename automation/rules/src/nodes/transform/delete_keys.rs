@@ -34,4 +34,8 @@ impl Node for DeleteKeys {
         }
         Ok(Output::success(message))
     }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
 }

@@ -109,4 +109,8 @@ impl Node for Select {
         }
         Ok(Output::success(message.with_data(format!("[{list}]"))))
     }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
 }

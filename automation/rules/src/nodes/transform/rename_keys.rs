@@ -50,4 +50,8 @@ impl Node for RenameKeys {
         }
         Ok(Output::success(message))
     }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
 }

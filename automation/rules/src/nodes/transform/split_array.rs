@@ -38,4 +38,8 @@ impl Node for SplitArray {
             Output::Split(elements.iter().map(part).collect())
         })
     }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
 }

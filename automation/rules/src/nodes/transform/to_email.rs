@@ -63,6 +63,10 @@ impl Node for ToEmail {
         }
         Ok(Output::success(Message { kind: "SEND_EMAIL".into(), ..data::with_object(message, email) }))
     }
+
+    fn is_pure(&self) -> bool {
+        true
+    }
 }
 
 /// Where a placeholder stands in a list of addresses.

@@ -2,11 +2,11 @@
 
 use model::Result;
 use rquickjs::{Ctx, Exception, Function};
+use serde::{Deserialize, Serialize};
 
 use super::Position;
 use crate::perimeter::is_inside;
 use crate::script::calendar;
-use crate::script::preempt::uninterruptible;
 
 const NUMBERS: &str = include_str!("numbers.js");
 const OPERATORS: &str = include_str!("operators.js");
@@ -16,7 +16,7 @@ const PATTERNS: &str = include_str!("patterns.js");
 const DATES: &str = include_str!("dates.js");
 
 /// The parts of the library that one script needs. Each costs memory in every sandbox of the script.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Library {
     has_methods: bool,
     has_helpers: bool,
@@ -85,10 +85,8 @@ fn is_within(
     longitude: f64,
     json: rquickjs::String<'_>,
 ) -> rquickjs::Result<bool> {
-    uninterruptible(|| {
-        let verdict = is_inside(latitude, longitude, &json.to_string()?, is_circle);
-        verdict.map_err(|error| Exception::throw_message(json.ctx(), error.message()))
-    })
+    let verdict = is_inside(latitude, longitude, &json.to_string()?, is_circle);
+    verdict.map_err(|error| Exception::throw_message(json.ctx(), error.message()))
 }
 
 /// Checks that `source` defines `name` with parameters for this many arguments.

@@ -1,0 +1,118 @@
+//! Sends the calls of many messages to a script process in one round trip.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::channel::oneshot;
+use model::rules::Message;
+use model::{Error, Result};
+use parking_lot::Mutex;
+
+use super::process::{Call, pool};
+use super::result::{Returned, ScriptResult};
+use super::{Script, argument_bytes, convert};
+
+const BATCH_CALLS_MAX: usize = 1_024;
+/// A batch takes no further call once it has this size.
+const BATCH_BYTES_MAX: usize = 1 << 20;
+/// The pause after a process could not be started.
+const START_PAUSE: Duration = Duration::from_secs(1);
+
+type Replier = oneshot::Sender<Result<Returned>>;
+
+/// Runs calls in the order in which they are first polled, one batch at a time. The limits on running messages bound its
+/// queue.
+#[derive(Default)]
+pub(crate) struct Batcher(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    waiting: VecDeque<(Call, Replier)>,
+    /// Whether a task is sending batches. It ends when no caller waits any more.
+    is_sending: bool,
+}
+
+impl Batcher {
+    /// Runs `script`, and converts its result.
+    pub(crate) async fn call<T: ScriptResult>(
+        self: &Arc<Self>,
+        script: &Script,
+        message: &Message,
+    ) -> Result<T> {
+        script.check_arguments(message)?;
+        let call = Call { script: script.clone(), input: Some((T::SHAPE, message.clone())) };
+        let (replier, replied) = oneshot::channel();
+        let was_sending = {
+            let mut state = self.0.lock();
+            state.waiting.push_back((call, replier));
+            std::mem::replace(&mut state.is_sending, true)
+        };
+        if !was_sending {
+            // The task usually starts when the caller's yields, which has then submitted its whole pack.
+            tokio::spawn(Arc::clone(self).send_all());
+        }
+        let Ok(returned) = replied.await else {
+            // The runtime is ending. A failure would let the queue skip the message.
+            return std::future::pending().await;
+        };
+        convert(returned?)
+    }
+
+    async fn send_all(self: Arc<Self>) {
+        // The calls that are left of a batch whose process has crashed. They run alone, to find the cause.
+        let mut suspects = 0_usize;
+        while let Some((calls, repliers)) = self.next_batch(if suspects > 0 { 1 } else { BATCH_CALLS_MAX }) {
+            let ran = tokio::task::spawn_blocking(move || (pool::run(&calls), calls)).await;
+            let (answers, calls) = match ran {
+                Ok((Ok(answers), calls)) => {
+                    suspects = if answers.is_empty() { calls.len() } else { suspects.saturating_sub(1) };
+                    (answers, calls)
+                }
+                // That is no fault of the messages, so they wait.
+                Ok((Err(error), calls)) => {
+                    tracing::warn!(%error, "messages are waiting for a script process");
+                    tokio::time::sleep(START_PAUSE).await;
+                    (Vec::new(), calls)
+                }
+                Err(error) if error.is_cancelled() => return,
+                Err(_) => {
+                    for replier in repliers {
+                        drop(replier.send(Err(Error::internal("calling a script process panicked"))));
+                    }
+                    continue;
+                }
+            };
+            let mut batch = calls.into_iter().zip(repliers);
+            for (answer, (Call { script, input }, replier)) in answers.into_iter().zip(&mut batch) {
+                // While this copy exists, the next node would have to copy the metadata that it changes.
+                drop(input);
+                drop(replier.send(script.settle(answer)));
+            }
+            let mut state = self.0.lock();
+            batch.rev().for_each(|unanswered| state.waiting.push_front(unanswered));
+        }
+    }
+
+    /// Leaves out the calls of cancelled messages, and answers those of refused scripts.
+    fn next_batch(&self, calls_max: usize) -> Option<(Vec<Call>, Vec<Replier>)> {
+        let mut state = self.0.lock();
+        let capacity = state.waiting.len().min(calls_max);
+        let (mut calls, mut repliers) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
+        let mut bytes = 0;
+        while calls.len() < calls_max
+            && bytes < BATCH_BYTES_MAX
+            && let Some((call, replier)) = state.waiting.pop_front()
+        {
+            if let Err(error) = call.script.check_refusal() {
+                drop(replier.send(Err(error)));
+            } else if !replier.is_canceled() {
+                bytes += call.input.as_ref().map_or(0, |(_, message)| argument_bytes(message));
+                calls.push(call);
+                repliers.push(replier);
+            }
+        }
+        state.is_sending = !calls.is_empty();
+        state.is_sending.then_some((calls, repliers))
+    }
+}
