@@ -53,10 +53,16 @@ impl Zone {
     /// occurs twice is the earlier.
     #[must_use]
     pub fn to_unix_s(self, local: NaiveDateTime) -> i64 {
+        self.to_unix_s_near(local, i64::MIN)
+    }
+
+    /// The same, but a time that occurs twice is the one nearer to `near_s`, in seconds since the epoch.
+    #[must_use]
+    pub fn to_unix_s_near(self, local: NaiveDateTime, near_s: i64) -> i64 {
         let local_s = local.and_utc().timestamp();
         let offset = match self {
             Self::Fixed(seconds) => seconds,
-            Self::Named(zone) => zone.offset_at_local(local_s),
+            Self::Named(zone) => zone.offset_near(local_s, near_s),
         };
         local_s - i64::from(offset)
     }
@@ -89,6 +95,12 @@ fn parse_offset(text: &str) -> Option<i32> {
 /// date, digits only.
 #[must_use]
 pub fn parse_timestamp(text: &str, precision: Precision, zone: Zone) -> Option<i64> {
+    parse_timestamp_near(text, precision, zone, i64::MIN)
+}
+
+/// Like [`parse_timestamp`], but a local time that occurs twice is the one nearer to `near_s`, in seconds since the epoch.
+#[must_use]
+pub fn parse_timestamp_near(text: &str, precision: Precision, zone: Zone, near_s: i64) -> Option<i64> {
     let mut scan = Scan(text.trim_start_matches(' ').as_bytes());
     let year = scan.number(4, 4)?;
     scan.take(b'-')?;
@@ -117,7 +129,7 @@ pub fn parse_timestamp(text: &str, precision: Precision, zone: Zone) -> Option<i
     };
     let date = NaiveDate::from_ymd_opt(i32::try_from(year).ok()?, month, day)?;
     let local = date.and_time(NaiveTime::from_hms_opt(hour, minute, second)?);
-    let unix_s = offset.map_or(zone, Zone::Fixed).to_unix_s(local);
+    let unix_s = offset.map_or(zone, Zone::Fixed).to_unix_s_near(local, near_s);
     let ticks = unix_s.checked_mul(precision.ticks_per_second())?;
     ticks.checked_add(i64::from(fraction_ns) / precision.ns_per_tick())
 }

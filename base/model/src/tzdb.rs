@@ -46,8 +46,15 @@ impl NamedZone {
     /// Seconds east of UTC at a wall-clock time. For a skipped or repeated time, the offset before the transition.
     #[must_use]
     pub fn offset_at_local(self, local_s: i64) -> i32 {
+        self.offset_near(local_s, i64::MIN)
+    }
+
+    /// The same, but for a repeated time the offset that puts it nearer to the instant `near_s`.
+    pub(crate) fn offset_near(self, local_s: i64, near_s: i64) -> i32 {
         let local = Offset::UTC.to_datetime(clamped(local_s));
+        let distance = |offset: Offset| local_s.saturating_sub(offset.seconds().into()).abs_diff(near_s);
         match self.0.to_ambiguous_timestamp(local).offset() {
+            AmbiguousOffset::Fold { before, after } if distance(after) < distance(before) => after.seconds(),
             AmbiguousOffset::Unambiguous { offset }
             | AmbiguousOffset::Gap { before: offset, .. }
             | AmbiguousOffset::Fold { before: offset, .. } => offset.seconds(),

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use model::{Code, DecimalText, Error, Precision, Result, TimePattern, Zone, parse_timestamp};
+use model::{Code, DecimalText, Error, Precision, Result, TimePattern, Zone, parse_timestamp_near};
 
 use crate::value::Datum;
 
@@ -63,11 +63,12 @@ impl TimeRules {
         })
     }
 
-    /// The time in ticks of `precision`, or `None` for a placeholder. Digits below a tick are cut.
+    /// The time in ticks of `precision`, or `None` for a placeholder. Digits below a tick are cut. A local time that occurs
+    /// twice is the one nearer to `received_ns`.
     ///
     /// # Errors
     /// If it is no time, or looks like seconds although no unit was given.
-    pub fn ticks(&self, time: &Datum<'_>, precision: Precision) -> Result<Option<i64>> {
+    pub fn ticks(&self, time: &Datum<'_>, precision: Precision, received_ns: i64) -> Result<Option<i64>> {
         if let Some(ticks) = self.of_whole_number(time, precision) {
             return Ok(Some(ticks));
         }
@@ -75,14 +76,16 @@ impl TimeRules {
             return Ok(None);
         }
         let text = time.text().unwrap_or_default().trim();
-        let formatted = self.format.as_ref().and_then(|format| self.by_format(format, text, precision));
+        let near_s = received_ns / Precision::Ns.ticks_per_second();
+        let formatted =
+            self.format.as_ref().and_then(|format| self.by_format(format, text, precision, near_s));
         // What misses the format is not tried as another date, which could swap its day and month.
         let ticks = match (formatted, DecimalText::parse(text)) {
             (Some(ticks), _) => Some(ticks),
             (None, Some(number)) if self.format.is_none() || self.unit_digits.is_some() => {
                 self.by_unit(number, precision)?
             }
-            (None, None) if self.format.is_none() => parse_timestamp(text, precision, self.zone),
+            (None, None) if self.format.is_none() => parse_timestamp_near(text, precision, self.zone, near_s),
             (None, _) => None,
         };
         ticks.map(Some).ok_or_else(|| self.unreadable())
@@ -98,9 +101,9 @@ impl TimeRules {
         Some(number.checked_mul(unit_ns)?.div_euclid(precision.ns_per_tick()))
     }
 
-    fn by_format(&self, format: &TimePattern, text: &str, precision: Precision) -> Option<i64> {
+    fn by_format(&self, format: &TimePattern, text: &str, precision: Precision, near_s: i64) -> Option<i64> {
         let (local, offset) = format.read(text)?;
-        let seconds = offset.map_or(self.zone, Zone::Fixed).to_unix_s(local);
+        let seconds = offset.map_or(self.zone, Zone::Fixed).to_unix_s_near(local, near_s);
         let fraction = i64::from(local.and_utc().timestamp_subsec_nanos()) / precision.ns_per_tick();
         seconds.checked_mul(precision.ticks_per_second())?.checked_add(fraction)
     }

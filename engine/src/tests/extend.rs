@@ -21,6 +21,7 @@ impl Fixture {
             max_string_bytes: 0,
             precision: Precision::Ms,
             time: &TimeRules::in_zone(Zone::UTC),
+            received_ns: 0,
         };
         for (name, number) in fields {
             needed.admit(Role::Field, name, &Datum::Number(number), 0, &reading)?;

@@ -171,10 +171,12 @@ impl Store {
     pub(super) fn times(&self, device: &MqttDevice) -> Result<Times<'_>> {
         let catalog = self.engine.cache().catalog();
         let options = &catalog.database(&device.database)?.info.options;
-        let oldest = *options.accepted_ticks(self.engine.clock().now_ns()).start();
+        let now_ns = self.engine.clock().now_ns();
+        let oldest = *options.accepted_ticks(now_ns).start();
         Ok(Times {
             rules: self.writer.time_rules(),
             oldest_ns: options.precision.convert(oldest, Precision::Ns),
+            received_ns: now_ns,
         })
     }
 

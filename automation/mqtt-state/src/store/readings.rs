@@ -26,6 +26,8 @@ pub(super) struct Times<'a> {
     pub rules: &'a TimeRules,
     /// The start of its database's KEEP.
     pub oldest_ns: i64,
+    /// It decides a local time that occurs twice.
+    pub received_ns: i64,
 }
 
 /// Entries without values are left out.
@@ -68,7 +70,7 @@ pub(super) fn push_document(
 
 /// Also returns whether the member `ts` is a value. One that could be a time never is, because saving would take it for that.
 fn time_ns(entry: &Entry<'_>, times: Times<'_>, rejected: &mut Rejections) -> (Option<i64>, bool) {
-    let ticks = |time: &Datum<'_>| times.rules.ticks(time, Precision::Ns);
+    let ticks = |time: &Datum<'_>| times.rules.ticks(time, Precision::Ns, times.received_ns);
     let mut reject =
         |time: &Datum<'_>, reason| rejected.push("", RejectedValue::of_datum(MESSAGE_TIME, time, reason));
     // ThingsBoard's SDK repeats the time among the values.
@@ -94,7 +96,7 @@ mod tests {
         let (mut all, mut rejected) = (Vec::new(), Rejections::default());
         push_readings(
             document.to_string().as_bytes(),
-            Times { rules: &TimeRules::in_zone(Zone::UTC), oldest_ns: 0 },
+            Times { rules: &TimeRules::in_zone(Zone::UTC), oldest_ns: 0, received_ns: 0 },
             &mut all,
             &mut rejected,
         );

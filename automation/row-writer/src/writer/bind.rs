@@ -181,13 +181,19 @@ impl RowWriter {
         found.as_deref().and_then(normal_owner).ok_or_else(|| Error::with(Code::TableNotExist, to.stable))
     }
 
-    pub(super) fn value_rules<'a>(&'a self, to: &Destination<'a>, precision: Precision) -> ValueRules<'a> {
+    pub(super) fn value_rules<'a>(
+        &'a self,
+        to: &Destination<'a>,
+        precision: Precision,
+        received_ns: i64,
+    ) -> ValueRules<'a> {
         ValueRules {
             type_cast: self.settings.type_cast,
             integers_as_bigint: self.settings.integers_as_bigint,
             max_string_bytes: self.settings.max_string_bytes,
             precision,
             time: to.time.unwrap_or(&self.settings.time),
+            received_ns,
         }
     }
 
@@ -200,7 +206,7 @@ impl RowWriter {
         let rules = SchemaRules { style: Style::Messages, auto_columns: to.adds_columns, now_ns };
         let needed =
             NeededSchema::new(to.stable, stable.cloned(), rules, Arc::clone(self.engine.schema_cache()));
-        let rules = self.value_rules(to, options.precision);
+        let rules = self.value_rules(to, options.precision, now_ns);
         let mut binder = Binder::new(needed, rules, options.accepted_ticks(now_ns));
         let has_values = pass(&mut binder);
         if has_values && binder.needed.is_changed() {

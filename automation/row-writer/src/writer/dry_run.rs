@@ -26,7 +26,7 @@ impl RowWriter {
         let options = database.map_or(&defaults, |database| &database.info.options);
         let stable = database.and_then(|database| database.stables.get(to.stable));
         let pass = |needed: NeededSchema| {
-            let rules = self.value_rules(to, options.precision);
+            let rules = self.value_rules(to, options.precision, now_ns);
             let mut binder = Binder::new(needed, rules, options.accepted_ticks(now_ns));
             let children = Vec::from_iter(series.iter().filter_map(|series| binder.bind(series)));
             (binder.needed, binder.rejected, children)

@@ -24,6 +24,8 @@ pub struct ValueRules<'a> {
     pub precision: Precision,
     /// For TIMESTAMP columns.
     pub time: &'a TimeRules,
+    /// When the message was received. It decides a local time that occurs twice.
+    pub received_ns: i64,
 }
 
 /// The type of a new column for a value that is no placeholder. Text starts with length 0.
@@ -102,8 +104,10 @@ pub(crate) fn convert(
             literal(column, Raw::Quoted(text()?)).ok_or(Misfit::Kind("other text, or too long"))?
         }
         DataType::Timestamp => {
-            let ticks =
-                rules.time.ticks(datum, rules.precision).map_err(|error| Misfit::Time(Box::new(error)))?;
+            let ticks = rules
+                .time
+                .ticks(datum, rules.precision, rules.received_ns)
+                .map_err(|error| Misfit::Time(Box::new(error)))?;
             ticks.map_or(Value::Null, Value::Timestamp)
         }
         DataType::Bool => Value::Bool(word(datum, rules)?.parse().map_err(|_| kind(datum))?),

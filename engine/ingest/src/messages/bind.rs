@@ -73,6 +73,8 @@ pub struct Binder<'a> {
     /// What it has left out.
     pub rejected: Rejections,
     rules: ValueRules<'a>,
+    /// The receive time of the points that have no default time.
+    received_ns: i64,
     accepted: RangeInclusive<i64>,
     bytes: usize,
 }
@@ -80,7 +82,14 @@ pub struct Binder<'a> {
 impl<'a> Binder<'a> {
     /// The database keeps the times in `accepted`.
     pub fn new(needed: NeededSchema, rules: ValueRules<'a>, accepted: RangeInclusive<i64>) -> Self {
-        Self { needed, rejected: Rejections::default(), rules, accepted, bytes: 0 }
+        Self {
+            needed,
+            rejected: Rejections::default(),
+            rules,
+            received_ns: rules.received_ns,
+            accepted,
+            bytes: 0,
+        }
     }
 
     /// The rows that have a value. `None` if there is no such row.
@@ -155,6 +164,8 @@ impl<'a> Binder<'a> {
     /// Fails if the row cannot be stored at all.
     fn row(&mut self, table: &str, point: &Point<'_>) -> Result<Row> {
         self.check_bytes()?;
+        // A rule chain may save a message long after it has arrived.
+        self.rules.received_ns = point.default_ns.unwrap_or(self.received_ns);
         let (tick, stores_ts) = self.tick(table, point)?;
         let cells = self.cells(table, Role::Field, &point.fields, stores_ts);
         if let (Some(key), Some((2.., _))) = (self.needed.schema().key(), cells.first()) {
@@ -166,8 +177,9 @@ impl<'a> Binder<'a> {
 
     /// A time that cannot be read is rejected, and the row goes on without it. Also returns whether the field `ts` is a value.
     fn tick(&mut self, table: &str, point: &Point<'_>) -> Result<(Option<i64>, bool)> {
-        let (rules, precision) = (self.rules.time, self.rules.precision);
-        let mut time = point.time.as_ref().map(|time| (MESSAGE_TIME, time, rules.ticks(time, precision)));
+        let ValueRules { time: rules, precision, received_ns, .. } = self.rules;
+        let mut time =
+            point.time.as_ref().map(|time| (MESSAGE_TIME, time, rules.ticks(time, precision, received_ns)));
         let mut stores_ts = false;
         for (key, datum) in &point.fields {
             if !self.is_time(key) {
@@ -179,7 +191,7 @@ impl<'a> Binder<'a> {
                 Some((_, first, _)) if may_store => stores_ts = first.bytes() != datum.bytes(),
                 Some(_) => self.rejected.push(table, RejectedValue::of_datum(key, datum, second_time())),
                 None => {
-                    let tick = rules.ticks(datum, precision);
+                    let tick = rules.ticks(datum, precision, received_ns);
                     let is_kept = |tick: &Option<i64>| tick.is_none_or(|tick| self.accepted.contains(&tick));
                     if may_store && !tick.as_ref().is_ok_and(is_kept) {
                         stores_ts = true;

@@ -45,6 +45,7 @@ fn binder(has_key: bool) -> Binder<'static> {
         max_string_bytes: 0,
         precision: Precision::Ms,
         time: &UTC,
+        received_ns: 0,
     };
     Binder::new(needed, rules, 0..=1_000_000)
 }
@@ -70,6 +71,39 @@ fn a_value_that_is_not_json_costs_only_itself() {
         json!({"t": "NaN", "unit": null, "x": {"y": [null, 2]}, "s": null, "h": 5})
     );
     assert_eq!(rejected, ["unit=\u{fffd}C", "x.y=inf", "\u{fffd}=[1]", r#"s=\ud800\""#]);
+}
+
+#[test]
+fn a_local_time_that_occurs_twice_is_the_one_nearer_to_the_receive_time() {
+    /// 2026-10-25T01:00:00Z, when Berlin's clocks go back from 03:00 to 02:00.
+    const CHANGE_S: i64 = 1_792_890_000;
+    for (format, text) in [(None, "2026-10-25T02:00:05"), (Some("%d.%m.%Y %T"), "25.10.2026 02:00:05")] {
+        let time = TimeRules::parse(None, Some("Europe/Berlin"), format, Zone::UTC).unwrap();
+        // Seconds after the change. A default time is that of a rule chain's message.
+        for (received_s, default_s, expected_s) in [
+            (-3_590, None, -3_595),
+            (-1_800, None, -3_595),
+            (0, None, 5),
+            (86_400, None, 5),
+            (86_400, Some(-3_590), -3_595),
+        ] {
+            let ns = |seconds: i64| (CHANGE_S + seconds) * 1_000_000_000;
+            let rules = ValueRules {
+                type_cast: true,
+                integers_as_bigint: true,
+                max_string_bytes: 0,
+                precision: Precision::Ms,
+                time: &time,
+                received_ns: ns(received_s),
+            };
+            let mut binder = Binder::new(binder(false).needed, rules, 0..=i64::MAX);
+            let document = json!({"ts": text, "a": 1});
+            let mut points = json::telemetry(&document, &mut binder.rejected);
+            points[0].default_ns = default_s.map(ns);
+            let child = binder.bind(&Series { table: "t".into(), tags: Vec::new(), points }).unwrap();
+            assert_eq!(child.rows[0].tick, Some((CHANGE_S + expected_s) * 1_000), "{text} {received_s}");
+        }
+    }
 }
 
 #[test]

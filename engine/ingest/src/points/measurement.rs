@@ -107,6 +107,8 @@ impl Measurement {
             max_string_bytes: 0,
             precision,
             time: &time,
+            // No time occurs twice in UTC.
+            received_ns: 0,
         };
         let position = self.needed.position(Role::Field, &field.name);
         let stored = position.map(|position| self.needed.schema().columns[position].data_type);

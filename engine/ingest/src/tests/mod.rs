@@ -43,6 +43,7 @@ impl Table {
                 max_string_bytes: 0,
                 precision: Precision::Ms,
                 time: &UTC,
+                received_ns: 0,
             },
             cells: Vec::new(),
             schema_changes: 0,

@@ -4,9 +4,11 @@ use super::*;
 const MAY_4_US: i64 = 1_777_852_800_000_000;
 
 fn read(unit: Option<&str>, format: Option<&str>, text: &str) -> Result<Option<i64>> {
-    TimeRules::parse(unit, Some("Asia/Shanghai"), format, Zone::UTC)
-        .unwrap()
-        .ticks(&datum(text), Precision::Us)
+    TimeRules::parse(unit, Some("Asia/Shanghai"), format, Zone::UTC).unwrap().ticks(
+        &datum(text),
+        Precision::Us,
+        0,
+    )
 }
 
 #[test]
