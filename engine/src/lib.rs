@@ -8,7 +8,7 @@
 //!
 //! A module imports, and calls the methods of, only those that are listed after it:
 //!
-//! 1. [`service`], `system_stable`, `system_query`: the interface for services.
+//! 1. [`service`], `backfill`, `system_stable`, `system_query`: the interface for services.
 //! 2. `prepared`, `bulk_load`, `statement`, `subscription`, `statistics`, [`backup`]: the requests.
 //! 3. `write`, `ddl`, `select`: writes, schema changes and queries.
 //! 4. `managed_groups`, `system`, `topic_status`: the state of groups, vgroups and topics, and the system tables.
@@ -18,6 +18,7 @@
 //!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `config`: its parts.
 
 mod auth;
+mod backfill;
 pub mod backup;
 mod bulk_load;
 mod client_memory;

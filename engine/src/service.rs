@@ -11,6 +11,7 @@ use routing::{CatalogCache, MnodeClient, VnodeRouter};
 use tokio::sync::OwnedMutexGuard;
 
 pub use crate::auth::secret::{api_token, random_bytes};
+pub use crate::backfill::Backfill;
 use crate::config::Limits;
 use crate::engine::Engine;
 pub use crate::hooks::{ServiceHooks, ServiceStatement};
@@ -21,6 +22,7 @@ pub use crate::select::{Listing, Purpose};
 use crate::session::Session;
 pub use crate::system::{Cell, Kind, STATUS_TIMEOUT, SystemTable};
 pub use crate::system_stable::{CheckedStable, SystemRows, SystemStable, changed_meanwhile};
+pub use crate::write::TimeChooser;
 
 impl Engine {
     /// Lets statements reach the services. Only the first call has an effect.

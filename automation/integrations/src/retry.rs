@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use engine::Session;
+use engine::service::Backfill;
 use futures::future::BoxFuture;
 use mnode::IntegrationChange;
 use model::dead_letter::{Content, DeadLetter, RetryCall, RetryPage, TopicShape, Verdict, push_source};
@@ -30,7 +31,8 @@ impl Integrations {
         Box::pin(async move {
             session.check_open()?;
             if self.own_integration_by_id(session, id)?.inbound.is_some() {
-                let write = |letters| self.write_letters(id, letters);
+                let backfill = Backfill::default();
+                let write = |letters| self.write_letters(id, letters, backfill.clone());
                 return self.logs.redeliver_dead_letters(id, Progress::Stored, &write).await;
             }
             let retry = self.logs.mark_dead_letters(id, Progress::Sending).await?;
@@ -59,16 +61,22 @@ impl Integrations {
         &self,
         id: IntegrationId,
         letters: Vec<DeadLetter>,
+        backfill: Backfill,
     ) -> BoxFuture<'_, Result<Redelivered>> {
         Box::pin(async move {
-            let (mut messages, mut sent, mut verdicts) = (Messages::default(), Vec::new(), Vec::new());
+            let (mut messages, mut verdicts) = (Messages::default(), Vec::new());
+            let mut sent: Vec<&DeadLetter> = Vec::new();
             for letter in &letters {
                 match &letter.content {
                     Content::Body(body) if push_source(body, &mut messages).is_ok() => sent.push(letter),
                     _ => verdicts.push((letter.id, Verdict::Incomplete)),
                 }
             }
-            let outcomes = self.sources_writer.write_again(id, messages).await?;
+            let may_be_stored = sent.iter().any(|letter| letter.was_interrupted());
+            let backfill = backfill.next_page(sent.iter().map(|letter| letter.id).collect(), may_be_stored);
+            // The write first syncs the letters, so this is durable before any row is stored.
+            self.logs.begin_attempt(id, &sent).await?;
+            let outcomes = self.sources_writer.write_again(id, messages, backfill).await?;
             let mut failure = None;
             for (letter, outcome) in sent.into_iter().zip(outcomes) {
                 match outcome {

@@ -9,7 +9,9 @@ mod standard_values;
 mod template;
 
 pub use blocks::{StartedWrite, WriteTarget};
-pub use schemaless::{PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite};
+pub use schemaless::{
+    PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite, TimeChooser,
+};
 pub(crate) use select::InsertSelect;
 pub use template::LoadProgress;
 pub(crate) use template::{chunks, run_planning};

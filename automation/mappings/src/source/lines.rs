@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use engine::service::{Backfill, TimeChooser};
 use engine::{Engine, PointOptions, Session};
 use ingest::points::{LineMessages, LinePrecision};
 use model::mqtt::MAPPING_OPTIONS;
@@ -25,8 +26,10 @@ pub(super) async fn write_lines(
     sender: Sender,
     (database, options): (&str, &[(String, String)]),
     messages: Arc<Messages>,
+    backfill: Option<&Backfill>,
 ) -> Result<Vec<Outcome>> {
-    let lines = Arc::new(LineMessages::new(sender.client, sender.is_producer, messages, precision(options)));
+    let lines = LineMessages::new(sender.client, sender.is_producer, messages, precision(options));
+    let lines = Arc::new(lines.received_at(backfill.map(|backfill| Arc::clone(backfill.received_ns()))));
     let options = PointOptions {
         database: database.to_owned(),
         ttl_days: None,
@@ -35,7 +38,9 @@ pub(super) async fn write_lines(
         partial: true,
         errors_max: 1,
     };
-    let written = engine.write_points(session, options, Arc::<LineMessages>::clone(&lines)).await?;
+    let chooser = backfill.map(|backfill| backfill as &dyn TimeChooser);
+    let written =
+        engine.write_points_with(session, options, Arc::<LineMessages>::clone(&lines), chooser).await?;
     let database = Arc::clone(&engine.cache().catalog().database(database)?.info);
     for (table, rows) in &written.generated {
         writer.pace(&database, table, *rows).await?;

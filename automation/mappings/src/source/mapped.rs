@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use engine::service::Backfill;
 use engine::{Engine, IngestProtocol, RejectedSource, RequestMemory};
 use ingest::messages::{Rejections, bad_payload};
 use model::source_pack::{Messages, Outcome};
@@ -27,6 +28,7 @@ pub(super) struct MappedPack {
     sender: Arc<Sender>,
     messages: Arc<Messages>,
     received_ns: i64,
+    backfill: Option<Backfill>,
     outcomes: Vec<Outcome>,
     /// For each queued slice, the results of its tables.
     writes: Vec<(Vec<Link>, Stored)>,
@@ -39,10 +41,21 @@ impl MappedPack {
         mapping: Arc<Mapping>,
         sender: Sender,
         messages: Arc<Messages>,
+        backfill: Option<Backfill>,
     ) -> Self {
         let (outcomes, received_ns) = (vec![Outcome::Stored; messages.len()], engine.clock().now_ns());
         let sender = Arc::new(sender);
-        Self { engine, writer, mapping, sender, messages, received_ns, outcomes, writes: Vec::new() }
+        Self {
+            engine,
+            writer,
+            mapping,
+            sender,
+            messages,
+            received_ns,
+            backfill,
+            outcomes,
+            writes: Vec::new(),
+        }
     }
 
     /// Queues the rows of all messages, once it is their `turn`. Sets `has_begun` when it has queued the first.
@@ -125,10 +138,12 @@ impl MappedPack {
         let (writer, mapping, messages) =
             (Arc::clone(&self.writer), Arc::clone(&self.mapping), Arc::clone(&self.messages));
         let (sender, received_ns) = (Arc::clone(&self.sender), self.received_ns);
+        let earlier_ns = self.backfill.as_ref().map(|backfill| Arc::clone(backfill.received_ns()));
         let work = move || -> Result<(Slice, Binding)> {
+            let times = (received_ns, earlier_ns.as_deref().unwrap_or_default());
             let mut slice = Slice::default();
             let binding = writer.try_bind(&mapping.destination(), &mut |binder| {
-                slice.bind(binder, &mapping, &messages, range.clone(), sender.client_id(), received_ns)
+                slice.bind(binder, &mapping, &messages, range.clone(), sender.client_id(), times)
             })?;
             Ok((slice, binding))
         };
@@ -144,8 +159,12 @@ impl MappedPack {
             self.report(loss);
         }
         let count = tables.len();
-        for (index, rows) in tables.into_iter().enumerate() {
-            let queued = match self.writer.table(&rows).await {
+        for (index, mut rows) in tables.into_iter().enumerate() {
+            let mut table = self.writer.table(&rows).await;
+            if let Some(backfill) = self.backfill.as_ref().filter(|_| table.is_ok()) {
+                table = self.writer.backfill(backfill, &mut rows).await.and(table);
+            }
+            let queued = match table {
                 Ok(table) => {
                     self.writer.queue((table, None), rows, self.received_ns, receipt.ticket(index)).await
                 }

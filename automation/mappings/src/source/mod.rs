@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use engine::Engine;
-use engine::service::writable;
+use engine::service::{Backfill, writable};
 use futures::future::BoxFuture;
 use mnode::{Metadata, User};
 use model::integration::{Integration, IntegrationId};
@@ -60,10 +60,11 @@ impl SourceWriter {
     #[inline(never)]
     pub fn write(&self, pack: Pack) -> BoxFuture<'_, Result<Vec<Outcome>>> {
         let turn = self.readers.turn(pack.reader, pack.sequence);
-        Box::pin(self.store(pack.source, pack.revision, pack.messages, turn))
+        Box::pin(self.store(pack.source, pack.revision, pack.messages, turn, None))
     }
 
-    /// Like [`Self::write`], for messages that were given up before. Their rows are durable when it returns.
+    /// Like [`Self::write`], for messages that were given up before. A row without a timestamp gets the first free one from
+    /// its message's time in `backfill`. The rows are durable when it returns.
     ///
     /// # Errors
     /// As [`Self::write`] and [`Self::make_durable`].
@@ -72,10 +73,15 @@ impl SourceWriter {
         &self,
         source: IntegrationId,
         messages: Messages,
+        backfill: Backfill,
     ) -> BoxFuture<'_, Result<Vec<Outcome>>> {
         Box::pin(async move {
             let epoch = self.make_durable(source).await?;
-            let outcomes = self.store(source, 0, Arc::new(messages), Turn::unordered()).await?;
+            // The retries of two sources could choose the same free tick.
+            let turn = format!("retries into {}", find(&self.engine.metadata(), source)?.1.database);
+            let _turn = self.engine.ddl_turn(&turn).await;
+            let outcomes =
+                self.store(source, 0, Arc::new(messages), Turn::unordered(), Some(backfill)).await?;
             if self.make_durable(source).await? != epoch {
                 return Err(Error::text(Code::OutcomeUnknown, "a node has restarted during the write"));
             }
@@ -89,6 +95,7 @@ impl SourceWriter {
         revision: u64,
         messages: Arc<Messages>,
         turn: Turn,
+        backfill: Option<Backfill>,
     ) -> Result<Vec<Outcome>> {
         let admission = self.engine.cache().admit().await?;
         let metadata = self.engine.metadata();
@@ -101,10 +108,12 @@ impl SourceWriter {
             let session = self.engine.owner_session(&source.owner, owner.credential_version);
             let target = (inbound.database.as_str(), inbound.options.as_slice());
             turn.wait().await;
-            return write_lines((&self.engine, &self.writer), &session, sender, target, messages).await;
+            let backfill = backfill.as_ref();
+            return write_lines((&self.engine, &self.writer), &session, sender, target, messages, backfill)
+                .await;
         };
         let (engine, writer) = (Arc::clone(&self.engine), Arc::clone(&self.writer));
-        let mut pack = MappedPack::new(engine, writer, mapping, sender, messages);
+        let mut pack = MappedPack::new(engine, writer, mapping, sender, messages, backfill);
         pack.queue_all(turn, &AtomicBool::default()).await;
         Ok(pack.outcomes().await)
     }

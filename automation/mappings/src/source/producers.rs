@@ -66,11 +66,13 @@ impl ProducerWriter {
             let Some(mapping) = self.mapping(stored)? else {
                 let target = (stored.database.as_str(), stored.options.as_slice());
                 has_begun.store(true, Ordering::Relaxed);
-                return Ok(
-                    ready(write_lines((engine, writer), session, sender, target, messages).await?).boxed()
-                );
+                return Ok(ready(
+                    write_lines((engine, writer), session, sender, target, messages, None).await?,
+                )
+                .boxed());
             };
-            let mut pack = MappedPack::new(Arc::clone(engine), Arc::clone(writer), mapping, sender, messages);
+            let mut pack =
+                MappedPack::new(Arc::clone(engine), Arc::clone(writer), mapping, sender, messages, None);
             pack.queue_all(Turn::unordered(), has_begun).await;
             Ok(pack.outcomes().boxed())
         })

@@ -42,6 +42,7 @@ pub(super) struct Loss {
 
 impl Slice {
     /// Binds the messages in `range`, or only the first ones. Returns the rows by table, each in the order of the messages.
+    /// `earlier_ns` is empty, or has the time at which each message was first received.
     pub fn bind(
         &mut self,
         binder: &mut Binder<'_>,
@@ -49,13 +50,16 @@ impl Slice {
         messages: &Messages,
         range: Range<usize>,
         client_id: Option<&str>,
-        received_ns: i64,
+        (received_ns, earlier_ns): (i64, &[i64]),
     ) -> Vec<ChildRows> {
         let mut tables = Tables::default();
         self.links.reserve(range.len());
         for index in range {
             self.end = index + 1;
             let Some(message) = messages.get(index) else { continue };
+            if let Some(&earlier_ns) = earlier_ns.get(index) {
+                binder.backdate(earlier_ns);
+            }
             let (mut rejected, links) = (Rejections::default(), self.links.len());
             let records = mapping.parse(message.payload, &mut rejected);
             let envelope = Envelope::of_source(messages, index, message.topic, client_id, received_ns);

@@ -4,6 +4,7 @@
 //! affects only that caller. The rows then join the queue of their vgroup (`tables`, `lane`), with the
 //! timestamps that this node proposes (`times`, `time_queue`).
 
+mod backfill;
 mod bind;
 mod dry_run;
 mod lane;

@@ -2,16 +2,20 @@
 
 use std::sync::Arc;
 
+use engine::service::Backfill;
+use mappings::SourceWriter;
 use model::dead_letter::{BODY_BYTES_MAX, Content, DeadLetter, RetryCall, Verdict, of_source};
 use model::executor::{Event, EventKind};
 use model::integration::IntegrationId;
 use model::rules::{EntityType, MAIN, Message, NodeId, Originator, Queued, Route, Uuid};
 use model::{Code, Error};
+use row_writer::RowWriter;
 use serde_json::json;
 
 use super::integrations::with_integration;
 use super::source_packs::{MQTT, messages, refusal};
 use super::{Fixture, PASSWORD, log_in};
+use crate::MqttStoreSettings;
 
 const STATE: usize = 7;
 
@@ -151,4 +155,71 @@ async fn the_letters_of_a_source_go_through_its_current_mapping() {
         left.len() == 1 && left[0].contains("|a/2|0|0|2|") && left[0].ends_with("|{|failed|1"),
         "{left:?}"
     );
+}
+
+/// Stores the payloads as letters of a source that has no others, and returns their times.
+async fn give_up(fixture: &Fixture, id: IntegrationId, payloads: &[String]) -> Vec<i64> {
+    let sent = messages(payloads.iter().map(|payload| ("a/1", payload)));
+    let letter = |index| {
+        let kind = of_source(&sent, index, &Error::of(Code::MqttPayload)).unwrap();
+        Event { integration: id, server: "e".into(), kind }
+    };
+    fixture.services.logs.record_events((0..payloads.len()).map(letter).collect()).await.unwrap();
+    let sql = "SELECT CAST(ts AS BIGINT) FROM _executor.dead_letters WHERE `vgroup` IS NOT NULL ORDER BY ts";
+    fixture.sql(sql).await.iter().map(|time| time.parse().unwrap()).collect()
+}
+
+#[tokio::test]
+async fn a_retried_letter_keeps_its_time_overwrites_nothing_and_is_stored_once() {
+    for (is_line, age_s) in [(false, 0), (true, 0), (false, 600), (true, 600)] {
+        let (target, time) = match is_line {
+            true => ("INTO DATABASE d FORMAT LINE WITH ('timeUnit' = 'ms')", "_ts"),
+            false => ("INTO d.m TABLE 't' COLUMNS (*)", "ts"),
+        };
+        let untimed = |v: i64| if is_line { format!("m v={v}") } else { json!({"v": v}).to_string() };
+        let timed = |v: i64, ms: i64| match is_line {
+            true => ("a/1", format!("m v={v} {ms}")),
+            false => ("a/1", json!({"v": v, "ts": ms}).to_string()),
+        };
+        let fixture = Fixture::for_sources().await;
+        let reader = fixture.source("src", MQTT, target).await;
+        let id = reader.source.id;
+
+        // The letters share a millisecond with each other, and with a row that has the same value.
+        let first_ms = give_up(&fixture, id, &[1, 1, 2].map(untimed)).await[0] / 1_000_000;
+        let live = messages([timed(1, first_ms), timed(9, first_ms + 2), timed(20, first_ms + 50)]);
+        fixture.ingest(reader.pack(live)).await.unwrap();
+        fixture.engine.clock().advance_ns(age_s * 1_000_000_000);
+        fixture.sql("RETRY DEAD LETTERS FROM src").await;
+        let rows =
+            fixture.joined_rows(&format!("SELECT CAST({time} AS BIGINT), v FROM m ORDER BY {time}")).await;
+        let expected = [(0, 1), (1, 1), (2, 9), (3, 1), (4, 2), (50, 20)];
+        assert_eq!(rows, expected.map(|(ms, v)| format!("{}|{v}.0", first_ms + ms)), "{target} {age_s}");
+
+        // A retry stores the rows of two letters, and the server stops before it removes the letters.
+        let payloads = [3, 3, 3].map(untimed);
+        let times = give_up(&fixture, id, &payloads).await;
+        let letter = |id: i64| DeadLetter {
+            id,
+            topic: "a/1".into(),
+            vgroup: 0,
+            version: 0,
+            attempts: 1,
+            retries: 0,
+            content: Content::Body(Vec::new()),
+        };
+        fixture.services.logs.begin_attempt(id, &[&letter(times[0]), &letter(times[1])]).await.unwrap();
+        let settings = MqttStoreSettings::default().ingest(fixture.engine.time_zone());
+        let rows = Arc::new(RowWriter::new(Arc::clone(&fixture.engine), settings));
+        let writer = SourceWriter::new(Arc::clone(&fixture.engine), rows);
+        let sent = messages(payloads.iter().take(2).map(|payload| ("a/1", payload)));
+        writer.write_again(id, sent, Backfill::default().next_page(times[..2].into(), false)).await.unwrap();
+        assert_eq!(fixture.sql("SELECT COUNT(*) FROM m").await, ["8"]);
+        fixture.sql("RETRY DEAD LETTERS FROM src").await;
+        assert_eq!(fixture.sql("SELECT COUNT(*) FROM m").await, ["9"], "{target} {age_s}");
+
+        // A later message takes none of their timestamps.
+        fixture.ingest(reader.pack(messages([("a/1", untimed(4))]))).await.unwrap();
+        assert_eq!(fixture.sql("SELECT COUNT(*) FROM m WHERE v = 3").await, ["3"], "{target} {age_s}");
+    }
 }

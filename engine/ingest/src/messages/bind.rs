@@ -75,6 +75,8 @@ pub struct Binder<'a> {
     rules: ValueRules<'a>,
     /// The receive time of the points that have no default time.
     received_ns: i64,
+    /// Whether a row without a time proposes `received_ns`.
+    is_backdated: bool,
     accepted: RangeInclusive<i64>,
     bytes: usize,
 }
@@ -87,9 +89,15 @@ impl<'a> Binder<'a> {
             rejected: Rejections::default(),
             rules,
             received_ns: rules.received_ns,
+            is_backdated: false,
             accepted,
             bytes: 0,
         }
+    }
+
+    /// Says that the next message was received earlier. Its rows without a time get that one, as a generated timestamp.
+    pub const fn backdate(&mut self, received_ns: i64) {
+        (self.received_ns, self.is_backdated) = (received_ns, true);
     }
 
     /// The rows that have a value. `None` if there is no such row.
@@ -166,13 +174,17 @@ impl<'a> Binder<'a> {
         self.check_bytes()?;
         // A rule chain may save a message long after it has arrived.
         self.rules.received_ns = point.default_ns.unwrap_or(self.received_ns);
-        let (tick, stores_ts) = self.tick(table, point)?;
+        let (mut tick, stores_ts) = self.tick(table, point)?;
+        let is_generated = self.is_backdated && tick.is_none();
+        if is_generated {
+            tick = Some(self.check_kept(self.rules.precision.ticks_from_ns(self.received_ns))?);
+        }
         let cells = self.cells(table, Role::Field, &point.fields, stores_ts);
         if let (Some(key), Some((2.., _))) = (self.needed.schema().key(), cells.first()) {
             return Err(Error::with(Code::KeyNull, &key.name));
         }
         self.check_bytes()?;
-        Ok(Row { tick, is_generated: false, cells })
+        Ok(Row { tick, is_generated, cells })
     }
 
     /// A time that cannot be read is rejected, and the row goes on without it. Also returns whether the field `ts` is a value.
@@ -207,14 +219,16 @@ impl<'a> Binder<'a> {
                 None
             })
         });
-        match given.or_else(|| point.default_ns.map(|ns| self.rules.precision.ticks_from_ns(ns))) {
-            Some(tick) if !self.accepted.contains(&tick) => Err(Error::with(
-                Code::TimestampOutOfRange,
-                "the time of the row is outside the database's KEEP",
-            )
-            .hint("check the device's clock and the unit of its times, or raise KEEP")),
-            tick => Ok((tick, stores_ts)),
+        let tick = given.or_else(|| point.default_ns.map(|ns| precision.ticks_from_ns(ns)));
+        Ok((tick.map(|tick| self.check_kept(tick)).transpose()?, stores_ts))
+    }
+
+    fn check_kept(&self, tick: i64) -> Result<i64> {
+        if self.accepted.contains(&tick) {
+            return Ok(tick);
         }
+        Err(Error::with(Code::TimestampOutOfRange, "the time of the row is outside the database's KEEP")
+            .hint("check the device's clock and the unit of its times, or raise KEEP"))
     }
 
     fn is_time(&mut self, key: &str) -> bool {

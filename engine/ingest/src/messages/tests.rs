@@ -107,6 +107,16 @@ fn a_local_time_that_occurs_twice_is_the_one_nearer_to_the_receive_time() {
 }
 
 #[test]
+fn a_backdated_message_gives_its_time_to_rows_without_one_within_keep() {
+    let (mut binder, document) = (binder(false), json!([{"a": 1}, {"ts": 5, "a": 2}]));
+    binder.backdate(7_000_000);
+    assert_eq!(bind(&mut binder, &document), ["7 1=1", "5 1=2"]);
+    binder.backdate(-1);
+    assert_eq!(bind(&mut binder, &document), ["5 1=2"]);
+    assert_eq!(binder.rejected.entries().len(), 1);
+}
+
+#[test]
 fn a_lone_placeholder_is_a_string() {
     assert_eq!(parse(b"unavailable\n"), (Some(json!("unavailable")), vec![]));
 }

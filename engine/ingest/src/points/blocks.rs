@@ -66,7 +66,7 @@ impl Chunk {
             let Table { measurement, target } = &tables[last.owner];
             parts[target.vgroup_index].points.extend(rows.iter().map(|row| row.point));
             if last.tick == GENERATED_TICK {
-                add_generated(&self.context, target, rows, &mut blocks);
+                add_generated(&self.context, &self.received_ticks, target, rows, &mut blocks);
                 generated.push((target.table.name.clone(), rows.len()));
                 continue;
             }
@@ -128,9 +128,10 @@ impl Chunk {
 }
 
 /// Proposes rising timestamps for the rows of one table. The leader assigns them block by block, so a change of columns
-/// starts a later round, which keeps the rows in order.
+/// starts a later round, which keeps the rows in order. A row in `received_ticks` proposes that tick instead.
 fn add_generated(
     context: &ChunkContext,
+    received_ticks: &BTreeMap<usize, i64>,
     target: &Target,
     rows: &[Row],
     blocks: &mut HashMap<(usize, u32, usize), BlockRows>,
@@ -139,10 +140,10 @@ fn add_generated(
     let (mut tick, step) =
         (precision.ticks_from_ns(context.now_ns), precision.ticks_from_ns(GENERATED_STEP_NS).max(1));
     for (round, run) in (1..).zip(rows.chunk_by(|a, b| a.values.layout == b.values.layout)) {
-        for Row { values, .. } in run {
+        for Row { values, point, .. } in run {
             blocks.entry((target.vgroup_index, round, values.layout)).or_default().push(
                 &target.table,
-                tick,
+                received_ticks.get(point).copied().unwrap_or(tick),
                 *values,
             );
             tick = tick.saturating_add(step);

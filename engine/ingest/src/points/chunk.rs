@@ -113,6 +113,10 @@ pub struct Chunk {
     is_server_timed: bool,
     /// Whether each point without a timestamp gets one of its own. Otherwise they all get the time of the request.
     pub(super) generates_times: bool,
+    /// When the current message was received, if that was before the request.
+    pub(super) received_ns: Option<i64>,
+    /// That time as a tick, by the number of each point without a timestamp.
+    pub(super) received_ticks: BTreeMap<usize, i64>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -293,11 +297,15 @@ impl Chunk {
         let index = self.series[owner].measurement;
         self.touched = Some(index);
         let layout = self.measurements[index].admit_fields(index, fields, &mut self.cells)?;
-        let tick = self.accepted_tick(time_ns, index).map_err(at_time)?;
+        let tick =
+            self.accepted_tick(time_ns.or(self.received_ns.map(i128::from)), index).map_err(at_time)?;
         let measurement = &self.measurements[index];
         measurement.note_placeholders(fields, &mut self.notes);
         if let Some(values) = measurement.push_row(layout, fields, &mut self.cells).map_err(at_time)? {
             self.is_server_timed |= time_ns.is_none();
+            if time_ns.is_none() && self.received_ns.is_some() {
+                self.received_ticks.insert(self.points, tick);
+            }
             let tick = if time_ns.is_none() && self.generates_times { GENERATED_TICK } else { tick };
             self.rows.push(Row { tick, owner, values, point: self.points, offset });
         }
@@ -417,6 +425,8 @@ impl Chunk {
             schema_bytes: 0,
             is_server_timed: false,
             generates_times: false,
+            received_ns: None,
+            received_ticks: BTreeMap::new(),
         }
     }
 

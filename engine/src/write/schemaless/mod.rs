@@ -11,7 +11,7 @@ use ingest::points::Decoder;
 use model::{Result, TimeUnit};
 
 pub use self::request::{
-    PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite,
+    PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite, TimeChooser,
 };
 use self::writer::Writer;
 use crate::engine::Engine;
@@ -48,10 +48,25 @@ impl Engine {
         options: PointOptions,
         decoder: Arc<dyn Decoder>,
     ) -> BoxFuture<'a, Result<SchemalessOutcome>> {
+        self.write_points_with(session, options, decoder, None)
+    }
+
+    /// Like [`Self::write_points`]. With a `chooser`, the leaders generate no timestamps.
+    ///
+    /// # Errors
+    /// As [`Self::write_schemaless`].
+    #[inline(never)]
+    pub fn write_points_with<'a>(
+        &'a self,
+        session: &'a Session,
+        options: PointOptions,
+        decoder: Arc<dyn Decoder>,
+        chooser: Option<&'a dyn TimeChooser>,
+    ) -> BoxFuture<'a, Result<SchemalessOutcome>> {
         Box::pin(async move {
             options.check()?;
             self.cache.guard(async { self.require_write(session, &options.database) }).await?;
-            Writer::new(self, session, options, decoder).run().await
+            Writer::new(self, session, options, decoder, chooser).run().await
         })
     }
 

@@ -1,9 +1,13 @@
 //! The request and result of a schemaless write.
 
+use async_trait::async_trait;
 use bytes::Bytes;
 pub use ingest::points::Protocol as SchemalessProtocol;
 use model::limits::NAME_BYTES_MAX;
-use model::{Code, Error, Result};
+use model::{Code, DatabaseInfo, Error, Result};
+use proto::write::WriteBlock;
+
+use crate::engine::Engine;
 
 /// A write in a text protocol.
 #[derive(Clone, Debug)]
@@ -63,6 +67,19 @@ impl PointOptions {
         };
         Err(Error::with(Code::InvalidParameters, problem))
     }
+}
+
+/// Gives rows without a timestamp their final ones, in place of the vgroup's leader.
+#[async_trait]
+pub trait TimeChooser: Send + Sync {
+    /// Replaces the proposed timestamps of the blocks at the indexes `generated`, and returns the new ones in that order.
+    async fn choose(
+        &self,
+        engine: &Engine,
+        database: &DatabaseInfo,
+        blocks: &mut [WriteBlock],
+        generated: &[usize],
+    ) -> Result<Vec<i64>>;
 }
 
 /// The result of a schemaless write.

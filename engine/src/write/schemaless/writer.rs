@@ -14,7 +14,7 @@ use query::memory::Reservation;
 use vnode::{NewChildren, WriteRequest};
 
 use super::rejected::{PointLog, describe};
-use super::request::{PointOptions, RejectedPoint, SchemalessOutcome};
+use super::request::{PointOptions, RejectedPoint, SchemalessOutcome, TimeChooser};
 use crate::ddl::find_stable;
 use crate::engine::Engine;
 use crate::session::Session;
@@ -38,6 +38,7 @@ pub(super) struct Writer<'a> {
     session: &'a Session,
     options: PointOptions,
     decoder: Arc<dyn Decoder>,
+    chooser: Option<&'a dyn TimeChooser>,
     now_ns: i64,
     outcomes: VgroupOutcomes,
     accepted: u64,
@@ -56,6 +57,7 @@ impl<'a> Writer<'a> {
         session: &'a Session,
         options: PointOptions,
         decoder: Arc<dyn Decoder>,
+        chooser: Option<&'a dyn TimeChooser>,
     ) -> Self {
         Self {
             log: PointLog::new(engine, Arc::clone(&decoder), options.database.clone(), &session.user),
@@ -63,6 +65,7 @@ impl<'a> Writer<'a> {
             session,
             options,
             decoder,
+            chooser,
             now_ns: engine.clock.now_ns(),
             outcomes: VgroupOutcomes::default(),
             accepted: 0,
@@ -195,8 +198,14 @@ impl<'a> Writer<'a> {
         let _memory = self.reserve(&chunk);
         self.look_up_tables(&mut chunk).await?;
         let layout = Arc::clone(chunk.database());
-        let plan = self.compute(move || chunk.into_plan()).await??;
+        let mut plan = self.compute(move || chunk.into_plan()).await??;
         self.reject(plan.rejections).await?;
+        if let Some(chooser) = self.chooser {
+            for part in &mut plan.parts {
+                let generated = std::mem::take(&mut part.generated);
+                chooser.choose(self.engine, &layout, &mut part.blocks, &generated).await?;
+            }
+        }
         self.generated.extend(plan.generated);
         self.send(&layout, plan.parts).await
     }

@@ -23,6 +23,7 @@ pub struct LineMessages {
     text: TextDecoder,
     /// The offset of that line break for each message.
     ends: Vec<usize>,
+    received_ns: Option<Arc<[i64]>>,
     tally: Mutex<Tally>,
 }
 
@@ -53,7 +54,13 @@ impl LineMessages {
         }
         let text = TextDecoder { protocol: Protocol::Influx(precision), body: body.into() };
         let tally = Mutex::new(Tally { counted_to: 0, messages: vec![Points::default(); ends.len()] });
-        Self { client, is_producer, messages, precision, text, ends, tally }
+        Self { client, is_producer, messages, precision, text, ends, received_ns: None, tally }
+    }
+
+    /// With one time for each message, a point without a timestamp proposes that time. Such proposals can repeat.
+    #[must_use]
+    pub fn received_at(self, received_ns: Option<Arc<[i64]>>) -> Self {
+        Self { received_ns, ..self }
     }
 
     /// The outcome of each message, once a partial write has succeeded. One is refused if all its points are rejected.
@@ -95,7 +102,8 @@ impl Decoder for LineMessages {
         let times = LineTimes { zero_is_epoch: chunk.accepts_time(0), ..LineTimes::new(self.precision)? };
         let (mut parser, mut tally, mut start) = (LineParser::new(times), self.tally(), from.offset);
         let Tally { counted_to, messages } = &mut *tally;
-        for (&end, points) in self.ends.iter().zip(messages).skip(self.index_at(start)) {
+        for (index, (&end, points)) in self.ends.iter().zip(messages).enumerate().skip(self.index_at(start)) {
+            chunk.received_ns = self.received_ns.as_ref().and_then(|times| times.get(index)).copied();
             let text = self.text.body.get(..end).unwrap_or_default();
             let next = read_lines(text, start, chunk, |reader, chunk| {
                 if reader.line_start >= *counted_to {

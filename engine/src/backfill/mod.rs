@@ -1,0 +1,192 @@
+//! Stores rows without a timestamp at the time when their messages were received, although that has passed.
+//!
+//! A vgroup's leader generates only timestamps behind a table's last one. So the free ticks before it are found by a query.
+
+mod probe;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray as _, Int64Array};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Int64Type};
+use arrow::record_batch::RecordBatch;
+use async_trait::async_trait;
+use model::invariant::Invariant as _;
+use model::{Clock as _, DatabaseId, DatabaseInfo, Error, Result, StableInfo, Value};
+use parking_lot::Mutex;
+use proto::write::WriteBlock;
+use query::ast::ObjectName;
+use vnode::{Fence, TimesRequest};
+
+use self::probe::Probe;
+use crate::engine::Engine;
+use crate::write::TimeChooser;
+
+/// A leader generates no timestamp that is a minute old. The second minute allows for clock skew and slow writes.
+const SETTLED_NS: i64 = 120_000_000_000;
+/// The least distance between two rows, as for generated timestamps.
+const STEP_MIN_NS: i64 = 1_000;
+/// The stored rows that one query reads.
+const PAGE_ROWS: usize = 1_024;
+
+/// The receive times of some messages, whose rows are written now.
+#[derive(Clone, Debug, Default)]
+pub struct Backfill {
+    received_ns: Arc<[i64]>,
+    may_be_stored: bool,
+    /// The last tick that each table has got. The next search starts behind it.
+    last_ticks: Arc<Mutex<BTreeMap<(DatabaseId, String), i64>>>,
+}
+
+/// The rows of one table in a block.
+struct Run<'a> {
+    engine: &'a Engine,
+    database: &'a DatabaseInfo,
+    stable: Option<&'a StableInfo>,
+    table: &'a str,
+    block: &'a WriteBlock,
+    first_row: usize,
+    wanted: &'a [i64],
+    /// The timestamps that payloads of the same write have for the table.
+    given: &'a BTreeSet<i64>,
+}
+
+impl Backfill {
+    /// For the next messages, which are not older than the previous ones.
+    ///
+    /// If an interrupted attempt may have stored their rows, a stored row with the same values counts as theirs.
+    #[must_use]
+    pub fn next_page(&self, received_ns: Arc<[i64]>, may_be_stored: bool) -> Self {
+        Self { received_ns, may_be_stored, last_ticks: Arc::clone(&self.last_ticks) }
+    }
+
+    /// One time for each message.
+    #[must_use]
+    pub const fn received_ns(&self) -> &Arc<[i64]> {
+        &self.received_ns
+    }
+
+    async fn choose_for(&self, run: &Run<'_>) -> Result<Vec<i64>> {
+        let Run { engine, database, table, .. } = *run;
+        let key = (database.id, table.to_owned());
+        let last = self.last_ticks.lock().get(&key).copied();
+        let mut ticks = self.search(run, last).await?;
+        let now_ns = engine.clock.now_ns();
+        let settled = database.options.precision.ticks_from_ns(now_ns.saturating_sub(SETTLED_NS));
+        if ticks.last().is_some_and(|tick| *tick > settled) {
+            // Other writers could still get these ticks. After a reservation, they get only later ones than it has.
+            let leader = engine.vnode(database.vgroup_of(table).invariant("a database has vgroups")?)?;
+            let request = TimesRequest { table: table.to_owned(), as_of_ns: now_ns, ticks: ticks.clone() };
+            let reserved = leader.reserve_times(vec![request]).await?;
+            if reserved != ticks {
+                // This waits for the writes that have got their timestamps before.
+                leader.fence(Fence::SYNC).await?;
+                let free = self.search(run, last).await?;
+                ticks = free.into_iter().zip(reserved).map(|(free, reserved)| free.min(reserved)).collect();
+            }
+        }
+        self.last_ticks.lock().extend(ticks.last().map(|tick| (key, *tick)));
+        Ok(ticks)
+    }
+
+    async fn search(&self, run: &Run<'_>, last: Option<i64>) -> Result<Vec<i64>> {
+        let Run { engine, database, table, .. } = *run;
+        let step = database.options.precision.ticks_from_ns(STEP_MIN_NS).max(1);
+        let mut probe = Probe::new(run.wanted, run.given, step, last);
+        let columns = if self.may_be_stored { "*" } else { "_rowts" };
+        let sql = format!("SELECT {columns} FROM t WHERE _rowts >= ? ORDER BY _rowts LIMIT {PAGE_ROWS}");
+        let mut has_more = engine.lookup_tables(&[(database.id, table)]).await?.pop().flatten().is_some();
+        while has_more && let Some(first) = probe.candidate() {
+            let name = ObjectName::new(Some(database.name.as_str()), table);
+            let mut batches = engine.select_as_system(&sql, name, vec![Value::Int(first)]).await?;
+            let mut count = 0;
+            while let Some(batch) = batches.next().await.transpose()? {
+                for (row, tick) in ticks_of(batch.columns().first())?.into_iter().enumerate() {
+                    probe.pass(tick, |index| self.may_be_stored && run.equals(index, &batch, row));
+                }
+                count += batch.num_rows();
+            }
+            has_more = count >= PAGE_ROWS;
+        }
+        Ok(probe.finish())
+    }
+}
+
+#[async_trait]
+impl TimeChooser for Backfill {
+    async fn choose(
+        &self,
+        engine: &Engine,
+        database: &DatabaseInfo,
+        blocks: &mut [WriteBlock],
+        generated: &[usize],
+    ) -> Result<Vec<i64>> {
+        let mut given: BTreeMap<String, BTreeSet<i64>> = BTreeMap::new();
+        for (index, block) in blocks.iter().enumerate() {
+            if !generated.contains(&index) {
+                for (table, _, ticks) in runs_of(block)? {
+                    given.entry(table).or_default().extend(ticks);
+                }
+            }
+        }
+        let stored = Arc::clone(engine.cache.catalog().database(&database.name)?);
+        let (mut all, none) = (Vec::new(), BTreeSet::new());
+        for &index in generated {
+            let block = blocks.get_mut(index).invariant("a generated block exists")?;
+            let stable = block.stable.and_then(|uid| stored.stable_by_uid(uid)).cloned();
+            let mut chosen: Vec<i64> = Vec::with_capacity(block.rows());
+            for (table, first_row, wanted) in runs_of(block)? {
+                let run = Run {
+                    engine,
+                    database,
+                    stable: stable.as_deref(),
+                    table: &table,
+                    block: &*block,
+                    first_row,
+                    wanted: &wanted,
+                    given: given.get(&table).unwrap_or(&none),
+                };
+                chosen.extend(self.choose_for(&run).await?);
+            }
+            all.extend_from_slice(&chosen);
+            let (_, times) = block.columns.first_mut().invariant("a block begins with its timestamps")?;
+            *times = cast(&Int64Array::from(chosen), times.data_type()).map_err(Error::internal)?;
+        }
+        Ok(all)
+    }
+}
+
+impl Run<'_> {
+    /// Whether its row at `index` has the values of `row` in `batch`, which has all columns of the table.
+    fn equals(&self, index: usize, batch: &RecordBatch, row: usize) -> bool {
+        let Some(stable) = self.stable else { return false };
+        stable.schema.columns.iter().skip(1).all(|column| {
+            let Some(stored) = batch.column_by_name(&column.name) else { return false };
+            let Some((_, own)) = self.block.columns.iter().find(|(id, _)| *id == column.id) else {
+                return stored.is_null(row);
+            };
+            cast(&stored.slice(row, 1), own.data_type())
+                .is_ok_and(|stored| stored.to_data() == own.slice(self.first_row + index, 1).to_data())
+        })
+    }
+}
+
+/// The table, the first row and the ticks of each run.
+fn runs_of(block: &WriteBlock) -> Result<Vec<(String, usize, Vec<i64>)>> {
+    let ticks = ticks_of(block.columns.first().map(|(_, times)| times))?;
+    let (mut runs, mut rows): (Vec<_>, Range<usize>) = (Vec::new(), 0..0);
+    for run in &block.runs {
+        rows = rows.end..run.end as usize;
+        let own = ticks.get(rows.clone()).invariant("a run lies within its block")?;
+        runs.push((run.table.name.clone(), rows.start, own.to_vec()));
+    }
+    Ok(runs)
+}
+
+fn ticks_of(times: Option<&ArrayRef>) -> Result<Vec<i64>> {
+    let times = times.invariant("rows begin with their timestamps")?;
+    let ticks = cast(times, &DataType::Int64).map_err(Error::internal)?;
+    Ok(ticks.as_primitive_opt::<Int64Type>().invariant("a cast gives its type")?.values().to_vec())
+}

@@ -1,0 +1,100 @@
+//! Finds the free ticks for the rows of one table, by merging them with the stored rows in time order.
+
+use std::collections::BTreeSet;
+
+/// Gives each row the first free tick from the one that it wants, and behind that of the row before.
+pub(super) struct Probe<'a> {
+    wanted: &'a [i64],
+    /// The ticks of other rows in the same write.
+    taken: &'a BTreeSet<i64>,
+    /// Only its multiples are wanted, so that a repeated search tries the same ticks from any start.
+    step: i64,
+    /// No row gets an earlier tick.
+    next: i64,
+    chosen: Vec<i64>,
+}
+
+impl<'a> Probe<'a> {
+    /// `last` is the tick of the row before the first.
+    pub fn new(wanted: &'a [i64], taken: &'a BTreeSet<i64>, step: i64, last: Option<i64>) -> Self {
+        let next = last.map_or(i64::MIN, |last| last.saturating_add(step));
+        Self { wanted, taken, step, next, chosen: Vec::with_capacity(wanted.len()) }
+    }
+
+    /// The tick that the next row gets unless it is stored. `None` if all rows have one.
+    pub fn candidate(&self) -> Option<i64> {
+        let wanted = *self.wanted.get(self.chosen.len())?;
+        let mut tick = wanted.saturating_sub(wanted.rem_euclid(self.step)).max(self.next);
+        while tick < i64::MAX && self.taken.contains(&tick) {
+            tick = tick.saturating_add(self.step);
+        }
+        Some(tick)
+    }
+
+    /// Takes the next stored row. `is_row` says whether that is the row with this index, from an earlier attempt.
+    pub fn pass(&mut self, stored: i64, is_row: impl FnOnce(usize) -> bool) {
+        while let Some(free) = self.candidate().filter(|tick| *tick < stored) {
+            self.choose(free);
+        }
+        if self.candidate() == Some(stored) {
+            if is_row(self.chosen.len()) {
+                self.chosen.push(stored);
+            }
+            self.next = stored.saturating_add(self.step);
+        }
+    }
+
+    /// The tick of each row, once no further row is stored.
+    pub fn finish(mut self) -> Vec<i64> {
+        while let Some(free) = self.candidate() {
+            self.choose(free);
+        }
+        self.chosen
+    }
+
+    fn choose(&mut self, tick: i64) {
+        self.chosen.push(tick);
+        self.next = tick.saturating_add(self.step);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use rand::rngs::StdRng;
+    use rand::{Rng as _, SeedableRng as _};
+
+    use super::*;
+
+    #[test]
+    fn rows_get_the_first_free_ticks_and_the_same_ones_in_a_repeat() {
+        let mut random = StdRng::seed_from_u64(1);
+        for step in [1_i64, 3].into_iter().cycle().take(2_000) {
+            let mut ticks = |count: usize| Vec::from_iter((0..count).map(|_| random.random_range(0..30_i64)));
+            let (mut wanted, taken) = (ticks(8), BTreeSet::from_iter(ticks(3)));
+            // The index of the row, if it is one of these.
+            let mut stored: BTreeMap<i64, Option<usize>> =
+                ticks(12).into_iter().map(|tick| (tick, None)).collect();
+            wanted.sort_unstable();
+            let search = |stored: &BTreeMap<i64, Option<usize>>, first: usize| {
+                let mut probe = Probe::new(&wanted[first..], &taken, step, None);
+                for (&tick, &row) in stored {
+                    probe.pass(tick, |index| row == Some(first + index));
+                }
+                probe.finish()
+            };
+            let chosen = search(&stored, 0);
+            assert_eq!(chosen.len(), wanted.len());
+            for (index, (&tick, &own)) in chosen.iter().zip(&wanted).enumerate() {
+                let is_free =
+                    |tick: &i64| tick % step == 0 && !stored.contains_key(tick) && !taken.contains(tick);
+                assert_eq!((own / step * step..).find(is_free), Some(tick), "{wanted:?} {stored:?}");
+                stored.insert(tick, Some(index));
+            }
+            for first in 0..wanted.len() {
+                assert_eq!(search(&stored, first), chosen[first..], "{wanted:?} {stored:?}");
+            }
+        }
+    }
+}
