@@ -128,3 +128,15 @@ def cancel_drop_dnode(cluster):
     cluster.sql("DROP DATABASE stuck")
     cluster.sql(f"DROP DNODE {spare.id}")
     spare.await_exit()
+
+
+@feature
+def payload_template(cluster):
+    cluster.sql("CREATE DATABASE shaped VGROUPS 1")
+    cluster.sql("CREATE TOPIC shaped_rows AS DATABASE shaped")
+    yield (
+        "CREATE INTEGRATION shaped TYPE REDIS FROM TOPIC shaped_rows DISABLED"
+        " WITH ('host' = 'redis.example', 'stream' = 's', 'payloadTemplate' = '[$[v]]')"
+    )
+    assert "payloadTemplate" in str(cluster.sql("SHOW CREATE INTEGRATION shaped"))
+    cluster.sql("DROP INTEGRATION shaped")

@@ -65,6 +65,9 @@ pub enum Feature {
     /// The retained messages of a SUBSCRIBE wait in the queue of a persistent MQTT session.
     QueuedRetained,
 
+    /// An MQTT, Kafka, Redis or RabbitMQ sink has a `payloadTemplate`.
+    PayloadTemplate,
+
     /// A Kafka mapping and a topic have the same name.
     SharedKafkaNames,
 
@@ -137,6 +140,8 @@ impl Feature {
             Self::DenseRowNumbers => (11, "keeping Kafka offsets dense after a crash"),
 
             Self::QueuedRetained => (11, "queueing retained messages for an MQTT session"),
+
+            Self::PayloadTemplate => (11, "payloadTemplate"),
 
             Self::SharedKafkaNames => (11, "a Kafka mapping with a topic's name"),
 

@@ -10,6 +10,9 @@ use crate::ids::VgroupId;
 use crate::mqtt::Filter;
 use crate::source::Inbound;
 
+/// The key of the template that replaces the envelope in the sinks that write to brokers.
+pub const PAYLOAD_TEMPLATE: &str = "payloadTemplate";
+
 /// The prefix of an integration's consumer group.
 const GROUP_PREFIX: &str = "_ie.";
 

@@ -1,6 +1,7 @@
 //! Text with placeholders: `${key}` for metadata and the message's origin, and `$[field]` for the payload.
 
 mod body;
+mod payload;
 mod render;
 #[cfg(test)]
 mod tests;
@@ -12,6 +13,7 @@ use model::template::topic_level;
 use percent_encoding::{AsciiSet, utf8_percent_encode};
 
 pub(crate) use self::body::BodyTemplate;
+pub(crate) use self::payload::PayloadTemplate;
 pub(crate) use self::render::{Renderer, Scope, parse_missing};
 use crate::envelope::INTEGRATION_NAME;
 use crate::sink_context::Context;

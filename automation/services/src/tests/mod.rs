@@ -28,7 +28,7 @@ use std::time::Duration;
 use arrow::util::display::array_value_to_string;
 use engine::{Engine, IntegrationLimits, Limits, Outcome, Session};
 use model::rules::{Chain, ChainCompiler, Import, Imported, NodeId, RuleCatalog};
-use model::{Error, Origin, Result, Zone};
+use model::{ClusterLevel, Error, Origin, Result, Zone};
 use node::local::LocalNode;
 use node::local::data_dir::DataDir;
 use query::engine::EngineSettings;
@@ -61,6 +61,15 @@ impl Fixture {
         disk: Arc<dyn wal::Disk>,
         edit: impl FnOnce(&mut routing::Components),
     ) -> Self {
+        Self::open_at(ClusterLevel::NEWEST, dir, disk, edit).await
+    }
+
+    async fn open_at(
+        level: ClusterLevel,
+        dir: tempfile::TempDir,
+        disk: Arc<dyn wal::Disk>,
+        edit: impl FnOnce(&mut routing::Components),
+    ) -> Self {
         let limits = Limits {
             memory_bytes: 256 << 20,
             queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
@@ -74,7 +83,9 @@ impl Fixture {
             LocalNode::open(DataDir::open(dir.path()).unwrap(), disk, Arc::default(), limits.storage_bytes())
                 .await
                 .unwrap();
-        node.mnode().raise_level_if_alone().await.unwrap();
+        if level == ClusterLevel::NEWEST {
+            node.mnode().raise_level_if_alone().await.unwrap();
+        }
         let settings = ServiceSettings {
             chain_compiler: Arc::new(NoFiles),
             mqtt: MqttStoreSettings::default(),

@@ -11,7 +11,7 @@ use super::properties::{self, Properties, kibibytes};
 use crate::delivery::Delivery;
 use crate::envelope::Format;
 use crate::sink_context::Context;
-use crate::template::{Template, parse_missing};
+use crate::template::{PayloadTemplate, Template, parse_missing};
 
 const INT_MAX: u32 = i32::MAX.unsigned_abs();
 const SERVERS_MAX: usize = 100;
@@ -43,6 +43,7 @@ pub(crate) struct KafkaConfig {
     /// Whether unreported records stay in the producer for the next attempt.
     pub(super) keeps_records: bool,
     pub(super) format: Format,
+    pub(super) payload: Option<PayloadTemplate>,
     pub(super) is_missing_empty: bool,
 }
 
@@ -109,6 +110,7 @@ impl KafkaConfig {
             headers: headers(fields)?,
             keeps_records: keeps_records(context.delivery),
             format: Format::parse(fields)?,
+            payload: PayloadTemplate::parse(fields, context)?,
             is_missing_empty: parse_missing(fields)?,
         })
     }

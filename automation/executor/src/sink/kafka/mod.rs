@@ -214,7 +214,10 @@ impl KafkaSink {
         encoded.key = self.config.key.as_ref().map(|key| scope.render(&"key", key)).transpose()?;
         encoded.value.clear();
         encoded.value.reserve(512);
-        self.encoder.encode(item, &mut encoded.value)?;
+        match &self.config.payload {
+            Some(template) => template.write(&scope, &mut encoded.value)?,
+            None => self.encoder.encode(item, &mut encoded.value).map(drop)?,
+        }
         if item.mqtt().is_some() && std::str::from_utf8(&encoded.value).is_err() {
             encoded.value = STANDARD.encode(&encoded.value).into();
         }

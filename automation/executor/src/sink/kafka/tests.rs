@@ -45,6 +45,19 @@ fn open(config: &KafkaConfig) -> Result<KafkaSink> {
     KafkaSink::open(config, &context)
 }
 
+#[tokio::test]
+async fn a_payload_template_gives_the_value_of_a_record() {
+    let cluster = MockCluster::new(1).unwrap();
+    cluster.create_topic("t", 1, 1).unwrap();
+    let client = json!({"bootstrapServers": cluster.bootstrap_servers(), "topic": "t",
+        "payloadTemplate": r#"{"text":"${table}: $[site]","ts":$[ts]}"#});
+    let sink = open(&parse(client, &json!({})).unwrap()).unwrap();
+    let (producer, mut encoded) = (sink.client.producer().await.unwrap(), Encoded::default());
+    sink.encode(&producer, &reading(Some("\",")), &mut encoded).unwrap();
+    assert_eq!(encoded.value, br#"{"text":"d1: \",","ts":1000}"#);
+    assert_eq!(sink.encode(&producer, &reading(None), &mut encoded).unwrap_err().code(), Code::TemplateField);
+}
+
 #[test]
 fn java_properties_get_librdkafkas_names() {
     let other = json!({"buffer.memory": 2049, "max.request.size": "2000", "delivery.timeout.ms": 99_000,

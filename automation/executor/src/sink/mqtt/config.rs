@@ -14,7 +14,7 @@ use crate::envelope::Format;
 use crate::sink::credentials::{Credentials, Login};
 use crate::sink::tls::TlsOptions;
 use crate::sink_context::Context;
-use crate::template::{Template, parse_missing};
+use crate::template::{PayloadTemplate, Template, parse_missing};
 
 pub(super) const TOPIC_KEY: &str = "topicName";
 
@@ -34,6 +34,7 @@ pub(crate) struct MqttConfig {
     pub(super) retain: bool,
     pub(super) uses_message_retain: bool,
     pub(super) format: Format,
+    pub(super) payload: Option<PayloadTemplate>,
     pub(super) is_missing_empty: bool,
     pub(super) filters: Vec<Filter>,
     pub(super) is_spread: bool,
@@ -113,6 +114,7 @@ impl MqttConfig {
             retain: fields.boolean("retained")?.unwrap_or(false),
             uses_message_retain: fields.boolean("useMsgRetain")?.unwrap_or(true),
             format: Format::parse(fields)?,
+            payload: PayloadTemplate::parse(fields, context)?,
             is_missing_empty: parse_missing(fields)?,
             filters: context.filters.to_vec(),
             is_spread: context.is_spread,

@@ -34,7 +34,7 @@ use super::{Batching, Results, Sink};
 use crate::envelope::Encoder;
 use crate::item::{Item, Position};
 use crate::sink_context::OpenContext;
-use crate::template::{Piece, Renderer};
+use crate::template::{Piece, Renderer, Scope};
 
 /// The attempts that can wait for the connection's task. Further ones wait in `send`.
 const ATTEMPTS_QUEUED_MAX: usize = 64;
@@ -75,7 +75,8 @@ impl MqttSink {
     /// `buffer` is scratch space.
     fn message(&self, item: &Item, buffer: &mut Vec<u8>) -> Result<Publish> {
         let (config, source) = (&self.config, item.mqtt());
-        let topic = self.topic(item)?;
+        let scope = self.renderer.scope(Some(item));
+        let topic = self.topic(&scope)?;
         // Validation cannot know every name of this cluster's listeners.
         if source.is_some_and(|source| source.client_id == self.client_id)
             && config.filters.iter().any(|filter| filter.matches(&topic))
@@ -88,13 +89,16 @@ impl MqttSink {
                 ));
         }
         buffer.clear();
-        self.encoder.encode(item, buffer)?;
-        // The properties describe the payload, and not an envelope.
-        let properties =
-            match source.filter(|_| config.format.is_payload_only && config.broker.version == Version::V5) {
-                Some(source) => packet::properties(&source.properties()).map_err(Error::internal)?,
-                None => Vec::new(),
-            };
+        match &config.payload {
+            Some(template) => template.write(&scope, buffer)?,
+            None => self.encoder.encode(item, buffer).map(drop)?,
+        }
+        // The properties describe the payload, and not an envelope or the result of a template.
+        let is_unchanged = config.format.is_payload_only && config.payload.is_none();
+        let properties = match source.filter(|_| is_unchanged && config.broker.version == Version::V5) {
+            Some(source) => packet::properties(&source.properties()).map_err(Error::internal)?,
+            None => Vec::new(),
+        };
         let qos = source.filter(|_| config.uses_message_qos).map(|source| config::qos(source.qos.into()));
         let retain = source.filter(|_| config.uses_message_retain).map(|source| source.retain);
         Ok(Publish {
@@ -106,8 +110,7 @@ impl MqttSink {
         })
     }
 
-    fn topic(&self, item: &Item) -> Result<String> {
-        let scope = self.renderer.scope(Some(item));
+    fn topic(&self, scope: &Scope<'_>) -> Result<String> {
         let topic = scope.render_with(&TOPIC_KEY, &self.config.topic, |piece, value, topic| {
             match piece {
                 Piece::Variable(name) if name == "topic" => topic.push_str(value),

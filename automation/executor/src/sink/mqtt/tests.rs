@@ -1,13 +1,22 @@
 use std::time::Duration;
 
+use model::integration::{IntegrationId, SecretJson, SinkType};
+use model::mqtt::{Message, Properties};
 use mqtt_protocol_core::mqtt::packet::Qos::{self, AtLeastOnce, AtMostOnce, ExactlyOnce};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::MqttSink;
 use super::packet::{Limits, PINGREQ, Publish, Version, pubrel};
 use super::session::{Report, Request, Session};
+use crate::Settings;
+use crate::config::{Config, Input};
+use crate::item::testing::published;
+use crate::sink::SinkConfig;
+use crate::sink_context::OpenContext;
 
 const STALL_TIMEOUT: Duration = Duration::from_secs(100);
 const KEEP_ALIVE_SEC: u16 = 10;
@@ -183,6 +192,33 @@ fn a_silent_or_stalled_broker_ends_the_connection() {
     client.wait(5).unwrap();
     client.wait(9).unwrap();
     assert!(client.wait(1).unwrap_err().contains("PINGREQ"));
+}
+
+#[test]
+fn a_payload_template_replaces_the_payload_and_its_properties() {
+    let client = json!({"host": "127.0.0.1", "clientId": "c", "mqttVersion": 5, "sendOnlyMsgPayload": true,
+        "payloadTemplate": r#"{"topic":"${topic}","value":$[v]}"#});
+    let (settings, filters) = (&Settings::default(), ["#".parse().unwrap()]);
+    let text = SecretJson(json!({"clientConfiguration": client}).to_string());
+    let input = Input { filters: &filters, mqtt_listeners: &[] };
+    let Config { sink, metadata, .. } = Config::parse(SinkType::Mqtt, &text, input, settings).unwrap();
+    let SinkConfig::Mqtt(config) = sink else { panic!("another sink") };
+    let context = OpenContext {
+        id: IntegrationId([0; 16]),
+        name: "out",
+        service_id: "e1",
+        settings,
+        metadata: &metadata,
+    };
+    let item = published(&Message {
+        topic: "a/\"".into(),
+        payload: br#"{"v": [1]}"#.as_slice().into(),
+        properties: Properties { user: vec![("unit".into(), "V".into())], ..Properties::default() },
+        ..Message::default()
+    });
+    let message = MqttSink::open(&config, &context).unwrap().message(&item, &mut Vec::new()).unwrap();
+    assert_eq!(&*message.payload, br#"{"topic":"a/\"","value":[1]}"#);
+    assert!(message.properties.is_empty());
 }
 
 proptest! {

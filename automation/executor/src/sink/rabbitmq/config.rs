@@ -8,7 +8,7 @@ use super::frame::short_string;
 use crate::envelope::Format;
 use crate::sink::pool::Endpoint;
 use crate::sink_context::Context;
-use crate::template::{Template, parse_missing};
+use crate::template::{PayloadTemplate, Template, parse_missing};
 
 pub(super) const ROUTING_KEY: &str = "routingKey";
 
@@ -26,6 +26,7 @@ pub(crate) struct RabbitmqConfig {
     pub(super) is_persistent: bool,
     pub(super) is_mandatory: bool,
     pub(super) format: Format,
+    pub(super) payload: Option<PayloadTemplate>,
     pub(super) is_missing_empty: bool,
 }
 
@@ -49,6 +50,10 @@ impl RabbitmqConfig {
         }
         let routing_key = Template::of_field(fields, ROUTING_KEY, &text, context)?;
         short(fields, ROUTING_KEY, routing_key.sample())?;
+        let payload = PayloadTemplate::parse(fields, context)?;
+        if let Some(payload) = &payload {
+            short(fields, "contentType", payload.content_type.clone())?;
+        }
         Ok(Self {
             endpoint,
             virtual_host: short_text(fields, "virtualHost")?.unwrap_or_else(|| "/".into()),
@@ -59,6 +64,7 @@ impl RabbitmqConfig {
             is_persistent: fields.boolean("persistent")?.unwrap_or(true),
             is_mandatory: fields.boolean("mandatory")?.unwrap_or(true),
             format: Format::parse(fields)?,
+            payload,
             is_missing_empty: parse_missing(fields)?,
         })
     }

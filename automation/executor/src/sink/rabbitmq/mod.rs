@@ -73,7 +73,10 @@ impl Target {
         let (Buffers { body, frames }, scope) = (buffers, self.renderer.scope(Some(item)));
         body.clear();
         frames.clear();
-        let media_type = self.encoder.encode(item, body)?;
+        let media_type = match &self.config.payload {
+            Some(template) => template.write(&scope, body).map(|()| template.content_type.as_str())?,
+            None => self.encoder.encode(item, body)?,
+        };
         let routing_key = frame::short_string(scope.render(&ROUTING_KEY, &self.config.routing_key)?)
             .ok_or_else(|| scope.unusable(&ROUTING_KEY, "has more than 255 bytes"))?;
         frame::encode(&self.publish(routing_key, self.config.is_mandatory), frames);
@@ -95,7 +98,7 @@ impl Target {
         AMQPFrame::Method(CHANNEL, AMQPClass::Basic(basic::AMQPMethod::Publish(publish)))
     }
 
-    fn properties(&self, item: &Item, scope: &Scope<'_>, media_type: &'static str) -> Result<AMQPProperties> {
+    fn properties(&self, item: &Item, scope: &Scope<'_>, media_type: &str) -> Result<AMQPProperties> {
         let config = &self.config;
         let mut properties = AMQPProperties::default()
             .with_content_type(config.content_type.clone().unwrap_or_else(|| media_type.into()))

@@ -192,6 +192,23 @@ async fn acks_nacks_and_returns_settle_their_own_messages() {
 }
 
 #[tokio::test]
+async fn a_payload_template_is_escaped_for_its_content_type() {
+    let client = json!({"exchange": "e", "payloadTemplate": "<s>$[site]</s>", "contentType": "text/xml"});
+    let (sink, listener) = sink(client).await;
+    let broker = async {
+        let mut broker = Broker::ready(&listener).await;
+        let message = broker.message().await;
+        broker.write(&ack(1, false)).await;
+        (broker, message)
+    };
+    let items = [None, Some("</s>")].map(reading);
+    let (results, (_broker, message)) = tokio::join!(sent(&*sink, &items), broker);
+    assert_results(&results, &["template=payloadTemplate field=$[site]", "delivered"]);
+    assert_eq!(message.body, b"<s>&lt;/s&gt;</s>");
+    assert_eq!(message.header.properties.content_type().as_ref().unwrap().as_str(), "text/xml");
+}
+
+#[tokio::test]
 async fn a_closed_channel_is_due_to_a_message_unless_the_exchange_is_gone() {
     let (sink, listener) = sink(json!({"exchange": "e"})).await;
     let items = [reading(Some(&"x".repeat(10_000)))];

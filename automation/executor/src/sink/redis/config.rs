@@ -6,7 +6,7 @@ use model::fields::Fields;
 use crate::envelope::Format;
 use crate::sink::pool::Endpoint;
 use crate::sink_context::Context;
-use crate::template::{Template, parse_missing};
+use crate::template::{PayloadTemplate, Template, parse_missing};
 
 /// The user that `requirepass` sets the password of.
 pub(super) const DEFAULT_USER: &str = "default";
@@ -20,6 +20,7 @@ pub(crate) struct RedisConfig {
     /// The stream's key, or the channel.
     pub(super) name: Template,
     pub(super) format: Format,
+    pub(super) payload: Option<PayloadTemplate>,
     pub(super) is_missing_empty: bool,
 }
 
@@ -59,6 +60,7 @@ impl RedisConfig {
             name: Template::of_field(fields, mode.key(), &name, context)?,
             mode,
             format: Format::parse(fields)?,
+            payload: PayloadTemplate::parse(fields, context)?,
             is_missing_empty: parse_missing(fields)?,
         })
     }

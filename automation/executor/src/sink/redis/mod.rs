@@ -73,7 +73,7 @@ impl Target {
             && let Some(&(index, item)) = items.next()
         {
             body.clear();
-            match self.encoder.encode(item, &mut body).and_then(|_| self.name(item)) {
+            match self.encode(item, &mut body) {
                 Ok(name) => {
                     bytes += name.len() + body.len();
                     chunk.commands.add_command(self.command(&name, &body));
@@ -85,8 +85,13 @@ impl Target {
         chunk
     }
 
-    fn name(&self, item: &Item) -> Result<String> {
+    /// Appends the message to `body`, and returns the name of its stream or channel.
+    fn encode(&self, item: &Item, body: &mut Vec<u8>) -> Result<String> {
         let (scope, key) = (self.renderer.scope(Some(item)), self.config.mode.key());
+        match &self.config.payload {
+            Some(template) => template.write(&scope, body)?,
+            None => self.encoder.encode(item, body).map(drop)?,
+        }
         let name = scope.render(&key, &self.config.name)?;
         if name.is_empty() { Err(scope.unusable(&key, "is empty")) } else { Ok(name) }
     }

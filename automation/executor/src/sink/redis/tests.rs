@@ -11,14 +11,18 @@ use crate::sink::testing::{open_sink, sent};
 const PROBE_REFUSED: &str = "-ERR The ID specified in XADD must be greater than 0-0\r\n";
 
 /// Accepts one connection, and answers each of its requests with the next reply. The last one is repeated without end if
-/// `floods`.
-async fn serve(listener: &TcpListener, replies: &[&str], floods: bool) {
+/// `floods`. Returns the requests.
+async fn serve(listener: &TcpListener, replies: &[&str], floods: bool) -> Vec<String> {
     let (mut stream, _) = listener.accept().await.unwrap();
+    let (mut requests, mut buffer) = (Vec::new(), [0; 4096]);
     for reply in replies {
-        assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
+        let length = stream.read(&mut buffer).await.unwrap();
+        assert!(length > 0);
+        requests.push(String::from_utf8_lossy(&buffer[..length]).into_owned());
         stream.write_all(reply.as_bytes()).await.ok();
     }
     while floods && stream.write_all(replies.last().unwrap().as_bytes()).await.is_ok() {}
+    requests
 }
 
 #[tokio::test]
@@ -40,7 +44,7 @@ async fn a_broken_server_only_fails_the_connection() {
         ("-ERR unknown command 'AUTH', with args beginning with: 'hunter2\r\n", false, "unknown command"),
     ] {
         let replies = [reply];
-        let (checked, ()) = tokio::join!(sink.check(), serve(&listener, &replies, floods));
+        let (checked, _) = tokio::join!(sink.check(), serve(&listener, &replies, floods));
         let error = checked.unwrap_err();
         assert!(error.code() == Code::ConnectionCheck && error.message().contains(text), "{error}");
         assert!(!error.message().contains("hunter2"), "{error}");
@@ -69,9 +73,25 @@ async fn an_error_is_about_one_message_or_about_the_server() {
         replies.extend((stream == "s").then_some("+none\r\n"));
         replies.push(&pack);
         let items = vec![reading(None); 3];
-        let (results, ()) = tokio::join!(sent(&*sink, &items), serve(&listener, &replies, false));
+        let (results, _) = tokio::join!(sent(&*sink, &items), serve(&listener, &replies, false));
         assert!(results[0].is_ok() && results[2].is_ok(), "{results:?}");
         assert!(results[1].as_ref().unwrap_err().message().contains(error), "{results:?}");
         assert_eq!(sink.disconnected().unwrap().borrow().is_some(), is_outage, "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_payload_template_replaces_the_envelope() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut client = json!({"host": "127.0.0.1", "port": listener.local_addr().unwrap().port(), "stream": "${table}",
+        "payloadTemplate": "${table} $[site]"});
+    let error = open_sink(SinkType::Redis, &client, &Settings::default()).err().unwrap();
+    assert!(error.message().contains("payloadTemplate is not valid JSON"), "{error}");
+
+    client["contentType"] = "text/plain".into();
+    let sink = open_sink(SinkType::Redis, &client, &Settings::default()).unwrap();
+    let (items, replies) = ([reading(Some("\"a"))], ["+PONG\r\n", PROBE_REFUSED, "$3\r\n1-0\r\n"]);
+    let (results, requests) = tokio::join!(sent(&*sink, &items), serve(&listener, &replies, false));
+    assert!(results[0].is_ok(), "{results:?}");
+    assert!(requests[2].ends_with("data\r\n$5\r\nd1 \"a\r\n"), "{requests:?}");
 }

@@ -4,7 +4,10 @@ use model::integration::Direction;
 
 use super::field::Kind::{Flag, Integer, Pairs, Text};
 use super::field::{Field, Group, Sink};
-use super::shared::{BROKER_SECURITY, CONNECT_TIMEOUT, DELIVERY, ENVELOPE, PAYLOAD_ONLY, RETRIES, TEMPLATES};
+use super::shared::{
+    BROKER_SECURITY, CONNECT_TIMEOUT, DELIVERY, ENVELOPE, PAYLOAD_ONLY, PAYLOAD_TEMPLATE, RETRIES,
+    TEMPLATE_TYPE, TEMPLATES,
+};
 
 #[rustfmt::skip]
 pub(super) const REDIS: Sink = Sink {
@@ -25,6 +28,8 @@ pub(super) const REDIS: Sink = Sink {
             Field::new("requireSubscriber", "Require a subscriber", Flag)
                 .help("A message on a channel fails if nobody receives it."),
             PAYLOAD_ONLY,
+            PAYLOAD_TEMPLATE,
+            TEMPLATE_TYPE,
         ]]),
         BROKER_SECURITY,
         RETRIES,
@@ -52,6 +57,7 @@ pub(super) const RABBITMQ: Sink = Sink {
             Field::new("persistent", "Persistent", Flag).or("true").help("A durable queue keeps it across a restart."),
             Field::new("mandatory", "Require a queue", Flag).or("true").help("A message fails if no queue takes it."),
             PAYLOAD_ONLY,
+            PAYLOAD_TEMPLATE,
             Field::new("headers", "Headers", Pairs("header")).help("Values can have placeholders."),
         ]]),
         BROKER_SECURITY,

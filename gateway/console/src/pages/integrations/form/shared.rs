@@ -55,6 +55,13 @@ pub(super) const CONNECT_TIMEOUT: Field =
 pub(super) const PAYLOAD_ONLY: Field = Field::new("sendOnlyMsgPayload", "Send only the payload", Flag)
     .help("Leaves out the JSON envelope with the topic, time and metadata.");
 
+pub(super) const PAYLOAD_TEMPLATE: Field = Field::new("payloadTemplate", "Payload template", TextArea).help(
+    "Replaces the envelope, as in {\"device\": \"${table}\", \"volts\": $[voltage]}. Values are escaped for the content type.",
+);
+
+pub(super) const TEMPLATE_TYPE: Field =
+    Field::new("contentType", "Content type of the template", Text).or("application/json");
+
 pub(super) const ENVELOPE: &[Field] = &[
     Field::new("envelope", "Envelope", Choice(&[("tidemark", "Tidemark"), ("tbmq", "TBMQ's member names")]))
         .or("tidemark"),

@@ -8,8 +8,8 @@ use super::field::Kind::{Choice, Flag, Integer, LongText, Pairs, Password, Text,
 use super::field::{Field, Group, Sink};
 use super::shared::{
     ANONYMOUS, BASIC, BASIC_LOGIN, BROKER_SECURITY, CA, CERTIFICATE, CLIENT_CERTIFICATE, CONNECT_TIMEOUT,
-    CREDENTIALS_TYPE, DELIVERY, ENVELOPE, PASSWORD, PAYLOAD_ONLY, RETRIES, TEMPLATES, TLS, USER,
-    authentication,
+    CREDENTIALS_TYPE, DELIVERY, ENVELOPE, PASSWORD, PAYLOAD_ONLY, PAYLOAD_TEMPLATE, RETRIES, TEMPLATE_TYPE,
+    TEMPLATES, TLS, USER, authentication,
 };
 use super::source::{FILTERS, SOURCE};
 use super::{brokers, inbound};
@@ -94,6 +94,8 @@ const MQTT: Sink = Sink {
             ])).or("1"),
             Field::new("retained", "Retain", Flag).help("The broker keeps each topic's last message."),
             PAYLOAD_ONLY,
+            PAYLOAD_TEMPLATE,
+            TEMPLATE_TYPE,
             Field::new("useMsgTopicName", "Keep the message's topic", Flag).or("true")
                 .help("Replaces the topic above.").when(SOURCE, &[FILTERS]),
             Field::new("useMsgQoS", "Keep the message's QoS", Flag).or("true").when(SOURCE, &[FILTERS]),
@@ -149,6 +151,8 @@ const KAFKA: Sink = Sink {
             Field::new("topic", "Kafka topic", Text).required("alerts").help("It can have placeholders."),
             Field::new("key", "Record key", Text).help("${table}, or ${topic} for MQTT, keeps each device in order."),
             PAYLOAD_ONLY,
+            PAYLOAD_TEMPLATE,
+            TEMPLATE_TYPE,
             Field::new("kafkaHeaders", "Record headers", Pairs("header")),
         ]]),
         KAFKA_SECURITY,
