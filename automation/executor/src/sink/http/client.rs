@@ -31,6 +31,8 @@ const RENDERED_BYTES_MAX: usize = 32 << 10;
 pub(crate) const HEADER_VALUE: &AsciiSet = &CONTROLS.add(b'%');
 /// How much of a response's body an error quotes.
 const QUOTED_BYTES_MAX: usize = 4096;
+/// A secret of this length is in a response only if the server has echoed it.
+const LONG_SECRET_BYTES: usize = 24;
 /// Below the common keep-alive timeout of 5 s, because a request is repeated if the server closes the connection under it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -188,10 +190,14 @@ impl HttpClient {
         Ok(())
     }
 
-    /// The body as text, without the request's secrets.
+    /// The body as text, without the request's secrets. A short secret can be among the server's own words, where a gap
+    /// would spell it. So it masks the whole body.
     pub(crate) fn redacted(&self, response: &Response) -> String {
         let body = String::from_utf8_lossy(&response.body).into_owned();
-        self.config.secrets.iter().fold(body, |body, secret| body.replace(secret, "***"))
+        self.config.secrets.iter().fold(body, |body, secret| {
+            let is_guessable = secret.len() < LONG_SECRET_BYTES && body.contains(secret.as_str());
+            if is_guessable { "***".to_owned() } else { body.replace(secret, "***") }
+        })
     }
 
     pub(super) fn failed(&self, code: Code, cause: impl Display) -> Error {

@@ -150,8 +150,24 @@ async fn credentials_are_sent_and_never_quoted() {
         assert_eq!(request.headers()[AUTHORIZATION], expected);
         assert_eq!(request.headers()["host"], address);
         let error = result.unwrap_err().to_string();
-        assert!(error.contains(&format!("address={address} status=401 body=got")), "{error}");
+        assert!(error.contains(&format!("address={address} status=401 body=***")), "{error}");
         assert!(["p@ss", "YW5u", "private"].iter().all(|secret| !error.contains(secret)), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_long_secret_is_masked_in_place() {
+    let long = "0123456789abcdef0123456789abcdef";
+    for (token, body, expected) in [
+        ("e", "was refused", "***"),
+        ("refused", "was refused", "***"),
+        (long, &*format!("no {long}!"), "no ***!"),
+    ] {
+        let (mut receiver, sink) =
+            start("/", json!({"credentials": {"type": "bearer", "token": token}})).await;
+        let (result, _) = answered(&mut receiver, send(&sink, None), (401, body)).await;
+        let error = result.unwrap_err();
+        assert!(error.message().ends_with(&format!("body={expected}")), "{error}");
     }
 }
 

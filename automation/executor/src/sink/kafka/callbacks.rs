@@ -28,7 +28,6 @@ pub(crate) struct Options {
 pub(crate) struct Callbacks {
     integration: String,
     guard: AddressGuard,
-    secrets: Vec<String>,
     /// Why the last connection failed. Requests and delivery reports only say that they timed out.
     connection_error: Mutex<Option<String>>,
     /// Why the guard last refused one.
@@ -68,19 +67,16 @@ impl Options {
             // Looks in the usual places, since OpenSSL's own default can be an empty directory.
             config.set("ssl.ca.location", "probe");
         }
-        let secrets = ["sasl.password", "ssl.key.password"].into_iter().filter_map(|name| config.get(name));
-        let secrets: Vec<_> = secrets.filter(|secret| !secret.is_empty()).map(str::to_owned).collect();
         let callbacks = Callbacks {
             integration: self.integration.clone(),
             guard: self.guard,
-            secrets: secrets.clone(),
             connection_error: Mutex::new(None),
             refusal: Mutex::new(None),
             has_producer_id: AtomicBool::new(false),
         };
         config.create_with_context(context(callbacks)).map_err(|error| {
             let cause = match error {
-                KafkaError::ClientCreation(text) => redact(&text, &secrets),
+                KafkaError::ClientCreation(text) => redact(&text),
                 // The other errors quote the value.
                 _ => "a property has an invalid value".to_owned(),
             };
@@ -109,11 +105,6 @@ impl Callbacks {
     pub(super) fn has_producer_id(&self) -> bool {
         self.has_producer_id.load(Ordering::Relaxed)
     }
-
-    /// A text of librdkafka's, without the client's passwords.
-    pub(super) fn redact(&self, text: &str) -> String {
-        redact(text, &self.secrets)
-    }
 }
 
 impl AsRef<Self> for Callbacks {
@@ -124,7 +115,7 @@ impl AsRef<Self> for Callbacks {
 
 impl ClientContext for Callbacks {
     fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
-        let (integration, text) = (&self.integration, self.redact(text));
+        let (integration, text) = (&self.integration, redact(text));
         match level {
             RDKafkaLogLevel::Notice | RDKafkaLogLevel::Info | RDKafkaLogLevel::Debug => {
                 tracing::debug!(integration, facility, text, "librdkafka");
@@ -150,10 +141,15 @@ impl ClientContext for Callbacks {
 
 impl ConsumerContext for Callbacks {}
 
-/// A broker can echo the password in an error.
-fn redact(text: &str, secrets: &[String]) -> String {
-    secrets
-        .iter()
-        .fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
-        .replace(char::is_control, " ")
+/// A text of librdkafka's without the broker's answer to a login, which can echo the password. Nothing else is masked,
+/// because a gap in a text that is known would spell the password.
+pub(super) fn redact(text: &str) -> String {
+    let starts = ["SASL authentication error:", "SASL authentication failure:"];
+    let text = match starts.into_iter().find_map(|start| text.split_once(start)) {
+        Some((before, _)) => {
+            format!("{before}SASL authentication error: check the user name and the password")
+        }
+        None => text.to_owned(),
+    };
+    text.replace(char::is_control, " ")
 }

@@ -69,7 +69,7 @@ impl Producer {
     /// The error that has stopped it. The records that it held then only say that they were purged.
     pub(super) fn fatal_error(&self) -> Option<(RDKafkaErrorCode, String)> {
         let (code, text) = self.inner.as_ref()?.client().fatal_error()?;
-        Some((code, self.callbacks.redact(&text)))
+        Some((code, super::callbacks::redact(&text)))
     }
 
     pub(super) fn has_producer_id(&self) -> bool {

@@ -181,11 +181,14 @@ async fn sasl_ssl_verifies_both_sides() {
     assert!(check("127.0.0.1", &ca, "hunter2").await.unwrap().is_empty());
     let (password, issuer, name) = tokio::join!(
         check("127.0.0.1", &ca, "hunter3"),
-        check("127.0.0.1", &other, "hunter2"),
+        check("127.0.0.1", &other, "verify"),
         check("other.example", &ca, "hunter2"),
     );
-    for (result, text) in [(password, "wrong ***"), (issuer, "verify failed"), (name, "verify failed")] {
+    for (result, text) in
+        [(password, "SASL authentication error: check"), (issuer, "verify failed"), (name, "verify failed")]
+    {
         let error = result.unwrap_err();
+        assert!(!error.message().contains("hunter3"), "{error}");
         assert!(error.code() == Code::ConnectionCheck && error.message().contains(text), "{error}");
     }
 }

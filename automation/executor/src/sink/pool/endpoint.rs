@@ -98,12 +98,9 @@ impl Connector {
         self.endpoint.connect_timeout
     }
 
-    /// The details of an error. `cause` may come from the server, which can echo the password.
+    /// The details of an error. `cause` must not quote the answer to a login, which can echo the password. Nothing is masked,
+    /// because a gap in a text that is known would spell the password.
     pub(super) fn describe(&self, cause: &str) -> String {
-        let cause = match &self.endpoint.user_and_password {
-            Some((_, password)) if !password.is_empty() => cause.replace(password, "***"),
-            _ => cause.to_owned(),
-        };
         let cause = String::from_iter(cause.chars().take(CAUSE_CHARS_MAX)).replace(char::is_control, " ");
         format!("address={} cause={cause}", address(&self.endpoint.host, self.endpoint.port))
     }

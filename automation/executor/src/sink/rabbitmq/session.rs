@@ -34,6 +34,8 @@ pub(super) struct Session {
     returning: Option<String>,
     /// Whether the broker has stopped reading because of a resource alarm.
     is_blocked: bool,
+    /// The answer to a login is never quoted, because it can echo the password.
+    is_logging_in: bool,
 }
 
 #[async_trait]
@@ -104,6 +106,7 @@ impl Session {
             confirms: Confirms::new(0),
             returning: None,
             is_blocked: false,
+            is_logging_in: false,
         }
     }
 
@@ -113,9 +116,11 @@ impl Session {
         self.wire.push(&AMQPFrame::ProtocolHeader(ProtocolVersion::amqp_0_9_1()));
         let Frame::Start { mechanisms } = self.next().await? else { return Err(unexpected()) };
         let start_ok = AMQPClass::Connection(StartOk(start_ok(&self.target, &mechanisms)?));
+        self.is_logging_in = true;
         let AMQPClass::Connection(Tune(tune)) = self.call(start_ok, frame::TUNE).await? else {
             return Err(unexpected());
         };
+        self.is_logging_in = false;
         let frame_max = match tune.frame_max {
             0 => FRAME_BYTES_MAX,
             1..FRAME_BYTES_MIN => return Err(unexpected()),
@@ -260,8 +265,13 @@ impl Session {
     fn take(&mut self) -> Result<Option<Frame>, Failure> {
         Err(match self.wire.take()? {
             Some(Frame::Method(_, AMQPClass::Connection(connection::AMQPMethod::Close(close)))) => {
-                Failure::Lost(format!("{} {}", close.reply_code, close.reply_text))
+                Failure::Lost(match (self.is_logging_in, close.reply_code) {
+                    (false, code) => format!("{code} {}", close.reply_text),
+                    (true, 403) => "403 ACCESS_REFUSED - the login was refused".to_owned(),
+                    (true, code) => format!("{code} the login has failed"),
+                })
             }
+            frame if self.is_logging_in => return Ok(frame),
             Some(Frame::Method(_, AMQPClass::Connection(connection::AMQPMethod::Blocked(blocked)))) => {
                 self.is_blocked = true;
                 let cause = format!("the broker blocks publishers: {}", blocked.reason);

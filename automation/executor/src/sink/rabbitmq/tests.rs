@@ -293,7 +293,7 @@ async fn a_broken_server_only_fails_the_connection() {
         ([start(), ack(1, true)].concat(), "unexpected"),
         (
             [start(), bytes(AMQPClass::Connection(connection::AMQPMethod::Close(refused)))].concat(),
-            "403 no ***",
+            "cause=403 ACCESS_REFUSED - the login was refused",
         ),
     ] {
         let (checked, _broker) = tokio::join!(sink.check(), async {
@@ -303,6 +303,7 @@ async fn a_broken_server_only_fails_the_connection() {
         });
         let error = checked.unwrap_err();
         assert!(error.code() == Code::ConnectionCheck && error.message().contains(text), "{error}");
+        assert!(!error.message().contains("hunter2"), "{error}");
     }
 }
 

@@ -119,7 +119,10 @@ impl Connection for Session {
         if let Some((user, password)) = &config.endpoint.user_and_password {
             // Redis 5 has no user names.
             let user = Some(user.as_str()).filter(|user| *user != DEFAULT_USER);
-            expect_ok(&self.wire.command(cmd("AUTH").arg(user).arg(password.as_str())).await?)?;
+            let reply = self.wire.command(cmd("AUTH").arg(user).arg(password.as_str())).await?;
+            if reply != Value::Okay {
+                return Err(reply::refused_login(&reply));
+            }
         }
         if config.database > 0 {
             expect_ok(&self.wire.command(cmd("SELECT").arg(config.database)).await?)?;

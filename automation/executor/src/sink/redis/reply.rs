@@ -70,6 +70,21 @@ pub(super) fn unavailable(reply: &Value) -> Failure {
     Failure::Unavailable { cause: text(reply), hint }
 }
 
+/// The failure for the reply to AUTH. It is never quoted, because it can echo the password.
+pub(super) fn refused_login(reply: &Value) -> Failure {
+    let text = text(reply);
+    let cause = match error_code(reply) {
+        None => return unavailable(reply),
+        Some("WRONGPASS") => "WRONGPASS the user or the password is wrong, or the user is disabled",
+        Some("DENIED") => "DENIED the server is in protected mode",
+        _ if text.starts_with("ERR unknown command") => "ERR unknown command AUTH",
+        _ if text.starts_with("ERR max number of clients") => "ERR the server has too many clients",
+        _ if text.starts_with("ERR AUTH <password> called without") => "ERR the server has no password",
+        _ => "the login was refused",
+    };
+    Failure::Unavailable { cause: cause.to_owned(), hint: "check credentials and the server" }
+}
+
 /// Redis has one code for a denied command and a denied key or channel.
 fn is_command_denied(reply: &Value) -> bool {
     text(reply).contains("to run the")
@@ -77,7 +92,7 @@ fn is_command_denied(reply: &Value) -> bool {
 
 fn text(reply: &Value) -> String {
     let Value::ServerError(error) = reply else { return "the reply is not one that Redis gives".to_owned() };
-    // Redis quotes the start of each argument of an unknown command, which for AUTH is the password.
+    // Redis quotes the start of each argument of an unknown command, which can be a message.
     let details = error.details().unwrap_or_default().split(", with args").next().unwrap_or_default();
     format!("{} {details}", error.code())
 }

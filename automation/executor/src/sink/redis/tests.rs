@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use model::Code;
 use model::integration::SinkType;
 use serde_json::json;
@@ -94,4 +96,25 @@ async fn a_payload_template_replaces_the_envelope() {
     let (results, requests) = tokio::join!(sent(&*sink, &items), serve(&listener, &replies, false));
     assert!(results[0].is_ok(), "{results:?}");
     assert!(requests[2].ends_with("data\r\n$5\r\nd1 \"a\r\n"), "{requests:?}");
+}
+
+#[tokio::test]
+async fn no_error_depends_on_the_password() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let (mut at_login, mut later) = (BTreeSet::new(), BTreeSet::new());
+    for password in ["e", "password", "dataset", "hunter2"] {
+        let client = json!({"host": "127.0.0.1", "port": port, "stream": "s",
+            "credentials": {"type": "basic", "password": password}});
+        let sink = open_sink(SinkType::Redis, &client, &Settings::default()).unwrap();
+        let echo = format!("-WRONGPASS invalid password {password}\r\n");
+        let loading = vec!["+OK\r\n", "-LOADING Redis is loading the dataset\r\n"];
+        for (replies, errors) in [(vec![echo.as_str()], &mut at_login), (loading, &mut later)] {
+            let (checked, _) = tokio::join!(sink.check(), serve(&listener, &replies, false));
+            errors.insert(checked.unwrap_err().message().to_owned());
+        }
+    }
+    for (errors, text) in [(at_login, "WRONGPASS"), (later, "loading the dataset")] {
+        assert!(errors.len() == 1 && errors.iter().all(|error| error.contains(text)), "{errors:?}");
+    }
 }
