@@ -125,7 +125,13 @@ impl Connection for Session {
             }
         }
         if config.database > 0 {
-            expect_ok(&self.wire.command(cmd("SELECT").arg(config.database)).await?)?;
+            let reply = self.wire.command(cmd("SELECT").arg(config.database)).await?;
+            if error_code(&reply) == Some("NOPERM") {
+                let cause = "NOPERM the user may not run SELECT, which every database but 0 needs".to_owned();
+                let hint = "give the user +select with ACL SETUSER, or set database to 0";
+                return Err(Failure::Unavailable { cause, hint });
+            }
+            expect_ok(&reply)?;
         }
         let is_stream = matches!(config.mode, Mode::Stream { .. });
         self.keep_alive().await?;
@@ -194,9 +200,10 @@ impl Session {
         Ok(())
     }
 
-    /// Redis checks the permissions when it queues a command. A user who may not use MULTI is not checked.
+    /// Redis checks the permissions when it queues a command. A user who may not use MULTI and DISCARD is not checked.
     async fn probe_channel(&mut self) -> Result<(), Failure> {
-        if self.wire.command(&cmd("MULTI")).await? != Value::Okay {
+        let may_discard = reply::is_outside_multi(&self.wire.command(&cmd("DISCARD")).await?);
+        if !may_discard || self.wire.command(&cmd("MULTI")).await? != Value::Okay {
             return Ok(());
         }
         let name = &self.target.config.name;

@@ -51,6 +51,11 @@ pub(super) fn is_probe_passed(reply: &Value, is_constant: bool) -> bool {
     }
 }
 
+/// Whether DISCARD was refused only because there is no transaction.
+pub(super) fn is_outside_multi(reply: &Value) -> bool {
+    text(reply).contains("without MULTI")
+}
+
 pub(super) fn error_code(reply: &Value) -> Option<&str> {
     if let Value::ServerError(error) = reply { Some(error.code()) } else { None }
 }

@@ -118,3 +118,26 @@ async fn no_error_depends_on_the_password() {
         assert!(errors.len() == 1 && errors.iter().all(|error| error.contains(text)), "{errors:?}");
     }
 }
+
+#[tokio::test]
+async fn a_channel_needs_no_discard_and_a_database_names_its_permission() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut client =
+        json!({"host": "127.0.0.1", "port": listener.local_addr().unwrap().port(), "channel": "c"});
+    let denied = "-NOPERM this user has no permissions to run the command\r\n";
+    let allowed = vec![denied, "-ERR DISCARD without MULTI\r\n", "+OK\r\n", "+QUEUED\r\n", "+OK\r\n"];
+    for replies in [vec![denied, denied], allowed] {
+        let sink = open_sink(SinkType::Redis, &client, &Settings::default()).unwrap();
+        let (checked, requests) = tokio::join!(sink.check(), serve(&listener, &replies, false));
+        checked.unwrap();
+        assert!(
+            requests[1].contains("DISCARD") && requests.last().unwrap().contains("DISCARD"),
+            "{requests:?}"
+        );
+    }
+
+    client["database"] = 1.into();
+    let (sink, replies) = (open_sink(SinkType::Redis, &client, &Settings::default()).unwrap(), [denied]);
+    let (checked, _) = tokio::join!(sink.check(), serve(&listener, &replies, false));
+    assert!(checked.unwrap_err().help().contains("+select"));
+}
