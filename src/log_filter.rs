@@ -72,12 +72,16 @@ const MOVES: &[(&str, &str)] = &[
 const STOPPED_CORE_MODULES: [&str; 3] =
     ["openraft::raft::raft_inner", "openraft::raft::stream_append", "openraft::core::heartbeat::worker"];
 
-/// Turns off the errors that a normal stop causes, unless `filter` asks for debugging.
-pub(crate) fn without_stop_errors(filter: EnvFilter) -> EnvFilter {
+/// It warns of each malformed geometry, and quotes it. The sender or the rejected log gets that error.
+const GEOMETRY_PARSER: &str = "wkt";
+
+/// Turns off the errors that a normal stop causes and the warnings about input, unless `filter` asks for debugging.
+pub(crate) fn without_noise(filter: EnvFilter) -> EnvFilter {
     if filter.max_level_hint().is_none_or(|level| level >= LevelFilter::DEBUG) {
         return filter;
     }
-    let directives = STOPPED_CORE_MODULES.iter().filter_map(|module| format!("{module}=off").parse().ok());
+    let modules = STOPPED_CORE_MODULES.into_iter().chain([GEOMETRY_PARSER]);
+    let directives = modules.filter_map(|module| format!("{module}=off").parse().ok());
     directives.fold(filter, EnvFilter::add_directive)
 }
 
@@ -148,7 +152,7 @@ mod tests {
 
     /// The most verbose level that `setting` enables for `target`.
     fn level_of(setting: &str, target: &str) -> LevelFilter {
-        let targets: Targets = without_stop_errors(parse(setting).unwrap()).to_string().parse().unwrap();
+        let targets: Targets = without_noise(parse(setting).unwrap()).to_string().parse().unwrap();
         let levels = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
         LevelFilter::from(levels.into_iter().find(|level| targets.would_enable(target, level)))
     }
@@ -213,6 +217,12 @@ mod tests {
         };
         assert_eq!(levels("info,openraft=error"), [LevelFilter::OFF, LevelFilter::ERROR]);
         assert_eq!(levels("openraft=debug"), [LevelFilter::DEBUG; 2]);
+    }
+
+    #[test]
+    fn a_malformed_geometry_is_logged_only_for_debugging() {
+        assert_eq!(level_of("info", "wkt::tokenizer"), LevelFilter::OFF);
+        assert_eq!(level_of("debug", "wkt::tokenizer"), LevelFilter::DEBUG);
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub(super) fn log_to_stderr(default: &str) {
     });
     // Fails only if a subscriber is already installed.
     let _ = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_env_filter(crate::log_filter::without_noise(filter))
         .with_writer(io::stderr)
         // The report of a failed write would go to stderr too, and panic.
         .log_internal_errors(false)
