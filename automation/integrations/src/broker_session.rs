@@ -1,12 +1,13 @@
-//! The state that an MQTT source leaves in its broker: the subscriptions and queued messages of a persistent session.
+//! The state that a source has in its broker: the subscriptions and queued messages of a persistent MQTT session, or the
+//! offsets of a Kafka group.
 
 use std::time::Duration;
 
 use model::executor::{Check, SourceCheck};
-use model::integration::{Integration, SinkType};
-use model::{Code, Error, Result};
+use model::integration::{Integration, IntegrationId, SecretJson, SinkType};
+use model::{Code, Error, Feature, Result};
 
-use crate::definition::{CLIENT, Object, client_list, configuration_of};
+use crate::definition::{CLIENT, Definition, Object, client_list, configuration_of};
 use crate::service::Integrations;
 
 const RETIRED_FILTERS_MAX: usize = 256;
@@ -15,6 +16,44 @@ const STEP_TIMEOUT_MS: u32 = 5_000;
 const STOP_POLL_MS: u32 = 50;
 
 impl Integrations {
+    /// Tries to commit the ends of the topics for a Kafka source with `from` latest that is about to be created. Returns a
+    /// note if that has failed.
+    pub(crate) async fn commit_kafka_start(
+        &self,
+        id: IntegrationId,
+        definition: &Definition,
+        configuration: &SecretJson,
+    ) -> Option<String> {
+        let (metadata, from) = (self.engine.metadata(), definition.delivery("from")?.as_str()?);
+        let is_needed = definition.inbound().is_some()
+            && definition.sink == SinkType::Kafka
+            && from.eq_ignore_ascii_case("latest")
+            && metadata.integration(&definition.name).is_none();
+        if !is_needed || !metadata.level().has(Feature::KafkaSourceStart) {
+            return None;
+        }
+        let timeout = self.engine.limits().integrations.check_timeout;
+        let check = Check {
+            sink: definition.sink,
+            configuration: configuration.clone(),
+            filters: Vec::new(),
+            mqtt_listeners: Vec::new(),
+            connect: true,
+            timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
+            notes_default_strategy: false,
+            source: Some(SourceCheck { id, origin_ns: metadata.origin_ns(), clears_session: true }),
+        };
+        let error = tokio::select! {
+            committed = self.engine.mnode().check_integration(id, check) => committed.err()?,
+            () = self.engine.shutting_down() => Error::of(Code::ShuttingDown),
+        };
+        Some(format!(
+            "the start of source {} is not committed, so it may skip new records with old timestamps: {}",
+            definition.name,
+            error.message()
+        ))
+    }
+
     /// Tries to remove the session of a dropped MQTT source, for which the broker would queue messages for ever. Returns
     /// a note if it may remain.
     pub(crate) async fn clear_broker_session(&self, dropped: &Integration) -> Option<String> {

@@ -114,7 +114,8 @@ impl Integrations {
             return Err(Error::with(Code::IntegrationLimit, format_args!("limit={limit}")));
         }
         let id = random_id();
-        let warnings = self.ask_executor(session, id, &definition, &configuration, options).await?;
+        let mut warnings = self.ask_executor(session, id, &definition, &configuration, options).await?;
+        warnings.extend(self.commit_kafka_start(id, &definition, &configuration).await);
         if !definition.filters().is_empty() {
             // A statement that is bound to fail must not leave the database behind.
             if !if_not_exists && self.engine.metadata().integration(&definition.name).is_some() {

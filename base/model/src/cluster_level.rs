@@ -68,6 +68,9 @@ pub enum Feature {
     /// An MQTT, Kafka, Redis or RabbitMQ sink has a `payloadTemplate`.
     PayloadTemplate,
 
+    /// An executor commits the start of a new Kafka source.
+    KafkaSourceStart,
+
     /// A Kafka mapping and a topic have the same name.
     SharedKafkaNames,
 
@@ -142,6 +145,8 @@ impl Feature {
             Self::QueuedRetained => (11, "queueing retained messages for an MQTT session"),
 
             Self::PayloadTemplate => (11, "payloadTemplate"),
+
+            Self::KafkaSourceStart => (11, "committing the start of a Kafka source"),
 
             Self::SharedKafkaNames => (11, "a Kafka mapping with a topic's name"),
 

@@ -254,7 +254,8 @@ pub struct SourceCheck {
     pub id: IntegrationId,
     /// As [`Inbound::origin_ns`](crate::source::Inbound::origin_ns), or 0 for a source that is not stored yet.
     pub origin_ns: i64,
-    /// The source has been dropped, and the executor is only to remove its sessions from the MQTT broker.
+    /// The executor is only to make the broker hold nothing for the source. It removes the sessions of a dropped MQTT source,
+    /// or commits the ends of the topics for a new Kafka source that starts at the latest record.
     pub clears_session: bool,
 }
 

@@ -26,6 +26,7 @@ pub struct Metadata {
     settings: BTreeMap<String, i64>,
     version: Version,
     cluster_id: Option<u64>,
+    origin_ns: i64,
     level: ClusterLevel,
     dnodes: BTreeMap<DnodeId, Dnode>,
     placements: BTreeMap<VgroupId, Placement>,
@@ -53,6 +54,7 @@ impl Metadata {
             settings: state.settings.clone(),
             version: state.metadata_version,
             cluster_id: state.cluster.id,
+            origin_ns: state.origin_ns(),
             level: state.level(),
             dnodes: state.cluster.dnodes.clone(),
             placements: state.placements(),
@@ -76,6 +78,12 @@ impl Metadata {
     #[must_use]
     pub const fn cluster_id(&self) -> Option<u64> {
         self.cluster_id
+    }
+
+    /// As [`MnodeState::origin_ns`].
+    #[must_use]
+    pub const fn origin_ns(&self) -> i64 {
+        self.origin_ns
     }
 
     /// What the cluster may store and send.

@@ -115,6 +115,19 @@ async fn latest_skips_only_the_past_and_expired_records_are_reported() {
 }
 
 #[tokio::test]
+async fn latest_reads_a_record_with_an_old_timestamp_that_follows_the_creation() {
+    let (fixture, kafka) = (Fixture::start().await, Kafka::start(&[TOPIC]));
+    kafka.send_readings(-6..0);
+    let source = kafka.source(TOPIC, ", 'from' = 'latest'").replacen("WITH", "DISABLED WITH", 1);
+    fixture.run(&format!("CREATE SOURCE src {source} {INTO}")).await;
+    let payload = reading(0);
+    kafka.producer.send(BaseRecord::<(), _>::to(TOPIC).partition(0).payload(&payload).timestamp(1)).unwrap();
+    kafka.flush();
+    fixture.run("ENABLE SOURCE src").await;
+    await_values(&fixture, "d.s", 0..1).await;
+}
+
+#[tokio::test]
 async fn placeholders_read_the_record_and_a_tombstone_is_skipped() {
     let (fixture, kafka) = (Fixture::start().await, Kafka::start(&[TOPIC]));
     let headers = OwnedHeaders::new().insert(Header { key: "unit", value: Some("V") });

@@ -170,11 +170,11 @@ impl Source {
         }
     }
 
-    /// Makes an MQTT broker forget a source that was dropped. Kafka deletes an idle group by itself.
+    /// Makes an MQTT broker forget a source that was dropped, or makes a new Kafka source skip the existing records.
     pub(crate) async fn clear_sessions(&self) -> Result<()> {
         match &self.client {
             Client::Mqtt(source) => source.clear_sessions().await,
-            Client::Kafka(_) => Ok(()),
+            Client::Kafka(source) => Arc::clone(source).commit_ends().await,
         }
     }
 

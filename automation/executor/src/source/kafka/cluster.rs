@@ -56,6 +56,19 @@ pub(super) fn start_offsets<C: ConsumerContext>(
     Ok(offsets)
 }
 
+/// The ends of a topic, unless the group has an offset for it. `None` if the topic does not exist.
+pub(super) fn uncommitted_ends<C: ConsumerContext>(
+    consumer: &BaseConsumer<C>,
+    topic: &str,
+) -> Result<Option<Offsets>, String> {
+    let partitions = partitions(consumer, topic, TIMEOUT)?;
+    if partitions.is_empty() {
+        return Ok(None);
+    }
+    let is_new = committed(consumer, &partitions)?.is_empty();
+    Ok(Some(if is_new { look_up(consumer, &partitions, Offset::End)? } else { Offsets::new() }))
+}
+
 /// The records of the assigned partitions that have not been polled yet.
 pub(super) fn unread<C: ConsumerContext>(
     consumer: &BaseConsumer<C>,

@@ -75,6 +75,7 @@ pub(super) struct KafkaSource {
     servers: CString,
     topics: Vec<String>,
     /// With `from` latest, a topic without committed offsets is read from this time, in milliseconds since the epoch.
+    /// Producers choose the times of records, so this only stands in where [`Self::commit_ends`] has not set the start.
     start_ms: Option<i64>,
 }
 
@@ -144,6 +145,43 @@ impl KafkaSource {
             })
         });
         checked.await.map_err(|_| panicked())?
+    }
+
+    /// Applies `from` latest before the source exists, so that it reads every later record, whatever its timestamp.
+    pub(super) async fn commit_ends(self: Arc<Self>) -> Result<()> {
+        let (sender, committed) = oneshot::channel();
+        // The answer does not wait for the client to close.
+        tokio::task::spawn_blocking(move || {
+            let consumer: BaseConsumer<Callbacks> = match self.options.create(|callbacks| callbacks) {
+                Ok(consumer) => consumer,
+                Err(error) => return drop(sender.send(Err(error))),
+            };
+            bootstrap(consumer.client(), &self.servers);
+            // Once the caller has given up, the ends may be behind records that the source must read.
+            let result = self.commit_ends_while(&consumer, || !sender.is_closed()).map_err(|cause| {
+                cluster::read_log(&consumer);
+                self.failed(Code::ConnectionCheck, consumer.context(), cause)
+            });
+            drop(sender.send(result));
+        });
+        committed.await.map_err(|_| panicked())?
+    }
+
+    /// A missing topic fails it only after the others are committed.
+    fn commit_ends_while(
+        &self,
+        consumer: &BaseConsumer<Callbacks>,
+        is_wanted: impl Fn() -> bool,
+    ) -> Result<(), String> {
+        let mut missing = None;
+        for topic in &self.topics {
+            match cluster::uncommitted_ends(consumer, topic)? {
+                _ if !is_wanted() => break,
+                Some(ends) => cluster::commit(consumer, &ends)?,
+                None => missing = Some(format!("the topic {topic} does not exist")),
+            }
+        }
+        missing.map_or(Ok(()), Err)
     }
 
     pub(super) async fn run(self: Arc<Self>, reading: Arc<Reading>) -> Result<()> {

@@ -1,4 +1,7 @@
 use model::integration::SinkType;
+use rdkafka::ClientConfig;
+use rdkafka::mocking::MockCluster;
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 use serde_json::{Value, json};
 
 use super::*;
@@ -37,4 +40,23 @@ fn properties_that_would_break_delivery_or_read_files_are_refused() {
 fn a_topic_cannot_be_a_pattern() {
     let error = source(&json!({"topics": "^.*"})).err().unwrap();
     assert!(error.code() == Code::IntegrationConfig && error.message().contains("topics must"), "{error}");
+}
+
+#[tokio::test]
+async fn committed_ends_keep_later_records_with_old_timestamps() {
+    let kafka = MockCluster::new(1).unwrap();
+    kafka.create_topic("b", 1, 1).unwrap();
+    let servers = kafka.bootstrap_servers();
+    let producer: BaseProducer = ClientConfig::new().set("bootstrap.servers", &servers).create().unwrap();
+    let source = source(&json!({"bootstrapServers": servers, "topics": "b"})).unwrap();
+    // The second call finds the group's offset, and leaves it.
+    for _ in 0..2 {
+        producer.send(BaseRecord::<(), str>::to("b").payload("1").timestamp(1)).unwrap();
+        producer.flush(Duration::from_secs(60)).unwrap();
+        Arc::clone(&source).commit_ends().await.unwrap();
+    }
+    let consumer: BaseConsumer<Callbacks> = source.options.create(|callbacks| callbacks).unwrap();
+    bootstrap(consumer.client(), &source.servers);
+    assert!(cluster::start_offsets(&consumer, "b", 1_000).unwrap().is_empty());
+    assert_eq!(cluster::unread(&consumer, &[("b".to_owned(), 0)]).unwrap(), 1);
 }
