@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use engine::{ClientMemory, Reservation};
 use metrics::{counter, gauge};
 use services::MqttConnection;
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::hub::{Registration, Successor};
-use super::packet::{Reason, Version, Will};
+use super::packet::{Frame, Reason, Version, Will};
 use super::persistent::Persistent;
 use super::session::{Effects, End, Now, Request, Session};
 use super::socket::Socket;
@@ -21,6 +22,9 @@ use super::subscriptions::Subscriptions;
 use super::will::Departure;
 use super::writes::Writes;
 use super::{device_requests, presence, will};
+
+/// Buffers are counted in whole steps, so that most packets change no counter of the node.
+const BUFFER_STEP_BYTES: usize = 32 << 10;
 
 pub(super) struct Connection {
     pub state: Arc<State>,
@@ -33,6 +37,8 @@ pub(super) struct Connection {
     pub subscriptions: Subscriptions,
     pub writes: Writes,
     pub will: Option<Box<Will>>,
+    /// The memory of the unanswered packets and of the output.
+    pub buffers: Reservation,
 }
 
 impl Connection {
@@ -46,6 +52,7 @@ impl Connection {
                 Ok(request) => request,
                 Err(end) => break end,
             };
+            self.socket.excuse();
             let mut writes = std::mem::take(&mut self.writes);
             // The large futures are boxed, so that an idle connection does not pay for them.
             writes.during(Box::pin(self.execute(request))).await;
@@ -80,6 +87,9 @@ impl Connection {
         loop {
             let (now, mut effects) = (self.state.now(), Effects::default());
             let output_position = self.session.output.bytes.len();
+            if self.socket.is_paused() {
+                self.session.resume(now.instant);
+            }
             // Read first, so that a client's last acknowledgements and DISCONNECT count if it connects again at once.
             let mut has_progressed = self.read(cx, now, &mut effects);
             if let Some(refusal) = self.registration.mailbox.watch(cx.waker()) {
@@ -91,14 +101,21 @@ impl Connection {
             self.apply(effects, output_position);
             self.deliver(cx, now);
             has_progressed |= self.write(cx);
+            self.count_memory();
             if let Some(request) = request {
                 return Poll::Ready(Ok(request));
             }
             if has_progressed {
                 continue;
             }
+            if self.writes.is_waiting() {
+                self.socket.excuse();
+            } else if let Poll::Ready(refusal) = self.socket.poll_evicted(cx) {
+                self.session.close(End::Closed(refusal));
+            }
             if self.session.is_closed() {
                 self.writes.end_grace();
+                self.socket.discard_input();
             }
             let deadlines =
                 [self.session.tick(now.instant), self.session.pings_due(), self.writes.deadline()];
@@ -122,7 +139,15 @@ impl Connection {
             return false;
         }
         if !self.parse(now, effects) && self.session.wants_input(now.instant) {
-            match self.socket.poll_read(cx) {
+            // While memory is scarce, the packets that were taken are answered before more are read.
+            if self.session.unanswered_bytes() > ClientMemory::SMALL_BYTES
+                && !self.socket.is_uploading()
+                && self.state.memory.is_scarce()
+            {
+                return false;
+            }
+            let packet_bytes = Frame::needed_bytes(self.socket.input(), self.state.settings.max_packet_bytes);
+            match self.socket.poll_read(cx, packet_bytes) {
                 Poll::Pending => return false,
                 Poll::Ready(false) => {
                     self.session.close(self.socket.take_violation().map_or(End::Lost, End::Closed))
@@ -151,8 +176,22 @@ impl Connection {
             granted.map_err(|error| self.state.engine.retry_if_stale(error))
         };
         let used = self.session.receive(self.socket.input(), now, may_publish, effects);
+        if used > 0 && self.socket.is_uploading() {
+            // Before the upload's reservation ends, so that no other client takes that memory.
+            self.count_memory();
+        }
         self.socket.consume(used);
         used > 0
+    }
+
+    /// Counts the buffers against the node's memory for clients, and reports what closing the connection would free.
+    fn count_memory(&mut self) {
+        let steps = |bytes: usize| bytes - bytes % BUFFER_STEP_BYTES;
+        let output = &self.session.output;
+        self.buffers.resize(steps(self.session.unanswered_bytes()) + steps(output.bytes.len()));
+        let loaded = self.persistent.as_ref().map_or(0, |it| it.loaded_bytes());
+        let held = output.held_bytes() + loaded + self.subscriptions.retained_bytes();
+        self.registration.mailbox.report(held, self.socket.written_bytes);
     }
 
     /// The packets that had these effects are answered from `output_position` on.
@@ -246,7 +285,9 @@ impl Connection {
             subscriptions,
             writes,
             will,
+            buffers,
         } = *self;
+        drop(buffers);
         writes.remember(&state, &peer, std::mem::take(&mut session.unacknowledged), Instant::now());
         drop(subscriptions);
         // Frees the messages that were never sent.

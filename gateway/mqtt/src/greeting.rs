@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use model::{Code, Error};
@@ -140,7 +141,8 @@ async fn read_greeting(
         certificate_cn = certificate_cn.filter(|_| foreign_origin.is_none());
     }
     *awaited = "CONNECT";
-    let (mut socket, mut output) = (Socket::new(stream, slot), Output::new(Version::V311));
+    let (mut socket, mut output) =
+        (Socket::new(stream, slot, state.memory.clone()), Output::new(Version::V311));
     match read_connect(&mut socket, &mut output, state.settings.max_packet_bytes).await {
         Ok(Some(connect)) => {
             Ok(Greeting { socket, output, address, certificate_cn, foreign_origin, connect })
@@ -197,7 +199,7 @@ async fn read_connect(
     output: &mut Output,
     bytes_max: u32,
 ) -> Result<Option<Connect>, Refusal> {
-    while poll_fn(|cx| socket.poll_read(cx)).await {
+    while read_more(socket, bytes_max).await? {
         if let Some(connect) = take_connect(socket, output, bytes_max)? {
             return Ok(Some(connect));
         }
@@ -207,6 +209,16 @@ async fn read_connect(
         None if socket.input().is_empty() => Ok(None),
         None => Err(Reason::Malformed.because("the connection ended within CONNECT")),
     }
+}
+
+/// Returns false at the end of the stream.
+async fn read_more(socket: &mut Socket, bytes_max: u32) -> Result<bool, Refusal> {
+    let packet_bytes = Frame::needed_bytes(socket.input(), bytes_max);
+    poll_fn(|cx| match socket.poll_read(cx, packet_bytes) {
+        Poll::Ready(has_read) => Poll::Ready(Ok(has_read)),
+        Poll::Pending => socket.poll_evicted(cx).map(Err),
+    })
+    .await
 }
 
 /// Parses CONNECT once it is complete, and sets the version of `output` as soon as that is known.

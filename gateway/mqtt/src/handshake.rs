@@ -17,6 +17,7 @@ use super::packet::{Connect, Grant, Output, Reason, Refusal, Version};
 use super::persistent::Persistent;
 use super::refusals::Refused;
 use super::session::{Resumed, Session, Terms};
+use super::settings::LISTENER;
 use super::socket::Socket;
 use super::state::{Peer, State};
 use super::subscribe::Change;
@@ -135,7 +136,7 @@ async fn register(state: &State, client: &MqttClient, connect: &Connect) -> Regi
         let (client_id, owner) = (Arc::clone(&key.id), key.owner.clone());
         state.mqtt.relay().send(Relayed::Connected { client_id, owner, at_ns });
     }
-    let mailbox = Arc::new(Mailbox::new(&state.settings));
+    let mailbox = Mailbox::within(&state.settings, &state.memory);
     let (registration, previous) = state.hub.register(key, mailbox, at_ns, !connect.is_clean);
     if let Some(finished) = previous {
         let _ = timeout(state.settings.timeout(), finished).await;
@@ -232,6 +233,7 @@ fn accept(
     Box::new(Connection {
         session: Session::new(Arc::clone(settings), terms, output, Instant::now()),
         persistent: session.map(|open| Box::new(Persistent::new(Arc::clone(&state), open, window))),
+        buffers: state.memory.account(LISTENER).charge(0),
         writes,
         state,
         peer,

@@ -6,8 +6,8 @@
 //!
 //! 1. `server`: accepts sockets. `greeting` reads CONNECT, and `handshake` starts a `connection`, the task that drives a
 //!    session. `http_api` is the device API on the HTTP port.
-//! 2. `subscribe`, `subscriptions`, `memberships`, `persistent`, `will`, `presence`, `device_requests`, `writes`, `socket`, `websocket`: the parts of a connection that do I/O.
-//! 3. `state`, `hub`, `subscribers`, `balancer`, `shared`, `devices`, `attributes`, `device_link`, `resends`: what connections share.
+//! 2. `subscribe`, `subscriptions`, `memberships`, `persistent`, `will`, `presence`, `device_requests`, `writes`, `socket`, `upload`, `websocket`: the parts of a connection that do I/O.
+//! 3. `state`, `hub`, `subscribers`, `balancer`, `shared`, `devices`, `attributes`, `device_link`, `resends`, `interner`: what connections share.
 //! 4. `session`: the protocol state, without I/O.
 //! 5. `packet`, `mailbox`, `settings` and the limits.
 
@@ -23,6 +23,7 @@ mod greeting;
 mod handshake;
 mod http_api;
 mod hub;
+mod interner;
 mod mailbox;
 mod memberships;
 mod packet;
@@ -41,6 +42,7 @@ mod subscribe;
 mod subscribers;
 mod subscriptions;
 mod throttle;
+mod upload;
 mod websocket;
 mod will;
 mod writes;

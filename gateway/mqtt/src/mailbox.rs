@@ -1,20 +1,26 @@
 //! The queue through which other tasks hand messages to a connection, or close it.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::Waker;
 use std::time::Duration;
 
+use engine::{ClientMemory, Holder, HolderWatch, Holding};
+use model::Error;
 use model::mqtt::Message;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::packet::{Reason, Refusal, SubscriptionIds};
-use super::settings::MqttSettings;
+use super::settings::{LISTENER, MqttSettings};
 
 /// How long a queue may be longer than its limit. One write to the store completes thousands of messages at once,
 /// and a subscriber that keeps up must not lose them.
 const BURST: Duration = Duration::from_secs(1);
+/// The messages of a queue count against the node's memory for clients once it is longer. A subscriber that keeps up with small
+/// messages therefore touches no counter of the node.
+pub(super) const UNCOUNTED_BYTES_MAX: usize = 64 << 10;
 
 /// A message on its way to one subscriber.
 #[derive(Clone, Debug)]
@@ -53,6 +59,10 @@ pub(super) struct Mailbox {
     bytes_max: usize,
     session: OnceLock<u64>,
     state: Mutex<State>,
+    budget: Option<(ClientMemory, HolderWatch)>,
+    /// From [`Self::report`].
+    held_bytes: AtomicUsize,
+    written_bytes: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
@@ -68,7 +78,53 @@ struct State {
 impl Mailbox {
     pub fn new(settings: &MqttSettings) -> Self {
         let (messages_max, bytes_max) = (settings.outbound_queue, settings.outbound_bytes());
-        Self { messages_max, bytes_max, session: OnceLock::new(), state: Mutex::default() }
+        Self {
+            messages_max,
+            bytes_max,
+            session: OnceLock::new(),
+            state: Mutex::default(),
+            budget: None,
+            held_bytes: AtomicUsize::new(0),
+            written_bytes: AtomicUsize::new(0),
+        }
+    }
+
+    /// A mailbox whose messages count against `memory`, which may close it.
+    pub fn within(settings: &MqttSettings, memory: &ClientMemory) -> Arc<Self> {
+        Arc::new_cyclic(|mailbox: &Weak<Self>| {
+            let watch = memory.watch(LISTENER, Weak::<Self>::clone(mailbox));
+            Self { budget: Some((memory.clone(), watch)), ..Self::new(settings) }
+        })
+    }
+
+    /// The budget that its messages count against.
+    pub fn memory(&self) -> Option<&ClientMemory> {
+        self.budget.as_ref().map(|(memory, _)| memory)
+    }
+
+    /// Counts a message that has joined a queue for this connection, which now has `queue_bytes`.
+    pub fn charge(&self, message: &Message, queue_bytes: usize) {
+        if queue_bytes > UNCOUNTED_BYTES_MAX
+            && !message.charge.is_set()
+            && let Some(memory) = self.memory()
+        {
+            memory.charge_shared(&message.charge, message_bytes(message));
+        }
+    }
+
+    /// The connection says what else it holds for its client, and how much it has written to it in all.
+    pub fn report(&self, held_bytes: usize, written_bytes: usize) {
+        self.held_bytes.store(held_bytes, Ordering::Relaxed);
+        self.written_bytes.store(written_bytes, Ordering::Relaxed);
+    }
+
+    /// Describes memory that this connection holds. A closed one is about to free it.
+    pub fn holding_of(&self, bytes: usize, backlog_bytes: usize) -> Holding {
+        if bytes <= ClientMemory::SMALL_BYTES || self.state.lock().closed.is_some() {
+            return Holding::default();
+        }
+        let progress = self.written_bytes.load(Ordering::Relaxed) / ClientMemory::SMALL_BYTES;
+        Holding { bytes, backlog_bytes, progress, is_upload: false }
     }
 
     /// Records the id of the connection's persistent session. Call it before the first subscription.
@@ -102,6 +158,7 @@ impl Mailbox {
                 (dropped, is_too_slow) = (dropped + 1, is_too_slow || delivery.qos > 0);
             } else {
                 state.bytes += delivery.bytes();
+                self.charge(&delivery.message, state.bytes);
                 state.queue.push_back(delivery);
             }
         }
@@ -159,6 +216,17 @@ impl Mailbox {
     }
 }
 
+impl Holder for Mailbox {
+    fn holding(&self) -> Holding {
+        let queued = self.state.lock().bytes;
+        self.holding_of(queued + self.held_bytes.load(Ordering::Relaxed), queued)
+    }
+
+    fn evict(&self, reason: &Error) {
+        self.close(Reason::QuotaExceeded.of(reason));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -183,6 +251,22 @@ mod tests {
         assert_eq!(mailbox.watch(Waker::noop()), None);
         mailbox.push(delivery(1, 1), now + BURST * 3);
         assert_eq!(mailbox.watch(Waker::noop()).unwrap().reason, Reason::QuotaExceeded);
+    }
+
+    #[test]
+    fn a_message_counts_once_until_its_last_subscriber_has_sent_it_or_is_evicted() {
+        let (memory, now) = (ClientMemory::new(32 << 20), Instant::now());
+        let mailboxes = [(); 2].map(|()| Mailbox::within(&MqttSettings::default(), &memory));
+        let publish = |delivery: Delivery| {
+            mailboxes.iter().for_each(|mailbox| mailbox.push(delivery.clone(), now));
+            delivery.bytes()
+        };
+        let (small, large) = (publish(delivery(1, 100)), publish(delivery(1, 1 << 20)));
+        assert_eq!((memory.used_bytes(), mailboxes[1].holding().bytes), (large, small + large));
+        assert_eq!((drain(&mailboxes[0]), memory.used_bytes()), (2, large));
+        mailboxes[1].evict(&Error::internal("test"));
+        assert_eq!(mailboxes[1].watch(Waker::noop()).unwrap().reason, Reason::QuotaExceeded);
+        assert_eq!(memory.used_bytes(), 0);
     }
 
     #[test]

@@ -108,7 +108,8 @@ impl Memberships {
         }
         self.remove(filter);
         let names = GroupNames { filter, group, topic: topic.as_str(), client_id };
-        let member = Member::start(&self.state.engine, &self.state.mqtt, client, names, options.qos)?;
+        let member =
+            Member::start(&self.state.engine, &self.state.mqtt, client, &self.mailbox, names, options.qos)?;
         self.groups.push_back(Group { filter: filter.clone(), options, member, tickets: BTreeMap::new() });
         Ok(self.groups.back_mut().map(|group| &mut group.member))
     }

@@ -8,6 +8,8 @@ use services::MqttStoreSettings;
 
 use super::rate::Rate;
 
+/// The label of this listener in the metrics of the memory for clients.
+pub(super) const LISTENER: &str = "mqtt";
 /// The memory that each message of `outbound_queue` stands for.
 const OUTBOUND_BYTES_EACH: usize = 64 << 10;
 /// This many of the largest packets fit any queue.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use engine::Engine;
+use engine::{ClientMemory, Engine};
 use metrics::{Counter, counter};
 use model::mqtt::Message;
 use model::{Clock as _, Error};
@@ -14,7 +14,8 @@ use tokio::time::Instant;
 
 use super::devices::Devices;
 use super::hub::Hub;
-use super::mailbox::Mailbox;
+use super::interner::Interner;
+use super::mailbox::{Mailbox, UNCOUNTED_BYTES_MAX, message_bytes};
 use super::packet::Refusal;
 use super::refusals::RefusalLog;
 use super::resends::Resends;
@@ -24,6 +25,7 @@ use super::throttle::{FailedLogins, LogLimit};
 
 pub(super) struct State {
     pub engine: Arc<Engine>,
+    pub memory: ClientMemory,
     pub mqtt: Arc<MqttState>,
     pub settings: Arc<MqttSettings>,
     pub store: MqttStore,
@@ -37,6 +39,7 @@ pub(super) struct State {
     pub accepted: Counter,
     pub delivered: Counter,
     log_limit: Mutex<LogLimit>,
+    loaded: Interner,
 }
 
 /// An authenticated client.
@@ -56,6 +59,7 @@ impl State {
         let devices = Devices::start(&mqtt);
         Self {
             engine: Arc::clone(&services.engine),
+            memory: services.engine.client_memory(),
             mqtt,
             devices,
             store,
@@ -68,6 +72,7 @@ impl State {
             accepted: counter!("tidemark_mqtt_accepted_messages_total"),
             delivered: counter!("tidemark_mqtt_delivered_messages_total"),
             log_limit: Mutex::default(),
+            loaded: Interner::default(),
         }
     }
 
@@ -80,6 +85,15 @@ impl State {
         self.accepted.increment(messages.len() as u64);
         let public = messages.iter().filter(|message| !self.store.is_private(publisher, &message.topic));
         self.hub.forward(self.mqtt.relay(), public, from);
+    }
+
+    /// Counts a message that was read from a table for a subscriber. Subscribers share one copy of a large one.
+    pub fn count_loaded(&self, message: &mut Arc<Message>) {
+        let bytes = message_bytes(message);
+        if bytes > UNCOUNTED_BYTES_MAX {
+            self.loaded.intern(message);
+        }
+        self.memory.charge_shared(&message.charge, bytes);
     }
 
     /// Counts and logs a message that was not stored.

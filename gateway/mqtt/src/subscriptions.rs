@@ -10,7 +10,7 @@ use services::MqttClient;
 use tokio::time::{Instant, timeout_at};
 
 use super::devices::DeviceSubscription;
-use super::mailbox::{Delivery, Mailbox};
+use super::mailbox::{Delivery, Mailbox, UNCOUNTED_BYTES_MAX};
 use super::memberships::{Memberships, is_shared};
 use super::packet::{Options, Reason, Refusal, SendRetained};
 use super::persistent::{Dequeued, Persistent};
@@ -130,8 +130,11 @@ impl Subscriptions {
         if sends_retained && !is_private {
             for message in self.state.store.retained(filter).await? {
                 let qos = options.qos.min(message.qos);
-                let delivery = Delivery { message, qos, retain: true, ids: options.id.into() };
+                let mut delivery = Delivery { message, qos, retain: true, ids: options.id.into() };
                 self.retained_bytes += delivery.bytes();
+                if self.retained_bytes > UNCOUNTED_BYTES_MAX {
+                    self.state.count_loaded(&mut delivery.message);
+                }
                 self.retained.push_back(delivery);
             }
         }
@@ -183,6 +186,11 @@ impl Subscriptions {
         self.retained.extend(others);
         self.retained_bytes -= reliable.iter().map(Delivery::bytes).sum::<usize>();
         reliable
+    }
+
+    /// The memory of the retained messages that wait.
+    pub const fn retained_bytes(&self) -> usize {
+        self.retained_bytes
     }
 
     /// Discards the retained messages after the first `count`.

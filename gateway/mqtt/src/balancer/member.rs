@@ -68,12 +68,17 @@ impl Member {
         self.held.messages < self.window && self.held.bytes < HELD_BYTES_MAX
     }
 
+    pub const fn held_bytes(&self) -> usize {
+        self.held.bytes
+    }
+
     /// `parcel` is for one of its shares.
     pub fn assign(&mut self, parcel: Parcel) {
         let options = self.shares.get(&parcel.share).copied().unwrap_or_default();
         let assigned = Assigned { parcel: Parcel { hops: 0, ..parcel }, number: self.next_number, options };
         self.next_number += 1;
         self.held.add(&assigned);
+        self.mailbox.charge(&assigned.parcel.message, self.held.bytes);
         self.unsent.push_back(assigned);
     }
 

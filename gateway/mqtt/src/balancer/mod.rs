@@ -13,8 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 
+use engine::{Holder, HolderWatch, Holding};
 use model::mqtt::{Filter, Message};
-use model::{DnodeId, Result};
+use model::{DnodeId, Error, Result};
 use parking_lot::Mutex;
 use routing::relay::{Claim, MqttRelay, Parcel, RelayPeer, ShareHost, ShareMembers};
 use tokio::time::Instant;
@@ -24,7 +25,7 @@ use self::table::{Effects, Loss, Table};
 use super::mailbox::{Delivery, Mailbox};
 use super::packet::{Options, Refusal};
 use super::session::Sent;
-use super::settings::MqttSettings;
+use super::settings::{LISTENER, MqttSettings};
 use super::throttle::LogLimit;
 
 const NAME_BYTES_LOGGED: usize = 200;
@@ -44,6 +45,14 @@ pub(super) struct Seat {
     in_flight: BTreeMap<u16, Assigned>,
     /// What is done, and still counts against the connection in the table.
     finished: Load,
+    _watched: (Arc<SeatHolder>, Option<HolderWatch>),
+}
+
+/// A seat, as the node's memory for clients sees it.
+struct SeatHolder {
+    balancer: Arc<Balancer>,
+    id: SeatId,
+    mailbox: Arc<Mailbox>,
 }
 
 impl Balancer {
@@ -57,8 +66,17 @@ impl Balancer {
 
     /// A seat for a connection that takes `window` unacknowledged messages.
     pub fn seat(self: &Arc<Self>, mailbox: Arc<Mailbox>, window: u16) -> Seat {
-        let id = self.table.lock().add_seat(mailbox, window);
-        Seat { balancer: Arc::clone(self), id, in_flight: BTreeMap::new(), finished: Load::default() }
+        let id = self.table.lock().add_seat(Arc::clone(&mailbox), window);
+        let holder = Arc::new(SeatHolder { balancer: Arc::clone(self), id, mailbox });
+        let watch =
+            holder.mailbox.memory().map(|it| it.watch(LISTENER, Arc::<SeatHolder>::downgrade(&holder)));
+        Seat {
+            balancer: Arc::clone(self),
+            id,
+            in_flight: BTreeMap::new(),
+            finished: Load::default(),
+            _watched: (holder, watch),
+        }
     }
 
     /// Gives each message to one member of each matching share, or returns the node that has to.
@@ -170,6 +188,17 @@ impl Seat {
         if let Some(assigned) = self.in_flight.remove(&id) {
             self.finished.add(&assigned);
         }
+    }
+}
+
+impl Holder for SeatHolder {
+    fn holding(&self) -> Holding {
+        let bytes = self.balancer.table.lock().held_bytes(self.id);
+        self.mailbox.holding_of(bytes, bytes)
+    }
+
+    fn evict(&self, reason: &Error) {
+        self.mailbox.evict(reason);
     }
 }
 

@@ -252,6 +252,12 @@ impl Table {
         self.shares.iter().filter(|(_, share)| is_served(share)).map(|(name, _)| Arc::clone(name)).collect()
     }
 
+    /// The memory of a member's messages, and of the backlogs of its shares.
+    pub fn held_bytes(&self, seat: SeatId) -> usize {
+        let Some(member) = self.members.get(&seat) else { return 0 };
+        member.held_bytes() + member.shares.keys().filter_map(|name| self.backlogs.get(name)).sum::<usize>()
+    }
+
     /// The connections that are members above QoS 0.
     pub fn reliable(&self) -> impl Iterator<Item = &Arc<Mailbox>> {
         let members =
@@ -277,6 +283,9 @@ impl Table {
         }
         let was_waiting = !share.backlog.is_empty();
         share.backlog_bytes += message_bytes(&parcel.message);
+        if let Some(member) = share.members.front().and_then(|seat| self.members.get(seat)) {
+            member.mailbox.charge(&parcel.message, share.backlog_bytes);
+        }
         share.backlog.push_back(parcel);
         if was_waiting {
             self.account(&name, effects);

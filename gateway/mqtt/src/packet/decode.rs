@@ -63,6 +63,12 @@ impl<'a> Frame<'a> {
         Ok(input.get(start..bytes).map(frame))
     }
 
+    /// How much input [`Self::first`] needs for the packet that starts `input`, or 0 if that is not known.
+    pub fn needed_bytes(input: &[u8], bytes_max: u32) -> usize {
+        let Ok(Some((_, _, end))) = fixed_header(input) else { return 0 };
+        if end > bytes_max as usize { end.min(OVERSIZED_HEAD_BYTES) } else { end }
+    }
+
     /// Parses a packet after CONNECT. A message gets the fields that the packet lacks from `blank`.
     pub fn packet(&self, version: Version, blank: &Message) -> Result<Packet> {
         let (body, is_v5) = (self.body, version == Version::V5);

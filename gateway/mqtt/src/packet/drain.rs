@@ -45,6 +45,11 @@ impl Output {
         self.large.is_some()
     }
 
+    /// The memory that it keeps alive, also if other outputs share it.
+    pub fn held_bytes(&self) -> usize {
+        self.bytes.len() + self.large.as_ref().map_or(0, |large| large.message.payload.len())
+    }
+
     /// Passes the next buffer and a limit to `write`, which removes what it has written and returns the count. At most
     /// `bytes_max` of [`Self::bytes`] leave.
     pub fn write(&mut self, bytes_max: usize, write: impl FnOnce(&mut Vec<u8>, usize) -> usize) -> Written {

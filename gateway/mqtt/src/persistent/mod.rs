@@ -2,6 +2,7 @@
 
 mod cursor;
 mod gate;
+mod page;
 mod retained;
 
 use std::ops::Range;
@@ -11,11 +12,12 @@ use std::task::{Context, Poll};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Fuse};
 use model::{Code, Error, Result};
-use services::{MqttSessionId, OpenSession, QueuedMessage, RetainedCopy, SessionLink, SessionProgress};
+use services::{MqttSessionId, OpenSession, RetainedCopy, SessionLink, SessionProgress};
 use tokio::time::timeout;
 
 use self::cursor::Cursor;
 use self::gate::Gate;
+use self::page::{PageMemory, Reading};
 use self::retained::RetainedFilter;
 use super::mailbox::{Delivery, message_bytes};
 use super::packet::{Reason, Refusal};
@@ -24,7 +26,6 @@ use super::state::State;
 
 /// A read takes a window of messages, and at least this many. What was read is no longer subject to the queue's limit.
 const READ_MESSAGES_MIN: usize = 32;
-const READ_BYTES_MAX: usize = 256 << 10;
 
 pub(super) struct Persistent {
     state: Arc<State>,
@@ -34,7 +35,8 @@ pub(super) struct Persistent {
     cursor: Cursor,
     gate: Gate,
     retained: RetainedFilter,
-    reading: Option<BoxFuture<'static, Result<Vec<QueuedMessage>>>>,
+    reading: Option<Reading>,
+    page: PageMemory,
     saving: Option<BoxFuture<'static, Result<()>>>,
     closed: Fuse<BoxFuture<'static, Error>>,
     /// Whether messages were finished since the session's owner was last told.
@@ -71,6 +73,7 @@ impl Persistent {
             gate: Gate::default(),
             retained: RetainedFilter::default(),
             reading: None,
+            page: PageMemory::default(),
             saving: None,
             closed: open.link.closed().fuse(),
             link: open.link,
@@ -124,6 +127,11 @@ impl Persistent {
         self.retained.forget_topics();
     }
 
+    /// The memory of the messages that it has read from the queue.
+    pub const fn loaded_bytes(&self) -> usize {
+        self.page.bytes
+    }
+
     /// Takes the effects of the packets whose answers start at `output_position`.
     pub fn apply(&mut self, effects: &Effects, output_position: usize) {
         for &id in &effects.acknowledged {
@@ -169,16 +177,22 @@ impl Persistent {
             self.cursor.skip();
             self.has_news = true;
         }
+        if self.cursor.read_from().is_some() {
+            self.page = PageMemory::default();
+        }
         Ok(Some(dequeued))
     }
 
     /// Reads until a message is waiting or the read has to wait.
     fn read(&mut self, cx: &mut Context<'_>) -> Result<(), Refusal> {
         while let Some(from) = self.cursor.read_from() {
-            let start = || self.link.read(from, self.read_messages_max, READ_BYTES_MAX);
+            let start = || {
+                page::read(&self.state, &self.link, from, self.read_messages_max, self.cursor.has_backlog())
+            };
             let Poll::Ready(read) = self.reading.get_or_insert_with(start).poll_unpin(cx) else { break };
             self.reading = None;
-            let messages = read.map_err(|error| self.failed(&error))?;
+            let (messages, page) = read.map_err(|error| self.failed(&error))?;
+            self.page = page;
             self.cursor.extend(messages);
         }
         Ok(())
@@ -190,6 +204,15 @@ impl Persistent {
         if let Poll::Ready(error) = self.closed.poll_unpin(cx) {
             session.close(End::Closed(self.failed(&error)));
             return true;
+        }
+        // A read of the backlog holds a reservation, so it goes on even if the client takes nothing.
+        if self.reading.is_some() && self.cursor.has_backlog() {
+            if let Err(refusal) = self.read(cx) {
+                session.close(End::Closed(refusal));
+            }
+            if self.reading.is_none() || !self.cursor.has_backlog() {
+                return true;
+            }
         }
         if self.gate.start_save(session.output.bytes.len()) {
             self.has_news = false;

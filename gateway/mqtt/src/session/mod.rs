@@ -249,6 +249,11 @@ impl Session {
             && !self.is_publish_paused
     }
 
+    /// The length of the packets that wait for their answers.
+    pub const fn unanswered_bytes(&self) -> usize {
+        self.unanswered_bytes
+    }
+
     /// Takes packets from `input` while there is room. Returns how many bytes the caller has to remove.
     pub fn receive(
         &mut self,
@@ -520,7 +525,7 @@ impl Session {
         Some(deadline)
     }
 
-    /// Restarts the keep alive after the caller was busy with a request.
+    /// Restarts the keep alive after the caller was busy with a request, or has waited for memory.
     pub const fn resume(&mut self, now: Instant) {
         self.active_at = now;
     }

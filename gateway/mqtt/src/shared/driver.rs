@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Consumer, Message, Skipped};
+use engine::Holder as _;
 use futures::future::{join_all, try_join};
 use model::{Code, Error, Result, TopicId};
 use services::GroupPartition;
@@ -71,9 +72,21 @@ impl Driver {
     }
 
     async fn deliver(&self) -> Result<Infallible> {
-        match self.shared.qos {
-            0 => self.deliver_at_most_once().await,
-            _ => try_join(self.deliver_at_least_once(), self.keep_committing()).await.map(|(never, _)| never),
+        let deliver = async {
+            match self.shared.qos {
+                0 => self.deliver_at_most_once().await,
+                _ => try_join(self.deliver_at_least_once(), self.keep_committing())
+                    .await
+                    .map(|(never, _)| never),
+            }
+        };
+        tokio::select! {
+            failed = deliver => failed,
+            error = self.shared.account.evicted() => {
+                // A stalled connection does not look at the window.
+                self.shared.mailbox.evict(&error);
+                Err(error)
+            }
         }
     }
 
@@ -92,7 +105,7 @@ impl Driver {
                 committed => committed?,
             }
             self.shared.mqtt.groups().forget_before(&self.partition(&message), message.begin());
-            self.shared.window.lock().push(message, progress);
+            self.shared.window.lock().push(message, progress, &self.shared.account);
             while !self.shared.window.lock().is_drained() {
                 self.shared.room.notified().await;
             }
@@ -101,13 +114,14 @@ impl Driver {
     }
 
     async fn deliver_at_least_once(&self) -> Result<Infallible> {
+        let memory = self.shared.engine.client_memory();
         loop {
-            while !self.shared.window.lock().has_room() {
+            while !self.shared.window.lock().has_room(memory.is_scarce()) {
                 self.shared.room.notified().await;
             }
             let (message, progress) = self.poll().await?;
             self.drop_lost_vgroups();
-            self.shared.window.lock().push(Arc::clone(&message), progress);
+            self.shared.window.lock().push(Arc::clone(&message), progress, &self.shared.account);
             // The next poll would otherwise hand the vgroup over, and its new owner would repeat the rows in flight.
             self.consumer.hold(&message, true);
             self.shared.progress.notify_one();

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use client::{AutoOffsetReset, Consumer, ConsumerConfig};
-use engine::Engine;
+use engine::{ClientAccount, Engine};
 use futures::FutureExt as _;
 use model::mqtt::{Filter, Message, Properties};
 use model::{Clock as _, Error, Result};
@@ -24,6 +24,8 @@ use tokio::sync::{Notify, oneshot};
 use self::driver::Driver;
 pub(super) use self::window::Ticket;
 use self::window::Window;
+use super::mailbox::Mailbox;
+use super::settings::LISTENER;
 
 /// The most that QoS 0 commits ahead of its delivery, unless one write is larger.
 const POLL_ROWS: u32 = 512;
@@ -63,6 +65,10 @@ struct Shared {
     /// 0 or 1.
     qos: u8,
     window: Mutex<Window>,
+    /// Holds the messages of the window, and those that are read ahead.
+    account: ClientAccount,
+    /// Closes the connection if the account is evicted.
+    mailbox: Arc<Mailbox>,
     /// Notified when the window may have room for another message.
     room: Notify,
     /// Notified when there may be something to commit.
@@ -75,10 +81,12 @@ impl Member {
         engine: &Arc<Engine>,
         mqtt: &Arc<MqttState>,
         client: &MqttClient,
+        mailbox: &Arc<Mailbox>,
         GroupNames { filter, group, topic, client_id }: GroupNames<'_>,
         qos: u8,
     ) -> Result<Self> {
-        let service = mqtt.subscriptions(client, filter, group)?;
+        let account = engine.client_memory().account(LISTENER);
+        let service = mqtt.subscriptions(client, filter, group)?.with_account(account.clone());
         let consumer = Consumer::with_service(Arc::new(service), consumer_config(group, client_id))?;
         let shared = Arc::new(Shared {
             engine: Arc::clone(engine),
@@ -88,6 +96,8 @@ impl Member {
             topic: topic.to_owned(),
             qos,
             window: Mutex::default(),
+            account,
+            mailbox: Arc::clone(mailbox),
             room: Notify::new(),
             progress: Notify::new(),
         });
@@ -112,7 +122,7 @@ impl Member {
     /// The next row, as a JSON object. With QoS 0 it counts as delivered. After an error the member delivers no more.
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<(Ticket, Arc<Message>)>> {
         ready!(self.poll_joined(cx))?;
-        let Shared { engine, mqtt, client, filter, topic, qos, window, room, .. } = &*self.shared;
+        let Shared { engine, mqtt, client, filter, topic, qos, window, account, room, .. } = &*self.shared;
         let mut window = window.lock();
         let was_drained = window.is_drained();
         let next = window.poll_row(cx);
@@ -120,6 +130,7 @@ impl Member {
             room.notify_one();
         }
         let (ticket, block, index) = ready!(next)?;
+        account.note_progress();
         mqtt.may_consume(client, filter)?;
         let message = Message {
             topic: topic.clone(),
@@ -139,6 +150,7 @@ impl Member {
     /// The client has acknowledged a row that it got with QoS 1.
     pub(super) fn acknowledge(&mut self, ticket: Ticket) {
         self.shared.window.lock().acknowledge(ticket);
+        self.shared.account.note_progress();
         self.shared.progress.notify_one();
     }
 }

@@ -4,7 +4,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use arrow::array::{Array as _, ArrayRef};
 use client::{Block, Message};
+use engine::{ClientAccount, Reservation};
 use model::{Error, Result};
 
 use super::progress::Progress;
@@ -13,6 +15,8 @@ use super::progress::Progress;
 const MESSAGES_MAX: usize = 256;
 /// The same for their rows, which stay in memory until then.
 const ROWS_MAX: usize = 16_384;
+/// The subscription service itself counts a message of this size or more against the account.
+const CHARGED_BYTES_MAX: usize = 32 << 10;
 
 /// Names a delivered row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +34,7 @@ pub(super) struct Entry {
     committed: Option<i64>,
     /// The block of the last sent row, and the number of rows before that block.
     cursor: (usize, usize),
+    _memory: Reservation,
 }
 
 /// An offset to commit, and the message that it lies in.
@@ -49,10 +54,19 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub fn push(&mut self, message: Arc<Message>, progress: Progress) {
+    pub fn push(&mut self, message: Arc<Message>, progress: Progress, account: &ClientAccount) {
         let (id, rows) = (self.next_id, message.rows_len());
+        let _memory = account.charge(memory_bytes(&message).min(CHARGED_BYTES_MAX));
         self.next_id += 1;
-        self.entries.push_back(Entry { id, message, progress, rows, committed: None, cursor: (0, 0) });
+        self.entries.push_back(Entry {
+            id,
+            message,
+            progress,
+            rows,
+            committed: None,
+            cursor: (0, 0),
+            _memory,
+        });
         self.wake_connection();
     }
 
@@ -89,7 +103,11 @@ impl Window {
         self.entries.back().is_none_or(|entry| entry.progress.is_sent())
     }
 
-    pub fn has_room(&self) -> bool {
+    /// While memory is scarce, it takes one message at a time.
+    pub fn has_room(&self, is_scarce: bool) -> bool {
+        if is_scarce {
+            return self.is_empty();
+        }
         let rows = || self.entries.iter().map(|entry| entry.rows).sum::<usize>();
         self.is_drained() && self.entries.len() < MESSAGES_MAX && rows() < ROWS_MAX
     }
@@ -156,4 +174,14 @@ impl Entry {
         }
         Err(Error::internal("a message has fewer rows than its WAL records"))
     }
+}
+
+/// An estimate of the memory of a message. Neighboring blocks share a batch.
+fn memory_bytes(message: &Message) -> usize {
+    let column_bytes = |column: &ArrayRef| {
+        column.to_data().get_slice_memory_size().unwrap_or_else(|_| column.get_buffer_memory_size())
+    };
+    let runs = message.blocks().chunk_by(|a, b| std::ptr::eq(a.shared_batch().0, b.shared_batch().0));
+    let columns = runs.filter_map(<[Block]>::first).flat_map(|block| block.shared_batch().0.columns());
+    size_of_val(message.blocks()) + columns.map(column_bytes).sum::<usize>()
 }
