@@ -9,6 +9,8 @@ mod frames;
 mod http_api;
 mod limits;
 mod mappings;
+#[cfg(target_os = "linux")]
+mod memory;
 mod protocol;
 mod refusals;
 mod retained;
