@@ -21,6 +21,30 @@ use crate::state::Gateway;
 const TIME_PER_BYTE: Duration = Duration::from_millis(1);
 const INFLATE_STEP_BYTES: usize = 64 << 10;
 
+/// The largest body, before and after decompression.
+#[derive(Clone, Copy, Debug)]
+pub struct BodyLimit {
+    /// The setting that the error names.
+    pub setting: &'static str,
+    /// Its value.
+    pub bytes_max: usize,
+}
+
+impl BodyLimit {
+    fn of_port(gateway: &Gateway) -> Self {
+        Self { setting: "http_body_bytes_max", bytes_max: gateway.settings.body_bytes_max }
+    }
+
+    fn check(self, bytes: usize) -> Result<()> {
+        let Self { setting, bytes_max } = self;
+        if bytes <= bytes_max {
+            return Ok(());
+        }
+        Err(Error::with(Code::RequestTooLarge, format!("the body exceeds {setting}={bytes_max}"))
+            .hint(format!("nothing was executed: send smaller batches, or raise {setting}")))
+    }
+}
+
 /// Reads a whole body and undoes gzip. The bytes count against the memory budget until their last clone is dropped.
 ///
 /// Authenticate first, so that anonymous clients cannot use up that budget. Snappy, which Prometheus declares as a
@@ -31,11 +55,23 @@ pub fn read_body<'a>(
     headers: &'a HeaderMap,
     body: Body,
 ) -> BoxFuture<'a, Result<Bytes>> {
+    read_body_within(gateway, headers, body, BodyLimit::of_port(gateway))
+}
+
+/// Like [`read_body`], for a route that has a limit of its own. The lower limit applies.
+#[inline(never)]
+pub fn read_body_within<'a>(
+    gateway: &'a Gateway,
+    headers: &'a HeaderMap,
+    body: Body,
+    limit: BodyLimit,
+) -> BoxFuture<'a, Result<Bytes>> {
+    let limit = std::cmp::min_by_key(BodyLimit::of_port(gateway), limit, |limit| limit.bytes_max);
     Box::pin(async move {
         let is_gzip = is_gzip(headers)?;
-        let mut buffer = receive(gateway, body).await?;
+        let mut buffer = receive(gateway, body, limit).await?;
         if is_gzip && !buffer.bytes.is_empty() {
-            let plain = Buffer::new(gateway, 0).await?;
+            let plain = Buffer::new(gateway, 0, limit).await?;
             let inflated = tokio::task::spawn_blocking(move || inflate(buffer, plain));
             buffer = inflated.await.map_err(Error::internal)??;
         }
@@ -62,9 +98,9 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool> {
     }
 }
 
-async fn receive(gateway: &Gateway, mut body: Body) -> Result<Buffer> {
+async fn receive(gateway: &Gateway, mut body: Body, limit: BodyLimit) -> Result<Buffer> {
     let declared = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
-    let mut buffer = Buffer::new(gateway, declared).await?;
+    let mut buffer = Buffer::new(gateway, declared, limit).await?;
     let timeout = gateway.settings.timeout;
     let mut deadline = Instant::now() + timeout;
     loop {
@@ -110,21 +146,20 @@ fn inflate(compressed: Buffer, mut plain: Buffer) -> Result<Buffer> {
 /// Bytes and their memory reservation.
 struct Buffer {
     bytes: Vec<u8>,
-    bytes_max: usize,
+    limit: BodyLimit,
     memory: RequestMemory,
 }
 
 impl Buffer {
-    async fn new(gateway: &Gateway, capacity: usize) -> Result<Self> {
-        let bytes_max = gateway.settings.body_bytes_max;
-        check_size(capacity, bytes_max)?;
+    async fn new(gateway: &Gateway, capacity: usize, limit: BodyLimit) -> Result<Self> {
+        limit.check(capacity)?;
         let memory = gateway.engine.reserve_request(capacity).await?;
-        Ok(Self { bytes: Vec::with_capacity(capacity), bytes_max, memory })
+        Ok(Self { bytes: Vec::with_capacity(capacity), limit, memory })
     }
 
     fn push(&mut self, data: &[u8]) -> Result<()> {
         let length = self.bytes.len().saturating_add(data.len());
-        check_size(length, self.bytes_max)?;
+        self.limit.check(length)?;
         self.memory.grow_to(length)?;
         self.bytes.extend_from_slice(data);
         Ok(())
@@ -135,12 +170,4 @@ impl AsRef<[u8]> for Buffer {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
-}
-
-fn check_size(bytes: usize, bytes_max: usize) -> Result<()> {
-    if bytes <= bytes_max {
-        return Ok(());
-    }
-    Err(Error::with(Code::RequestTooLarge, format!("the body exceeds http_body_bytes_max={bytes_max}"))
-        .hint("nothing was executed: send smaller batches, or raise http_body_bytes_max"))
 }

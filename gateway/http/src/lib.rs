@@ -25,7 +25,7 @@ mod unread;
 
 pub use auth::{Authorization, AuthorizationError};
 pub use batch::plain_arrays;
-pub use body::{is_broken_off, read_body};
+pub use body::{BodyLimit, is_broken_off, read_body, read_body_within};
 pub use fragmenter::{FRAGMENT_BYTES, Fragmenter};
 pub use origin::{check_origins, foreign_origin};
 pub use params::{Params, parse_zone};

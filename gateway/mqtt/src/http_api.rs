@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Router};
 use futures::FutureExt as _;
-use gateway_http::{Gateway, Params, Peer, read_body, refusal, status_of};
+use gateway_http::{BodyLimit, Gateway, Params, Peer, read_body_within, refusal, status_of};
 use ingest::messages::{Rejections, bad_payload, json};
 use model::mqtt::Message;
 use model::{Clock as _, Code, Error, ErrorKind, Result};
@@ -157,15 +157,10 @@ impl Api {
         headers: &HeaderMap,
         body: Body,
     ) -> Result<()> {
+        let limit =
+            BodyLimit { setting: "max_packet_bytes", bytes_max: self.settings.max_packet_bytes as usize };
         // It keeps its memory reserved until the end.
-        let body = read_body(gateway, headers, body).await?;
-        let bytes_max = self.settings.max_packet_bytes as usize;
-        if body.len() > bytes_max {
-            let detail = format!("bytes={} max_packet_bytes={bytes_max}", body.len());
-            return Err(
-                Error::with(Code::RequestTooLarge, detail).hint("send less, or raise max_packet_bytes")
-            );
-        }
+        let body = read_body_within(gateway, headers, body, limit).await?;
         let shape = check_shape(topic, &body);
         let (messages, stop) =
             (vec![Arc::new(message(gateway, topic, body.to_vec()))], Arc::new(Notify::new()));

@@ -1,5 +1,8 @@
 //! ThingsBoard's HTTP device API, on a server without an MQTT listener.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+
 use serde_json::{Value, json};
 
 use crate::integrations::Fixture;
@@ -18,6 +21,16 @@ fn call(f: &Fixture, method: &str, path: &str, body: &str) -> (u16, String) {
     http(f.server.http_address(), ROOT, &format!("{method} /api/v1/{path}"), body)
 }
 
+/// The status for a POST that announces `bytes` and sends none.
+fn status_before_body(f: &Fixture, token: &str, bytes: usize) -> String {
+    let mut stream = TcpStream::connect(f.server.http_address()).unwrap();
+    let head = format!("Host: localhost\r\nContent-Length: {bytes}\r\n\r\n");
+    write!(stream, "POST /api/v1/{token}/telemetry HTTP/1.1\r\n{head}").unwrap();
+    let mut line = [0; 12];
+    stream.read_exact(&mut line).unwrap();
+    String::from_utf8_lossy(&line[9..]).into_owned()
+}
+
 #[tokio::test]
 async fn a_device_posts_telemetry_and_attributes_and_reads_them() {
     let f = start("mqtt.max_packet_bytes = 200").await;
@@ -26,7 +39,8 @@ async fn a_device_posts_telemetry_and_attributes_and_reads_them() {
     assert_eq!(post("telemetry", "[{t:2}, 7]").0, 200);
     assert_eq!(post("attributes", r#"{"firmware": "v2", "board": "x"}"#).0, 200);
     assert_eq!(post("telemetry", r#"{"t": 3"#).0, 400);
-    assert_eq!(post("telemetry", &format!("{{t:4}}{}", " ".repeat(200))).0, 413);
+    assert_eq!(status_before_body(&f, TOKEN, 201), "413");
+    assert_eq!(status_before_body(&f, "wrong-token", 100), "401");
     assert_eq!(f.column::<f64>("SELECT t FROM d.pump ORDER BY ts", "t").await, [1.0, 2.0]);
     assert_eq!(f.column::<String>("SHOW REJECTED VALUES", "key").await.len(), 2);
 
