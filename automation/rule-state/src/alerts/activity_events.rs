@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::rules::{EntityType, MAIN, Message, Metadata, Originator, Queued, Route, Uuid};
-use model::{Clock as _, Result};
+use model::{Clock as _, Error, Result};
 use serde_json::json;
 use system_logs::read_queued;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
 
-use super::activity::{Activity, ActivityChange, StoredAlarm};
+use super::activity::{Activity, ActivityChange};
 use super::definition::Definition;
-use super::machine::Table;
+use super::machine::{Machine, Transition};
 use crate::service::RuleState;
 
 const ACTIVITY: &str = "ACTIVITY_EVENT";
@@ -21,17 +24,113 @@ const ALERT_ID_KEY: &str = "tm_alert_id";
 const CLOCK_MARGIN_NS: i64 = 60_000_000_000;
 /// The events that are written together.
 const BATCH_MAX: usize = 512;
+/// How long an alert waits for Main before it goes on without it, and the pause before it tries again.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Sends the events of one alert. While Main fails or hangs, they fall behind the alarms and do not hold those back.
+pub(super) struct ActivitySender {
+    rules: Arc<RuleState>,
+    definition: Arc<Definition>,
+    /// `None` while the events are behind.
+    current: Option<Activity>,
+    /// At most one read or write of Main. A slow one is not cancelled, because its events would be sent twice.
+    job: JoinSet<Result<Activity>>,
+    next_try: Instant,
+    /// Why the last job failed.
+    error: Option<String>,
+}
+
+impl ActivitySender {
+    /// It is behind until [`Self::catch_up`] succeeds.
+    pub fn new(rules: &Arc<RuleState>, definition: &Arc<Definition>) -> Self {
+        let (rules, definition) = (Arc::clone(rules), Arc::clone(definition));
+        Self { rules, definition, current: None, job: JoinSet::new(), next_try: Instant::now(), error: None }
+    }
+
+    pub const fn is_behind(&self) -> bool {
+        self.current.is_none()
+    }
+
+    /// Whether it has sent an event since the last checkpoint.
+    pub fn needs_checkpoint(&self) -> bool {
+        self.current.as_ref().is_some_and(|activity| !activity.is_saved)
+    }
+
+    pub fn note_checkpoint(&mut self) {
+        if let Some(activity) = &mut self.current {
+            activity.is_saved = true;
+        }
+    }
+
+    /// The reason for SHOW ALERTS, if it is behind.
+    pub fn failure(&self) -> Option<String> {
+        let cause = self.error.as_deref().unwrap_or("no answer yet");
+        self.is_behind().then(|| format!("its alarms work, but its activity events wait for Main: {cause}"))
+    }
+
+    /// Sends the events for changes of alarms that have been stored.
+    pub async fn follow(&mut self, transitions: &[Transition]) {
+        let Some(mut activity) = self.current.take() else { return };
+        let precision = self.definition.precision;
+        let changes = Vec::from_iter(transitions.iter().filter_map(|it| activity.follow(it, precision)));
+        self.send(activity, changes).await;
+    }
+
+    /// If it is behind, tries to send the missing events. `settled_ns` is that of the last checkpoint.
+    pub async fn catch_up(&mut self, machine: &mut Machine, settled_ns: i64) -> Result<()> {
+        if !self.is_behind() || Instant::now() < self.next_try {
+            return Ok(());
+        }
+        let wait = if self.job.is_empty() { PATIENCE } else { Duration::ZERO };
+        if self.job.is_empty() {
+            let (rules, definition) = (Arc::clone(&self.rules), Arc::clone(&self.definition));
+            self.job.spawn(async move { Box::pin(rules.recover_activity(&definition, settled_ns)).await });
+        }
+        if let Some(mut activity) = self.finish(wait).await {
+            let alarms = self.rules.last_alarms(&self.definition, settled_ns).await?;
+            let missing = activity.catch_up(&alarms);
+            activity.inactive().for_each(|name| machine.assume_alarm(name));
+            self.send(activity, missing).await;
+        }
+        if self.is_behind() {
+            self.next_try = Instant::now() + PATIENCE;
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, activity: Activity, changes: Vec<ActivityChange>) {
+        if changes.is_empty() {
+            self.current = Some(activity);
+            return;
+        }
+        let (rules, definition) = (Arc::clone(&self.rules), Arc::clone(&self.definition));
+        self.job.spawn(async move {
+            Box::pin(rules.send_activity(&definition, &changes)).await?;
+            Ok(activity)
+        });
+        self.current = self.finish(PATIENCE).await;
+    }
+
+    /// The result of the job, if that succeeds within `wait`.
+    async fn finish(&mut self, wait: Duration) -> Option<Activity> {
+        let joined = timeout(wait, self.job.join_next()).await.ok()??;
+        let result = joined.unwrap_or_else(|error| Err(Error::internal(error)));
+        let error = result.as_ref().err().map(Error::to_string);
+        if error.is_some() && error != self.error {
+            tracing::warn!(alert = self.definition.name, error, "cannot send activity events, will retry");
+        }
+        self.error = error;
+        result.ok()
+    }
+}
 
 impl RuleState {
-    /// Sends the events that a crash has left missing. The checkpoint from `settled_ns` has `tables`.
-    pub(super) async fn recover_activity(
-        &self,
-        definition: &Definition,
-        tables: &[Table],
-        alarms: &BTreeMap<String, StoredAlarm>,
-        settled_ns: i64,
-    ) -> Result<Activity> {
-        let (doubtful, mut logged) = (Activity::doubtful(tables, alarms), BTreeMap::new());
+    /// Finds out what the chains have been told. Without a checkpoint, it looks at what has happened since `start_ns`.
+    async fn recover_activity(&self, definition: &Definition, start_ns: i64) -> Result<Activity> {
+        let stored = self.load_checkpoint(definition.alert.id).await?;
+        let (tables, settled_ns) = stored.map_or((Vec::new(), start_ns), |it| (it.tables, it.settled_ns));
+        let alarms = self.last_alarms(definition, settled_ns).await?;
+        let (doubtful, mut logged) = (Activity::doubtful(&tables, &alarms), BTreeMap::new());
         if !doubtful.is_empty() {
             let database = &definition.topic.database_name;
             let keys = Vec::from_iter(doubtful.iter().map(|table| device(database, table, "").id()));
@@ -49,17 +148,11 @@ impl RuleState {
             })
             .await?;
         }
-        let (activity, missing) = Activity::recover(tables, alarms, &logged);
-        self.send_activity(definition, &missing).await?;
-        Ok(activity)
+        Ok(Activity::recover(&tables, &alarms, &logged))
     }
 
-    /// Returns once the events are stored.
-    pub(super) async fn send_activity(
-        &self,
-        definition: &Definition,
-        changes: &[ActivityChange],
-    ) -> Result<()> {
+    /// Returns once the events are stored. After an error, none is still queued for writing.
+    async fn send_activity(&self, definition: &Definition, changes: &[ActivityChange]) -> Result<()> {
         let catalog = self.engine.cache().catalog();
         let database = catalog.database_by_id(definition.topic.database);
         let stable = database.and_then(|found| found.stable_by_uid(definition.relation));
@@ -67,7 +160,21 @@ impl RuleState {
         for chunk in changes.chunks(BATCH_MAX) {
             let now_ns = self.engine.clock().now_ns();
             let events = Vec::from_iter(chunk.iter().map(|change| event(definition, stable, change, now_ns)));
-            Box::pin(self.enqueue(MAIN, events)).await?;
+            let (mut writes, mut result) = (Vec::new(), Ok::<(), Error>(()));
+            for queued in &events {
+                match self.start_enqueue(MAIN, queued).await {
+                    Ok(write) => writes.push(write),
+                    Err(error) => {
+                        result = Err(error);
+                        break;
+                    }
+                }
+            }
+            for write in writes {
+                let stored = write.finish(self).await;
+                result = result.and(stored);
+            }
+            result?;
         }
         Ok(())
     }

@@ -11,8 +11,8 @@ use model::{
 };
 use serde_json::{Map, Value as Json};
 
-use super::activity::{Activity, StoredAlarm};
-use super::activity_events::device;
+use super::activity::StoredAlarm;
+use super::activity_events::{ActivitySender, device};
 use super::definition::Definition;
 use super::feed::ENCODER;
 use super::machine::{LastAlarm, Position, Transition};
@@ -31,7 +31,7 @@ impl RuleState {
         &self,
         definition: &Definition,
         transitions: Vec<Transition>,
-        mut activity: Option<&mut Activity>,
+        mut activity: Option<&mut ActivitySender>,
     ) -> Result<()> {
         // A wave has at most one transition of each table.
         let (mut counts, mut waves) = (HashMap::<Arc<str>, usize>::new(), BTreeMap::<usize, Vec<_>>::new());
@@ -44,10 +44,7 @@ impl RuleState {
             for chunk in wave.chunks(IN_FLIGHT_MAX) {
                 self.apply_chunk(definition, chunk).await?;
                 if let Some(activity) = &mut activity {
-                    let changes = Vec::from_iter(
-                        chunk.iter().filter_map(|it| activity.follow(it, definition.precision)),
-                    );
-                    self.send_activity(definition, &changes).await?;
+                    activity.follow(chunk).await;
                 }
             }
         }

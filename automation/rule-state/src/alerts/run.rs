@@ -10,7 +10,7 @@ use model::{Backoff, Clock as _, Code, DatabaseInfo, Error, Result, TableKind, T
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::activity::Activity;
+use super::activity_events::ActivitySender;
 use super::checkpoint::Checkpoint;
 use super::definition::{Definition, rule_of};
 use super::feed::{Feed, Round, log_ends};
@@ -94,7 +94,7 @@ struct Attempt<'a> {
     feed: Feed<'a>,
     machine: Machine,
     /// Set if the alert sends activity events.
-    activity: Option<Activity>,
+    activity: Option<ActivitySender>,
     /// The offsets of the last checkpoint.
     saved: BTreeMap<VgroupId, Version>,
     next_save: Instant,
@@ -133,24 +133,16 @@ impl<'a> Attempt<'a> {
             }
         };
         let alarms = rules.last_alarms(definition, settled_ns).await?;
-        let activity = match definition.alert.sends_activity {
-            true => Some(Box::pin(rules.recover_activity(definition, &tables, &alarms, settled_ns)).await?),
-            false => None,
-        };
         let mut alarms = Vec::from_iter(alarms.into_iter().map(|(table, alarm)| (table, alarm.state)));
         clamp_positions(engine, &layout, &mut alarms).await?;
         let rule = rule_of(&definition.alert, definition.precision);
-        let mut machine = Machine::new(rule, tables, alarms, engine.clock().now_ns());
-        if let Some(activity) = &activity {
-            activity.inactive().for_each(|name| machine.assume_alarm(name));
-        }
         let mut attempt = Self {
             task,
             engine,
             term,
             feed: Feed::new(engine, definition, &offsets),
-            machine,
-            activity,
+            machine: Machine::new(rule, tables, alarms, engine.clock().now_ns()),
+            activity: definition.alert.sends_activity.then(|| ActivitySender::new(rules, &task.definition)),
             next_save: Instant::now() + if saved.is_empty() { Duration::ZERO } else { CHECKPOINT_PERIOD_MIN },
             saved,
             settled_ns,
@@ -158,6 +150,7 @@ impl<'a> Attempt<'a> {
             dropped_columns: Vec::new(),
             warning,
         };
+        attempt.catch_up_events().await?;
         if rule.is_no_data || attempt.saved.is_empty() {
             attempt.list_tables().await?;
         }
@@ -192,6 +185,7 @@ impl<'a> Attempt<'a> {
                 (Some(_), _) => self.machine.resume(self.engine.clock().now_ns()),
             }
             self.change_alarms().await?;
+            self.catch_up_events().await?;
             self.has_caught_up |= self.feed.is_caught_up();
             self.report(error.as_ref());
             if Instant::now() >= self.next_save {
@@ -222,8 +216,9 @@ impl<'a> Attempt<'a> {
         if !self.feed.is_caught_up() {
             return sleep(if has_failed { pause } else { PAUSE_MIN }).await;
         }
-        let (earliest, is_saved) = (Instant::now() + pause, self.is_saved());
-        let timer_ns = self.machine.next_timer_ns().unwrap_or(i64::MAX);
+        let (earliest, is_saved) = (Instant::now() + pause, !self.needs_checkpoint());
+        let (timer_ns, is_behind) =
+            (self.machine.next_timer_ns().unwrap_or(i64::MAX), self.are_events_behind());
         loop {
             let now_ns = engine.clock().now_ns();
             let wait_ns = timer_ns.saturating_sub(now_ns).clamp(0, WAIT_MAX_NS);
@@ -234,7 +229,11 @@ impl<'a> Attempt<'a> {
             if woken_ns.saturating_sub(now_ns) > wait_ns + STALL_NS {
                 self.machine.resume(woken_ns);
             }
-            if rows.is_ok() || woken_ns >= timer_ns || (!is_saved && Instant::now() >= self.next_save) {
+            if rows.is_ok()
+                || is_behind
+                || woken_ns >= timer_ns
+                || (!is_saved && Instant::now() >= self.next_save)
+            {
                 return;
             }
         }
@@ -249,14 +248,26 @@ impl<'a> Attempt<'a> {
         self.task.rules.apply_transitions(&self.task.definition, transitions, self.activity.as_mut()).await
     }
 
-    /// Whether nothing has been read, and no activity event sent, since the last checkpoint.
-    fn is_saved(&self) -> bool {
-        self.feed.offsets() == self.saved && self.activity.as_ref().is_none_or(|activity| activity.is_saved)
+    fn are_events_behind(&self) -> bool {
+        self.activity.as_ref().is_some_and(ActivitySender::is_behind)
     }
 
-    /// Stores a checkpoint, unless the last one is current.
+    async fn catch_up_events(&mut self) -> Result<()> {
+        match &mut self.activity {
+            Some(activity) => Box::pin(activity.catch_up(&mut self.machine, self.settled_ns)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Whether rows were read or activity events sent since the last checkpoint. There must be none while events are missing.
+    fn needs_checkpoint(&self) -> bool {
+        let has_sent = self.activity.as_ref().is_some_and(ActivitySender::needs_checkpoint);
+        !self.are_events_behind() && (has_sent || self.feed.offsets() != self.saved)
+    }
+
+    /// Stores a checkpoint, if one is needed.
     async fn save(&mut self) -> Result<()> {
-        if self.is_saved() {
+        if !self.needs_checkpoint() {
             return Ok(());
         }
         let offsets = self.feed.offsets();
@@ -273,7 +284,7 @@ impl<'a> Attempt<'a> {
                 self.task.offsets.add(self.task.definition.topic.id, &offsets);
                 self.saved = offsets;
                 if let Some(activity) = &mut self.activity {
-                    activity.is_saved = true;
+                    activity.note_checkpoint();
                 }
             }
             // The alert works without one, but reads more after a restart.
@@ -308,7 +319,10 @@ impl<'a> Attempt<'a> {
             u64::try_from(lag_ns / NS_PER_MS).unwrap_or(0)
         };
         self.task.report(AlertStatus {
-            failure: error.map(Error::to_string).or_else(|| (!columns.is_empty()).then(dropped)),
+            failure: error
+                .map(Error::to_string)
+                .or_else(|| (!columns.is_empty()).then(dropped))
+                .or_else(|| self.activity.as_ref()?.failure()),
             warning: self.warning.clone(),
             pending: Some(self.machine.pending() as u64),
             lag_ms: self.feed.read_until_ns().map(lag_ms),

@@ -1,7 +1,7 @@
 //! Decides when an alert `WITH ACTIVITY EVENTS` reports that a table has fallen silent or is back. Does no I/O.
 //!
-//! A table's event is stored after the change of its alarm, and before its next change and the next checkpoint. So a crash
-//! leaves at most one event of each table missing. The checkpoint and the events since then show whether it did.
+//! A table's event is stored after the change of its alarm, and before the next checkpoint. So after a crash or a failed write,
+//! the checkpoint and the events since then show what the chains have been told, and the alarms show what is missing.
 
 #[cfg(test)]
 mod tests;
@@ -53,13 +53,13 @@ impl Activity {
         names
     }
 
-    /// Starts from a checkpoint, and returns the events that are missing. `logged` has the [doubtful](Self::doubtful) tables
-    /// that have had an event since then, and whether the last one says that they are active.
+    /// Starts from a checkpoint. `logged` has the [doubtful](Self::doubtful) tables that have had an event since then, and
+    /// whether the last one says that they are active.
     pub fn recover(
         tables: &[Table],
         alarms: &BTreeMap<String, StoredAlarm>,
         logged: &BTreeMap<String, bool>,
-    ) -> (Self, Vec<ActivityChange>) {
+    ) -> Self {
         let mut names = BTreeSet::from_iter(tables.iter().filter_map(Table::firing).map(|(name, _)| name));
         for (name, is_active) in logged {
             if *is_active {
@@ -69,18 +69,21 @@ impl Activity {
             }
         }
         let since = |name: &str| (name.to_owned(), alarms.get(name).map_or(0, |alarm| alarm.start_ms));
-        let mut activity =
-            Self { inactive: names.into_iter().map(since).collect(), is_saved: logged.is_empty() };
+        Self { inactive: names.into_iter().map(since).collect(), is_saved: logged.is_empty() }
+    }
+
+    /// The events for the tables whose last alarm differs from their last event.
+    pub fn catch_up(&mut self, alarms: &BTreeMap<String, StoredAlarm>) -> Vec<ActivityChange> {
         let mut missing = Vec::new();
         for (name, alarm) in alarms {
             missing.extend(match alarm.state {
-                LastAlarm::Active(_) => activity.change(name, Some(alarm.start_ms), alarm.row_ms),
-                LastAlarm::Cleared(_) => activity.change(name, None, alarm.row_ms),
+                LastAlarm::Active(_) => self.change(name, Some(alarm.start_ms), alarm.row_ms),
+                LastAlarm::Cleared(_) => self.change(name, None, alarm.row_ms),
                 // That says nothing about the table.
                 LastAlarm::ClearedByOther(_) => None,
             });
         }
-        (activity, missing)
+        missing
     }
 
     /// The event that follows a change of an alarm.

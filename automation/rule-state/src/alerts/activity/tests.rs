@@ -32,8 +32,8 @@ impl Disk {
         for event in recent {
             logged.insert(event.table.clone(), event.is_active);
         }
-        let (activity, missing) = Activity::recover(&self.saved_tables, &self.alarms, &logged);
-        self.events.extend(missing);
+        let mut activity = Activity::recover(&self.saved_tables, &self.alarms, &logged);
+        self.events.extend(activity.catch_up(&self.alarms));
         let alarms = Vec::from_iter(self.alarms.iter().map(|(name, alarm)| (name.clone(), alarm.state)));
         let mut machine = Machine::new(RULE, self.saved_tables.clone(), alarms, second * SECOND);
         activity.inactive().for_each(|name| machine.assume_alarm(name));
@@ -123,8 +123,22 @@ fn each_silence_has_one_event_at_each_end_through_crashes_and_cleared_alarms() {
 }
 
 #[test]
+fn after_an_outage_only_the_tables_whose_state_differs_get_an_event() {
+    let (active, cleared) = (LastAlarm::Active(Position(1)), LastAlarm::Cleared(Position(2)));
+    let alarms = |states: [LastAlarm; 4]| {
+        let alarms = states.map(|state| StoredAlarm { state, start_ms: 7, row_ms: Some(9) });
+        BTreeMap::from_iter(["a", "b", "c", "d"].map(str::to_owned).into_iter().zip(alarms))
+    };
+    let mut activity = Activity::recover(&[], &BTreeMap::new(), &BTreeMap::new());
+    assert_eq!(activity.catch_up(&alarms([active, active, cleared, cleared])).len(), 2);
+    let missing = activity.catch_up(&alarms([active, cleared, active, cleared]));
+    let missing = Vec::from_iter(missing.iter().map(|event| (event.table.as_str(), event.is_active)));
+    assert_eq!(missing, [("b", true), ("c", false)]);
+}
+
+#[test]
 fn events_have_the_times_of_the_silence_and_a_drop_has_none() {
-    let (mut activity, _) = Activity::recover(&[], &BTreeMap::new(), &BTreeMap::new());
+    let mut activity = Activity::recover(&[], &BTreeMap::new(), &BTreeMap::new());
     let mut follow = |start_ms: Option<i64>, ticks: Option<i64>| {
         let transition =
             Transition { table: "a".into(), position: Position(0), start_ms, values: String::new(), ticks };
