@@ -166,13 +166,13 @@ impl SystemClock {
         }
     }
 
-    /// The time by which to judge the age of something from `since_ns`. During a grace period, only the time since the last
-    /// jump has surely passed. Takes a lock.
+    /// The time by which to judge the age of something from `since_ns`. A downtime adds to that age, and a jump does not.
+    /// Takes a lock.
     pub fn aging_now_ns(&self, since_ns: i64) -> i64 {
-        // Read first, so that the watch knows of any jump before it.
-        let now_ns = self.hiding_now_ns();
-        let steady_ns = self.observe().watch.steady_ns();
-        steady_ns.map_or(now_ns, |steady_ns| now_ns.min(since_ns.saturating_add(steady_ns)))
+        // Read first, so that the history has any jump before them.
+        let (hiding_ns, now_ns) = (self.hiding_now_ns(), self.now_ns());
+        let jumped_ns = self.observe().shown.history.jumped_since_ns(since_ns, now_ns);
+        hiding_ns.min(now_ns.saturating_sub(jumped_ns))
     }
 
     /// What the system clock shows, whether it is trusted, and if not, why.
@@ -529,6 +529,15 @@ mod tests {
         new.hear_of_grace(DAY_NS / 2);
         old.hear_of_grace(DAY_NS / 2);
         assert_eq!((new.grace_left_ns(), old.grace_left_ns()), (DAY_NS / 2, 0));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_downtime_adds_to_an_age_and_a_jump_does_not() {
+        let restarted = SystemClock::simulated(3 * DAY_NS);
+        restarted.resume(Some(SystemClock::simulated(DAY_NS).record()));
+        assert_eq!((restarted.expiry_now_ns(), restarted.aging_now_ns(DAY_NS)), (None, 3 * DAY_NS));
+        restarted.jump_ns(9 * DAY_NS);
+        assert_eq!([1, 12].map(|days| restarted.aging_now_ns(days * DAY_NS) / DAY_NS), [3, 12]);
     }
 
     #[tokio::test(start_paused = true)]

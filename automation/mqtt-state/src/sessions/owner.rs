@@ -428,7 +428,9 @@ impl Task {
 
     fn apply(&self, batch: &Batch, shared: &BTreeMap<usize, PayloadId>, is_written: bool) -> Result<Answers> {
         let clock = self.shared.node.engine.clock();
-        let now = Now { ns: clock.now_ns(), expiry_ns: clock.expiry_now_ns() };
+        // Deletion runs late after a short downtime, but a session that has expired during it must not resume.
+        let hiding_ns = clock.hiding_now_ns();
+        let now = Now { ns: clock.now_ns(), expiry_ns: clock.expiry_now_ns().and(Some(hiding_ns)) };
         self.shared.with(|Loaded { ledger, .. }| -> Result<Answers> {
             let answers =
                 Vec::from_iter(batch.operations.iter().map(|operation| ledger.apply(operation, now)));

@@ -101,6 +101,22 @@ impl ClockHistory {
         Some(ClockError { ahead_ns, until_ns, since_ns })
     }
 
+    /// The sum of the measured jumps since the clock last showed `shown_ns`, or 0 if it never did. It now shows `now_ns`.
+    #[must_use]
+    pub fn jumped_since_ns(&self, shown_ns: i64, now_ns: i64) -> i64 {
+        let is_ordered =
+            |first_ns: i64, second_ns: i64| first_ns.saturating_sub(second_ns) <= CLOCK_TOLERANCE_NS;
+        let (mut jumped_ns, mut until_ns) = (0_i64, now_ns);
+        for jump in self.jumps.iter().rev().filter(|jump| !jump.is_presumed) {
+            if is_ordered(jump.to_ns, shown_ns) && is_ordered(shown_ns, until_ns) {
+                break;
+            }
+            jumped_ns = jumped_ns.saturating_add(jump.by_ns);
+            until_ns = jump.to_ns.saturating_sub(jump.by_ns);
+        }
+        if is_ordered(shown_ns, until_ns) { jumped_ns } else { 0 }
+    }
+
     fn push(&mut self, jump: ClockJump) {
         self.jumps.push(jump);
         self.jumps.drain(..self.jumps.len().saturating_sub(JUMPS_MAX));
@@ -168,6 +184,16 @@ mod tests {
         history.note_downtime(10_000 * S, 20_000 * S);
         assert_eq!([2_500, 8_500].map(|time_s| error(&history, time_s)), [Some((-1_000, None)); 2]);
         assert_eq!([1_500, 9_500].map(|time_s| error(&history, time_s)), [None; 2]);
+    }
+
+    #[test]
+    fn only_the_measured_jumps_after_a_time_are_summed() {
+        // The clock has shown up to 1,000, then 9,000 to 9,500, then 2,000 to 2,500, and has been down since.
+        let mut history = history(&[(9_000, 8_000), (2_000, -7_500)]);
+        history.note_downtime(2_500 * S, 50_000 * S);
+        let jumped = |shown_s: i64, now_s: i64| history.jumped_since_ns(shown_s * S, now_s * S) / S;
+        assert_eq!([900, 1_500, 2_100, 9_100].map(|shown_s| jumped(shown_s, 2_500)), [500, 0, 0, -7_500]);
+        assert_eq!([900, 2_100].map(|shown_s| jumped(shown_s, 50_000)), [500, 0]);
     }
 
     #[test]

@@ -159,14 +159,6 @@ impl ClockWatch {
         (self.record.pause_left_ns == 0).then_some(earliest_ns)
     }
 
-    /// During a pause, for how long the clock has run since it was last put in doubt.
-    #[must_use]
-    pub fn steady_ns(&self) -> Option<i64> {
-        let ClockRecord { pause_left_ns, pending, .. } = &self.record;
-        let left_ns = pending.iter().map(|jump| jump.left_ns).fold(*pause_left_ns, i64::max);
-        (*pause_left_ns > 0).then(|| self.grace_ns.saturating_sub(left_ns))
-    }
-
     /// The state as of the last reading.
     #[must_use]
     pub const fn record(&self) -> &ClockRecord {

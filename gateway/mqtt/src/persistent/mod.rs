@@ -163,8 +163,11 @@ impl Persistent {
             Dequeued::Withdrawn
         } else if may_receive(&next.message.topic)? {
             // A message that is skipped as expired is gone, so a wrong clock must not age it.
-            let aged = |_| self.state.engine.clock().aging_now_ns(next.message.received_ns);
-            let now_ns = next.message.properties.expiry_sec.map_or(now_ns, aged);
+            let (received_ns, expiry_sec) = (next.message.received_ns, next.message.properties.expiry_sec);
+            let age_sec = now_ns.saturating_sub(received_ns) / 1_000_000_000;
+            let seems_expired = expiry_sec.is_some_and(|expiry_sec| age_sec >= i64::from(expiry_sec));
+            let now_ns =
+                if seems_expired { self.state.engine.clock().aging_now_ns(received_ns) } else { now_ns };
             let (message, ids) = (Arc::clone(&next.message), next.subscription_ids.iter().copied().collect());
             let delivery = Delivery { message, qos: next.qos, retain: next.retain, ids };
             Dequeued::Delivered(session.deliver_queued(&delivery, id, is_dup, now_ns))

@@ -62,20 +62,6 @@ fn time_before_a_jump_is_noticed_does_not_count() {
 }
 
 #[test]
-fn each_jump_restarts_the_steady_time_of_a_pause() {
-    let mut machine = Machine::new();
-    assert_eq!(machine.watch.steady_ns(), None);
-    for by_ns in [YEAR, -YEAR] {
-        machine.jump(by_ns);
-        assert_eq!(machine.watch.steady_ns(), Some(0));
-        machine.run(HOUR);
-        assert_eq!(machine.watch.steady_ns(), Some(HOUR));
-    }
-    machine.run(DAY);
-    assert_eq!(machine.watch.steady_ns(), None);
-}
-
-#[test]
 fn small_steps_add_up() {
     let mut machine = Machine::new();
     assert_eq!(machine.jump(6 * SECOND), None);
