@@ -16,7 +16,7 @@ use super::progress::CompactionProgress;
 use crate::conversion::convert;
 use crate::store::deletions::Deletions;
 use crate::store::file::{Caching, ColumnReader, DataFile, FileSpec, io_error};
-use crate::store::flush::{BATCH_BYTES, BATCH_ROWS, BucketWriter, SchemaSource, WriteOptions, Written};
+use crate::store::flush::{BATCH_ROWS, BucketWriter, SchemaSource, WriteOptions, Written};
 use crate::store::format::scaling::{SAMPLE_VALUES, Sample, choose_all};
 use crate::store::manifest::FileMeta;
 use crate::store::rows::Selection;
@@ -24,8 +24,8 @@ use crate::store::scan::{DecodeLimit, FileSource, Source, SourceRange};
 
 /// Decoded rows that all inputs may buffer in total.
 const INPUT_ROWS: usize = 2 * BATCH_ROWS;
-/// Decoded bytes that all inputs may buffer in total.
-const INPUT_BYTES: usize = 2 * BATCH_BYTES;
+/// Decoded bytes that all inputs may buffer in total, in batches of the output.
+const INPUT_BATCHES: usize = 2;
 /// An input decodes at least this many rows at once.
 const INPUT_ROWS_MIN: usize = 512;
 /// An input decodes at most this many rows at once, so that row indexes fit in 16 bits.
@@ -95,7 +95,7 @@ impl CompactionJob {
         // Without older files, missing columns are simply NULL and `_set` is not needed.
         let presence = !self.pick.includes_oldest && files.iter().any(|file| file.meta.partial);
         let rows = BucketWriter { options: &self.options, schemas, owner, schema, presence };
-        let projection = rows.projection();
+        let (projection, input_bytes) = (rows.projection(), INPUT_BATCHES * rows.batch_bytes());
         let mut sources = Vec::with_capacity(files.len());
         for file in files {
             if self.deletions.cover(&file.meta) {
@@ -110,7 +110,7 @@ impl CompactionJob {
                 deletions: Arc::new(self.deletions.of(owner, time)),
             };
             let rows = (INPUT_ROWS / files.len().max(1)).clamp(INPUT_ROWS_MIN, INPUT_ROWS_MAX);
-            let bytes = INPUT_BYTES / files.len().max(1);
+            let bytes = input_bytes / files.len().max(1);
             let source = FileSource::open(file, range, DecodeLimit { rows, bytes })?;
             sources.extend(source.map(|source| Source::File(Box::new(source))));
         }

@@ -29,6 +29,9 @@ use crate::store::rows::Run;
 const ROW_GROUP_ROWS: usize = 1 << 20;
 /// Encoded bytes after which a row group is closed. It is buffered in memory until then.
 const ROW_GROUP_BYTES: usize = 128 << 20;
+/// The same if its rows take [`LARGE_ROW_BYTES`] on average. They gain nothing from a larger group.
+const LARGE_ROWS_GROUP_BYTES: usize = 16 << 20;
+const LARGE_ROW_BYTES: usize = 64 << 10;
 /// A row group that is closed for its bytes ends with a batch, or at a multiple of this many rows.
 const ROW_GROUP_STEP_ROWS: usize = 8_192;
 /// The last bytes of a file: footer length and magic.
@@ -155,7 +158,11 @@ impl FileWriter {
             };
             done += group.write(columns, done)?;
             let is_large = (done == rows || group.rows().is_multiple_of(ROW_GROUP_STEP_ROWS))
-                && group.held_bytes() >= ROW_GROUP_BYTES;
+                && group.held_bytes()
+                    >= group
+                        .rows()
+                        .saturating_mul(LARGE_ROW_BYTES)
+                        .clamp(LARGE_ROWS_GROUP_BYTES, ROW_GROUP_BYTES);
             if group.rows() >= ROW_GROUP_ROWS || is_large {
                 group.close(&mut self.file)?;
             } else {

@@ -23,7 +23,9 @@ use crate::store::scan::{Merge, Source};
 /// Rows merged and encoded at a time.
 pub(crate) const BATCH_ROWS: usize = 64 * 1024;
 /// Bytes per batch: 1 KiB per row. Without this limit, a batch of the widest rows would take 4 GiB.
-pub(crate) const BATCH_BYTES: usize = 64 << 20;
+const BATCH_BYTES: usize = 64 << 20;
+/// The same for a table with a BLOB, where a few rows fill a batch.
+const BLOB_BATCH_BYTES: usize = 8 << 20;
 
 /// Where and how a job writes its data files.
 #[derive(Clone, Debug)]
@@ -69,6 +71,12 @@ impl BucketWriter<'_> {
         Arc::new(Projection::all(&self.schema, self.options.precision))
     }
 
+    /// The bytes that are merged and encoded at a time.
+    pub(crate) fn batch_bytes(&self) -> usize {
+        let has_blob = self.schema.columns.iter().any(|column| column.data_type.is_blob());
+        if has_blob { BLOB_BATCH_BYTES } else { BATCH_BYTES }
+    }
+
     /// Merges the sources into a file. `should_continue` is called for each batch; returning false cancels the
     /// write and deletes the partial file.
     pub(crate) fn write(
@@ -86,7 +94,7 @@ impl BucketWriter<'_> {
         let mut output = BatchBuilder::default();
         let mut more = true;
         while more {
-            more = merge.fill(&mut output, BatchLimit { rows: BATCH_ROWS, bytes: BATCH_BYTES })?;
+            more = merge.fill(&mut output, BatchLimit { rows: BATCH_ROWS, bytes: self.batch_bytes() })?;
             let presence = if self.presence { output.presence()? } else { None };
             let merged = output.finish(projection)?;
             let merged_bytes =

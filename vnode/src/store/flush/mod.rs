@@ -4,5 +4,5 @@ mod bucket_writer;
 mod job;
 
 pub use bucket_writer::SchemaSource;
-pub(crate) use bucket_writer::{BATCH_BYTES, BATCH_ROWS, BucketWriter, WriteOptions, Written};
+pub(crate) use bucket_writer::{BATCH_ROWS, BucketWriter, WriteOptions, Written};
 pub use job::{FlushJob, FlushOutcome};
