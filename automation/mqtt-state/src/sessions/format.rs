@@ -274,10 +274,16 @@ mod tests {
         assert_eq!(State::decode(&longer), Some(with_retained));
 
         let mut sized = state.clone();
-        sized.spans.push(Span { sequences: 5..7, first_ns: 45, last_ns: 50, bytes: 20, row_bytes: 10 }, 1);
+        let span = Span { sequences: 5..7, first_ns: 45, last_ns: 50, bytes: 20, row_bytes: 10 };
+        sized.spans.push(span, 1, &Sequences::default());
         let longer = [&bytes[..], &[0, 1, 5, 7, 90, 100, 20, 10][..]].concat();
         assert_eq!(sized.encode().unwrap(), longer);
-        assert_eq!(State::decode(&longer), Some(sized));
+        assert_eq!(State::decode(&longer).as_ref(), Some(&sized));
+
+        sized.retained = Sequences::of(vec![5, 6]);
+        let longest = [&bytes[..], &[1, 5, 7, 1, 5, 7, 90, 100, 20, 10][..]].concat();
+        assert_eq!(sized.encode().unwrap(), longest);
+        assert_eq!(State::decode(&longest), Some(sized));
         assert_eq!(State::decode(&State { next: 6, ..state }.encode().unwrap()), None);
     }
 

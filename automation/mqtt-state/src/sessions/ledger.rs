@@ -98,6 +98,8 @@ pub(super) struct Changes {
 #[derive(Debug)]
 pub(super) struct Payload {
     pub message: Bytes,
+    /// That of its latest copy, so that KEEP does not remove it before them if the clock was set back.
+    pub time_ns: i64,
     pub listed: PayloadCopies,
 }
 
@@ -204,6 +206,7 @@ impl Ledger {
                     if is_retained {
                         queue.exempt(&row);
                     }
+                    queue.measure(&row, limits);
                     row
                 });
                 (Vec::from_iter(rows), queue.trim(limits))
@@ -212,8 +215,9 @@ impl Ledger {
             for (row, (_, message, reference)) in rows.iter().zip(copies) {
                 let Some(Reference { payload, .. }) = reference else { continue };
                 let listed = PayloadCopies { payload, copies: Vec::new() };
-                let stored =
-                    payloads.entry(payload).or_insert_with(|| Payload { message: message.clone(), listed });
+                let new = || Payload { message: message.clone(), time_ns: row.time_ns, listed };
+                let stored: &mut Payload = payloads.entry(payload).or_insert_with(new);
+                stored.time_ns = stored.time_ns.max(row.time_ns);
                 stored.listed.copies.push(CopyId { session: id, sequence: row.sequence });
             }
             self.counts.queued += rows.len() as u64;

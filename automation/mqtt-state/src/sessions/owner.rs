@@ -25,7 +25,7 @@ use super::ledger::{Counts, Ledger, Now};
 use super::node::Node;
 use super::payload_table;
 use super::protocol::{
-    Answers, Batch, Blob, Closed, News, Page, Read, SessionStatus, Since, WATCH_TIMEOUT, Watch,
+    Answers, Batch, Blob, Closed, News, Page, Publication, Read, SessionStatus, Since, WATCH_TIMEOUT, Watch,
 };
 use super::queue::{Limits, Reading};
 use super::spans::FinishedRows;
@@ -104,6 +104,10 @@ impl Owner {
     /// Applies a batch once, however often it is sent, and answers when it is written.
     pub async fn change(&self, attempt: ChangeAttempt, batch: Batch) -> Result<Answers> {
         self.shared.node.engine.cache().await_mqtt_sessions(batch.catalog).await?;
+        if batch.publications.iter().any(Publication::is_worth_sharing) {
+            // The sender may just have created `_mqtt.payloads`.
+            Box::pin(self.shared.node.engine.cache().admit()).await?;
+        }
         self.submit(Some((attempt, batch))).await
     }
 
@@ -452,11 +456,7 @@ impl Task {
             return Ok(None);
         };
         if !changes.payloads.is_empty() {
-            request.blocks.extend(payload_table::blocks_of(
-                &self.shared.node.engine,
-                &changes.payloads,
-                now_ns,
-            )?);
+            request.blocks.extend(payload_table::blocks_of(&self.shared.node.engine, &changes.payloads)?);
         }
         self.last_write.sequence += 1;
         let (id, Shared { node, vgroup, .. }) = (id.unwrap_or(self.last_write), &*self.shared);

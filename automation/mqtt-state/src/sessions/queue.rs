@@ -231,11 +231,6 @@ impl Queue {
         let row = Row { sequence: state.next, time_ns: now_ns.max(state.last_ns.saturating_add(1)), body };
         (state.next, state.last_ns) = (row.sequence + 1, row.time_ns);
         state.pending.push(row.sequence);
-        if let Some(bytes_max) = limits.bytes {
-            let (bytes, row_bytes) = (copy_bytes(&row.body) as u64, row.body.len() as u64);
-            let (sequences, first_ns, last_ns) = (row.sequence..state.next, row.time_ns, row.time_ns);
-            state.spans.push(Span { sequences, first_ns, last_ns, bytes, row_bytes }, bytes_max);
-        }
         let spacing = MARK_SPACING.max(limits.messages / MARKS_IN_FULL_QUEUE);
         let is_near = |mark: &Mark| row.sequence.saturating_sub(mark.sequence) < spacing;
         if self.unmarked_bytes >= MARK_SPACING_BYTES || !state.marks.last().is_some_and(is_near) {
@@ -255,6 +250,15 @@ impl Queue {
         let earlier_bytes = if self.state.retained.is_empty() { 0 } else { self.retained_bytes };
         self.retained_bytes = earlier_bytes.saturating_add(2 * size_of::<Row>() + copy_bytes(&row.body));
         self.state.retained.push(row.sequence);
+    }
+
+    /// Stores the size of the last row. Call it after [`Self::exempt`].
+    pub fn measure(&mut self, row: &Row, limits: Limits) {
+        let Some(bytes_max) = limits.bytes else { return };
+        let (bytes, row_bytes) = (copy_bytes(&row.body) as u64, row.body.len() as u64);
+        let (sequences, first_ns, last_ns) = (row.sequence..row.sequence + 1, row.time_ns, row.time_ns);
+        let span = Span { sequences, first_ns, last_ns, bytes, row_bytes };
+        self.state.spans.push(span, bytes_max, &self.state.retained);
     }
 
     /// Drops the oldest unsent messages beyond `limits`, and returns their number. Those that fit into a connection's
