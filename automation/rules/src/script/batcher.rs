@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use futures::channel::oneshot;
 use model::rules::Message;
-use model::{Error, Result};
+use model::{Code, Error, Result};
 use parking_lot::Mutex;
 
-use super::process::{Call, pool};
+use super::process::{Answer, Call, pool};
 use super::result::{Returned, ScriptResult};
 use super::{Script, argument_bytes, convert};
 
@@ -18,13 +18,23 @@ const BATCH_CALLS_MAX: usize = 1_024;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 /// The pause after a process could not be started.
 const START_PAUSE: Duration = Duration::from_secs(1);
+/// A batch fails after this many pauses. Each batch waits anew, so a backlog does not fail all at once.
+const START_PAUSES_MAX: u32 = 30;
 
 type Replier = oneshot::Sender<Result<Returned>>;
 
 /// Runs calls in the order in which they are first polled, one batch at a time. The limits on running messages bound its
 /// queue.
-#[derive(Default)]
-pub(crate) struct Batcher(Mutex<State>);
+pub(crate) struct Batcher {
+    state: Mutex<State>,
+    run: fn(&[Call]) -> Result<Vec<Answer>>,
+}
+
+impl Default for Batcher {
+    fn default() -> Self {
+        Self { state: Mutex::default(), run: pool::run }
+    }
+}
 
 #[derive(Default)]
 struct State {
@@ -44,7 +54,7 @@ impl Batcher {
         let call = Call { script: script.clone(), input: Some((T::SHAPE, message.clone())) };
         let (replier, replied) = oneshot::channel();
         let was_sending = {
-            let mut state = self.0.lock();
+            let mut state = self.state.lock();
             state.waiting.push_back((call, replier));
             std::mem::replace(&mut state.is_sending, true)
         };
@@ -62,24 +72,30 @@ impl Batcher {
     async fn send_all(self: Arc<Self>) {
         // The calls that are left of a batch whose process has crashed. They run alone, to find the cause.
         let mut suspects = 0_usize;
+        let (run, mut pauses) = (self.run, 0);
         while let Some((calls, repliers)) = self.next_batch(if suspects > 0 { 1 } else { BATCH_CALLS_MAX }) {
-            let ran = tokio::task::spawn_blocking(move || (pool::run(&calls), calls)).await;
+            let ran = tokio::task::spawn_blocking(move || (run(&calls), calls)).await;
             let (answers, calls) = match ran {
                 Ok((Ok(answers), calls)) => {
+                    pauses = 0;
                     suspects = if answers.is_empty() { calls.len() } else { suspects.saturating_sub(1) };
                     (answers, calls)
                 }
                 // That is no fault of the messages, so they wait.
-                Ok((Err(error), calls)) => {
+                Ok((Err(error), calls)) if error.code() == Code::Io && pauses < START_PAUSES_MAX => {
+                    pauses += 1;
                     tracing::warn!(%error, "messages are waiting for a script process");
                     tokio::time::sleep(START_PAUSE).await;
                     (Vec::new(), calls)
                 }
+                Ok((Err(error), _)) => {
+                    pauses = 0;
+                    fail(repliers, &error);
+                    continue;
+                }
                 Err(error) if error.is_cancelled() => return,
                 Err(_) => {
-                    for replier in repliers {
-                        drop(replier.send(Err(Error::internal("calling a script process panicked"))));
-                    }
+                    fail(repliers, &Error::internal("calling a script process panicked"));
                     continue;
                 }
             };
@@ -89,14 +105,14 @@ impl Batcher {
                 drop(input);
                 drop(replier.send(script.settle(answer)));
             }
-            let mut state = self.0.lock();
+            let mut state = self.state.lock();
             batch.rev().for_each(|unanswered| state.waiting.push_front(unanswered));
         }
     }
 
     /// Leaves out the calls of cancelled messages, and answers those of refused scripts.
     fn next_batch(&self, calls_max: usize) -> Option<(Vec<Call>, Vec<Replier>)> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let capacity = state.waiting.len().min(calls_max);
         let (mut calls, mut repliers) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
         let mut bytes = 0;
@@ -114,5 +130,35 @@ impl Batcher {
         }
         state.is_sending = !calls.is_empty();
         state.is_sending.then_some((calls, repliers))
+    }
+}
+
+fn fail(repliers: Vec<Replier>, error: &Error) {
+    for replier in repliers {
+        drop(replier.send(Err(error.clone())));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::script::{Language, Signature};
+    use crate::script_settings::ScriptSettings;
+    use crate::testing::message;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_fails_if_no_process_starts() {
+        let limits = ScriptSettings::default();
+        let script = Script::new("return true;", Language::JavaScript, Signature::Message, &limits).unwrap();
+        let passing = Batcher { run: |_| Err(Error::of(Code::Io)), ..Batcher::default() };
+        let permanent = Batcher { run: |_| Err(Error::of(Code::Internal)), ..Batcher::default() };
+        for (batcher, code, pauses) in [(passing, Code::Io, START_PAUSES_MAX), (permanent, Code::Internal, 0)]
+        {
+            let (batcher, began) = (Arc::new(batcher), Instant::now());
+            let error = batcher.call::<bool>(&script, &message("{}")).await.unwrap_err();
+            assert_eq!((error.code(), began.elapsed().as_secs()), (code, u64::from(pauses)));
+        }
     }
 }

@@ -22,7 +22,8 @@ const ARGUMENT: &str = "--script-process";
 /// The test that is the script process of this crate's other tests.
 const OWN_TEST: &str = "script::process::tests::a_script_runs_in_a_child_process";
 
-static TEST: OnceLock<&str> = OnceLock::new();
+/// Set by [`serve_if_script_process`].
+static TEST: OnceLock<Option<&str>> = OnceLock::new();
 
 /// One call of a script.
 pub(super) struct Call {
@@ -38,9 +39,7 @@ pub(super) type Answer = Result<Returned, Failure>;
 /// Scripts run in children of the current executable, so a program that compiles or runs chains must call this first in
 /// `main`. A test binary passes the full name of a test that makes this same call first.
 pub fn serve_if_script_process(test: Option<&'static str>) {
-    if let Some(test) = test {
-        TEST.get_or_init(|| test);
-    }
+    TEST.get_or_init(|| test);
     if std::env::args_os().skip(1).eq(arguments()) {
         // It ends when the parent closes the socket, and has nobody to report another error to.
         let _ = child::serve();
@@ -48,8 +47,13 @@ pub fn serve_if_script_process(test: Option<&'static str>) {
     }
 }
 
+/// Whether a child of this executable would run scripts.
+fn is_served() -> bool {
+    cfg!(test) || TEST.get().is_some()
+}
+
 fn arguments() -> Vec<&'static str> {
-    match TEST.get().copied().or(cfg!(test).then_some(OWN_TEST)) {
+    match TEST.get().copied().flatten().or(cfg!(test).then_some(OWN_TEST)) {
         Some(test) => vec!["--exact", test, "--", ARGUMENT],
         None => vec![ARGUMENT],
     }

@@ -8,7 +8,7 @@ use parking_lot::{Condvar, Mutex};
 
 use super::handle::Process;
 use super::wire::{End, Reply};
-use super::{Answer, Call};
+use super::{Answer, Call, is_served};
 use crate::script::failed;
 use crate::script::sandbox::{Failure, compiles_too_long};
 
@@ -45,8 +45,11 @@ impl Pool {
     /// them may be the cause. A single call always gets an answer.
     ///
     /// # Errors
-    /// No process can be started.
+    /// [`Code::Io`] if no process can be started now. Any other error is permanent.
     pub(super) fn run(&self, calls: &[Call]) -> Result<Vec<Answer>> {
+        if !is_served() {
+            return Err(Error::internal("this program has not called rules::serve_if_script_process"));
+        }
         let mut free = self.free.lock();
         self.freed.wait_while(&mut free, |free| free.is_empty());
         let mut slot = free.pop().flatten();
