@@ -108,11 +108,14 @@ async fn a_killed_script_process_is_replaced_and_none_outlives_the_server() {
     let first = busy_child(fixture.server.pid(), None).await;
     kill_process(Pid::from_raw(first).unwrap(), Signal::KILL).unwrap();
     let second = busy_child(fixture.server.pid(), Some(first)).await;
-    for descriptor in std::fs::read_dir(format!("/proc/{second}/fd")).unwrap().flatten() {
+    // A second crash would fail it, but a request to end is no crash.
+    kill_process(Pid::from_raw(second).unwrap(), Signal::TERM).unwrap();
+    let third = busy_child(fixture.server.pid(), Some(second)).await;
+    for descriptor in std::fs::read_dir(format!("/proc/{third}/fd")).unwrap().flatten() {
         let target = std::fs::read_link(descriptor.path()).unwrap_or_default();
         assert!(!target.starts_with(fixture.server.scratch()), "{target:?}");
     }
 
     fixture.server.kill();
-    wait_for("the script process has ended", || std::future::ready(parent_and_ticks(second).is_none())).await;
+    wait_for("the script process has ended", || std::future::ready(parent_and_ticks(third).is_none())).await;
 }

@@ -1,10 +1,13 @@
 //! Shares script processes, and replaces those that end. All calls block.
 
 use std::num::NonZero;
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::ExitStatus;
 use std::sync::LazyLock;
 
 use model::{Code, Error, Result};
 use parking_lot::{Condvar, Mutex};
+use rustix::process::Signal;
 
 use super::handle::Process;
 use super::wire::{End, Reply};
@@ -87,7 +90,11 @@ fn attempt(slot: &mut Option<Process>, calls: &[Call]) -> Result<Vec<Answer>> {
     let Reply { mut answers, end } = match process.exchange(calls) {
         Ok(reply) => reply,
         Err(error) => {
-            let status = process.stop().map_or_else(|error| error.to_string(), |status| status.to_string());
+            let status = process.stop();
+            if status.as_ref().is_ok_and(|status| was_asked_to_end(*status)) {
+                return attempt(slot, calls);
+            }
+            let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
             tracing::warn!(%error, %status, "a script process has ended unexpectedly");
             return Ok(Vec::new());
         }
@@ -101,4 +108,9 @@ fn attempt(slot: &mut Option<Process>, calls: &[Call]) -> Result<Vec<Answer>> {
     answers.extend(fault.map(|fault| Err(Failure::Fault(fault))));
     *slot = end.is_none().then_some(process);
     Ok(answers)
+}
+
+/// Terminals and service managers send these signals to all processes of a server, so no script is their cause.
+fn was_asked_to_end(status: ExitStatus) -> bool {
+    [Signal::TERM, Signal::INT, Signal::HUP].iter().any(|signal| status.signal() == Some(signal.as_raw()))
 }
