@@ -57,7 +57,6 @@ impl Delivery {
             consumer.keep_polling();
         }
         if self.account.is_scarce() {
-            // The next message is not read until the last one is freed.
             self.trim();
         }
         self.announce_next()
@@ -118,9 +117,11 @@ impl Delivery {
     }
 
     /// Frees a large part that the client has fetched and polled past, so that idle consumers hold little memory.
+    ///
+    /// While memory is scarce, it frees any passed part, because the reader waits until the part's message is freed.
     pub fn trim(&mut self) {
-        self.held
-            .take_if(|held| held.is_received && held.is_passed && held.part.payload.len() > IDLE_BYTES_MAX);
+        let is_spent = |held: &Held| held.is_received && held.part.payload.len() > IDLE_BYTES_MAX;
+        self.held.take_if(|held| held.is_passed && (is_spent(held) || self.account.is_scarce()));
     }
 
     pub fn clear(&mut self) {
