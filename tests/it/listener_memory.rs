@@ -169,8 +169,8 @@ fn used_bytes(server: &Server) -> usize {
     metric(server, "client_memory_bytes") as usize
 }
 
-/// Waits until the server has closed one of `clients` for lack of memory, and returns the highest gauge until then.
-async fn peak_until_closed(server: &Server, clients: &mut JoinSet<String>) -> usize {
+/// Waits until the server has closed one of `clients`, and returns the highest gauge and its last words.
+async fn peak_until_closed(server: &Server, clients: &mut JoinSet<String>) -> (usize, String) {
     let mut peak = 0;
     let closed = async {
         loop {
@@ -182,8 +182,7 @@ async fn peak_until_closed(server: &Server, clients: &mut JoinSet<String>) -> us
         }
     };
     let words = timeout(PATIENCE, closed).await.expect("a stalled client is closed");
-    assert!(words.contains(REASON), "{words:?}");
-    peak
+    (peak.max(used_bytes(server)), words)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -193,7 +192,8 @@ async fn stalled_uploads_and_consumers_are_closed_with_a_reason_and_others_are_s
     let upload = grpc_upload("/tidemark.v1.Session/Ping");
     let mut clients =
         JoinSet::from_iter((0..40).map(|_| last_words(server.address().into(), upload.clone())));
-    let peak = peak_until_closed(&server, &mut clients).await;
+    let (peak, words) = peak_until_closed(&server, &mut clients).await;
+    assert!(words.contains(REASON), "{words:?}");
     assert!((MIB..=BUDGET_BYTES).contains(&peak), "{peak}");
     insert(&healthy, 2).await;
     clients.shutdown().await;
@@ -201,7 +201,9 @@ async fn stalled_uploads_and_consumers_are_closed_with_a_reason_and_others_are_s
 
     // Each holds at least a message and its encoded copy.
     clients.extend((0..20).map(|id| last_words(server.http_address().into(), websocket_consumer(id))));
-    peak_until_closed(&server, &mut clients).await;
+    let (_, words) = peak_until_closed(&server, &mut clients).await;
+    assert!(!words.contains(REASON), "connectors take a close frame for an error: {words:?}");
+    server.await_log(REASON);
     assert_eq!(number(&healthy, "SELECT COUNT(*) FROM d.w").await, 3 * ROWS_PER_WRITE as i64);
     clients.shutdown().await;
     wait_for("the memory of the consumers", || async { used_bytes(&server) == 0 }).await;

@@ -95,7 +95,11 @@ async fn exchange<P: Protocol>(
                 }
                 submit(scheduler, message?)?
             }
-            reason = protocol.evicted(), if is_idle => return Err(reason.into()),
+            error = protocol.evicted(), if is_idle => {
+                // As at shutdown, a close frame would keep connectors from reconnecting.
+                tracing::warn!(peer = %login.peer, %error, "disconnecting a WebSocket consumer");
+                return Err(End::Disconnect);
+            }
         };
         if let Some(frame) = frame {
             link.send(frame).await?;
