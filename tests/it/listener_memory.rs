@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use client::Connection;
 use proto::v1;
+use proto::v1::session_client::SessionClient;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+use tonic::transport::Channel;
 
 use crate::gateway::kafka_wire::raw::Out;
 use crate::mqtt::metric;
@@ -19,6 +21,7 @@ const BUDGET_BYTES: usize = 32 * MIB;
 /// Of 60,000 bytes each.
 const ROWS_PER_WRITE: usize = 16;
 const CREDENTIALS: &str = "Basic cm9vdDp0YW9zZGF0YQ==";
+const PING: &str = "/tidemark.v1.Session/Ping";
 const REASON: &str = "the memory for clients is full";
 
 /// What a client sends. It awaits the start of an answer between two steps.
@@ -68,8 +71,17 @@ fn http2_frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
+/// A client of the `Session` service, and the `authorization` header of a new session.
+async fn log_in(server: &Server) -> (SessionClient<Channel>, String) {
+    let channel = Channel::from_shared(format!("http://{}", server.address())).unwrap();
+    let mut client = SessionClient::new(channel.connect().await.unwrap());
+    let login = v1::LoginRequest { user: "root".into(), password: "taosdata".into(), replicates: false };
+    let token = client.login(login).await.unwrap().into_inner().token;
+    (client, format!("Bearer {token}"))
+}
+
 /// A call whose message of 1 MiB lacks its last bytes.
-fn grpc_upload(path: &str) -> Steps {
+fn grpc_upload(path: &str, authorization: &str) -> Steps {
     let (data, headers, settings, ping, ack) = (0, 1, 4, 6, 1);
     let fields = [
         (":method", "POST"),
@@ -77,7 +89,7 @@ fn grpc_upload(path: &str) -> Steps {
         (":authority", "localhost"),
         (":path", path),
         ("content-type", "application/grpc"),
-        ("authorization", CREDENTIALS),
+        ("authorization", authorization),
     ];
     let literals = fields.map(|(name, value)| {
         [&[0, name.len() as u8][..], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat()
@@ -189,7 +201,15 @@ async fn peak_until_closed(server: &Server, clients: &mut JoinSet<String>) -> (u
 async fn stalled_uploads_and_consumers_are_closed_with_a_reason_and_others_are_served() {
     let (server, healthy) = start(2).await;
 
-    let upload = grpc_upload("/tidemark.v1.Session/Ping");
+    // A stranger cannot hold a reservation.
+    let ((mut stranger, token), large) = (log_in(&server).await, "x".repeat(100_000));
+    let login = v1::LoginRequest { user: "root".into(), password: large.clone(), replicates: false };
+    assert_eq!(stranger.login(login).await.unwrap_err().code(), tonic::Code::OutOfRange);
+    let ping = v1::PingRequest { payload: large.into_bytes().into(), probe: false };
+    let refusal = stranger.ping(ping).await.unwrap_err();
+    assert_eq!(proto::status::from_status(&refusal).code(), client::Code::AuthFailure);
+
+    let upload = grpc_upload(PING, &token);
     let mut clients =
         JoinSet::from_iter((0..40).map(|_| last_words(server.address().into(), upload.clone())));
     let (peak, words) = peak_until_closed(&server, &mut clients).await;
@@ -234,6 +254,7 @@ async fn extended_stalled_clients_of_each_listener_take_bounded_memory() {
         ("kafka", "uploads", senders),
     ] {
         let (server, healthy) = start(WRITES).await;
+        let (_, token) = log_in(&server).await;
         let address = match listener {
             "grpc" | "flight" => server.address(),
             "http" | "websocket" => server.http_address(),
@@ -242,8 +263,8 @@ async fn extended_stalled_clients_of_each_listener_take_bounded_memory() {
         let (before, mut peak, mut clients) = (server.resident_bytes(), 0, JoinSet::new());
         for id in 1..=count {
             let steps = match (listener, load) {
-                ("grpc", "uploads") => Some(grpc_upload("/tidemark.v1.Session/Ping")),
-                ("flight", _) => Some(grpc_upload(upload)),
+                ("grpc", "uploads") => Some(grpc_upload(PING, &token)),
+                ("flight", _) => Some(grpc_upload(upload, &token)),
                 ("http", "uploads") => Some(http_request(MIB, &text)),
                 ("http", _) => Some(http_request(SELECT.len(), SELECT)),
                 ("websocket", "uploads") => Some(websocket_upload()),

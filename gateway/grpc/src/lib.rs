@@ -3,7 +3,7 @@
 //! It does not bind ports, and leaves authorization to the engine. Each layer imports only those below it:
 //!
 //! 1. `server`: the limits, the interceptors, and the list of services.
-//! 2. `consume_route`: encodes the messages of `subscription`.
+//! 2. `consume_route`, `session_route`: the calls that need more than a generated server.
 //! 3. `session`, `sql`, `writer`, `subscription`, `backup`, `executor`: one service each.
 //! 4. `failover`, `in_flight`, `pause`, `call`: what the services share.
 //! 5. `memory`, `handshake`: the budget for clients, and TLS.
@@ -21,6 +21,7 @@ mod memory;
 mod pause;
 mod server;
 mod session;
+mod session_route;
 mod sql;
 mod subscription;
 mod writer;

@@ -11,7 +11,6 @@ use node::cluster::{Discovery, PeerGuard, PeerService};
 use proto::MESSAGE_BYTES_MAX;
 use proto::backup::backup_server::BackupServer;
 use proto::executor::executor_server::ExecutorServer;
-use proto::v1::session_server::SessionServer;
 use proto::v1::sql_server::SqlServer;
 use proto::v1::writer_server::WriterServer;
 use services::Services;
@@ -27,7 +26,8 @@ use tonic::{Request, Status};
 use crate::consume_route::SubscriptionRoutes;
 use crate::handshake::secure;
 use crate::memory::{CountLayer, CountedSocket};
-use crate::{backup, call, executor, session, sql, writer};
+use crate::session_route::SessionRoutes;
+use crate::{backup, call, executor, sql, writer};
 
 /// Large enough that round trips do not limit a stream's throughput.
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
@@ -101,7 +101,7 @@ async fn serve_until_shutdown(
         .layer(InterceptorLayer::new(count_request))
         .layer(count)
         .add_routes(other_routes)
-        .add_service(SessionServer::new(session::SessionService(Arc::clone(&engine))))
+        .add_service(SessionRoutes::new(Arc::clone(&engine)))
         .add_service(InterceptedService::new(
             SqlServer::new(sql::SqlService(Arc::clone(&engine)))
                 .max_decoding_message_size(SQL_REQUEST_BYTES_MAX)

@@ -5,13 +5,17 @@ use std::sync::Arc;
 use engine::Engine;
 use model::{Origin, Result};
 use proto::v1;
-use tonic::{Request, Response};
+use tonic::{Request, Response, Status};
 
 use crate::call::{Reply, reply, session};
 use crate::failover::node_status;
 
 #[derive(Debug)]
 pub(super) struct SessionService(pub Arc<Engine>);
+
+/// The extension of a ping whose token is valid.
+#[derive(Clone, Copy)]
+pub(super) struct Verified;
 
 impl SessionService {
     async fn log_in(&self, request: Request<v1::LoginRequest>) -> Result<v1::LoginResponse> {
@@ -44,7 +48,9 @@ impl v1::session_server::Session for SessionService {
                 ..Default::default()
             }));
         }
-        session(&self.0, &request)?;
+        if request.extensions().get::<Verified>().is_none() {
+            return Err(Status::unauthenticated("the ping has no valid token"));
+        }
         Ok(Response::new(v1::PingResponse { payload: request.into_inner().payload, node: None }))
     }
 }

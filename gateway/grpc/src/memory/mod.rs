@@ -16,3 +16,4 @@ mod uploads;
 
 pub(crate) use self::calls::{Caller, CountLayer};
 pub(crate) use self::socket::CountedSocket;
+pub(crate) use self::uploads::UNRESERVED_BYTES_MAX;

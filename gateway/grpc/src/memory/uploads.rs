@@ -10,7 +10,7 @@ use super::frames::{
 };
 
 /// A message up to this size needs no reservation.
-pub(super) const UNRESERVED_BYTES_MAX: usize = 64 << 10;
+pub(crate) const UNRESERVED_BYTES_MAX: usize = 64 << 10;
 /// Only this much data counts as progress, so that heartbeats or a trickle of bytes do not hide a stall.
 const PROGRESS_BYTES: usize = ClientMemory::SMALL_BYTES;
 /// A client may wait for more rather than fill the last of a window.
