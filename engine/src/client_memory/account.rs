@@ -11,7 +11,8 @@ use tokio::sync::Notify;
 
 use super::{ClientMemory, Holder, HolderWatch, Holding};
 
-/// An account that holds more is evicted rather than let past the budget again. The largest request is half of it.
+/// An account that holds more than both this and the budget is evicted rather than let past the budget again. The largest
+/// statement is half of it.
 const BLOCKED_BYTES_MAX: usize = 130 << 20;
 
 /// What one client holds. Its clones are the same holder.
@@ -175,7 +176,8 @@ impl Account {
 
     fn blocked_bytes(&self) -> usize {
         let bytes = counted(self.bytes.load(Relaxed));
-        if self.waits.load(Relaxed) > 0 && bytes <= BLOCKED_BYTES_MAX { bytes } else { 0 }
+        let bytes_max = BLOCKED_BYTES_MAX.max(self.memory.limit_bytes());
+        if self.waits.load(Relaxed) > 0 && bytes <= bytes_max { bytes } else { 0 }
     }
 }
 

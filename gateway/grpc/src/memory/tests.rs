@@ -152,6 +152,16 @@ async fn half_read_requests_of_one_connection_do_not_wait_for_each_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_paused_connection_within_a_large_budget_is_not_closed() {
+    let memory = ClientMemory::new(1_024 * MIB);
+    let _others = memory.account("test").charge(800 * MIB);
+    let begin = |id| [frame(HEADERS, 0, id, b"head"), frame(DATA, 0, id, &[0, 4, 0, 0, 0])].concat();
+    let mut connection = Connection::open(&memory, &[1, 3, 5, 7].map(begin).concat()).await;
+    assert_eq!((memory.used_bytes(), memory.waiters()), ((800 + 3 * 64) * MIB, 1));
+    assert!(connection.stays_open().await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_pause_ends_for_another_node_and_for_a_refused_call() {
     let memory = ClientMemory::new(4 * MIB);
     let _others = memory.account("test").charge(4 * MIB);
