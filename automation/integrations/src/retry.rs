@@ -72,10 +72,7 @@ impl Integrations {
                     _ => verdicts.push((letter.id, Verdict::Incomplete)),
                 }
             }
-            let may_be_stored = sent.iter().any(|letter| letter.was_interrupted());
-            let backfill = backfill.next_page(sent.iter().map(|letter| letter.id).collect(), may_be_stored);
-            // The write first syncs the letters, so this is durable before any row is stored.
-            self.logs.begin_attempt(id, &sent).await?;
+            let backfill = backfill.next_page(sent.iter().map(|letter| letter.id).collect());
             let outcomes = self.sources_writer.write_again(id, messages, backfill).await?;
             let mut failure = None;
             for (letter, outcome) in sent.into_iter().zip(outcomes) {

@@ -11,10 +11,9 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray as _, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
-use arrow::record_batch::RecordBatch;
 use async_trait::async_trait;
 use model::invariant::Invariant as _;
-use model::{Clock as _, DatabaseId, DatabaseInfo, Error, Result, StableInfo, Value};
+use model::{Clock as _, DatabaseId, DatabaseInfo, Error, Result, Value};
 use parking_lot::Mutex;
 use proto::write::WriteBlock;
 use query::ast::ObjectName;
@@ -35,7 +34,6 @@ const PAGE_ROWS: usize = 1_024;
 #[derive(Clone, Debug, Default)]
 pub struct Backfill {
     received_ns: Arc<[i64]>,
-    may_be_stored: bool,
     /// The last tick that each table has got. The next search starts behind it.
     last_ticks: Arc<Mutex<BTreeMap<(DatabaseId, String), i64>>>,
 }
@@ -44,10 +42,7 @@ pub struct Backfill {
 struct Run<'a> {
     engine: &'a Engine,
     database: &'a DatabaseInfo,
-    stable: Option<&'a StableInfo>,
     table: &'a str,
-    block: &'a WriteBlock,
-    first_row: usize,
     wanted: &'a [i64],
     /// The timestamps that payloads of the same write have for the table.
     given: &'a BTreeSet<i64>,
@@ -55,11 +50,9 @@ struct Run<'a> {
 
 impl Backfill {
     /// For the next messages, which are not older than the previous ones.
-    ///
-    /// If an interrupted attempt may have stored their rows, a stored row with the same values counts as theirs.
     #[must_use]
-    pub fn next_page(&self, received_ns: Arc<[i64]>, may_be_stored: bool) -> Self {
-        Self { received_ns, may_be_stored, last_ticks: Arc::clone(&self.last_ticks) }
+    pub fn next_page(&self, received_ns: Arc<[i64]>) -> Self {
+        Self { received_ns, last_ticks: Arc::clone(&self.last_ticks) }
     }
 
     /// One time for each message.
@@ -95,17 +88,14 @@ impl Backfill {
         let Run { engine, database, table, .. } = *run;
         let step = database.options.precision.ticks_from_ns(STEP_MIN_NS).max(1);
         let mut probe = Probe::new(run.wanted, run.given, step, last);
-        let columns = if self.may_be_stored { "*" } else { "_rowts" };
-        let sql = format!("SELECT {columns} FROM t WHERE _rowts >= ? ORDER BY _rowts LIMIT {PAGE_ROWS}");
+        let sql = format!("SELECT _rowts FROM t WHERE _rowts >= ? ORDER BY _rowts LIMIT {PAGE_ROWS}");
         let mut has_more = engine.lookup_tables(&[(database.id, table)]).await?.pop().flatten().is_some();
         while has_more && let Some(first) = probe.candidate() {
             let name = ObjectName::new(Some(database.name.as_str()), table);
             let mut batches = engine.select_as_system(&sql, name, vec![Value::Int(first)]).await?;
             let mut count = 0;
             while let Some(batch) = batches.next().await.transpose()? {
-                for (row, tick) in ticks_of(batch.columns().first())?.into_iter().enumerate() {
-                    probe.pass(tick, |index| self.may_be_stored && run.equals(index, &batch, row));
-                }
+                ticks_of(batch.columns().first())?.into_iter().for_each(|tick| probe.pass(tick));
                 count += batch.num_rows();
             }
             has_more = count >= PAGE_ROWS;
@@ -126,28 +116,18 @@ impl TimeChooser for Backfill {
         let mut given: BTreeMap<String, BTreeSet<i64>> = BTreeMap::new();
         for (index, block) in blocks.iter().enumerate() {
             if !generated.contains(&index) {
-                for (table, _, ticks) in runs_of(block)? {
+                for (table, ticks) in runs_of(block)? {
                     given.entry(table).or_default().extend(ticks);
                 }
             }
         }
-        let stored = Arc::clone(engine.cache.catalog().database(&database.name)?);
         let (mut all, none) = (Vec::new(), BTreeSet::new());
         for &index in generated {
             let block = blocks.get_mut(index).invariant("a generated block exists")?;
-            let stable = block.stable.and_then(|uid| stored.stable_by_uid(uid)).cloned();
             let mut chosen: Vec<i64> = Vec::with_capacity(block.rows());
-            for (table, first_row, wanted) in runs_of(block)? {
-                let run = Run {
-                    engine,
-                    database,
-                    stable: stable.as_deref(),
-                    table: &table,
-                    block: &*block,
-                    first_row,
-                    wanted: &wanted,
-                    given: given.get(&table).unwrap_or(&none),
-                };
+            for (table, wanted) in runs_of(block)? {
+                let given = given.get(&table).unwrap_or(&none);
+                let run = Run { engine, database, table: &table, wanted: &wanted, given };
                 chosen.extend(self.choose_for(&run).await?);
             }
             all.extend_from_slice(&chosen);
@@ -158,29 +138,14 @@ impl TimeChooser for Backfill {
     }
 }
 
-impl Run<'_> {
-    /// Whether its row at `index` has the values of `row` in `batch`, which has all columns of the table.
-    fn equals(&self, index: usize, batch: &RecordBatch, row: usize) -> bool {
-        let Some(stable) = self.stable else { return false };
-        stable.schema.columns.iter().skip(1).all(|column| {
-            let Some(stored) = batch.column_by_name(&column.name) else { return false };
-            let Some((_, own)) = self.block.columns.iter().find(|(id, _)| *id == column.id) else {
-                return stored.is_null(row);
-            };
-            cast(&stored.slice(row, 1), own.data_type())
-                .is_ok_and(|stored| stored.to_data() == own.slice(self.first_row + index, 1).to_data())
-        })
-    }
-}
-
-/// The table, the first row and the ticks of each run.
-fn runs_of(block: &WriteBlock) -> Result<Vec<(String, usize, Vec<i64>)>> {
+/// The table and the ticks of each run.
+fn runs_of(block: &WriteBlock) -> Result<Vec<(String, Vec<i64>)>> {
     let ticks = ticks_of(block.columns.first().map(|(_, times)| times))?;
     let (mut runs, mut rows): (Vec<_>, Range<usize>) = (Vec::new(), 0..0);
     for run in &block.runs {
         rows = rows.end..run.end as usize;
         let own = ticks.get(rows.clone()).invariant("a run lies within its block")?;
-        runs.push((run.table.name.clone(), rows.start, own.to_vec()));
+        runs.push((run.table.name.clone(), own.to_vec()));
     }
     Ok(runs)
 }

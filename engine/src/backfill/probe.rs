@@ -7,7 +7,7 @@ pub(super) struct Probe<'a> {
     wanted: &'a [i64],
     /// The ticks of other rows in the same write.
     taken: &'a BTreeSet<i64>,
-    /// Only its multiples are wanted, so that a repeated search tries the same ticks from any start.
+    /// Each row gets a multiple of it.
     step: i64,
     /// No row gets an earlier tick.
     next: i64,
@@ -31,15 +31,12 @@ impl<'a> Probe<'a> {
         Some(tick)
     }
 
-    /// Takes the next stored row. `is_row` says whether that is the row with this index, from an earlier attempt.
-    pub fn pass(&mut self, stored: i64, is_row: impl FnOnce(usize) -> bool) {
+    /// Takes the next stored row.
+    pub fn pass(&mut self, stored: i64) {
         while let Some(free) = self.candidate().filter(|tick| *tick < stored) {
             self.choose(free);
         }
         if self.candidate() == Some(stored) {
-            if is_row(self.chosen.len()) {
-                self.chosen.push(stored);
-            }
             self.next = stored.saturating_add(self.step);
         }
     }
@@ -60,40 +57,28 @@ impl<'a> Probe<'a> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use rand::rngs::StdRng;
     use rand::{Rng as _, SeedableRng as _};
 
     use super::*;
 
     #[test]
-    fn rows_get_the_first_free_ticks_and_the_same_ones_in_a_repeat() {
+    fn rows_get_the_first_free_ticks() {
         let mut random = StdRng::seed_from_u64(1);
         for step in [1_i64, 3].into_iter().cycle().take(2_000) {
             let mut ticks = |count: usize| Vec::from_iter((0..count).map(|_| random.random_range(0..30_i64)));
             let (mut wanted, taken) = (ticks(8), BTreeSet::from_iter(ticks(3)));
-            // The index of the row, if it is one of these.
-            let mut stored: BTreeMap<i64, Option<usize>> =
-                ticks(12).into_iter().map(|tick| (tick, None)).collect();
+            let mut stored = BTreeSet::from_iter(ticks(12));
             wanted.sort_unstable();
-            let search = |stored: &BTreeMap<i64, Option<usize>>, first: usize| {
-                let mut probe = Probe::new(&wanted[first..], &taken, step, None);
-                for (&tick, &row) in stored {
-                    probe.pass(tick, |index| row == Some(first + index));
-                }
-                probe.finish()
-            };
-            let chosen = search(&stored, 0);
+            let mut probe = Probe::new(&wanted, &taken, step, None);
+            stored.iter().for_each(|&tick| probe.pass(tick));
+            let chosen = probe.finish();
             assert_eq!(chosen.len(), wanted.len());
-            for (index, (&tick, &own)) in chosen.iter().zip(&wanted).enumerate() {
+            for (&tick, &own) in chosen.iter().zip(&wanted) {
                 let is_free =
-                    |tick: &i64| tick % step == 0 && !stored.contains_key(tick) && !taken.contains(tick);
+                    |tick: &i64| tick % step == 0 && !stored.contains(tick) && !taken.contains(tick);
                 assert_eq!((own / step * step..).find(is_free), Some(tick), "{wanted:?} {stored:?}");
-                stored.insert(tick, Some(index));
-            }
-            for first in 0..wanted.len() {
-                assert_eq!(search(&stored, first), chosen[first..], "{wanted:?} {stored:?}");
+                stored.insert(tick);
             }
         }
     }

@@ -90,10 +90,14 @@ impl MappedPack {
 
     /// Waits for the rows that [`Self::queue_all`] has queued.
     pub async fn outcomes(mut self) -> Vec<Outcome> {
+        self.await_writes().await;
+        self.outcomes
+    }
+
+    async fn await_writes(&mut self) {
         for (links, stored) in std::mem::take(&mut self.writes) {
             self.settle(&links, &stored.await);
         }
-        self.outcomes
     }
 
     fn next_range(&self, first: usize, count_max: usize) -> Range<usize> {
@@ -152,6 +156,10 @@ impl MappedPack {
 
     /// Queues the rows of a slice. After an error, the slice's remaining tables have failed with it.
     async fn queue(&mut self, slice: Slice, tables: Vec<Bound>, has_begun: &AtomicBool) -> Result<()> {
+        if self.backfill.is_some() {
+            // The search for free ticks must see the rows of the earlier slices.
+            self.await_writes().await;
+        }
         let (receipt, stored) = Receipt::new(tables.len());
         self.writes.push((slice.links, stored));
         for mut loss in slice.losses {

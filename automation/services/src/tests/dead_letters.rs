@@ -2,20 +2,16 @@
 
 use std::sync::Arc;
 
-use engine::service::Backfill;
-use mappings::SourceWriter;
 use model::dead_letter::{BODY_BYTES_MAX, Content, DeadLetter, RetryCall, Verdict, of_source};
 use model::executor::{Event, EventKind};
 use model::integration::IntegrationId;
 use model::rules::{EntityType, MAIN, Message, NodeId, Originator, Queued, Route, Uuid};
 use model::{Code, Error};
-use row_writer::RowWriter;
 use serde_json::json;
 
 use super::integrations::with_integration;
 use super::source_packs::{MQTT, messages, refusal};
 use super::{Fixture, PASSWORD, log_in};
-use crate::MqttStoreSettings;
 
 const STATE: usize = 7;
 
@@ -170,7 +166,7 @@ async fn give_up(fixture: &Fixture, id: IntegrationId, payloads: &[String]) -> V
 }
 
 #[tokio::test]
-async fn a_retried_letter_keeps_its_time_overwrites_nothing_and_is_stored_once() {
+async fn a_retried_letter_keeps_its_time_and_overwrites_nothing() {
     for (is_line, age_s) in [(false, 0), (true, 0), (false, 600), (true, 600)] {
         let (target, time) = match is_line {
             true => ("INTO DATABASE d FORMAT LINE WITH ('timeUnit' = 'ms')", "_ts"),
@@ -196,25 +192,8 @@ async fn a_retried_letter_keeps_its_time_overwrites_nothing_and_is_stored_once()
         let expected = [(0, 1), (1, 1), (2, 9), (3, 1), (4, 2), (50, 20)];
         assert_eq!(rows, expected.map(|(ms, v)| format!("{}|{v}.0", first_ms + ms)), "{target} {age_s}");
 
-        // A retry stores the rows of two letters, and the server stops before it removes the letters.
-        let payloads = [3, 3, 3].map(untimed);
-        let times = give_up(&fixture, id, &payloads).await;
-        let letter = |id: i64| DeadLetter {
-            id,
-            topic: "a/1".into(),
-            vgroup: 0,
-            version: 0,
-            attempts: 1,
-            retries: 0,
-            content: Content::Body(Vec::new()),
-        };
-        fixture.services.logs.begin_attempt(id, &[&letter(times[0]), &letter(times[1])]).await.unwrap();
-        let settings = MqttStoreSettings::default().ingest(fixture.engine.time_zone());
-        let rows = Arc::new(RowWriter::new(Arc::clone(&fixture.engine), settings));
-        let writer = SourceWriter::new(Arc::clone(&fixture.engine), rows);
-        let sent = messages(payloads.iter().take(2).map(|payload| ("a/1", payload)));
-        writer.write_again(id, sent, Backfill::default().next_page(times[..2].into(), false)).await.unwrap();
-        assert_eq!(fixture.sql("SELECT COUNT(*) FROM m").await, ["8"]);
+        // Equal letters stay separate rows.
+        give_up(&fixture, id, &[3, 3, 3].map(untimed)).await;
         fixture.sql("RETRY DEAD LETTERS FROM src").await;
         assert_eq!(fixture.sql("SELECT COUNT(*) FROM m").await, ["9"], "{target} {age_s}");
 

@@ -63,12 +63,6 @@ pub enum Verdict {
 }
 
 impl DeadLetter {
-    /// For a source's letter: whether a retry has begun and got no verdict. It starts with one attempt, and each retry is one.
-    #[must_use]
-    pub const fn was_interrupted(&self) -> bool {
-        self.attempts > self.retries.saturating_add(1)
-    }
-
     /// The verdict after `attempts` more have failed.
     #[must_use]
     pub fn failed(&self, attempts: u32, error: &crate::Error) -> Verdict {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int64Array, StringArray, new_null_array};
 use engine::service::SystemRows;
 use futures::future::BoxFuture;
-use model::dead_letter::{BODY_BYTES_MAX, DeadLetter, TEXT_BYTES_MAX, Verdict};
+use model::dead_letter::{BODY_BYTES_MAX, TEXT_BYTES_MAX, Verdict};
 use model::executor::{Event, EventKind};
 use model::integration::IntegrationId;
 use model::{Precision, Result, Value, Zone};
@@ -46,15 +46,6 @@ impl SystemLogs {
             self.writer.sync(database).await?;
         }
         Ok(())
-    }
-
-    /// Counts an attempt before it begins, so that the next one knows if it [was interrupted](DeadLetter::was_interrupted).
-    #[inline(never)]
-    pub fn begin_attempt(&self, owner: IntegrationId, letters: &[&DeadLetter]) -> BoxFuture<'_, Result<()>> {
-        let ids = Vec::from_iter(letters.iter().map(|letter| letter.id));
-        let attempts = Vec::from_iter(letters.iter().map(|letter| i64::from(letter.attempts) + 1));
-        let attempts: ArrayRef = Arc::new(Int64Array::from(attempts));
-        Box::pin(self.update_letters(owner, ids, vec![("attempts", attempts)]))
     }
 
     /// Stores what a retry has made of letters, each with its id.
