@@ -77,9 +77,15 @@ async fn the_response_goes_on_and_a_refusal_hides_the_password() {
     let (output, _) =
         tokio::join!(node.process(input.clone()), async { receiver.next().await.answer(404, "no hunter2") });
     let Ok(Output::Failure(failed, error)) = output else { panic!("{output:?}") };
-    assert_eq!((&failed.data, failed.metadata.get("error_body")), (&input.data, Some("***")));
+    assert_eq!((&failed.data, failed.metadata.get("error_body")), (&input.data, Some("no ***")));
     assert_eq!(failed.metadata.get("status"), Some("NOT_FOUND"));
     assert!(error.message().contains("status=404 body=***"), "{error}");
+
+    // A gap inside a word would spell the password.
+    let (output, _) =
+        tokio::join!(node.process(input.clone()), async { receiver.next().await.answer(404, "no hunter2s") });
+    let Ok(Output::Failure(failed, _)) = output else { panic!("{output:?}") };
+    assert_eq!(failed.metadata.get("error_body"), Some("***"));
 }
 
 #[tokio::test]

@@ -190,13 +190,19 @@ impl HttpClient {
         Ok(())
     }
 
-    /// The body as text, without the request's secrets. A short secret can be among the server's own words, where a gap
-    /// would spell it. So it masks the whole body.
+    /// The body as text for a rule chain, without the request's secrets. Chains parse it, so it is masked as a whole only
+    /// if a short secret is part of a word.
     pub(crate) fn redacted(&self, response: &Response) -> String {
+        self.masked(response, is_inside_word)
+    }
+
+    /// A short secret can be among the server's own words, where a gap would spell it. So it masks the whole body if
+    /// `is_guessable` holds for the body and the secret.
+    fn masked(&self, response: &Response, is_guessable: fn(&str, &str) -> bool) -> String {
         let body = String::from_utf8_lossy(&response.body).into_owned();
         self.config.secrets.iter().fold(body, |body, secret| {
-            let is_guessable = secret.len() < LONG_SECRET_BYTES && body.contains(secret.as_str());
-            if is_guessable { "***".to_owned() } else { body.replace(secret, "***") }
+            let masks_all = secret.len() < LONG_SECRET_BYTES && is_guessable(&body, secret);
+            if masks_all { "***".to_owned() } else { body.replace(secret, "***") }
         })
     }
 
@@ -207,7 +213,7 @@ impl HttpClient {
     pub(super) fn rejected(&self, code: Code, response: &Response) -> Error {
         let address = &self.config.endpoint.address;
         let mut text = format!("{}: address={address} status={}", code.message(), response.status.as_u16());
-        let body = self.redacted(response);
+        let body = self.masked(response, |body, secret| body.contains(secret));
         let quoted = body.get(..body.floor_char_boundary(QUOTED_BYTES_MAX)).unwrap_or_default().trim();
         if !quoted.is_empty() {
             text.push_str(" body=");
@@ -230,6 +236,13 @@ pub(crate) fn push_encoded(
 ) -> Result<(), &'static str> {
     text.extend(utf8_percent_encode(value, encoded));
     if text.len() > RENDERED_BYTES_MAX { Err("is too long") } else { Ok(()) }
+}
+
+fn is_inside_word(body: &str, secret: &str) -> bool {
+    let mut pairs = body.split(secret).zip(body.split(secret).skip(1));
+    pairs.any(|(before, after)| {
+        before.ends_with(char::is_alphanumeric) || after.starts_with(char::is_alphanumeric)
+    })
 }
 
 /// The outer errors of hyper only name the stage that failed.
