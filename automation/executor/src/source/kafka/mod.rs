@@ -34,6 +34,8 @@ use crate::sink::kafka::{
 const TOPICS_MAX: usize = 100;
 const GROUP_ID_BYTES_MAX: usize = 255;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long CREATE SOURCE waits for brokers to which a connection has failed.
+const FAILING_TIMEOUT: Duration = Duration::from_secs(1);
 const DURABLE_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -173,6 +175,13 @@ impl KafkaSource {
         consumer: &BaseConsumer<Callbacks>,
         is_wanted: impl Fn() -> bool,
     ) -> Result<(), String> {
+        if let Err(error) = consumer.fetch_metadata(self.topics.first().map(String::as_str), FAILING_TIMEOUT)
+        {
+            cluster::read_log(consumer);
+            if consumer.context().connection_error().is_some() {
+                return Err(cluster::cause(error));
+            }
+        }
         let mut missing = None;
         for topic in &self.topics {
             match cluster::uncommitted_ends(consumer, topic)? {
