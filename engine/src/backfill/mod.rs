@@ -17,7 +17,7 @@ use model::{Clock as _, DatabaseId, DatabaseInfo, Error, Result, Value};
 use parking_lot::Mutex;
 use proto::write::WriteBlock;
 use query::ast::ObjectName;
-use vnode::{Fence, TimesRequest};
+use vnode::TimesRequest;
 
 use self::probe::Probe;
 use crate::engine::Engine;
@@ -74,8 +74,7 @@ impl Backfill {
             let request = TimesRequest { table: table.to_owned(), as_of_ns: now_ns, ticks: ticks.clone() };
             let reserved = leader.reserve_times(vec![request]).await?;
             if reserved != ticks {
-                // This waits for the writes that have got their timestamps before.
-                leader.fence(Fence::SYNC).await?;
+                // The reservation has waited for the writes that got their timestamps before it.
                 let free = self.search(run, last).await?;
                 ticks = free.into_iter().zip(reserved).map(|(free, reserved)| free.min(reserved)).collect();
             }

@@ -424,8 +424,10 @@ impl Proposer {
         }
     }
 
-    /// Generates timestamps without writing rows, and returns the ticks of all requests.
+    /// Generates timestamps without writing rows, and returns the ticks of all requests. If the first tick had to move,
+    /// the writes that got timestamps earlier are applied when it returns, so that a query finds the ticks that they took.
     pub(crate) async fn reserve_times(self: &Arc<Self>, requests: Vec<TimesRequest>) -> Result<Vec<i64>> {
+        let proposed = requests.iter().find_map(|request| request.ticks.first()).copied();
         let mut pipeline = self.lock().await?;
         let context = self.receive(&mut pipeline);
         let is_alone = self.group.status().borrow().voters.len() == 1;
@@ -435,7 +437,18 @@ impl Proposer {
             requests.iter().try_for_each(|request| context.check_not_moved(&state, &request.table))?;
             Self::assigner(&mut pipeline, &context).reserve(requests, is_alone.then_some(&state.generated))?
         };
-        let Some(checked) = checked else { return Ok(ticks) };
+        let has_moved = ticks.first().copied() != proposed;
+        if has_moved {
+            pipeline = self.flush_batch(pipeline).await?;
+        }
+        let Some(checked) = checked else {
+            let (term, records) = (pipeline.term, pipeline.queued);
+            drop(pipeline);
+            if has_moved {
+                self.until_applied(term, records).await?;
+            }
+            return Ok(ticks);
+        };
         let queued = self.queue(pipeline, checked, |_, queued| queued).await?.1?;
         queued.outcome().await.map(|_| ticks)
     }
