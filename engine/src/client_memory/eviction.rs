@@ -26,9 +26,10 @@ pub trait Holder: Send + Sync {
 /// The memory of one [`Holder`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Holding {
-    /// All of it, including what others hold too.
+    /// All of it, including what others hold too. It is 0 while the client waits for the server: the client is then not
+    /// stalled, and no reservation waits for its shared messages.
     pub bytes: usize,
-    /// The part that grows if the client is slower than those who send to it.
+    /// What grows if the client is slower than those who send to it.
     pub backlog_bytes: usize,
     /// Changes whenever the client makes progress.
     pub progress: usize,
@@ -59,7 +60,7 @@ impl Evictor {
     pub fn tick(&mut self, load: Load, holdings: &[(u64, Holding)]) -> Vec<(u64, usize)> {
         let Load { limit, used, shared, waiting } = load;
         self.ticks += 1;
-        let progress = holdings.iter().map(|(id, holding)| {
+        let progress = holdings.iter().filter(|(_, holding)| holding.bytes > 0).map(|(id, holding)| {
             let known = self.progress.get(id).filter(|(progress, _)| *progress == holding.progress);
             (*id, known.copied().unwrap_or((holding.progress, self.ticks)))
         });

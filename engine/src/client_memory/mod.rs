@@ -235,7 +235,8 @@ impl ClientMemory {
     fn tick(&self, evictor: &mut Evictor) {
         let watched = self.0.watched.lock().clone();
         let holding = |(id, (_, holder)): (&u64, &Watched)| {
-            Some((*id, holder.upgrade()?.holding())).filter(|(_, holding)| holding.bytes > 0)
+            let holding = holder.upgrade()?.holding();
+            (holding.bytes > 0 || holding.backlog_bytes > 0).then_some((*id, holding))
         };
         let holdings = Vec::from_iter(watched.iter().filter_map(holding));
         let (limit, shared) = (self.0.limit_bytes, self.0.shared_bytes.load(Relaxed));

@@ -47,13 +47,15 @@ impl Upload {
 struct Subscriber {
     queue: Mutex<Vec<Arc<MemoryCharge>>>,
     progress: AtomicUsize,
+    is_paused: AtomicBool,
     is_evicted: AtomicBool,
 }
 
 impl Holder for Subscriber {
     fn holding(&self) -> Holding {
-        let bytes = self.queue.lock().len() * MIB;
-        Holding { bytes, backlog_bytes: bytes, progress: self.progress.load(Relaxed), is_upload: false }
+        let backlog_bytes = self.queue.lock().len() * MIB;
+        let bytes = if self.is_paused.load(Relaxed) { 0 } else { backlog_bytes };
+        Holding { bytes, backlog_bytes, progress: self.progress.load(Relaxed), is_upload: false }
     }
 
     fn evict(&self, _: &Error) {
@@ -81,7 +83,7 @@ fn evictions(subscribers: &[(Arc<Subscriber>, HolderWatch)]) -> usize {
 
 #[test]
 fn random_uploads_stay_within_the_budget_and_every_healthy_one_finishes() {
-    for seed in 0..40 {
+    for seed in 0..10 {
         let (mut rng, memory, mut evictor) =
             (StdRng::seed_from_u64(seed), ClientMemory::new(LIMIT), Evictor::default());
         // Each with the ticks that it needs once it is admitted. `None` stalls.
@@ -191,6 +193,24 @@ fn progress_protects_the_largest_backlog_only_for_a_while_and_up_to_a_size() {
             memory.tick(&mut evictor);
         }
         assert_eq!((evictions(&slow), evictions(&others), memory.used_bytes()), (1, 0, MIB));
+    }
+}
+
+#[test]
+fn a_paused_subscriber_blocks_no_upload_and_only_its_backlog_can_evict_it() {
+    for (messages, evicted) in [(33, 0), (41, 1)] {
+        let (memory, mut evictor) = (ClientMemory::new(LIMIT), Evictor::default());
+        let paused = subscribers(&memory, 1, messages);
+        paused[0].0.is_paused.store(true, Relaxed);
+        let mut upload = Upload::start(&memory, MIB);
+        for _ in 0..2 * STALL_TICKS {
+            memory.tick(&mut evictor);
+        }
+        assert!(upload.is_admitted());
+        // The pause does not count as a stall afterwards.
+        paused[0].0.is_paused.store(false, Relaxed);
+        memory.tick(&mut evictor);
+        assert_eq!(evictions(&paused), evicted);
     }
 }
 

@@ -53,6 +53,7 @@ impl Connection {
                 Err(end) => break end,
             };
             self.socket.excuse();
+            self.registration.mailbox.set_paused(true);
             let mut writes = std::mem::take(&mut self.writes);
             // The large futures are boxed, so that an idle connection does not pay for them.
             writes.during(Box::pin(self.execute(request))).await;
@@ -192,6 +193,7 @@ impl Connection {
         let loaded = self.persistent.as_ref().map_or(0, |it| it.loaded_bytes());
         let held = output.held_bytes() + loaded + self.subscriptions.retained_bytes();
         self.registration.mailbox.report(held, self.socket.written_bytes);
+        self.registration.mailbox.set_paused(self.socket.is_paused() || self.writes.is_waiting());
     }
 
     /// The packets that had these effects are answered from `output_position` on.

@@ -1,7 +1,7 @@
 //! The queue through which other tasks hand messages to a connection, or close it.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::Waker;
 use std::time::Duration;
@@ -63,6 +63,7 @@ pub(super) struct Mailbox {
     /// From [`Self::report`].
     held_bytes: AtomicUsize,
     written_bytes: AtomicUsize,
+    is_paused: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -86,6 +87,7 @@ impl Mailbox {
             budget: None,
             held_bytes: AtomicUsize::new(0),
             written_bytes: AtomicUsize::new(0),
+            is_paused: AtomicBool::new(false),
         }
     }
 
@@ -118,12 +120,18 @@ impl Mailbox {
         self.written_bytes.store(written_bytes, Ordering::Relaxed);
     }
 
+    /// Says whether the server has stopped reading the client's acknowledgements. The client is then not stalled.
+    pub fn set_paused(&self, is_paused: bool) {
+        self.is_paused.store(is_paused, Ordering::Relaxed);
+    }
+
     /// Describes memory that this connection holds. A closed one is about to free it.
     pub fn holding_of(&self, bytes: usize, backlog_bytes: usize) -> Holding {
         if bytes <= ClientMemory::SMALL_BYTES || self.state.lock().closed.is_some() {
             return Holding::default();
         }
         let progress = self.written_bytes.load(Ordering::Relaxed) / ClientMemory::SMALL_BYTES;
+        let bytes = if self.is_paused.load(Ordering::Relaxed) { 0 } else { bytes };
         Holding { bytes, backlog_bytes, progress, is_upload: false }
     }
 
@@ -263,6 +271,9 @@ mod tests {
         };
         let (small, large) = (publish(delivery(1, 100)), publish(delivery(1, 1 << 20)));
         assert_eq!((memory.used_bytes(), mailboxes[1].holding().bytes), (large, small + large));
+        mailboxes[1].set_paused(true);
+        let Holding { bytes, backlog_bytes, .. } = mailboxes[1].holding();
+        assert_eq!((bytes, backlog_bytes), (0, small + large));
         assert_eq!((drain(&mailboxes[0]), memory.used_bytes()), (2, large));
         mailboxes[1].evict(&Error::internal("test"));
         assert_eq!(mailboxes[1].watch(Waker::noop()).unwrap().reason, Reason::QuotaExceeded);
