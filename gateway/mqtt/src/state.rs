@@ -23,9 +23,14 @@ use super::session::Now;
 use super::settings::MqttSettings;
 use super::throttle::{FailedLogins, LogLimit};
 
+/// Each such read can hold one packet outside the memory for clients.
+const UNRESERVED_READS_MAX: usize = 4;
+
 pub(super) struct State {
     pub engine: Arc<Engine>,
     pub memory: ClientMemory,
+    /// Turns to read the small messages of a session's backlog while `memory` has no room.
+    pub unreserved_reads: Semaphore,
     pub mqtt: Arc<MqttState>,
     pub settings: Arc<MqttSettings>,
     pub store: MqttStore,
@@ -60,6 +65,7 @@ impl State {
         Self {
             engine: Arc::clone(&services.engine),
             memory: services.engine.client_memory(),
+            unreserved_reads: Semaphore::new(UNRESERVED_READS_MAX),
             mqtt,
             devices,
             store,

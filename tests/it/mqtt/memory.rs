@@ -52,6 +52,8 @@ fn clients_share_one_budget_and_stalled_ones_make_room() {
     assert_eq!(metric(&server, "client_memory_limit_bytes") as usize, BUDGET_BYTES);
     let (mut publisher, session) = (connect(&server), persistent(Login::root(), "session"));
     leave_subscribed(&server, V5, &session, &["a"], 1);
+    let with_small = persistent(Login::root(), "small");
+    leave_subscribed(&server, V5, &with_small, &["b"], 1);
 
     // Eight subscribers leave three of four messages in their queues, which count once.
     let one_at_a_time = Login { properties: vec![ReceiveMaximum::new(1).unwrap().into()], ..Login::root() };
@@ -66,13 +68,15 @@ fn clients_share_one_budget_and_stalled_ones_make_room() {
     }
     wait_until("the queues are released", || used_bytes(&server) == 0);
 
-    // Unfinished packets fill the budget, and a small message passes without closing any.
+    // Unfinished packets fill the budget, and small messages and backlogs pass without closing any.
     let mut stalled = vec![stall(&server, 1_000)];
     wait_until("the first packet is counted", || used_bytes(&server) == MIB);
     stalled.extend((1..BUDGET_BYTES / MIB).map(|_| stall(&server, 1_000)));
     wait_until("the budget is full", || used_bytes(&server) == BUDGET_BYTES);
     assert_eq!(publisher.publish("a", "small"), Some(0));
     assert_eq!(subscribers[0].receive().text(), "small");
+    assert_eq!(publisher.publish("b", "queued"), Some(0));
+    assert_eq!(Client::connect(&server, V5, &with_small).receive().text(), "queued");
     assert_eq!(evictions(&server), 0.0);
 
     // A large message waits for longer than its keep alive, and a session waits for its backlog.
