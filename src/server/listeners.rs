@@ -27,6 +27,8 @@ pub(super) struct Listeners {
     pub http: Option<Listener>,
     pub kafka: Option<KafkaListener>,
     mqtt: MqttListeners,
+    /// Why the HTTP port refuses device tokens, if it does.
+    devices_refusal: Option<Error>,
     postgres: Option<PostgresListener>,
     grpc_tls: Option<watch::Receiver<TlsAcceptor>>,
     http_tls: Option<watch::Receiver<TlsAcceptor>>,
@@ -58,7 +60,18 @@ impl Listeners {
         }
         let [grpc_tls, http_tls] =
             [Protocol::Grpc, Protocol::Http].map(|protocol| tls.map(|tls| tls.acceptor(protocol)));
-        Ok(Self { grpc, http, kafka, mqtt, postgres, grpc_tls, http_tls, settings: http_settings(config) })
+        let devices_refusal = http.as_ref().and_then(|http| config.executor.mqtt.http_refusal(http.address));
+        Ok(Self {
+            grpc,
+            http,
+            kafka,
+            mqtt,
+            devices_refusal,
+            postgres,
+            grpc_tls,
+            http_tls,
+            settings: http_settings(config),
+        })
     }
 
     /// The addresses that the ready line has only if they are configured, with their names there.
@@ -80,7 +93,7 @@ impl Listeners {
         services: Arc<Services>,
         peers: Option<(PeerService, PeerGuard)>,
     ) -> impl Future<Output = Result<()>> {
-        let devices = gateway_mqtt::http_routes(self.mqtt.settings.clone());
+        let devices = gateway_mqtt::http_routes(self.mqtt.settings.clone(), self.devices_refusal);
         let mqtt = self.mqtt.start(&services).map(Ok);
         let postgres = self.postgres.map(|listener| listener.serve(Arc::clone(&services.engine)));
         let postgres = OptionFuture::from(postgres).map(Ok);

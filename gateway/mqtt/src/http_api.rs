@@ -36,21 +36,22 @@ const CLIENT_ID: &str = "http";
 
 struct Api {
     settings: MqttSettings,
+    closed: Option<Error>,
     failed_logins: Mutex<FailedLogins>,
     /// `None` without a `client_rate`.
     rates: Option<Mutex<DeviceRates>>,
 }
 
-/// The routes of the device API on the HTTP port. They need no MQTT listener. `settings` must have passed
-/// [`MqttSettings::check`].
+/// The routes of the device API on the HTTP port. `settings` must have passed [`MqttSettings::check`].
+/// With `closed`, every request gets that error before its token is looked at.
 #[inline(never)]
-pub fn http_routes(settings: MqttSettings) -> Router<Gateway> {
+pub fn http_routes(settings: MqttSettings, closed: Option<Error>) -> Router<Gateway> {
     let rate = Rate::parse(&settings.client_rate).filter(|_| !settings.client_rate.is_empty());
     let rates = rate.map(|rate| Mutex::new(DeviceRates::new(rate)));
     Router::new()
         .route("/api/v1/{token}/telemetry", post(post_telemetry))
         .route("/api/v1/{token}/attributes", post(post_attributes).get(get_attributes))
-        .route_layer(Extension(Arc::new(Api { settings, failed_logins: Mutex::default(), rates })))
+        .route_layer(Extension(Arc::new(Api { settings, closed, failed_logins: Mutex::default(), rates })))
 }
 
 async fn post_telemetry(
@@ -107,6 +108,9 @@ impl Api {
         address: SocketAddr,
         token: &str,
     ) -> Result<Arc<Publisher>, Failure> {
+        if let Some(error) = &self.closed {
+            return Err(error.clone().into());
+        }
         self.check_address(address)?;
         gateway.engine.await_metadata().await?;
         // Without a password, only a device can log in.

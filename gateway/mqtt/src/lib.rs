@@ -50,4 +50,4 @@ mod writes;
 pub use greeting::MqttTransport;
 pub use http_api::http_routes;
 pub use server::MqttServer;
-pub use settings::{MqttIngest, MqttNumbers, MqttSettings};
+pub use settings::{HttpDevices, MqttIngest, MqttNumbers, MqttSettings};

@@ -23,6 +23,8 @@ pub struct MqttSettings {
     pub anonymous: bool,
     /// Whether anonymous clients get persistent sessions. They share one namespace of client ids.
     pub anonymous_sessions: bool,
+    /// Whether the HTTP port accepts device tokens.
+    pub http_devices: HttpDevices,
     /// Whether repeated failed logins block the client's IP address for a while.
     pub ip_limits: bool,
     /// Whether clients may subscribe to `#`.
@@ -81,6 +83,18 @@ pub struct MqttSettings {
     pub max_string_bytes: usize,
 }
 
+/// The values of [`MqttSettings::http_devices`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum HttpDevices {
+    /// Only if an MQTT listener admits the same devices.
+    Auto,
+    /// Whatever the MQTT listeners admit.
+    On,
+    /// Never.
+    Off,
+}
+
 /// The values of [`MqttSettings::ingest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -107,6 +121,7 @@ impl Default for MqttSettings {
         Self {
             anonymous: false,
             anonymous_sessions: false,
+            http_devices: HttpDevices::Auto,
             ip_limits: false,
             allow_root_wildcard: true,
             store_unmatched: store.store_unmatched,

@@ -198,6 +198,36 @@ mod tests {
     }
 
     #[test]
+    fn http_takes_device_tokens_only_where_mqtt_does() {
+        for (keys, http, cause) in [
+            ("", "127.0.0.1:2", Some("listeners are off")),
+            ("http_devices = 'on'", "0.0.0.0:2", None),
+            ("bind = '0.0.0.0:1', http_devices = 'off'", "0.0.0.0:2", Some("http_devices=off")),
+            ("bind = '0.0.0.0:1'", "192.0.2.1:2", None),
+            ("bind = '0.0.0.0:1'", "[::]:2", Some("IP address")),
+            ("bind = '127.0.0.1:1'", "[::1]:2", None),
+            ("bind = '127.0.0.1:1'", "0.0.0.0:2", Some("IP address")),
+            ("bind = '192.0.2.1:1'", "192.0.2.2:2", Some("IP address")),
+            ("tls_bind = '0.0.0.0:1'", "0.0.0.0:2", None),
+            ("tls_bind = '0.0.0.0:1', tls_client_ca = 'ca'", "0.0.0.0:2", Some("client certificate")),
+            (
+                "bind = '127.0.0.1:1', tls_bind = '0.0.0.0:3', tls_client_ca = 'ca'",
+                "0.0.0.0:2",
+                Some("IP address"),
+            ),
+        ] {
+            let (_, listeners, mqtt) =
+                settings(toml::from_str(&format!("mqtt = {{ {keys} }}")).unwrap()).unwrap();
+            let refusal = MqttConfig::new(listeners, mqtt).unwrap().http_refusal(http.parse().unwrap());
+            assert_eq!(refusal.is_some(), cause.is_some(), "{keys} {http}");
+            assert!(
+                refusal.zip(cause).is_none_or(|(error, cause)| error.message().contains(cause)),
+                "{keys}"
+            );
+        }
+    }
+
+    #[test]
     fn anonymous_mqtt_beyond_loopback_needs_insecure() {
         let file = "executor.mqtt = { bind = '0.0.0.0:1', anonymous = true }";
         assert!(load(file, &[]).unwrap_err().help().contains("--insecure"));

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use gateway_mqtt::MqttSettings;
+use gateway_mqtt::{HttpDevices, MqttSettings};
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -109,6 +109,30 @@ impl MqttConfig {
     pub fn client_ca(&self, port: MqttPort) -> Option<&Path> {
         let is_ignored = port.is_websocket && self.wss_ignores_client_ca;
         self.tls_client_ca.as_deref().filter(|_| port.has_tls && !is_ignored)
+    }
+
+    /// Why the HTTP port at `http` refuses device tokens, if it does. Unless `http_devices` says so, it must be no weaker
+    /// way in than the listeners. TLS needs no check, because a listener with TLS implies it for HTTP.
+    pub fn http_refusal(&self, http: SocketAddr) -> Option<Error> {
+        let covers_http = |address: SocketAddr| {
+            let (ip, http_ip) = (address.ip().to_canonical(), http.ip().to_canonical());
+            // `::` takes IPv4 too.
+            let is_wider = ip.is_unspecified() && (ip.is_ipv6() || http_ip.is_ipv4());
+            ip == http_ip || is_wider || (is_loopback(address) && is_loopback(http))
+        };
+        let for_tokens = || self.listeners.iter().filter(|(port, _)| self.client_ca(*port).is_none());
+        let cause = match self.settings.http_devices {
+            HttpDevices::On => return None,
+            HttpDevices::Off => "http_devices=off",
+            HttpDevices::Auto if self.listeners.is_empty() => "the MQTT listeners are off",
+            HttpDevices::Auto if for_tokens().next().is_none() => {
+                "every MQTT listener asks for a client certificate"
+            }
+            HttpDevices::Auto if for_tokens().any(|(_, address)| covers_http(*address)) => return None,
+            HttpDevices::Auto => "no MQTT listener for tokens is bound to the IP address of the HTTP port",
+        };
+        let error = Error::text(Code::MqttDenied, format!("the HTTP device API is off: {cause}"));
+        Some(error.hint("set executor.mqtt.http_devices = 'on' to accept device tokens on the HTTP port"))
     }
 
     /// Checks these settings, and that they go with the rest of `config`.

@@ -11,7 +11,7 @@ use crate::integrations::rest::{ROOT, http};
 const TOKEN: &str = "pump-token";
 
 async fn start(settings: &str) -> Fixture {
-    let f = Fixture::start_with(settings).await;
+    let f = Fixture::start_with(&format!("mqtt.http_devices = 'on'\n{settings}")).await;
     f.run(&format!("CREATE MQTT DEVICE 'pump' TOKEN '{TOKEN}' INTO d.pumps")).await;
     f
 }
@@ -67,6 +67,21 @@ async fn a_device_posts_telemetry_and_attributes_and_reads_them() {
     assert!(metrics.contains(r#"route="/api/v1",status="401""#), "{metrics}");
     for text in [metrics, f.server.log()] {
         assert!(!text.contains(TOKEN) && !text.contains("wrong-token"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn without_an_mqtt_listener_tokens_are_refused_by_default() {
+    let f = Fixture::start_with("").await;
+    f.run(&format!("CREATE MQTT DEVICE 'pump' TOKEN '{TOKEN}' INTO d.pumps")).await;
+    for (method, path) in [
+        ("POST", "pump-token/telemetry"),
+        ("POST", "wrong-token/attributes"),
+        ("GET", "pump-token/attributes"),
+    ] {
+        let (status, body) = call(&f, method, path, "");
+        assert_eq!(status, 403, "{body}");
+        assert!(body.contains("listeners are off") && body.contains("http_devices = 'on'"), "{body}");
     }
 }
 

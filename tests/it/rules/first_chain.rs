@@ -74,7 +74,7 @@ async fn queued_telemetry_is_saved_and_raises_and_clears_an_alarm() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_example_with_two_limits_saves_raises_both_alarms_and_logs_a_failed_script() {
-    let fixture = Fixture::start_with("mqtt.ingest = 'queue'").await;
+    let fixture = Fixture::start_with("mqtt.ingest = 'queue'\nmqtt.http_devices = 'on'").await;
     fixture.run("CREATE STABLE d.climate (ts TIMESTAMP, temperature DOUBLE, n INT) TAGS (site INT)").await;
     fixture.run("CREATE MQTT DEVICE 'boiler' TOKEN 'boiler-token' INTO d.climate").await;
     fixture.run("ALTER QUEUE Main SET ('partitions' = 1, 'packProcessingTimeout' = 60000)").await;
