@@ -266,6 +266,7 @@ impl Connection {
                 Err(refusal) => self.session.abort(refusal),
             },
             Request::Device { ack, message } => {
+                drop(change);
                 let result = device_requests::answer(&self.state, &self.peer, &message).await;
                 let (mut effects, output_position) = (Effects::default(), self.session.output.bytes.len());
                 self.session.answer(ack, &message.topic, &result, &mut effects);

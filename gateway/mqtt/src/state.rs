@@ -25,12 +25,16 @@ use super::throttle::{FailedLogins, LogLimit};
 
 /// Each such read can hold one packet outside the memory for clients.
 const UNRESERVED_READS_MAX: usize = 4;
+/// Each such SUBSCRIBE can take the memory for clients past its budget by all of its retained messages.
+const LARGE_SUBSCRIBES_MAX: usize = 2;
 
 pub(super) struct State {
     pub engine: Arc<Engine>,
     pub memory: ClientMemory,
     /// Turns to read the small messages of a session's backlog while `memory` has no room.
     pub unreserved_reads: Semaphore,
+    /// Turns to load more retained messages than a connection may hold uncounted.
+    pub large_subscribes: Semaphore,
     pub mqtt: Arc<MqttState>,
     pub settings: Arc<MqttSettings>,
     pub store: MqttStore,
@@ -66,6 +70,7 @@ impl State {
             engine: Arc::clone(&services.engine),
             memory: services.engine.client_memory(),
             unreserved_reads: Semaphore::new(UNRESERVED_READS_MAX),
+            large_subscribes: Semaphore::new(LARGE_SUBSCRIBES_MAX),
             mqtt,
             devices,
             store,

@@ -4,15 +4,19 @@
 //! whatever the session has.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use metrics::counter;
-use model::mqtt::Filter;
-use model::{Code, Result};
+use model::mqtt::{Filter, Message};
+use model::{Code, Error, Result};
 use services::{MqttSession, MqttSessionId, MqttSubscription};
+use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
+use super::mailbox::{UNCOUNTED_BYTES_MAX, message_bytes};
 use super::packet::{Options, Reason, Refusal, SendRetained};
 use super::persistent::{Persistent, session_refusal};
+use super::settings::LISTENER;
 use super::state::{Peer, State};
 use super::subscriptions::{Subscriptions, refusal_of};
 
@@ -23,6 +27,10 @@ pub(super) struct Change<'a> {
     subscriptions: &'a mut Subscriptions,
     session: Option<MqttSessionId>,
     deadline: Instant,
+    /// How much more of retained messages it may load without a turn.
+    small_bytes: usize,
+    /// Held until the retained messages are counted or queued.
+    turn: Option<SemaphorePermit<'a>>,
 }
 
 impl<'a> Change<'a> {
@@ -32,7 +40,8 @@ impl<'a> Change<'a> {
         subscriptions: &'a mut Subscriptions,
         session: Option<MqttSessionId>,
     ) -> Self {
-        Self { state, peer, subscriptions, session, deadline: Instant::now() + state.settings.timeout() }
+        let deadline = Instant::now() + state.settings.timeout();
+        Self { state, peer, subscriptions, session, deadline, small_bytes: UNCOUNTED_BYTES_MAX, turn: None }
     }
 
     /// Returns the granted QoS of each filter. An error closes the connection.
@@ -47,7 +56,7 @@ impl<'a> Change<'a> {
         for (filter, options) in filters {
             let added = match self.subscriptions.admit(filter, queued_bytes) {
                 Ok(filter) => {
-                    let added = self.subscriptions.add(self.peer, &filter, options, self.deadline).await;
+                    let added = self.add(&filter, options).await?;
                     changed.push((filter, options));
                     added
                 }
@@ -61,6 +70,7 @@ impl<'a> Change<'a> {
         }
         // Queued first, so that they precede the subscription's messages, and a stored subscription never lacks them.
         let queued = self.queue_retained(queue.as_deref_mut(), retained_before).await?;
+        drop(self.turn.take());
         if let Some(refusal) = self.store(changed).await.map_err(|error| session_refusal(&error))? {
             if let Some((queue, sequences)) = queue.zip(queued) {
                 queue.withdraw_retained(sequences);
@@ -82,6 +92,69 @@ impl<'a> Change<'a> {
             }
         }
         Ok(results)
+    }
+
+    /// Adds a subscription with its retained messages, and returns its QoS. The outer error closes the connection.
+    async fn add(&mut self, filter: &Filter, options: Options) -> Result<Result<u8>, Refusal> {
+        let sends_retained = match options.send_retained {
+            SendRetained::Always => true,
+            SendRetained::IfNew => !self.subscriptions.is_queued(filter),
+            SendRetained::Never => false,
+        };
+        // Subscribed first, so that a message is either retained by now or still to be forwarded.
+        let added = self.subscriptions.add(self.peer, filter, options, self.deadline).await;
+        if !(sends_retained && self.subscriptions.is_queued(filter)) {
+            return Ok(added);
+        }
+        match self.load_retained(filter).await? {
+            Ok(messages) => {
+                self.subscriptions.push_retained(messages, options);
+                Ok(added)
+            }
+            Err(error) => {
+                self.subscriptions.remove(filter);
+                Ok(Err(self.state.engine.retry_if_stale(error)))
+            }
+        }
+    }
+
+    /// Reads a small amount at once. A larger one is read again, after the wait for a turn.
+    async fn load_retained(&mut self, filter: &Filter) -> Result<Result<Vec<Arc<Message>>>, Refusal> {
+        let state = self.state;
+        if self.turn.is_none() {
+            let small =
+                timeout_at(self.deadline, state.store.retained_within(filter, self.small_bytes)).await;
+            match small.unwrap_or_else(|_| Err(state.timed_out())) {
+                Ok(Some(messages)) => {
+                    let bytes: usize = messages.iter().map(|message| message_bytes(message)).sum();
+                    self.small_bytes = self.small_bytes.saturating_sub(bytes);
+                    return Ok(Ok(messages));
+                }
+                Ok(None) => self.await_turn().await?,
+                Err(error) => return Ok(Err(error)),
+            }
+        }
+        let all = timeout_at(self.deadline, state.store.retained(filter)).await;
+        Ok(all.unwrap_or_else(|_| Err(state.timed_out())))
+    }
+
+    /// Waits for a turn, and then until the memory for clients is not full. The time does not count against `timeout_ms`.
+    async fn await_turn(&mut self) -> Result<(), Refusal> {
+        let (state, closed) = (self.state, self.subscriptions.closed());
+        let wait = async move {
+            let turn = state.large_subscribes.acquire().await.map_err(Error::internal)?;
+            // The size is not known yet. The messages are counted once they are loaded.
+            drop(state.memory.account(LISTENER).reserve(UNCOUNTED_BYTES_MAX).await?);
+            Ok::<_, Error>(turn)
+        };
+        let turn = tokio::select! {
+            biased;
+            refusal = closed => return Err(refusal),
+            turn = wait => turn,
+        };
+        self.turn = Some(turn.map_err(|error| refusal_of(&error))?);
+        self.deadline = Instant::now() + state.settings.timeout();
+        Ok(())
     }
 
     /// Moves the retained messages with QoS 1 or 2, after the first `count`, to the session's queue. Returns where they are.

@@ -1,10 +1,11 @@
 //! The subscriptions of one connection, and the messages that wait for it.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::Context;
+use std::task::{Context, Poll};
 
-use model::mqtt::Filter;
+use model::mqtt::{Filter, Message};
 use model::{Code, Error, ErrorKind, Result, Version};
 use services::MqttClient;
 use tokio::time::{Instant, timeout_at};
@@ -12,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use super::devices::DeviceSubscription;
 use super::mailbox::{Delivery, Mailbox, UNCOUNTED_BYTES_MAX};
 use super::memberships::{Memberships, is_shared};
-use super::packet::{Options, Reason, Refusal, SendRetained};
+use super::packet::{Options, Reason, Refusal};
 use super::persistent::{Dequeued, Persistent};
 use super::session::{Sent, Session};
 use super::state::{Peer, State};
@@ -119,26 +120,28 @@ impl Subscriptions {
         let old = old.filter(|old| !old.is_private).map(|old| old.options);
         let new = (!is_private).then_some(options);
         if old != new {
-            // Subscribed first, so that a message is either retained by now or still to be forwarded.
             self.state.hub.change(&self.mailbox, filter, old, new);
         }
-        let sends_retained = match options.send_retained {
-            SendRetained::Always => true,
-            SendRetained::IfNew => old.is_none(),
-            SendRetained::Never => false,
-        };
-        if sends_retained && !is_private {
-            for message in self.state.store.retained(filter).await? {
-                let qos = options.qos.min(message.qos);
-                let mut delivery = Delivery { message, qos, retain: true, ids: options.id.into() };
-                self.retained_bytes += delivery.bytes();
-                if self.retained_bytes > UNCOUNTED_BYTES_MAX {
-                    self.state.count_loaded(&mut delivery.message);
-                }
-                self.retained.push_back(delivery);
-            }
-        }
         Ok(options.qos)
+    }
+
+    /// Takes the retained messages of a subscription with these options.
+    pub fn push_retained(&mut self, messages: Vec<Arc<Message>>, options: Options) {
+        for message in messages {
+            let qos = options.qos.min(message.qos);
+            let mut delivery = Delivery { message, qos, retain: true, ids: options.id.into() };
+            self.retained_bytes += delivery.bytes();
+            if self.retained_bytes > UNCOUNTED_BYTES_MAX {
+                self.state.count_loaded(&mut delivery.message);
+            }
+            self.retained.push_back(delivery);
+        }
+    }
+
+    /// Completes once the connection has to close.
+    pub fn closed(&self) -> impl Future<Output = Refusal> + Send + use<> {
+        let mailbox = Arc::clone(&self.mailbox);
+        poll_fn(move |cx| mailbox.watch(cx.waker()).map_or(Poll::Pending, Poll::Ready))
     }
 
     pub fn contains(&self, filter: &Filter) -> bool {

@@ -100,6 +100,31 @@ fn clients_share_one_budget_and_stalled_ones_make_room() {
 }
 
 #[test]
+fn only_a_subscribe_with_large_retained_messages_waits_for_room() {
+    let server = start();
+    let mut publisher = connect(&server);
+    for (topic, bytes) in [("small", 10), ("large/1", 40_000), ("large/2", 40_000)] {
+        let message = Publish { retain: true, ..Publish::new(topic, vec![1; bytes]) };
+        assert_eq!(publisher.publish_with(&message), Some(0));
+    }
+    wait_until("the messages are released", || used_bytes(&server) == 0);
+    let _stalled = Vec::from_iter((0..BUDGET_BYTES / MIB).map(|_| stall(&server, 1_000)));
+    wait_until("the budget is full", || used_bytes(&server) == BUDGET_BYTES);
+    assert_eq!(publisher.subscribe("small", 1), 1);
+    assert_eq!((publisher.receive().payload.len(), evictions(&server)), (10, 0.0));
+
+    // They outnumber the turns, and one has a session.
+    let logins = [Login::root(), persistent(Login::root(), "session"), Login::root(), Login::root()];
+    let mut subscribers = logins.map(|login| Client::connect(&server, V5, &login));
+    subscribers.iter_mut().for_each(|subscriber| subscriber.send_subscribe("large/+", 1, Vec::new()));
+    for subscriber in &mut subscribers {
+        assert_eq!(subscriber.next(), Reply::Suback(vec![1]));
+        assert!(evictions(&server) >= 1.0);
+        assert_eq!([(); 2].map(|()| subscriber.receive().topic), ["large/1", "large/2"]);
+    }
+}
+
+#[test]
 #[ignore = "extended suite: sends gigabytes through thousands of connections"]
 fn extended_five_loads_fit_under_a_memory_cap() {
     let files = getrlimit(Resource::Nofile);

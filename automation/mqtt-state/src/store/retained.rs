@@ -52,9 +52,31 @@ impl MqttStore {
     #[inline(never)]
     pub fn retained<'a>(&'a self, filter: &'a Filter) -> BoxFuture<'a, Result<Vec<Arc<Message>>>> {
         Box::pin(async move {
+            let bytes_max = self.0.settings.filter_bytes_max;
+            self.retained_within(filter, bytes_max).await?.ok_or_else(|| {
+                let detail = format!("the retained messages of the filter exceed {bytes_max} bytes");
+                Error::with(Code::MqttLimit, detail).hint("subscribe with narrower filters")
+            })
+        })
+    }
+
+    /// Like [`Self::retained`], but stops reading and returns `None` once they exceed `bytes_max` or that limit.
+    ///
+    /// # Errors
+    /// The reason why `_mqtt` cannot be read.
+    #[inline(never)]
+    pub fn retained_within<'a>(
+        &'a self,
+        filter: &'a Filter,
+        bytes_max: usize,
+    ) -> BoxFuture<'a, Result<Option<Vec<Arc<Message>>>>> {
+        Box::pin(async move {
+            let bytes_max = bytes_max.min(self.0.settings.filter_bytes_max);
             match self.0.routes().retained.clone()? {
-                Some(found) => self.0.read_retained(filter, has_overflow(&found.stable.schema)).await,
-                None => Ok(Vec::new()),
+                Some(found) => {
+                    self.0.read_retained(filter, has_overflow(&found.stable.schema), bytes_max).await
+                }
+                None => Ok(Some(Vec::new())),
             }
         })
     }
@@ -153,7 +175,12 @@ impl Store {
         Ok(())
     }
 
-    async fn read_retained(&self, filter: &Filter, has_overflow: bool) -> Result<Vec<Arc<Message>>> {
+    async fn read_retained(
+        &self,
+        filter: &Filter,
+        has_overflow: bool,
+        bytes_max: usize,
+    ) -> Result<Option<Vec<Arc<Message>>>> {
         let overflow = if has_overflow { format!(", `{OVERFLOW_COLUMN}`") } else { String::new() };
         let mut sql = format!(
             "SELECT `topic`, `payload`, `qos`, client_id, `props`, received{overflow} FROM t WHERE expires > ?"
@@ -164,7 +191,7 @@ impl Store {
             None => {
                 table = table_name(RETAINED.name, filter.as_str());
                 if self.engine.find(DATABASE, &table).await?.is_none() {
-                    return Ok(Vec::new());
+                    return Ok(Some(Vec::new()));
                 }
             }
             // The tag has only the start of a longer topic.
@@ -177,21 +204,25 @@ impl Store {
         }
         let mut rows =
             self.engine.select_as_system(&sql, ObjectName::new(Some(DATABASE), &table), values).await?;
-        let (mut messages, mut bytes, bytes_max) = (Vec::new(), 0, self.settings.filter_bytes_max);
+        let (mut messages, mut bytes) = (Vec::new(), 0);
         while let Some(batch) = rows.next().await {
-            bytes += decode(&batch?, filter, &mut messages)?;
+            bytes += decode(&batch?, filter, bytes_max - bytes, &mut messages)?;
             if bytes > bytes_max {
-                let detail = format!("the retained messages of the filter exceed {bytes_max} bytes");
-                return Err(Error::with(Code::MqttLimit, detail).hint("subscribe with narrower filters"));
+                return Ok(None);
             }
         }
         messages.sort_unstable_by(|a, b| a.topic.cmp(&b.topic));
-        Ok(messages)
+        Ok(Some(messages))
     }
 }
 
-/// Appends the messages that match the filter, and returns their size.
-fn decode(batch: &RecordBatch, filter: &Filter, messages: &mut Vec<Arc<Message>>) -> Result<usize> {
+/// Appends the messages that match the filter, and returns their size. It stops once that exceeds `bytes_max`.
+fn decode(
+    batch: &RecordBatch,
+    filter: &Filter,
+    bytes_max: usize,
+    messages: &mut Vec<Arc<Message>>,
+) -> Result<usize> {
     let texts = |index| column(batch, index, &DataType::Utf8).map(|array| array.as_string::<i32>().clone());
     let integers = |index| -> Result<Int64Array> {
         Ok(column(batch, index, &DataType::Int64)?.as_primitive::<Int64Type>().clone())
@@ -220,6 +251,9 @@ fn decode(batch: &RecordBatch, filter: &Filter, messages: &mut Vec<Arc<Message>>
         bytes += size_of::<Message>() + message.topic.len() + message.payload.len();
         bytes += json.map_or(0, str::len) + overflow.map_or(0, <[u8]>::len);
         messages.push(Arc::new(message));
+        if bytes > bytes_max {
+            break;
+        }
     }
     Ok(bytes)
 }
