@@ -51,6 +51,7 @@ impl<'a> Change<'a> {
         mut queue: Option<&mut Persistent>,
     ) -> Result<Vec<Result<u8, Refusal>>, Refusal> {
         let retained_before = self.subscriptions.retained_count();
+        queue.iter_mut().for_each(|queue| queue.begin_subscribe());
         let queued_bytes = queue.as_ref().map_or(0, |queue| queue.retained_bytes());
         let (mut results, mut changed) = (Vec::new(), Vec::new());
         for (filter, options) in filters {

@@ -101,6 +101,11 @@ impl Persistent {
         if self.has_retained() { self.retained.waiting_bytes } else { 0 }
     }
 
+    /// Call it before a SUBSCRIBE reads its retained messages.
+    pub fn begin_subscribe(&mut self) {
+        self.retained.subscribed_at = Some(self.link.announced_end());
+    }
+
     /// Queues the retained messages of a SUBSCRIBE. Returns the sequences that they are among.
     pub async fn queue_retained(&mut self, deliveries: Vec<Delivery>) -> Result<Range<u64>, Refusal> {
         let bytes: usize = deliveries.iter().map(|delivery| message_bytes(&delivery.message)).sum();

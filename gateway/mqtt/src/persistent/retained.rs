@@ -23,10 +23,14 @@ pub(super) struct RetainedFilter {
     pub waiting_bytes: usize,
     /// The copies among these sequences belong to subscriptions that were refused.
     pub refused: Vec<Range<u64>>,
-    /// By the hash of its topic, the last live message that was published as retained.
-    recent: BTreeMap<u64, Stamp>,
+    /// The live messages from this sequence on were queued during the last SUBSCRIBE, or after it.
+    pub subscribed_at: Option<u64>,
+    /// The successor of a live message may then never arrive.
+    has_unsubscribed: bool,
+    /// By the hash of its topic, the last live message that was published as retained, with its sequence.
+    recent: BTreeMap<u64, (u64, Stamp)>,
     /// What `recent` had when it was last full.
-    older: BTreeMap<u64, Stamp>,
+    older: BTreeMap<u64, (u64, Stamp)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +45,7 @@ impl RetainedFilter {
         let message = &*next.message;
         if !next.is_retained_copy() {
             if message.retain {
-                self.remember(message, has_retained);
+                self.remember(next.sequence, message, has_retained);
             }
             return true;
         }
@@ -54,22 +58,27 @@ impl RetainedFilter {
 
     /// Call it at an UNSUBSCRIBE, after which the connection may miss newer messages.
     pub fn forget_topics(&mut self) {
+        self.has_unsubscribed = true;
         self.recent.clear();
         self.older.clear();
     }
 
-    fn remember(&mut self, message: &Message, has_retained: bool) {
+    fn remember(&mut self, sequence: u64, message: &Message, has_retained: bool) {
         if !has_retained && self.recent.len() >= RECENT_TOPICS {
             self.older = std::mem::take(&mut self.recent);
         }
-        self.recent.insert(hash(&message.topic), Stamp::of(message));
+        self.recent.insert(hash(&message.topic), (sequence, Stamp::of(message)));
     }
 
-    /// At the same receive time, the copy may be the newer one. Its live message then follows.
+    /// Receive times come from the clocks of different nodes, so a message that was queued during the SUBSCRIBE always wins.
+    /// There, and at the same receive time, the copy may be the newer one. Its live message then follows.
     fn is_superseded(&self, copy: &Message) -> bool {
         let topic = hash(&copy.topic);
         let live = self.recent.get(&topic).or_else(|| self.older.get(&topic));
-        live.is_some_and(|live| live.received_ns >= copy.received_ns && *live != Stamp::of(copy))
+        live.is_some_and(|&(sequence, live)| {
+            let is_concurrent = !self.has_unsubscribed && self.subscribed_at.is_some_and(|at| sequence >= at);
+            (is_concurrent || live.received_ns >= copy.received_ns) && live != Stamp::of(copy)
+        })
     }
 }
 
@@ -113,6 +122,23 @@ mod tests {
         assert!(filter.passes(&queued("a", 20, 2, false), false, true));
         filter.forget_topics();
         assert!(filter.passes(&old, false, true));
+    }
+
+    #[test]
+    fn a_message_that_was_queued_during_the_subscribe_wins_although_its_clock_is_behind() {
+        let passes = |subscribed_at, has_unsubscribed, copy: QueuedMessage| {
+            let mut filter =
+                RetainedFilter { subscribed_at: Some(subscribed_at), ..RetainedFilter::default() };
+            if has_unsubscribed {
+                filter.forget_topics();
+            }
+            assert!(filter.passes(&queued("a", 10, 2, false), false, true));
+            filter.passes(&QueuedMessage { sequence: 6, ..copy }, false, true)
+        };
+        assert!(!passes(5, false, queued("a", 20, 1, true)));
+        assert!(passes(5, false, queued("a", 10, 2, true)), "the copy of that message");
+        assert!(passes(6, false, queued("a", 20, 1, true)), "it was queued earlier");
+        assert!(passes(5, true, queued("a", 20, 1, true)), "the copy's live message may be missing");
     }
 
     #[test]
