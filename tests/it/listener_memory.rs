@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use client::Connection;
+use futures::FutureExt as _;
 use proto::v1;
 use proto::v1::session_client::SessionClient;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -60,10 +61,10 @@ async fn take_steps(address: String, steps: Steps) -> TcpStream {
     socket
 }
 
-/// What the server sends after the last step, once it has closed the connection.
-async fn last_words(address: String, steps: Steps) -> String {
+/// What the server still sends, once it has closed the connection.
+async fn last_words(mut socket: TcpStream) -> String {
     let mut words = Vec::new();
-    let _ = take_steps(address, steps).await.read_to_end(&mut words).await;
+    let _ = socket.read_to_end(&mut words).await;
     String::from_utf8_lossy(&words).into_owned()
 }
 
@@ -199,7 +200,8 @@ async fn peak_until_closed(server: &Server, clients: &mut JoinSet<String>) -> (u
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stalled_uploads_and_consumers_are_closed_with_a_reason_and_others_are_served() {
-    let (server, healthy) = start(2).await;
+    const WRITES: usize = 11;
+    let (server, healthy) = start(WRITES).await;
 
     // A stranger cannot hold a reservation.
     let ((mut stranger, token), large) = (log_in(&server).await, "x".repeat(100_000));
@@ -210,21 +212,29 @@ async fn stalled_uploads_and_consumers_are_closed_with_a_reason_and_others_are_s
     assert_eq!(proto::status::from_status(&refusal).code(), client::Code::AuthFailure);
 
     let upload = grpc_upload(PING, &token);
-    let mut clients =
-        JoinSet::from_iter((0..40).map(|_| last_words(server.address().into(), upload.clone())));
+    let mut clients = JoinSet::from_iter(
+        (0..40).map(|_| take_steps(server.address().into(), upload.clone()).then(last_words)),
+    );
     let (peak, words) = peak_until_closed(&server, &mut clients).await;
     assert!(words.contains(REASON), "{words:?}");
     assert!((MIB..=BUDGET_BYTES).contains(&peak), "{peak}");
-    insert(&healthy, 2).await;
+    insert(&healthy, WRITES).await;
     clients.shutdown().await;
     wait_for("the memory of the uploads", || async { used_bytes(&server) == 0 }).await;
 
-    // Each holds at least a message and its encoded copy.
-    clients.extend((0..20).map(|id| last_words(server.http_address().into(), websocket_consumer(id))));
+    // The whole backlog fits one message. Consumers that start while the budget is full get a small one.
+    let mut peak = 0;
+    for id in 0..16 {
+        // The empty step awaits the answer to the poll.
+        let steps = [websocket_consumer(id), vec![Vec::new()]].concat();
+        clients.spawn(last_words(take_steps(server.http_address().into(), steps).await));
+        peak = peak.max(used_bytes(&server));
+    }
+    assert!((BUDGET_BYTES..4 * BUDGET_BYTES).contains(&peak), "{peak}");
     let (_, words) = peak_until_closed(&server, &mut clients).await;
     assert!(!words.contains(REASON), "connectors take a close frame for an error: {words:?}");
     server.await_log(REASON);
-    assert_eq!(number(&healthy, "SELECT COUNT(*) FROM d.w").await, 3 * ROWS_PER_WRITE as i64);
+    assert_eq!(number(&healthy, "SELECT COUNT(*) FROM d.w").await, ((WRITES + 1) * ROWS_PER_WRITE) as i64);
     clients.shutdown().await;
     wait_for("the memory of the consumers", || async { used_bytes(&server) == 0 }).await;
 }

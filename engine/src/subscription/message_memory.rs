@@ -11,6 +11,8 @@ use crate::client_memory::{ClientAccount, keep_with};
 /// Smaller messages are not counted. The queues bound their number.
 const COUNTED_BYTES_MIN: usize = 32 << 10;
 const SCARCITY_CHECK: Duration = Duration::from_millis(100);
+/// A read verifies every byte, so its time bounds its size: to a few MiB at the speed of memory, or else one record.
+const SCARCE_READ_NS_MAX: i64 = 100_000;
 
 /// The memory of one reader's messages.
 pub(super) struct MessageMemory {
@@ -30,6 +32,12 @@ impl MessageMemory {
     pub(super) async fn wait_for_room(&mut self) {
         let Some(mut freed) = self.last.take() else { return };
         while self.account.is_scarce() && timeout(SCARCITY_CHECK, &mut freed).await.is_err() {}
+    }
+
+    /// How long a read may take to fill a message. A full one has up to 16 MiB, which every new reader would take before
+    /// its client counts as stalled.
+    pub(super) fn read_ns(&self, wanted_ns: i64) -> i64 {
+        if self.account.is_scarce() { wanted_ns.min(SCARCE_READ_NS_MAX) } else { wanted_ns }
     }
 
     /// Counts a message for as long as any queue or transport has its last block.
@@ -57,6 +65,16 @@ mod tests {
         let mut blocks = [block.clone(), block];
         reader.count(&mut blocks);
         blocks
+    }
+
+    #[test]
+    fn reads_are_short_only_while_memory_is_scarce() {
+        let (memory, second_ns) = (ClientMemory::new(4 * MIB), 1_000_000_000);
+        let reader = MessageMemory::new(memory.account("test"));
+        let others = memory.account("test").charge(5 * MIB);
+        assert_eq!((reader.read_ns(second_ns), reader.read_ns(0)), (SCARCE_READ_NS_MAX, 0));
+        drop(others);
+        assert_eq!(reader.read_ns(second_ns), second_ns);
     }
 
     #[tokio::test]

@@ -137,7 +137,9 @@ impl Reader<'_> {
                 self.authorize().await?;
                 self.check_retired().await?;
             }
-            match source.read(engine.clock.now_ns().saturating_add(*fetch_max_wait_ns)).await? {
+            let read_ns =
+                self.memory.as_ref().map_or(*fetch_max_wait_ns, |memory| memory.read_ns(*fetch_max_wait_ns));
+            match source.read(engine.clock.now_ns().saturating_add(read_ns)).await? {
                 Read::Batch(batch) => {
                     self.wait_until_due(&batch).await;
                     let permit = match permit {
