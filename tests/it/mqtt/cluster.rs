@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Version::V5;
 use super::sessions::{leave_subscribed, persistent};
 use super::{Client, LISTEN, Login, Publish, Reply};
-use crate::support::{Cluster, ClusterOptions, query, wait_for};
+use crate::support::{Cluster, ClusterOptions, Variable, query, wait_for};
 
 const SESSION_TAKEN_OVER: u8 = 0x8E;
 
@@ -15,6 +15,11 @@ async fn start() -> Cluster {
         ..ClusterOptions::default()
     })
     .await
+}
+
+/// For requests that wait for elections and leases, which take long on a busy machine.
+fn long_timeout() -> Variable {
+    ("TIDEMARK_EXECUTOR_MQTT_TIMEOUT_MS", "50000".into())
 }
 
 fn connect(cluster: &Cluster, node: u32) -> Client {
@@ -111,7 +116,7 @@ async fn publishes_takeovers_and_groups_span_the_nodes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_has_missed_a_subscription_queues_what_it_acknowledges() {
     // A message needs no row, so only the lease keeps the node from acknowledging it at once.
-    let variables = vec![("TIDEMARK_EXECUTOR_MQTT_STORE_UNMATCHED", "false".into())];
+    let variables = vec![("TIDEMARK_EXECUTOR_MQTT_STORE_UNMATCHED", "false".into()), long_timeout()];
     let args = LISTEN.map(str::to_owned).into();
     let mut cluster = Cluster::start_with(ClusterOptions { args, variables, ..Default::default() }).await;
     // The first session changes the metadata, which would tell the node that it is behind.
@@ -145,7 +150,8 @@ async fn a_node_that_has_missed_a_subscription_queues_what_it_acknowledges() {
 async fn a_node_that_has_missed_an_unsubscribe_stores_the_subscription_that_it_grants() {
     // QoS 1 without retained messages, whose lookup would wait for the other nodes.
     const OPTIONS: u8 = 0x21;
-    let mut cluster = start().await;
+    let (args, variables) = (LISTEN.map(str::to_owned).into(), vec![long_timeout()]);
+    let mut cluster = Cluster::start_with(ClusterOptions { args, variables, ..Default::default() }).await;
     let other = cluster.leader(1).await;
     let (stale, login) = (other % 3 + 1, persistent(Login::root(), "c"));
     let mut earlier = Client::connect(cluster.node(stale), V5, &login);
