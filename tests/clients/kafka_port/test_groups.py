@@ -181,6 +181,9 @@ def test_commit_of_a_stalled_member_is_refused(broker: Broker) -> None:
             with refused(KafkaError.UNKNOWN_MEMBER_ID):
                 commit_from_outside(admin, name, name, 3)
             assert committed(admin, name) == {(name, 0): 10}
+        # It rejoins before it closes, because librdkafka can deadlock in `close` on a rebalance that was never polled.
+        ovens.write(broker, range(310, 315))
+        assert stalled.read(5) == list(range(310, 315))
 
 
 def test_restarted_static_member_gets_its_partition_without_a_rebalance(broker: Broker) -> None:
