@@ -132,10 +132,9 @@ def cancel_drop_dnode(cluster):
 
 @feature
 def payload_template(cluster):
-    cluster.sql("CREATE DATABASE shaped VGROUPS 1")
-    cluster.sql("CREATE TOPIC shaped_rows AS DATABASE shaped")
+    # A topic of the load, because the old limit leaves no room for another.
     yield (
-        "CREATE INTEGRATION shaped TYPE REDIS FROM TOPIC shaped_rows DISABLED"
+        "CREATE INTEGRATION shaped TYPE REDIS FROM TOPIC everything DISABLED"
         " WITH ('host' = 'redis.example', 'stream' = 's', 'payloadTemplate' = '[$[v]]')"
     )
     assert "payloadTemplate" in str(cluster.sql("SHOW CREATE INTEGRATION shaped"))
