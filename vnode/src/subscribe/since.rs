@@ -1,6 +1,8 @@
 //! Finds the version for a write time, using the time index of the WAL's segments.
 
-use model::{Clock, Code, Error, Precision, Result, Version, Zone, format_timestamp, is_far_ahead};
+use model::{
+    CLOCK_TOLERANCE_NS, Clock, Code, Error, Precision, Result, Version, Zone, format_timestamp, is_far_ahead,
+};
 use serde::{Deserialize, Serialize};
 use wal::{TimeCut, WalError, WalReader};
 
@@ -71,10 +73,12 @@ fn uncertain_until(
         steps.last().filter(|step| step.version > cut.version && cut.version > wal.first_version());
     let set_back =
         set_back.map(|step| if is_far_ahead(step.from_ns, now_ns) { step.to_ns } else { step.from_ns });
+    // The size of a jump is only measured roughly, so the clock may have been further off.
+    let shown_ns = |ahead_ns: i64| {
+        time_ns.saturating_add(ahead_ns).saturating_add(ahead_ns.signum() * CLOCK_TOLERANCE_NS)
+    };
     let jumped = match history.error_at(time_ns) {
-        Some(error) if wal.version_at_time(time_ns.saturating_add(error.ahead_ns))? != cut.version => {
-            Some(error.until_ns)
-        }
+        Some(error) if wal.version_at_time(shown_ns(error.ahead_ns))? != cut.version => Some(error.until_ns),
         _ => None,
     };
     let repeated = if time_ns < history.began_ns { wal.doubt_of_repeated_times(cut)? } else { None };

@@ -78,6 +78,16 @@ async fn a_clock_that_stayed_behind_blurs_all_that_time_unless_nothing_was_writt
 }
 
 #[tokio::test]
+async fn a_write_within_the_tolerance_of_a_measured_jump_is_not_skipped() {
+    let log = Log::new().await;
+    log.write_after(&[100]).await;
+    log.clock.time.advance_ns(50 * S);
+    log.jump(3_600);
+    assert_eq!(log.refused(&[3_699, 3_702, 3_730]).await, [3_699, 3_702]);
+    log.vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn repeated_times_are_refused_only_from_before_the_history() {
     let log = Log::new().await;
     log.write_after(&[100, 100, 900, 0, 100, 100, 0, 100]).await;
