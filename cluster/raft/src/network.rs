@@ -19,7 +19,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::clocks::{ComparedClock, Offsets};
 use crate::liveness::TICK;
@@ -90,6 +90,8 @@ struct State {
     heard_at: BTreeMap<DnodeId, (u64, u64)>,
     /// The terms of the groups in each node's last heartbeat.
     leads: BTreeMap<DnodeId, BTreeMap<u32, u64>>,
+    /// When the last heartbeat that each peer has answered was sent, and the peer's term in each group that it claimed.
+    answered_terms: BTreeMap<DnodeId, (Instant, BTreeMap<u32, u64>)>,
     /// The peers with a heartbeat in flight.
     sending: BTreeSet<DnodeId>,
     offsets: Offsets,
@@ -133,6 +135,7 @@ impl Network {
             answered_at: BTreeMap::new(),
             heard_at: BTreeMap::new(),
             leads: BTreeMap::new(),
+            answered_terms: BTreeMap::new(),
             sending: BTreeSet::new(),
             offsets: Offsets::default(),
             is_outvoted: false,
@@ -297,6 +300,15 @@ impl Network {
         peer == self.node || self.state.lock().is_reachable(peer)
     }
 
+    /// A moment until which `peer` had entered no term of `group` after `term`, by its last answer to a heartbeat. Only
+    /// the group's leader learns it. No successor was elected before the moment that a majority confirms.
+    #[must_use]
+    pub fn term_confirmed_at(&self, peer: DnodeId, group: u32, term: u64) -> Option<Instant> {
+        let state = self.state.lock();
+        let (sent_at, terms) = state.answered_terms.get(&peer)?;
+        (*terms.get(&group)? <= term).then_some(*sent_at)
+    }
+
     /// Whether every reachable peer has taken in an answer from this node, and so finds it
     /// [reachable](Self::is_reachable) too.
     ///
@@ -434,7 +446,7 @@ impl Network {
     }
 
     async fn send_heartbeat(self: Arc<Self>, to: DnodeId, message: Vec<Bytes>) {
-        let sent_ns = self.read_clock();
+        let (sent_at, sent_ns) = (Instant::now(), self.read_clock());
         let reply = tokio::time::timeout(HEARTBEAT_TIMEOUT, self.exchange(to, message)).await;
         let reply = reply.map(|answer| wire::decode_heartbeat_reply(&answer?));
         let answered_ns = self.read_clock();
@@ -444,6 +456,8 @@ impl Network {
             return;
         };
         state.peer_disks.insert(to, disk);
+        let terms = answers.iter().map(|answer| (answer.group, answer.term)).collect();
+        state.answered_terms.insert(to, (sent_at, terms));
         let now = state.now;
         let is_first = state.answered_at.insert(to, now).is_none();
         // Under the lock, so that the answer cannot end the unchecked state before the wait begins.

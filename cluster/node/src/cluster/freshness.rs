@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::{Code, DnodeId, Error, Result, Version};
+use routing::MNODE_GROUP;
 use tokio::time::{Instant, sleep};
 
 use super::links::LEASE;
@@ -20,12 +21,11 @@ pub(super) fn watch_freshness(peers: &Peers) -> BoxFuture<'_, ()> {
         let mut lag = Lag::default();
         loop {
             // In this order, `known` includes what the answers have reported.
-            let heard_at = majority_heard_at(peers);
+            let confirmed_at = leadership_confirmed_at(peers);
             let known = *peers.links.freshness.borrow();
             let (own, newest) = (peers.metadata().version(), known.newest);
             let has_sessions = peers.mqtt_sessions.borrow().version() >= known.newest_mqtt_sessions;
-            // A deposed leader's peers answer too, but they tell it of newer metadata or sessions.
-            let lease_end = heard_at.filter(|_| own >= newest && has_sessions).map(|at| at + LEASE);
+            let lease_end = confirmed_at.filter(|_| own >= newest && has_sessions).map(|at| at + LEASE);
             *peers.links.leader_lease_end.lock() = lease_end;
             peers.links.refresh(Version::ZERO, lease_end);
             let is_behind = lag.update(own, newest, Instant::now()) >= LAG_MAX;
@@ -43,19 +43,21 @@ pub(super) fn watch_freshness(peers: &Peers) -> BoxFuture<'_, ()> {
     })
 }
 
-/// When a majority of the mnodes last answered, if this node leads them.
-fn majority_heard_at(peers: &Peers) -> Option<Instant> {
-    let answered_at = |dnode: DnodeId| match dnode == peers.id() {
-        true => Some(Instant::now()),
-        false => peers.links.link(dnode).ok()?.answered_at(),
-    };
+/// When a majority of the mnodes last confirmed this node's term, if it leads them. A mere answer is not enough: a leader
+/// that was deposed during a pause gets those too.
+fn leadership_confirmed_at(peers: &Peers) -> Option<Instant> {
     let mnode = peers.mnode.get().ok()?;
     let status = mnode.status().borrow().clone();
     // A new leader may not have applied its predecessor's last changes yet, and its cache follows a moment later.
     peers.links.note_leadership(status.serving_term?);
     let applied = mnode.watch_mqtt_sessions().borrow().version();
     peers.links.note_mqtt_sessions(applied);
-    let mut times = Vec::from_iter(status.voters.into_iter().map(answered_at));
+    let term = status.term;
+    let confirmed_at = |dnode: DnodeId| match dnode == peers.id() {
+        true => Some(Instant::now()),
+        false => peers.network.term_confirmed_at(dnode, MNODE_GROUP, term),
+    };
+    let mut times = Vec::from_iter(status.voters.into_iter().map(confirmed_at));
     times.sort_unstable();
     *times.get(times.len().saturating_sub(1) / 2)?
 }

@@ -167,8 +167,8 @@ impl Links {
     }
 
     /// Notes that this node leads the mnode in `term`. Returns when the leases end that earlier leaders have got so far.
-    /// Until it steps down, such a leader renews its lease with answers of other nodes, which [`Link::lease_end`] does not
-    /// know of.
+    /// [`Link::lease_end`] does not know of those. A leader of the previous release renews its lease with any answers of
+    /// other nodes, until it steps down.
     pub fn note_leadership(&self, term: u64) -> Instant {
         self.led_since.lock().note(term, Instant::now())
     }

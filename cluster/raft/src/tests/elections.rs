@@ -51,6 +51,27 @@ async fn an_isolated_leader_is_replaced_serves_no_read_and_releases_its_proposal
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_a_peer_that_is_in_no_later_term_confirms_a_leader() {
+    let cluster = Cluster::of_three().await;
+    pass(1).await;
+    let (network, term) = (&cluster.nodes[&1].network, cluster.status(1).term);
+    let confirmed_at = |peer, term| network.term_confirmed_at(DnodeId(peer), GROUP, term);
+    assert!(confirmed_at(2, term).is_some());
+    assert_eq!(confirmed_at(2, term - 1), None);
+
+    cluster.isolate(1);
+    let cut_at = Some(Instant::now());
+    until("another serves", || [2, 3].into_iter().find(|id| cluster.group(*id).serving_term().is_ok())).await;
+    cluster.heal();
+    until("both have answered the deposed leader", || {
+        let times = [2, 3].map(|peer| confirmed_at(peer, term));
+        assert!(times.iter().all(|at| *at <= cut_at));
+        (times == [None, None]).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_node_learns_when_the_running_peers_find_it_reachable() {
     let cluster = Cluster::new(3);
     let (old, new) = (&cluster.nodes[&1].network, &cluster.nodes[&3].network);
