@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use mnode::MqttSessionKey;
 use model::{Code, Error, Result};
 use tokio::time::{Instant, timeout};
 
@@ -19,12 +20,18 @@ use crate::catalog_cache::CatalogCache;
 const LEASE_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl CatalogCache {
+    /// Whether this node has been told the version of every acknowledged change. A single node always has.
+    #[must_use]
+    pub fn holds_lease(&self) -> bool {
+        self.freshness().is_none_or(|known| known.is_confirmed())
+    }
+
     /// Whether the MQTT sessions are known to have every change that was acknowledged before the call. Those of a single
     /// node always are.
     #[must_use]
     pub fn are_mqtt_sessions_current(&self) -> bool {
         // In this order, the missing version is at least the one that came with the lease.
-        self.freshness().is_none_or(|known| known.is_confirmed() && self.missing_mqtt_sessions().is_none())
+        self.holds_lease() && self.missing_mqtt_sessions().is_none()
     }
 
     /// Waits until the MQTT sessions have every change that was acknowledged before the call.
@@ -44,6 +51,32 @@ impl CatalogCache {
             }
         })
     }
+
+    /// Like [`Self::confirm_mqtt_sessions`], without a time limit.
+    ///
+    /// # Errors
+    /// [`Code::ShuttingDown`].
+    #[inline(never)]
+    pub fn await_current_mqtt_sessions(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            loop {
+                match self.confirm_mqtt_sessions().await {
+                    Err(error) if error.code() == Code::NotLeader => {}
+                    result => return result,
+                }
+            }
+        })
+    }
+
+    /// Whether `key` has a session, once the sessions are [current](Self::await_current_mqtt_sessions). False if the node
+    /// stops first.
+    #[inline(never)]
+    pub fn has_mqtt_session(&self, key: MqttSessionKey) -> BoxFuture<'static, bool> {
+        let cache = self.clone();
+        Box::pin(async move {
+            cache.await_current_mqtt_sessions().await.is_ok() && cache.mqtt_sessions().find(&key).is_some()
+        })
+    }
 }
 
 fn no_lease() -> Error {
@@ -55,7 +88,9 @@ fn no_lease() -> Error {
 mod tests {
     use std::sync::Arc;
 
-    use mnode::{Command, Metadata, MnodeState, MqttSessionBatch, MqttSessions};
+    use mnode::{
+        Command, Metadata, MnodeState, MqttOwner, MqttSessionBatch, MqttSessionChange, MqttSessions,
+    };
     use model::{DnodeId, Version};
     use tokio::sync::watch;
     use tokio::task::{JoinHandle, yield_now};
@@ -97,6 +132,10 @@ mod tests {
         watch::channel(Arc::new(Metadata::of(&MnodeState::default()))).1
     }
 
+    fn key(client_id: &str) -> MqttSessionKey {
+        MqttSessionKey { owner: MqttOwner::Anonymous, client_id: client_id.into() }
+    }
+
     impl Model {
         fn new() -> Self {
             let (leader, answer) = (MnodeState::default(), Freshness::default());
@@ -115,7 +154,11 @@ mod tests {
                         previous: acknowledged,
                         random: 0,
                         sessions_max: 1,
-                        changes: Vec::new(),
+                        changes: vec![MqttSessionChange::Open {
+                            key: key("c"),
+                            is_clean: false,
+                            expiry_sec: 1,
+                        }],
                     };
                     let version = Version(acknowledged.0 + 1);
                     drop(self.leader.apply(version, &Command::MqttSessions(batch), 0));
@@ -182,6 +225,19 @@ mod tests {
             let (_, matched) = model.messages.pop().unwrap();
             assert_eq!(matched.await.unwrap().map_err(|error| error.code()), expected);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_missed_session_is_found_after_an_outage_of_any_length() {
+        let mut model = Model::new();
+        model.heal().await;
+        model.take(Step::Subscribe).await;
+        assert!(!model.cache.holds_lease());
+        let [missed, unknown] = ["c", "other"].map(|id| tokio::spawn(model.cache.has_mqtt_session(key(id))));
+        sleep(LEASE_TIMEOUT * 10 + LEASE).await;
+        assert!(!missed.is_finished() && !unknown.is_finished());
+        model.heal().await;
+        assert_eq!([missed.await.unwrap(), unknown.await.unwrap()], [true, false]);
     }
 
     #[test]

@@ -7,11 +7,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use engine::{ClientMemory, Reservation};
+use futures::future::BoxFuture;
 use metrics::{counter, gauge};
 use services::MqttConnection;
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::hub::{Registration, Successor};
+use super::opening::missed_session;
 use super::packet::{Frame, Reason, Version, Will};
 use super::persistent::Persistent;
 use super::session::{Effects, End, Now, Request, Session};
@@ -37,6 +39,8 @@ pub(super) struct Connection {
     pub subscriptions: Subscriptions,
     pub writes: Writes,
     pub will: Option<Box<Will>>,
+    /// See [`Opened::recheck`](super::opening::Opened::recheck).
+    pub recheck: Option<BoxFuture<'static, bool>>,
     /// The memory of the unanswered packets and of the output.
     pub buffers: Reservation,
 }
@@ -48,7 +52,11 @@ impl Connection {
         let listed = self.state.mqtt.list_connection(self.description());
         let mut timer = pin!(sleep(Duration::ZERO));
         let end = loop {
-            let request = match poll_fn(|cx| self.poll_request(cx, timer.as_mut())).await {
+            let next = poll_fn(|cx| {
+                self.poll_recheck(cx);
+                self.poll_request(cx, timer.as_mut())
+            });
+            let request = match next.await {
                 Ok(request) => request,
                 Err(end) => break end,
             };
@@ -62,6 +70,15 @@ impl Connection {
         gauge!("tidemark_mqtt_connections").decrement(1);
         drop(listed);
         Box::pin(self.finish(end)).await;
+    }
+
+    fn poll_recheck(&mut self, cx: &mut Context<'_>) {
+        let Some(recheck) = &mut self.recheck else { return };
+        let Poll::Ready(was_missed) = recheck.as_mut().poll(cx) else { return };
+        self.recheck = None;
+        if was_missed {
+            self.registration.mailbox.close(Reason::Failed.of(&missed_session()));
+        }
     }
 
     fn description(&self) -> MqttConnection {
@@ -288,9 +305,10 @@ impl Connection {
             subscriptions,
             writes,
             will,
+            recheck,
             buffers,
         } = *self;
-        drop(buffers);
+        drop((recheck, buffers));
         writes.remember(&state, &peer, std::mem::take(&mut session.unacknowledged), Instant::now());
         drop(subscriptions);
         // Frees the messages that were never sent.

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use model::{Code, ErrorKind, Result};
 use rand::Rng as _;
 use routing::relay::Relayed;
-use services::{MqttClient, MqttLogin, OpenSession, SessionTerms};
+use services::{MqttClient, MqttLogin, SessionTerms};
 use tokio::time::{Instant, timeout};
 
 use super::connection::Connection;
 use super::greeting::{Greeting, refuse};
 use super::hub::{ClientKey, Registration};
 use super::mailbox::Mailbox;
+use super::opening::{Opened, open_session};
 use super::packet::{Connect, Grant, Output, Reason, Refusal, Version};
 use super::persistent::Persistent;
 use super::refusals::Refused;
@@ -29,7 +30,7 @@ use super::{presence, will};
 struct Attached {
     peer: Peer,
     subscriptions: Subscriptions,
-    session: Option<OpenSession>,
+    opened: Opened,
     registration: Registration,
     /// The most unacknowledged deliveries.
     window: u16,
@@ -152,38 +153,19 @@ async fn attach(state: &Arc<State>, peer: Peer, connect: &Connect) -> Result<Att
         Subscriptions::new(Arc::clone(state), Arc::clone(mailbox), Arc::clone(client_id), window);
     let terms = SessionTerms { is_clean: connect.is_clean, expiry_sec: connect.session_expiry_sec, window };
     let resume = async {
-        let Some(open) = open_session(state, &peer, client_id, terms).await? else { return Ok(None) };
-        mailbox.set_session(open.session.id.0);
-        Change::new(state, &peer, &mut subscriptions, Some(open.session.id)).restore(&open.session).await?;
-        Result::<_>::Ok(Some(open))
+        let opened = open_session(state, &peer, client_id, connect.client_id.is_empty(), terms).await?;
+        let Some(open) = &opened.session else { return Ok(opened) };
+        let session = Arc::clone(&open.session);
+        mailbox.set_session(session.id.0);
+        Change::new(state, &peer, &mut subscriptions, Some(session.id)).restore(&session).await?;
+        Result::<_>::Ok(opened)
     };
-    let session = resume.await.map_err(|error| match error.code() {
+    let opened = resume.await.map_err(|error| match error.code() {
         Code::MqttLimit => Reason::QuotaExceeded.of(&error),
         Code::MqttDenied => Reason::NotAuthorized.of(&error),
         _ => Reason::Unavailable.of(&error),
     })?;
-    Ok(Attached { peer, subscriptions, session, registration, window })
-}
-
-/// Returns `None` if the client gets no persistent session.
-async fn open_session(
-    state: &State,
-    peer: &Peer,
-    client_id: &Arc<str>,
-    terms: SessionTerms,
-) -> Result<Option<OpenSession>> {
-    if matches!(peer.client, MqttClient::Anonymous) && !state.settings.anonymous_sessions {
-        if terms.expiry_sec > 0 && state.may_log_about("anonymous sessions") {
-            tracing::warn!(
-                client = peer.name,
-                peer = %peer.address,
-                "an anonymous MQTT client gets no persistent session: log in, or set anonymous_sessions"
-            );
-        }
-        return Ok(None);
-    }
-    let open = state.mqtt.sessions().open(peer.client.session_key(Arc::clone(client_id)), terms);
-    timeout(state.settings.timeout(), open).await.map_err(|_| state.timed_out())?
+    Ok(Attached { peer, subscriptions, opened, registration, window })
 }
 
 /// Writes CONNACK to `output`.
@@ -195,7 +177,8 @@ fn accept(
     mut output: Output,
     client_cert_cn: Option<String>,
 ) -> Box<Connection> {
-    let Attached { peer, subscriptions, session, registration, window } = attached;
+    let Attached { peer, subscriptions, opened: Opened { session, recheck }, registration, window } =
+        attached;
     let (settings, client_id) = (&state.settings, &registration.key.id);
     let is_keep_alive_kept =
         output.version != Version::V5 || (1..=settings.max_keep_alive_sec).contains(&connect.keep_alive_sec);
@@ -241,5 +224,6 @@ fn accept(
         registration,
         subscriptions,
         will,
+        recheck,
     })
 }

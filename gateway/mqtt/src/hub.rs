@@ -178,7 +178,7 @@ impl Registration {
         }
     }
 
-    /// Returns once there is a successor. Call it at most once.
+    /// Returns once there is a successor. Do not call it again after it has returned.
     pub async fn taken_over(&mut self) {
         let _ = (&mut self.current).await;
     }

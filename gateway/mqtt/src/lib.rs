@@ -6,7 +6,8 @@
 //!
 //! 1. `server`: accepts sockets. `greeting` reads CONNECT, and `handshake` starts a `connection`, the task that drives a
 //!    session. `http_api` is the device API on the HTTP port.
-//! 2. `subscribe`, `subscriptions`, `memberships`, `persistent`, `will`, `presence`, `device_requests`, `writes`, `socket`, `upload`, `websocket`: the parts of a connection that do I/O.
+//! 2. `opening`, `subscribe`, `subscriptions`, `memberships`, `persistent`, `will`, `presence`, `device_requests`,
+//!    `writes`, `socket`, `upload`, `websocket`: the parts of a connection that do I/O.
 //! 3. `state`, `hub`, `subscribers`, `balancer`, `shared`, `devices`, `attributes`, `device_link`, `resends`, `interner`: what connections share.
 //! 4. `session`: the protocol state, without I/O.
 //! 5. `packet`, `mailbox`, `settings` and the limits.
@@ -26,6 +27,7 @@ mod hub;
 mod interner;
 mod mailbox;
 mod memberships;
+mod opening;
 mod packet;
 mod persistent;
 mod presence;

@@ -43,7 +43,7 @@ pub(super) struct State {
     pub failed_logins: Mutex<FailedLogins>,
     pub refusals: RefusalLog,
     pub resends: Resends,
-    /// One permit for each will that may wait for its delay.
+    /// One permit for each will that may wait for its delay, or for the mnode's leader.
     pub delayed_wills: Semaphore,
     pub accepted: Counter,
     pub delivered: Counter,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use model::mqtt::{Message, check_client_topic, is_system_topic};
 use services::MqttSessionId;
+use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::device_api;
@@ -15,7 +16,7 @@ use super::persistent::Kept;
 use super::session::refusal_of;
 use super::state::{Peer, State};
 
-/// A delayed will takes one permit for each started part of this size.
+/// A waiting will takes one permit for each started part of this size.
 const PERMIT_BYTES: usize = 64 << 10;
 /// How often a delayed will looks at the sessions while they change.
 const SESSION_CHECK_PAUSE: Duration = Duration::from_secs(1);
@@ -49,21 +50,13 @@ pub(super) async fn publish(
     let session = departure.session.filter(|_| will.delay_sec > 0);
     if let Some(Kept { id, expiry_sec }) = session {
         let due = departure.at + Duration::from_secs(will.delay_sec.min(expiry_sec).into());
-        let permits = u32::try_from(message_bytes(&will.message).div_ceil(PERMIT_BYTES)).unwrap_or(u32::MAX);
-        if let Ok(_permits) = state.delayed_wills.try_acquire_many(permits) {
+        if let Some(_permits) = room_to_wait(state, peer, &will.message) {
             tokio::select! {
                 () = sleep_until(due) => {}
                 () = registration.taken_over() => {}
                 () = session_ended(state, id) => {}
                 () = state.engine.shutting_down() => {}
             }
-        } else if state.may_log_about("delayed wills") {
-            let max_connections = state.settings.max_connections;
-            tracing::warn!(
-                client = peer.name,
-                max_connections,
-                "too many MQTT wills wait, so this one is not delayed"
-            );
         }
     }
     match registration.successor() {
@@ -75,6 +68,12 @@ pub(super) async fn publish(
     let mut message = Message { received_ns: state.now().ns, ..will.message };
     device_api::keep_private(&mut message);
     let message = Arc::new(message);
+    if message.qos > 0 && !state.store.is_private(&peer.publisher, &message.topic) {
+        await_lease(state, peer, registration, &message).await;
+        if registration.successor() == Some(Successor::Elsewhere) {
+            return;
+        }
+    }
     let result = store(state, peer, &message).await;
     if let Err(refusal) = &result {
         state.refused(peer, &message.topic, refusal);
@@ -83,6 +82,39 @@ pub(super) async fn publish(
     if result.err().is_none_or(|refusal| refusal.reason == Reason::Failed) {
         state.forward(&peer.publisher, &[message], None);
     }
+}
+
+/// Waits until this node knows every session that needs a copy of the will. A newer connection of the client ends the wait,
+/// because the will must precede its messages.
+async fn await_lease(state: &State, peer: &Peer, registration: &mut Registration, will: &Message) {
+    let cache = state.engine.cache();
+    if cache.are_mqtt_sessions_current() || registration.successor().is_some() {
+        return;
+    }
+    let Some(_permits) = room_to_wait(state, peer, will) else { return };
+    if !cache.holds_lease() && state.may_log_about("wills without a lease") {
+        tracing::warn!(client = peer.name, "an MQTT will waits for contact with the mnode's leader");
+    }
+    tokio::select! {
+        _ = cache.await_current_mqtt_sessions() => {}
+        () = registration.taken_over() => {}
+        () = state.engine.shutting_down() => {}
+    }
+}
+
+/// Bounds the memory of the wills that wait.
+fn room_to_wait<'a>(state: &'a State, peer: &Peer, will: &Message) -> Option<SemaphorePermit<'a>> {
+    let count = u32::try_from(message_bytes(will).div_ceil(PERMIT_BYTES)).unwrap_or(u32::MAX);
+    let permits = state.delayed_wills.try_acquire_many(count).ok();
+    if permits.is_none() && state.may_log_about("delayed wills") {
+        let max_connections = state.settings.max_connections;
+        tracing::warn!(
+            client = peer.name,
+            max_connections,
+            "too many MQTT wills wait, so this one is not delayed"
+        );
+    }
+    permits
 }
 
 /// The pause also lets this node hear first of a connection elsewhere that has ended the session.

@@ -146,6 +146,55 @@ async fn a_node_that_has_missed_a_subscription_queues_what_it_acknowledges() {
     }
 }
 
+/// Returns the mnode's leader and a follower.
+async fn start_with_sessions() -> (Cluster, u32, u32) {
+    let (args, variables) = (LISTEN.map(str::to_owned).into(), vec![long_timeout()]);
+    let mut cluster = Cluster::start_with(ClusterOptions { args, variables, ..Default::default() }).await;
+    Client::connect(cluster.node(1), V5, &persistent(Login::root(), "first")).disconnect();
+    cluster.await_healthy().await;
+    let leader = cluster.leader(1).await;
+    (cluster, leader, leader % 3 + 1)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_missed_a_session_has_its_client_connect_again() {
+    let (mut cluster, other, stale) = start_with_sessions().await;
+    let resuming = Login { is_persistent: true, ..Login::root().with_id("resuming") };
+    let logins = [Login::root().with_id("clean"), resuming, Login::root().with_id("unrelated")];
+    cluster.isolate(stale);
+    for id in ["clean", "resuming"] {
+        leave_subscribed(cluster.node(other), V5, &persistent(Login::root(), id), &["a"], 1);
+    }
+
+    // All get in without the mnode's leader.
+    let [mut clean, mut resuming, mut unrelated] =
+        logins.each_ref().map(|login| Client::connect(cluster.node(stale), V5, login));
+    cluster.heal();
+    assert_eq!(clean.next(), Reply::Disconnect(0x83));
+    assert_eq!(resuming.next(), Reply::Disconnect(0x83));
+    unrelated.ping();
+
+    cluster.await_healthy().await;
+    let node = cluster.node(stale);
+    Client::connect(node, V5, &logins[0]).disconnect();
+    assert!(!Client::connect(node, V5, &persistent(Login::root(), "clean")).is_session_present);
+    assert!(Client::connect(node, V5, &logins[1]).is_session_present);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_will_waits_until_its_node_knows_the_sessions() {
+    let (mut cluster, other, stale) = start_with_sessions().await;
+    let with_will = Login { will: Some(Publish::new("state", "gone")), ..Login::root() };
+    let (dying, login) =
+        (Client::connect(cluster.node(stale), V5, &with_will), persistent(Login::root(), "c"));
+    cluster.isolate(stale);
+    leave_subscribed(cluster.node(other), V5, &login, &["state"], 1);
+    drop(dying);
+    cluster.node(stale).await_log("an MQTT will waits");
+    cluster.heal();
+    assert_eq!(Client::connect(cluster.node(other), V5, &login).receive().text(), "gone");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_has_missed_an_unsubscribe_stores_the_subscription_that_it_grants() {
     // QoS 1 without retained messages, whose lookup would wait for the other nodes.
