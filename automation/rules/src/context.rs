@@ -101,7 +101,12 @@ impl Context<'_> {
                 &own
             }
         };
-        lane.call(script, message, self.executions).await
+        let result = lane.call(script, message, self.executions).await;
+        if result.is_err() && script.take_slowdown_report() {
+            let (chain, node) = (&self.node.chain_name, &self.node.name);
+            tracing::warn!(%chain, %node, "script is slowed down after consecutive faults");
+        }
+        result
     }
 
     /// `message` at the position behind this node's `relation`.

@@ -22,10 +22,10 @@ pub struct ScriptSettings {
     pub max_memory_bytes: u32,
     /// How long one call may take.
     pub timeout_ms: u32,
-    /// A script is refused after this many consecutive calls have exceeded the time, memory or stack limit.
+    /// After this many consecutive calls have exceeded the time, memory or stack limit, a script rests between its calls.
     /// 0 means never.
     pub max_faults: u32,
-    /// How long it is then refused.
+    /// The longest rest.
     pub refusal_sec: u32,
 }
 

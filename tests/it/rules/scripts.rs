@@ -28,7 +28,7 @@ fn outcomes(receiver: &Receiver) -> BTreeMap<i64, String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failing_script_fails_only_its_own_messages() {
-    let fixture = Fixture::start_with("script.timeout_ms = 100\nscript.refusal_sec = 3600").await;
+    let fixture = Fixture::start_with("script.timeout_ms = 100").await;
     let receiver = Receiver::start();
     let report = json!({"scriptLang": "TBEL", "tbelScript": "{msg: {v: msg.v, error: metadata.error}}"});
     let chain = Chain::new("c")
@@ -44,10 +44,7 @@ async fn a_failing_script_fails_only_its_own_messages() {
         fixture.drain("q").await;
     };
 
-    // Exceptions never refuse a script, and neither do faults with other calls between them.
-    for values in [0..101, 101..103, 103..105, 105..106, 106..107, 107..120] {
-        send(values).await;
-    }
+    send(0..120).await;
     let found = outcomes(&receiver);
     assert_eq!(found.len(), 120);
     for (value, outcome) in found {
@@ -61,18 +58,40 @@ async fn a_failing_script_fails_only_its_own_messages() {
         assert!(outcome.contains(expected), "{value}: {outcome}");
     }
 
-    // Three faults in a row do. The other script of the chain still runs.
+    // Three faults in a row slow the script down, and the next message still passes.
     for values in [120..121, 200..203, 203..204] {
         send(values).await;
     }
     let found = outcomes(&receiver);
-    assert!(found[&203].contains("refused for 3600 s"), "{found:?}");
+    assert!((200..203).all(|value| found[&value].contains("longer than 100 ms")), "{found:?}");
+    assert_eq!(found[&203], "ok");
 
     let tbel = json!({"scriptLang": "TBEL", "tbelScript": "a = 1;\nimport x;", "jsScript": "return true;"});
     let error =
         fixture.error(&Chain::new("bad").node("Hot", "filter.TbJsFilterNode", tbel).statement("")).await;
     let error = error.to_string();
     assert!(["0x7123", "Hot", "line 2, column 1"].iter().all(|part| error.contains(part)), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_script_that_always_loops_is_reported_and_replaced_in_the_middle_of_a_pack() {
+    let fixture = Fixture::start_with("script.timeout_ms = 200").await;
+    let receiver = Receiver::start();
+    let chain = |script: &str| {
+        let chain = Chain::new("c").script("check", "filter.TbJsFilterNode", script);
+        chain.post("hook", &receiver.url()).link("check", "True", "hook")
+    };
+    // Trying all of them would take ten minutes.
+    fixture.write(0..600).await;
+    fixture.create_queue("q", "", &chain("for (;;) {}")).await;
+    wait_for("the queue reports the script", || async {
+        fixture.of_queue::<String>("q", "last_error").await.is_some_and(|error| error.contains("slowed down"))
+    })
+    .await;
+
+    fixture.set_root("q", &chain("return msg.v == 599;")).await;
+    wait_for("the last message has passed", || std::future::ready(!receiver.accepted().is_empty())).await;
+    fixture.drain("q").await;
 }
 
 /// The parent of a process, and its user time in ticks of 10 ms. `None` once it has ended.

@@ -62,6 +62,15 @@ impl Active {
         }
     }
 
+    /// Waits until the version of another catalog is active.
+    pub(super) async fn replaced(&self, version: &Version) {
+        let is_other = |active: &Option<Arc<Version>>| {
+            active.as_ref().is_some_and(|active| !Arc::ptr_eq(&active.catalog, &version.catalog))
+        };
+        // `self` holds the sender, so this cannot fail.
+        let _ = self.0.subscribe().wait_for(is_other).await;
+    }
+
     pub(super) fn get(&self) -> Option<Arc<Version>> {
         self.0.borrow().clone()
     }

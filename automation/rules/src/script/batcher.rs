@@ -8,6 +8,8 @@ use futures::channel::oneshot;
 use model::rules::Message;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
 use super::process::{Answer, Call, pool};
 use super::result::{Returned, ScriptResult};
@@ -20,19 +22,23 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 const START_PAUSE: Duration = Duration::from_secs(1);
 /// A batch fails after this many pauses. Each batch waits anew, so a backlog does not fail all at once.
 const START_PAUSES_MAX: u32 = 30;
+/// How soon a resting script's calls are looked at again. They may be cancelled, or another partition may end the rest.
+const REST_CHECK_PERIOD: Duration = Duration::from_millis(100);
 
 type Replier = oneshot::Sender<Result<Returned>>;
 
-/// Runs calls in the order in which they are first polled, one batch at a time. The limits on running messages bound its
-/// queue.
+/// Runs calls in the order in which they are first polled, one batch at a time. Those of a resting script let others pass.
+/// The limits on running messages bound its queue.
 pub(crate) struct Batcher {
     state: Mutex<State>,
+    /// Notified when a call arrives during a rest.
+    arrived: Notify,
     run: fn(&[Call]) -> Result<Vec<Answer>>,
 }
 
 impl Default for Batcher {
     fn default() -> Self {
-        Self { state: Mutex::default(), run: pool::run }
+        Self { state: Mutex::default(), arrived: Notify::new(), run: pool::run }
     }
 }
 
@@ -41,9 +47,16 @@ struct State {
     waiting: VecDeque<(Call, Replier)>,
     /// Whether a task is sending batches. It ends when no caller waits any more.
     is_sending: bool,
+    /// The end of the first rest, if the last batch has left out the calls of resting scripts.
+    rest_end: Option<Instant>,
 }
 
 impl Batcher {
+    /// Whether a call is waiting for the end of its script's rest.
+    pub(crate) fn is_resting(&self) -> bool {
+        self.state.lock().rest_end.is_some()
+    }
+
     /// Runs `script`, and converts its result.
     pub(crate) async fn call<T: ScriptResult>(
         self: &Arc<Self>,
@@ -56,6 +69,9 @@ impl Batcher {
         let was_sending = {
             let mut state = self.state.lock();
             state.waiting.push_back((call, replier));
+            if state.rest_end.is_some() {
+                self.arrived.notify_one();
+            }
             std::mem::replace(&mut state.is_sending, true)
         };
         if !was_sending {
@@ -74,7 +90,13 @@ impl Batcher {
         let mut suspects = 0_usize;
         let (run, mut pauses) = (self.run, 0);
         while let Some((calls, repliers)) = self.next_batch(if suspects > 0 { 1 } else { BATCH_CALLS_MAX }) {
+            if calls.is_empty() {
+                self.rest().await;
+                continue;
+            }
+            let began = Instant::now();
             let ran = tokio::task::spawn_blocking(move || (run(&calls), calls)).await;
+            let elapsed = began.elapsed();
             let (answers, calls) = match ran {
                 Ok((Ok(answers), calls)) => {
                     pauses = 0;
@@ -103,32 +125,45 @@ impl Batcher {
             for (answer, (Call { script, input }, replier)) in answers.into_iter().zip(&mut batch) {
                 // While this copy exists, the next node would have to copy the metadata that it changes.
                 drop(input);
-                drop(replier.send(script.settle(answer)));
+                drop(replier.send(script.settle(answer, elapsed)));
             }
             let mut state = self.state.lock();
             batch.rev().for_each(|unanswered| state.waiting.push_front(unanswered));
         }
     }
 
-    /// Leaves out the calls of cancelled messages, and answers those of refused scripts.
+    /// Waits until a call may be able to run.
+    async fn rest(&self) {
+        let check = Instant::now() + REST_CHECK_PERIOD;
+        let end = self.state.lock().rest_end.map_or(check, |end| end.min(check));
+        let _ = timeout_at(end, self.arrived.notified()).await;
+    }
+
+    /// Drops the calls of cancelled messages, and leaves those of resting scripts waiting. So the batch can be empty.
     fn next_batch(&self, calls_max: usize) -> Option<(Vec<Call>, Vec<Replier>)> {
         let mut state = self.state.lock();
         let capacity = state.waiting.len().min(calls_max);
         let (mut calls, mut repliers) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
-        let mut bytes = 0;
+        let (now, mut bytes, mut resting) = (Instant::now(), 0, Vec::new());
+        state.rest_end = None;
         while calls.len() < calls_max
             && bytes < BATCH_BYTES_MAX
             && let Some((call, replier)) = state.waiting.pop_front()
         {
-            if let Err(error) = call.script.check_refusal() {
-                drop(replier.send(Err(error)));
-            } else if !replier.is_canceled() {
+            if replier.is_canceled() {
+                continue;
+            }
+            if let Some(end) = call.script.throttle.rest_end(now) {
+                state.rest_end = Some(state.rest_end.map_or(end, |first| first.min(end)));
+                resting.push((call, replier));
+            } else {
                 bytes += call.input.as_ref().map_or(0, |(_, message)| argument_bytes(message));
                 calls.push(call);
                 repliers.push(replier);
             }
         }
-        state.is_sending = !calls.is_empty();
+        state.is_sending = !calls.is_empty() || !resting.is_empty();
+        resting.into_iter().rev().for_each(|waiting| state.waiting.push_front(waiting));
         state.is_sending.then_some((calls, repliers))
     }
 }
@@ -141,12 +176,27 @@ fn fail(repliers: Vec<Replier>, error: &Error) {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::Instant;
-
     use super::*;
     use crate::script::{Language, Signature};
     use crate::script_settings::ScriptSettings;
     use crate::testing::message;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_resting_script_delays_only_its_own_calls() {
+        let limits = ScriptSettings { max_faults: 1, ..ScriptSettings::default() };
+        let script =
+            || Script::new("return true;", Language::JavaScript, Signature::Message, &limits).unwrap();
+        let (resting, other, message) = (script(), script(), message("{}"));
+        let (batcher, began) = (Arc::new(Batcher::default()), Instant::now());
+        resting.throttle.count_fault(Duration::from_secs(5), &limits, began);
+
+        let (late, early) = tokio::join!(batcher.call::<bool>(&resting, &message), async {
+            assert!(batcher.call::<bool>(&other, &message).await.unwrap());
+            (began.elapsed().as_secs(), batcher.is_resting())
+        });
+        assert_eq!(early, (0, true));
+        assert_eq!((late.unwrap(), began.elapsed().as_secs(), batcher.is_resting()), (true, 20, false));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_call_fails_if_no_process_starts() {

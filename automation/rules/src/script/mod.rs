@@ -14,15 +14,14 @@ mod sandbox;
 mod tbel;
 #[cfg(test)]
 mod tests;
+mod throttle;
 mod trial;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use model::rules::Message;
 use model::{Code, Error, Result};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 pub(crate) use self::batcher::Batcher;
@@ -31,6 +30,7 @@ use self::process::{Answer, Call, pool};
 pub(crate) use self::result::{Change, Relations, ScriptResult};
 use self::result::{Returned, Shape};
 use self::sandbox::{Failure, Program};
+use self::throttle::Throttle;
 pub(crate) use self::trial::test_script;
 use crate::script_settings::ScriptSettings;
 
@@ -66,14 +66,7 @@ impl Language {
 #[derive(Clone)]
 pub(crate) struct Script {
     program: Arc<Program>,
-    faults: Arc<Faults>,
-}
-
-#[derive(Default)]
-struct Faults {
-    /// The consecutive calls that have exceeded the time, memory or stack limit, or have crashed.
-    count: AtomicU32,
-    refused_until: Mutex<Option<Instant>>,
+    throttle: Arc<Throttle>,
 }
 
 impl Script {
@@ -109,7 +102,7 @@ impl Script {
         let reads = parameters.map(|name| may_read(source, name));
         let has_intl = library.is_none() && (source.contains("toLocale") || source.contains("Intl"));
         let program = Arc::new(Program { function, library, has_intl, reads, limits: *limits });
-        Ok(Self { program, faults: Arc::default() })
+        Ok(Self { program, throttle: Arc::default() })
     }
 
     /// Whether it may read the message's type.
@@ -118,28 +111,33 @@ impl Script {
         reads_type
     }
 
+    /// Returns true once after consecutive faults have slowed it down.
+    pub(crate) fn take_slowdown_report(&self) -> bool {
+        self.throttle.take_report()
+    }
+
     /// Runs the script, and converts its result. It blocks, so nodes use a [`Batcher`].
     fn call<T: ScriptResult>(&self, message: &Message) -> Result<T> {
         self.check_arguments(message)?;
-        self.check_refusal()?;
         convert(self.run_apart(Some((T::SHAPE, message.clone())))?)
     }
 
     fn run_apart(&self, input: Option<(Shape, Message)>) -> Result<Returned> {
         let answer = pool::run_apart(&[Call { script: self.clone(), input }])?.pop();
-        self.settle(answer.ok_or_else(|| Error::internal("a script process gave no answer"))?)
+        let answer = answer.ok_or_else(|| Error::internal("a script process gave no answer"))?;
+        answer.map_err(|(Failure::Fault(error) | Failure::Exception(error))| error)
     }
 
-    /// Counts a fault, or ends a series of them.
-    fn settle(&self, answer: Answer) -> Result<Returned> {
-        match answer {
-            Err(Failure::Fault(_)) => self.count_fault(),
-            _ if self.faults.count.load(Ordering::Relaxed) > 0 => {
-                self.faults.count.store(0, Ordering::Relaxed)
-            }
-            _ => {}
-        }
-        answer.map_err(|(Failure::Fault(error) | Failure::Exception(error))| error)
+    /// Counts a fault, or ends a series of them. The batch of the call has taken `elapsed`.
+    fn settle(&self, answer: Answer, elapsed: Duration) -> Result<Returned> {
+        let Err(Failure::Fault(error)) = answer else {
+            self.throttle.reset();
+            return answer.map_err(|(Failure::Fault(error) | Failure::Exception(error))| error);
+        };
+        // Any further time was spent waiting for a process or a core.
+        let time = elapsed.min(self.program.timeout());
+        let is_slowed = self.throttle.count_fault(time, &self.program.limits, Instant::now());
+        Err(if is_slowed { error.about("slowed down after consecutive faults") } else { error })
     }
 
     fn check_arguments(&self, message: &Message) -> Result<()> {
@@ -151,32 +149,6 @@ impl Script {
             return Err(error.hint("send smaller messages, or raise executor.script.max_arguments_chars"));
         }
         Ok(())
-    }
-
-    fn check_refusal(&self) -> Result<()> {
-        if self.faults.count.load(Ordering::Relaxed) == 0 {
-            return Ok(());
-        }
-        let ScriptSettings { max_faults, refusal_sec, .. } = self.program.limits;
-        let mut until = self.faults.refused_until.lock();
-        if until.is_some_and(|until| Instant::now() < until) {
-            let problem = format_args!(
-                "it is refused for {refusal_sec} s, because {max_faults} consecutive calls exceeded a limit"
-            );
-            return Err(failed(problem).hint("fix the script and import the chain again"));
-        }
-        if until.take().is_some() {
-            self.faults.count.store(0, Ordering::Relaxed);
-        }
-        Ok(())
-    }
-
-    fn count_fault(&self) {
-        let ScriptSettings { max_faults, refusal_sec, .. } = self.program.limits;
-        let faults = self.faults.count.fetch_add(1, Ordering::Relaxed).saturating_add(1);
-        let is_refused = max_faults > 0 && faults >= max_faults;
-        *self.faults.refused_until.lock() =
-            is_refused.then(|| Instant::now() + Duration::from_secs(refusal_sec.into()));
     }
 }
 

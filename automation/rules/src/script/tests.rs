@@ -159,26 +159,8 @@ fn dates_are_written_for_a_locale_and_a_zone() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn three_consecutive_faults_refuse_one_script_for_a_minute() {
-    let (script, other) = (js(FAULTY), js(FAULTY));
-    for _ in 0..10 {
-        assert_has(&problem::<bool>(&script, "{}"), "line 7");
-    }
-    for _ in 0..2 {
-        for _ in 0..3 {
-            assert_has(&problem::<bool>(&script, r#"{"string":1}"#), "memory");
-        }
-        tokio::time::advance(Duration::from_secs(59)).await;
-        assert_has(&problem::<bool>(&script, GOOD), "refused for 60 s");
-        assert!(other.call::<bool>(&message(GOOD)).unwrap());
-        tokio::time::advance(Duration::from_secs(1)).await;
-    }
-    assert!(script.call::<bool>(&message(GOOD)).unwrap());
-}
-
 #[test]
-fn bad_messages_never_refuse_a_script() {
+fn a_message_that_is_too_deep_or_too_long_fails_alone() {
     let script = js(FAULTY);
     for _ in 0..4 {
         assert_has(&problem::<bool>(&script, &"[".repeat(90_000)), "cannot pass the message");

@@ -31,6 +31,12 @@ impl ScriptLane {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
+    /// Whether a message is waiting for a script that has been slowed down. Its pack can then take hours.
+    #[must_use]
+    pub fn is_resting(&self) -> bool {
+        self.batcher.is_resting()
+    }
+
     pub(crate) fn place(lane: Option<&Self>) -> Place<'_> {
         Place::new(lane.map(|lane| &lane.line))
     }

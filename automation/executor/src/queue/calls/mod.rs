@@ -77,6 +77,11 @@ impl Calls {
         self.0.scripts.is_waiting() || self.0.state.lock().is_sending
     }
 
+    /// Whether a message is waiting for a script that has been slowed down.
+    pub(super) fn is_script_resting(&self) -> bool {
+        self.0.scripts.is_resting()
+    }
+
     pub(super) fn outage(&self) -> Option<Error> {
         self.0.state.lock().outage.clone()
     }

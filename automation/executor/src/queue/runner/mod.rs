@@ -14,7 +14,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use model::rules::{Originator, ProcessingStrategy, Queue, Queued, SubmitStrategy};
 use model::{Code, Error};
 use tokio::task::yield_now;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use self::deadline::{Activity, Deadline};
 pub(super) use self::job::Detached;
@@ -34,6 +34,8 @@ const RUNNING_MAX: usize = 1_024;
 const SUBMIT_CHUNK: usize = 128;
 /// A pack lets others use its thread after this time.
 const TIME_SLICE: Duration = Duration::from_millis(2);
+/// How often an attempt looks for a resting script, once the chains have changed or a stop is requested.
+const REST_CHECK_PERIOD: Duration = Duration::from_millis(100);
 
 /// The messages that one partition adds to a pack.
 pub(super) struct Part {
@@ -130,8 +132,8 @@ impl Runner {
         stop: &Stop,
     ) -> bool {
         let (mut running, mut deadline) = (FuturesUnordered::new(), Deadline::new(&self.activity));
-        let expired = stop.expired();
-        tokio::pin!(expired);
+        let (expired, interrupted) = (stop.expired(), self.interrupted(environment, stop));
+        tokio::pin!(expired, interrupted);
         let (mut slice_start, mut originator) = (Instant::now(), None);
         while plan.has_next() || !running.is_empty() {
             let now = Instant::now();
@@ -163,6 +165,8 @@ impl Runner {
                 () = &mut expired => return false,
                 first = running.next() => first,
                 () = std::future::ready(()), if may_submit => None,
+                // The running messages are cancelled, and count as not submitted.
+                () = &mut interrupted => return !stop.is_requested(),
                 () = deadline.passed(|| self.is_waiting_for_server(pack, &environment.calls)) => break,
             };
             let Some(first) = first else { continue };
@@ -188,6 +192,17 @@ impl Runner {
             self.fail(pack, plan, job.index, at_last_node(error, &environment.version, &job.progress), true);
         }
         true
+    }
+
+    /// Waits until a resting script delays a stop or new chains. If it always loops, the attempt would last for hours.
+    async fn interrupted(&self, environment: &Environment, stop: &Stop) {
+        tokio::select! {
+            () = stop.requested() => {}
+            () = self.shared.active.replaced(&environment.version) => {}
+        }
+        while !environment.calls.is_script_resting() {
+            sleep(REST_CHECK_PERIOD).await;
+        }
     }
 
     fn fail(&self, pack: &Pack<'_>, plan: &mut Plan<'_>, index: usize, error: Error, is_timeout: bool) {

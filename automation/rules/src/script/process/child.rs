@@ -38,7 +38,7 @@ pub(super) fn serve() -> io::Result<()> {
         watcher.thread().unpark();
         for call in &calls {
             let answer = run(call, &programs);
-            // The parent decides whether the script is refused now.
+            // The parent decides whether the script must rest now.
             let is_fault = matches!(answer, Err(Failure::Fault(_)));
             let has_time = watchdog::record(answer);
             if is_fault || !has_time {

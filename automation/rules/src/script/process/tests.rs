@@ -84,10 +84,15 @@ async fn a_timeout_a_crash_or_too_much_memory_costs_only_its_own_message() {
 }
 
 #[tokio::test]
-async fn a_script_is_refused_in_the_middle_of_a_pack() {
-    let results = pack(&js(FAULTY, 2), &["0", "memory", FATAL_DATA, "loop", "4"]).await;
-    let is_refused = |result: &Result<Value>| result.as_ref().is_err_and(|e| e.message().contains("refused"));
-    assert_eq!(Vec::from_iter(results.iter().map(is_refused)), [false, false, false, true, true]);
+async fn consecutive_faults_slow_a_script_down_and_fail_no_other_message() {
+    let data = ["0", "memory", FATAL_DATA, "loop", "memory", "5", "memory", "7"];
+    let outcome = |result: Result<Value>| match result {
+        Ok(value) => value.to_string(),
+        Err(error) if error.to_string().contains("slowed down") => "slowed".to_owned(),
+        Err(_) => "fault".to_owned(),
+    };
+    let outcomes = Vec::from_iter(pack(&js(FAULTY, 3), &data).await.into_iter().map(outcome));
+    assert_eq!(outcomes, ["0", "fault", "fault", "slowed", "slowed", "5", "fault", "7"]);
 }
 
 #[test]
