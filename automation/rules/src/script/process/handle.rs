@@ -8,7 +8,11 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use std::{env, io};
+use std::{env, io, thread};
+
+use parking_lot::Mutex;
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
 use super::wire::{self, EncodedCall, ProgramId, Reply, Request};
 use super::{Call, arguments};
@@ -23,7 +27,8 @@ const PATIENCE_FACTOR: u32 = 20;
 
 /// Dropping it kills the process.
 pub(super) struct Process {
-    pub(super) child: Child,
+    /// Shared with the thread of [`reap`].
+    pub(super) child: Arc<Mutex<Child>>,
     socket: UnixStream,
     /// The programs that the child has. An address is not reused while its weak reference is here.
     pub(super) programs: BTreeMap<ProgramId, Weak<Program>>,
@@ -46,7 +51,9 @@ impl Process {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()?;
-        let process = Self { child, socket, programs: BTreeMap::new() };
+        let (pid, child) = (Pid::from_child(&child), Arc::new(Mutex::new(child)));
+        let process = Self { child: Arc::clone(&child), socket, programs: BTreeMap::new() };
+        thread::Builder::new().name("script-reaper".to_owned()).spawn(move || reap(pid, &child))?;
         wire::receive::<()>(&process.socket, &mut Vec::new())?;
         Ok(process)
     }
@@ -75,14 +82,22 @@ impl Process {
     }
 
     pub(super) fn is_alive(&mut self) -> bool {
-        matches!(self.child.try_wait(), Ok(None))
+        matches!(self.child.lock().try_wait(), Ok(None))
     }
 
     /// Kills it, unless it has ended already, and returns how it has ended.
     pub(super) fn stop(&mut self) -> io::Result<ExitStatus> {
-        self.child.kill()?;
-        self.child.wait()
+        let mut child = self.child.lock();
+        child.kill()?;
+        child.wait()
     }
+}
+
+/// Returns when the process has ended. One that is killed while idle would otherwise be a zombie until its next use.
+fn reap(pid: Pid, child: &Mutex<Child>) {
+    // Only `child` takes the status, so it never signals an id that has been reused. An error means that it has taken it.
+    let _ = retry_on_intr(|| waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT));
+    let _ = child.lock().try_wait();
 }
 
 impl Drop for Process {

@@ -1,8 +1,11 @@
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use model::Result;
+use rustix::process::{Pid, test_kill_process};
 use serde_json::Value;
+use tokio::time::{sleep, timeout};
 
 use super::child::FATAL_DATA;
 use super::handle::Process;
@@ -47,7 +50,7 @@ fn a_script_runs_in_a_child_process() {
     assert_text(&process.exchange(&call(&script, "1")).unwrap().answers, "2");
     #[cfg(target_os = "linux")]
     {
-        let environment = std::fs::read(format!("/proc/{}/environ", process.child.id())).unwrap();
+        let environment = std::fs::read(format!("/proc/{}/environ", process.child.lock().id())).unwrap();
         let mut variables = environment.split(|byte| *byte == 0);
         assert!(!variables.any(|variable| variable.starts_with(b"PATH=") || variable.starts_with(b"CARGO")));
     }
@@ -95,11 +98,25 @@ async fn consecutive_faults_slow_a_script_down_and_fail_no_other_message() {
     assert_eq!(outcomes, ["0", "fault", "fault", "slowed", "slowed", "5", "fault", "7"]);
 }
 
+#[tokio::test]
+async fn a_killed_idle_child_is_reaped() {
+    let process = Process::start().unwrap();
+    let pid = Pid::from_child(&process.child.lock());
+    process.child.lock().kill().unwrap();
+    let reaped = async {
+        // A zombie still has its id.
+        while test_kill_process(pid).is_ok() {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(Duration::from_secs(60), reaped).await.unwrap();
+}
+
 #[test]
 fn killing_an_idle_child_costs_no_message() {
     let (pool, script) = (Pool::new(), js(FAULTY, 0));
     for data in ["1", "2", "3"] {
         assert_text(&pool.run(&call(&script, data)).unwrap(), data);
-        pool.free.lock().last_mut().unwrap().as_mut().unwrap().child.kill().unwrap();
+        pool.free.lock().last_mut().unwrap().as_mut().unwrap().child.lock().kill().unwrap();
     }
 }
