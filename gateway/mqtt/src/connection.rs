@@ -276,10 +276,7 @@ impl Connection {
                 }
             }
             Request::Unsubscribe { id, filters } => match change.unsubscribe(filters).await {
-                Ok(existed) => {
-                    self.persistent.iter_mut().for_each(|it| it.unsubscribed());
-                    self.session.output.unsuback(id, &existed);
-                }
+                Ok(existed) => self.session.output.unsuback(id, &existed),
                 Err(refusal) => self.session.abort(refusal),
             },
             Request::Device { ack, message } => {

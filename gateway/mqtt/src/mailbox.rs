@@ -58,6 +58,7 @@ pub(super) struct Mailbox {
     messages_max: usize,
     bytes_max: usize,
     session: OnceLock<u64>,
+    relies_on_queue: AtomicBool,
     state: Mutex<State>,
     budget: Option<(ClientMemory, HolderWatch)>,
     /// From [`Self::report`].
@@ -83,6 +84,7 @@ impl Mailbox {
             messages_max,
             bytes_max,
             session: OnceLock::new(),
+            relies_on_queue: AtomicBool::new(false),
             state: Mutex::default(),
             budget: None,
             held_bytes: AtomicUsize::new(0),
@@ -143,6 +145,15 @@ impl Mailbox {
     /// The id of the connection's persistent session.
     pub fn session(&self) -> Option<u64> {
         self.session.get().copied()
+    }
+
+    /// From now on, ordinary subscriptions get QoS 1 and 2 only through the session's queue.
+    pub fn rely_on_queue(&self) {
+        self.relies_on_queue.store(true, Ordering::Relaxed);
+    }
+
+    pub fn relies_on_queue(&self) -> bool {
+        self.relies_on_queue.load(Ordering::Relaxed)
     }
 
     /// Never waits. A full queue drops a QoS 0 message, and closes the connection for any other.

@@ -3,6 +3,7 @@
 //! If a change of the session fails, it may still take effect. The connection is then closed, and the next one restores
 //! whatever the session has.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -13,9 +14,9 @@ use services::{MqttSession, MqttSessionId, MqttSubscription};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
-use super::mailbox::{UNCOUNTED_BYTES_MAX, message_bytes};
+use super::mailbox::{Delivery, UNCOUNTED_BYTES_MAX, message_bytes};
 use super::packet::{Options, Reason, Refusal, SendRetained};
-use super::persistent::{Persistent, session_refusal};
+use super::persistent::{Fingerprint, Persistent, session_refusal};
 use super::settings::LISTENER;
 use super::state::{Peer, State};
 use super::subscriptions::{Subscriptions, refusal_of};
@@ -31,6 +32,16 @@ pub(super) struct Change<'a> {
     small_bytes: usize,
     /// Held until the retained messages are counted or queued.
     turn: Option<SemaphorePermit<'a>>,
+    /// Whether there is a session, and its queue takes retained messages.
+    queues_retained: bool,
+    first_reads: Vec<FirstRead>,
+}
+
+/// The retained messages that a subscription had before its session stored it.
+struct FirstRead {
+    filter: Filter,
+    options: Options,
+    messages: BTreeSet<Fingerprint>,
 }
 
 impl<'a> Change<'a> {
@@ -41,7 +52,21 @@ impl<'a> Change<'a> {
         session: Option<MqttSessionId>,
     ) -> Self {
         let deadline = Instant::now() + state.settings.timeout();
-        Self { state, peer, subscriptions, session, deadline, small_bytes: UNCOUNTED_BYTES_MAX, turn: None }
+        let queues_retained = session.is_some() && state.mqtt.sessions().queues_retained();
+        if queues_retained {
+            subscriptions.rely_on_queue();
+        }
+        Self {
+            state,
+            peer,
+            subscriptions,
+            session,
+            deadline,
+            small_bytes: UNCOUNTED_BYTES_MAX,
+            turn: None,
+            queues_retained,
+            first_reads: Vec::new(),
+        }
     }
 
     /// Returns the granted QoS of each filter. An error closes the connection.
@@ -51,7 +76,6 @@ impl<'a> Change<'a> {
         mut queue: Option<&mut Persistent>,
     ) -> Result<Vec<Result<u8, Refusal>>, Refusal> {
         let retained_before = self.subscriptions.retained_count();
-        queue.iter_mut().for_each(|queue| queue.begin_subscribe());
         let queued_bytes = queue.as_ref().map_or(0, |queue| queue.retained_bytes());
         let (mut results, mut changed) = (Vec::new(), Vec::new());
         for (filter, options) in filters {
@@ -71,7 +95,10 @@ impl<'a> Change<'a> {
         }
         // Queued first, so that they precede the subscription's messages, and a stored subscription never lacks them.
         let queued = self.queue_retained(queue.as_deref_mut(), retained_before).await?;
-        drop(self.turn.take());
+        // A second wait for a turn could be a wait for the memory that this connection holds.
+        if self.first_reads.is_empty() {
+            drop(self.turn.take());
+        }
         if let Some(refusal) = self.store(changed).await.map_err(|error| session_refusal(&error))? {
             if let Some((queue, sequences)) = queue.zip(queued) {
                 queue.withdraw_retained(sequences);
@@ -81,6 +108,8 @@ impl<'a> Change<'a> {
                 .iter_mut()
                 .filter(|result| result.is_ok())
                 .for_each(|result| *result = Err(refusal.clone()));
+        } else if let Some(queue) = queue {
+            self.queue_changed_retained(queue, queued.map_or(0, |sequences| sequences.end)).await?;
         }
         for refusal in results.iter().filter_map(|result| result.as_ref().err()) {
             counter!("tidemark_mqtt_refused_subscriptions_total").increment(1);
@@ -109,6 +138,10 @@ impl<'a> Change<'a> {
         }
         match self.load_retained(filter).await? {
             Ok(messages) => {
+                if self.queues_retained && options.qos > 0 {
+                    let messages = messages.iter().map(|message| Fingerprint::of(message)).collect();
+                    self.first_reads.push(FirstRead { filter: filter.clone(), options, messages });
+                }
                 self.subscriptions.push_retained(messages, options);
                 Ok(added)
             }
@@ -164,7 +197,7 @@ impl<'a> Change<'a> {
         queue: Option<&mut Persistent>,
         count: usize,
     ) -> Result<Option<Range<u64>>, Refusal> {
-        let Some(queue) = queue.filter(|_| self.state.mqtt.sessions().queues_retained()) else {
+        let Some(queue) = queue.filter(|_| self.queues_retained) else {
             return Ok(None);
         };
         let deliveries = self.subscriptions.take_reliable_retained(count);
@@ -174,6 +207,38 @@ impl<'a> Change<'a> {
         let sequences = queue.queue_retained(deliveries).await?;
         self.deadline = Instant::now() + self.state.settings.timeout();
         Ok(Some(sequences))
+    }
+
+    /// Reads the retained messages again, now that all nodes know the subscriptions, and queues those that have changed. Any
+    /// later one is queued by its publisher. The copies of the first read are below `end`.
+    async fn queue_changed_retained(&mut self, queue: &mut Persistent, end: u64) -> Result<(), Refusal> {
+        let (state, mut changed) = (self.state, Vec::new());
+        let deadline = Instant::now() + state.settings.timeout();
+        for FirstRead { filter, options, messages: known } in std::mem::take(&mut self.first_reads) {
+            if !self.subscriptions.is_queued(&filter) {
+                continue;
+            }
+            let read = timeout_at(deadline, state.store.retained(&filter)).await;
+            let read = read.unwrap_or_else(|_| Err(state.timed_out()));
+            let mut unchanged = Vec::new();
+            for message in read.map_err(|error| Reason::Failed.of(&error))? {
+                let qos = options.qos.min(message.qos);
+                if qos == 0 {
+                    continue;
+                }
+                let fingerprint = Fingerprint::of(&message);
+                if known.contains(&fingerprint) {
+                    unchanged.push(fingerprint);
+                } else {
+                    changed.push(Delivery { message, qos, retain: true, ids: options.id.into() });
+                }
+            }
+            queue.confirm_retained(unchanged, end);
+        }
+        if !changed.is_empty() {
+            queue.queue_retained(changed).await?;
+        }
+        Ok(())
     }
 
     /// Stores what has become of these filters. If the catalog is full, it removes them all and returns the cause.

@@ -1,5 +1,6 @@
 //! The ordinary subscriptions of this node's connections, and the fan-out to them.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::Waker;
@@ -24,6 +25,8 @@ pub(super) struct Subscribers {
 struct Subscriber {
     mailbox: Arc<Mailbox>,
     options: Options,
+    /// Whether the subscription has or once had QoS 0. A session's queue may then lack a message that it is owed.
+    had_qos_0: bool,
 }
 
 impl Subscribers {
@@ -35,11 +38,17 @@ impl Subscribers {
         old: Option<Options>,
         new: Option<Options>,
     ) {
+        let had_qos_0 = Cell::new(false);
         if old.is_some() {
-            self.trie.remove(filter, |subscriber| Arc::ptr_eq(&subscriber.mailbox, mailbox));
+            self.trie.remove(filter, |subscriber| {
+                let is_it = Arc::ptr_eq(&subscriber.mailbox, mailbox);
+                had_qos_0.set(had_qos_0.get() || (is_it && subscriber.had_qos_0));
+                is_it
+            });
         }
         if let Some(options) = new {
-            self.trie.insert(filter, Subscriber { mailbox: Arc::clone(mailbox), options });
+            let had_qos_0 = had_qos_0.get() || options.qos == 0;
+            self.trie.insert(filter, Subscriber { mailbox: Arc::clone(mailbox), options, had_qos_0 });
         }
         let reliable = |options: Option<Options>| usize::from(options.is_some_and(|options| options.qos > 0));
         let address = Arc::as_ptr(mailbox).addr();
@@ -100,11 +109,23 @@ fn push(overlapping: &[&Subscriber], messages: &[&Arc<Message>], now: Instant) -
     let is_queued = |message: &Message| {
         session.is_some_and(|id| message.queued_for.get().is_some_and(|ids| ids.binary_search(&id).is_ok()))
     };
-    let deliveries = messages.iter().filter(|message| !is_queued(message)).map(|&message| Delivery {
-        message: Arc::clone(message),
-        qos: qos.min(message.qos),
-        retain: keeps_retain && message.retain,
-        ids: ids.clone(),
+    let had_qos_0 = overlapping.iter().any(|subscriber| subscriber.had_qos_0);
+    let deliveries = messages.iter().filter(|message| !is_queued(message)).filter_map(|&message| {
+        let mut qos = qos.min(message.qos);
+        if qos > 0 && mailbox.relies_on_queue() {
+            // It could not be resent. Most such messages precede the subscription, whose SUBSCRIBE queues the retained ones.
+            let is_unstored_will = message.queued_for.get().is_some_and(|ids| ids.is_empty());
+            if !(had_qos_0 || is_unstored_will) {
+                return None;
+            }
+            qos = 0;
+        }
+        Some(Delivery {
+            message: Arc::clone(message),
+            qos,
+            retain: keeps_retain && message.retain,
+            ids: ids.clone(),
+        })
     });
     mailbox.push_all(deliveries, now)
 }
@@ -175,6 +196,26 @@ mod tests {
             subscribers.publish(messages.iter(), None);
             assert_eq!(mailboxes.map(|mailbox| drain(&mailbox).len()), [1, 2, 2]);
         }
+    }
+
+    #[test]
+    fn a_session_that_relies_on_its_queue_gets_no_packet_id_outside_it() {
+        let (mut subscribers, mailbox) = (Subscribers::default(), mailbox());
+        mailbox.set_session(5);
+        mailbox.rely_on_queue();
+        subscribers.change(&mailbox, &"new".parse().unwrap(), None, Some(options(1, 0)));
+        let mut old = None;
+        for qos in 0..3 {
+            let new = Some(options(qos, 0));
+            subscribers.change(&mailbox, &"raised".parse().unwrap(), old, new);
+            old = new;
+        }
+        let messages = [message("new", 1), message("new", 0), message("raised", 1), message("new", 2)];
+        messages[3].queued_for.set(Arc::default()).unwrap();
+        subscribers.publish(messages.iter(), None);
+        let delivered = drain(&mailbox);
+        let seen = Vec::from_iter(delivered.iter().map(|d| (d.message.topic.as_str(), d.message.qos, d.qos)));
+        assert_eq!(seen, [("new", 0, 0), ("raised", 1, 0), ("new", 2, 0)]);
     }
 
     #[test]

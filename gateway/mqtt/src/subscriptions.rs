@@ -138,6 +138,11 @@ impl Subscriptions {
         }
     }
 
+    /// See [`Mailbox::rely_on_queue`].
+    pub fn rely_on_queue(&self) {
+        self.mailbox.rely_on_queue();
+    }
+
     /// Completes once the connection has to close.
     pub fn closed(&self) -> impl Future<Output = Refusal> + Send + use<> {
         let mailbox = Arc::clone(&self.mailbox);

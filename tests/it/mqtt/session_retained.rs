@@ -42,14 +42,14 @@ fn retained_messages_beyond_the_queue_limit_survive_a_reconnect_and_a_crash() {
     server.kill();
     server.start_again();
 
-    // Newer messages neither displace nor overtake them, with or without the queue.
+    // Newer messages do not overtake them, with or without the queue. The copy that one of them replaces is left out.
     let mut client = connect(&server, V5, &login, true);
     assert_eq!(client.receive_unacknowledged(), resent);
     let mut publisher = Client::connect(&server, V5, &Login::root());
     publisher.send_publish(&Publish { qos: 0, ..Publish::new(&topic(49), "live") });
     assert_eq!(publisher.publish_with(&retained(&topic(49), "queued")), Some(0));
     client.acknowledge(&resent);
-    for n in 6..50 {
+    for n in 6..49 {
         let message = client.receive();
         assert_eq!((&message.topic, message.text()), (&topic(n), "old"));
         assert_eq!((message.retain, &message.properties), (true, &id));
@@ -58,6 +58,27 @@ fn retained_messages_beyond_the_queue_limit_survive_a_reconnect_and_a_crash() {
     newer.sort();
     assert_eq!(newer, [("live".to_owned(), false), ("queued".to_owned(), false)]);
     assert_drained(&server, &mut client, "r/end");
+}
+
+#[test]
+fn a_publish_during_subscribe_is_the_last_value_after_a_lost_connection() {
+    let server = start();
+    let mut publisher = Client::connect(&server, V5, &Login::root());
+    for round in 0..20 {
+        let (topic, login) = (format!("r/{round}"), persistent(Login::root(), &format!("c{round}")));
+        assert_eq!(publisher.publish_with(&retained(&topic, "old")), Some(0));
+        let mut client = connect(&server, V5, &login, false);
+        publisher.send_publish(&retained(&topic, "new"));
+        assert_eq!(client.subscribe(&topic, 1), 1);
+        assert!(matches!(publisher.next(), Reply::Puback { code: 0, .. }));
+        drop(client);
+
+        assert_eq!(publisher.publish(&topic, "end"), Some(0));
+        let mut client = connect(&server, V5, &login, true);
+        let texts = std::iter::repeat_with(|| client.receive().text().to_owned());
+        let values = Vec::from_iter(texts.take_while(|text| text != "end"));
+        assert_eq!(values.last().map(String::as_str), Some("new"), "{values:?}");
+    }
 }
 
 #[test]

@@ -128,12 +128,6 @@ impl SessionLink {
         self.holder.registration.session
     }
 
-    /// The sequence behind the last message that the owner has announced. It does not ask the owner.
-    #[must_use]
-    pub fn announced_end(&self) -> u64 {
-        self.holder.registration.signal.borrow().end
-    }
-
     /// The next messages that are not acknowledged, from the sequence `from` on. The last one may exceed `bytes_max`.
     ///
     /// It waits for a message, except that it returns none once if the rest of the backlog is gone. Call it once at a time.

@@ -1,4 +1,7 @@
 //! Queues a copy of each message for the persistent sessions that subscribe to it.
+//!
+//! A retained message is matched only after its row is written. So a SUBSCRIBE that reads the store after storing its
+//! subscription misses none, and the store is never older than a message in a queue.
 
 use std::sync::Arc;
 
@@ -6,34 +9,102 @@ use mnode::{MqttOwner, MqttSessionKey};
 use model::Result;
 use model::mqtt::Message;
 use row_writer::Receipt;
+use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
 
-use super::Store;
 use super::publisher::Publisher;
+use super::{Origin, Store};
 use crate::sessions::{FanOut, QueuedCopies};
 
+/// The copies of one batch.
+pub(super) enum Copies {
+    Queued(QueuedCopies),
+    /// They wait for the rows of the batch. It has a retained message, or must not overtake a batch that has one.
+    Deferred(Deferred),
+}
+
+pub(super) struct Deferred {
+    indexes: Vec<usize>,
+    /// Closes once the publisher's earlier copies are on their way.
+    earlier: Option<oneshot::Receiver<()>>,
+    /// Dropping it tells the next batch the same.
+    turn: oneshot::Sender<()>,
+}
+
 impl Store {
-    /// Queues the copies of the messages that have not been refused. Without sessions it does no work for each message.
+    /// Queues or defers the copies of the messages that have not been refused.
     pub(super) async fn queue_copies(
         &self,
         publisher: &Publisher,
         messages: &[Arc<Message>],
         receipt: &Receipt,
-    ) -> QueuedCopies {
-        let catalog = self.sessions.catalog();
-        if !catalog.is_behind() && catalog.current().is_empty() {
-            return QueuedCopies::default();
+    ) -> Copies {
+        let has_retained = messages.iter().any(|message| message.retain && message.qos > 0);
+        if !has_retained && !self.may_have_sessions() {
+            return Copies::Queued(QueuedCopies::default());
         }
         let public = messages.iter().enumerate().filter(|(index, message)| {
             message.qos > 0 && !self.is_private(publisher, &message.topic) && !receipt.is_refused(*index)
         });
         let indexes = Vec::from_iter(public.map(|(index, _)| index));
         if indexes.is_empty() {
-            return QueuedCopies::default();
+            return Copies::Queued(QueuedCopies::default());
         }
-        Box::pin(self.match_and_queue(publisher, messages, &indexes)).await.unwrap_or_else(|error| {
+        let mut earlier = publisher.deferred.lock().take();
+        let is_behind = earlier.as_mut().is_some_and(|it| it.try_recv() == Err(TryRecvError::Empty));
+        if has_retained || is_behind {
+            let (turn, next) = oneshot::channel();
+            *publisher.deferred.lock() = Some(next);
+            return Copies::Deferred(Deferred { indexes, earlier: earlier.filter(|_| is_behind), turn });
+        }
+        let queued = Box::pin(self.match_and_queue(publisher, messages, &indexes)).await;
+        Copies::Queued(queued.unwrap_or_else(|error| {
             indexes.iter().for_each(|index| receipt.fail(*index, error.clone()));
             QueuedCopies::default()
+        }))
+    }
+
+    /// Call it once the rows have their `results`. Waits until the copies are written, and fails the messages that lack one.
+    pub(super) async fn settle_copies(
+        &self,
+        origin: Origin,
+        publisher: &Publisher,
+        messages: &[Arc<Message>],
+        copies: Copies,
+        results: &mut [Result<()>],
+    ) {
+        let Deferred { indexes, earlier, turn } = match copies {
+            Copies::Queued(queued) => return queued.settle(results).await,
+            Copies::Deferred(deferred) => deferred,
+        };
+        let queued = Box::pin(async {
+            if let Some(earlier) = earlier {
+                let _ = earlier.await;
+            }
+            // A SUBSCRIBE may have outlasted this node's lease while the rows were written.
+            if matches!(origin, Origin::Client { .. }) {
+                self.await_subscriptions(publisher, messages).await?;
+            }
+            if !self.may_have_sessions() {
+                return Ok(QueuedCopies::default());
+            }
+            self.match_and_queue(publisher, messages, &indexes).await
         })
+        .await;
+        drop(turn);
+        match queued {
+            Ok(queued) => queued.settle(results).await,
+            Err(error) => {
+                for index in indexes {
+                    results.get_mut(index).into_iter().for_each(|result| *result = Err(error.clone()));
+                }
+            }
+        }
+    }
+
+    fn may_have_sessions(&self) -> bool {
+        let catalog = self.sessions.catalog();
+        catalog.is_behind() || !catalog.current().is_empty()
     }
 
     async fn match_and_queue(

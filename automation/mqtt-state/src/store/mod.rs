@@ -39,6 +39,7 @@ use tokio::sync::Notify;
 pub use self::activity::MappingCounts;
 pub use self::attributes::KnownAttributes;
 use self::batch::{Batch, stopped};
+use self::copies::Copies;
 use self::gateway::GatewayIndex;
 pub use self::preview::{MappingPreview, PreviewColumn, PreviewRow};
 pub use self::publisher::Publisher;
@@ -166,14 +167,19 @@ impl MqttStore {
         wait_max: Duration,
     ) -> BoxFuture<'a, Vec<Result<()>>> {
         Box::pin(async move {
-            let messages = vec![will];
+            let messages = vec![Arc::clone(&will)];
             tokio::select! {
                 biased;
                 _ = self.0.await_subscriptions(publisher, &messages) => {}
                 () = self.0.engine.shutting_down() => {}
                 () = tokio::time::sleep(wait_max) => {}
             }
-            self.submit_as(Origin::Will, publisher, messages, Arc::default()).await.await
+            let results = self.submit_as(Origin::Will, publisher, messages, Arc::default()).await.await;
+            if results.iter().any(Result::is_err) {
+                // Connected sessions then get it without their queues.
+                will.queued_for.get_or_init(Arc::default);
+            }
+            results
         })
     }
 
@@ -216,6 +222,7 @@ impl MqttStore {
             }
             let copies = store.queue_copies(&publisher, &messages, &receipt).await;
             drop(receipt);
+            let (is_deferred, count) = (matches!(copies, Copies::Deferred(_)), messages.len());
             let outcomes: Outcomes = Box::pin(async move {
                 let mut results = stored.await;
                 for (result, message) in results.iter_mut().zip(&messages) {
@@ -223,12 +230,18 @@ impl MqttStore {
                         *result = Box::pin(store.settle(&publisher, message, error.clone())).await;
                     }
                 }
-                copies.settle(&mut results).await;
+                store.settle_copies(origin, &publisher, &messages, copies, &mut results).await;
                 results
             });
-            outcomes
+            if is_deferred { spawned(outcomes, count) } else { outcomes }
         })
     }
+}
+
+/// Drives the outcomes of `count` messages in a task, because later batches and other publishers may wait for their copies.
+fn spawned(outcomes: Outcomes, count: usize) -> Outcomes {
+    let task = tokio::spawn(outcomes);
+    Box::pin(async move { task.await.unwrap_or_else(|_| vec![Err(Error::of(Code::ShuttingDown)); count]) })
 }
 
 impl Store {

@@ -7,6 +7,7 @@ use engine::{IngestProtocol, RejectedSource};
 use mnode::MqttDevice;
 use model::mqtt::{DATABASE, Message};
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use super::gateway::Connected;
 use super::routes::Target;
@@ -23,6 +24,8 @@ pub struct Publisher {
     /// The sub-devices of a gateway.
     pub(super) connected: Connected,
     pub(super) rpc_form: Mutex<TopicForm>,
+    /// Closes once the last of its deferred copies are on their way to the sessions.
+    pub(super) deferred: Mutex<Option<oneshot::Receiver<()>>>,
 }
 
 impl Publisher {
@@ -35,6 +38,7 @@ impl Publisher {
             last_message_ns: AtomicI64::new(0),
             connected: Connected::new(),
             rpc_form: Mutex::new(TopicForm::Long),
+            deferred: Mutex::new(None),
         }
     }
 

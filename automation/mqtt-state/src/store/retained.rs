@@ -74,10 +74,30 @@ impl MqttStore {
             let bytes_max = bytes_max.min(self.0.settings.filter_bytes_max);
             match self.0.routes().retained.clone()? {
                 Some(found) => {
-                    self.0.read_retained(filter, has_overflow(&found.stable.schema), bytes_max).await
+                    let unexpired_ns = self.0.engine.clock().now_ns().saturating_add(1);
+                    self.0
+                        .read_retained(filter, has_overflow(&found.stable.schema), unexpired_ns, bytes_max)
+                        .await
                 }
                 None => Ok(Some(Vec::new())),
             }
+        })
+    }
+
+    /// Whether a later message has replaced or cleared one that [`Self::retained`] has returned. Expiry does not count.
+    ///
+    /// # Errors
+    /// The reason why `_mqtt` cannot be read.
+    #[inline(never)]
+    pub fn is_replaced<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let Some(found) = self.0.routes().retained.clone()? else { return Ok(false) };
+            let Ok(topic) = message.topic.parse::<Filter>() else { return Ok(false) };
+            let rows =
+                self.0.read_retained(&topic, has_overflow(&found.stable.schema), 0, usize::MAX).await?;
+            let differs =
+                |row: &Arc<Message>| row.received_ns != message.received_ns || row.payload != message.payload;
+            Ok(rows.iter().flatten().any(differs))
         })
     }
 }
@@ -175,17 +195,19 @@ impl Store {
         Ok(())
     }
 
+    /// With an `expires_min_ns` of 0, it includes cleared topics.
     async fn read_retained(
         &self,
         filter: &Filter,
         has_overflow: bool,
+        expires_min_ns: i64,
         bytes_max: usize,
     ) -> Result<Option<Vec<Arc<Message>>>> {
         let overflow = if has_overflow { format!(", `{OVERFLOW_COLUMN}`") } else { String::new() };
         let mut sql = format!(
-            "SELECT `topic`, `payload`, `qos`, client_id, `props`, received{overflow} FROM t WHERE expires > ?"
+            "SELECT `topic`, `payload`, `qos`, client_id, `props`, received{overflow} FROM t WHERE expires >= ?"
         );
-        let mut values = vec![Value::Int(self.engine.clock().now_ns())];
+        let mut values = vec![Value::Int(expires_min_ns)];
         let mut table = RETAINED.name.to_owned();
         match filter.as_str().split_once(['+', '#']).map(|(prefix, _)| prefix.strip_suffix('/')) {
             None => {

@@ -82,6 +82,35 @@ async fn a_resent_publish_is_queued_once_also_across_a_split() {
 }
 
 #[tokio::test]
+async fn a_retained_message_is_stored_before_it_is_queued_and_is_not_overtaken() {
+    let db = Fixture::new().await;
+    let (store, publisher) = (db.services.mqtt.store(), MqttClient::Anonymous.publisher());
+    let submit = |payload: &str, retain| {
+        let (payload, received_ns) = (payload.as_bytes().to_vec(), db.engine.clock().now_ns());
+        let message =
+            Message { topic: "t".into(), payload, qos: 1, retain, received_ns, ..Message::default() };
+        store.submit(&publisher, vec![Arc::new(message)])
+    };
+    submit("old", true).await.await.into_iter().for_each(Result::unwrap);
+    let old = store.retained(&"t".parse().unwrap()).await.unwrap().remove(0);
+    assert!(!store.is_replaced(&old).await.unwrap());
+
+    let opened = subscribe(&db, "a").await;
+    let outcomes = [submit("new", true).await, submit("plain", false).await];
+    let first = opened.link.read(0, 1, 1 << 10).await.unwrap().remove(0).message;
+    assert!(store.is_replaced(&old).await.unwrap() && !store.is_replaced(&first).await.unwrap());
+    for outcome in outcomes {
+        outcome.await.into_iter().for_each(Result::unwrap);
+    }
+
+    // Clearing the topic replaces its message too.
+    submit("", true).await.await.into_iter().for_each(Result::unwrap);
+    assert!(store.is_replaced(&first).await.unwrap());
+    leave(opened).await;
+    assert_eq!(backlog(&db, "a").await, ["new", "plain", ""]);
+}
+
+#[tokio::test]
 async fn messages_come_from_files_and_memory_whatever_their_size() {
     let db = Fixture::new().await;
     for id in ["a", "b"] {

@@ -44,7 +44,8 @@ pub struct Message {
     pub received_ns: i64,
     /// Empty for most messages.
     pub properties: Properties,
-    /// The ascending ids of the persistent sessions in whose queues it was put. They do not get it live.
+    /// The ascending ids of the persistent sessions in whose queues it was put. They do not get it live. The list is
+    /// empty only for a will that could not be stored.
     #[serde(skip)]
     pub queued_for: OnceLock<Arc<[u64]>>,
     /// Set once it waits for a slow subscriber, and counts against the node's memory for clients.

@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use self::cursor::Cursor;
 use self::gate::Gate;
 use self::page::{PageMemory, Reading};
+pub(super) use self::retained::Fingerprint;
 use self::retained::RetainedFilter;
 use super::mailbox::{Delivery, message_bytes};
 use super::packet::{Reason, Refusal};
@@ -101,11 +102,6 @@ impl Persistent {
         if self.has_retained() { self.retained.waiting_bytes } else { 0 }
     }
 
-    /// Call it before a SUBSCRIBE reads its retained messages.
-    pub fn begin_subscribe(&mut self) {
-        self.retained.subscribed_at = Some(self.link.announced_end());
-    }
-
     /// Queues the retained messages of a SUBSCRIBE. Returns the sequences that they are among.
     pub async fn queue_retained(&mut self, deliveries: Vec<Delivery>) -> Result<Range<u64>, Refusal> {
         let bytes: usize = deliveries.iter().map(|delivery| message_bytes(&delivery.message)).sum();
@@ -127,9 +123,9 @@ impl Persistent {
         self.retained.refused.push(sequences);
     }
 
-    /// The client has sent UNSUBSCRIBE.
-    pub fn unsubscribed(&mut self) {
-        self.retained.forget_topics();
+    /// Notes that the store still had these messages after the copies below `end` were queued.
+    pub fn confirm_retained(&mut self, messages: Vec<Fingerprint>, end: u64) {
+        self.retained.confirmed.extend(messages.into_iter().map(|message| (message, end)));
     }
 
     /// The memory of the messages that it has read from the queue.
@@ -159,12 +155,14 @@ impl Persistent {
             return Ok(None);
         }
         self.read(cx)?;
+        let Poll::Ready(checked) = self.retained.poll_checked(cx) else { return Ok(None) };
+        checked.map_err(|error| Reason::Failed.of(&error))?;
         let Some((next, is_dup)) = self.cursor.next() else { return Ok(None) };
         let id = queued_id(next.sequence);
         if session.is_in_flight(id) {
             return Ok(None);
         }
-        let dequeued = if !self.retained.passes(next, is_dup, self.cursor.has_retained()) {
+        let dequeued = if !self.retained.passes(next, is_dup) {
             Dequeued::Withdrawn
         } else if may_receive(&next.message.topic)? {
             // A message that is skipped as expired is gone, so a wrong clock must not age it.
@@ -201,6 +199,7 @@ impl Persistent {
             self.reading = None;
             let (messages, page) = read.map_err(|error| self.failed(&error))?;
             self.page = page;
+            self.retained.check(&self.state.store, &messages);
             self.cursor.extend(messages);
         }
         Ok(())

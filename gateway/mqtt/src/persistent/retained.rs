@@ -1,21 +1,31 @@
 //! Decides which retained copies in a session's queue are still sent.
 //!
-//! A session that already has a subscription can get a topic's next retained message between the read of the old one and the
-//! queueing of its copy. The client would then end up with the old value, so that copy is skipped.
+//! A topic's next retained message can enter the queue between the read of the old one and the queueing of its copy. The store
+//! has each retained message before any queue does. So a copy follows no newer message if the store still has it at some time
+//! after it was queued. Any other copy is skipped.
 
-use std::collections::BTreeMap;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use model::mqtt::Message;
-use services::QueuedMessage;
+use model::{Error, Result};
+use services::{MqttStore, QueuedMessage};
+use tokio::task::JoinSet;
 
 use crate::mailbox::message_bytes;
 
-/// While no copy waits, at least this many topics are remembered. A live message can arrive before the store has its row.
-const RECENT_TOPICS: usize = 64;
-/// How much of a payload tells apart two messages with the same receive time.
-const COMPARED_BYTES: usize = 1 << 10;
+/// Tells the retained messages of all topics apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Fingerprint(u64);
+
+impl Fingerprint {
+    pub fn of(Message { topic, payload, received_ns, .. }: &Message) -> Self {
+        Self(BuildHasherDefault::<DefaultHasher>::default().hash_one((topic, payload, received_ns)))
+    }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct RetainedFilter {
@@ -23,137 +33,97 @@ pub(super) struct RetainedFilter {
     pub waiting_bytes: usize,
     /// The copies among these sequences belong to subscriptions that were refused.
     pub refused: Vec<Range<u64>>,
-    /// The live messages from this sequence on were queued during the last SUBSCRIBE, or after it.
-    pub subscribed_at: Option<u64>,
-    /// The successor of a live message may then never arrive.
-    has_unsubscribed: bool,
-    /// By the hash of its topic, the last live message that was published as retained, with its sequence.
-    recent: BTreeMap<u64, (u64, Stamp)>,
-    /// What `recent` had when it was last full.
-    older: BTreeMap<u64, (u64, Stamp)>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Stamp {
-    received_ns: i64,
-    payload_hash: u64,
+    /// The store still had each of these messages after the copies below that sequence were queued.
+    pub confirmed: BTreeMap<Fingerprint, u64>,
+    /// Finds the replaced copies of the last read. A task, so that a client that takes nothing leaves no query half done.
+    checking: Option<JoinSet<Result<BTreeSet<u64>>>>,
+    replaced: BTreeSet<u64>,
 }
 
 impl RetainedFilter {
-    /// Whether the next message of the queue is to be sent. `has_retained` says whether it is, or precedes, a retained copy.
-    pub fn passes(&mut self, next: &QueuedMessage, is_dup: bool, has_retained: bool) -> bool {
-        let message = &*next.message;
-        if !next.is_retained_copy() {
-            if message.retain {
-                self.remember(next.sequence, message, has_retained);
+    /// Starts to compare the copies among the messages of a read with the store, unless their SUBSCRIBE has done that.
+    pub fn check(&mut self, store: &MqttStore, messages: &[QueuedMessage]) {
+        let copies = self.unconfirmed(messages);
+        if copies.is_empty() {
+            return;
+        }
+        let store = store.clone();
+        self.checking.insert(JoinSet::new()).spawn(async move {
+            let mut replaced = BTreeSet::new();
+            for (sequence, message) in copies {
+                if store.is_replaced(&message).await? {
+                    replaced.insert(sequence);
+                }
             }
+            Ok(replaced)
+        });
+    }
+
+    /// Ready once [`Self::passes`] can decide on the messages of the last read.
+    pub fn poll_checked(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        if let Some(checking) = &mut self.checking
+            && let Some(checked) = ready!(checking.poll_join_next(cx))
+        {
+            self.replaced = checked.map_err(Error::internal)??;
+            self.checking = None;
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Whether the next message of the queue is to be sent. A delivery that may have begun is completed.
+    pub fn passes(&mut self, next: &QueuedMessage, is_dup: bool) -> bool {
+        if !next.is_retained_copy() {
             return true;
         }
-        self.waiting_bytes = self.waiting_bytes.saturating_sub(message_bytes(message));
+        self.waiting_bytes = self.waiting_bytes.saturating_sub(message_bytes(&next.message));
         self.refused.retain(|refused| refused.end > next.sequence);
         let is_refused = self.refused.iter().any(|refused| refused.contains(&next.sequence));
-        // The client may hold the packet id of a QoS 2 message.
-        (is_dup && next.qos == 2) || !(is_refused || self.is_superseded(message))
+        let is_replaced = self.replaced.remove(&next.sequence);
+        is_dup || !(is_refused || is_replaced)
     }
 
-    /// Call it at an UNSUBSCRIBE, after which the connection may miss newer messages.
-    pub fn forget_topics(&mut self) {
-        self.has_unsubscribed = true;
-        self.recent.clear();
-        self.older.clear();
-    }
-
-    fn remember(&mut self, sequence: u64, message: &Message, has_retained: bool) {
-        if !has_retained && self.recent.len() >= RECENT_TOPICS {
-            self.older = std::mem::take(&mut self.recent);
+    fn unconfirmed(&mut self, messages: &[QueuedMessage]) -> Vec<(u64, Arc<Message>)> {
+        let mut copies = Vec::new();
+        for copy in messages.iter().filter(|queued| queued.is_retained_copy()) {
+            if self.confirmed.remove(&Fingerprint::of(&copy.message)).is_none_or(|end| copy.sequence >= end) {
+                copies.push((copy.sequence, Arc::clone(&copy.message)));
+            }
         }
-        self.recent.insert(hash(&message.topic), (sequence, Stamp::of(message)));
+        copies
     }
-
-    /// Receive times come from the clocks of different nodes, so a message that was queued during the SUBSCRIBE always wins.
-    /// There, and at the same receive time, the copy may be the newer one. Its live message then follows.
-    fn is_superseded(&self, copy: &Message) -> bool {
-        let topic = hash(&copy.topic);
-        let live = self.recent.get(&topic).or_else(|| self.older.get(&topic));
-        live.is_some_and(|&(sequence, live)| {
-            let is_concurrent = !self.has_unsubscribed && self.subscribed_at.is_some_and(|at| sequence >= at);
-            (is_concurrent || live.received_ns >= copy.received_ns) && live != Stamp::of(copy)
-        })
-    }
-}
-
-impl Stamp {
-    fn of(Message { payload, received_ns, .. }: &Message) -> Self {
-        let start = payload.get(..COMPARED_BYTES).unwrap_or(payload);
-        Self { received_ns: *received_ns, payload_hash: hash((payload.len(), start)) }
-    }
-}
-
-fn hash(value: impl Hash) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
 
-    fn queued(topic: &str, received_ns: i64, payload: u8, is_copy: bool) -> QueuedMessage {
-        let (topic, payload) = (topic.to_owned(), vec![payload]);
-        let message =
-            Arc::new(Message { topic, payload, received_ns, retain: !is_copy, ..Message::default() });
-        QueuedMessage { sequence: 5, message, qos: 1, retain: true, subscription_ids: Vec::new() }
+    fn copy(sequence: u64, payload: u8) -> QueuedMessage {
+        let message = Arc::new(Message { topic: "a".into(), payload: vec![payload], ..Message::default() });
+        QueuedMessage { sequence, message, qos: 1, retain: true, subscription_ids: Vec::new() }
     }
 
     #[test]
-    fn a_copy_is_skipped_only_behind_a_newer_retained_message_of_its_topic() {
-        let mut filter = RetainedFilter::default();
-        assert!(filter.passes(&queued("a", 20, 2, false), false, true));
-        assert!((0..500).all(|n| filter.passes(&queued(&n.to_string(), 0, 0, false), false, true)));
-        let copies = [("a", 10, 1), ("a", 20, 1), ("a", 20, 2), ("a", 30, 3), ("b", 10, 1)];
-        let passed =
-            copies.map(|(topic, ns, payload)| filter.passes(&queued(topic, ns, payload, true), false, true));
-        assert_eq!(passed, [false, false, true, true, true]);
-
-        let old = queued("a", 10, 1, true);
-        assert!(filter.passes(&QueuedMessage { qos: 2, ..old.clone() }, true, true));
-        assert!(filter.passes(&queued("a", 10, 1, false), false, true), "a live message always passes");
-        assert!(filter.passes(&queued("a", 20, 2, false), false, true));
-        filter.forget_topics();
-        assert!(filter.passes(&old, false, true));
+    fn a_confirmation_covers_only_an_equal_copy_that_was_queued_before_it() {
+        let confirmed = [1, 2].map(|payload| (Fingerprint::of(&copy(0, payload).message), 5)).into();
+        let mut filter = RetainedFilter { confirmed, ..RetainedFilter::default() };
+        let live = QueuedMessage { retain: false, ..copy(2, 0) };
+        let copies = filter.unconfirmed(&[live, copy(3, 0), copy(4, 1), copy(5, 2)]);
+        assert_eq!(Vec::from_iter(copies.iter().map(|(sequence, _)| *sequence)), [3, 5]);
+        assert!(filter.confirmed.is_empty());
     }
 
     #[test]
-    fn a_message_that_was_queued_during_the_subscribe_wins_although_its_clock_is_behind() {
-        let passes = |subscribed_at, has_unsubscribed, copy: QueuedMessage| {
-            let mut filter =
-                RetainedFilter { subscribed_at: Some(subscribed_at), ..RetainedFilter::default() };
-            if has_unsubscribed {
-                filter.forget_topics();
-            }
-            assert!(filter.passes(&queued("a", 10, 2, false), false, true));
-            filter.passes(&QueuedMessage { sequence: 6, ..copy }, false, true)
-        };
-        assert!(!passes(5, false, queued("a", 20, 1, true)));
-        assert!(passes(5, false, queued("a", 10, 2, true)), "the copy of that message");
-        assert!(passes(6, false, queued("a", 20, 1, true)), "it was queued earlier");
-        assert!(passes(5, true, queued("a", 20, 1, true)), "the copy's live message may be missing");
-    }
-
-    #[test]
-    fn few_topics_are_remembered_while_no_copy_waits() {
-        let mut filter = RetainedFilter::default();
-        assert!((0..500).all(|n| filter.passes(&queued(&n.to_string(), 20, 2, false), false, false)));
-        assert!(filter.recent.len() + filter.older.len() <= 2 * RECENT_TOPICS);
-        assert!(!filter.passes(&queued("440", 10, 1, true), false, true));
+    fn a_replaced_copy_is_skipped_unless_it_is_resent() {
+        let mut filter = RetainedFilter { replaced: [1, 2].into(), ..RetainedFilter::default() };
+        let passed = [(1, true), (2, false), (3, false)]
+            .map(|(sequence, is_dup)| filter.passes(&copy(sequence, 0), is_dup));
+        assert_eq!(passed, [true, false, true]);
     }
 
     #[test]
     fn the_copies_of_a_refused_subscription_are_skipped() {
         let mut filter = RetainedFilter { refused: vec![2..4, 5..6], ..RetainedFilter::default() };
-        let copy = |sequence| QueuedMessage { sequence, ..queued("a", 0, 0, true) };
-        let passed = [1, 2, 3, 4, 5, 6].map(|sequence| filter.passes(&copy(sequence), false, true));
+        let passed = [1, 2, 3, 4, 5, 6].map(|sequence| filter.passes(&copy(sequence, 0), false));
         assert_eq!(passed, [true, false, false, true, false, true]);
     }
 }
