@@ -13,7 +13,7 @@ use super::connection::Connection;
 use super::greeting::{Greeting, refuse};
 use super::hub::{ClientKey, Registration};
 use super::mailbox::Mailbox;
-use super::opening::{Opened, open_session};
+use super::opening::{Opened, open_session, session_refusal};
 use super::packet::{Connect, Grant, Output, Reason, Refusal, Version};
 use super::persistent::Persistent;
 use super::refusals::Refused;
@@ -160,11 +160,7 @@ async fn attach(state: &Arc<State>, peer: Peer, connect: &Connect) -> Result<Att
         Change::new(state, &peer, &mut subscriptions, Some(session.id)).restore(&session).await?;
         Result::<_>::Ok(opened)
     };
-    let opened = resume.await.map_err(|error| match error.code() {
-        Code::MqttLimit => Reason::QuotaExceeded.of(&error),
-        Code::MqttDenied => Reason::NotAuthorized.of(&error),
-        _ => Reason::Unavailable.of(&error),
-    })?;
+    let opened = resume.await.map_err(|error| session_refusal(&error))?;
     Ok(Attached { peer, subscriptions, opened, registration, window })
 }
 

@@ -12,6 +12,7 @@ use model::{Code, Error, Result};
 use services::{MqttClient, OpenSession, SessionTerms};
 use tokio::time::timeout;
 
+use super::packet::{Reason, Refusal};
 use super::state::{Peer, State};
 
 /// How long a CONNECT waits for the lease. It covers a few heartbeats, and delays each CONNECT while there is no leader.
@@ -54,16 +55,67 @@ pub(super) async fn open_session(
     if is_certain || session.is_some() {
         return Ok(Opened { session, recheck: None });
     }
-    let mut recheck = cache.has_mqtt_session(key());
-    if terms.is_clean
-        && let Ok(was_missed) = timeout(LEASE_WAIT, &mut recheck).await
-    {
-        return if was_missed { Err(missed_session()) } else { Ok(Opened::default()) };
+    let recheck = cache.has_mqtt_session(key());
+    if terms.is_clean {
+        return await_clean_start(recheck).await;
     }
     Ok(Opened { session: None, recheck: Some(recheck) })
+}
+
+/// Gives `recheck` a moment, so that a short gap in the lease lets no clean start miss a session.
+async fn await_clean_start(mut recheck: BoxFuture<'static, bool>) -> Result<Opened> {
+    let was_missed = timeout(LEASE_WAIT, &mut recheck).await;
+    match was_missed {
+        Ok(true) => Err(missed_session()),
+        Ok(false) => Ok(Opened::default()),
+        Err(_) => Ok(Opened { session: None, recheck: Some(recheck) }),
+    }
+}
+
+/// The CONNACK of a client whose session cannot be opened.
+pub(super) fn session_refusal(error: &Error) -> Refusal {
+    match error.code() {
+        Code::MqttLimit => Reason::QuotaExceeded.of(error),
+        Code::MqttDenied => Reason::NotAuthorized.of(error),
+        _ => Reason::Unavailable.of(error),
+    }
 }
 
 pub(super) fn missed_session() -> Error {
     Error::text(Code::NotLeader, "this node did not know the client's persistent session at CONNECT")
         .hint("connect again")
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    fn recheck(lease_after: Duration, was_missed: bool) -> BoxFuture<'static, bool> {
+        Box::pin(async move {
+            sleep(lease_after).await;
+            was_missed
+        })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_clean_start_is_refused_if_its_session_turns_up_during_the_wait() {
+        let Err(error) = await_clean_start(recheck(LEASE_WAIT / 2, true)).await else { panic!("accepted") };
+        assert_eq!(session_refusal(&error).reason, Reason::Unavailable);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_clean_start_waits_only_until_the_lease_arrives() {
+        let began = Instant::now();
+        let opened = await_clean_start(recheck(LEASE_WAIT / 10, false)).await.unwrap();
+        assert!(opened.recheck.is_none());
+        assert!(began.elapsed() < LEASE_WAIT);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_clean_start_without_a_lease_is_accepted_and_checked_later() {
+        let opened = await_clean_start(recheck(LEASE_WAIT * 60, true)).await.unwrap();
+        assert!(opened.recheck.unwrap().await);
+    }
 }
