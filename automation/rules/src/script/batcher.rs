@@ -145,6 +145,8 @@ impl Batcher {
         let capacity = state.waiting.len().min(calls_max);
         let (mut calls, mut repliers) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
         let (now, mut bytes, mut resting) = (Instant::now(), 0, Vec::new());
+        // Another partition can end a rest during this loop, and a call must not overtake those of its own script.
+        let mut resting_scripts = Vec::new();
         state.rest_end = None;
         while calls.len() < calls_max
             && bytes < BATCH_BYTES_MAX
@@ -153,7 +155,11 @@ impl Batcher {
             if replier.is_canceled() {
                 continue;
             }
-            if let Some(end) = call.script.throttle.rest_end(now) {
+            let script = Arc::as_ptr(&call.script.throttle);
+            if resting_scripts.contains(&script) {
+                resting.push((call, replier));
+            } else if let Some(end) = call.script.throttle.rest_end(now) {
+                resting_scripts.push(script);
                 state.rest_end = Some(state.rest_end.map_or(end, |first| first.min(end)));
                 resting.push((call, replier));
             } else {
