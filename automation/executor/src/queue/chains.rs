@@ -1,6 +1,6 @@
 //! The compiled chains of this executor. A new catalog replaces them between the attempts of packs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const CATALOG_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The chains of one catalog.
 pub(super) struct Version {
-    catalog: Arc<RuleCatalog>,
+    pub(super) catalog: Arc<RuleCatalog>,
     pub(super) chains: Chains,
     active: Weak<Active>,
     /// When a message first named each node that these chains lack.
@@ -44,6 +44,30 @@ impl Version {
         let found = timeout_at(deadline, versions.wait_for(has_node)).await.ok()?.ok()?;
         found.clone()
     }
+}
+
+/// Whether the root of `queue` has changed, or a chain that its messages can reach from there or from `routes`.
+pub(super) fn has_changed_for(queue: &str, routes: &[Route], old: &RuleCatalog, new: &RuleCatalog) -> bool {
+    let root = |catalog: &RuleCatalog| catalog.root_of(catalog.queue(queue)?);
+    let (mut open, mut seen) = (Vec::from_iter(root(old)), BTreeSet::new());
+    for route in routes {
+        open.extend(route.before.map(|target| target.node.chain));
+        open.extend(route.after.as_ref().map(|(node, _)| node.chain));
+        open.extend(route.callers.iter().map(|caller| caller.chain));
+    }
+    while let Some(id) = open.pop() {
+        if !seen.insert(id) {
+            continue;
+        }
+        match (old.chain(id), new.chain(id)) {
+            (Some(before), Some(after)) if before.document == after.document => {
+                open.extend_from_slice(&before.calls)
+            }
+            (None, None) => {}
+            _ => return true,
+        }
+    }
+    root(old) != root(new)
 }
 
 /// The version that packs use. There is none while a new catalog is being compiled.
@@ -162,5 +186,47 @@ impl Loader {
             Version { catalog, chains, active, unknown: Mutex::default() }
         };
         self.compiling.spawn_blocking_on(compile, &self.shared.workers);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::integration::SecretJson;
+    use model::rules::{Chain, Queue, QueueSettings, Uuid};
+
+    use super::*;
+
+    /// The chains 1 and 2 call each other, and 3 calls 4. The chain `edited` has another document.
+    fn catalog(root: u8, edited: u8) -> RuleCatalog {
+        let chain = |(id, called): (u8, u8)| {
+            Arc::new(Chain {
+                id: Uuid([id; 16]),
+                name: id.to_string(),
+                owner: "root".into(),
+                created_ms: 0,
+                revision: 1,
+                document: SecretJson((id == edited).to_string()),
+                calls: vec![Uuid([called; 16])],
+            })
+        };
+        let queue = Queue::new(Uuid::default(), "q".to_owned(), 1, QueueSettings::default());
+        RuleCatalog {
+            revision: 1,
+            queues: vec![Arc::new(Queue { root: Some(Uuid([root; 16])), ..queue })],
+            chains: [(1, 2), (2, 1), (3, 4), (4, 4)].into_iter().map(chain).collect(),
+        }
+    }
+
+    #[test]
+    fn only_the_chains_that_messages_can_reach_count_as_changed() {
+        let changed = |routes: &[Route]| {
+            [0, 1, 2, 3, 4].map(|edited| has_changed_for("q", routes, &catalog(1, 0), &catalog(1, edited)))
+        };
+        assert_eq!(changed(&[Route::default()]), [false, true, true, false, false]);
+
+        let after = Some((NodeId { chain: Uuid([3; 16]), node: 0 }, "Success".to_owned()));
+        assert_eq!(changed(&[Route { after, ..Route::default() }]), [false, true, true, true, true]);
+
+        assert!(has_changed_for("q", &[], &catalog(1, 0), &catalog(2, 0)));
     }
 }

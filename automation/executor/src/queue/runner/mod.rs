@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::channel::oneshot;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use model::rules::{Originator, ProcessingStrategy, Queue, Queued, SubmitStrategy};
+use model::rules::{Originator, ProcessingStrategy, Queue, Queued, Route, SubmitStrategy};
 use model::{Code, Error};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
@@ -21,6 +21,7 @@ pub(super) use self::job::Detached;
 use self::job::{End, Environment, Job, at_last_node};
 use super::Shared;
 use super::calls::Calls;
+use super::chains::has_changed_for;
 use super::messages::Entry;
 use super::monitor::Monitor;
 use super::plan::Plan;
@@ -34,7 +35,7 @@ const RUNNING_MAX: usize = 1_024;
 const SUBMIT_CHUNK: usize = 128;
 /// A pack lets others use its thread after this time.
 const TIME_SLICE: Duration = Duration::from_millis(2);
-/// How often an attempt looks for a resting script, once the chains have changed or a stop is requested.
+/// How often an attempt looks for a resting script, once the catalog has changed.
 const REST_CHECK_PERIOD: Duration = Duration::from_millis(100);
 
 /// The messages that one partition adds to a pack.
@@ -53,6 +54,12 @@ impl Pack<'_> {
         let (start, part) =
             self.0.get(self.0.partition_point(|(start, _)| *start <= index).checked_sub(1)?)?;
         Some((part, part.entries.get(index - start)?))
+    }
+
+    /// Where its messages start. This converts all of them.
+    fn routes(&self) -> Vec<Route> {
+        let entries = self.0.iter().flat_map(|(_, part)| part.entries.iter());
+        entries.filter_map(|entry| entry.queued().ok()).map(|queued| queued.route).collect()
     }
 }
 
@@ -132,7 +139,7 @@ impl Runner {
         stop: &Stop,
     ) -> bool {
         let (mut running, mut deadline) = (FuturesUnordered::new(), Deadline::new(&self.activity));
-        let (expired, interrupted) = (stop.expired(), self.interrupted(environment, stop));
+        let (expired, interrupted) = (stop.expired(), self.interrupted(pack, environment));
         tokio::pin!(expired, interrupted);
         let (mut slice_start, mut originator) = (Instant::now(), None);
         while plan.has_next() || !running.is_empty() {
@@ -166,7 +173,7 @@ impl Runner {
                 first = running.next() => first,
                 () = std::future::ready(()), if may_submit => None,
                 // The running messages are cancelled, and count as not submitted.
-                () = &mut interrupted => return !stop.is_requested(),
+                () = &mut interrupted => return true,
                 () = deadline.passed(|| self.is_waiting_for_server(pack, &environment.calls)) => break,
             };
             let Some(first) = first else { continue };
@@ -194,14 +201,25 @@ impl Runner {
         true
     }
 
-    /// Waits until a resting script delays a stop or new chains. If it always loops, the attempt would last for hours.
-    async fn interrupted(&self, environment: &Environment, stop: &Stop) {
-        tokio::select! {
-            () = stop.requested() => {}
-            () = self.shared.active.replaced(&environment.version) => {}
-        }
-        while !environment.calls.is_script_resting() {
-            sleep(REST_CHECK_PERIOD).await;
+    /// Waits until a resting script keeps the pack from its new chains. If it always loops, the attempt would last for hours.
+    ///
+    /// Changes of other chains do not count, because cancelled messages repeat their effects.
+    async fn interrupted(&self, pack: &Pack<'_>, environment: &Environment) {
+        let mut newest = Arc::clone(&environment.version);
+        loop {
+            self.shared.active.replaced(&newest).await;
+            while !environment.calls.is_script_resting() {
+                sleep(REST_CHECK_PERIOD).await;
+            }
+            newest = self.shared.active.current().await;
+            if has_changed_for(
+                &self.queue.name,
+                &pack.routes(),
+                &environment.version.catalog,
+                &newest.catalog,
+            ) {
+                return;
+            }
         }
     }
 
