@@ -61,6 +61,31 @@ fn retained_messages_beyond_the_queue_limit_survive_a_reconnect_and_a_crash() {
 }
 
 #[test]
+fn a_replacement_that_the_queue_lacks_is_sent_in_place_of_the_retained_message() {
+    let server = start_with("session_queue_max = 1");
+    let (login, mut publisher) = (with_window(1), Client::connect(&server, V5, &Login::root()));
+    for topic in ["r/0", "r/1", "r/2"] {
+        assert_eq!(publisher.publish_with(&retained(topic, "old")), Some(0));
+    }
+    let mut client = connect(&server, V5, &login, false);
+    assert_eq!(client.subscribe("r/+", 1), 1);
+    assert_eq!(client.receive_unacknowledged().topic, "r/0");
+    client.disconnect();
+
+    // The first is not queued, and the limit drops the second.
+    publisher.send_publish(&Publish { qos: 0, ..retained("r/1", "new") });
+    assert_eq!(publisher.publish_with(&retained("r/2", "new")), Some(0));
+    assert_eq!(publisher.publish("r/end", "last"), Some(0));
+    let mut client = connect(&server, V5, &login, true);
+    let received = [(); 4].map(|()| client.receive());
+    let seen = received.each_ref().map(|it| (it.topic.as_str(), it.text(), it.retain));
+    assert_eq!(
+        seen,
+        [("r/0", "old", true), ("r/1", "new", true), ("r/2", "new", true), ("r/end", "last", false)]
+    );
+}
+
+#[test]
 fn a_publish_during_subscribe_is_the_last_value_after_a_lost_connection() {
     let server = start();
     let mut publisher = Client::connect(&server, V5, &Login::root());

@@ -84,20 +84,20 @@ impl MqttStore {
         })
     }
 
-    /// Whether a later message has replaced or cleared one that [`Self::retained`] has returned. Expiry does not count.
+    /// The later message that has replaced one that [`Self::retained`] has returned, even if it has expired. Its payload is
+    /// empty if it has cleared the topic.
     ///
     /// # Errors
     /// The reason why `_mqtt` cannot be read.
     #[inline(never)]
-    pub fn is_replaced<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<bool>> {
+    pub fn replacement<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<Option<Arc<Message>>>> {
         Box::pin(async move {
-            let Some(found) = self.0.routes().retained.clone()? else { return Ok(false) };
-            let Ok(topic) = message.topic.parse::<Filter>() else { return Ok(false) };
+            let Some(found) = self.0.routes().retained.clone()? else { return Ok(None) };
+            let Ok(topic) = message.topic.parse::<Filter>() else { return Ok(None) };
             let rows =
                 self.0.read_retained(&topic, has_overflow(&found.stable.schema), 0, usize::MAX).await?;
-            let differs =
-                |row: &Arc<Message>| row.received_ns != message.received_ns || row.payload != message.payload;
-            Ok(rows.iter().flatten().any(differs))
+            let row = rows.and_then(|mut rows| rows.pop());
+            Ok(row.filter(|row| row.received_ns != message.received_ns || row.payload != message.payload))
         })
     }
 }

@@ -93,19 +93,20 @@ async fn a_retained_message_is_stored_before_it_is_queued_and_is_not_overtaken()
     };
     submit("old", true).await.await.into_iter().for_each(Result::unwrap);
     let old = store.retained(&"t".parse().unwrap()).await.unwrap().remove(0);
-    assert!(!store.is_replaced(&old).await.unwrap());
+    assert_eq!(store.replacement(&old).await.unwrap(), None);
 
     let opened = subscribe(&db, "a").await;
     let outcomes = [submit("new", true).await, submit("plain", false).await];
     let first = opened.link.read(0, 1, 1 << 10).await.unwrap().remove(0).message;
-    assert!(store.is_replaced(&old).await.unwrap() && !store.is_replaced(&first).await.unwrap());
+    assert_eq!(store.replacement(&old).await.unwrap().unwrap().payload, b"new");
+    assert_eq!(store.replacement(&first).await.unwrap(), None);
     for outcome in outcomes {
         outcome.await.into_iter().for_each(Result::unwrap);
     }
 
     // Clearing the topic replaces its message too.
     submit("", true).await.await.into_iter().for_each(Result::unwrap);
-    assert!(store.is_replaced(&first).await.unwrap());
+    assert!(store.replacement(&first).await.unwrap().unwrap().payload.is_empty());
     leave(opened).await;
     assert_eq!(backlog(&db, "a").await, ["new", "plain", ""]);
 }

@@ -19,7 +19,7 @@ use self::cursor::Cursor;
 use self::gate::Gate;
 use self::page::{PageMemory, Reading};
 pub(super) use self::retained::Fingerprint;
-use self::retained::RetainedFilter;
+use self::retained::{RetainedFilter, Verdict};
 use super::mailbox::{Delivery, message_bytes};
 use super::packet::{Reason, Refusal};
 use super::session::{Effects, End, Sent, Session, queued_id};
@@ -155,29 +155,39 @@ impl Persistent {
             return Ok(None);
         }
         self.read(cx)?;
-        let Poll::Ready(checked) = self.retained.poll_checked(cx) else { return Ok(None) };
-        checked.map_err(|error| Reason::Failed.of(&error))?;
         let Some((next, is_dup)) = self.cursor.next() else { return Ok(None) };
         let id = queued_id(next.sequence);
         if session.is_in_flight(id) {
             return Ok(None);
         }
-        let dequeued = if !self.retained.passes(next, is_dup) {
-            Dequeued::Withdrawn
-        } else if may_receive(&next.message.topic)? {
-            // A message that is skipped as expired is gone, so a wrong clock must not age it.
-            let (received_ns, expiry_sec) = (next.message.received_ns, next.message.properties.expiry_sec);
-            let age_sec = now_ns.saturating_sub(received_ns) / 1_000_000_000;
-            let seems_expired = expiry_sec.is_some_and(|expiry_sec| age_sec >= i64::from(expiry_sec));
-            let now_ns =
-                if seems_expired { self.state.engine.clock().aging_now_ns(received_ns) } else { now_ns };
-            let (message, ids) = (Arc::clone(&next.message), next.subscription_ids.iter().copied().collect());
-            let delivery = Delivery { message, qos: next.qos, retain: next.retain, ids };
-            Dequeued::Delivered(session.deliver_queued(&delivery, id, is_dup, now_ns))
-        } else {
-            Dequeued::Denied
+        let Poll::Ready(verdict) = self.retained.poll_verdict(cx, &self.state.store, next, is_dup) else {
+            return Ok(None);
         };
-        if matches!(dequeued, Dequeued::Delivered(Sent::Yes(_))) {
+        let (message, qos) = match verdict.map_err(|error| Reason::Failed.of(&error))? {
+            Verdict::Send => (Some(Arc::clone(&next.message)), next.qos),
+            Verdict::Substitute(newer) => (Some(newer), 0),
+            Verdict::Skip => (None, 0),
+        };
+        let dequeued = match message {
+            None => Dequeued::Withdrawn,
+            Some(message) if may_receive(&message.topic)? => {
+                // A message that is skipped as expired is gone, so a wrong clock must not age it.
+                let (received_ns, expiry_sec) = (message.received_ns, message.properties.expiry_sec);
+                let age_sec = now_ns.saturating_sub(received_ns) / 1_000_000_000;
+                let seems_expired = expiry_sec.is_some_and(|expiry_sec| age_sec >= i64::from(expiry_sec));
+                let now_ns =
+                    if seems_expired { self.state.engine.clock().aging_now_ns(received_ns) } else { now_ns };
+                let ids = next.subscription_ids.iter().copied().collect();
+                let delivery = Delivery { message, qos, retain: next.retain, ids };
+                Dequeued::Delivered(if qos == 0 {
+                    session.deliver(&delivery, now_ns)
+                } else {
+                    session.deliver_queued(&delivery, id, is_dup, now_ns)
+                })
+            }
+            Some(_) => Dequeued::Denied,
+        };
+        if qos > 0 && matches!(dequeued, Dequeued::Delivered(Sent::Yes(_))) {
             self.cursor.send();
         } else {
             self.cursor.skip();
@@ -199,7 +209,7 @@ impl Persistent {
             self.reading = None;
             let (messages, page) = read.map_err(|error| self.failed(&error))?;
             self.page = page;
-            self.retained.check(&self.state.store, &messages);
+            self.retained.note_read(&messages);
             self.cursor.extend(messages);
         }
         Ok(())

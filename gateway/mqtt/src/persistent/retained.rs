@@ -2,7 +2,7 @@
 //!
 //! A topic's next retained message can enter the queue between the read of the old one and the queueing of its copy. The store
 //! has each retained message before any queue does. So a copy follows no newer message if the store still has it at some time
-//! after it was queued. Any other copy is skipped.
+//! after it was queued. Any other copy is skipped. The queue may lack its replacement, so that is sent in its place.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -10,8 +10,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use model::Result;
 use model::mqtt::Message;
-use model::{Error, Result};
 use services::{MqttStore, QueuedMessage};
 use tokio::task::JoinSet;
 
@@ -35,61 +35,81 @@ pub(super) struct RetainedFilter {
     pub refused: Vec<Range<u64>>,
     /// The store still had each of these messages after the copies below that sequence were queued.
     pub confirmed: BTreeMap<Fingerprint, u64>,
-    /// Finds the replaced copies of the last read. A task, so that a client that takes nothing leaves no query half done.
-    checking: Option<JoinSet<Result<BTreeSet<u64>>>>,
-    replaced: BTreeSet<u64>,
+    /// The sequences of the other copies in the last read.
+    unconfirmed: BTreeSet<u64>,
+    /// The messages of the last read, if it has such copies.
+    in_read: BTreeSet<Fingerprint>,
+    /// Finds the replacement of the next copy. A task, so that a client that takes nothing leaves no query half done.
+    lookup: Option<JoinSet<Result<Option<Arc<Message>>>>>,
+}
+
+/// What to do with the next message of the queue.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Send,
+    Skip,
+    /// Send this instead, with QoS 0, because it could not be resent.
+    Substitute(Arc<Message>),
 }
 
 impl RetainedFilter {
-    /// Starts to compare the copies among the messages of a read with the store, unless their SUBSCRIBE has done that.
-    pub fn check(&mut self, store: &MqttStore, messages: &[QueuedMessage]) {
-        let copies = self.unconfirmed(messages);
-        if copies.is_empty() {
-            return;
-        }
-        let store = store.clone();
-        self.checking.insert(JoinSet::new()).spawn(async move {
-            let mut replaced = BTreeSet::new();
-            for (sequence, message) in copies {
-                if store.is_replaced(&message).await? {
-                    replaced.insert(sequence);
-                }
+    /// Takes note of the messages of a read. Those of earlier reads have had their verdicts.
+    pub fn note_read(&mut self, messages: &[QueuedMessage]) {
+        self.unconfirmed.clear();
+        self.in_read.clear();
+        for copy in messages.iter().filter(|queued| queued.is_retained_copy()) {
+            if self.confirmed.remove(&Fingerprint::of(&copy.message)).is_none_or(|end| copy.sequence >= end) {
+                self.unconfirmed.insert(copy.sequence);
             }
-            Ok(replaced)
-        });
-    }
-
-    /// Ready once [`Self::passes`] can decide on the messages of the last read.
-    pub fn poll_checked(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        if let Some(checking) = &mut self.checking
-            && let Some(checked) = ready!(checking.poll_join_next(cx))
-        {
-            self.replaced = checked.map_err(Error::internal)??;
-            self.checking = None;
         }
-        Poll::Ready(Ok(()))
+        if !self.unconfirmed.is_empty() {
+            self.in_read.extend(messages.iter().map(|queued| Fingerprint::of(&queued.message)));
+        }
     }
 
-    /// Whether the next message of the queue is to be sent. A delivery that may have begun is completed.
-    pub fn passes(&mut self, next: &QueuedMessage, is_dup: bool) -> bool {
+    /// Decides on the next message of the queue, once. A delivery that may have begun is completed.
+    pub fn poll_verdict(
+        &mut self,
+        cx: &mut Context<'_>,
+        store: &MqttStore,
+        next: &QueuedMessage,
+        is_dup: bool,
+    ) -> Poll<Result<Verdict>> {
+        let mut replacement = None;
+        if !is_dup && self.unconfirmed.contains(&next.sequence) {
+            let lookup = self.lookup.get_or_insert_with(|| {
+                let (store, message, mut task) = (store.clone(), Arc::clone(&next.message), JoinSet::new());
+                task.spawn(async move { store.replacement(&message).await });
+                task
+            });
+            let found = ready!(lookup.poll_join_next(cx));
+            self.lookup = None;
+            match found {
+                Some(Ok(Ok(message))) => replacement = message,
+                Some(Ok(Err(error))) if error.may_retry() => return Poll::Ready(Err(error)),
+                // A store that stays unreadable must not block the queue.
+                _ => {}
+            }
+        }
+        Poll::Ready(Ok(self.verdict(next, is_dup, replacement)))
+    }
+
+    fn verdict(&mut self, next: &QueuedMessage, is_dup: bool, replacement: Option<Arc<Message>>) -> Verdict {
         if !next.is_retained_copy() {
-            return true;
+            return Verdict::Send;
         }
         self.waiting_bytes = self.waiting_bytes.saturating_sub(message_bytes(&next.message));
         self.refused.retain(|refused| refused.end > next.sequence);
-        let is_refused = self.refused.iter().any(|refused| refused.contains(&next.sequence));
-        let is_replaced = self.replaced.remove(&next.sequence);
-        is_dup || !(is_refused || is_replaced)
-    }
-
-    fn unconfirmed(&mut self, messages: &[QueuedMessage]) -> Vec<(u64, Arc<Message>)> {
-        let mut copies = Vec::new();
-        for copy in messages.iter().filter(|queued| queued.is_retained_copy()) {
-            if self.confirmed.remove(&Fingerprint::of(&copy.message)).is_none_or(|end| copy.sequence >= end) {
-                copies.push((copy.sequence, Arc::clone(&copy.message)));
-            }
+        if !is_dup && self.refused.iter().any(|refused| refused.contains(&next.sequence)) {
+            return Verdict::Skip;
         }
-        copies
+        match replacement {
+            None => Verdict::Send,
+            Some(newer) if newer.payload.is_empty() || self.in_read.contains(&Fingerprint::of(&newer)) => {
+                Verdict::Skip
+            }
+            Some(newer) => Verdict::Substitute(newer),
+        }
     }
 }
 
@@ -107,23 +127,25 @@ mod tests {
         let confirmed = [1, 2].map(|payload| (Fingerprint::of(&copy(0, payload).message), 5)).into();
         let mut filter = RetainedFilter { confirmed, ..RetainedFilter::default() };
         let live = QueuedMessage { retain: false, ..copy(2, 0) };
-        let copies = filter.unconfirmed(&[live, copy(3, 0), copy(4, 1), copy(5, 2)]);
-        assert_eq!(Vec::from_iter(copies.iter().map(|(sequence, _)| *sequence)), [3, 5]);
+        filter.note_read(&[live, copy(3, 0), copy(4, 1), copy(5, 2)]);
+        assert_eq!(filter.unconfirmed, BTreeSet::from([3, 5]));
         assert!(filter.confirmed.is_empty());
     }
 
     #[test]
-    fn a_replaced_copy_is_skipped_unless_it_is_resent() {
-        let mut filter = RetainedFilter { replaced: [1, 2].into(), ..RetainedFilter::default() };
-        let passed = [(1, true), (2, false), (3, false)]
-            .map(|(sequence, is_dup)| filter.passes(&copy(sequence, 0), is_dup));
-        assert_eq!(passed, [true, false, true]);
+    fn a_replacement_is_sent_unless_it_clears_the_topic_or_was_read_from_the_queue() {
+        let (mut filter, old, missing) = (RetainedFilter::default(), copy(1, 0), copy(0, 2).message);
+        filter.note_read(&[copy(1, 0), QueuedMessage { retain: false, ..copy(2, 1) }]);
+        let replacements = [None, Some(Arc::default()), Some(copy(2, 1).message), Some(Arc::clone(&missing))];
+        let verdicts = replacements.map(|replacement| filter.verdict(&old, false, replacement));
+        assert_eq!(verdicts, [Verdict::Send, Verdict::Skip, Verdict::Skip, Verdict::Substitute(missing)]);
     }
 
     #[test]
     fn the_copies_of_a_refused_subscription_are_skipped() {
         let mut filter = RetainedFilter { refused: vec![2..4, 5..6], ..RetainedFilter::default() };
-        let passed = [1, 2, 3, 4, 5, 6].map(|sequence| filter.passes(&copy(sequence, 0), false));
+        let passed = [1, 2, 3, 4, 5, 6]
+            .map(|sequence| filter.verdict(&copy(sequence, 0), false, None) == Verdict::Send);
         assert_eq!(passed, [true, false, false, true, false, true]);
     }
 }
