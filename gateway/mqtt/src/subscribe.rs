@@ -280,12 +280,16 @@ impl<'a> Change<'a> {
     /// Restores the subscriptions of a resumed session, without retained messages. The session loses those that are no longer
     /// allowed. It keeps those beyond a limit that was lowered since.
     pub async fn restore(mut self, session: &MqttSession) -> Result<()> {
-        let mut lost = Vec::new();
+        let (mut lost, mut granted) = (Vec::new(), Vec::new());
         let stored = Vec::from_iter(session.subscriptions());
-        for (filter, &MqttSubscription { qos, no_local, retain_as_published, id, .. }) in stored {
+        for (filter, &MqttSubscription { qos, no_local, retain_as_published, id, is_queued }) in stored {
             let options =
                 Options { qos, no_local, retain_as_published, id, send_retained: SendRetained::Never };
             let Err(error) = self.subscriptions.add(self.peer, filter, options, self.deadline).await else {
+                // A new grant has made a filter of the device API an ordinary one, whose messages need the queue.
+                if !is_queued && self.subscriptions.is_queued(filter) {
+                    granted.push((filter.clone(), options));
+                }
                 continue;
             };
             if refusal_of(&error).reason == Reason::Failed {
@@ -297,6 +301,9 @@ impl<'a> Change<'a> {
                 tracing::warn!(client = self.peer.name, %filter, %error, "MQTT session lost a subscription");
             }
             lost.push(filter.clone());
+        }
+        if !granted.is_empty() {
+            self.store(granted).await?;
         }
         self.remove(lost).await
     }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::Waker;
 
-use model::mqtt::{Filter, Message};
+use model::mqtt::{Filter, Message, UNLISTED_SESSIONS};
 use services::FilterTrie;
 use tokio::time::Instant;
 
@@ -114,8 +114,8 @@ fn push(overlapping: &[&Subscriber], messages: &[&Arc<Message>], now: Instant) -
         let mut qos = qos.min(message.qos);
         if qos > 0 && mailbox.relies_on_queue() {
             // It could not be resent. Most such messages precede the subscription, whose SUBSCRIBE queues the retained ones.
-            let is_unstored_will = message.queued_for.get().is_some_and(|ids| ids.is_empty());
-            if !(had_qos_0 || is_unstored_will) {
+            let is_will = message.queued_for.get().is_some_and(|ids| ids.last() == Some(&UNLISTED_SESSIONS));
+            if !(had_qos_0 || is_will) {
                 return None;
             }
             qos = 0;
@@ -211,7 +211,7 @@ mod tests {
             old = new;
         }
         let messages = [message("new", 1), message("new", 0), message("raised", 1), message("new", 2)];
-        messages[3].queued_for.set(Arc::default()).unwrap();
+        messages[3].queued_for.set(Arc::from([7, UNLISTED_SESSIONS])).unwrap();
         subscribers.publish(messages.iter(), None);
         let delivered = drain(&mailbox);
         let seen = Vec::from_iter(delivered.iter().map(|d| (d.message.topic.as_str(), d.message.qos, d.qos)));

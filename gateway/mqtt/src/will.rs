@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::mqtt::{Message, check_client_topic, is_system_topic};
+use model::mqtt::{Message, UNLISTED_SESSIONS, check_client_topic, is_system_topic};
 use services::MqttSessionId;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -80,6 +80,7 @@ pub(super) async fn publish(
     }
     // Nobody sends a will again, so subscribers get it even if the store is down.
     if result.err().is_none_or(|refusal| refusal.reason == Reason::Failed) {
+        message.queued_for.get_or_init(|| Arc::from([UNLISTED_SESSIONS]));
         state.forward(&peer.publisher, &[message], None);
     }
 }

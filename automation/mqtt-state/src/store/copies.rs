@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use mnode::{MqttOwner, MqttSessionKey};
 use model::Result;
-use model::mqtt::Message;
+use model::mqtt::{Message, UNLISTED_SESSIONS};
 use row_writer::Receipt;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -35,6 +35,7 @@ impl Store {
     /// Queues or defers the copies of the messages that have not been refused.
     pub(super) async fn queue_copies(
         &self,
+        origin: Origin,
         publisher: &Publisher,
         messages: &[Arc<Message>],
         receipt: &Receipt,
@@ -57,7 +58,7 @@ impl Store {
             *publisher.deferred.lock() = Some(next);
             return Copies::Deferred(Deferred { indexes, earlier: earlier.filter(|_| is_behind), turn });
         }
-        let queued = Box::pin(self.match_and_queue(publisher, messages, &indexes)).await;
+        let queued = Box::pin(self.match_and_queue(origin, publisher, messages, &indexes)).await;
         Copies::Queued(queued.unwrap_or_else(|error| {
             indexes.iter().for_each(|index| receipt.fail(*index, error.clone()));
             QueuedCopies::default()
@@ -88,7 +89,7 @@ impl Store {
             if !self.may_have_sessions() {
                 return Ok(QueuedCopies::default());
             }
-            self.match_and_queue(publisher, messages, &indexes).await
+            self.match_and_queue(origin, publisher, messages, &indexes).await
         })
         .await;
         drop(turn);
@@ -109,6 +110,7 @@ impl Store {
 
     async fn match_and_queue(
         &self,
+        origin: Origin,
         publisher: &Publisher,
         messages: &[Arc<Message>],
         indexes: &[usize],
@@ -116,6 +118,8 @@ impl Store {
         let (catalog, progressed) = (self.sessions.catalog(), || publisher.note_progress());
         catalog.catch_up().await?;
         let (mut fan_out, mut ids) = (None::<FanOut<'_>>, Arc::<[u64]>::default());
+        // A will is published even if this node does not know all subscriptions.
+        let unlisted = matches!(origin, Origin::Will).then_some(UNLISTED_SESSIONS);
         for &index in indexes {
             let Some(message) = messages.get(index) else { continue };
             let is_publisher =
@@ -126,7 +130,7 @@ impl Store {
             }
             // A whole fleet may get each of these messages, so they share the list.
             if !sessions.iter().map(|session| session.id.0).eq(ids.iter().copied()) {
-                ids = sessions.iter().map(|session| session.id.0).collect();
+                ids = sessions.iter().map(|session| session.id.0).chain(unlisted).collect();
             }
             // The connections of these sessions then skip it in live delivery.
             let _ = message.queued_for.set(Arc::clone(&ids));

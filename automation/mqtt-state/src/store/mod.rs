@@ -167,19 +167,14 @@ impl MqttStore {
         wait_max: Duration,
     ) -> BoxFuture<'a, Vec<Result<()>>> {
         Box::pin(async move {
-            let messages = vec![Arc::clone(&will)];
+            let messages = vec![will];
             tokio::select! {
                 biased;
                 _ = self.0.await_subscriptions(publisher, &messages) => {}
                 () = self.0.engine.shutting_down() => {}
                 () = tokio::time::sleep(wait_max) => {}
             }
-            let results = self.submit_as(Origin::Will, publisher, messages, Arc::default()).await.await;
-            if results.iter().any(Result::is_err) {
-                // Connected sessions then get it without their queues.
-                will.queued_for.get_or_init(Arc::default);
-            }
-            results
+            self.submit_as(Origin::Will, publisher, messages, Arc::default()).await.await
         })
     }
 
@@ -220,7 +215,7 @@ impl MqttStore {
                 }
                 Err(error) => (0..messages.len()).for_each(|index| receipt.fail(index, error.clone())),
             }
-            let copies = store.queue_copies(&publisher, &messages, &receipt).await;
+            let copies = store.queue_copies(origin, &publisher, &messages, &receipt).await;
             drop(receipt);
             let (is_deferred, count) = (matches!(copies, Copies::Deferred(_)), messages.len());
             let outcomes: Outcomes = Box::pin(async move {

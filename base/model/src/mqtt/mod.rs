@@ -24,6 +24,9 @@ pub const MESSAGES_TOPIC: &str = "_mqtt_messages";
 /// The super table of [`DATABASE`] that has a child table for each persistent session.
 pub const SESSIONS_STABLE: &str = "sessions";
 
+/// Ends [`Message::queued_for`] if further sessions may be owed the message. The connected ones get it live.
+pub const UNLISTED_SESSIONS: u64 = u64::MAX;
+
 /// The options of a mapping: the unit, the zone and the format of the times in its payloads.
 pub const MAPPING_OPTIONS: [&str; 3] = ["timeUnit", "timeZone", "timeFormat"];
 
@@ -44,8 +47,8 @@ pub struct Message {
     pub received_ns: i64,
     /// Empty for most messages.
     pub properties: Properties,
-    /// The ascending ids of the persistent sessions in whose queues it was put. They do not get it live. The list is
-    /// empty only for a will that could not be stored.
+    /// The ascending ids of the persistent sessions in whose queues it was put. They do not get it live. The list of a
+    /// will ends with [`UNLISTED_SESSIONS`].
     #[serde(skip)]
     pub queued_for: OnceLock<Arc<[u64]>>,
     /// Set once it waits for a slow subscriber, and counts against the node's memory for clients.
