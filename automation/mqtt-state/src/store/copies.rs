@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use mnode::{MqttOwner, MqttSessionKey};
-use model::Result;
 use model::mqtt::{Message, UNLISTED_SESSIONS};
+use model::{Error, Result};
 use row_writer::Receipt;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -19,16 +19,38 @@ use crate::sessions::{FanOut, QueuedCopies};
 /// The copies of one batch.
 pub(super) enum Copies {
     Queued(QueuedCopies),
-    /// They wait for the rows of the batch. It has a retained message, or must not overtake a batch that has one.
+    /// The batch has a retained message, or must not overtake a batch that has one.
     Deferred(Deferred),
+    /// Those of the messages with these indexes could not be queued.
+    Failed(Vec<usize>, Box<Error>),
 }
 
 pub(super) struct Deferred {
     indexes: Vec<usize>,
+    has_retained: bool,
     /// Closes once the publisher's earlier copies are on their way.
     earlier: Option<oneshot::Receiver<()>>,
     /// Dropping it tells the next batch the same.
     turn: oneshot::Sender<()>,
+}
+
+impl Copies {
+    /// Whether they must not be queued before the rows of the batch are written.
+    pub(super) const fn awaits_rows(&self) -> bool {
+        matches!(self, Self::Deferred(Deferred { has_retained: true, .. }))
+    }
+
+    /// Call it after [`Store::queue_deferred`]. Waits until the copies are written, and fails the messages that lack one.
+    pub(super) async fn settle(self, results: &mut [Result<()>]) {
+        let (indexes, error) = match self {
+            Self::Queued(queued) => return queued.settle(results).await,
+            Self::Deferred(deferred) => (deferred.indexes, Error::internal("copies are still deferred")),
+            Self::Failed(indexes, error) => (indexes, *error),
+        };
+        for index in indexes {
+            results.get_mut(index).into_iter().for_each(|result| *result = Err(error.clone()));
+        }
+    }
 }
 
 impl Store {
@@ -56,7 +78,12 @@ impl Store {
         if has_retained || is_behind {
             let (turn, next) = oneshot::channel();
             *publisher.deferred.lock() = Some(next);
-            return Copies::Deferred(Deferred { indexes, earlier: earlier.filter(|_| is_behind), turn });
+            return Copies::Deferred(Deferred {
+                indexes,
+                has_retained,
+                earlier: earlier.filter(|_| is_behind),
+                turn,
+            });
         }
         let queued = Box::pin(self.match_and_queue(origin, publisher, messages, &indexes)).await;
         Copies::Queued(queued.unwrap_or_else(|error| {
@@ -65,19 +92,15 @@ impl Store {
         }))
     }
 
-    /// Call it once the rows have their `results`. Waits until the copies are written, and fails the messages that lack one.
-    pub(super) async fn settle_copies(
+    /// Queues the copies if they are deferred. If they [await their rows](Copies::awaits_rows), call it once those are written.
+    pub(super) async fn queue_deferred(
         &self,
         origin: Origin,
         publisher: &Publisher,
         messages: &[Arc<Message>],
         copies: Copies,
-        results: &mut [Result<()>],
-    ) {
-        let Deferred { indexes, earlier, turn } = match copies {
-            Copies::Queued(queued) => return queued.settle(results).await,
-            Copies::Deferred(deferred) => deferred,
-        };
+    ) -> Copies {
+        let Copies::Deferred(Deferred { indexes, earlier, turn, .. }) = copies else { return copies };
         let queued = Box::pin(async {
             if let Some(earlier) = earlier {
                 let _ = earlier.await;
@@ -94,12 +117,8 @@ impl Store {
         .await;
         drop(turn);
         match queued {
-            Ok(queued) => queued.settle(results).await,
-            Err(error) => {
-                for index in indexes {
-                    results.get_mut(index).into_iter().for_each(|result| *result = Err(error.clone()));
-                }
-            }
+            Ok(queued) => Copies::Queued(queued),
+            Err(error) => Copies::Failed(indexes, Box::new(error)),
         }
     }
 

@@ -219,13 +219,19 @@ impl MqttStore {
             drop(receipt);
             let (is_deferred, count) = (matches!(copies, Copies::Deferred(_)), messages.len());
             let outcomes: Outcomes = Box::pin(async move {
+                let copies = if copies.awaits_rows() {
+                    copies
+                } else {
+                    store.queue_deferred(origin, &publisher, &messages, copies).await
+                };
                 let mut results = stored.await;
                 for (result, message) in results.iter_mut().zip(&messages) {
                     if let Err(error) = result {
                         *result = Box::pin(store.settle(&publisher, message, error.clone())).await;
                     }
                 }
-                store.settle_copies(origin, &publisher, &messages, copies, &mut results).await;
+                let copies = store.queue_deferred(origin, &publisher, &messages, copies).await;
+                copies.settle(&mut results).await;
                 results
             });
             if is_deferred { spawned(outcomes, count) } else { outcomes }
