@@ -42,14 +42,14 @@ fn retained_messages_beyond_the_queue_limit_survive_a_reconnect_and_a_crash() {
     server.kill();
     server.start_again();
 
-    // Newer messages do not overtake them, with or without the queue. The copy that one of them replaces is left out.
+    // Any of them may have been sent before the crash. So newer messages neither displace nor overtake them.
     let mut client = connect(&server, V5, &login, true);
     assert_eq!(client.receive_unacknowledged(), resent);
     let mut publisher = Client::connect(&server, V5, &Login::root());
     publisher.send_publish(&Publish { qos: 0, ..Publish::new(&topic(49), "live") });
     assert_eq!(publisher.publish_with(&retained(&topic(49), "queued")), Some(0));
     client.acknowledge(&resent);
-    for n in 6..49 {
+    for n in 6..50 {
         let message = client.receive();
         assert_eq!((&message.topic, message.text()), (&topic(n), "old"));
         assert_eq!((message.retain, &message.properties), (true, &id));

@@ -343,6 +343,16 @@ fn shared_and_device_subscriptions_are_restored_without_a_queue() {
 }
 
 #[test]
+fn a_filter_of_the_device_api_is_queued_once_it_has_a_grant() {
+    let server = start();
+    server.sql("CREATE DATABASE db VGROUPS 1; CREATE MQTT DEVICE 'd' TOKEN 'token' INTO db.st");
+    let login = persistent(Login::token("token"), "c");
+    leave_subscribed(&server, V5, &login, &["v2/#"], 1);
+    server.sql("GRANT MQTT SUBSCRIBE 'v2/#' TO DEVICE d");
+    assert_drained(&server, &mut connect(&server, V5, &login, true), "v2/news");
+}
+
+#[test]
 fn restored_subscriptions_count_against_the_limit_on_their_bytes() {
     let server = start_with("subscription_bytes_per_client = 8");
     let login = persistent(Login::root(), "c");
