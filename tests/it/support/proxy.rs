@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::LazyLock;
+use std::time::Instant;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::{OnceCell, watch};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::sync::{Mutex, OnceCell, watch};
+use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 
 use super::ReservedPort;
 
@@ -82,8 +83,8 @@ async fn forward(
     target: SocketAddr,
     [senders, receivers]: [Blocked; 2],
 ) -> std::io::Result<()> {
-    let link =
-        Link { ports: (client.peer_addr()?.port(), client.local_addr()?.port()), inode: OnceCell::new() };
+    let ports = (client.peer_addr()?.port(), client.local_addr()?.port());
+    let link = Link { ports, accepted_at: Instant::now(), inode: OnceCell::new() };
     let mut server = TcpStream::connect(target).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
@@ -96,6 +97,7 @@ async fn forward(
 struct Link {
     /// The local and the remote port of the client's socket.
     ports: (u16, u16),
+    accepted_at: Instant,
     /// The inode of that socket. It is looked up only once something is blocked.
     inode: OnceCell<Option<String>>,
 }
@@ -130,18 +132,32 @@ impl Link {
         if pids.is_empty() {
             return false;
         }
-        let inode = self.inode.get_or_init(async || socket_inode(self.ports)).await;
+        let inode = self.inode.get_or_init(|| socket_inode(self.ports, self.accepted_at)).await;
         inode.as_ref().is_some_and(|inode| pids.iter().any(|&pid| has_socket(pid, inode)))
     }
 }
 
-fn socket_inode((local, remote): (u16, u16)) -> Option<String> {
+/// The inode of a socket that existed at `since`.
+///
+/// Listing the sockets of a busy machine is slow. So all links share a list, and it is not read in the proxies' thread, where
+/// it would stall the links that are meant to work.
+async fn socket_inode((local, remote): (u16, u16), mut since: Instant) -> Option<String> {
+    static SOCKETS: Mutex<Option<(Instant, String)>> = Mutex::const_new(None);
     let addresses = format!("0100007F:{local:04X} 0100007F:{remote:04X}");
     // The kernel can skip a line while other sockets open and close.
-    (0..3).find_map(|_| {
-        let sockets = std::fs::read_to_string("/proc/net/tcp").expect("/proc/net/tcp");
-        Some(sockets.lines().find(|line| line.contains(&addresses))?.split_whitespace().nth(9)?.to_owned())
-    })
+    for _ in 0..3 {
+        let mut sockets = SOCKETS.lock().await;
+        if sockets.as_ref().is_none_or(|(read_at, _)| *read_at <= since) {
+            let read = || (Instant::now(), std::fs::read_to_string("/proc/net/tcp").expect("/proc/net/tcp"));
+            *sockets = Some(spawn_blocking(read).await.ok()?);
+        }
+        let (read_at, list) = sockets.as_ref()?;
+        if let Some(line) = list.lines().find(|line| line.contains(&addresses)) {
+            return line.split_whitespace().nth(9).map(str::to_owned);
+        }
+        since = *read_at;
+    }
+    None
 }
 
 fn has_socket(pid: u32, inode: &str) -> bool {
