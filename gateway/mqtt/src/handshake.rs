@@ -106,8 +106,6 @@ async fn log_in(state: &State, address: SocketAddr, login: MqttLogin<'_>) -> Res
         if state.settings.ip_limits {
             state.failed_logins.lock().record(address.ip(), Instant::now());
         }
-        // Some clients do not connect again after wrong credentials.
-        let error = state.engine.retry_if_stale(error);
         let reason = match error.code() {
             code if code.may_retry() => Reason::Unavailable,
             Code::AuthFailure => Reason::BadCredentials,

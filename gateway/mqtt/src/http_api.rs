@@ -124,11 +124,10 @@ impl Api {
         let client = gateway.services.mqtt.log_in(login).await;
         // Checked again, so that attempts which began together do not all learn their result.
         self.check_address(address)?;
-        let client = client.map_err(|error| {
+        let client = client.inspect_err(|error| {
             if self.settings.ip_limits && error.code().kind() == ErrorKind::Denied {
                 self.failed_logins.lock().record(address.ip(), Instant::now());
             }
-            gateway.engine.retry_if_stale(error)
         })?;
         let (publisher, now) = (client.publisher(), Instant::now());
         let rate = self.rates.as_ref().zip(publisher.device_name());

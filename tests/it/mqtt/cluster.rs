@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::Version::V5;
 use super::sessions::{leave_subscribed, persistent};
 use super::{Client, LISTEN, Login, Publish, Reply};
+use crate::integrations::rest::{ROOT, http};
 use crate::support::{Cluster, ClusterOptions, Variable, query, wait_for};
 
 const SESSION_TAKEN_OVER: u8 = 0x8E;
@@ -179,6 +180,29 @@ async fn a_node_that_has_missed_a_session_has_its_client_connect_again() {
     Client::connect(node, V5, &logins[0]).disconnect();
     assert!(!Client::connect(node, V5, &persistent(Login::root(), "clean")).is_session_present);
     assert!(Client::connect(node, V5, &logins[1]).is_session_present);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_missed_a_token_does_not_count_a_failed_login() {
+    let (mut cluster, other, stale) = start_with_sessions().await;
+    cluster.node(other).sql("CREATE DATABASE db VGROUPS 1 REPLICA 3");
+    cluster.isolate(stale);
+    cluster.node(other).sql("CREATE MQTT DEVICE 'pump' TOKEN 'new-token' INTO db.pumps");
+    cluster.node(stale).await_log("cut off from the metadata");
+    let address = cluster.node(stale).http_address().to_owned();
+    let status = || http(&address, ROOT, "GET /api/v1/new-token/attributes", "").0;
+
+    // More than the failed logins that block an address.
+    for _ in 0..11 {
+        assert_eq!(status(), 503);
+    }
+    cluster.heal();
+    wait_for("the node knows the token", || async {
+        let status = status();
+        assert!(!matches!(status, 401 | 429), "{status}");
+        status != 503
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

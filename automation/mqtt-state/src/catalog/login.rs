@@ -2,13 +2,17 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use engine::Credentials;
 use futures::future::BoxFuture;
-use model::{Code, Error, Result};
+use model::{Code, Error, ErrorKind, Result};
 
 use super::{MqttClient, token_hash};
 use crate::service::MqttState;
+
+/// How long an unknown device waits for a node to catch up. It equals the delay of a failed login.
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(500);
 
 /// What a client presents when it connects. It has no `Debug`, so that secrets cannot reach a log.
 #[derive(Clone, Copy)]
@@ -31,9 +35,35 @@ impl MqttState {
     ///
     /// # Errors
     /// After a delay: [`Code::AuthFailure`] for wrong credentials, [`Code::MqttDenied`] for none, and
-    /// [`Code::UserDisabled`]. [`Code::Overloaded`] if too many logins wait.
+    /// [`Code::UserDisabled`]. [`Code::Overloaded`] if too many logins wait. [`Code::NotLeader`] in place of a
+    /// refusal if the metadata may be out of date, because some clients do not connect again after wrong credentials.
     #[inline(never)]
     pub fn log_in<'a>(&'a self, login: MqttLogin<'a>) -> BoxFuture<'a, Result<MqttClient>> {
+        Box::pin(async move {
+            // Asked before each attempt, because the node may catch up while a refusal is delayed.
+            let staleness = || {
+                Some(self.engine.retry_if_stale(Error::of(Code::AuthFailure)))
+                    .filter(|error| !is_denied(error))
+            };
+            if staleness().is_some() {
+                match self.attempt_login(login, false).await {
+                    Err(error) if is_denied(&error) => {}
+                    result => return result,
+                }
+                if let Some(error) = staleness() {
+                    return Err(error);
+                }
+            }
+            self.attempt_login(login, true).await
+        })
+    }
+
+    /// An unknown device is logged and counted only if the attempt `is_final`.
+    fn attempt_login<'a>(
+        &'a self,
+        login: MqttLogin<'a>,
+        is_final: bool,
+    ) -> BoxFuture<'a, Result<MqttClient>> {
         Box::pin(async move {
             let (user, password) = (login.user.unwrap_or_default(), login.password.unwrap_or_default());
             let is_known_user = {
@@ -65,7 +95,15 @@ impl MqttState {
                     return self.engine.authenticate(credentials, login.peer).await.map(MqttClient::User);
                 }
             };
-            Err(self.engine.refuse_login(refusal, login.peer).await)
+            if is_final {
+                return Err(self.engine.refuse_login(refusal, login.peer).await);
+            }
+            tokio::time::sleep(CATCH_UP_PAUSE).await;
+            Err(refusal)
         })
     }
+}
+
+fn is_denied(error: &Error) -> bool {
+    error.code().kind() == ErrorKind::Denied
 }
