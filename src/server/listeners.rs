@@ -92,9 +92,10 @@ impl Listeners {
         self,
         services: Arc<Services>,
         peers: Option<(PeerService, PeerGuard)>,
+        close_mqtt: watch::Receiver<()>,
     ) -> impl Future<Output = Result<()>> {
         let devices = gateway_mqtt::http_routes(self.mqtt.settings.clone(), self.devices_refusal);
-        let mqtt = self.mqtt.start(&services).map(Ok);
+        let mqtt = self.mqtt.start(&services, close_mqtt).map(Ok);
         let postgres = self.postgres.map(|listener| listener.serve(Arc::clone(&services.engine)));
         let postgres = OptionFuture::from(postgres).map(Ok);
         let kafka = match self.kafka {

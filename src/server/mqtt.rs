@@ -7,6 +7,7 @@ use futures::future::join_all;
 use gateway_mqtt::{MqttServer, MqttSettings, MqttTransport};
 use model::Result;
 use services::Services;
+use tokio::sync::watch;
 
 use super::accept::Listener;
 use super::config::{Config, MqttPort};
@@ -42,8 +43,13 @@ impl MqttListeners {
     }
 
     /// Registers the listeners with the relay. The future serves until the engine has shut down, and then waits for the
-    /// last commits of group members and for the relay.
-    pub fn start(self, services: &Arc<Services>) -> impl Future<Output = ()> + use<> {
+    /// last commits of group members and for the relay. `close` ends the connections earlier, and is dropped once they have
+    /// ended.
+    pub fn start(
+        self,
+        services: &Arc<Services>,
+        mut close: watch::Receiver<()>,
+    ) -> impl Future<Output = ()> + use<> {
         let Self { listeners, settings } = self;
         listeners.iter().for_each(|(_, listener, _)| services.mqtt.relay().add_listener(listener.address));
         let services = Arc::clone(services);
@@ -52,7 +58,18 @@ impl MqttListeners {
             let Some(server) = server else { return };
             let serve =
                 |(_, listener, transport): (_, Listener, _)| server.clone().serve(listener.socket, transport);
-            join_all(listeners.into_iter().map(serve)).await;
+            let closing = async {
+                if close.changed().await.is_ok() {
+                    server.close();
+                }
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                _ = join_all(listeners.into_iter().map(serve)) => {}
+                () = closing => {}
+            }
+            drop(close);
+            services.engine.shutting_down().await;
             tokio::join!(services.mqtt.groups().members_left(), services.mqtt.relay().flush());
         }
     }

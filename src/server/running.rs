@@ -13,7 +13,9 @@ use node::local::LocalNode;
 use node::local::data_dir::{DataDir, ScrubSettings};
 use routing::SystemClock;
 use services::{AlertSupervisor, ServiceSettings, Services, StreamSupervisor};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
 use wal::disk::DescriptorCache;
 
 use super::config::{Config, Roles, is_loopback};
@@ -26,6 +28,8 @@ use super::{allocator, cluster, descriptors, executor, kafka};
 const DRAIN: Duration = Duration::from_secs(2);
 /// The same on a node of a cluster.
 const CLUSTER_DRAIN: Duration = Duration::from_millis(6_500);
+/// The part of [`CLUSTER_DRAIN`] that MQTT connections may take before the leaderships are transferred.
+const MQTT_DRAIN: Duration = Duration::from_secs(1);
 
 /// A running server.
 #[derive(Debug)]
@@ -36,6 +40,7 @@ pub(super) struct Server {
     http: Option<SocketAddr>,
     optional_ports: Vec<(&'static str, SocketAddr)>,
     serving: JoinHandle<Result<()>>,
+    close_mqtt: watch::Sender<()>,
     cleanup: JoinHandle<()>,
     streams: StreamSupervisor,
     alerts: AlertSupervisor,
@@ -125,7 +130,8 @@ impl Server {
         let peers = node.cluster().map(ClusterNode::peer_service);
         let kafka_address =
             listeners.kafka.as_ref().map(|listener| listener.registered_address(&services.engine));
-        let serving = tokio::spawn(listeners.serve(Arc::clone(&services), peers));
+        let (close_mqtt, mqtt_closing) = watch::channel(());
+        let serving = tokio::spawn(listeners.serve(Arc::clone(&services), peers, mqtt_closing));
         if let Some(cluster) = node.cluster() {
             cluster.settle().await;
         }
@@ -150,6 +156,7 @@ impl Server {
             http,
             optional_ports,
             serving,
+            close_mqtt,
             cleanup,
             streams,
             alerts,
@@ -197,12 +204,21 @@ impl Server {
     }
 
     /// Stops the executor, the streams and the alerts, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for
-    /// those in progress, then flushes and closes the data.
+    /// those in progress, then flushes and closes the data. A node of a cluster first ends its MQTT connections.
     ///
     /// # Errors
     /// The first failure. Everything else is still closed.
     pub async fn stop(mut self) -> Result<()> {
-        // First, because it still commits offsets and records events.
+        let mut drain = DRAIN;
+        if self.node.cluster().is_some() {
+            // Wills need a majority, which is soon gone if all nodes stop at once.
+            let start = Instant::now();
+            self.close_mqtt.send_replace(());
+            // Connections that take longer get the rest of the drain.
+            let _ = timeout(MQTT_DRAIN, self.close_mqtt.closed()).await;
+            drain = CLUSTER_DRAIN.saturating_sub(start.elapsed());
+        }
+        // Before the rest, because it still commits offsets and records events.
         if let Some(executor) = self.executor.take() {
             executor.stop().await;
         }
@@ -212,8 +228,7 @@ impl Server {
             cluster.hand_over().await;
         }
         self.services.engine.begin_shutdown();
-        let drain = if self.node.cluster().is_some() { CLUSTER_DRAIN } else { DRAIN };
-        if !self.serving.is_finished() && tokio::time::timeout(drain, &mut self.serving).await.is_err() {
+        if !self.serving.is_finished() && timeout(drain, &mut self.serving).await.is_err() {
             // Streams that clients hold open do not end by themselves.
             self.serving.abort();
         }

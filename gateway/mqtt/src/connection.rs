@@ -13,6 +13,7 @@ use services::MqttConnection;
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::hub::{Registration, Successor};
+use super::lost_wills::PendingWill;
 use super::opening::missed_session;
 use super::packet::{Frame, Reason, Version, Will};
 use super::persistent::Persistent;
@@ -329,8 +330,12 @@ impl Connection {
             if registration.successor().map_or(is_taken_over, |successor| successor == Successor::Elsewhere) {
                 return;
             }
+            let will = will.filter(|_| end != End::Disconnected);
+            let topic = will.as_ref().map(|will| will.message.topic.as_str());
+            let pending = PendingWill { log: &state.lost_wills, peer: &peer, topic };
             presence::report(&state, &peer, false).await;
-            if let Some(will) = will.filter(|_| end != End::Disconnected) {
+            pending.settle();
+            if let Some(will) = will {
                 will::publish(&state, &peer, &mut registration, *will, departure).await;
             }
         };

@@ -8,7 +8,8 @@
 //!    session. `http_api` is the device API on the HTTP port.
 //! 2. `opening`, `subscribe`, `subscriptions`, `memberships`, `persistent`, `will`, `presence`, `device_requests`,
 //!    `writes`, `socket`, `upload`, `websocket`: the parts of a connection that do I/O.
-//! 3. `state`, `hub`, `subscribers`, `balancer`, `shared`, `devices`, `attributes`, `device_link`, `resends`, `interner`: what connections share.
+//! 3. `state`, `hub`, `subscribers`, `balancer`, `shared`, `devices`, `attributes`, `device_link`, `resends`, `interner`,
+//!    `lost_wills`: what connections share.
 //! 4. `session`: the protocol state, without I/O.
 //! 5. `packet`, `mailbox`, `settings` and the limits.
 
@@ -25,6 +26,7 @@ mod handshake;
 mod http_api;
 mod hub;
 mod interner;
+mod lost_wills;
 mod mailbox;
 mod memberships;
 mod opening;

@@ -51,23 +51,23 @@ impl RefusalLog {
     }
 }
 
-fn shortened(text: &str) -> &str {
+pub(super) fn shortened(text: &str) -> &str {
     text.get(..text.floor_char_boundary(TEXT_BYTES_MAX)).unwrap_or(text)
 }
 
 /// The lines of the current minute.
 #[derive(Debug, Default)]
-struct Limit {
+pub(super) struct Limit {
     until: Option<Instant>,
     by_label: HashMap<&'static str, u32>,
     by_cause: HashMap<(IpAddr, String), u32>,
     /// Refusals since the last line.
-    unlogged: u64,
+    pub unlogged: u64,
 }
 
 impl Limit {
     /// If a line may be written, returns the number of refusals that got none since the last.
-    fn admit(&mut self, address: IpAddr, label: &'static str, cause: &str, now: Instant) -> Option<u64> {
+    pub fn admit(&mut self, address: IpAddr, label: &'static str, cause: &str, now: Instant) -> Option<u64> {
         if self.until.is_none_or(|until| now >= until) {
             *self = Self { until: Some(now + MINUTE), unlogged: self.unlogged, ..Self::default() };
         }

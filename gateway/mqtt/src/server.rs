@@ -40,14 +40,19 @@ impl MqttServer {
         Self { state: Arc::new(State::new(services, settings)), slots }
     }
 
-    /// Serves until the engine shuts down, then finishes pending acknowledgements. Call it once for each listener.
+    /// Stops accepting, ends the connections and publishes their wills, without waiting for the engine to shut down.
+    pub fn close(&self) {
+        self.state.is_closing.send_replace(true);
+    }
+
+    /// Serves until [`Self::close`] or the engine's shutdown, then finishes pending acknowledgements. Call it once for each listener.
     #[inline(never)]
     pub fn serve(self, listener: TcpListener, transport: MqttTransport) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             // Until then, a publish would miss the shared subscriptions on other nodes.
             self.state.mqtt.relay().shares_announced().await;
             let (transport, refusals) = (Arc::new(transport), Arc::new(Semaphore::new(REFUSALS_MAX)));
-            let mut shutting_down = pin!(self.state.engine.shutting_down());
+            let mut shutting_down = pin!(self.state.stopping());
             let mut tasks = JoinSet::new();
             loop {
                 let (stream, address) = tokio::select! {
@@ -88,7 +93,7 @@ fn connection(state: Arc<State>, accepted: Accepted) -> impl Future<Output = ()>
         };
         tokio::select! {
             connection = handshake => connection,
-            () = state.engine.shutting_down() => None,
+            () = state.stopping() => None,
         }
     });
     async {

@@ -9,12 +9,13 @@ use model::mqtt::Message;
 use model::{Clock as _, Error};
 use parking_lot::Mutex;
 use services::{MqttClient, MqttState, MqttStore, Publisher, Services};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use super::devices::Devices;
 use super::hub::Hub;
 use super::interner::Interner;
+use super::lost_wills::LostWills;
 use super::mailbox::{Mailbox, UNCOUNTED_BYTES_MAX, message_bytes};
 use super::packet::Refusal;
 use super::refusals::RefusalLog;
@@ -45,6 +46,9 @@ pub(super) struct State {
     pub resends: Resends,
     /// One permit for each will that may wait for its delay, or for the mnode's leader.
     pub delayed_wills: Semaphore,
+    pub lost_wills: LostWills,
+    /// Set if the connections end before the engine shuts down.
+    pub is_closing: watch::Sender<bool>,
     pub accepted: Counter,
     pub delivered: Counter,
     log_limit: Mutex<LogLimit>,
@@ -79,11 +83,23 @@ impl State {
             refusals: RefusalLog::default(),
             resends: Resends::default(),
             delayed_wills: Semaphore::new(settings.max_connections.min(Semaphore::MAX_PERMITS)),
+            lost_wills: LostWills::default(),
+            is_closing: watch::Sender::new(false),
             settings: Arc::new(settings),
             accepted: counter!("tidemark_mqtt_accepted_messages_total"),
             delivered: counter!("tidemark_mqtt_delivered_messages_total"),
             log_limit: Mutex::default(),
             loaded: Interner::default(),
+        }
+    }
+
+    /// Returns once the connections must end.
+    pub async fn stopping(&self) {
+        let mut is_closing = self.is_closing.subscribe();
+        let closing = async { is_closing.wait_for(|is_set| *is_set).await.is_ok() };
+        tokio::select! {
+            _ = closing => {}
+            () = self.engine.shutting_down() => {}
         }
     }
 
@@ -109,7 +125,7 @@ impl State {
 
     /// Counts and logs a message that was not stored.
     pub fn refused(&self, peer: &Peer, topic: &str, refusal: &Refusal) {
-        counter!("tidemark_mqtt_refused_messages_total", "reason" => refusal.reason.label()).increment(1);
+        count_refused(refusal);
         if self.may_log(peer) {
             let (client, reason) = (&peer.name, refusal.details());
             tracing::warn!(client, peer = %peer.address, topic, reason, "MQTT message refused");
@@ -128,4 +144,8 @@ impl State {
     pub fn timed_out(&self) -> Error {
         self.settings.timed_out()
     }
+}
+
+pub(super) fn count_refused(refusal: &Refusal) {
+    counter!("tidemark_mqtt_refused_messages_total", "reason" => refusal.reason.label()).increment(1);
 }

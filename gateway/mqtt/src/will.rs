@@ -10,11 +10,12 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::device_api;
 use super::hub::{Registration, Successor};
+use super::lost_wills::PendingWill;
 use super::mailbox::message_bytes;
 use super::packet::{Reason, Refusal, Will};
 use super::persistent::Kept;
 use super::session::refusal_of;
-use super::state::{Peer, State};
+use super::state::{Peer, State, count_refused};
 
 /// A waiting will takes one permit for each started part of this size.
 const PERMIT_BYTES: usize = 64 << 10;
@@ -55,7 +56,7 @@ pub(super) async fn publish(
                 () = sleep_until(due) => {}
                 () = registration.taken_over() => {}
                 () = session_ended(state, id) => {}
-                () = state.engine.shutting_down() => {}
+                () = state.stopping() => {}
             }
         }
     }
@@ -74,9 +75,12 @@ pub(super) async fn publish(
             return;
         }
     }
+    let pending = PendingWill { log: &state.lost_wills, peer, topic: Some(&message.topic) };
     let result = store(state, peer, &message).await;
+    pending.settle();
     if let Err(refusal) = &result {
-        state.refused(peer, &message.topic, refusal);
+        count_refused(refusal);
+        state.lost_wills.record(peer, &message.topic, refusal.details());
     }
     // Nobody sends a will again, so subscribers get it even if the store is down.
     if result.err().is_none_or(|refusal| refusal.reason == Reason::Failed) {
@@ -99,7 +103,7 @@ async fn await_lease(state: &State, peer: &Peer, registration: &mut Registration
     tokio::select! {
         _ = cache.await_current_mqtt_sessions() => {}
         () = registration.taken_over() => {}
-        () = state.engine.shutting_down() => {}
+        () = state.stopping() => {}
     }
 }
 
