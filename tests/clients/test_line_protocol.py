@@ -152,6 +152,14 @@ def test_table_name_key_and_ttl(write, sql, db):
     assert "ttl=-1" in write("m v=1", ttl=-1, status=400)
 
 
+def test_a_ttl_gets_a_note(http, db):
+    for ttl in [5, 0]:
+        url, params = f"http://{http}/influxdb/v1/write", {"db": db, "ttl": ttl}
+        response = requests.post(url, b"m v=1 1", params=params, auth=("root", "taosdata"))
+        assert response.status_code == 204
+        assert response.headers.get("Tidemark-Note", "").startswith("TTL has no effect") == (ttl > 0)
+
+
 def test_random_overwrites_match_a_model(write, sql, db):
     rng, model = random.Random(1), {}
     for count in (50, 50, 50, 12_000, 50):

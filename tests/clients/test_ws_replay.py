@@ -156,6 +156,9 @@ def test_java_and_go_schemaless(http, new_database, path):
     socket = Socket(http, path).log_in(new_database())
     reply = socket.ok("insert", req_id=0, protocol=1, precision="ms", data="m,t=a v=1 1\nm,t=a v=2 2", ttl=0)
     assert (reply["affected_rows"], reply["total_rows"]) == (2, 2)
+    assert "note" not in reply
+    reply = socket.ok("insert", protocol=1, precision="ms", data="m,t=a v=1 1", ttl=5)
+    assert reply["note"].startswith("TTL has no effect")
     socket.ok(
         "insert", db="ignored", protocol=1, precision="u", ttl=None, table_name_key="n", data="m,n=d,t=b v=3 3000"
     )

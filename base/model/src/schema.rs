@@ -117,6 +117,13 @@ pub struct ColumnStorage {
 }
 
 impl ColumnStorage {
+    /// What a column of `data_type` has if DDL names nothing.
+    #[must_use]
+    pub fn default_of(data_type: DataType) -> Self {
+        let (encoding, compression) = default_storage(data_type);
+        Self { encoding: Some(encoding), compression: Some(compression), level: Some(Level::Medium) }
+    }
+
     /// Whether a column of `data_type` may have it.
     ///
     /// # Errors
@@ -258,16 +265,8 @@ impl ColumnDef {
     /// A data column with the type's default encoding, compression and level.
     #[must_use]
     pub fn column(id: ColumnId, name: impl Into<String>, data_type: DataType) -> Self {
-        let (encoding, compression) = default_storage(data_type);
-        Self {
-            id,
-            name: name.into(),
-            data_type,
-            encoding: Some(encoding),
-            compression: Some(compression),
-            level: Some(Level::Medium),
-            is_key: false,
-        }
+        let ColumnStorage { encoding, compression, level } = ColumnStorage::default_of(data_type);
+        Self { id, name: name.into(), data_type, encoding, compression, level, is_key: false }
     }
 
     /// A tag.

@@ -21,7 +21,7 @@ pub enum Outcome {
     Affected(u64),
     /// Success without a result.
     Done,
-    /// Success, with a note that says why nothing changed, or which topics and groups are affected.
+    /// Success, with a note that says why nothing changed, which options have no effect, or which topics and groups are affected.
     Noted(String),
     /// The client should make this its current database.
     Use(String),
@@ -55,6 +55,15 @@ impl ResultStream {
 }
 
 impl Outcome {
+    /// Adds a line to the note of a result with rows, or of success without a result.
+    pub(crate) fn with_note(self, line: &str) -> Self {
+        match self {
+            Self::Done => Self::Noted(line.to_owned()),
+            Self::Noted(note) => Self::Noted(format!("{note}\n{line}")),
+            other => other.with_rows_note(line),
+        }
+    }
+
     /// Adds a line to the note of a result with rows.
     pub(crate) fn with_rows_note(mut self, line: &str) -> Self {
         if let Self::Rows(ResultStream { note, .. }) = &mut self {

@@ -9,9 +9,6 @@ use crate::execution::outcome::Outcome;
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
 
-/// The note of every statement on indexes.
-pub(super) const AUTOMATIC: &str = "every tag is indexed at its first use, so named indexes are not stored";
-
 impl Engine {
     /// Checks what TDengine would, so that a misspelled name is not hidden.
     pub(super) fn create_index<'a>(
@@ -33,7 +30,7 @@ impl Engine {
                     format!("an index is on a tag; DESCRIBE {} lists them", model::quote_name(&stable.name));
                 return Err(Error::with(Code::InvalidTag, tag).hint(hint));
             }
-            Ok(Outcome::Noted(AUTOMATIC.to_owned()))
+            Ok(Outcome::Done)
         })
     }
 }

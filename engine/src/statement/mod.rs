@@ -92,8 +92,9 @@ impl Engine {
                 query::binding::check_count(selection.parameter_count(), 0)?;
                 return self.delete_selected(session, cx, selection.bind(&[], &[])?).await;
             }
-            let statement = parser::parse_with(sql, &self.parse_options(cx))?;
-            self.execute_listed(session, cx, sql, statement).await
+            let parser::Parsed { statement, notes } = parser::parse_with_notes(sql, &self.parse_options(cx))?;
+            let outcome = self.execute_listed(session, cx, sql, statement).await?;
+            Ok(notes.iter().fold(outcome, |outcome, line| outcome.with_note(line)))
         })
     }
 
@@ -204,9 +205,7 @@ impl Engine {
                 Statement::SetZone(zone) => Ok(zone_outcome(zone.unwrap_or(self.time_zone()))),
                 Statement::SetTags(change) => self.set_tags(session, cx, *change).await,
                 Statement::CreateIndex { stable, tag } => self.create_index(session, cx, &stable, &tag).await,
-                Statement::DropIndex => Ok(Outcome::Noted(index::AUTOMATIC.to_owned())),
-                // No cache can make a query see stale data, so there is nothing to reset.
-                Statement::ResetQueryCache => Ok(Outcome::Done),
+                Statement::DropIndex | Statement::ResetQueryCache => Ok(Outcome::Done),
                 ddl => self.define(session, cx, ddl).await.map(|()| Outcome::Done),
             }
         })

@@ -62,9 +62,5 @@ pub(super) fn with_view_note(outcome: Outcome, views: &[String]) -> Outcome {
         "these views read what was dropped, and fail while it is missing: {}{more}",
         named.join(", ")
     );
-    match outcome {
-        Outcome::Done => Outcome::Noted(note),
-        Outcome::Noted(topics) => Outcome::Noted(format!("{topics}\n{note}")),
-        other => other,
-    }
+    outcome.with_note(&note)
 }

@@ -8,6 +8,7 @@ mod health;
 mod information_schema;
 mod insert_file;
 mod names;
+mod no_effect;
 mod plan_cache;
 mod recording;
 mod remote_vnodes;

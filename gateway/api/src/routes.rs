@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::http::{Method, StatusCode, Uri};
-use axum::middleware::{from_fn, map_response_with_state};
+use axum::middleware::{from_fn, map_response, map_response_with_state};
 use axum::response::Response;
 use axum::routing::get;
 use futures::future::BoxFuture;
@@ -34,14 +34,16 @@ pub fn serve(
         .merge(crate::rules::routes())
         .merge(crate::dead_letters::routes())
         .route_layer(map_response_with_state(Arc::clone(&engine), crate::api::retry_if_stale));
+    let agents = crate::influxdb::routes()
+        .merge(crate::opentsdb::routes())
+        .merge(crate::prometheus::routes())
+        .route_layer(map_response(crate::agents::note_ttl));
     let router = Router::new()
         .merge(monitoring::routes())
         .merge(readiness::routes())
         .merge(routes)
-        .merge(crate::influxdb::routes())
+        .merge(agents)
         .merge(api)
-        .merge(crate::opentsdb::routes())
-        .merge(crate::prometheus::routes())
         .merge(crate::rest::routes())
         .merge(crate::ws::routes())
         .fallback(no_route)

@@ -29,7 +29,7 @@ pub use body::{BodyLimit, is_broken_off, read_body, read_body_within};
 pub use fragmenter::{FRAGMENT_BYTES, Fragmenter};
 pub use origin::{check_origins, foreign_origin};
 pub use params::{Params, parse_zone};
-pub use response::{describe, json, refusal, status_of, with_retry_after};
+pub use response::{describe, json, refusal, status_of, with_note, with_retry_after};
 pub use server::{Peer, serve};
 pub use state::{Gateway, Mount, Settings};
 

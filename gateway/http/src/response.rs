@@ -6,6 +6,8 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use model::{Code, Error, ErrorKind};
 
+const NOTE_CHARS_MAX: usize = 2_000;
+
 /// A response whose body is JSON text.
 pub fn json(status: StatusCode, body: impl Into<Body>) -> Response {
     let mut response = Response::new(body.into());
@@ -20,6 +22,17 @@ pub fn json(status: StatusCode, body: impl Into<Body>) -> Response {
 pub fn with_retry_after(mut response: Response) -> Response {
     if response.status() == StatusCode::SERVICE_UNAVAILABLE {
         response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+    }
+    response
+}
+
+/// Adds the header `Tidemark-Note`, escaped to printable ASCII, unless `note` is empty.
+pub fn with_note(mut response: Response, note: &str) -> Response {
+    let escaped: String = note.escape_default().take(NOTE_CHARS_MAX).collect();
+    if !escaped.is_empty()
+        && let Ok(value) = HeaderValue::from_str(&escaped)
+    {
+        response.headers_mut().insert("tidemark-note", value);
     }
     response
 }

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::CONTENT_ENCODING;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::Response;
 use bytes::Bytes;
 use engine::{PointOptions, SchemalessOutcome, Session};
 use gateway_http::{Authorization, Gateway, Params, Peer};
@@ -23,6 +24,13 @@ pub(crate) use self::failure::Failure;
 const MESSAGE_ERRORS_MAX: usize = 10;
 /// The rejected points that a JSON array lists.
 pub(crate) const LISTED_ERRORS_MAX: usize = 100;
+
+/// Adds the note on the parameter `ttl`.
+pub(crate) async fn note_ttl(uri: Uri, response: Response) -> Response {
+    let has_ttl = uri.query().is_some_and(|query| query.contains("ttl="))
+        && Params::of(&uri).get("ttl").is_some_and(|days| days.parse::<u32>().is_ok_and(|days| days > 0));
+    if has_ttl { gateway_http::with_note(response, &query::parser::ttl_note()) } else { response }
+}
 
 /// An authenticated request whose body is not read yet.
 pub(crate) struct AgentRequest {

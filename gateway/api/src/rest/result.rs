@@ -25,7 +25,6 @@ const SLICE_BYTES: usize = 32 << 10;
 const CHUNK_BYTES: usize = MESSAGE_BYTES / 2;
 /// A shorter result fits one packet anyway.
 const GZIP_BYTES_MIN: usize = 1_024;
-const NOTE_CHARS_MAX: usize = 2_000;
 
 pub(super) async fn respond(
     gateway: &Gateway,
@@ -34,7 +33,7 @@ pub(super) async fn respond(
     format: Format,
     request: &HeaderMap,
 ) -> Result<Response> {
-    let (mut response, note) = match outcome {
+    let (response, note) = match outcome {
         Outcome::Rows(mut result) => {
             let note = std::mem::take(&mut result.note);
             (rows(gateway, session, Chunks::new(result, format), accepts_gzip(request)).await?, note)
@@ -51,11 +50,7 @@ pub(super) async fn respond(
                 .hint("add the parameter conn_tz=ZONE to the URL of each request"));
         }
     };
-    if !note.is_empty() {
-        let escaped: String = note.escape_default().take(NOTE_CHARS_MAX).collect();
-        response.headers_mut().insert("tidemark-note", escaped.parse().map_err(Error::internal)?);
-    }
-    Ok(response)
+    Ok(gateway_http::with_note(response, &note))
 }
 
 fn affected(count: u64, format: Format) -> Result<Response> {

@@ -27,16 +27,21 @@ pub(super) async fn insert(connection: &Connection, session: &Session, request: 
     let args: Args = request.args()?;
     // Older connectors name the database only here.
     let database = connection.context().database.or_else(|| given(&args.db).map(str::to_owned));
+    let ttl_days = args.ttl.filter(|days| *days > 0);
     let write = SchemalessWrite {
         protocol: protocol(&args)?,
         database: database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified))?,
         body: args.data.unwrap_or_default().into(),
-        ttl_days: args.ttl.filter(|days| *days > 0),
+        ttl_days,
         table_name_key: args.table_name_key.filter(|key| !key.is_empty()),
         partial: false,
     };
     let written = engine.write_schemaless(session, write).await?.written;
-    Ok(json!({ "affected_rows": written, "total_rows": written }).into())
+    let mut fields = json!({ "affected_rows": written, "total_rows": written });
+    if ttl_days.is_some() {
+        fields["note"] = query::parser::ttl_note().into();
+    }
+    Ok(fields.into())
 }
 
 fn protocol(args: &Args) -> Result<SchemalessProtocol> {

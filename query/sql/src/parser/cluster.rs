@@ -2,6 +2,7 @@
 
 use model::{Code, DnodeId, Error, Place, Result, VgroupId};
 
+use super::no_effect::NoEffect;
 use super::{NEAR_BYTES_MAX, NameKind, Parser, clip};
 use crate::ast::{ClusterStatement, DnodeName, DropMode, Statement};
 use crate::lexer::TokenKind;
@@ -29,8 +30,10 @@ impl Parser<'_> {
             ClusterStatement::BalanceVgroups
         } else if self.take_words(&["SPLIT", "VGROUP"]) {
             let vgroup = VgroupId(self.id()?);
-            // In TDengine, FORCE accepts the loss of consumers' backlog. A split here keeps it.
-            self.take_word("FORCE");
+            // In TDengine, FORCE accepts the loss of consumers' backlog.
+            if self.take_word("FORCE") {
+                self.ignore("FORCE", NoEffect::ForcedSplit);
+            }
             ClusterStatement::SplitVgroup(vgroup)
         } else if self.take_words(&["DROP", "VGROUP"]) {
             let vgroup = VgroupId(self.id()?);

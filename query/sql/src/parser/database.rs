@@ -86,6 +86,6 @@ fn apply(options: &mut DatabaseOptions, option: DatabaseOption) {
         DatabaseOption::SingleStable(yes) => options.single_stable = yes,
         DatabaseOption::TablePrefix(n) => options.table_prefix = n,
         DatabaseOption::TableSuffix(n) => options.table_suffix = n,
-        DatabaseOption::Ignored => {}
+        DatabaseOption::Ignored(_) => {}
     }
 }

@@ -20,6 +20,7 @@ mod kafka;
 pub mod keywords;
 mod mode_hint;
 mod mqtt;
+mod no_effect;
 mod options;
 mod over;
 mod parameter;
@@ -46,11 +47,15 @@ mod view;
 mod window;
 pub mod words;
 
+use std::collections::BTreeSet;
+
 use model::{Code, Error, Place, Result, SqlDialect};
 
 use crate::ast::{At, Expr, ObjectName, Query, Statement};
 use crate::lexer::{Lexer, Token, TokenKind, dialect_string, fold, unquote_name, unquote_text};
 
+use no_effect::NoEffect;
+pub use no_effect::ttl_note;
 use parameter::Parameters;
 pub use parameter::{count_parameters, count_parameters_in, parse_prepared, parse_prepared_in};
 pub use script::{split_statements, split_statements_in};
@@ -99,8 +104,22 @@ pub fn parse(sql: &str) -> Result<Statement> {
 
 /// Parses one statement, an optional `;` behind it.
 pub fn parse_with(sql: &str, options: &ParseOptions) -> Result<Statement> {
+    parse_with_notes(sql, options).map(|parsed| parsed.statement)
+}
+
+/// A statement and the notes on its text.
+#[derive(Debug)]
+pub struct Parsed {
+    /// The statement.
+    pub statement: Statement,
+    /// One line for each option that is accepted and has no effect.
+    pub notes: Vec<String>,
+}
+
+/// As [`parse_with`], for a caller that runs the statement and can show notes.
+pub fn parse_with_notes(sql: &str, options: &ParseOptions) -> Result<Parsed> {
     check_length(sql, options.sql_bytes_max)?;
-    parse_all(sql, options.dialect, Parser::statement)
+    parse_all(sql, options.dialect, Parser::statement_with_notes)
         .map_err(|error| mode_hint::add(error, sql, options.dialect, false))
 }
 
@@ -236,6 +255,8 @@ pub(crate) struct Parser<'a> {
     /// The height of the tallest tree of UNIONs and joins so far; see [`Self::combined`].
     combined_height: usize,
     usage: Usage,
+    /// The options so far that have no effect.
+    ignored: BTreeSet<(NoEffect, String)>,
 }
 
 /// What a statement has used of the resources that are limited per statement.
@@ -270,6 +291,7 @@ impl<'a> Parser<'a> {
             tallest: 0,
             combined_height: 0,
             usage: Usage::default(),
+            ignored: BTreeSet::new(),
         }
     }
 

@@ -4,14 +4,15 @@
 
 use std::fmt::Display;
 
-use model::{CacheModel, Code, DatabaseChange, Error, Precision, Result};
+use model::{CacheModel, Code, DatabaseChange, DatabaseOptions, Error, Precision, Result};
 
 use super::Parser;
+use super::no_effect::NoEffect;
 use crate::lexer::TokenKind;
 
 const MINUTES_PER_DAY: u64 = 24 * 60;
 
-/// Options with an effect that ALTER takes too, as hints list them.
+/// Stored options that ALTER takes too, as hints list them.
 #[rustfmt::skip]
 const ALTERABLE: &[&str] = &[
     "BUFFER", "CACHEMODEL", "CACHESIZE", "KEEP", "KEEP_TIME_OFFSET", "MINROWS", "PAGES", "REPLICA", "STT_TRIGGER",
@@ -19,7 +20,7 @@ const ALTERABLE: &[&str] = &[
     "WAL_UNREAD_PERIOD",
 ];
 
-/// Options with an effect that only CREATE takes.
+/// Stored options that only CREATE takes.
 #[rustfmt::skip]
 const ONLY_AT_CREATION: &[&str] = &[
     "COMP", "DURATION", "MAXROWS", "PAGESIZE", "PRECISION", "SINGLE_STABLE", "TABLE_PREFIX", "TABLE_SUFFIX",
@@ -50,8 +51,54 @@ pub(super) enum DatabaseOption {
     TablePrefix(i16),
     /// TABLE_SUFFIX
     TableSuffix(i16),
-    /// Checked, and of no effect.
-    Ignored,
+    /// Checked, and not stored. It has a reason unless its value needs no note.
+    Ignored(Option<NoEffect>),
+}
+
+impl DatabaseOption {
+    /// Why this value has no effect. `None` if it has one, or is the default.
+    ///
+    /// The match names every option, so that a new one needs a decision here.
+    fn no_effect(&self) -> Option<NoEffect> {
+        use DatabaseChange as Change;
+        let default = DatabaseOptions::default();
+        let (is_default, why) = match *self {
+            Self::Ignored(why) => return why,
+            Self::Change(Change::Pages(n)) => (n == default.pages, NoEffect::Caches),
+            Self::PagesizeKib(n) => (n == default.pagesize_kib, NoEffect::Caches),
+            Self::TsdbPagesizeKib(n) => (n == default.tsdb_pagesize_kib, NoEffect::FileFormat),
+            Self::Comp(n) => (n == default.comp, NoEffect::FileFormat),
+            Self::Change(Change::Minrows(n)) => (n == default.minrows, NoEffect::FileFormat),
+            Self::Maxrows(n) => (n == default.maxrows, NoEffect::FileFormat),
+            Self::Change(Change::SttTrigger(n)) => (n == default.stt_trigger, NoEffect::Compaction),
+            Self::Change(Change::KeepTimeOffsetHours(n)) => (n == 0, NoEffect::ExpiryTime),
+            Self::Change(Change::KeepMinutes([first, _, last])) => (first == last, NoEffect::KeepTiers),
+            Self::TablePrefix(n) | Self::TableSuffix(n) => (n == 0, NoEffect::TablePlacement),
+            Self::Vgroups(_)
+            | Self::Precision(_)
+            | Self::DurationMinutes(_)
+            | Self::SingleStable(_)
+            | Self::Change(
+                Change::Replica(_)
+                | Change::BufferMib(_)
+                | Change::CacheModel(_)
+                | Change::CachesizeMib(_)
+                | Change::WalLevel(_)
+                | Change::WalFsyncPeriodMs(_)
+                | Change::WalRetentionPeriodS(_)
+                | Change::WalRetentionSizeKib(_)
+                | Change::WalRollPeriodS(_)
+                | Change::WalSegmentSizeKib(_)
+                | Change::WalUnreadPeriodS(_),
+            ) => return None,
+        };
+        (!is_default).then_some(why)
+    }
+}
+
+/// An option that is not stored. It gets a note if its value `asks` for something that Tidemark does not do.
+fn ignored(asks: bool, why: NoEffect) -> DatabaseOption {
+    DatabaseOption::Ignored(asks.then_some(why))
 }
 
 /// Which options may stand here.
@@ -81,13 +128,14 @@ impl Parser<'_> {
             return Ok(None);
         }
         let word = self.text_of(token).to_ascii_uppercase();
-        if let Some(option) = self.alterable(&word, place)? {
-            return Ok(Some(option));
+        let option = match self.alterable(&word, place)? {
+            None if place == OptionPlace::Create => self.only_at_creation(&word)?,
+            option => option,
+        };
+        if let Some(why) = option.as_ref().and_then(DatabaseOption::no_effect) {
+            self.ignore(if why == NoEffect::KeepTiers { "a KEEP value before the last" } else { &word }, why);
         }
-        if place == OptionPlace::Alter {
-            return Ok(None);
-        }
-        self.only_at_creation(&word)
+        Ok(option)
     }
 
     fn alterable(&mut self, word: &str, place: OptionPlace) -> Result<Option<DatabaseOption>> {
@@ -134,35 +182,47 @@ impl Parser<'_> {
                 let token = self.peek();
                 let text = self.option_text()?;
                 if text.is_empty() || text.eq_ignore_ascii_case("none") {
-                    return Ok(Some(DatabaseOption::Ignored));
+                    return Ok(Some(DatabaseOption::Ignored(None)));
                 }
                 return Err(self
                     .unsupported_at("ENCRYPT_ALGORITHM", token)
                     .hint("encrypt the file system of the data directory"));
             }
-            "SS_CHUNKPAGES" | "S3_CHUNKPAGES" | "S3_CHUNKSIZE" => {
-                return self.ignored(|p| p.ranged::<u32>("ssChunkSize", 131_072, 1_048_576));
-            }
-            "SS_KEEPLOCAL" | "S3_KEEPLOCAL" | "COMPACT_INTERVAL" => {
-                return self.ignored(Self::option_minutes);
-            }
-            "SS_COMPACT" | "S3_COMPACT" => {
-                return self.ignored(|p| p.one_of("ssCompact", &[0, 1], "only 1, 0 allowed"));
-            }
-            "COMPACT_TIME_RANGE" => return self.ignored(Self::compact_time_range),
-            "COMPACT_TIME_OFFSET" => {
-                return self.ignored(|p| {
-                    p.bump();
-                    if p.take(TokenKind::Duration) {
-                        Ok(())
-                    } else {
-                        p.expect(TokenKind::Integer).map(|_| ())
-                    }
-                });
-            }
-            _ => return Ok(None),
+            _ => return self.storage_schedule(word),
         };
         Ok(Some(DatabaseOption::Change(change)))
+    }
+
+    /// The options of shared storage and scheduled compaction. The values without a note are TDengine's defaults.
+    fn storage_schedule(&mut self, word: &str) -> Result<Option<DatabaseOption>> {
+        Ok(Some(match word {
+            "SS_CHUNKPAGES" | "S3_CHUNKPAGES" | "S3_CHUNKSIZE" => {
+                let pages: u32 = self.ranged("ssChunkSize", 131_072, 1_048_576)?;
+                ignored(!matches!(pages, 131_072 | 262_144), NoEffect::SharedStorage)
+            }
+            "SS_KEEPLOCAL" | "S3_KEEPLOCAL" => {
+                ignored(self.option_minutes()? != 365 * MINUTES_PER_DAY, NoEffect::SharedStorage)
+            }
+            "SS_COMPACT" | "S3_COMPACT" => {
+                // 1 is the default, and 0 asks for nothing.
+                self.one_of("ssCompact", &[0, 1], "only 1, 0 allowed")?;
+                DatabaseOption::Ignored(None)
+            }
+            "COMPACT_INTERVAL" => ignored(self.option_minutes()? > 0, NoEffect::Compaction),
+            "COMPACT_TIME_RANGE" => {
+                ignored(self.compact_time_range()?.iter().any(|&minutes| minutes > 0), NoEffect::Compaction)
+            }
+            "COMPACT_TIME_OFFSET" => {
+                self.bump();
+                let token =
+                    if self.at(TokenKind::Duration) { self.bump() } else { self.expect(TokenKind::Integer)? };
+                ignored(
+                    self.text_of(token).bytes().any(|byte| matches!(byte, b'1'..=b'9')),
+                    NoEffect::Compaction,
+                )
+            }
+            _ => return Ok(None),
+        }))
     }
 
     /// The word that stands here is no option that may stand here.
@@ -210,25 +270,24 @@ impl Parser<'_> {
             }
             "TABLE_PREFIX" => Option_::TablePrefix(self.plain_ranged("table_prefix", -191, 191)?),
             "TABLE_SUFFIX" => Option_::TableSuffix(self.plain_ranged("table_suffix", -191, 191)?),
-            "DNODES" => return self.ignored(Self::option_text),
+            "DNODES" => ignored(!self.option_text()?.is_empty(), NoEffect::VgroupPlacement),
             "RETENTIONS" => {
                 return Err(self.unsupported("RETENTIONS").hint("use KEEP, and CREATE STREAM for rollups"));
             }
             "SECURITY_LEVEL" => {
                 return Err(self.unsupported("SECURITY_LEVEL").hint("control access with GRANT"));
             }
-            "SCHEMALESS" | "STRICT" | "IS_AUDIT" | "ALLOW_DROP" | "SECURE_DELETE" | "CACHESHARDBITS" => {
-                return self.ignored(|p| {
-                    p.bump();
-                    if p.take(TokenKind::Text) { Ok(()) } else { p.expect(TokenKind::Integer).map(|_| ()) }
-                });
+            "SCHEMALESS" => ignored(!self.option_switch()?, NoEffect::Schemaless),
+            "STRICT" => ignored(!self.option_switch()?, NoEffect::Consistency),
+            "IS_AUDIT" => ignored(self.option_switch()?, NoEffect::Audit),
+            "ALLOW_DROP" => ignored(!self.option_switch()?, NoEffect::DropProtection),
+            "SECURE_DELETE" => ignored(self.option_switch()?, NoEffect::SecureDelete),
+            "CACHESHARDBITS" => {
+                self.option_switch()?;
+                ignored(true, NoEffect::Caches)
             }
             _ => return Ok(None),
         }))
-    }
-
-    fn ignored<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<Option<DatabaseOption>> {
-        read(self).map(|_| Some(DatabaseOption::Ignored))
     }
 
     // Values, each behind the option's name.
@@ -236,6 +295,15 @@ impl Parser<'_> {
     fn option_text(&mut self) -> Result<String> {
         self.bump();
         self.string()
+    }
+
+    /// Any integer or string. Only 0, `'0'` and `'off'` are false.
+    fn option_switch(&mut self) -> Result<bool> {
+        self.bump();
+        if self.at(TokenKind::Text) {
+            return self.string().map(|text| text != "0" && !text.eq_ignore_ascii_case("off"));
+        }
+        self.integer().map(|value| value != 0)
     }
 
     fn option_integer(&mut self) -> Result<i64> {
@@ -332,12 +400,11 @@ impl Parser<'_> {
         }
     }
 
-    fn compact_time_range(&mut self) -> Result<()> {
+    fn compact_time_range(&mut self) -> Result<Vec<u64>> {
         self.bump();
         self.comma_separated(|p| {
             p.take(TokenKind::Minus);
             p.minutes()
         })
-        .map(|_| ())
     }
 }

@@ -71,6 +71,7 @@ impl Parser<'_> {
 
     fn select(&mut self) -> Result<Box<Select>> {
         self.select_start = self.next;
+        self.ignore_hint();
         let mut select = Box::<Select>::default();
         select.distinct = self.take_word("DISTINCT");
         if !select.distinct {

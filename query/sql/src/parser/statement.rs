@@ -2,11 +2,17 @@
 
 use model::{Result, SqlDialect};
 
-use super::{NameKind, Parser};
+use super::no_effect::NoEffect;
+use super::{NameKind, Parsed, Parser};
 use crate::ast::{IntegrationStatement, RuleStatement, Statement};
 use crate::lexer::TokenKind;
 
 impl Parser<'_> {
+    pub(super) fn statement_with_notes(&mut self) -> Result<Parsed> {
+        let statement = self.statement()?;
+        Ok(Parsed { statement, notes: self.notes() })
+    }
+
     /// One statement.
     pub(super) fn statement(&mut self) -> Result<Statement> {
         if self.at_query() {
@@ -87,6 +93,7 @@ impl Parser<'_> {
             "RESET" => {
                 self.bump();
                 self.expect_word("QUERY")?;
+                self.ignore("RESET QUERY CACHE", NoEffect::QueryCache);
                 self.expect_word("CACHE").map(|()| Statement::ResetQueryCache)
             }
             _ => Err(self.unexpected()),
@@ -228,11 +235,15 @@ impl Parser<'_> {
     fn explain(&mut self) -> Result<Statement> {
         self.bump();
         let analyze = self.take_word("ANALYZE");
-        if self.take_word("VERBOSE") && !self.take_word("TRUE") {
-            self.expect_word("FALSE")?;
+        if self.take_word("VERBOSE") && !self.take_word("FALSE") {
+            self.expect_word("TRUE")?;
+            self.ignore("VERBOSE", NoEffect::Explain);
         }
-        if self.take_word("RATIO") && !self.take(TokenKind::Float) {
-            self.expect(TokenKind::Integer)?;
+        if self.take_word("RATIO") {
+            if !self.take(TokenKind::Float) {
+                self.expect(TokenKind::Integer)?;
+            }
+            self.ignore("RATIO", NoEffect::Explain);
         }
         Ok(Statement::Explain { analyze, query: Box::new(self.outermost_query()?) })
     }

@@ -2,6 +2,7 @@
 
 use model::Result;
 
+use super::no_effect::NoEffect;
 use super::{NameKind, Parser};
 use crate::ast::{Compact, Statement, TimeText};
 use crate::lexer::TokenKind;
@@ -38,7 +39,7 @@ impl Parser<'_> {
         Ok(Statement::Compact(Compact { database, vgroups, start, end }))
     }
 
-    /// `TRIM DATABASE db [WAL | BWLIMIT n]`; there is nothing to limit, as files are removed and not copied.
+    /// `TRIM DATABASE db [WAL | BWLIMIT n]`
     pub(super) fn trim_database(&mut self) -> Result<Statement> {
         self.bump();
         self.expect_word("DATABASE")?;
@@ -46,8 +47,8 @@ impl Parser<'_> {
         if self.take_word("WAL") {
             return Ok(Statement::TrimDatabaseWal(name));
         }
-        if self.take_word("BWLIMIT") {
-            self.integer()?;
+        if self.take_word("BWLIMIT") && self.integer()? > 0 {
+            self.ignore("BWLIMIT", NoEffect::TrimBandwidth);
         }
         Ok(Statement::TrimDatabase(name))
     }

@@ -3,6 +3,7 @@
 use model::stream::Trigger;
 use model::{Code, DurationLiteral, Error, Place, Result, SqlDialect};
 
+use super::no_effect::NoEffect;
 use super::types::TypePlace;
 use super::{NameKind, Parser, parse_all};
 use crate::ast::{CreateStream, Query, SetExpr, StreamStatement, StreamTag};
@@ -101,6 +102,7 @@ impl Parser<'_> {
         let subtable = self.clause("SUBTABLE", Self::expr)?;
         self.expect_stream_word("AS")?;
         let query = self.query()?;
+        self.ignore_stream_options(&options, has_window(&query));
         let sql = self.source_from(start);
         if sql.len() > SQL_BYTES_MAX {
             let detail = format!("{} bytes, at most {SQL_BYTES_MAX} are allowed for a stream", sql.len());
@@ -173,7 +175,6 @@ impl Parser<'_> {
             } else if self.take_word("WATERMARK") {
                 options.watermark_ns.replace(self.stream_duration_ns()?).is_some()
             } else if self.take_word("DELETE_MARK") {
-                // It has no effect, because a stream keeps no window state.
                 options.delete_mark_ns.replace(self.stream_duration_ns()?).is_some()
             } else if self.take_words(&["IGNORE", "EXPIRED"]) {
                 options.ignore_expired.replace(self.stream_flag()?).is_some()
@@ -191,6 +192,21 @@ impl Parser<'_> {
                 let error = self.invalid_stream_option(first, "an option is given twice");
                 return Err(error.hint("write each option once"));
             }
+        }
+    }
+
+    fn ignore_stream_options(&mut self, options: &Options, is_windowed: bool) {
+        if options.ignore_update == Some(true) {
+            self.ignore("IGNORE UPDATE 1", NoEffect::StreamUpdates);
+        }
+        if options.delete_mark_ns.is_some_and(|ns| ns > 0) {
+            self.ignore("DELETE_MARK", NoEffect::StreamState);
+        }
+        if !is_windowed && !matches!(options.trigger, None | Some(Trigger::AtOnce)) {
+            self.ignore("TRIGGER", NoEffect::StreamWithoutWindow);
+        }
+        if !is_windowed && options.watermark_ns.is_some_and(|ns| ns > 0) {
+            self.ignore("WATERMARK", NoEffect::StreamWithoutWindow);
         }
     }
 
@@ -276,8 +292,8 @@ impl Parser<'_> {
         let name = self.name(NameKind::Column)?;
         let data_type =
             if self.at(TokenKind::Word) { Some(self.written_type(TypePlace::Tag)?) } else { None };
-        if self.take_word("COMMENT") {
-            self.string()?;
+        if self.take_word("COMMENT") && !self.string()?.is_empty() {
+            self.ignore("COMMENT", NoEffect::TagComment);
         }
         if self.at_word("AS") {
             return Err(self

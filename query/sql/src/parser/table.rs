@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use model::limits::{check_columns, check_tags};
 use model::{Code, ColumnStorage, Compression, DataType, Encoding, Error, Level, Result, check_key_type};
 
+use super::no_effect::NoEffect;
 use super::types::TypePlace;
 use super::unsupported::{NO_NORMAL_TAGS, NO_VIRTUAL_TABLES};
 use super::{NameKind, Parser, check_name, is_system_database};
@@ -103,6 +104,7 @@ impl Parser<'_> {
             written.is_key = self.key_words();
             written.storage = self.storage_options()?;
             written.storage.check(data_type)?;
+            self.ignore_storage(&written.storage, &ColumnStorage::default_of(data_type));
             // The server that wrote a statement may have put the words last.
             written.is_key |= self.key_words();
         } else if self.at(TokenKind::Eq) {
@@ -141,6 +143,19 @@ impl Parser<'_> {
                 storage.level = Some(Level::parse(word).ok_or_else(bad)?);
             } else {
                 return Ok(storage);
+            }
+        }
+    }
+
+    /// Notes each option of `storage` that differs from `default`, which SHOW CREATE TABLE prints.
+    fn ignore_storage(&mut self, storage: &ColumnStorage, default: &ColumnStorage) {
+        for (option, differs) in [
+            ("ENCODE", storage.encoding.is_some() && storage.encoding != default.encoding),
+            ("COMPRESS", storage.compression.is_some() && storage.compression != default.compression),
+            ("LEVEL", storage.level.is_some() && storage.level != default.level),
+        ] {
+            if differs {
+                self.ignore(option, NoEffect::FileFormat);
             }
         }
     }
@@ -197,11 +212,16 @@ impl Parser<'_> {
                 self.expect(TokenKind::LeftParen)?;
                 self.comma_separated(|p| p.name(NameKind::Column))?;
                 self.expect(TokenKind::RightParen)?;
+                self.ignore("SMA", NoEffect::FileFormat);
             } else if self.take_word("ROLLUP") {
+                self.ignore("ROLLUP", NoEffect::Rollup);
                 self.expect(TokenKind::LeftParen)?;
                 self.expect(TokenKind::Word)?;
                 self.expect(TokenKind::RightParen)?;
-            } else if ["MAX_DELAY", "WATERMARK", "DELETE_MARK"].into_iter().any(|w| self.take_word(w)) {
+            } else if let Some(option) =
+                ["MAX_DELAY", "WATERMARK", "DELETE_MARK"].into_iter().find(|w| self.take_word(w))
+            {
+                self.ignore(option, NoEffect::Rollup);
                 self.comma_separated(|p| p.expect(TokenKind::Duration))?;
             } else if stable && self.at_word("KEEP") {
                 return Err(self.unsupported("KEEP of a super table").hint("set KEEP on its database"));
@@ -230,6 +250,9 @@ impl Parser<'_> {
             let text =
                 "Only supported for create non-super table in databases configured with the 'TTL' option";
             return Err(Error::text(Code::InvalidTableOption, text));
+        }
+        if days > 0 {
+            self.ignore("TTL", NoEffect::Ttl);
         }
         u32::try_from(days).ok().filter(|&d| i32::try_from(d).is_ok()).ok_or_else(|| {
             let text = format!("Invalid table option ttl: {days}, valid range: [0, {}]", i32::MAX);
@@ -326,7 +349,10 @@ impl Parser<'_> {
         if self.take_words(&["MODIFY", "COLUMN"]) {
             let name = self.name(NameKind::Column)?;
             if ["ENCODE", "COMPRESS", "LEVEL"].iter().any(|w| self.at_word(w)) {
-                return Ok(AlterTable::ModifyStorage { name, storage: self.storage_options()? });
+                let storage = self.storage_options()?;
+                // The column's type is not known here, so no value counts as its default.
+                self.ignore_storage(&storage, &ColumnStorage::default());
+                return Ok(AlterTable::ModifyStorage { name, storage });
             }
             return Ok(AlterTable::ModifyColumn { name, data_type: self.new_type(TypePlace::Column)? });
         }

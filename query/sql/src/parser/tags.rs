@@ -2,6 +2,7 @@
 
 use model::Result;
 
+use super::no_effect::NoEffect;
 use super::unsupported::NO_VIRTUAL_TABLES;
 use super::{NameKind, Parser};
 use crate::ast::{AlterTable, NewTag, ObjectName, SetTags, Statement, TagLiteral};
@@ -89,12 +90,14 @@ impl Parser<'_> {
             }
             Ok(tag)
         })?;
+        self.ignore("CREATE INDEX", NoEffect::Index);
         Ok(Statement::CreateIndex { stable, tag })
     }
 
     /// `[IF EXISTS] name`.
     pub(super) fn drop_index(&mut self) -> Result<Statement> {
         self.if_exists()?;
+        self.ignore("DROP INDEX", NoEffect::Index);
         self.object_name(NameKind::Table).map(|_| Statement::DropIndex)
     }
 }

@@ -4,7 +4,7 @@ use model::DatabaseChange;
 use query::ast::{
     AlterIntegration, AlterQueue, AlterTable, ClusterStatement, DashboardStatement, DnodeName, DropMode,
     IntegrationStatement, KafkaStatement, MqttStatement, ObjectName, RuleStatement, SetTags, SourceStatement,
-    Statement, StreamStatement, TableOptions,
+    Statement, StreamStatement,
 };
 
 /// The most tables that one sentence names.
@@ -130,9 +130,6 @@ fn of_table_change(table: &str, change: &AlterTable) -> Option<String> {
     match change {
         AlterTable::DropColumn(name) => Some(format!("Drop the column {name} of {table} with its values.")),
         AlterTable::DropTag(name) => Some(format!("Drop the tag {name} of {table} with its values.")),
-        AlterTable::Options(TableOptions { ttl_days: Some(1..), .. }) => {
-            Some(format!("Set a TTL, after which the table {table} is dropped."))
-        }
         AlterTable::AddColumn(_)
         | AlterTable::ModifyColumn { .. }
         | AlterTable::ModifyStorage { .. }

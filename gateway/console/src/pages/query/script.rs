@@ -166,7 +166,6 @@ mod tests {
             "DELETE FROM t WHERE ts < now",
             "TRIM DATABASE d",
             "ALTER STABLE s DROP TAG t",
-            "ALTER TABLE t TTL 1",
             "ALTER DATABASE d BUFFER 64 KEEP 30",
             "CREATE OR REPLACE VIEW v AS SELECT 1",
             "DROP CONSUMER GROUP g ON t",
@@ -181,7 +180,7 @@ mod tests {
         for sql in [
             "SELECT 'a; DROP TABLE t'",
             "SELECT 1 -- ; DROP TABLE t",
-            "ALTER TABLE t TTL 0",
+            "ALTER TABLE t TTL 1",
             "oops; DROP TABLE t",
         ] {
             assert_eq!(parse(sql).consequences, [""; 0], "{sql}");
