@@ -1,8 +1,21 @@
-//! SYSINFO and CREATEDB.
+//! SYSINFO, CREATEDB and the strength of passwords.
 
 use model::Code;
 
 use super::{Fixture, PASSWORD, log_in};
+
+#[tokio::test]
+async fn a_weak_password_needs_the_setting() {
+    let f = Fixture::new().await;
+    let statements = ["CREATE USER w PASS 'abcdefg1'", "ALTER USER u PASS 'abcdefgh'"];
+    for sql in statements {
+        assert_eq!(f.try_sql(&f.root, sql).await.unwrap_err().code(), Code::InvalidPasswordFormat, "{sql}");
+    }
+    f.sql("ALTER ALL DNODES 'enableStrongPassword' '0'").await;
+    for sql in statements {
+        f.sql(sql).await;
+    }
+}
 
 #[tokio::test]
 async fn sysinfo_hides_the_installation_from_open_sessions() {

@@ -65,7 +65,6 @@ pub use standard::{
 };
 pub use stream::parse_create_stream;
 pub use table::create_table;
-pub use user::check_password;
 
 /// Longest statement in bytes where the caller does not say.
 pub const SQL_BYTES_MAX_DEFAULT: usize = 1 << 20;

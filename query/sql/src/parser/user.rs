@@ -101,22 +101,18 @@ impl Parser<'_> {
     }
 }
 
-/// The rules on a new password: 8 to 255 characters, three of upper, lower, digit and special.
-pub fn check_password(password: &str) -> Result<()> {
+/// The rules on a new password: 8 to 255 letters, digits and special characters. The mnode checks its strength,
+/// which depends on the setting `enableStrongPassword`.
+fn check_password(password: &str) -> Result<()> {
     match password.chars().count() {
         0..8 => return Err(Error::of(Code::PasswordTooShort).hint("at least 8 characters")),
         8..=255 => {}
         _ => return Err(Error::of(Code::NameOrPasswordTooLong).hint("at most 255 characters")),
     }
-    let has = |class: &dyn Fn(char) -> bool| usize::from(password.chars().any(class));
     let special = |c: char| SPECIAL.contains(c);
     if password.chars().any(|c| !c.is_ascii_alphanumeric() && !special(c)) {
         let hint = format!("letters, digits and {SPECIAL} are allowed");
         return Err(Error::of(Code::InvalidPassword).hint(hint));
     }
-    let classes = has(&|c| c.is_ascii_uppercase())
-        + has(&|c| c.is_ascii_lowercase())
-        + has(&|c| c.is_ascii_digit())
-        + has(&special);
-    if classes < 3 { Err(Error::of(Code::InvalidPasswordFormat)) } else { Ok(()) }
+    Ok(())
 }

@@ -420,8 +420,6 @@ fn users() {
     for (password, code) in [
         ("", Code::PasswordTooShort),
         ("Abc1!", Code::PasswordTooShort),
-        ("abcdefgh", Code::InvalidPasswordFormat),
-        ("abcdefg1", Code::InvalidPasswordFormat),
         ("Abcdef 1", Code::InvalidPassword),
         ("Abcdéf12", Code::InvalidPassword),
     ] {
