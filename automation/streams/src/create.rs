@@ -14,6 +14,7 @@ use query::stream::{FittedPlan, StreamPlan, analyze};
 use routing::MetadataChange;
 
 use crate::service::Streams;
+use crate::statement::{is_in_database, named_database};
 use crate::stored_rows;
 use crate::vgroups::source_log_ends;
 
@@ -25,7 +26,9 @@ impl Streams {
         create: Box<CreateStream>,
     ) -> Result<Outcome> {
         let create: Arc<CreateStream> = create.into();
-        if let Some(outcome) = self.check_stream_name(session, &create)? {
+        let typed_name = create.translation.as_ref().map(|translation| &translation.name);
+        let home = typed_name.and_then(|name| named_database(cx, name));
+        if let Some(outcome) = self.check_stream_name(session, &create, home)? {
             return Ok(outcome);
         }
         let target = &create.target;
@@ -36,6 +39,13 @@ impl Streams {
             .and_then(|()| self.engine.require_read(session, target_database))
             .map_err(|error| error.or_at(target.at.0))?;
         let (plan, source) = Box::pin(self.analyze_new_stream(session, cx, &create)).await?;
+        if let Some(home) = home.filter(|home| *home != source.database.name && *home != target_database) {
+            return Err(Error::not_supported(format_args!(
+                "a stream in {home} that neither reads nor writes it"
+            ))
+            .hint("name the database of the source or the target, or none")
+            .or_at(typed_name.and_then(|name| name.at.0)));
+        }
         let (source_uid, source_parent) = match &source.kind {
             RelationKind::Stable(stable) => (stable.uid, None),
             RelationKind::Child { table, stable } => (table.uid, Some(stable.uid)),
@@ -83,12 +93,18 @@ impl Streams {
             Err(error) if matches!(error.code(), Code::StreamCycle | Code::StreamTargetInvalid) => {
                 Err(error.or_at(target.at.0))
             }
-            result => result.map(|()| note.map_or(Outcome::Done, Outcome::Noted)),
+            result => result.map(|()| outcome(&create, note)),
         }
     }
 
-    /// Checks that the name is free and that there is room. `Some` is the outcome of IF NOT EXISTS.
-    fn check_stream_name(&self, session: &Session, create: &CreateStream) -> Result<Option<Outcome>> {
+    /// Checks that the name is free and that there is room. `home` is the database in the name. `Some` is
+    /// the outcome of IF NOT EXISTS.
+    fn check_stream_name(
+        &self,
+        session: &Session,
+        create: &CreateStream,
+        home: Option<&str>,
+    ) -> Result<Option<Outcome>> {
         let metadata = self.engine.metadata();
         let Some(known) = metadata.stream(&create.name) else {
             return metadata.check_room_for_stream().map(|()| None);
@@ -96,11 +112,16 @@ impl Streams {
         if !metadata.privileges(&session.user).sees_stream(known) {
             return Err(Error::with(Code::StreamExists, &create.name).hint("choose another name"));
         }
+        if home.is_some_and(|home| !is_in_database(known, home)) {
+            return Err(Error::with(Code::StreamExists, &create.name)
+                .hint("the names of streams are unique across databases: choose another name"));
+        }
         if !create.if_not_exists {
             return Err(Error::with(Code::StreamExists, &create.name));
         }
         let is_same = parse_create_stream(&known.sql).is_ok_and(|known| {
-            CreateStream { if_not_exists: true, sql: create.sql.clone(), ..known } == *create
+            let (sql, translation) = (create.sql.clone(), create.translation.clone());
+            CreateStream { if_not_exists: true, sql, translation, ..known } == *create
         });
         let with = if is_same { "" } else { " with another definition" };
         Ok(Some(Outcome::Noted(format!("stream {} exists{with}, nothing was changed", create.name))))
@@ -153,6 +174,16 @@ impl Streams {
             None => Err(Error::with(Code::StableNotExist, &target.name)),
         }
     }
+}
+
+/// Joins `note` with what a translated statement does differently.
+fn outcome(create: &CreateStream, note: Option<String>) -> Outcome {
+    let translation = create.translation.as_ref().filter(|translation| !translation.differences.is_empty());
+    let differences = translation.map(|translation| {
+        format!("stream {} differs from TDengine: {}", create.name, translation.differences.join("; "))
+    });
+    let notes = note.into_iter().chain(differences).reduce(|first, second| format!("{first}; {second}"));
+    notes.map_or(Outcome::Done, Outcome::Noted)
 }
 
 fn stable_spec(database: &str, name: &str, schema: &TableSchema) -> StableSpec {

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use mnode::StreamChange;
 use model::stream::Stream;
 use model::{Code, Error, Result};
-use query::ast::StreamStatement;
+use query::ast::{ObjectName, StreamStatement};
 use routing::MetadataChange;
 
 use crate::service::Streams;
@@ -27,19 +27,19 @@ impl Streams {
             match statement {
                 StreamStatement::Create(create) => Box::pin(self.create_stream(session, cx, create)).await,
                 StreamStatement::Drop { if_exists, name } => {
-                    match self.own_stream(session, &name, if_exists)? {
+                    match self.own_stream(session, cx, &name, if_exists)? {
                         Some(stream) => self.drop_stream(session, &stream).await,
                         None => Ok(Outcome::Done),
                     }
                 }
                 StreamStatement::Pause { if_exists, name } => {
-                    match self.own_stream(session, &name, if_exists)? {
+                    match self.own_stream(session, cx, &name, if_exists)? {
                         Some(stream) => self.pause_stream(session, &stream).await,
                         None => Ok(Outcome::Done),
                     }
                 }
                 StreamStatement::Resume { if_exists, ignore_untreated, name } => {
-                    match self.own_stream(session, &name, if_exists)? {
+                    match self.own_stream(session, cx, &name, if_exists)? {
                         Some(stream) => self.resume_stream(session, &stream, ignore_untreated).await,
                         None => Ok(Outcome::Done),
                     }
@@ -49,15 +49,26 @@ impl Streams {
     }
 
     /// The stream called `name`, if the user may control it. One that the user may not see appears not to exist.
-    fn own_stream(&self, session: &Session, name: &str, if_exists: bool) -> Result<Option<Arc<Stream>>> {
+    fn own_stream(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        name: &ObjectName,
+        if_exists: bool,
+    ) -> Result<Option<Arc<Stream>>> {
         let metadata = self.engine.metadata();
         let privileges = metadata.privileges(&session.user);
-        let visible = || metadata.streams().filter(|stream| privileges.sees_stream(stream));
-        match visible().find(|stream| stream.name == name) {
+        let home = named_database(cx, name);
+        let visible = || {
+            metadata.streams().filter(|stream| {
+                privileges.sees_stream(stream) && home.is_none_or(|home| is_in_database(stream, home))
+            })
+        };
+        match visible().find(|stream| stream.name == name.name) {
             Some(stream) => privileges.require_owner(&stream.owner).map(|()| Some(Arc::clone(stream))),
             None if if_exists => Ok(None),
             None => Err(Error::with(Code::StreamNotExist, name)
-                .hint_case(name, visible().map(|stream| stream.name.as_str()))),
+                .hint_case(&name.name, visible().map(|stream| stream.name.as_str()))),
         }
     }
 
@@ -105,4 +116,14 @@ impl Streams {
         let change = StreamChange::Resume { id: stream.id, skip_to };
         self.engine.change_metadata(session, MetadataChange::Stream(change)).await.map(|()| Outcome::Done)
     }
+}
+
+/// The database in the name of a stream, if one was written.
+pub(crate) fn named_database<'a>(cx: &'a StatementContext, name: &'a ObjectName) -> Option<&'a str> {
+    name.database.as_ref().and(cx.database_of(name).ok())
+}
+
+/// Whether `database.name` can name the stream.
+pub(crate) fn is_in_database(stream: &Stream, database: &str) -> bool {
+    stream.source_database == database || stream.target_database == database
 }

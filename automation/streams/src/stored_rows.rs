@@ -23,6 +23,11 @@ pub(crate) async fn note(
         let first = plan.first_row_from(*target.accepted_ticks(cx.now_ns).start());
         let left_out = TimeRange { last_inclusive: first.saturating_sub(1), ..TimeRange::ALL };
         (left_out, ", whose results would be older than KEEP of the target's database")
+    } else if create.translation.is_some() {
+        (
+            TimeRange::ALL,
+            "; to include stored rows, drop the stream and create it with STREAM_OPTIONS(FILL_HISTORY)",
+        )
     } else {
         (TimeRange::ALL, "; to include stored rows, drop the stream and create it with FILL_HISTORY 1")
     };

@@ -49,7 +49,7 @@ pub use show::{Show, ShowTableKind, ShownTag};
 pub use source::{AlterSource, CreateSource, ShowSource, SourceStatement, SourceTarget};
 pub use standard::{StandardQuery, UNNAMED, cast_name, span_place};
 pub use statement::{Compact, Right, Statement, TimeText, TokenOptions};
-pub use stream::{CreateStream, StreamStatement, StreamTag};
+pub use stream::{CreateStream, StreamStatement, StreamTag, Translation};
 pub use table::{
     AlterTable, ColumnSpec, CreateChild, DropTable, NewTag, SetTags, TableOptions, TagLiteral, first_schema,
 };

@@ -46,6 +46,11 @@ pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) 
         return Err(not_repeatable("NOW or TODAY"));
     }
     let time = schema.columns.first().ok_or_else(|| Error::internal("table without columns"))?;
+    let mut compared = create.translation.iter().flat_map(|translation| &translation.time_columns);
+    if let Some((name, at)) = compared.find(|(name, _)| *name != time.name) {
+        let construct = format!("the window's bounds on {name}, which is not the primary timestamp");
+        return Err(refused(construct, "compare them with _c0, or read FROM %%trows").or_at(at.0));
+    }
     let time = column(&time.name);
     let mut outputs = Outputs::new(written, &source, whole.columns(), create.columns.len())?;
     let mut select =

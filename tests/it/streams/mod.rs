@@ -6,6 +6,7 @@ mod history;
 mod property;
 mod recovery;
 mod statements;
+mod trigger_syntax;
 mod triggers;
 mod windows;
 

@@ -102,9 +102,10 @@ async fn invalid_statements_name_the_place_and_leave_nothing_behind() {
     run(&c, &["CREATE DATABASE nanos VGROUPS 1 PRECISION 'ns'", "CREATE VIEW w AS SELECT ts, v FROM s"])
         .await;
     for (head, code, expected) in [
-        ("x INTERVAL(1m) SLIDING(1m) FROM s INTO o", Code::NotSupported, "write CREATE STREAM name [TRIGGER"),
-        ("x FROM s STREAM_OPTIONS(FILL_HISTORY) INTO o", Code::NotSupported, "TDengine 3.3.7"),
-        ("d.x PERIOD(1s) INTO o", Code::NotSupported, "write CREATE STREAM name [TRIGGER"),
+        ("x INTERVAL(1m) SLIDING(1m) FROM s INTO o", Code::NotSupported, "select _twstart first"),
+        ("x FROM s STREAM_OPTIONS(FILL_HISTORY) INTO o", Code::Syntax, "FROM %%trows"),
+        ("d.x PERIOD(1s) INTO o", Code::NotSupported, "the trigger PERIOD"),
+        ("d.x INTO o", Code::NotSupported, "only the stream's name"),
         ("x TRIGGER FORCE_WINDOW_CLOSE INTO o", Code::NotSupported, "AT_ONCE"),
         ("x TRIGGER SOON INTO o", Code::Syntax, "AT_ONCE"),
         ("x TRIGGER MAX_DELAY 4999a INTO o", Code::StreamOptionInvalid, "at least 5s"),

@@ -15,23 +15,23 @@ pub enum StreamStatement {
         /// IF EXISTS
         if_exists: bool,
         /// The stream.
-        name: String,
+        name: ObjectName,
     },
-    /// PAUSE STREAM
+    /// PAUSE STREAM or STOP STREAM
     Pause {
         /// IF EXISTS
         if_exists: bool,
         /// The stream.
-        name: String,
+        name: ObjectName,
     },
-    /// RESUME STREAM
+    /// RESUME STREAM or START STREAM
     Resume {
         /// IF EXISTS
         if_exists: bool,
         /// IGNORE UNTREATED: skips the changes that the stream has not processed.
         ignore_untreated: bool,
         /// The stream.
-        name: String,
+        name: ObjectName,
     },
 }
 
@@ -67,6 +67,20 @@ pub struct CreateStream {
     pub query: Query,
     /// The whole statement. [`parse_create_stream`](crate::parser::parse_create_stream) reads it again.
     pub sql: String,
+    /// Set if the statement was typed in the trigger syntax. The other fields are then those of its translation.
+    pub translation: Option<Translation>,
+}
+
+/// The parts of a statement in the trigger syntax of TDengine 3.3.7 that matter only at the stream's creation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Translation {
+    /// The stream, with its database if that was written.
+    pub name: ObjectName,
+    /// The columns that the query compared with the window's bounds. The translation is valid only if each is the
+    /// source's primary timestamp.
+    pub time_columns: Vec<(String, At)>,
+    /// What the stream does differently from TDengine.
+    pub differences: Vec<&'static str>,
 }
 
 impl CreateStream {

@@ -246,6 +246,8 @@ pub(crate) struct Parser<'a> {
     in_topic: bool,
     /// A byte of the text and its place: the next one asked for is counted from there.
     placed: (usize, Place),
+    /// Set if the text is a translation. The places in the tree are then those of the typed statement.
+    draft: Option<&'a stream::Draft<'a>>,
     parameters: Parameters,
     /// The first token after the keyword of the SELECT that is being read.
     select_start: usize,
@@ -285,6 +287,7 @@ impl<'a> Parser<'a> {
             depth: 0,
             in_topic: false,
             placed,
+            draft: None,
             parameters: Parameters::Refused,
             select_start: 0,
             tallest: 0,
@@ -360,11 +363,12 @@ impl<'a> Parser<'a> {
     /// Where `token` stands. Names are met from left to right, so that a statement of many is looked through once.
     fn spot(&mut self, token: Token) -> At {
         let (known, place) = self.placed;
-        let place = match self.sql.get(known..token.start) {
+        let (sql, start) = self.draft.map_or((self.sql, token.start), |draft| draft.origin(token.start));
+        let place = match sql.get(known..start) {
             Some(between) => Place::of(between, between.len()).in_whole(place),
-            None => Place::of(self.sql, token.start),
+            None => Place::of(sql, start),
         };
-        self.placed = (token.start, place);
+        self.placed = (start, place);
         At(Some(place))
     }
 

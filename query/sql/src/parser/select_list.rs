@@ -68,7 +68,7 @@ impl Parser<'_> {
     }
 
     /// Whether a call of COLS is next that is a whole item, not an operand.
-    fn at_cols_item(&self) -> bool {
+    pub(super) fn at_cols_item(&self) -> bool {
         if !self.at_call("COLS") {
             return false;
         }
@@ -81,7 +81,7 @@ impl Parser<'_> {
     }
 
     /// Expands `COLS(f, a, b)` into the items `cols(f, a)` and `cols(f, b)`, named like `a` and `b`.
-    fn cols(&mut self) -> Result<Vec<SelectItem>> {
+    pub(super) fn cols(&mut self) -> Result<Vec<SelectItem>> {
         let at = self.spot(self.peek());
         self.next += 2;
         let before = self.next + self.usage.copied_tokens;

@@ -1,4 +1,14 @@
-//! CREATE, DROP, PAUSE and RESUME STREAM, in the form of TDengine up to 3.3.6.
+//! CREATE, DROP, PAUSE and RESUME STREAM.
+//!
+//! This file reads the form of TDengine up to 3.3.6, in which streams are stored. Its modules translate the trigger
+//! syntax of later releases into that form.
+
+mod draft;
+mod options;
+mod output;
+mod select;
+mod translation;
+mod trigger;
 
 use model::stream::Trigger;
 use model::{Code, DurationLiteral, Error, Place, Result, SqlDialect};
@@ -9,16 +19,11 @@ use super::{NameKind, Parser, parse_all};
 use crate::ast::{CreateStream, Query, SetExpr, StreamStatement, StreamTag};
 use crate::lexer::{Token, TokenKind};
 
+pub(super) use draft::Draft;
+
 const FORM: &str = "write CREATE STREAM name [TRIGGER AT_ONCE | WINDOW_CLOSE | MAX_DELAY 5s] [WATERMARK 10s] \
     [IGNORE EXPIRED 0|1] [IGNORE UPDATE 0|1] [FILL_HISTORY 0|1] INTO stable [TAGS (..)] [SUBTABLE(..)] \
     AS SELECT .. FROM table [PARTITION BY ..] [INTERVAL(1m)]";
-
-/// Words that TDengine 3.3.7 and later allow between a stream's name and INTO.
-#[rustfmt::skip]
-const NEWER_CLAUSES: &[&str] = &[
-    "COUNT_WINDOW", "EVENT_WINDOW", "FROM", "INTERVAL", "PARTITION", "PERIOD", "SESSION", "SLIDING",
-    "STATE_WINDOW", "STREAM_OPTIONS", "WINDOW",
-];
 
 const SQL_BYTES_MAX: usize = 48 << 10;
 const MAX_DELAY_MIN_NS: i64 = 5_000_000_000;
@@ -47,19 +52,15 @@ impl Parser<'_> {
         }
         let statement = if self.at_word("CREATE") {
             self.switch_to_dialect()?;
-            StreamStatement::Create(Box::new(self.create_stream()?))
+            StreamStatement::Create(Box::new(self.create_stream_in_any_form()?))
         } else if self.take_words(&["DROP", "STREAM"]) {
-            StreamStatement::Drop { if_exists: self.if_exists()?, name: self.stream_name()? }
-        } else if self.take_words(&["PAUSE", "STREAM"]) {
-            StreamStatement::Pause { if_exists: self.if_exists()?, name: self.stream_name()? }
-        } else if self.take_words(&["RESUME", "STREAM"]) {
+            StreamStatement::Drop { if_exists: self.if_exists()?, name: self.object_name(NameKind::Topic)? }
+        } else if self.take_words(&["PAUSE", "STREAM"]) || self.take_words(&["STOP", "STREAM"]) {
+            StreamStatement::Pause { if_exists: self.if_exists()?, name: self.object_name(NameKind::Topic)? }
+        } else if self.take_words(&["RESUME", "STREAM"]) || self.take_words(&["START", "STREAM"]) {
             let if_exists = self.if_exists()?;
             let ignore_untreated = self.take_words(&["IGNORE", "UNTREATED"]);
-            StreamStatement::Resume { if_exists, ignore_untreated, name: self.stream_name()? }
-        } else if self.at_word("START") {
-            return Err(self.unsupported("START STREAM").hint("write RESUME STREAM name"));
-        } else if self.at_word("STOP") {
-            return Err(self.unsupported("STOP STREAM").hint("write PAUSE STREAM name"));
+            StreamStatement::Resume { if_exists, ignore_untreated, name: self.object_name(NameKind::Topic)? }
         } else {
             return Ok(None);
         };
@@ -84,32 +85,41 @@ impl Parser<'_> {
         Ok(())
     }
 
+    fn create_stream_in_any_form(&mut self) -> Result<CreateStream> {
+        let (first, start) = (self.peek(), self.next);
+        self.next += 2;
+        let if_not_exists = self.if_not_exists()?;
+        let name = self.object_name(NameKind::Topic)?;
+        if self.at_trigger() {
+            return self.translate_stream(first, if_not_exists, name);
+        }
+        self.next = start;
+        self.create_stream()
+    }
+
     fn create_stream(&mut self) -> Result<CreateStream> {
         let start = self.peek().start;
         self.expect_word("CREATE")?;
         self.expect_word("STREAM")?;
         let if_not_exists = self.if_not_exists()?;
         if self.peek_at(1).kind == TokenKind::Dot {
-            return Err(self.unsupported("a database in the name of a stream").hint(FORM));
+            return Err(self
+                .unsupported("a database in the name of a stream")
+                .hint("in this form of the statement, write only the stream's name"));
         }
-        let name = self.stream_name()?;
+        let name = self.name(NameKind::Topic)?;
         self.refuse_notify()?;
         let options = self.stream_options()?;
-        self.expect_stream_word("INTO")?;
+        self.expect_word("INTO").map_err(|error| error.hint(FORM))?;
         let target = self.object_name(NameKind::Table)?;
         let (columns, has_composite_key) = self.target_columns()?;
         let tags = self.clause("TAGS", |p| p.comma_separated(Self::stream_tag))?.unwrap_or_default();
         let subtable = self.clause("SUBTABLE", Self::expr)?;
-        self.expect_stream_word("AS")?;
+        self.expect_word("AS").map_err(|error| error.hint(FORM))?;
         let query = self.query()?;
         self.ignore_stream_options(&options, has_window(&query));
         let sql = self.source_from(start);
-        if sql.len() > SQL_BYTES_MAX {
-            let detail = format!("{} bytes, at most {SQL_BYTES_MAX} are allowed for a stream", sql.len());
-            return Err(
-                Error::with(Code::SqlTooLong, detail).hint("shorten it, or split it into several streams")
-            );
-        }
+        check_stream_length(sql.len())?;
         Ok(CreateStream {
             if_not_exists,
             name,
@@ -129,26 +139,8 @@ impl Parser<'_> {
             subtable,
             query,
             sql: sql.to_owned(),
+            translation: None,
         })
-    }
-
-    fn stream_name(&mut self) -> Result<String> {
-        let name = self.name(NameKind::Topic)?;
-        if self.at(TokenKind::Dot) {
-            return Err(self
-                .unsupported("a database in the name of a stream")
-                .hint("a stream belongs to no database: write only its name"));
-        }
-        Ok(name)
-    }
-
-    fn expect_stream_word(&mut self, word: &str) -> Result<()> {
-        if self.at_word("OUTPUT_SUBTABLE")
-            || (word == "INTO" && NEWER_CLAUSES.iter().any(|w| self.at_word(w)))
-        {
-            return Err(self.unsupported("the trigger syntax of TDengine 3.3.7 and later").hint(FORM));
-        }
-        self.expect_word(word).map_err(|error| error.hint(FORM))
     }
 
     /// Looks ahead for `NOTIFY('url'`, because the query would take the word for an alias.
@@ -302,6 +294,16 @@ impl Parser<'_> {
         }
         Ok(StreamTag { name, data_type, at })
     }
+}
+
+fn check_stream_length(bytes: usize) -> Result<()> {
+    if bytes > SQL_BYTES_MAX {
+        let detail = format!("{bytes} bytes, at most {SQL_BYTES_MAX} are allowed for a stream");
+        return Err(
+            Error::with(Code::SqlTooLong, detail).hint("shorten it, or split it into several streams")
+        );
+    }
+    Ok(())
 }
 
 fn has_window(query: &Query) -> bool {

@@ -60,7 +60,7 @@ const STATEMENTS: &[(&[&str], &str, &str)] = &[
     (&["MERGE", "VGROUP"], "MERGE VGROUP", "copy the data to a database with fewer vgroups"),
     (&["ASSIGN", "LEADER"], "ASSIGN LEADER", "use BALANCE VGROUP LEADER"),
     (&["RESTORE"], "RESTORE", "a node that starts with an empty data directory and --join restores its replicas"),
-    (&["RECALCULATE"], "RECALCULATE STREAM", "drop the stream, and create it with FILL_HISTORY 1"),
+    (&["RECALCULATE"], "RECALCULATE STREAM", "drop the stream, and create it again with the option FILL_HISTORY"),
     (&["BEGIN"], "BEGIN", NO_TRANSACTIONS),
     (&["START", "TRANSACTION"], "START TRANSACTION", NO_TRANSACTIONS),
     (&["COMMIT"], "COMMIT", NO_TRANSACTIONS),

@@ -75,7 +75,7 @@ impl Parser<'_> {
         Ok(Window::State { expr, extend, zeroth, true_for: self.clause("TRUE_FOR", Self::true_for)? })
     }
 
-    fn event_window(&mut self) -> Result<Window> {
+    pub(super) fn event_window(&mut self) -> Result<Window> {
         let mut condition = |edge| {
             self.expect_word(edge)
                 .and_then(|()| self.expect_word("WITH"))
@@ -127,7 +127,7 @@ impl Parser<'_> {
     }
 
     /// `d`, `COUNT n`, `d AND COUNT n` or `d OR COUNT n`.
-    fn true_for(&mut self) -> Result<TrueFor> {
+    pub(super) fn true_for(&mut self) -> Result<TrueFor> {
         if self.at(TokenKind::Minus) {
             return Err(Error::of(Code::TrueForNegative).at(Place::of(self.sql, self.peek().start)));
         }

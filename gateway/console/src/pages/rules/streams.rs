@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use maud::{Markup, html};
-use query::ast::{Statement, StreamStatement};
+use query::ast::{ObjectName, Statement, StreamStatement};
 
 use super::catalog::{change, in_time};
 use super::layout::{self, Tab, number, query_href};
@@ -134,19 +134,20 @@ fn actions(stream: &Row) -> Markup {
 
 pub(super) async fn pause(operator: Operator, form: Form) -> Reply {
     let name = form.required("name")?;
-    let statement = StreamStatement::Pause { if_exists: false, name: name.to_owned() };
+    let statement = StreamStatement::Pause { if_exists: false, name: ObjectName::new(None, name) };
     run(&operator, statement, &format!("Paused {name}.")).await
 }
 
 pub(super) async fn resume(operator: Operator, form: Form) -> Reply {
     let (name, ignore_untreated) = (form.required("name")?, form.flag("skip")?);
-    let statement = StreamStatement::Resume { if_exists: false, ignore_untreated, name: name.to_owned() };
+    let statement =
+        StreamStatement::Resume { if_exists: false, ignore_untreated, name: ObjectName::new(None, name) };
     run(&operator, statement, &format!("Resumed {name}.")).await
 }
 
 pub(super) async fn drop(operator: Operator, form: Form) -> Reply {
     let name = form.required("name")?;
-    let statement = StreamStatement::Drop { if_exists: false, name: name.to_owned() };
+    let statement = StreamStatement::Drop { if_exists: false, name: ObjectName::new(None, name) };
     run(&operator, statement, &format!("Dropped {name}.")).await
 }
 

@@ -512,7 +512,7 @@ fn storage() {
 fn statements_that_are_not_built() {
     for (sql, construct) in [
         ("CREATE MATERIALIZED VIEW v AS SELECT 1", "CREATE MATERIALIZED VIEW"),
-        ("STOP STREAM s", "STOP STREAM"),
+        ("RECALCULATE STREAM d.s FROM 1 TO 2", "RECALCULATE STREAM"),
         ("CREATE QNODE ON DNODE 1", "CREATE QNODE"),
         ("GRANT ALTER ON d.* TO u", "GRANT ALTER"),
         ("GRANT ALL ON d.t TO u", "GRANT on a single table"),

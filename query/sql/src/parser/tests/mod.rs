@@ -16,6 +16,7 @@ mod rejected;
 mod rules;
 mod source;
 mod stream;
+mod stream_translation;
 
 use model::{Code, Error};
 

@@ -37,7 +37,8 @@ fn the_target_has_columns_tags_and_a_subtable() {
 
 #[test]
 fn resume_has_two_modifiers() {
-    let resume = StreamStatement::Resume { if_exists: true, ignore_untreated: true, name: "s".into() };
+    let resume =
+        StreamStatement::Resume { if_exists: true, ignore_untreated: true, name: ObjectName::new(None, "s") };
     assert_eq!(
         parse("resume stream if exists ignore untreated S;").unwrap(),
         Statement::Stream(Box::new(resume))
