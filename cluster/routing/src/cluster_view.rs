@@ -49,6 +49,9 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
     /// Asks `dnode` for its release. Fails unless it answers within two seconds.
     async fn release_of(&self, dnode: DnodeId) -> Result<Release>;
 
+    /// Asks `dnode` when its process started, in nanoseconds since the epoch. Fails unless it answers within two seconds.
+    async fn started_ns_of(&self, dnode: DnodeId) -> Result<i64>;
+
     /// The leader of a Raft group: 1 for the mnode, else a vgroup's id. Does no I/O.
     fn leader(&self, group: u32) -> Option<DnodeId>;
 

@@ -20,6 +20,7 @@ mod source_lines;
 mod source_packs;
 mod source_power_loss;
 mod source_statements;
+mod stream_power_loss;
 mod streams;
 
 use std::sync::Arc;

@@ -9,6 +9,7 @@ use model::{Code, Error, Result};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::target_nodes::TargetNodes;
 use crate::vgroups::fence_target;
 
 /// A stream counts as idle once its progress has not changed for this long.
@@ -32,6 +33,8 @@ pub(super) struct Checkpointer<'a> {
     stream: &'a mut Stream,
     updates: watch::Receiver<Settled>,
     durable_steps: u64,
+    /// From before the first step.
+    target_nodes: TargetNodes,
 }
 
 impl<'a> Checkpointer<'a> {
@@ -39,8 +42,9 @@ impl<'a> Checkpointer<'a> {
         engine: &'a Engine,
         stream: &'a mut Stream,
         updates: watch::Receiver<Settled>,
+        target_nodes: TargetNodes,
     ) -> Self {
-        Self { engine, stream, updates, durable_steps: 0 }
+        Self { engine, stream, updates, durable_steps: 0, target_nodes }
     }
 
     /// Stores the progress when the stream becomes idle, and periodically while it is busy.
@@ -64,6 +68,7 @@ impl<'a> Checkpointer<'a> {
         }
         if steps != self.durable_steps {
             fence_target(self.engine, self.stream).await?;
+            self.target_nodes.check_unchanged(self.engine, self.stream).await?;
             self.durable_steps = steps;
         }
         self.engine.mnode().checkpoint_stream(self.stream.id, self.stream.epoch, progress.clone()).await?;

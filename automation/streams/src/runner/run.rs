@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::checkpoint::{Checkpointer, Settled};
+use super::target_nodes::TargetNodes;
 use super::worker::Worker;
 use crate::vgroups::{fence_of, fence_target};
 
@@ -68,9 +69,10 @@ impl Runner {
                 unclaimed.insert(stream)
             }
         };
+        let target_nodes = TargetNodes::ask(engine, stream).await?;
         let (settled, updates) = watch::channel(Settled { progress: stream.progress.clone(), steps: 0 });
         let work = Box::pin(work(engine, stream.clone(), &settled));
-        let mut checkpointer = Checkpointer::new(engine, stream, updates);
+        let mut checkpointer = Checkpointer::new(engine, stream, updates, target_nodes);
         tokio::select! {
             biased;
             () = stopped(stopping) => {}

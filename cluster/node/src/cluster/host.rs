@@ -403,6 +403,15 @@ impl ClusterView for Host {
         timeout(REPORT_TIMEOUT, connection.release()).await.map_err(|_| offline())?
     }
 
+    async fn started_ns_of(&self, dnode: DnodeId) -> Result<i64> {
+        if dnode == self.peers.id() {
+            return Ok(self.report().started_ns);
+        }
+        let reply = timeout(REPORT_TIMEOUT, self.ask_now(dnode, HostRequest::Report)).await;
+        let reply = reply.map_err(|_| Error::with(Code::DnodeOffline, format_args!("dnode={dnode}")))??;
+        Ok(decode::<DnodeReport>(&reply)?.started_ns)
+    }
+
     fn leader(&self, group: u32) -> Option<DnodeId> {
         self.peers.network.leader_of(group)
     }

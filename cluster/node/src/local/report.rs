@@ -230,6 +230,10 @@ impl ClusterView for SingleNode {
         Ok(Release::current())
     }
 
+    async fn started_ns_of(&self, _dnode: DnodeId) -> Result<i64> {
+        Ok(self.reporter.report(Some(&self.mnode)).started_ns)
+    }
+
     fn leader(&self, group: u32) -> Option<DnodeId> {
         (group == MNODE_GROUP || self.reporter.vnodes.get(VgroupId(group)).is_ok()).then_some(DnodeId::FIRST)
     }

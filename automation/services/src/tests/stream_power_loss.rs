@@ -1,0 +1,113 @@
+//! A stream whose target is on another node, which loses its power.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use model::{DnodeId, Error, Release, Result};
+use routing::{ClusterView, DnodeLoad, DnodeReport, MemoryMeter, ScrubStatus};
+use tokio::sync::watch;
+
+use super::Fixture;
+use crate::StreamSupervisor;
+
+/// The view of dnode 2, while all vgroups are on dnode 1. That node answers once, and then only after its restart.
+#[derive(Debug)]
+struct SecondNode {
+    inner: Arc<dyn ClusterView>,
+    was_asked: AtomicBool,
+    has_restarted: watch::Receiver<bool>,
+}
+
+#[async_trait]
+impl ClusterView for SecondNode {
+    fn id(&self) -> DnodeId {
+        DnodeId(2)
+    }
+
+    fn leader(&self, _group: u32) -> Option<DnodeId> {
+        Some(DnodeId(2))
+    }
+
+    async fn started_ns_of(&self, _dnode: DnodeId) -> Result<i64> {
+        if !self.was_asked.swap(true, Ordering::SeqCst) {
+            return Ok(1);
+        }
+        let mut has_restarted = self.has_restarted.clone();
+        has_restarted.wait_for(|has_restarted| *has_restarted).await.map(drop).unwrap();
+        Ok(2)
+    }
+
+    fn is_online(&self, _dnode: DnodeId) -> bool {
+        true
+    }
+
+    fn relay_of(&self, _dnode: DnodeId) -> Option<DnodeId> {
+        None
+    }
+
+    fn certificate_refusal(&self, _dnode: DnodeId) -> Option<Error> {
+        None
+    }
+
+    fn disk_stall(&self, _dnode: DnodeId) -> Option<Duration> {
+        None
+    }
+
+    fn check_ready(&self) -> Result<()> {
+        self.inner.check_ready()
+    }
+
+    async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool> {
+        self.inner.confirm_clock(dnode).await
+    }
+
+    async fn start_scrub(&self, dnode: DnodeId) -> Result<()> {
+        self.inner.start_scrub(dnode).await
+    }
+
+    async fn scrub_status(&self, dnode: DnodeId) -> Result<ScrubStatus> {
+        self.inner.scrub_status(dnode).await
+    }
+
+    fn damaged_replicas(&self) -> u64 {
+        self.inner.damaged_replicas()
+    }
+
+    async fn release_of(&self, dnode: DnodeId) -> Result<Release> {
+        self.inner.release_of(dnode).await
+    }
+
+    async fn reports(&self) -> Vec<DnodeReport> {
+        self.inner.reports().await
+    }
+
+    async fn loads(&self) -> Vec<DnodeLoad> {
+        self.inner.loads().await
+    }
+
+    fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>) {
+        self.inner.set_memory_meter(meter);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_result_that_the_target_loses_before_its_fsync_is_written_again() {
+    let (restart, has_restarted) = watch::channel(false);
+    let f = Fixture::with(|components| {
+        let inner = Arc::clone(&components.cluster);
+        components.cluster = Arc::new(SecondNode { inner, was_asked: AtomicBool::new(false), has_restarted });
+    })
+    .await;
+    f.sql("CREATE STREAM copying INTO copies AS SELECT ts, v FROM s").await;
+    f.sql("INSERT INTO a USING s TAGS (1) VALUES (1000, 7)").await;
+    let mut supervisor = StreamSupervisor::start(&f.engine);
+    f.await_rows("SELECT v FROM copies", &["7"]).await;
+
+    f.sql("DELETE FROM copies WHERE ts = 1000").await;
+    restart.send_replace(true);
+    f.await_rows("SELECT `lag` FROM information_schema.ins_streams", &["0"]).await;
+    assert_eq!(f.sql("SELECT v FROM copies").await, ["7"]);
+    supervisor.stop().await;
+}
