@@ -3,7 +3,7 @@
 use engine::{Backlog, Session};
 use futures::future::BoxFuture;
 use integrations::IntegrationStatistics;
-use model::stream::Ignored;
+use model::stream::StreamProgress;
 use model::{Result, VgroupId};
 
 use crate::services::Services;
@@ -17,8 +17,8 @@ pub struct Statistics {
     pub integrations: IntegrationStatistics,
     /// A queue's name and its backlog, for each vgroup that this node leads. Only super users get them.
     pub queues: Vec<(String, VgroupId, Backlog)>,
-    /// A stream's name and what it has left out, if this node leads the mnode.
-    pub streams: Vec<(String, Ignored)>,
+    /// A stream's name and its checkpoint, if this node leads the mnode.
+    pub streams: Vec<(String, StreamProgress)>,
 }
 
 impl Services {

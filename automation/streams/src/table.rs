@@ -6,8 +6,8 @@ use engine::Session;
 use engine::service::Kind::{self, Big, Int, Text, Time};
 use engine::service::{Cell, STATUS_TIMEOUT, SystemTable};
 use futures::future::{BoxFuture, join_all};
-use model::stream::{Ignored, Stream};
-use model::{Code, Error, Result, WalHolder};
+use model::stream::{FutureRows, Stream, StreamProgress};
+use model::{Code, Error, Precision, Result, WalHolder, Zone, format_timestamp};
 use query::parser::parse_create_stream;
 use query::source::Relation;
 use routing::MNODE_GROUP;
@@ -25,6 +25,7 @@ const COLUMNS: &[(&str, Kind)] = &[
     ("source_table", Text), ("owner", Text), ("lag", Big), ("last_error", Text), ("last_error_time", Time),
     ("ignored_rows", Big), ("skipped_results", Big), ("expired_rows", Big), ("untreated_rows", Big), ("past_keep_rows", Big),
     ("held_bytes", Big), ("unread_expires", Time),
+    ("future_rows", Big), ("future_table", Text), ("future_time", Time),
 ];
 
 impl Streams {
@@ -61,8 +62,12 @@ impl Streams {
                 let error = stream.progress.last_error.as_ref().filter(|_| is_own);
                 let options = parse_create_stream(&stream.sql).ok();
                 let source = metadata.catalog().database(&stream.source_database).ok();
-                let watermark_ticks =
-                    options.as_ref().zip(source.map(|source| source.info.options.precision));
+                let precision = source.map(|source| source.info.options.precision);
+                let delay = options.as_ref().zip(precision);
+                let delay_ticks =
+                    delay.map(|(options, precision)| precision.ticks_from_ns(options.watermark_ns));
+                let future = &stream.progress.future;
+                let future_time = future.time.zip(precision).filter(|_| sees_source);
                 let holder = WalHolder::Stream(stream.id.0);
                 let unread =
                     source.filter(|_| sees_source).and_then(|source| holds.total(&holder, &source.info));
@@ -76,13 +81,11 @@ impl Streams {
                     status(stream).into(),
                     Cell::Null,
                     Cell::Null,
-                    message(stream, &lag).filter(|_| is_own).into(),
+                    message(stream, &lag, precision, delay_ticks).filter(|_| is_own).into(),
                     of_source(&stream.source_database),
                     of_target(&stream.target_database),
                     of_target(&stream.target_table),
-                    watermark_ticks
-                        .map(|(options, precision)| precision.ticks_from_ns(options.watermark_ns))
-                        .into(),
+                    delay_ticks.into(),
                     options.map(|options| options.trigger.to_string()).into(),
                     of_source(&stream.source_table),
                     stream.owner.as_str().into(),
@@ -96,16 +99,24 @@ impl Streams {
                     ignored.past_keep_rows.into(),
                     unread.map(|unread| unread.held_bytes).into(),
                     unread.and_then(|unread| unread.expires_ns).map(Cell::Time).into(),
+                    future.rows.into(),
+                    future.table.as_deref().filter(|_| sees_source).into(),
+                    future_time
+                        .map(|(time, precision)| Cell::TimeMs(precision.convert(time, Precision::Ms)))
+                        .into(),
                 ]);
             }
             table.relation("ins_streams")
         })
     }
 
-    /// The name and the stored counts of each stream, limited to those that the session's user may see. Empty unless
+    /// The name and the checkpoint of each stream, limited to those that the session's user may see. Empty unless
     /// this node leads the mnode, so that the sum over all nodes counts each stream once.
     #[inline(never)]
-    pub fn statistics<'a>(&'a self, session: Option<&'a Session>) -> BoxFuture<'a, Vec<(String, Ignored)>> {
+    pub fn statistics<'a>(
+        &'a self,
+        session: Option<&'a Session>,
+    ) -> BoxFuture<'a, Vec<(String, StreamProgress)>> {
         Box::pin(async move {
             let (metadata, cluster) = (self.engine.metadata(), self.engine.cluster());
             if metadata.streams().next().is_none() || cluster.leader(MNODE_GROUP) != Some(cluster.id()) {
@@ -117,7 +128,7 @@ impl Streams {
             streams.retain(|stream| {
                 session.is_none_or(|session| metadata.privileges(&session.user).sees_stream(stream))
             });
-            streams.into_iter().map(|stream| (stream.name, stream.progress.ignored)).collect()
+            streams.into_iter().map(|stream| (stream.name, stream.progress)).collect()
         })
     }
 
@@ -138,19 +149,48 @@ const fn status(stream: &Stream) -> &'static str {
 }
 
 /// Why the target may be out of date.
-fn message(stream: &Stream, lag: &Result<u64>) -> Option<String> {
-    match (&stream.progress.last_error, lag) {
+fn message(
+    stream: &Stream,
+    lag: &Result<u64>,
+    precision: Option<Precision>,
+    delay_ticks: Option<i64>,
+) -> Option<String> {
+    let progress = &stream.progress;
+    match (&progress.last_error, lag) {
         (Some((_, text)), _) => Some(text.clone()),
         (None, Err(error)) => Some(format!("the lag is unknown: {}", error.message())),
-        _ if stream.progress.backfill.is_some() => Some("computing from stored rows".to_owned()),
-        _ => left_out(&stream.progress.ignored),
+        _ if progress.backfill.is_some() => Some("computing from stored rows".to_owned()),
+        _ => {
+            let show = |time: Option<i64>| Some(format_timestamp(time?, precision?, Zone::UTC));
+            let watermark =
+                progress.max_time.zip(delay_ticks).map(|(time, delay)| time.saturating_sub(delay));
+            let parts = [
+                left_out(progress, show(watermark)),
+                dated_ahead(&progress.future, show(progress.future.time)),
+            ];
+            parts.into_iter().flatten().reduce(|left, right| format!("{left}; {right}"))
+        }
     }
 }
 
+/// `time` is that of the last future row.
+fn dated_ahead(future: &FutureRows, time: Option<String>) -> Option<String> {
+    Some(format!(
+        "{} dated over a day ahead did not move the watermark, the last in table {} at {}: \
+         check the clocks of that device and of the server, and delete wrong rows",
+        counted(future.rows, "row"),
+        future.table.as_ref()?,
+        time?
+    ))
+}
+
 /// What the stream has left out, and why.
-fn left_out(ignored: &Ignored) -> Option<String> {
+fn left_out(progress: &StreamProgress, watermark: Option<String>) -> Option<String> {
+    let ignored = &progress.ignored;
+    let watermark = watermark.map(|time| format!("the watermark is at {time}, ")).unwrap_or_default();
+    let closed = format!("for closed windows ({watermark}see WATERMARK and IGNORE EXPIRED)");
     let causes = [
-        (ignored.expired_rows, "late row", "for closed windows (see WATERMARK and IGNORE EXPIRED)"),
+        (ignored.expired_rows, "late row", closed.as_str()),
         (ignored.untreated_rows, "row", "after RESUME STREAM IGNORE UNTREATED"),
         (ignored.past_keep_rows, "row", "older than the target's KEEP"),
         (ignored.skipped_results, "result", "that could not be stored"),

@@ -104,6 +104,9 @@ pub enum Feature {
     /// A database has a `WAL_UNREAD_PERIOD`, and a node asks a vgroup's leader what it keeps for its readers.
     UnreadPeriod,
 
+    /// A stream's checkpoint has the rows that were dated in the future.
+    FutureRows,
+
     /// A node stores the progress of its scrub, and starts it or reports on it for another node.
     Scrub,
 }
@@ -169,6 +172,8 @@ impl Feature {
             Self::KafkaGroupForwarding => (11, "forwarding the requests of Kafka groups"),
 
             Self::UnreadPeriod => (11, "WAL_UNREAD_PERIOD"),
+
+            Self::FutureRows => (11, "storing the future rows of a stream"),
 
             Self::Scrub => (11, "SCRUB"),
         }

@@ -108,7 +108,7 @@ impl fmt::Display for Trigger {
 pub struct StreamProgress {
     /// The next version to read in each source vgroup. A new stream starts at the ends of the logs.
     pub offsets: BTreeMap<VgroupId, Version>,
-    /// The newest source timestamp seen.
+    /// The newest source timestamp seen, except those of [future rows](FutureRows). Release 0.3.0 included them.
     pub max_time: Option<i64>,
     /// The oldest source timestamp processed. Without FILL_HISTORY, deletes and tag changes reach no further back.
     pub min_time: Option<i64>,
@@ -122,6 +122,11 @@ pub struct StreamProgress {
     pub ignored: Ignored,
     /// Records that RESUME STREAM IGNORE UNTREATED has skipped, and whose rows are yet to be counted.
     pub untreated: Vec<Untreated>,
+    /// Stored from [`Feature::FutureRows`](crate::Feature::FutureRows) on. Until then the mnode's leader has it in memory.
+    ///
+    /// The postcard form of this type is frozen, so a message that needs this value carries it separately.
+    #[serde(skip)]
+    pub future: FutureRows,
 }
 
 impl StreamProgress {
@@ -159,6 +164,19 @@ impl Ignored {
     pub const fn rows(&self) -> u64 {
         self.expired_rows.saturating_add(self.untreated_rows).saturating_add(self.past_keep_rows)
     }
+}
+
+/// The source rows that were dated too far ahead of the clock to move a stream's watermark.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FutureRows {
+    /// How many there were since the stream was created.
+    pub rows: u64,
+    /// The table of the last one.
+    pub table: Option<String>,
+    /// The timestamp of the last one.
+    pub time: Option<i64>,
+    /// Stored rows from this time on may have yet to move the watermark.
+    pub waiting_from: Option<i64>,
 }
 
 /// Skipped records of one source vgroup.

@@ -83,6 +83,9 @@ impl Engine {
                         "skipped_results",
                         "held_bytes",
                         "unread_expires",
+                        "future_rows",
+                        "future_table",
+                        "future_time",
                     ];
                     let all = Listing::of("ins_streams").columns(columns).order_by(&["stream_name"]);
                     match database {

@@ -16,7 +16,7 @@ use gateway_http::{Authorization, Gateway, Peer, refusal, status_of};
 use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use model::integration::SinkType;
-use model::stream::Ignored;
+use model::stream::StreamProgress;
 use model::{ClusterLevel, Error, Result};
 use services::{IntegrationStatistics, Statistics};
 use tokio::time::Instant;
@@ -188,8 +188,8 @@ fn render(statistics: Statistics, now_ms: i64) -> String {
         for holder in statistics.engine.holders {
             record_holder(holder, now_ms);
         }
-        for (name, ignored) in statistics.streams {
-            record_ignored(label(&name), ignored);
+        for (name, progress) in statistics.streams {
+            record_stream(label(&name), &progress);
         }
         for (name, vgroup, backlog) in statistics.queues {
             let labels = [("queue", name), ("vgroup", vgroup.to_string())];
@@ -229,7 +229,8 @@ fn record_holder(holder: HolderStatus, now_ms: i64) {
     }
 }
 
-fn record_ignored(stream: String, ignored: Ignored) {
+fn record_stream(stream: String, progress: &StreamProgress) {
+    let ignored = progress.ignored;
     let causes = [
         ("expired", ignored.expired_rows),
         ("untreated", ignored.untreated_rows),
@@ -239,6 +240,7 @@ fn record_ignored(stream: String, ignored: Ignored) {
         counter!("tidemark_stream_ignored_rows_total", "stream" => stream.clone(), "cause" => cause)
             .absolute(rows);
     }
+    counter!("tidemark_stream_future_rows_total", "stream" => stream.clone()).absolute(progress.future.rows);
     counter!("tidemark_stream_skipped_results_total", "stream" => stream).absolute(ignored.skipped_results);
 }
 

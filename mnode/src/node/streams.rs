@@ -1,8 +1,8 @@
 //! Statements on streams, and the claims and checkpoints of their runner.
 
 use futures::future::BoxFuture;
-use model::stream::{Stream, StreamId, StreamProgress};
-use model::{Result, truncate};
+use model::stream::{FutureRows, Stream, StreamId, StreamProgress};
+use model::{Feature, Result, truncate};
 
 use super::Mnode;
 use crate::state::{Command, StreamChange};
@@ -20,7 +20,16 @@ impl Mnode {
     /// All streams with their latest checkpoints, in name order.
     #[must_use]
     pub fn streams(&self) -> Vec<Stream> {
-        self.inner.read(|state| state.streams().map(|stream| Stream::clone(stream)).collect())
+        self.inner.read(|state| state.streams().map(|stream| self.with_future_rows(stream)).collect())
+    }
+
+    fn with_future_rows(&self, stream: &Stream) -> Stream {
+        let mut stream = stream.clone();
+        if stream.progress.future == FutureRows::default() {
+            stream.progress.future =
+                self.inner.future_rows.lock().get(&stream.id).cloned().unwrap_or_default();
+        }
+        stream
     }
 
     /// Raises a stream's epoch, and returns the stream with that epoch and its latest checkpoint. No two calls return
@@ -36,8 +45,9 @@ impl Mnode {
                 state.streams().find(|stream| stream.id == id).map_or(0, |stream| stream.epoch)
             });
             self.inner.submit(&Command::ClaimStream { id, from_epoch }).await?;
-            self.inner
-                .read(|state| state.running_stream(id, from_epoch + 1).map(|stream| Stream::clone(stream)))
+            self.inner.read(|state| {
+                state.running_stream(id, from_epoch + 1).map(|stream| self.with_future_rows(stream))
+            })
         })
     }
 
@@ -55,7 +65,16 @@ impl Mnode {
         Box::pin(async move {
             progress.last_error =
                 progress.last_error.map(|(time_ns, text)| (time_ns, truncate::message(text)));
-            self.inner.submit(&Command::CheckpointStream { id, epoch, progress }).await.map(drop)
+            let is_stored = self.inner.read(|state| state.level().has(Feature::FutureRows));
+            let unstored =
+                if is_stored { FutureRows::default() } else { std::mem::take(&mut progress.future) };
+            self.inner.submit(&Command::CheckpointStream { id, epoch, progress }).await?;
+            if unstored == FutureRows::default() {
+                self.inner.future_rows.lock().remove(&id);
+            } else {
+                self.inner.future_rows.lock().insert(id, unstored);
+            }
+            Ok(())
         })
     }
 }

@@ -102,6 +102,27 @@ async fn open_windows_of_the_history_close_after_a_restart() {
 }
 
 #[tokio::test]
+async fn a_row_from_a_wrong_clock_stops_no_device_before_or_after_a_restart() {
+    let (mut server, db) = prepared().await;
+    let rows = [
+        "INSERT INTO a VALUES (0, 1)",
+        "INSERT INTO c VALUES (NOW + 3650d, 1)",
+        "INSERT INTO a VALUES (60000, 1) (120000, 1)",
+    ];
+    run(&db, &[&stream("", "INTERVAL(1m)")]).await;
+    run(&db, &rows).await;
+    assert_eq!(results(&db).await, ["a,0,1", "a,60000,1"]);
+
+    server.kill();
+    server.start_again();
+    let db = connect(&server).await;
+    run(&db, &["INSERT INTO d.c VALUES (180000, 1)", "INSERT INTO d.b VALUES (240000, 1)"]).await;
+    assert_eq!(results(&db).await, ["a,0,1", "a,120000,1", "a,60000,1", "c,180000,1"]);
+    let status = "SELECT ignored_rows, future_rows, future_table FROM information_schema.ins_streams";
+    assert_eq!(sorted_rows(&db, status).await, ["0,1,c"]);
+}
+
+#[tokio::test]
 async fn max_delay_writes_closed_windows_at_once_and_open_ones_later() {
     let (_server, db) = prepared().await;
     let slow = stream("TRIGGER MAX_DELAY 1h", "STATE_WINDOW(v)")

@@ -60,6 +60,25 @@ impl Spacing {
             }
         }
     }
+
+    /// The timestamp of the last row at or before `ticks`. `time` runs from the first row to the last.
+    #[must_use]
+    pub fn last_until(&self, time: TimeRange, ticks: i64) -> Option<i64> {
+        if ticks >= time.last_inclusive {
+            return Some(time.last_inclusive);
+        }
+        let index = self.rows_before(time, ticks + 1).checked_sub(1)?;
+        let offset = match self {
+            Self::Even { rows } => {
+                let step = time.last_inclusive.abs_diff(time.first) / rows.saturating_sub(1).max(1);
+                step.saturating_mul(index)
+            }
+            Self::Gaps(gaps) => {
+                gaps.iter().zip(0..index).fold(0_u64, |sum, (gap, _)| sum.saturating_add(*gap))
+            }
+        };
+        Some(time.first.saturating_add_unsigned(offset))
+    }
 }
 
 #[cfg(test)]
@@ -76,6 +95,8 @@ mod tests {
             for ticks in (-8..12).chain([i64::MIN, i64::MAX]) {
                 let expected = times.iter().filter(|time| **time < ticks).count() as u64;
                 assert_eq!(spacing.rows_before(time, ticks), expected, "{times:?} before {ticks}");
+                let last = times.iter().copied().rfind(|time| *time <= ticks);
+                assert_eq!(spacing.last_until(time, ticks), last, "{times:?} until {ticks}");
             }
         }
     }

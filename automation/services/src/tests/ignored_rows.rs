@@ -10,7 +10,7 @@ const HOURLY: &str = "SELECT _wstart AS ts, SUM(v) AS total FROM s PARTITION BY 
 
 impl Fixture {
     /// Runs the streams until they have caught up. Each call continues from the checkpoints, as after a restart.
-    async fn run_streams(&self) {
+    pub(super) async fn run_streams(&self) {
         let mut supervisor = StreamSupervisor::start(&self.engine);
         self.await_rows("SELECT stream_name FROM information_schema.ins_streams WHERE `lag` > 0", &[]).await;
         supervisor.stop().await;
@@ -73,7 +73,7 @@ async fn late_and_untreated_rows_are_counted_once() {
     assert!(message[0].starts_with("ignored 7 late rows"), "{message:?}");
     let exported = f.services.statistics(None).await.unwrap().streams;
     assert_eq!(
-        Vec::from_iter(exported.iter().map(|(name, of)| (name.as_str(), of.rows()))),
+        Vec::from_iter(exported.iter().map(|(name, of)| (name.as_str(), of.ignored.rows()))),
         [("all_rows", 0), ("h", 10)]
     );
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use model::Result;
 use model::stream::{Backfill, Trigger};
-use query::source::TimeRange;
 use query::stream::Partitioning;
 
 use super::context::Context;
@@ -15,6 +14,7 @@ use super::extent::extent;
 use super::job::Report;
 use super::piece::{Piece, Size, Windows};
 use super::ranges::range;
+use super::schedule::Schedule;
 use super::worker::Worker;
 
 #[derive(Debug)]
@@ -72,13 +72,14 @@ impl Pass {
         let Backfill { since, next_time, next_table } = &self.position;
         let whole = range(since.unwrap_or(i64::MIN), i64::MAX);
         let rest = range(next_time.unwrap_or(whole.first), i64::MAX);
-        let unseen =
-            worker.schedule.watermark().max_time().map_or(TimeRange::ALL, |seen| range(seen, i64::MAX));
+        let horizon = Schedule::horizon(cx.plan(), cx.statement.now_ns);
+        let unseen = range(worker.schedule.watermark().max_time().unwrap_or(i64::MIN).min(horizon), horizon);
         let stored = extent(cx, cx.plan().extent_query(None, unseen)).await?;
         let newest = (stored.rows > 0).then_some(stored.time.last_inclusive);
         if let Some(newest) = newest.or(worker.schedule.watermark().max_time()) {
             worker.schedule.note_stored(cx.plan(), newest);
         }
+        worker.schedule.future.note_stored_after(horizon);
         let windows =
             if worker.schedule.trigger() == Trigger::WindowClose { Windows::Closed } else { Windows::All };
         if cx.plan().partitioning() != Partitioning::PerTable {

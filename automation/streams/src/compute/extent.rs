@@ -67,6 +67,20 @@ pub(super) async fn target_children(cx: &Context<'_>) -> Result<Vec<String>> {
     Ok(names)
 }
 
+/// A source table that has a row at `time`.
+pub(super) async fn source_table_at(cx: &Context<'_>, time: i64) -> Result<Option<String>> {
+    let from = Some(TableRef::Table { name: cx.plan().source().clone(), alias: None });
+    let select = select(cx, [table_name(), timestamp()], None, range(time, time));
+    let mut result = cx.query(query(Select { from, ..select })).await?;
+    while let Some(batch) = result.query.next().await.transpose()? {
+        let names = names_of(batch.columns().first())?;
+        if let Some(name) = names.iter().flatten().next() {
+            return Ok(Some(name.to_owned()));
+        }
+    }
+    Ok(None)
+}
+
 /// A SELECT from the target.
 fn select(
     cx: &Context<'_>,

@@ -5,12 +5,12 @@
 //! not been noted yet, because that change causes another run.
 //!
 //! 1. `schedule` applies the trigger and the `watermark` to the `dirty` ranges, and groups those that are due as `piece`s.
-//!    `backfill` makes pieces of the stored history.
+//!    `backfill` makes pieces of the stored history. `future` rows move no watermark, which `review` corrects from storage.
 //! 2. `worker` divides large pieces, and widens each `part` of a piece to whole windows with `boundaries` or `count`.
 //! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
 //!    out windows of the `history`, and the `remainder` of a window whose first rows have expired.
 //!
-//! `ranges`, `dirty`, `piece`, `watermark`, `history`, `schedule`, `search`, `scope`, `gather`, `diff` and
+//! `ranges`, `dirty`, `piece`, `watermark`, `future`, `history`, `schedule`, `search`, `scope`, `gather`, `diff` and
 //! `clock_guard` do no I/O.
 
 mod backfill;
@@ -23,6 +23,7 @@ mod definition;
 mod diff;
 mod dirty;
 mod extent;
+mod future;
 mod gather;
 mod history;
 mod job;
@@ -30,6 +31,7 @@ mod part;
 mod piece;
 mod ranges;
 mod remainder;
+mod review;
 mod schedule;
 mod scope;
 mod search;
@@ -87,6 +89,9 @@ pub(crate) struct Computation {
     has_orphans: bool,
     /// Whether a result was not stored since the target's schema last changed.
     has_skipped: bool,
+    /// Whether a future row or a wrong clock may have moved the watermark.
+    is_watermark_ahead: bool,
+    is_review_due: bool,
     clock_guard: ClockGuard,
     backfill: Option<Pass>,
     steps_since_backfill: u32,
@@ -132,6 +137,8 @@ impl Computation {
                 queue: VecDeque::new(),
                 has_orphans: false,
                 has_skipped: false,
+                is_watermark_ahead: false,
+                is_review_due: false,
                 clock_guard: ClockGuard::default(),
                 backfill: stream.progress.backfill.clone().map(Pass::at),
                 steps_since_backfill: 0,
@@ -144,11 +151,29 @@ impl Computation {
         schedule::gap_ticks(&self.definition.plan)
     }
 
+    /// Notes the clock after a read of the source, before the records of that read.
+    pub(crate) fn note_clock(&mut self, now_ns: i64) {
+        self.is_watermark_ahead |=
+            self.worker.schedule.follow_clock(&self.definition.plan, self.stream.created_ns, now_ns);
+    }
+
+    /// Notes that the source has been read to its end.
+    pub(crate) fn note_caught_up(&mut self, now_ns: i64) {
+        self.is_review_due =
+            self.worker.schedule.future.needs_review(self.definition.plan.precision(), now_ns);
+    }
+
     /// Notes a record of the source. Records come in the order of their receive times. `target` has the current options
     /// of the target's database.
-    pub(crate) fn note(&mut self, record: &ChangeRecord, vgroup: VgroupId, target: &DatabaseOptions) {
+    pub(crate) fn note(
+        &mut self,
+        record: &ChangeRecord,
+        vgroup: VgroupId,
+        target: &DatabaseOptions,
+        now_ns: i64,
+    ) {
         let kept_from = *target.accepted_ticks(record.received_ns).start();
-        self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, kept_from);
+        self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, kept_from, now_ns);
         for change in &record.changes {
             match change {
                 Change::Rows { .. } | Change::Generated(_) => {}
@@ -217,6 +242,8 @@ impl Computation {
     pub(crate) fn is_settled(&self) -> bool {
         self.queue.is_empty()
             && !self.has_orphans
+            && !self.is_watermark_ahead
+            && !self.is_review_due
             && !self.is_source_dropped
             && !self.worker.schedule.has_due(&self.definition.plan)
     }
@@ -300,6 +327,22 @@ impl Computation {
     }
 
     async fn work(&mut self, cx: &mut Context<'_>, now_ns: i64) -> Result<Report> {
+        if self.is_watermark_ahead {
+            if Box::pin(review::lower_watermark(cx, &mut self.worker.schedule)).await? {
+                tracing::warn!(
+                    stream = self.stream.name,
+                    "the watermark was ahead of the clock, recomputing the results"
+                );
+                self.recompute_results();
+            }
+            self.is_watermark_ahead = false;
+            return Ok(Report::default());
+        }
+        if self.is_review_due {
+            Box::pin(review::future_rows(cx, &mut self.worker.schedule)).await?;
+            self.is_review_due = false;
+            return Ok(Report::default());
+        }
         if self.has_orphans {
             self.worker.children.empty_orphans(cx).await?;
             self.has_orphans = false;

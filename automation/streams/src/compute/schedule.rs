@@ -16,9 +16,10 @@ use query::stream::{Partitioning, StreamPlan, WindowKind};
 use vnode::changes::{Change, ChangeRecord};
 
 use super::dirty::DirtySet;
+use super::future::{self, FutureTracker};
 use super::history::History;
 use super::piece::{Piece, Windows};
-use super::ranges::range;
+use super::ranges::{hull, range};
 use super::watermark::Watermark;
 
 /// Changes that are this close are recomputed together, unless the window sets the distance.
@@ -36,7 +37,9 @@ pub(super) struct Schedule {
     min_time: Option<i64>,
     pub history: History,
     pub ignored: Ignored,
-    /// For STATE, EVENT and COUNT, each table's newest timestamp. Later rows belong to an open window.
+    pub future: FutureTracker,
+    /// For STATE, EVENT and COUNT, each table's newest timestamp, up to its receive time. Later rows belong to an open
+    /// window.
     newest_rows: HashMap<Arc<str>, i64>,
     /// Due now.
     ready: DirtySet,
@@ -59,6 +62,7 @@ impl Schedule {
             min_time: progress.min_time,
             history: History::new(plan, progress),
             ignored: progress.ignored,
+            future: FutureTracker::new(progress, plan.precision().ticks_from_ns(now_ns)),
             newest_rows: HashMap::new(),
             ready: DirtySet::default(),
             closing: DirtySet::default(),
@@ -80,6 +84,52 @@ impl Schedule {
         progress.max_time = self.watermark.max_time();
         progress.min_time = self.min_time;
         progress.ignored = self.ignored;
+        progress.future.clone_from(&self.future.saved);
+    }
+
+    /// Later rows are future rows. A query without a window needs no watermark, so it has none.
+    pub fn horizon(plan: &StreamPlan, clock_ns: i64) -> i64 {
+        if plan.window() == WindowKind::Rows { i64::MAX } else { future::horizon(plan.precision(), clock_ns) }
+    }
+
+    /// Call it before records are noted. Returns whether rows may have expired by a watermark that is too far ahead.
+    pub fn follow_clock(&mut self, plan: &StreamPlan, created_ns: i64, now_ns: i64) -> bool {
+        if plan.window() == WindowKind::Rows {
+            return false;
+        }
+        let was_set_back = self.watermark.follow_clock(now_ns);
+        if was_set_back {
+            self.newest_rows.clear();
+        }
+        let is_ahead = (was_set_back && self.ignored.expired_rows > 0)
+            || future::is_stuck(plan.precision(), self.watermark.max_time(), now_ns);
+        // If the first row was the wrong one, only the stream's creation tells what is history.
+        if is_ahead && self.min_time > Some(plan.precision().ticks_from_ns(now_ns)) {
+            self.extend_to(plan.first_open(plan.precision().ticks_from_ns(created_ns)));
+        }
+        is_ahead
+    }
+
+    /// Opens the windows after `time` again. The caller recomputes the results.
+    pub fn lower_watermark(&mut self, time: i64) {
+        self.watermark.lower_to(time);
+        self.history = History::default();
+    }
+
+    /// Notes where future rows are stored: those that the clock or the watermark has `reached`, and those still `ahead`.
+    pub fn note_review(&mut self, plan: &StreamPlan, reached: TimeRange, ahead: [TimeRange; 2], now_ns: i64) {
+        // With AT_ONCE, their windows were written before the checkpoint.
+        if std::mem::take(&mut self.future.has_unscheduled) && self.trigger != Trigger::AtOnce {
+            let processed = range(self.min_time.unwrap_or(i64::MIN), i64::MAX);
+            for time in ahead.into_iter().chain([reached]) {
+                self.add(plan, None, plan.starts(time).intersect(processed), now_ns);
+            }
+        }
+        if !reached.is_empty() {
+            self.watermark.close_until(reached.last_inclusive);
+        }
+        let ahead = hull(ahead);
+        self.future.saved.waiting_from = (!ahead.is_empty()).then_some(ahead.first);
     }
 
     pub fn trigger(&self) -> Trigger {
@@ -107,11 +157,22 @@ impl Schedule {
 
     /// Notes the written rows of a record, and then advances the watermark. The target's KEEP allows results from
     /// `kept_from` on.
-    pub fn note_rows(&mut self, plan: &StreamPlan, record: &ChangeRecord, vgroup: VgroupId, kept_from: i64) {
-        let watermark = self.watermark.before_record(vgroup, record.received_ns);
+    pub fn note_rows(
+        &mut self,
+        plan: &StreamPlan,
+        record: &ChangeRecord,
+        vgroup: VgroupId,
+        kept_from: i64,
+        now_ns: i64,
+    ) {
+        // The clock may have been ahead when the record was received.
+        let received_ns = record.received_ns.min(now_ns);
+        let (received, horizon) =
+            (plan.precision().ticks_from_ns(received_ns), Self::horizon(plan, received_ns));
+        let watermark = self.watermark.before_record(vgroup, received_ns);
         let first_live =
             watermark.filter(|_| self.ignores_expired).map_or(i64::MIN, |at| first_live(plan, at));
-        let (mut newest, mut newest_generated, mut generated_left) = (None, None, 0);
+        let (mut newest, mut generated_left) = (None, 0);
         // The tables of one write often have the same timestamps.
         let mut previous: Option<(TimeRange, TimeRange)> = None;
         for change in &record.changes {
@@ -122,15 +183,16 @@ impl Schedule {
             // Rows that got their time from the server are never late.
             let first_live = if generated_left > 0 {
                 generated_left -= 1;
-                newest_generated = newest_generated.max(Some(time.last_inclusive));
                 i64::MIN
             } else {
-                newest = newest.max(Some(time.last_inclusive));
                 first_live
             };
+            let last = self.future.note_rows(table, *time, spacing, horizon);
+            newest = newest.max(last);
             let known = previous.filter(|(known, _)| known == time);
             let (_, keys) = *previous.insert(known.unwrap_or_else(|| (*time, plan.starts(*time))));
-            let first = first_live.min(self.first_appended(plan, table, time.last_inclusive));
+            let first =
+                first_live.min(self.first_appended(plan, table, last.unwrap_or(i64::MIN).min(received)));
             let expired = spacing.rows_before(*time, first);
             self.ignored.expired_rows += expired;
             if keys.first < kept_from {
@@ -141,14 +203,11 @@ impl Schedule {
             if !live.is_empty() {
                 self.extend_to(live.first);
                 self.history.note(table, live.first);
-                self.add(plan, Some(table), live, record.received_ns);
+                self.add(plan, Some(table), live, received_ns);
             }
         }
         if let Some(time) = newest {
-            self.watermark.after_record(vgroup, record.received_ns, time);
-        }
-        if let Some(time) = newest_generated {
-            self.watermark.after_generated(vgroup, record.received_ns, time);
+            self.watermark.after_record(vgroup, received_ns, time);
         }
     }
 
@@ -171,7 +230,21 @@ impl Schedule {
 
     /// Notes that stored rows were deleted, or now belong to another partition. Such a change never expires.
     pub fn invalidate(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, time: TimeRange, now_ns: i64) {
-        let (Some(min_time), Some(_)) = (self.min_time, self.watermark.max_time()) else { return };
+        let Some(min_time) = self.min_time else { return };
+        // Only WINDOW_CLOSE has no results of future rows.
+        if let Some(future) = self.future.times(plan.precision().ticks_from_ns(now_ns))
+            && self.trigger != Trigger::WindowClose
+        {
+            let keys = plan.starts(time.intersect(future)).intersect(range(min_time, i64::MAX));
+            self.ready.add(
+                table.filter(|_| plan.partitioning() == Partitioning::PerTable),
+                keys,
+                self.gap_ticks,
+            );
+        }
+        if self.watermark.max_time().is_none() {
+            return;
+        }
         let mut keys = plan.starts(time);
         keys.first = keys.first.max(min_time);
         if matches!(plan.window(), WindowKind::Count { .. }) {
@@ -220,7 +293,7 @@ impl Schedule {
         })
     }
 
-    /// No change that has been noted reaches beyond this time.
+    /// No change that has been noted reaches beyond this time, except those of future rows.
     fn last_waiting(&self, plan: &StreamPlan) -> i64 {
         let max_time = self.watermark.max_time().unwrap_or(i64::MIN);
         match plan.window() {

@@ -1,23 +1,25 @@
 //! The watermark: the newest source timestamp minus WATERMARK.
 //!
-//! A burst of rows without timestamps runs ahead of the clock. Its lead closes windows, but makes no other row late.
+//! A device's clock can be ahead, and so is a burst of rows without timestamps. That lead closes windows, but makes no
+//! other row late. Rows beyond the [horizon](super::future::horizon) are not noted here at all.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use model::{Precision, VgroupId};
-use vnode::GENERATED_AHEAD_MAX_NS;
 
 /// The parts of one INSERT reach their vgroups at slightly different times. Records of different vgroups that are
 /// received within this time therefore do not expire each other.
 const SIMULTANEOUS_NS: i64 = 5_000_000;
 const RECENT_MAX: usize = 4_096;
+/// A clock that is set back by less makes rows late for so short a time that nothing is done about it.
+const SET_BACK_MIN_NS: i64 = 60_000_000_000;
 
 #[derive(Debug)]
 pub(super) struct Watermark {
     precision: Precision,
     delay_ticks: i64,
     max_time: Option<i64>,
-    /// A timestamp from a checkpoint or from stored rows, which do not say whether it was generated.
+    /// A timestamp from a checkpoint or from stored rows, which do not say when it was received.
     stored: Option<i64>,
     /// The newest timestamp that expires rows, without those in `recent`.
     earlier: Option<i64>,
@@ -43,13 +45,8 @@ impl Watermark {
 
     /// The watermark that decides which rows of a record have expired.
     pub fn before_record(&mut self, vgroup: VgroupId, received_ns: i64) -> Option<i64> {
-        if let Some(time) = self.stored.take() {
-            let lead = time.saturating_sub(self.precision.ticks_from_ns(received_ns));
-            let lead_max = self.precision.ticks_from_ns(GENERATED_AHEAD_MAX_NS);
-            let may_be_generated = (1..=lead_max).contains(&lead);
-            let time = if may_be_generated { time.saturating_sub(lead_max) } else { time };
-            self.earlier = self.earlier.max(Some(time));
-        }
+        let received = self.precision.ticks_from_ns(received_ns);
+        self.earlier = self.earlier.max(self.stored.take().filter(|time| *time <= received));
         while let Some(&(at_ns, time)) = self.recent.front()
             && (received_ns.saturating_sub(at_ns) > SIMULTANEOUS_NS || self.recent.len() > RECENT_MAX)
         {
@@ -62,18 +59,35 @@ impl Watermark {
 
     /// Notes the newest timestamp of a record.
     pub fn after_record(&mut self, vgroup: VgroupId, received_ns: i64, time: i64) {
+        self.close_until(time);
+        let time = time.min(self.precision.ticks_from_ns(received_ns));
         let newest = self.by_vgroup.entry(vgroup).or_insert(time);
         *newest = time.max(*newest);
-        self.max_time = self.max_time.max(Some(time));
         if Some(time) > self.earlier.max(self.recent.back().map(|(_, time)| *time)) {
             self.recent.push_back((received_ns, time));
         }
     }
 
-    /// Notes the newest timestamp that the server has generated for a record.
-    pub fn after_generated(&mut self, vgroup: VgroupId, received_ns: i64, time: i64) {
-        self.after_record(vgroup, received_ns, time.min(self.precision.ticks_from_ns(received_ns)));
+    /// Notes a timestamp that closes windows and expires no row.
+    pub fn close_until(&mut self, time: i64) {
         self.max_time = self.max_time.max(Some(time));
+    }
+
+    /// Starts again without expired times if the clock was set back before them. Returns whether it was.
+    pub fn follow_clock(&mut self, now_ns: i64) -> bool {
+        let newest = self.earlier.max(self.recent.back().map(|(_, time)| *time));
+        let was_set_back =
+            newest > Some(self.precision.ticks_from_ns(now_ns.saturating_add(SET_BACK_MIN_NS)));
+        if was_set_back {
+            self.lower_to(i64::MAX);
+        }
+        was_set_back
+    }
+
+    /// Opens the windows after `time` again. No row expires until the next one has been noted.
+    pub fn lower_to(&mut self, time: i64) {
+        let max_time = self.max_time.min(Some(time));
+        *self = Self { max_time, ..Self::new(self.precision, self.delay_ticks, None) };
     }
 
     /// Notes the newest stored timestamp.
@@ -88,30 +102,44 @@ impl Watermark {
 mod tests {
     use super::*;
 
+    const HOUR: i64 = 3_600_000;
+    const NOW: i64 = 10 * HOUR;
+    const NOW_NS: i64 = NOW * 1_000_000;
+
     #[test]
     fn simultaneous_records_of_other_vgroups_expire_nothing() {
         let mut watermark = Watermark::new(Precision::Ms, 10, None);
-        watermark.after_record(VgroupId(2), 0, 100);
+        watermark.after_record(VgroupId(2), NOW_NS, 100);
         assert_eq!(watermark.get(), Some(90));
-        assert_eq!(watermark.before_record(VgroupId(2), 1), Some(90));
-        assert_eq!(watermark.before_record(VgroupId(3), 1), None);
-        assert_eq!(watermark.before_record(VgroupId(3), SIMULTANEOUS_NS + 1), Some(90));
+        assert_eq!(watermark.before_record(VgroupId(2), NOW_NS + 1), Some(90));
+        assert_eq!(watermark.before_record(VgroupId(3), NOW_NS + 1), None);
+        assert_eq!(watermark.before_record(VgroupId(3), NOW_NS + SIMULTANEOUS_NS + 1), Some(90));
     }
 
     #[test]
-    fn the_lead_of_generated_timestamps_expires_nothing() {
-        const HOUR: i64 = 3_600_000;
-        let (now, now_ns) = (10 * HOUR, 10 * HOUR * 1_000_000);
+    fn a_lead_over_the_clock_closes_windows_and_expires_nothing() {
         let mut watermark = Watermark::new(Precision::Ms, 0, None);
-        watermark.after_generated(VgroupId(2), now_ns, now + HOUR);
-        assert_eq!(watermark.get(), Some(now + HOUR));
+        watermark.after_record(VgroupId(2), NOW_NS, NOW + 14 * HOUR);
+        assert_eq!(watermark.get(), Some(NOW + 14 * HOUR));
         for vgroup in [2, 3] {
-            assert_eq!(watermark.before_record(VgroupId(vgroup), 2 * now_ns), Some(now));
+            assert_eq!(watermark.before_record(VgroupId(vgroup), 2 * NOW_NS), Some(NOW));
         }
-        // After a restart, only a timestamp that cannot have been generated counts in full.
-        for (stored, expected) in [(now, now), (now + HOUR, now - HOUR), (now + 3 * HOUR, now + 3 * HOUR)] {
+        // After a restart, only a timestamp that the clock has reached expires rows.
+        for (stored, expected) in [(NOW, Some(NOW)), (NOW + 1, None), (NOW + 14 * HOUR, None)] {
             let mut watermark = Watermark::new(Precision::Ms, 0, Some(stored));
-            assert_eq!(watermark.before_record(VgroupId(2), now_ns), Some(expected));
+            assert_eq!(watermark.before_record(VgroupId(2), NOW_NS), expected);
         }
+    }
+
+    #[test]
+    fn rows_do_not_expire_by_a_clock_that_was_set_back() {
+        let mut watermark = Watermark::new(Precision::Ms, 0, None);
+        watermark.after_record(VgroupId(2), 2 * NOW_NS, 2 * NOW);
+        assert!(!watermark.follow_clock(2 * NOW_NS - SET_BACK_MIN_NS));
+        assert!(watermark.follow_clock(NOW_NS) && !watermark.follow_clock(NOW_NS));
+        assert_eq!((watermark.get(), watermark.before_record(VgroupId(2), NOW_NS)), (Some(2 * NOW), None));
+
+        watermark.lower_to(NOW);
+        assert_eq!(watermark.get(), Some(NOW));
     }
 }

@@ -77,9 +77,11 @@ impl<'a> Worker<'a> {
             self.feed.read().await?;
             let target =
                 Arc::clone(&self.engine.cache().catalog().database(&self.stream.target_database)?.info);
+            let now_ns = self.engine.clock().now_ns();
+            self.computation.note_clock(now_ns);
             let mut unyielded = 0;
             while let Some((vgroup, record)) = self.feed.pop() {
-                self.computation.note(&record, vgroup, &target.options);
+                self.computation.note(&record, vgroup, &target.options, now_ns);
                 has_noted = true;
                 unyielded += record.changes.len();
                 if unyielded >= CHANGES_PER_YIELD {
@@ -98,6 +100,9 @@ impl<'a> Worker<'a> {
             }
             // The newest records are held back until the other vgroups have been read once more.
             let is_done = self.feed.is_caught_up() && (was_caught_up || !self.feed.has_records());
+            if is_done {
+                self.computation.note_caught_up(now_ns);
+            }
             if is_done || started.elapsed() >= READ_MAX {
                 return Ok(has_noted);
             }

@@ -17,7 +17,7 @@ use mnode::{
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
-use model::stream::{Stream, StreamId, StreamProgress};
+use model::stream::{FutureRows, Stream, StreamId, StreamProgress};
 use model::{
     Code, ConsumerId, DnodeId, Epoch, Error, Feature, Origin, Release, Result, TopicId, Version, VgroupId,
 };
@@ -248,7 +248,13 @@ impl MnodeClient for ClusterMnode {
     }
 
     async fn streams(&self) -> Result<Vec<Stream>> {
-        self.call(Request::Streams).await
+        let reply = self.send(None, Request::Streams).await?;
+        let mut streams: Vec<Stream> = self.accept(&reply).await?;
+        let (_, future): (Reply<Vec<Stream>>, Vec<FutureRows>) = announcement::split(&reply)?;
+        for (stream, future) in streams.iter_mut().zip(future) {
+            stream.progress.future = future;
+        }
+        Ok(streams)
     }
 
     /// Not forwarded: only the leader runs streams, so a deposed one must not take a stream from its successor.

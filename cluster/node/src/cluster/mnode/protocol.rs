@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 /// A call of the [`MnodeClient`](routing::MnodeClient) method of the same name. It is sent behind an optional
 /// [`mnode::ChangeId`]. It has no `Debug`, because it can hold a password.
 ///
-/// The releases of executors are appended as announcements, to `ExecutorSync` and to the reply to `Executors`.
+/// The releases of executors are appended as announcements, to `ExecutorSync` and to the reply to `Executors`. So are the
+/// future rows of streams, to the reply to `Streams`.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
     Execute { user: String, origin: Origin, change: MetadataChange },

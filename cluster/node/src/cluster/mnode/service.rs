@@ -8,6 +8,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use mnode::{ChangeId, Executors, MqttSessionBatch};
+use model::stream::Stream;
 use model::{Code, DnodeId, Error, Release, Result, Version};
 use routing::{MNODE_GROUP, MnodeClient as _};
 use serde::Serialize;
@@ -112,7 +113,7 @@ impl MnodeService {
                     self.peers.catalog_cache().await_mqtt_sessions(version).await.map(|()| Bytes::new())
                 }
                 Request::CheckpointAlerts(offsets) => self.reply(mnode.checkpoint_alerts(offsets).await),
-                Request::Streams => self.reply(mnode.streams().await),
+                Request::Streams => self.reply_with_future_rows(mnode.streams().await),
                 Request::Executors => self.reply_with_releases(mnode.executors().await),
             }
         })
@@ -149,6 +150,11 @@ impl MnodeService {
         let rows = result.iter().flat_map(|listed| &listed.executors);
         let releases = Vec::from_iter(rows.map(|row| row.process.release.clone()));
         announcement::append(&self.reply(result)?, &releases)
+    }
+
+    fn reply_with_future_rows(&self, result: Result<Vec<Stream>>) -> Result<Bytes> {
+        let future = Vec::from_iter(result.iter().flatten().map(|stream| stream.progress.future.clone()));
+        announcement::append(&self.reply(result)?, &future)
     }
 
     /// Errors that call for another leader stay outside the [`Reply`], where [`Peers::on_leader`] sees them.

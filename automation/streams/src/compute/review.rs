@@ -1,0 +1,52 @@
+//! Corrects the watermark from the stored rows: forwards when the clock reaches future rows, and backwards when a future
+//! row or a wrong clock has moved it.
+
+use model::Result;
+use query::source::TimeRange;
+
+use super::context::Context;
+use super::extent::{Extent, extent, source_table_at};
+use super::ranges::{hull, range};
+use super::schedule::Schedule;
+
+/// Moves the watermark to the future rows that the clock has reached, and schedules those that a restart has forgotten.
+/// It would also move past unread rows, so the stream must have caught up.
+pub(super) async fn future_rows(cx: &Context<'_>, schedule: &mut Schedule) -> Result<()> {
+    let Some(first) = schedule.future.saved.waiting_from else { return Ok(()) };
+    let (plan, now_ns) = (cx.plan(), cx.statement.now_ns);
+    let reached =
+        plan.precision().ticks_from_ns(now_ns).max(schedule.watermark().max_time().unwrap_or(i64::MIN));
+    let horizon = Schedule::horizon(plan, now_ns).max(reached);
+    let after = |time: i64, last| time.checked_add(1).map_or(hull([]), |next| range(next.max(first), last));
+    let past = stored(cx, range(first, reached)).await?;
+    let near = stored(cx, after(reached, horizon)).await?;
+    let far = stored(cx, after(horizon, i64::MAX)).await?;
+
+    // The stream has not read the records of these rows, or has lost their count.
+    if schedule.future.has_unscheduled && far.rows as u64 > schedule.future.saved.rows {
+        let table = source_table_at(cx, far.time.last_inclusive).await?;
+        let saved = &mut schedule.future.saved;
+        (saved.rows, saved.table, saved.time) = (far.rows as u64, table, Some(far.time.last_inclusive));
+    }
+    schedule.note_review(plan, past.time, [near.time, far.time], now_ns);
+    Ok(())
+}
+
+/// Lowers the watermark to the newest stored row that is not in the future. Returns whether there is one. If not, the
+/// stream has missed nothing, and it is probably the clock that is behind.
+pub(super) async fn lower_watermark(cx: &Context<'_>, schedule: &mut Schedule) -> Result<bool> {
+    let horizon = Schedule::horizon(cx.plan(), cx.statement.now_ns);
+    let Some(since) = schedule.min_time().filter(|_| horizon < i64::MAX) else { return Ok(false) };
+    let sane = stored(cx, range(since, horizon)).await?;
+    if sane.rows > 0 {
+        schedule.lower_watermark(sane.time.last_inclusive);
+    }
+    Ok(sane.rows > 0)
+}
+
+async fn stored(cx: &Context<'_>, time: TimeRange) -> Result<Extent> {
+    if time.is_empty() {
+        return Ok(Extent { rows: 0, time: hull([]) });
+    }
+    extent(cx, cx.plan().extent_query(None, time)).await
+}
