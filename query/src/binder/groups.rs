@@ -131,6 +131,14 @@ impl Groups {
         DfExpr::Column(Column::new_unqualified(self.name(index)))
     }
 
+    /// The calls that [`Self::add_aggregate`] has added.
+    pub(crate) fn plain_calls(&self) -> impl Iterator<Item = &DfExpr> {
+        self.calls.iter().filter_map(|call| match call {
+            Call::Plain(expr) => Some(expr),
+            Call::Rows(_) | Call::Selector(_) => None,
+        })
+    }
+
     /// Adds an aggregate call that returns a list of rows, and returns the columns of their `fields`.
     pub(super) fn add_rows(&mut self, expr: DfExpr, fields: &[&str]) -> Vec<DfExpr> {
         let index = self.add(None, expr, Call::Rows);

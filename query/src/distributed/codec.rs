@@ -7,6 +7,7 @@ use std::sync::Arc;
 use arrow_schema::{Schema, SchemaRef};
 use compute::error::to_datafusion;
 use compute::function::{Compiled, decode_udaf, decode_udf, encode_udaf, encode_udf};
+use compute::operator::steps::StepsExec;
 use datafusion::common::{DataFusionError, Result as DfResult, internal_err};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
@@ -17,12 +18,17 @@ use datafusion_proto::physical_plan::{
     PhysicalProtoConverterExtension,
 };
 use datafusion_proto::protobuf::physical_expr_node::ExprType;
-use datafusion_proto::protobuf::{self, PhysicalExprNode, PhysicalExtensionExprNode, PhysicalPlanNode};
+use datafusion_proto::protobuf::physical_plan_node::PhysicalPlanType;
+use datafusion_proto::protobuf::{
+    self, PhysicalExprNode, PhysicalExtensionExprNode, PhysicalExtensionNode, PhysicalPlanNode,
+};
 use model::Error;
 use prost::Message as _;
 
 /// Marks an expression that is wrapped in [`Compiled`].
 const COMPILED: &[u8] = b"compiled";
+/// Precedes the parameters of a [`StepsExec`].
+const STEPS: &[u8] = b"steps:";
 
 pub(super) fn encode_schema(schema: &Schema) -> DfResult<Vec<u8>> {
     Ok(protobuf::Schema::try_from(schema)?.encode_to_vec())
@@ -46,8 +52,16 @@ pub(super) fn decode_expr(
     Converter::default().proto_to_physical_expr(&node, schema, &context)
 }
 
-/// Encodes one of DataFusion's operators without its input.
+/// Encodes one of DataFusion's operators, or the steps of counters, without its input.
 pub(super) fn encode_operator(operator: Arc<dyn ExecutionPlan>) -> DfResult<Vec<u8>> {
+    // The library would encode the input of an extension too.
+    if let Some(exec) = operator.downcast_ref::<StepsExec>() {
+        let steps = postcard::to_stdvec(exec.steps()).map_err(malformed)?;
+        let node = [STEPS, steps.as_slice()].concat();
+        let extension = PhysicalExtensionNode { node, inputs: vec![PhysicalPlanNode::default()] };
+        let physical_plan_type = Some(PhysicalPlanType::Extension(extension));
+        return Ok(PhysicalPlanNode { physical_plan_type }.encode_to_vec());
+    }
     let converter = Converter::default();
     Ok(PhysicalPlanNode::try_from_physical_plan_with_converter(operator, &Functions, &converter)?
         .encode_to_vec())
@@ -195,12 +209,15 @@ impl PhysicalExtensionCodec for Functions {
 
     fn try_decode(
         &self,
-        _bytes: &[u8],
-        _inputs: &[Arc<dyn ExecutionPlan>],
+        bytes: &[u8],
+        inputs: &[Arc<dyn ExecutionPlan>],
         _context: &TaskContext,
         _converter: &dyn PhysicalProtoConverterExtension,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        Err(malformed("unknown operator"))
+        let (Some(steps), [input]) = (bytes.strip_prefix(STEPS), inputs) else {
+            return Err(malformed("unknown operator"));
+        };
+        Ok(StepsExec::over(Arc::clone(input), postcard::from_bytes(steps).map_err(malformed)?))
     }
 
     fn try_encode_udf(&self, udf: &ScalarUDF, bytes: &mut Vec<u8>) -> DfResult<()> {

@@ -7,6 +7,7 @@ use compute::operator::aggregate::StrategyKind;
 use compute::operator::cooperative::{InsertYields, YieldExec};
 use compute::operator::scan::{Reading, ScanParts, VnodeScan};
 use compute::operator::spill::{SpillExec, UseSpilling};
+use compute::operator::steps::StepsExec;
 use compute::source::VnodeSource;
 use compute::tree::Tree as _;
 use datafusion::common::Result as DfResult;
@@ -142,6 +143,7 @@ fn is_per_partition(node: &Arc<dyn ExecutionPlan>, input: &Arc<dyn ExecutionPlan
         || node.is::<SortExec>()
         || node.is::<LocalLimitExec>()
         || node.is::<GlobalLimitExec>()
+        || node.is::<StepsExec>()
         || StrategyKind::of(node).is_some();
     is_known && partitions(node) == partitions(input)
 }

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use compute::function::counter::INCREASE;
 use compute::function::kernel::base_name;
 use compute::operator::aggregate::StrategyKind;
 use compute::operator::scan::VnodeScan;
 use compute::operator::spill::SpillExec;
+use compute::operator::steps::StepsExec;
 use compute::source::TableFilter;
 use compute::tree::Tree as _;
 use datafusion::common::Result as DfResult;
@@ -24,6 +26,7 @@ pub(super) fn plan_calls(plan: &Arc<dyn ExecutionPlan>, functions: &[&str]) -> D
             StrategyKind::of(node).map(|(_, aggregate)| aggregate).or_else(|| node.downcast_ref());
         let mut calls = aggregate.into_iter().flat_map(|aggregate| aggregate.aggr_expr());
         let mut found = calls.any(|call| functions.contains(&base_name(call.fun().name())));
+        found |= node.is::<StepsExec>() && functions.contains(&INCREASE);
         node.apply_expressions(&mut |expr| {
             found |= expr_calls(expr, functions)?;
             Ok(TreeNodeRecursion::Continue)

@@ -28,7 +28,7 @@ const COLUMNS_MAX: usize = 32_768;
 const REUSABLE_OPERATORS: &str = "AggregateExec BoundedWindowAggExec ByRuns ByTable ChainExec CoalescePartitionsExec \
     ConcatExec EmptyExec FilterExec GlobalLimitExec GuardExec InterleaveExec LatestRows LocalLimitExec OperatorExec \
     PartialSortExec PlaceholderRowExec ProjectionExec RepartitionExec RunSortExec SortExec SortExec(TopK) \
-    SortPreservingMergeExec SummedBlocks UnionExec VnodeScan WindowAggExec YieldExec";
+    SortPreservingMergeExec StepsExec SummedBlocks UnionExec VnodeScan WindowAggExec YieldExec";
 
 /// Everything that a plan depends on, with the scan parameters taken out.
 pub(super) struct PlanCacheKey {

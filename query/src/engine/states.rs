@@ -11,6 +11,7 @@ use compute::operator::input_guard::GuardInputs;
 use compute::operator::join::MergeJoinPlanner;
 use compute::operator::node::{OperatorPlanner, ScanInTableOrder};
 use compute::operator::spill::{LimitConcurrency, UseSpilling, partitions_max};
+use compute::operator::steps::StepsPlanner;
 use compute::operator::top_n::PushTopNIntoScan;
 use datafusion::catalog::Session as DfSession;
 use datafusion::common::Result as DfResult;
@@ -203,6 +204,7 @@ impl QueryPlanner for Planner {
             Arc::new(OperatorPlanner),
             Arc::new(MergeJoinPlanner),
             Arc::new(WidePlanner),
+            Arc::new(StepsPlanner),
         ]);
         planner.create_physical_plan(logical_plan, session).await
     }

@@ -23,6 +23,7 @@ use crate::binder::scope::{Role, Scope};
 use crate::binder::visit::{aggregate_calls, walk};
 use crate::binder::{Binder, Clause};
 use crate::plan::context::Context;
+use crate::plan::counters::Counters;
 use crate::plan::empty_children::add_placeholders;
 use crate::plan::fill::{Input, plan_fill};
 use crate::plan::input::SelectInput;
@@ -55,10 +56,13 @@ pub(super) fn plan_groups(cx: &Context<'_>, mut input: SelectInput<'_>) -> Resul
     let calls = aggregate_calls(exprs.chain(input.order_by.iter().map(|by| &by.expr)));
     check_multi_row(select, &calls)?;
 
+    let counters = Counters::plan(cx, &mut input, &calls)?;
     let mut groups = bind_keys(cx, &mut input, &calls)?;
+    let counted = counters.aggregate(&mut input.scope, &mut groups)?;
     let keys: Vec<_> = groups.keys.iter().map(|key| key.column.clone()).collect();
     let driving_row = input.scope.implicit_keys.first().map(|key| groups.add_key(key.clone()).expr);
     let window = plan_window(cx, &mut input, &mut groups)?;
+    input.scope.computed.extend(counted);
     let over = bind_over_groups(cx, &mut input, &mut groups)?;
     let Outputs { mut items, mut order, filters } = bind_outputs(cx, &input, &mut groups, &calls)?;
     let position = groups.row_position().filter(|_| !select.distinct);

@@ -5,6 +5,7 @@
 mod build;
 mod conditions;
 mod context;
+mod counters;
 mod delete;
 mod dependencies;
 mod empty_children;
@@ -27,6 +28,7 @@ mod select;
 mod sequence;
 mod simplify;
 mod standard;
+mod steps;
 mod subquery;
 mod union;
 mod view;

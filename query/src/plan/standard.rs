@@ -4,7 +4,7 @@
 //! 2. DataFusion builds a logical plan. `provider` gives it functions and the tables of `source`.
 //! 3. `analyze` coerces types and corrects comparisons and casts. Views are opaque in this step, because those of the
 //!    dialect have other rules.
-//! 4. `result` converts the result columns to our types.
+//! 4. `result` converts the result columns to our types, and `counters` plans `increase` and `rate`.
 //! 5. After the optimizer, [`finish_standard`] corrects the operators that it may have added.
 
 mod analyze;
@@ -16,6 +16,7 @@ mod cast_names;
 mod casts;
 mod comparisons;
 mod correlation;
+mod counters;
 mod dependent_join;
 mod epoch_range;
 mod errors;
@@ -118,6 +119,7 @@ pub(super) fn plan_standard(
         });
     }
     let plan = source::inline_plans(plan, &sources).map_err(standard_error)?;
+    let plan = counters::plan(cx, plan).map_err(standard_error)?;
     Ok(Planned { plan: build::project(plan, projection)?, columns, ordered: false })
 }
 

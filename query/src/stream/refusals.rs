@@ -82,6 +82,10 @@ fn function_error(name: &str, window: Option<&Window>) -> Option<Error> {
             format_args!("{upper} with INTERVAL, where it depends on rows outside the window"),
             if name == "twa" { "use AVG, or another kind of window" } else { "use SPREAD of the timestamp" },
         ),
+        ("increase" | "rate", _) => refused(
+            format_args!("{upper}, which depends on rows outside the window"),
+            "use it in a query of the source",
+        ),
         (_, Category::MultiRow) => refused(
             format_args!("{upper}, which returns several rows for a window"),
             "use an aggregate with one result, such as MAX, MIN or PERCENTILE",

@@ -7,6 +7,7 @@ mod blobs;
 mod cluster;
 mod comparisons;
 mod cooperative;
+mod counters;
 mod decimals;
 mod deep_queries;
 mod distributed;

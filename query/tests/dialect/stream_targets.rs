@@ -82,6 +82,7 @@ fn queries_that_cannot_be_maintained_are_refused_with_a_remedy() {
         ("SELECT * FROM a WHERE ts > NOW - 1h", "NOW"),
         ("SELECT _qstart, COUNT(*) FROM a INTERVAL(1s)", "_qstart"),
         ("SELECT TOP(v, 2) FROM a INTERVAL(1s)", "TOP"),
+        ("SELECT INCREASE(v) FROM a INTERVAL(1s)", "INCREASE"),
         ("SELECT TWA(v) FROM a INTERVAL(1s)", "TWA"),
         ("SELECT COUNT(*) FROM a INTERVAL(1s) HAVING ELAPSED(ts) > 1", "ELAPSED"),
         ("SELECT IRATE(v) FROM s PARTITION BY g INTERVAL(1s)", "IRATE"),

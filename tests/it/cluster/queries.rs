@@ -114,10 +114,16 @@ async fn every_node_answers_from_files_caches_and_memtables() {
     }
     for id in cluster.up() {
         let connection = cluster.connect_to(id).await;
+        // Ten steps of 1 in each table. The first begins in a file, before the lower bound.
+        let increase = "SELECT INCREASE(v) FROM d.m WHERE ts >= 1700002000000";
+        let (_, rows) = answer(&connection, increase).await.unwrap();
+        assert_eq!(rows, [[client::Value::Int(10 * TABLES)]], "dnode {id}");
         for sql in [
             "SELECT COUNT(*), SUM(v), MIN(v), FIRST(v) FROM d.m",
             "SELECT tbname, LAST(s), LAST_ROW(ts) FROM d.m PARTITION BY tbname ORDER BY tbname",
             "SELECT g, _wstart, AVG(v) FROM d.m WHERE v > 3 PARTITION BY g INTERVAL(10m) ORDER BY 1, 2",
+            "SELECT g, _wstart, INCREASE(v, 96), RATE(v) FROM d.m WHERE ts >= 1700000500000 AND s <> 's4'
+             PARTITION BY g INTERVAL(10m) ORDER BY 1, 2",
             "SELECT ts, tbname, s FROM d.m ORDER BY ts",
             "SELECT * FROM d.t5",
             "SELECT TAGS tbname, g FROM d.m WHERE g <> 1 ORDER BY tbname",

@@ -6,9 +6,9 @@ use model::{Code, Error, Result};
 
 use super::registry::{Category, Function, Kind, Registry};
 use super::{
-    aggregate, blob, cast, cipher, coerce, conditional, decimal, encoding, geometry, hash, hyperloglog, json,
-    long_integers, mask, math, multi_row, ordered, over, pattern, percentile, random, sequence, statistics,
-    string, sum, system, time, time_format, unsupported, week, window,
+    aggregate, blob, cast, cipher, coerce, conditional, counter, decimal, encoding, geometry, hash,
+    hyperloglog, json, long_integers, mask, math, multi_row, ordered, over, pattern, percentile, random,
+    sequence, statistics, string, sum, system, time, time_format, unsupported, week, window,
 };
 
 pub(super) static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
@@ -27,6 +27,7 @@ pub(super) static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
     cast::register(&mut registry);
     coerce::register(&mut registry);
     conditional::register(&mut registry);
+    counter::register(&mut registry);
     decimal::register(&mut registry);
     encoding::register(&mut registry);
     hyperloglog::register(&mut registry);

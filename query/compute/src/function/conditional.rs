@@ -79,3 +79,11 @@ pub fn any_not_null(values: Vec<Expr>) -> Expr {
 pub fn opaque(condition: Expr) -> Expr {
     OPAQUE.call((), Ty::plain(DataType::Bool), vec![condition]).expr
 }
+
+/// The condition that `expr` wraps, if it is a result of [`opaque`].
+pub fn opaque_operand(expr: &Expr) -> Option<&Expr> {
+    match expr {
+        Expr::ScalarFunction(call) if call.name() == OPAQUE.name => call.args.first(),
+        _ => None,
+    }
+}

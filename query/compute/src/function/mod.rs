@@ -33,6 +33,7 @@ pub mod conditional;
 mod constant_tests;
 mod context;
 pub mod conversion;
+pub mod counter;
 pub mod decimal;
 mod encoding;
 mod evaluator;

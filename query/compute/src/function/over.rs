@@ -66,6 +66,7 @@ pub fn needs_order(name: &str) -> Result<bool> {
         "count" | "sum" | "avg" | "min" | "max" | "percentile" | "first" | "last" | "last_row" => Ok(false),
         "lag" | "lead" => Ok(true),
         _ if super::category(name) == Some(Category::Window) => Ok(true),
+        _ if super::counter::is_counter(name) => Err(super::counter::refused_over(name)),
         _ => Err(Error::not_supported(format_args!("function {name} with OVER"))),
     }
 }

@@ -9,6 +9,7 @@ mod catalog;
 mod checks;
 pub(super) mod codec;
 mod corr;
+mod counter;
 mod date_part;
 mod definition;
 mod format;

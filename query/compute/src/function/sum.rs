@@ -23,7 +23,7 @@ use crate::expr::{Ty, Typed, binary};
 /// Holds every 64-bit integer. DataFusion gives its sum ten more digits.
 pub(super) const WIDE: Arrow = Arrow::Decimal128(20, 0);
 
-const NARROW_SUM: Kernel = Kernel::new("narrow_sum", |(), args| match args.result {
+pub(super) const NARROW_SUM: Kernel = Kernel::new("narrow_sum", |(), args| match args.result {
     Arrow::UInt64 => narrow::<UInt64Type>(args, "BIGINT UNSIGNED"),
     _ => narrow::<Int64Type>(args, "BIGINT"),
 });

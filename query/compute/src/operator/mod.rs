@@ -16,6 +16,7 @@ mod run_sort;
 pub mod scan;
 pub mod sequence;
 pub mod spill;
+pub mod steps;
 mod stored_time;
 mod stream_input;
 pub mod subquery;

@@ -32,6 +32,7 @@ use crate::memory::Reservation;
 
 use exec::OperatorExec;
 pub use table_order::ScanInTableOrder;
+pub(super) use table_order::in_table_order;
 
 /// A stream of record batches.
 pub type Batches = BoxStream<'static, DfResult<RecordBatch>>;

@@ -200,6 +200,20 @@ impl VnodeScan {
         self.with_request(ScanRequest { order: ScanOrder::TableTime, ..self.request.clone() })
     }
 
+    /// The timestamps that it reads.
+    pub(crate) fn time(&self) -> TimeRange {
+        self.request.time
+    }
+
+    /// The same scan of another time range and, if there are `names`, of those children in place of its own.
+    pub(crate) fn elsewhere(&self, time: TimeRange, names: Option<&[String]>) -> Self {
+        let mut request = ScanRequest { time, ..self.request.clone() };
+        if let Some(names) = names {
+            request.table_filter = Some(TableFilter::among(None, names));
+        }
+        self.with_request(request)
+    }
+
     /// The same scan for a caller that needs only `top`, in no particular order. `None` if it has a limit already.
     pub(crate) fn with_top(&self, top: TopN) -> Option<Self> {
         let is_limited = self.fetch.is_some() || self.request.limit.is_some() || self.request.top.is_some();

@@ -110,10 +110,10 @@ const WITH_DISTINCT: &[&str] = &[
 #[rustfmt::skip]
 const AGGREGATES: &[&str] = &[
     "apercentile", "avg", "bottom", "cols", "corr", "count", "csum", "derivative", "diff", "elapsed",
-    "fill_forward", "first", "group_concat", "histogram", "hyperloglog", "interp", "irate", "lag", "last",
-    "last_row", "lead", "leastsquares", "mavg", "max", "min", "mode", "percentile", "sample", "spread",
-    "statecount", "stateduration", "std", "stddev", "stddev_pop", "stddev_samp", "sum", "tail", "top",
-    "twa", "unique", "var_pop", "var_samp", "variance",
+    "fill_forward", "first", "group_concat", "histogram", "hyperloglog", "increase", "interp", "irate", "lag",
+    "last", "last_row", "lead", "leastsquares", "mavg", "max", "min", "mode", "percentile", "rate", "sample",
+    "spread", "statecount", "stateduration", "std", "stddev", "stddev_pop", "stddev_samp", "sum", "tail",
+    "top", "twa", "unique", "var_pop", "var_samp", "variance",
 ];
 
 /// Whether `word` (any case) may stand where nothing but a name can.

@@ -120,7 +120,7 @@ fn used_columns(cx: &Context<'_>, input: &SelectInput<'_>, groups: &Groups) -> H
         });
     }
     groups.keys.iter().for_each(|key| add(&key.row.expr));
-    groups.live.iter().for_each(&mut add);
+    groups.live.iter().chain(groups.plain_calls()).for_each(&mut add);
     scope.computed.iter().for_each(|(_, value)| add(&value.expr));
     if let Some(time) = scope.timeline(None).map(|time| DfExpr::Column(time.column.clone())) {
         scope.key_beside(&time).iter().chain([&time]).for_each(&mut add);

@@ -68,6 +68,7 @@ pub(super) const AGGREGATES: Calls = &[
     ("first last", &["i", "ts"], ""),
     ("string_agg", &["s", "'-'"], ""),
     ("mode", &["i"], ""),
+    ("increase rate", &["i", "100"], ""),
     ("percentile_cont quantile_cont percentile_disc approx_percentile_cont", &["i", "0.5"], ""),
 ];
 

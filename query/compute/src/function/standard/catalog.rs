@@ -9,9 +9,11 @@ use datafusion::functions_window::all_default_window_functions;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
 
 use super::corr::Corr;
+use super::counter::CounterUdaf;
 use super::ordered_set::OrderedSet;
 use super::percentile_cont::PercentileCont;
 use super::udf::{StandardUdf, calendar, callable};
+use crate::function::counter::{INCREASE, RATE};
 use crate::function::selector::{self, RowOrder};
 use crate::session::Session;
 
@@ -52,6 +54,9 @@ static AGGREGATE_TABLE: LazyLock<Table<AggregateUDF>> = LazyLock::new(|| {
     let mut table = table(AGGREGATES, &all_default_aggregate_functions(), AggregateUDF::name);
     for (name, is_percentile) in [("mode", false), ("percentile_disc", true)] {
         table.insert(name, Arc::new(OrderedSet { is_percentile, is_descending: false }.udaf()));
+    }
+    for name in [INCREASE, RATE] {
+        table.insert(name, Arc::new(CounterUdaf::new(name).into()));
     }
     table.insert("first", Arc::new(selector::plain(RowOrder::SMALLEST)));
     table.insert("last", Arc::new(selector::plain(RowOrder::LAST)));

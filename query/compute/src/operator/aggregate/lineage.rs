@@ -10,9 +10,11 @@ use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 use model::ColumnId;
 
 use crate::operator::scan::VnodeScan;
+use crate::operator::steps::StepsExec;
 use crate::source::ScanColumn;
 
-/// The scan column behind each output column of `plan`. `None` unless `plan` only filters and projects one scan.
+/// The scan column behind each output column of `plan`. `None` unless `plan` only filters and projects one scan, and
+/// appends steps to it.
 pub(super) fn scan_columns(plan: &Arc<dyn ExecutionPlan>) -> Option<Vec<Option<ScanColumn>>> {
     if let Some(scan) = plan.downcast_ref::<VnodeScan>() {
         return scan.gives_rows().then(|| scan.columns().iter().copied().map(Some).collect());
@@ -23,6 +25,11 @@ pub(super) fn scan_columns(plan: &Arc<dyn ExecutionPlan>) -> Option<Vec<Option<S
             Some(kept) => kept.iter().map(|at| columns.get(*at).copied().flatten()).collect(),
             None => columns,
         });
+    }
+    if let Some(steps) = plan.downcast_ref::<StepsExec>() {
+        let mut columns = scan_columns(steps.input())?;
+        columns.resize(plan.schema().fields().len(), None);
+        return Some(columns);
     }
     let projection = plan.downcast_ref::<ProjectionExec>()?;
     let columns = scan_columns(projection.input())?;

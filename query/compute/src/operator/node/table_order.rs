@@ -30,6 +30,7 @@ use crate::operator::join::MergeJoinExec;
 use crate::operator::partition::PartitionLimit;
 use crate::operator::run_sort::RunSortExec;
 use crate::operator::scan::VnodeScan;
+use crate::operator::steps::StepsExec;
 use crate::source::ScanColumn;
 use crate::tree::Tree as _;
 
@@ -99,7 +100,7 @@ fn limit_of_tables(exec: &OperatorExec) -> Option<RankLimit> {
 }
 
 /// `plan` with its scan delivering table by table.
-fn in_table_order(plan: &Arc<dyn ExecutionPlan>) -> DfResult<Arc<dyn ExecutionPlan>> {
+pub(in crate::operator) fn in_table_order(plan: &Arc<dyn ExecutionPlan>) -> DfResult<Arc<dyn ExecutionPlan>> {
     let ordered = Arc::clone(plan).rewrite_up(&mut |node| {
         Ok(match node.downcast_ref::<VnodeScan>().map(VnodeScan::in_table_order) {
             Some(scan) => Transformed::yes(Arc::new(scan) as Arc<dyn ExecutionPlan>),
@@ -247,6 +248,9 @@ fn column_origin(plan: &Arc<dyn ExecutionPlan>, index: usize) -> Option<(&VnodeS
             None => index,
         };
         return column_origin(filter.input(), index);
+    }
+    if let Some(steps) = plan.downcast_ref::<StepsExec>() {
+        return column_origin(steps.input(), index);
     }
     if let Some(exec) = plan.downcast_ref::<OperatorExec>() {
         let tables = exec.input.downcast_ref::<ConcatExec>().filter(|_| exec.operator.keeps_order())?;

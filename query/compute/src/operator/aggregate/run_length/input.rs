@@ -25,6 +25,7 @@ use crate::function::Evaluator;
 use crate::operator::cooperative::YieldExec;
 use crate::operator::node::Batches;
 use crate::operator::scan::VnodeScan;
+use crate::operator::steps::StepsExec;
 
 /// The most bytes that the dictionaries of a batch may take once they are decoded.
 const DECODED_BYTES_MAX: usize = 4 << 20;
@@ -82,7 +83,7 @@ pub(super) fn of_scan(planned: SchemaRef, batches: SendableRecordBatchStream) ->
     (sliced(batches.boxed(), move |batch| widths.rows_max(batch)), columns)
 }
 
-/// `None` unless `plan` only filters and projects a scan that has text or tags.
+/// `None` unless `plan` only filters and projects a scan that has text or tags, and appends steps to it.
 fn with_dictionaries(
     plan: &Arc<dyn ExecutionPlan>,
     partition: usize,
@@ -96,6 +97,13 @@ fn with_dictionaries(
     if let Some(filter) = plan.downcast_ref::<FilterExec>().filter(|_| plan.fetch().is_none()) {
         let input = with_dictionaries(filter.input(), partition, context)?;
         return input.map(|input| filtered(filter, input)).transpose();
+    }
+    if let Some(steps) = plan.downcast_ref::<StepsExec>() {
+        let Some((batches, columns)) = with_dictionaries(steps.input(), partition, context)? else {
+            return Ok(None);
+        };
+        let (batches, actual) = steps.apply_to(batches, &columns.actual, partition, context)?;
+        return Ok(Some((batches, InputColumns { planned: plan.schema(), actual })));
     }
     let Some(projection) = plan.downcast_ref::<ProjectionExec>() else { return Ok(None) };
     let input = with_dictionaries(projection.input(), partition, context)?;

@@ -1,0 +1,82 @@
+//! Gives each reading of a counter its step, for INCREASE and RATE.
+//!
+//! The input only filters and projects one scan, which delivers table by table in time order. Each partition is
+//! processed by itself, and keeps its order. `history` finds the readings before the scan's time range.
+
+mod difference;
+mod exec;
+mod history;
+mod node;
+mod rows;
+mod run;
+
+use arrow_schema::{DataType, Field};
+use serde::{Deserialize, Serialize};
+
+use crate::function::counter::Counter;
+
+pub use exec::StepsExec;
+pub use node::{StepsNode, StepsPlanner};
+
+/// The parameters of the operator, which finds its columns by name. They travel in plans.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Steps {
+    /// Makes the names of the columns unique in the plan.
+    pub id: usize,
+    /// Whether the scan reads several tables.
+    pub has_tables: bool,
+    /// The counters of each table.
+    pub series: Vec<Series>,
+}
+
+/// One counter of each table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Series {
+    /// How its steps are computed.
+    pub counter: Counter,
+    /// Whether the time that each step spans is needed too.
+    pub has_spans: bool,
+}
+
+impl Steps {
+    /// The input column with the primary timestamp.
+    pub fn time_name(&self) -> String {
+        format!("steps#{}#time", self.id)
+    }
+
+    /// The input column with `tbname` as the scan gives it, if there are several tables.
+    pub fn table_name(&self) -> String {
+        format!("steps#{}#table", self.id)
+    }
+
+    /// The input column with the readings of a series.
+    pub fn value_name(&self, series: usize) -> String {
+        format!("steps#{}#value{series}", self.id)
+    }
+
+    /// The appended column with the steps of a series. It is NULL in rows without a step.
+    pub fn step_name(&self, series: usize) -> String {
+        format!("steps#{}#step{series}", self.id)
+    }
+
+    /// The appended column with the nanoseconds that each step spans.
+    pub fn span_name(&self, series: usize) -> String {
+        format!("steps#{}#span{series}", self.id)
+    }
+
+    fn input_names(&self) -> Vec<String> {
+        let values = (0..self.series.len()).map(|series| self.value_name(series));
+        values.chain([self.time_name()]).chain(self.has_tables.then(|| self.table_name())).collect()
+    }
+
+    fn appended(&self) -> Vec<Field> {
+        let mut fields = Vec::new();
+        for (index, series) in self.series.iter().enumerate() {
+            fields.push(Field::new(self.step_name(index), series.counter.step_type().arrow(), true));
+            if series.has_spans {
+                fields.push(Field::new(self.span_name(index), DataType::Float64, true));
+            }
+        }
+        fields
+    }
+}

@@ -1,0 +1,129 @@
+//! Finds the last readings before the time range of a scan.
+//!
+//! The input of the operator runs again over ever earlier and longer ranges, each time only for the tables that still
+//! lack a reading. So it has the same conditions on readings, and works wherever the scan does.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
+use datafusion::common::{Result as DfResult, internal_err};
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::empty::EmptyExec;
+use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::projection::ProjectionExec;
+use futures::StreamExt as _;
+
+use super::Steps;
+use super::rows::{Reading, Rows, ns_per_tick};
+use crate::operator::cooperative::YieldExec;
+use crate::operator::scan::VnodeScan;
+use crate::source::TimeRange;
+use crate::tree::Tree as _;
+
+/// How far each search reaches behind the lower bound: from a second to half a year. A last one reads the rest.
+const REACH_SECONDS: [i64; 7] = [1, 1 << 4, 1 << 8, 1 << 12, 1 << 16, 1 << 20, 1 << 24];
+const NS_PER_SECOND: i64 = 1_000_000_000;
+
+/// The search for the last reading of one series of one table.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Search {
+    pub(super) is_open: bool,
+    pub(super) found: Option<Reading>,
+}
+
+/// One search for each series, by the name of the table.
+pub(super) type Searches = HashMap<String, Vec<Search>>;
+
+/// The rows of one partition before its time range.
+pub(super) struct History {
+    input: Arc<dyn ExecutionPlan>,
+    /// The first tick of the time range.
+    bound: i64,
+    partition: usize,
+    context: Arc<TaskContext>,
+}
+
+impl History {
+    /// `None` if the scan of `input` has no lower bound.
+    pub(super) fn of(
+        input: &Arc<dyn ExecutionPlan>,
+        partition: usize,
+        context: &Arc<TaskContext>,
+    ) -> DfResult<Option<Self>> {
+        let bound = lower_bound(input)?;
+        Ok((bound > i64::MIN).then(|| Self {
+            input: Arc::clone(input),
+            bound,
+            partition,
+            context: Arc::clone(context),
+        }))
+    }
+
+    /// Runs the open searches. Those that stay open have no reading to find.
+    pub(super) async fn search(&self, steps: &Steps, searches: &mut Searches) -> DfResult<()> {
+        let ticks_per_second = NS_PER_SECOND / ns_per_tick(&self.input.schema(), steps)?;
+        let starts = REACH_SECONDS.map(|seconds| self.bound.saturating_sub(seconds * ticks_per_second));
+        let mut end = self.bound;
+        for first in starts.into_iter().chain([i64::MIN]) {
+            let names = open_tables(searches);
+            if names.is_empty() || first == end {
+                break;
+            }
+            let time = TimeRange { first, last_inclusive: end - 1 };
+            let mut batches = self.scan(time, steps.has_tables.then_some(names.as_slice()))?;
+            while let Some(batch) = batches.next().await.transpose()? {
+                if batch.num_rows() > 0 {
+                    note_readings(&Rows::of(batch, steps)?, searches);
+                }
+            }
+            for search in searches.values_mut().flatten() {
+                search.is_open &= search.found.is_none();
+            }
+            end = first;
+        }
+        Ok(())
+    }
+
+    fn scan(&self, time: TimeRange, names: Option<&[String]>) -> DfResult<SendableRecordBatchStream> {
+        let earlier = Arc::clone(&self.input).rewrite_up(&mut |node| {
+            Ok(match node.downcast_ref::<VnodeScan>().map(|scan| scan.elsewhere(time, names)) {
+                Some(scan) => Transformed::yes(Arc::new(scan) as Arc<dyn ExecutionPlan>),
+                None => Transformed::no(node),
+            })
+        });
+        earlier.data()?.execute(self.partition, Arc::clone(&self.context))
+    }
+}
+
+/// The first tick that the scan of `plan` reads. Fails for a plan that could not run again with another scan.
+fn lower_bound(plan: &Arc<dyn ExecutionPlan>) -> DfResult<i64> {
+    let plan = YieldExec::below(plan);
+    if let Some(scan) = plan.downcast_ref::<VnodeScan>() {
+        return Ok(scan.time().first);
+    }
+    match plan.children().pop() {
+        Some(input) if plan.is::<FilterExec>() || plan.is::<ProjectionExec>() => lower_bound(input),
+        None if plan.is::<EmptyExec>() => Ok(i64::MIN),
+        _ => internal_err!("steps cannot read the output of {}", plan.name()),
+    }
+}
+
+fn open_tables(searches: &Searches) -> Vec<String> {
+    let open = searches.iter().filter(|(_, series)| series.iter().any(|search| search.is_open));
+    let mut names: Vec<String> = open.map(|(name, _)| name.clone()).collect();
+    names.sort_unstable();
+    names
+}
+
+/// Later rows of a table replace what its earlier ones have given.
+fn note_readings(rows: &Rows, searches: &mut Searches) {
+    for (name, range) in &rows.tables {
+        for (search, values) in searches.get_mut(name).into_iter().flatten().zip(&rows.series) {
+            if search.is_open {
+                search.found = rows.last_reading(values, range.clone()).or(search.found);
+            }
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! A batch of the input, divided into its tables and with the readings of each series.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray as _};
+use arrow::buffer::{NullBuffer, ScalarBuffer};
+use arrow::compute::{cast, partition, take};
+use arrow::datatypes::{Decimal128Type, Float64Type, Int32Type, Int64Type, UInt64Type};
+use arrow::record_batch::RecordBatch;
+use arrow_schema::{DataType, Schema, TimeUnit};
+use datafusion::common::cast::{as_int64_array, as_string_array};
+use datafusion::common::{Result as DfResult, internal_err};
+use proto::size::batch_bytes;
+
+use super::Steps;
+use crate::error::Invariant as _;
+
+/// A row whose value is a finite number. Its series uses either `float` or `exact`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Reading {
+    pub(super) ticks: i64,
+    pub(super) float: f64,
+    pub(super) exact: i128,
+}
+
+pub(super) struct Rows {
+    pub(super) batch: RecordBatch,
+    pub(super) ticks: ScalarBuffer<i64>,
+    /// Adjacent rows of one table. The name is empty if the scan reads only one.
+    pub(super) tables: Vec<(String, Range<usize>)>,
+    pub(super) series: Vec<Values>,
+}
+
+impl Rows {
+    /// `batch` must not be empty.
+    pub(super) fn of(batch: RecordBatch, steps: &Steps) -> DfResult<Self> {
+        let column = |name: String| -> DfResult<ArrayRef> {
+            Ok(Arc::clone(batch.column(batch.schema_ref().index_of(&name)?)))
+        };
+        let ticks = cast(&column(steps.time_name())?, &DataType::Int64)?;
+        let ticks = as_int64_array(&ticks)?.values().clone();
+        let tables = if steps.has_tables {
+            tables_of(&column(steps.table_name())?)?
+        } else {
+            vec![(String::new(), 0..batch.num_rows())]
+        };
+        let series = (0..steps.series.len()).map(|series| Values::of(&column(steps.value_name(series))?));
+        let series = series.collect::<DfResult<Vec<_>>>()?;
+        Ok(Self { batch, ticks, tables, series })
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let names: usize = self.tables.iter().map(|(name, _)| name.len()).sum();
+        batch_bytes(&self.batch) + names + self.series.len() * self.ticks.len() * size_of::<i128>()
+    }
+
+    /// The last reading of `values` in `rows`.
+    pub(super) fn last_reading(&self, values: &Values, rows: Range<usize>) -> Option<Reading> {
+        let row = rows.rev().find(|row| values.valid.as_ref().is_none_or(|valid| valid.is_valid(*row)))?;
+        let reading = Reading { ticks: *self.ticks.get(row)?, ..Reading::default() };
+        Some(match &values.numbers {
+            Numbers::Float(numbers) => Reading { float: *numbers.get(row)?, ..reading },
+            Numbers::Exact(numbers) => Reading { exact: *numbers.get(row)?, ..reading },
+        })
+    }
+}
+
+/// The length of a tick of the time in `input`.
+pub(super) fn ns_per_tick(input: &Schema, steps: &Steps) -> DfResult<i64> {
+    match input.field_with_name(&steps.time_name())?.data_type() {
+        DataType::Timestamp(TimeUnit::Millisecond, _) => Ok(1_000_000),
+        DataType::Timestamp(TimeUnit::Microsecond, _) => Ok(1_000),
+        DataType::Timestamp(TimeUnit::Nanosecond, _) => Ok(1),
+        other => internal_err!("the time of a counter is no timestamp: type={other}"),
+    }
+}
+
+fn tables_of(column: &ArrayRef) -> DfResult<Vec<(String, Range<usize>)>> {
+    let Some(dictionary) = column.as_dictionary_opt::<Int32Type>() else {
+        return internal_err!("the names of tables are no dictionary");
+    };
+    let names = as_string_array(dictionary.values())?;
+    let keys: ArrayRef = Arc::new(dictionary.keys().clone());
+    let mut tables = Vec::new();
+    for rows in partition(&[keys])?.ranges() {
+        let key = dictionary.key(rows.start).invariant("each row has a table")?;
+        tables.push((names.value(key).to_owned(), rows));
+    }
+    Ok(tables)
+}
+
+/// The values of one series.
+pub(super) struct Values {
+    pub(super) numbers: Numbers,
+    /// Which rows are readings.
+    valid: Option<NullBuffer>,
+}
+
+pub(super) enum Numbers {
+    Float(ScalarBuffer<f64>),
+    Exact(ScalarBuffer<i128>),
+}
+
+impl Values {
+    fn of(column: &ArrayRef) -> DfResult<Self> {
+        if let Some(tag) = column.as_any_dictionary_opt() {
+            return Self::of(&take(tag.values(), tag.keys(), None)?);
+        }
+        let mut valid = column.nulls().cloned();
+        let numbers = match column.data_type() {
+            DataType::Float64 => {
+                let floats = column.as_primitive::<Float64Type>().values();
+                // Without an early exit, the loop is vectorized.
+                if !floats.iter().fold(true, |all, value| all & value.is_finite()) {
+                    let finite: NullBuffer = floats.iter().map(|value| value.is_finite()).collect();
+                    valid = NullBuffer::union(valid.as_ref(), Some(&finite));
+                }
+                Numbers::Float(floats.clone())
+            }
+            DataType::Int64 => widened::<i64>(column.as_primitive::<Int64Type>().values()),
+            DataType::UInt64 => widened::<u64>(column.as_primitive::<UInt64Type>().values()),
+            DataType::Decimal128(..) => {
+                Numbers::Exact(column.as_primitive::<Decimal128Type>().values().clone())
+            }
+            other => return internal_err!("the readings of a counter are no numbers: type={other}"),
+        };
+        Ok(Self { numbers, valid })
+    }
+
+    /// The stretches of adjacent readings in `rows`, which is not empty.
+    pub(super) fn stretches(&self, rows: Range<usize>) -> Vec<Range<usize>> {
+        let Some(valid) = &self.valid else { return vec![rows] };
+        let valid = valid.slice(rows.start, rows.len());
+        valid.valid_slices().map(|(start, end)| rows.start + start..rows.start + end).collect()
+    }
+}
+
+fn widened<T: Copy + Into<i128>>(integers: &[T]) -> Numbers {
+    let numbers: Vec<i128> = integers.iter().map(|integer| (*integer).into()).collect();
+    Numbers::Exact(numbers.into())
+}
