@@ -50,4 +50,12 @@ def queries(table: str, other: str, period_ms: int, by_device: bool) -> dict[str
 SERIES = {
     **queries("sensors", "probes", 10_000, by_device=True),
     **queries("turbine", "generator", 100, by_device=False),
+    "increase_of_counters": """
+        WITH pairs AS (
+            SELECT device, ts, reading, lag(reading) OVER (PARTITION BY device ORDER BY ts) AS previous
+            FROM counters WHERE reading IS NOT NULL),
+        hours AS (
+            SELECT sum(CASE WHEN reading < previous THEN reading ELSE reading - previous END) AS energy
+            FROM pairs GROUP BY device, date_trunc('hour', ts))
+        SELECT count(energy), sum(energy), sum(energy * energy) FROM hours""",
 }

@@ -96,6 +96,8 @@ enum Row {
     Dashboards,
     /// Windows, DIFF, INTERP and ASOF JOIN, against DuckDB.
     Series,
+    /// INCREASE by hour, against DuckDB's `lag`.
+    Counters,
     /// Three nodes: replicated writes against NATS, the cost of replicas, and failover.
     Cluster,
     /// 300 idle vgroups on three nodes.
@@ -161,6 +163,7 @@ async fn run(args: Args) -> Result<()> {
                 Row::ManySeries,
                 Row::Dashboards,
                 Row::Series,
+                Row::Counters,
                 Row::Cluster,
                 Row::ClusterIdle,
             ],
@@ -199,6 +202,7 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::Dashboards => storage::dashboards(bench).await?,
         Row::ClusterIdle => vec![cluster::idle(bench).await?],
         Row::Series => series::run(bench).await?,
+        Row::Counters => series::counters(bench).await?,
         Row::Cluster => cluster::run(bench).await?,
         Row::Mqtt => mqtt::ingest(bench).await?,
         Row::MqttIdle => vec![mqtt::idle(bench).await?],

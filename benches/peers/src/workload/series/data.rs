@@ -34,6 +34,8 @@ pub struct Table {
     /// The mean time between two rows, apart from gaps.
     pub period_ms: i64,
     pub seed: u64,
+    /// Whether readings only rise, apart from a reset in one row of 5,000.
+    pub is_counter: bool,
 }
 
 impl Table {
@@ -56,7 +58,8 @@ impl Table {
         let mut arrow = FileWriter::try_new_buffered(created, &schema).map_err(Error::peer("Arrow"))?;
         let mut random = SmallRng::seed_from_u64(self.seed);
         for device in 0..self.devices {
-            let mut sensor = Sensor { time_ms: BEGIN_MS, hundredths: 2_000, state: 0 };
+            let mut sensor =
+                Sensor { time_ms: BEGIN_MS, hundredths: 2_000, state: 0, is_counter: self.is_counter };
             for first in (0..self.rows.div_ceil(WRITE_ROWS)).map(|write| write * WRITE_ROWS) {
                 let rows = usize::try_from(WRITE_ROWS.min(self.rows - first)).unwrap_or(0);
                 let columns = sensor.read(rows, self.period_ms, &mut random);
@@ -94,6 +97,7 @@ struct Sensor {
     time_ms: i64,
     hundredths: i32,
     state: i32,
+    is_counter: bool,
 }
 
 impl Sensor {
@@ -106,7 +110,13 @@ impl Sensor {
             if random.random_ratio(1, 200) {
                 self.time_ms += random.random_range(10 * period_ms..=30 * period_ms);
             }
-            self.hundredths = (self.hundredths + random.random_range(-10..=10)).clamp(0, 4_000);
+            self.hundredths = if !self.is_counter {
+                (self.hundredths + random.random_range(-10..=10)).clamp(0, 4_000)
+            } else if random.random_ratio(1, 5_000) {
+                0
+            } else {
+                self.hundredths + random.random_range(0..=20)
+            };
             if random.random_ratio(1, 100) {
                 self.state = (self.state + random.random_range(1..4)) % 4;
             }

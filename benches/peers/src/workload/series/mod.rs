@@ -1,4 +1,4 @@
-//! Windows, DIFF, INTERP and ASOF JOIN against DuckDB's window functions and its ASOF JOIN: time and memory.
+//! Windows, DIFF, INTERP, ASOF JOIN and INCREASE against DuckDB's window functions and its ASOF JOIN: time and memory.
 
 mod data;
 mod queries;
@@ -23,10 +23,22 @@ const MEMORY_SAMPLE_PERIOD: Duration = Duration::from_millis(2);
 
 /// Loads both systems, and measures each query on a freshly started server.
 pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
-    let sensors =
-        Table { name: "sensors", devices: 1_000, rows: bench.amount(10_000), period_ms: 10_000, seed: 1 };
-    let turbine =
-        Table { name: "turbine", devices: 1, rows: bench.amount(10_000_000), period_ms: 100, seed: 2 };
+    let sensors = Table {
+        name: "sensors",
+        devices: 1_000,
+        rows: bench.amount(10_000),
+        period_ms: 10_000,
+        seed: 1,
+        is_counter: false,
+    };
+    let turbine = Table {
+        name: "turbine",
+        devices: 1,
+        rows: bench.amount(10_000_000),
+        period_ms: 100,
+        seed: 2,
+        is_counter: false,
+    };
     let pairs = [
         [sensors, Table { name: "probes", seed: 3, ..sensors }],
         [turbine, Table { name: "generator", seed: 4, ..turbine }],
@@ -50,6 +62,28 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
         reference: String::new(),
         ratio: Ratio::None,
     });
+    Ok(lines)
+}
+
+/// Loads counters into both systems, and measures their hourly increase.
+pub async fn counters(bench: &Bench) -> Result<Vec<Line>> {
+    let table = Table {
+        name: "counters",
+        devices: 1_000,
+        rows: bench.amount(10_000),
+        period_ms: 10_000,
+        seed: 5,
+        is_counter: true,
+    };
+    let mut server = Tidemark::start(&bench.tidemark)?;
+    let mut duckdb = Database::start(Kind::Duckdb).await?;
+    load(&server, &mut duckdb, &[table]).await?;
+
+    let mut lines = Vec::new();
+    for query in queries::hourly_increase(&table) {
+        server = server.restart(&bench.tidemark)?;
+        lines.push(compare(&server, &mut duckdb, &query, bench.rounds).await?);
+    }
     Ok(lines)
 }
 

@@ -59,6 +59,20 @@ pub fn over(table: &Table, other: &Table) -> Vec<Query> {
     queries.map(query).into()
 }
 
+/// The increase of each hour, by table and by tag. The sum of squares shows a step that counts in the wrong hour.
+pub fn hourly_increase(table: &Table) -> [Query; 2] {
+    let Table { name, devices, .. } = *table;
+    [("table", "tbname"), ("tag", "device")].map(|(by, key)| Query {
+        name: format!("increase_of_{name}"),
+        title: format!("INCREASE by hour and {by}, {devices} tables"),
+        sql: format!(
+            "SELECT COUNT(energy), SUM(energy), SUM(energy * energy) FROM (
+                SELECT INCREASE(reading) energy FROM {name} PARTITION BY {key} INTERVAL(1h))"
+        ),
+        params: Params::default(),
+    })
+}
+
 /// Creates a table with two rows 90 days apart.
 pub fn sparse_table() -> [String; 2] {
     [
