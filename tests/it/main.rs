@@ -84,6 +84,7 @@ mod storage;
 mod streams;
 mod subscribe_command;
 mod support;
+mod table_keep;
 mod tags;
 mod time_zone;
 mod tmq_conformance;

@@ -139,3 +139,12 @@ def payload_template(cluster):
     )
     assert "payloadTemplate" in str(cluster.sql("SHOW CREATE INTEGRATION shaped"))
     cluster.sql("DROP INTEGRATION shaped")
+
+
+@feature
+def table_keep(cluster):
+    cluster.sql("CREATE DATABASE brief VGROUPS 1")
+    cluster.sql("CREATE STABLE brief.s (ts TIMESTAMP, v INT) TAGS (k INT)")
+    yield "ALTER STABLE brief.s KEEP 30d"
+    assert " KEEP 30d" in str(cluster.sql("SHOW CREATE STABLE brief.s"))
+    cluster.sql("DROP DATABASE brief")

@@ -21,7 +21,8 @@
 //! 7. [`state`], `options`, `served_rows`, `marker`: the deterministic state machine; options for opening a vnode;
 //!    which row numbers clients hold; small files.
 //! 8. [`record`], [`store`]: WAL record bodies; memtables and data files.
-//! 9. `held_space`, `growth`, `arrays`, `block`, `blocking`, `conversion`, `discarded`, `flush_trigger`, `status`: basic types and helpers.
+//! 9. `held_space`, `growth`, `arrays`, `block`, `blocking`, `conversion`, `discarded`, `expired`, `flush_trigger`,
+//!    `retention`, `status`: basic types and helpers.
 
 mod arrays;
 mod background;
@@ -32,6 +33,7 @@ mod checkpoint;
 mod conversion;
 mod digest;
 mod discarded;
+mod expired;
 mod flush_trigger;
 mod growth;
 mod held_space;
@@ -41,6 +43,7 @@ mod options;
 pub mod propose;
 pub mod record;
 mod replica;
+mod retention;
 mod scan;
 mod served_rows;
 pub mod state;
@@ -55,6 +58,7 @@ pub use blocking::set_memory_release;
 pub use checkpoint::{ExportedCheckpoint, RestoredVnode, VnodeRestore, rescue_child, restore};
 pub use digest::Digest;
 pub use discarded::{Discard, DiscardedFile, InspectedFile, LostRows};
+pub use expired::{ExpiredChildren, ExpiredOwner, LostRanges, LostRun};
 pub use held_space::{DiskSize, HeldSpace, MeasureDisk};
 pub use options::{OptionsSource, ReaderSource, VnodeOptions, WalHold};
 pub use propose::{
@@ -63,6 +67,7 @@ pub use propose::{
     TableChange, TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
 };
 pub use record::{ChangeAttempt, Fence, WriteId};
+pub use retention::{Retention, RetentionRequest, TablePage, TableRetention, Unrecorded};
 pub use state::{GENERATED_AHEAD_MAX_NS, KeepVersion};
 pub use status::{GroupOffsets, RowOffset, SnapshotOffsets, VnodeCounts, VnodePositions};
 pub use store::{DamagedFile, VnodeMemory};

@@ -8,7 +8,6 @@ use model::{
     WalHolder,
 };
 use parking_lot::{Mutex, RwLock};
-use query::source::TimeRange;
 use raft::Group;
 use tokio::sync::watch;
 use wal::{Disk, Kind};
@@ -140,22 +139,13 @@ impl Replica {
         Schemas::of(&self.state)
     }
 
-    /// Removes the expired part of a time range. This only hides rows, so a wrong clock does no lasting damage.
-    pub(crate) fn clamp_to_keep(&self, time: TimeRange) -> TimeRange {
-        let first = self.first_kept();
-        time.intersect(TimeRange { first, last_inclusive: i64::MAX })
-    }
-
-    /// The times that a trusted clock has not put past KEEP.
-    pub(crate) fn unexpired_times(&self) -> TimeRange {
-        let first_kept = |now_ns| *self.database().options.accepted_ticks(now_ns).start();
-        TimeRange { first: self.clock.expiry_now_ns().map_or(i64::MIN, first_kept), ..TimeRange::ALL }
-    }
-
-    /// The oldest timestamp within KEEP.
-    pub(crate) fn first_kept(&self) -> i64 {
-        let options = &self.database().options;
-        options.precision.ticks_from_ns(self.clock.hiding_now_ns()).saturating_sub(options.keep_ticks())
+    /// The cluster level as this node knows it.
+    pub(crate) fn level(&self) -> ClusterLevel {
+        match (&self.authority, &self.services.source) {
+            (Some(authority), _) => authority.level(),
+            (None, Some(source)) => source.level(),
+            (None, None) => ClusterLevel::NEWEST,
+        }
     }
 }
 

@@ -76,6 +76,17 @@ pub struct TableInfo {
     pub comment: Option<String>,
 }
 
+impl TableInfo {
+    /// Its super table; `None` for a normal table.
+    #[must_use]
+    pub const fn stable(&self) -> Option<TableUid> {
+        match self.kind {
+            TableKind::Child { stable, .. } => Some(stable),
+            TableKind::Normal { .. } => None,
+        }
+    }
+}
+
 /// What kind of table.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum TableKind {

@@ -109,6 +109,12 @@ pub enum Feature {
 
     /// A node stores the progress of its scrub, and starts it or reports on it for another node.
     Scrub,
+
+    /// A super table or table has its own KEEP.
+    TableKeep,
+
+    /// A vnode logs expiry for single tables, stores what it has deleted, and reports that to other nodes.
+    ExpiredRanges,
 }
 
 impl Feature {
@@ -176,6 +182,10 @@ impl Feature {
             Self::FutureRows => (11, "storing the future rows of a stream"),
 
             Self::Scrub => (11, "SCRUB"),
+
+            Self::TableKeep => (11, "KEEP of a table"),
+
+            Self::ExpiredRanges => (11, "recording what expiry has deleted"),
         }
     }
 }

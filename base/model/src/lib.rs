@@ -9,7 +9,7 @@
 //!
 //! 1. `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
 //!    `stream`, `backup`: the objects that users create, and what executors exchange with the server.
-//! 2. `extension`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`: databases and tables.
+//! 2. `extension`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`, `table_keep`: databases and tables.
 //! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`, `unread`:
 //!    parts of requests and their results.
 //! 4. `value`, `decimal`, `types`: values and their types.
@@ -56,6 +56,7 @@ pub mod source;
 pub mod source_pack;
 mod sql_dialect;
 pub mod stream;
+mod table_keep;
 pub mod template;
 mod time;
 mod time_pattern;
@@ -96,6 +97,7 @@ pub use schema::{
 };
 pub use server_databases::{EXECUTOR_DATABASE, REJECTED_DATABASE, is_server_database};
 pub use sql_dialect::SqlDialect;
+pub use table_keep::{KeepChange, StableKeep, TableKeep, TableKeeps};
 pub use time::{Zone, format_timestamp, parse_timestamp, parse_timestamp_near};
 pub use time_pattern::TimePattern;
 pub use types::{

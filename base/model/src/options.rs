@@ -1,10 +1,11 @@
 //! Options of a database: defaults here, spelling and the ranges of single ones in the SQL crate.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Code, Error, Precision, Result, Zone, format_timestamp};
+use crate::{Code, Error, Precision, Result, TableKeeps, TableUid, Zone, format_timestamp};
 
 /// Everything CREATE DATABASE can say that Tidemark keeps. Options that only tune TDengine's own files are kept to be
 /// shown and have no effect; `docs/sql.md` lists them.
@@ -50,6 +51,11 @@ pub struct DatabaseOptions {
     pub table_suffix: i16,
     /// WAL_*.
     pub wal: WalOptions,
+    /// KEEP of single super tables and tables.
+    ///
+    /// The postcard form of this type is frozen, so a vnode takes this from its node's metadata.
+    #[serde(skip)]
+    pub table_keeps: Arc<TableKeeps>,
 }
 
 /// One option of ALTER DATABASE.
@@ -245,22 +251,16 @@ impl Default for DatabaseOptions {
             table_prefix: 0,
             table_suffix: 0,
             wal: WalOptions::default(),
+            table_keeps: Arc::default(),
         }
     }
 }
 
 impl DatabaseOptions {
-    /// Age in ticks of the database's precision past which a row is refused and hidden.
-    #[must_use]
-    pub fn keep_ticks(&self) -> i64 {
-        minutes_to_ticks(self.keep_minutes[2], self.precision)
-    }
-
     /// Ticks that a row may carry at `now_ns`: as far back as KEEP says, as far ahead as the type goes.
     #[must_use]
     pub fn accepted_ticks(&self, now_ns: i64) -> RangeInclusive<i64> {
-        let now = self.precision.ticks_from_ns(now_ns);
-        now.saturating_sub(self.keep_ticks())..=self.precision.max_ticks()
+        self.accepted_ticks_within(self.keep_minutes[2], now_ns)
     }
 
     /// Checks a row's time against [`accepted_ticks`](Self::accepted_ticks).
@@ -278,6 +278,67 @@ impl DatabaseOptions {
             show(*accepted.start()),
             show(*accepted.end())
         )))
+    }
+
+    /// The KEEP in minutes that applies where a super table or table has `own`. The database's counts if it is shorter.
+    #[must_use]
+    pub fn effective_keep_minutes(&self, own: Option<u64>) -> u64 {
+        own.unwrap_or(u64::MAX).min(self.keep_minutes[2])
+    }
+
+    /// The effective KEEP in minutes of those children of a super table that have none of their own.
+    #[must_use]
+    pub fn stable_keep_minutes(&self, stable: TableUid) -> u64 {
+        self.effective_keep_minutes(self.table_keeps.of_stable(stable))
+    }
+
+    /// The shortest and the longest effective KEEP in minutes among the present and future children of a super table.
+    #[must_use]
+    pub fn children_keep_minutes(&self, stable: TableUid) -> RangeInclusive<u64> {
+        let inherited = self.stable_keep_minutes(stable);
+        let children = self.table_keeps.stables.get(&stable).into_iter().flat_map(|of| of.children.values());
+        let own = children.map(|child| self.effective_keep_minutes(Some(child.minutes)));
+        own.fold(inherited..=inherited, |all, own| own.min(*all.start())..=own.max(*all.end()))
+    }
+
+    /// The effective KEEP in minutes of a child of `stable`, or of a normal table.
+    #[must_use]
+    pub fn table_keep_minutes(&self, stable: Option<TableUid>, table: &str) -> u64 {
+        let own = self.table_keeps.named(stable, table).map(|keep| keep.minutes);
+        self.effective_keep_minutes(own.or_else(|| self.table_keeps.of_stable(stable?)))
+    }
+
+    /// As [`accepted_ticks`](Self::accepted_ticks), for a table with this effective KEEP.
+    #[must_use]
+    pub fn accepted_ticks_within(&self, keep_minutes: u64, now_ns: i64) -> RangeInclusive<i64> {
+        let now = self.precision.ticks_from_ns(now_ns);
+        now.saturating_sub(minutes_to_ticks(keep_minutes, self.precision))..=self.precision.max_ticks()
+    }
+
+    /// Checks the time of a row that the database accepts against the KEEP of its table: a child of `stable`, or a
+    /// normal table.
+    ///
+    /// # Errors
+    /// Those of [`check_tick`](Self::check_tick).
+    #[inline]
+    pub fn check_table_tick(
+        &self,
+        stable: Option<TableUid>,
+        table: &str,
+        tick: i64,
+        now_ns: i64,
+    ) -> Result<()> {
+        // Recent rows need no lookup.
+        if self.table_keeps.is_empty()
+            || self.accepted_ticks_within(TableKeeps::MINUTES_MIN, now_ns).contains(&tick)
+        {
+            return Ok(());
+        }
+        self.check_tick(
+            &self.accepted_ticks_within(self.table_keep_minutes(stable, table), now_ns),
+            tick,
+            table,
+        )
     }
 
     /// Ticks that one data file covers.

@@ -91,8 +91,13 @@ message!(
         table_prefix,
         table_suffix,
         wal,
+        table_keeps,
     }
 );
+message!(model::TableKeeps = pb::TableKeeps { stables, normal } or default);
+message!(model::StableKeep = pb::StableKeep { minutes, children });
+message!(model::TableKeep = pb::TableKeep { uid, minutes });
+message!(model::KeepChange = pb::KeepChange { uid, name, stable, minutes });
 oneof!(model::DatabaseChange = pb::DatabaseChange in database_change {
     Replica(value),
     BufferMib(value),

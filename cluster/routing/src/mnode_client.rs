@@ -234,6 +234,11 @@ pub enum MetadataChange {
         spec: Box<DatabaseSpec>,
         unread_period_s: i64,
     },
+    /// KEEP of super tables and tables. Needs [`Feature::TableKeep`].
+    SetTableKeeps {
+        database: String,
+        changes: Vec<model::KeepChange>,
+    },
 }
 
 impl MetadataChange {
@@ -254,6 +259,7 @@ impl MetadataChange {
                 level.require(Feature::UnreadPeriod)?;
                 Ok(Self::AlterDatabase { name, changes })
             }
+            change @ Self::SetTableKeeps { .. } => level.require(Feature::TableKeep).map(|()| change),
             change => Ok(change),
         }
     }

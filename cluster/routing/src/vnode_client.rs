@@ -110,6 +110,10 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// The lag of a stream that resumes at `from`.
     async fn change_lag(&self, from: Version) -> Result<u64>;
 
+    /// What KEEP hides and has deleted of a super table or table. Reads no file. Before
+    /// [`model::Feature::ExpiredRanges`], a leader on another node gives only [`vnode::Retention::unknown`].
+    async fn retention(&self, request: vnode::RetentionRequest) -> Result<vnode::Retention>;
+
     /// Refuses a stream's changes of lower epochs from now on, and makes all acknowledged changes durable.
     async fn fence(&self, fence: Fence) -> Result<()>;
 

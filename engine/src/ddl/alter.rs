@@ -33,7 +33,16 @@ impl Engine {
                 let answers = self.prepare_retypes(session, database, &name.name, &columns).await?;
                 answers.into_iter().collect::<Result<()>>()?;
             }
+            let sets_only_keep = matches!(
+                &change,
+                AlterTable::Options(ast::TableOptions {
+                    comment: None,
+                    ttl_days: None,
+                    keep_minutes: Some(_)
+                })
+            );
             match found {
+                Some(Found::Stable { .. }) if sets_only_keep => Ok(()),
                 Some(Found::Stable { .. }) => {
                     let (database, name, change) =
                         (database.to_owned(), name.name.clone(), stable_change(change)?);
@@ -44,6 +53,7 @@ impl Engine {
                     .suggest_table(database, name, Error::with(Code::StableNotExist, &name.name))
                     .await),
                 None => Err(self.no_such_table(database, name).await),
+                Some(Found::Table(_)) if sets_only_keep => Ok(()),
                 Some(Found::Table(found)) => {
                     let change = self.table_change(cx, &found, change)?;
                     let ddl = TableDdl::Alter { name: name.name.clone(), change };
@@ -125,7 +135,7 @@ fn stable_change(change: ast::AlterTable) -> Result<StableChange> {
         From::DropTag(name) => StableChange::DropTag(name),
         From::ModifyTag { name, data_type } => StableChange::ModifyTag { name, data_type },
         From::RenameTag { name, new_name } => StableChange::RenameTag { name, new_name },
-        From::Options(ast::TableOptions { comment: Some(comment), ttl_days: None }) => {
+        From::Options(ast::TableOptions { comment: Some(comment), ttl_days: None, .. }) => {
             StableChange::Comment(comment)
         }
         From::Options(_) => return Err(Error::of(Code::InvalidTableOption)),

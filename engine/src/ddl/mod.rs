@@ -3,6 +3,7 @@
 mod alter;
 mod extend;
 mod kafka;
+mod keep;
 mod retype;
 mod retype_readers;
 mod stables;
@@ -39,6 +40,19 @@ impl Engine {
     /// Runs a DDL statement, without the notes that [`Self::execute`] adds about affected topics and views.
     #[inline(never)]
     pub fn define<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        statement: Statement,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let keeps = self.plan_keeps(session, cx, &statement).await?;
+            let outcome = self.define_without_keeps(session, cx, statement).await;
+            self.apply_keeps(session, keeps, outcome).await
+        })
+    }
+
+    fn define_without_keeps<'a>(
         &'a self,
         session: &'a Session,
         cx: &'a StatementContext,

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int32Array, StringArray};
 use futures::future::BoxFuture;
 use model::limits::NAME_TYPE;
-use model::{ColumnDef, DataType, Result, TableKind, Value, minutes_text, quote_name, quote_text};
+use model::{
+    ColumnDef, DataType, DatabaseOptions, Result, TableKind, Value, minutes_text, quote_name, quote_text,
+};
 use query::ast::ObjectName;
 use query::plan::OutputColumn;
 
@@ -139,13 +141,15 @@ impl Engine {
         Box::pin(async move {
             self.require_read(session, cx.database_of(name)?)?;
             let (name, sql) = match self.require(cx, name).await? {
-                Found::Stable { stable, .. } => {
+                Found::Stable { database, stable } => {
+                    let options = &database.options;
                     let sql = format!(
-                        "CREATE STABLE {} ({}) TAGS ({}){}",
+                        "CREATE STABLE {} ({}) TAGS ({}){}{}",
                         quote_name(&stable.name),
                         definitions(&stable.schema.columns),
                         definitions(&stable.schema.tags),
                         comment(stable.comment.as_deref()),
+                        keep_option(options, options.table_keeps.of_stable(stable.uid)),
                     );
                     (stable.name.clone(), sql)
                 }
@@ -179,7 +183,17 @@ impl Engine {
         if table.ttl_days > 0 {
             let _ = write!(sql, " TTL {}", table.ttl_days);
         }
+        let options = &found.database.options;
+        sql += &keep_option(options, options.table_keeps.of_table(table.stable(), &table.name, table.uid));
         Ok(sql)
+    }
+}
+
+/// The option for a table's own KEEP. A shorter one of the database takes its place, so that the statement can be run.
+fn keep_option(options: &DatabaseOptions, own: Option<u64>) -> String {
+    match own {
+        Some(_) => format!(" KEEP {}", minutes_text(options.effective_keep_minutes(own))),
+        None => String::new(),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mnode::{Access, Database};
-use model::{DataType, Result, TableInfo, TableKind, TableUid, VgroupId};
+use model::{DataType, Result, TableInfo, TableKind, TableUid, VgroupId, minutes_text};
 use query::source::{Relation, RelationKind};
 
 use super::names::table_names;
@@ -66,6 +66,7 @@ impl Engine {
             ("rollup", Kind::Text),
             ("uid", Kind::Big),
             ("isvirtual", Kind::Bool),
+            ("keep", Kind::Text),
         ]);
         for database in self.visible_databases(session, Access::any) {
             for stable in database.stables.values() {
@@ -82,6 +83,7 @@ impl Engine {
                     Cell::Null,
                     stable.uid.0.into(),
                     Cell::Bool(false),
+                    database.info.options.table_keeps.of_stable(stable.uid).map(minutes_text).into(),
                 ]);
             }
         }
@@ -132,6 +134,7 @@ impl Engine {
             ("ttl", Kind::Int),
             ("table_comment", Kind::Text),
             ("type", Kind::Text),
+            ("keep", Kind::Text),
         ]);
         self.each_table(&self.visible_databases(session, Access::any), scope, |database, vgroup, table| {
             let (columns, stable, kind) = match &table.kind {
@@ -142,6 +145,7 @@ impl Engine {
                     (columns, stable.map(|stable| stable.name.clone()), "CHILD_TABLE")
                 }
             };
+            let keep = database.info.options.table_keeps.of_table(table.stable(), &table.name, table.uid);
             rows.push([
                 table.name.as_str().into(),
                 database.info.name.as_str().into(),
@@ -153,6 +157,7 @@ impl Engine {
                 table.ttl_days.into(),
                 table.comment.as_deref().into(),
                 kind.into(),
+                keep.map(minutes_text).into(),
             ]);
             rows.bytes().map(drop)
         })

@@ -19,6 +19,7 @@ mod split;
 mod split_consumers;
 mod start_offsets;
 mod system_stable;
+mod table_keep;
 mod tags;
 mod tokens;
 mod typed;

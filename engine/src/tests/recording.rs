@@ -122,6 +122,7 @@ forward! {
     log_end() -> Version;
     read_changes(request: [vnode::changes::ChangesRequest]) -> vnode::changes::ChangeBatch;
     await_changes(from: [Version]) -> ();
+    retention(request: [vnode::RetentionRequest]) -> vnode::Retention;
     change_lag(from: [Version]) -> u64;
     fence(fence: [vnode::Fence]) -> ();
     data_files() -> Vec<vnode::store::FileMeta>;

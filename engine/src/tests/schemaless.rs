@@ -10,7 +10,7 @@ impl Fixture {
         self.engine.write_lines(&self.root, "d".into(), text.into(), TimeUnit::Millisecond).await
     }
 
-    async fn partial_lines(&self, text: String) -> SchemalessOutcome {
+    pub(super) async fn partial_lines(&self, text: String) -> SchemalessOutcome {
         let write = SchemalessWrite {
             database: "d".into(),
             protocol: Protocol::Line(LinePrecision::Given(TimeUnit::Millisecond)),

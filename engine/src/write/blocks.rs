@@ -56,12 +56,14 @@ pub struct WriteTarget {
     pub stable: Option<TableUid>,
     /// Columns and tags.
     pub schema: Arc<TableSchema>,
+    /// The longest effective KEEP among its tables.
+    keep_minutes: u64,
 }
 
 impl WriteTarget {
-    /// The timestamps that vnodes accept at `now_ns`.
+    /// The timestamps that vnodes accept at `now_ns`. A child with a shorter KEEP than others accepts fewer.
     pub fn times(&self, now_ns: i64) -> RangeInclusive<i64> {
-        self.database.options.accepted_ticks(now_ns)
+        self.database.options.accepted_ticks_within(self.keep_minutes, now_ns)
     }
 }
 
@@ -168,11 +170,18 @@ impl Engine {
             self.require_write(session, database)?;
             match self.find(database, table).await? {
                 Some(Found::Stable { database, stable }) => {
-                    Ok(WriteTarget { database, stable: Some(stable.uid), schema: Arc::clone(&stable.schema) })
+                    let keep_minutes = *database.options.children_keep_minutes(stable.uid).end();
+                    Ok(WriteTarget {
+                        database,
+                        stable: Some(stable.uid),
+                        schema: Arc::clone(&stable.schema),
+                        keep_minutes,
+                    })
                 }
                 Some(Found::Table(FoundTable { database, table, .. })) => match &table.kind {
                     TableKind::Normal { schema } => {
-                        Ok(WriteTarget { database, stable: None, schema: Arc::clone(schema) })
+                        let keep_minutes = database.options.table_keep_minutes(None, &table.name);
+                        Ok(WriteTarget { database, stable: None, schema: Arc::clone(schema), keep_minutes })
                     }
                     TableKind::Child { .. } => Err(Error::with(Code::TableNotExist, &table.name)
                         .hint("write to its super table, naming the child")),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::future::try_join_all;
-use model::{Code, DatabaseChange, Error, Origin, Result, VgroupId};
+use model::{Code, DatabaseChange, Error, KeepChange, Origin, Result, VgroupId};
 use tokio::time::timeout;
 
 use super::machine::Outcome;
@@ -135,6 +135,23 @@ impl Mnode {
             let command =
                 Command::AlterStable { by: by.into(), database: database.into(), name: name.into(), change };
             self.statement_on(database, command.brought_by(origin)).await
+        })
+    }
+
+    /// Sets or removes KEEP of super tables and tables. The caller has looked up the child and normal tables.
+    ///
+    /// # Errors
+    /// 0x0388, 0x0362; [`Code::InvalidTableOption`].
+    #[inline(never)]
+    pub fn set_table_keeps<'a>(
+        &'a self,
+        by: &'a str,
+        database: &'a str,
+        changes: Vec<KeepChange>,
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            let command = Command::SetTableKeeps { by: by.into(), database: database.into(), changes };
+            self.statement_on(database, command).await
         })
     }
 

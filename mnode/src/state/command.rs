@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::stream::{StreamId, StreamProgress};
-use model::{ConsumerId, DatabaseChange, DatabaseId, DnodeId, Epoch, NeededTable, Origin, TopicId, VgroupId};
+use model::{
+    ConsumerId, DatabaseChange, DatabaseId, DnodeId, Epoch, KeepChange, NeededTable, Origin, TopicId,
+    VgroupId,
+};
 
 use super::alerts::AlertOffsets;
 use super::changes::Identified;
@@ -68,6 +71,8 @@ pub enum Command {
     CreateStable { by: String, spec: StableSpec, has_exact_names: bool },
     /// ALTER STABLE
     AlterStable { by: String, database: String, name: String, change: StableChange },
+    /// KEEP of CREATE and ALTER of super tables and tables, and its removal after DROP TABLE.
+    SetTableKeeps { by: String, database: String, changes: Vec<KeepChange> },
     /// Creates and extends super tables for the rows of a write.
     ExtendStables { by: String, database: String, tables: Vec<NeededTable> },
     /// DROP STABLE

@@ -34,6 +34,7 @@ mod stables;
 mod streams;
 mod subscribe;
 mod switch;
+mod table_keeps;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -289,6 +290,7 @@ impl MnodeState {
             Command::DropStable { by, database, name, if_exists } => self
                 .check_drop_stable(by, database, name, *if_exists)
                 .map_err(|error| self.with_log_remedy(database, error)),
+            Command::SetTableKeeps { by, database, changes } => self.check_table_keeps(by, database, changes),
             Command::CreateTopic { by, spec } => self.check_create_topic(by, spec),
             Command::ReloadTopic { by, spec } => self.check_reload_topic(by, spec),
             Command::DropTopic { by, spec } => self.check_drop_topic(by, spec),
@@ -366,6 +368,9 @@ impl MnodeState {
             }
             Command::DropStable { database, name, .. } => {
                 self.apply_drop_stable(database, name, origin, time_ns)
+            }
+            Command::SetTableKeeps { database, changes, .. } => {
+                self.apply_table_keeps(database, changes, time_ns)
             }
             Command::CreateTopic { by, spec } => self.apply_create_topic(by, spec, time_ns),
             Command::ReloadTopic { by, spec } => self.apply_reload_topic(by, spec, time_ns),

@@ -141,6 +141,7 @@ impl MnodeState {
         let Ok(stable) = database.stable(name) else { return vec![Event::Unchanged] };
         let ddl = StableDdl::Drop { uid: stable.uid, name: stable.name.clone() };
         self.catalog_mut().edit_database(database.info.id, |d| d.stables.remove(name));
+        self.forget_table_keeps(&database.info, stable.uid);
         if database.info.name == model::mqtt::DATABASE && name == model::mqtt::SESSIONS_STABLE {
             self.end_all_mqtt_sessions();
         }

@@ -10,8 +10,13 @@ use crate::support::{PATIENCE, POLL_INTERVAL, Server, repository, tidemark};
 const CONCURRENT_COMMANDS: usize = 8;
 
 /// Statements whose answers have gained columns at the end since a fixture was recorded.
-const STATEMENTS_WITH_NEW_COLUMNS: [&str; 3] =
-    ["SHOW DEAD LETTERS", "SHOW MQTT DEVICES", "SHOW MQTT MAPPINGS"];
+const STATEMENTS_WITH_NEW_COLUMNS: [&str; 5] = [
+    "SHOW DEAD LETTERS",
+    "SHOW MQTT DEVICES",
+    "SHOW MQTT MAPPINGS",
+    "SELECT * FROM information_schema.ins_stables",
+    "SELECT * FROM information_schema.ins_tables",
+];
 
 /// Name suffixes in a fixture: what is in the snapshot and checkpoints, and what is in the logs.
 pub const ROUNDS: [&str; 2] = ["a", "b"];

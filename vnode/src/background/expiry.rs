@@ -1,19 +1,21 @@
 //! Deletes by age: rows that are past KEEP, and WAL segments that are past their period.
 //!
 //! Neither can be undone, so both need a trusted clock and options that are confirmed to be current. Rows expire through
-//! the log: the leader proposes a cut-off, and every replica applies it. Each replica deletes its own segments, because
+//! the log: the leader proposes cut-offs, and every replica applies it. Each replica deletes its own segments, because
 //! their boundaries differ between replicas.
 //!
 //! The confirmation can take seconds, so it runs beside the task that flushes. So does the size limit, if it waits for tails.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use model::{Code, DatabaseInfo, Error, Result, Version, WalOptions};
+use model::{Code, DatabaseInfo, DatabaseOptions, Error, Feature, Result, Version, WalOptions};
 use tokio::sync::Mutex;
 
+use super::expiry_survey::Surveyor;
 use super::idle_groups;
 use super::tails::TailSearch;
 use crate::blocking::blocking;
@@ -34,6 +36,7 @@ pub(crate) struct Expiry {
     unread: UnreadSearch,
     holds: Arc<Holds>,
     tails: Arc<TailSearch>,
+    surveyor: Surveyor,
     /// Held during a run.
     running: Arc<Mutex<()>>,
     /// Whether the last run failed, so that a lasting failure is logged once.
@@ -49,6 +52,7 @@ impl Expiry {
     ) -> Arc<Self> {
         Arc::new(Self {
             tails: TailSearch::new(unread.clone(), Arc::clone(&checkpoints)),
+            surveyor: Surveyor::new(Arc::clone(&replica)),
             replica,
             checkpoints,
             unread,
@@ -88,14 +92,16 @@ impl Expiry {
         self.report(done);
     }
 
-    /// Deletes what is due, for TRIM DATABASE. Also fails if only the doubt about the clock keeps a file.
+    /// Deletes what is due, for TRIM DATABASE. Also fails if only the doubt about the clock keeps flushed rows.
     pub(crate) async fn trim(&self) -> Result<()> {
         let _running = self.running.lock().await;
         self.expire().await?;
-        let Replica { clock, state, .. } = &*self.replica;
-        let first_kept = cut_off(&self.replica.database().options, clock.now_ns());
-        let is_held = self.is_paused_leader() && removes_files(&state.read(), first_kept);
-        if is_held { Err(self.paused()) } else { Ok(()) }
+        if !self.is_paused_leader() {
+            return Ok(());
+        }
+        let (database, now_ns) = (self.replica.database(), self.replica.clock.now_ns());
+        let held = self.surveyor.survey(&database.options, now_ns, &mut BTreeMap::new()).await?;
+        if held.owners.is_empty() { Ok(()) } else { Err(self.paused()) }
     }
 
     /// TRIM DATABASE .. WAL. Also fails if only the doubt about the clock keeps an old, flushed record.
@@ -162,8 +168,12 @@ impl Expiry {
             log = log.and(self.sparing_readers(wal, delete).await);
         }
         let Some(rows) = rows else { return log };
-        let first_kept = cut_off(&database.options, rows.now_ns);
-        log.and(self.expire_rows(Expiration { first_kept, ..rows }).await)
+        let expiration = Expiration { first_kept: cut_off(&database.options, rows.now_ns), ..rows };
+        if self.replica.level().has(Feature::ExpiredRanges) {
+            log.and(Box::pin(self.expire_tables(expiration, &database.options)).await)
+        } else {
+            log.and(self.expire_rows(expiration).await)
+        }
     }
 
     /// Runs `delete` on the WAL. If the work for idle readers fails, they only report a gap that held nothing for them.
@@ -204,24 +214,58 @@ impl Expiry {
         }
     }
 
-    /// The expiration by this node's copy of KEEP, if this replica leads and it would remove a file.
+    /// The expiration by this node's copy of KEEP, if this replica leads and a file may have something to lose.
     fn due_rows(&self) -> Option<Expiration> {
-        let (now_ns, first_kept) = self.due_cut_off()?;
-        Some(Expiration { term: self.replica.group.serving_term().ok()?, now_ns, first_kept })
+        let now_ns = self.trusted_now_ns()?;
+        let term = self.replica.group.serving_term().ok()?;
+        let first_kept = cut_off(&self.replica.database().options, now_ns);
+        self.surveyor.is_due(now_ns).then_some(Expiration { term, now_ns, first_kept })
     }
 
-    /// The time and the cut-off by this node's copy of KEEP, if that would remove a file.
-    pub(crate) fn due_cut_off(&self) -> Option<(i64, i64)> {
+    /// Whether an expiry by this node's copy of KEEP would remove a file.
+    pub(crate) fn has_expired_file(&self) -> bool {
+        self.trusted_now_ns().is_some_and(|now_ns| self.surveyor.has_expired_file(now_ns))
+    }
+
+    /// The time, if the vnode is running and has files, and its clock is trusted.
+    fn trusted_now_ns(&self) -> Option<i64> {
         let replica = &self.replica;
-        if !removes_files(&replica.state.read(), i64::MAX) {
-            return None;
-        }
-        let now_ns = replica.clock.expiry_now_ns()?;
-        let first_kept = cut_off(&replica.database().options, now_ns);
-        let is_due = removes_files(&replica.state.read(), first_kept) && !*replica.closing.borrow();
-        is_due.then_some((now_ns, first_kept))
+        let has_files = removes_files(&replica.state.read(), i64::MAX);
+        if has_files && !*replica.closing.borrow() { replica.clock.expiry_now_ns() } else { None }
     }
 
+    /// Expires each table by its own KEEP, and records what it loses.
+    async fn expire_tables(&self, expiration: Expiration, confirmed: &DatabaseOptions) -> Result<()> {
+        let (replica, mut attempts) = (&self.replica, BTreeMap::new());
+        loop {
+            let survey = self.surveyor.survey(confirmed, expiration.now_ns, &mut attempts).await?;
+            if survey.owners.is_empty() {
+                return Ok(());
+            }
+            let logged =
+                replica.proposer.exclusive(|state, context, _| survey.checked(expiration, state, context));
+            match self.bounded(logged, Code::OutcomeUnknown).await {
+                Ok(None) => continue,
+                Ok(Some(version)) => {
+                    tracing::info!(vgroup = %replica.vgroup, %version, "rows past KEEP deleted")
+                }
+                Err(error) if error.code() != Code::NoDiskSpace => return Err(error),
+                // Only the files can make room for the record, and there is no replica to disagree with.
+                Err(_) if self.is_only_replica() => {
+                    let database = replica.database();
+                    let mut state = replica.state.write();
+                    let current = survey.current(&state, &database.options, expiration.now_ns);
+                    let whole = current.into_iter().filter(|owner| owner.has_expired_file);
+                    state.expire_files(whole.map(|owner| owner.expired.clone()).collect());
+                }
+                // The few bytes of a plain cut-off may still fit.
+                Err(error) => return self.expire_rows(expiration).await.and(Err(error)),
+            }
+            self.checkpoints.remove_obsolete(replica).await?;
+        }
+    }
+
+    /// Expires all tables by the database's KEEP, without a record of what each one loses.
     async fn expire_rows(&self, expiration: Expiration) -> Result<()> {
         let replica = &self.replica;
         let logged = replica.proposer.pipelined(|state, context, _| expiration.checked(state, context));
@@ -234,6 +278,7 @@ impl Expiry {
                 let first_kept = expiration.first_kept(&replica.database().options);
                 if removes_files(&state, first_kept) {
                     state.store.remove_files_before(first_kept);
+                    state.expired.note_cut_off(first_kept);
                 }
             }
             Err(error) => return Err(error),

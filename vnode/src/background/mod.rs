@@ -6,6 +6,7 @@ mod cache_loader;
 mod compaction;
 mod compression;
 mod expiry;
+mod expiry_survey;
 mod idle_groups;
 mod keep_version;
 mod maintenance;

@@ -61,7 +61,7 @@ fn valid_from_ns(disk: &Arc<dyn Disk>, log: &Path, header: &Header) -> Result<i6
             ),
             Kind::Offset => matches!(
                 OffsetRecord::decode(&record.body)?,
-                OffsetRecord::Expire { .. } | OffsetRecord::Discard(_)
+                OffsetRecord::Expire { .. } | OffsetRecord::ExpireTables(_) | OffsetRecord::Discard(_)
             ),
             _ => true,
         };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Code, Error, Result};
+use model::{Code, Error, Feature, Result};
 use raft::MakeRoom as _;
 
 use super::{Checkpoints, Header, Snapshot, holds_unread};
@@ -125,10 +125,13 @@ impl Checkpoints {
         kept.and(self.remove_obsolete(replica).await)
     }
 
-    /// Whether a checkpoint is due: the file has to be replaced, or expired log segments wait for a checkpoint.
+    /// Whether a checkpoint is due: the file has to be replaced, or expired rows or log segments wait for a checkpoint.
     pub(crate) fn is_due(&self, replica: &Replica) -> bool {
         let needs_migration = self.last().is_some() && self.base().is_none();
+        let last = self.last().unwrap_or_default();
+        let has_expired_rows = replica.state.read().store.has_expiry_after(last);
         needs_migration
+            || has_expired_rows
             || self.is_behind_floor(replica)
             || (replica.group.has_closed_segment()
                 && replica.group.awaits_checkpoint(self.wal_retention(replica)))
@@ -182,6 +185,8 @@ impl Checkpoints {
             let state = replica.state.read();
             debug_assert!(applied <= state.applied(), "checkpoint={applied} applied={}", state.applied());
             header.manifest = state.store.manifest_at(applied, header.manifest);
+            // Files can expire without a record.
+            snapshot.expired = state.stores_expired.then(|| state.expired.clone());
             // Whether the rows are released must be saved together with the manifest.
             if state.sealed_at().is_some_and(|sealed_at| sealed_at <= applied) {
                 snapshot.split = state.split.clone();
@@ -204,11 +209,13 @@ async fn keep_discarded(replica: &Replica) {
 
 /// Captures the applied state. Apply waits meanwhile; proposals in flight do not matter.
 fn capture(replica: &Replica, jobs: &mut Vec<FlushJob>, has_base: bool) -> Result<Captured> {
+    let may_store_expired = replica.level().has(Feature::ExpiredRanges);
     replica.group.checkpoint_with_mut(|state, raft| {
         if let Some(fault) = state.fault() {
             return Err(fault.clone());
         }
         jobs.extend(state.store.freeze());
+        state.stores_expired |= may_store_expired;
         let dirty = state.take_dirty();
         let snapshot = if has_base { Snapshot::of(state, &dirty) } else { Snapshot::complete(state) };
         state.tables.check()?;

@@ -143,6 +143,9 @@ fn divide(state: &VnodeState, seal: &Seal, child: &Child) -> (Snapshot, BTreeMap
         topics: seal.topics.iter().map(|topic| (topic.id, Some(Arc::clone(topic)))).collect(),
         ..Snapshot::of(state, &keys)
     };
+    if let Some(expired) = &mut snapshot.expired {
+        expired.owners.retain(|owner, _| keys.stables.contains(owner) || keys.tables.contains(owner));
+    }
     // Orders continue after the seal, so this fence differs between replicas.
     snapshot.fences.forget_orders();
     (snapshot, moved)

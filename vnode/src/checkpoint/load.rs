@@ -79,6 +79,7 @@ impl Loading {
             type_guards,
             passed,
             tails,
+            expired,
             stables,
             tables,
             topics,
@@ -92,6 +93,10 @@ impl Loading {
         (state.split, state.producers, state.fences) = (split, producers, fences);
         (state.change_ids, state.generated, state.type_guards) = (change_ids, generated, type_guards);
         (state.passed, state.tails) = (passed, tails);
+        match expired {
+            Some(expired) => (state.expired, state.stores_expired) = (expired, true),
+            None => state.assume_unrecorded_expiry(&self.database.options, header.received_ns),
+        }
         if let Some(shown_end) = shown_end {
             state.restore_shown_end(shown_end);
         }

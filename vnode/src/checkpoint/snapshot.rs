@@ -7,8 +7,8 @@ use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
 
 use crate::record::TopicDefinition;
 use crate::state::{
-    ChangeIds, Dirty, Fences, GeneratedTimes, GroupKey, GroupState, KeepVersion, Packed, Passed, Producers,
-    RowNumbers, SplitState, StableEntry, Tails, TypeGuards, VnodeState,
+    ChangeIds, Dirty, ExpiredRows, Fences, GeneratedTimes, GroupKey, GroupState, KeepVersion, Packed, Passed,
+    Producers, RowNumbers, SplitState, StableEntry, Tails, TypeGuards, VnodeState,
 };
 use crate::store::Manifest;
 
@@ -90,6 +90,8 @@ pub(crate) struct Snapshot {
     pub(crate) passed: Passed,
     /// `None` leaves those of the checkpoint before.
     pub(crate) tails: Option<Tails>,
+    /// `None` leaves those of the checkpoint before.
+    pub(crate) expired: Option<ExpiredRows>,
     pub(crate) tables: ChangedTables,
     pub(crate) stables: Changes<TableUid, StableEntry>,
     pub(crate) schemas: Changes<(TableUid, SchemaVersion), Arc<TableSchema>>,
@@ -125,6 +127,7 @@ impl Snapshot {
             type_guards: Some(state.type_guards.clone()),
             passed: state.passed.clone(),
             tails: Some(state.tails.clone()),
+            expired: state.stores_expired.then(|| state.expired.clone()),
             tables: ChangedTables::of(state, &dirty.tables),
             stables: dirty.stables.iter().map(|uid| (*uid, state.stables.entry(*uid).cloned())).collect(),
             schemas: dirty.schemas.iter().map(schema).collect(),

@@ -16,8 +16,8 @@ use super::format::{Entry, FORMAT};
 use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
 use crate::state::{
-    ChangeIds, Fences, GeneratedTimes, Groups, KeepVersion, Passed, Producers, RowNumbers, SplitState,
-    Stables, Tables, TablesLoader, Tails, Topics, TypeGuards,
+    ChangeIds, ExpiredRows, Fences, GeneratedTimes, Groups, KeepVersion, Passed, Producers, RowNumbers,
+    SplitState, Stables, Tables, TablesLoader, Tails, Topics, TypeGuards,
 };
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
@@ -43,6 +43,7 @@ const FENCES_KEY: &str = "fences";
 const TYPE_GUARDS_KEY: &str = "type_guards";
 const PASSED_KEY: &str = "passed";
 const TAILS_KEY: &str = "tails";
+const EXPIRED_KEY: &str = "expired";
 
 /// Everything in a checkpoint, decoded.
 #[derive(Debug)]
@@ -60,6 +61,8 @@ pub(crate) struct Contents {
     pub(super) type_guards: TypeGuards,
     pub(super) passed: Passed,
     pub(super) tails: Tails,
+    /// `None` if what expiry has deleted is unknown.
+    pub(super) expired: Option<ExpiredRows>,
     pub(super) stables: Stables,
     pub(super) tables: Tables,
     pub(super) topics: Topics,
@@ -120,6 +123,7 @@ impl Reader {
             type_guards: self.header_entry(TYPE_GUARDS_KEY)?.unwrap_or_default(),
             passed: self.header_entry(PASSED_KEY)?.unwrap_or_default(),
             tails: self.header_entry(TAILS_KEY)?.unwrap_or_default(),
+            expired: self.header_entry(EXPIRED_KEY)?,
             stables,
             tables: tables.finish(),
             topics,
@@ -183,6 +187,9 @@ pub(super) fn write(database: &Database, header: &Header, snapshot: &Snapshot) -
     }
     if let Some(tails) = &snapshot.tails {
         put(&write, HEADER, [(TAILS_KEY, Some(tails).filter(|tails| !tails.topics.is_empty()))])?;
+    }
+    if let Some(expired) = &snapshot.expired {
+        put(&write, HEADER, [(EXPIRED_KEY, Some(expired))])?;
     }
     if snapshot.fences != Fences::default() {
         put(&write, HEADER, [(FENCES_KEY, Some(&snapshot.fences))])?;

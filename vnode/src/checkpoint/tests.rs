@@ -57,12 +57,13 @@ fn describe(contents: &Contents) -> String {
         type_guards,
         passed,
         tails,
+        expired,
         stables,
         tables,
         topics,
         groups,
     } = contents;
-    let producers = (producers, change_ids, generated, type_guards, passed, tails);
+    let producers = (producers, change_ids, generated, type_guards, passed, tails, expired);
     let schemas: Vec<_> =
         stables.schemas.keys().map(|(uid, at)| (uid, stables.schemas.get(uid, at))).collect();
     let stables: Vec<_> = stables.uids().map(|uid| stables.entry(uid)).collect();

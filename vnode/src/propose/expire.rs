@@ -1,4 +1,4 @@
-//! Decides the cut-off of an Expire record.
+//! Decides the cut-off of an Expire record, which says nothing about single tables.
 
 use model::{DatabaseOptions, Result};
 use wal::Kind;

@@ -20,6 +20,7 @@ pub(crate) mod control;
 pub(crate) mod ddl;
 pub(crate) mod delete;
 pub(crate) mod expire;
+pub(crate) mod expire_tables;
 mod once;
 pub(crate) mod order;
 mod overlay;

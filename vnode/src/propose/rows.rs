@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef};
-use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableSchema};
+use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableSchema, TableUid};
 use proto::keys::RowKeys;
 use proto::write::{TableRun, check_precision};
 
@@ -114,6 +114,7 @@ fn check_lengths(data_type: DataType, blob_bytes_max: usize, values: &ArrayRef, 
 pub(super) fn check_runs(
     context: &Context,
     as_of_ns: i64,
+    stable: Option<TableUid>,
     timestamps: &ArrayRef,
     keys: &RowKeys,
     runs: &[TableRun],
@@ -122,6 +123,7 @@ pub(super) fn check_runs(
         ticks(timestamps).ok_or_else(|| bad_request("the first column must be the primary timestamp"))?;
     let options = &context.database.options;
     let accepted = options.accepted_ticks(as_of_ns);
+    let has_table_keeps = !options.table_keeps.is_empty();
     let mut start = 0;
     for run in runs {
         let end = usize::try_from(run.end).unwrap_or(usize::MAX);
@@ -140,6 +142,9 @@ pub(super) fn check_runs(
         {
             options.check_tick(&accepted, *first, &run.table.name)?;
             options.check_tick(&accepted, *last, &run.table.name)?;
+        }
+        if has_table_keeps && let Some(first) = rows.first() {
+            options.check_table_tick(stable, &run.table.name, *first, as_of_ns)?;
         }
         start = end;
     }

@@ -116,7 +116,7 @@ fn validate_block<'a>(
     let timestamps = validated.columns.iter().find(|(id, _)| *id == ColumnId::TIMESTAMP);
     let (_, timestamps) =
         timestamps.ok_or_else(|| bad_request("the first column must be the primary timestamp"))?;
-    rows::check_runs(context, as_of_ns, timestamps, &validated.keys, &block.runs)?;
+    rows::check_runs(context, as_of_ns, block.stable, timestamps, &validated.keys, &block.runs)?;
     Ok(ValidatedBlock {
         owner,
         owner_name,

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ChangeAttempt, RecordError, SnapshotRecord, small};
 use crate::discarded::Discard;
+use crate::expired::ExpiredOwner;
 
 /// Body of an Offset record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +109,8 @@ pub enum OffsetRecord {
     PassGroups(Vec<PassedGroup>),
     /// A damaged data file is given up. Topics and streams do not see it. Needs [`model::Feature::DropDamagedFile`].
     Discard(Discard),
+    /// Expiry of some super tables and normal tables, with what they have lost. Needs [`model::Feature::ExpiredRanges`].
+    ExpireTables(Vec<ExpiredOwner>),
 }
 
 /// Records that have no message for a group. Unlike with [`OffsetRecord::Pass`], its committed offset stays.

@@ -77,6 +77,7 @@ fn plan(
         filters: Vec::from_iter(out_of_range(changes, &output)),
         output,
         time: TimeRange::ALL,
+        cut_offs: None,
         order: ScanOrder::Any,
         limit: None,
         top: None,

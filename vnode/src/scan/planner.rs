@@ -92,9 +92,8 @@ impl ScanPlanner {
     }
 
     pub(crate) fn scan_by_trusted_clock(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
-        let time = request.time.intersect(self.replica.unexpired_times());
-        let (snapshot, plan, _) = self.plan_scan(request, false)?;
-        Ok(snapshot.scan(ScanPlan { time, ..plan }))
+        let (snapshot, plan, _) = self.plan_scan_at(request, false, self.replica.clock.expiry_now_ns())?;
+        Ok(snapshot.scan(plan))
     }
 
     pub(crate) fn scan_summed(&self, request: ScanRequest, summary: &Summary) -> Result<SummedScan> {
@@ -108,10 +107,21 @@ impl ScanPlanner {
         request: ScanRequest,
         latest: bool,
     ) -> Result<(StoreSnapshot, ScanPlan, Option<LastRows>)> {
+        self.plan_scan_at(request, latest, Some(self.replica.clock.hiding_now_ns()))
+    }
+
+    /// The scan hides the rows that are past KEEP at `now_ns`.
+    fn plan_scan_at(
+        &self,
+        request: ScanRequest,
+        latest: bool,
+        now_ns: Option<i64>,
+    ) -> Result<(StoreSnapshot, ScanPlan, Option<LastRows>)> {
         Candidates::prepare(&self.replica.state, request.relation, request.table_filter.as_ref());
-        let precision = self.replica.database().options.precision;
+        let database = self.replica.database();
+        let precision = database.options.precision;
         // Rows and tables are captured under one lock. Tag filters are evaluated after it is released.
-        let (snapshot, schema, tables, directory, last) = {
+        let (snapshot, schema, tables, directory, last, cut_offs) = {
             let state = self.replica.state.read();
             self.check_not_retired(&state)?;
             if request.as_of.is_some_and(|wanted| wanted != state.applied()) {
@@ -129,7 +139,9 @@ impl ScanPlanner {
             } else {
                 None
             };
-            (state.store.snapshot(), planned.unwrap_or_else(|| Arc::clone(schema)), tables, directory, last)
+            let cut_offs = state.cut_offs(&database.options, request.relation, request.child, now_ns);
+            let schema = planned.unwrap_or_else(|| Arc::clone(schema));
+            (state.store.snapshot(), schema, tables, directory, last, cut_offs)
         };
         let needs_directory = request.columns.iter().any(|column| !matches!(column, ScanColumn::Column(_)));
         let directory = needs_directory.then(|| Arc::new(directory) as Arc<dyn TableDirectory>);
@@ -146,14 +158,15 @@ impl ScanPlanner {
             tables,
             columns: request.columns,
             output: request.schema,
-            time: self.replica.clamp_to_keep(request.time),
+            time: request.time,
+            cut_offs: None,
             filters: request.row_filters,
             order: request.order,
             limit: request.limit,
             top: request.top,
             memory: request.memory,
         };
-        Ok((snapshot, plan, last))
+        Ok((snapshot, plan.hiding(cut_offs), last))
     }
 
     /// Returns the owner's cached last rows and requests a load of the missing ones. If some are missing,
@@ -183,13 +196,11 @@ impl ScanPlanner {
     /// Counts the visible rows that a DELETE matches. The time range also includes those that KEEP hides, which would
     /// otherwise return with a longer KEEP or a corrected clock.
     pub(crate) async fn count_rows(&self, plan: &DeletePlan, time: TimeRange) -> Result<RowCount> {
-        let (snapshot, scan) = {
+        let (database, now_ns) = (self.replica.database(), self.replica.clock.hiding_now_ns());
+        let (snapshot, scan, cut_offs) = {
             let state = self.replica.state.read();
             let Some(schema) = state.current_schema(plan.owner) else { return Ok(RowCount::default()) };
-            let ts = schema
-                .columns
-                .first()
-                .map(|column| column.data_type.arrow(self.replica.database().options.precision));
+            let ts = schema.columns.first().map(|column| column.data_type.arrow(database.options.precision));
             let field = Field::new("ts", ts.unwrap_or(DataType::Null), true);
             let tables = match &plan.tables {
                 None => Selection::All(None),
@@ -205,18 +216,19 @@ impl ScanPlanner {
                 columns: vec![ScanColumn::Column(ColumnId::TIMESTAMP)],
                 output: Arc::new(Schema::new(vec![field])),
                 time,
+                cut_offs: None,
                 filters: Vec::new(),
                 order: ScanOrder::Any,
                 limit: None,
                 top: None,
                 memory: QueryMemory::default(),
             };
-            (state.store.snapshot(), scan)
+            (state.store.snapshot(), scan, state.cut_offs(&database.options, plan.owner, None, Some(now_ns)))
         };
-        let mut batches = snapshot.scan_without_blocking(scan);
-        let (mut found, first_kept) = (RowCount::default(), self.replica.first_kept());
-        while let Some(batch) = batches.try_next().await.map_err(query::from_datafusion)? {
-            found.add(&batch, first_kept)?;
+        let visible = scan.clone().hiding(cut_offs);
+        let mut found = RowCount::of(&snapshot, scan, visible.time.first).await?;
+        if visible.cut_offs.is_some() {
+            found.rows = RowCount::of(&snapshot, visible, i64::MIN).await?.rows;
         }
         Ok(found)
     }
@@ -230,6 +242,15 @@ pub(crate) struct RowCount {
 }
 
 impl RowCount {
+    /// Counts only the rows from `first_kept` on.
+    async fn of(snapshot: &StoreSnapshot, scan: ScanPlan, first_kept: i64) -> Result<Self> {
+        let (mut found, mut batches) = (Self::default(), snapshot.scan_without_blocking(scan));
+        while let Some(batch) = batches.try_next().await.map_err(query::from_datafusion)? {
+            found.add(&batch, first_kept)?;
+        }
+        Ok(found)
+    }
+
     fn add(&mut self, batch: &RecordBatch, first_kept: i64) -> Result<()> {
         let ticks = batch.columns().first().and_then(crate::propose::ticks);
         for tick in ticks.invariant("a scan returns its columns")? {

@@ -8,11 +8,13 @@ mod alter;
 mod change_ids;
 mod checks;
 mod dirty;
+mod expired;
 mod fences;
 mod forgotten;
 mod generated;
 mod group_holds;
 mod groups;
+mod keep;
 mod passed;
 mod producers;
 mod row_numbers;
@@ -49,6 +51,7 @@ use crate::store::{DeleteScope as Hidden, Store};
 pub(crate) use change_ids::{ChangeIds, ChangeOutcome, ChangeStatus, KnownChange};
 pub(crate) use checks::{CheckView, Checks};
 pub(crate) use dirty::Dirty;
+pub(crate) use expired::{ExpiredRows, OwnerLoss};
 pub(crate) use fences::Fences;
 pub(crate) use forgotten::ForgottenIds;
 pub use generated::GENERATED_AHEAD_MAX_NS;
@@ -104,6 +107,9 @@ pub struct VnodeState {
     pub(crate) checks: Checks,
     pub(crate) type_guards: TypeGuards,
     pub(crate) passed: Passed,
+    pub(crate) expired: ExpiredRows,
+    /// Whether checkpoints have `expired`. That needs [`model::Feature::ExpiredRanges`].
+    pub(crate) stores_expired: bool,
     /// Not replicated.
     pub(crate) tails: Tails,
     /// Whether the checkpoint may have older ones.
@@ -145,6 +151,8 @@ impl VnodeState {
             checks: Checks::default(),
             type_guards: TypeGuards::default(),
             passed: Passed::default(),
+            expired: ExpiredRows::default(),
+            stores_expired: false,
             tails: Tails::default(),
             has_unsaved_tails: false,
             type_watches: Vec::new(),
@@ -325,7 +333,7 @@ impl VnodeState {
                 for child in self.tables.drop_children(uid, version) {
                     self.dirty.table(child);
                 }
-                self.store.drop_owner(uid, version);
+                self.drop_owner(uid, version);
             }
             MetaRecord::CreateTables(tables) => {
                 for table in tables {
@@ -422,11 +430,16 @@ impl VnodeState {
     fn drop_table(&mut self, uid: TableUid, version: Version) -> model::Result<()> {
         self.dirty.table(uid);
         match self.tables.drop(uid, version) {
-            Some(owner) if owner == uid => self.store.drop_owner(uid, version),
+            Some(owner) if owner == uid => self.drop_owner(uid, version),
             Some(owner) => self.store.drop_table(owner, uid, version)?,
             None => {}
         }
         Ok(())
+    }
+
+    fn drop_owner(&mut self, owner: TableUid, version: Version) {
+        self.store.drop_owner(owner, version);
+        self.expired.owners.remove(&owner);
     }
 
     fn apply_delete(&mut self, version: Version, record: DeleteRecord) {
@@ -470,7 +483,11 @@ impl VnodeState {
                     self.generated.record(table, TimeSpan { first_ns, last_ns }, time_ns);
                 }
             }
-            OffsetRecord::Expire { first_kept } => self.store.expire(version, first_kept),
+            OffsetRecord::Expire { first_kept } => {
+                self.store.expire(version, first_kept);
+                self.expired.note_cut_off(first_kept);
+            }
+            OffsetRecord::ExpireTables(owners) => self.apply_expiry(version, owners),
             OffsetRecord::Discard(discard) => self.store.discard_files(version, &discard),
             OffsetRecord::TypeGuards(checks) => self.type_guards = TypeGuards { checks },
             OffsetRecord::Passed(ranges) => self.passed = Passed { ranges },

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::{Result, TableUid, Version};
 use query::source::TimeRange;
 
+use super::cut_offs::CutOffs;
 use super::manifest::{DeleteScope, FileMeta, Tombstone};
 use super::rows::Segment;
 
@@ -59,6 +60,11 @@ impl Deletions {
     /// Whether any row of the file may be deleted.
     pub(crate) fn affect(&self, file: &FileMeta) -> bool {
         self.tombstones.iter().any(|t| t.affects(file)) || self.dropped_within(file) > 0
+    }
+
+    /// Whether the file must be rewritten, however few of its rows are deleted.
+    pub(crate) fn force_compaction(&self, file: &FileMeta) -> bool {
+        self.tombstones.iter().any(|t| t.forces_compaction && t.affects(file))
     }
 
     /// Whether one tombstone deletes every row of the file.
@@ -119,15 +125,22 @@ pub(crate) struct OwnerDeletions {
     by_table: HashMap<TableUid, Vec<DeletedRange>>,
     dropped: Arc<BTreeMap<TableUid, Version>>,
     newest: Version,
+    /// Hides rows of every version.
+    cut_offs: Option<Arc<CutOffs>>,
 }
 
 impl OwnerDeletions {
+    /// Also treats the rows before each table's cut-off as deleted.
+    pub(crate) fn hiding(self, cut_offs: Arc<CutOffs>) -> Self {
+        Self { newest: Version(u64::MAX), cut_offs: Some(cut_offs), ..self }
+    }
+
     pub(crate) fn is_dropped(&self, table: TableUid) -> bool {
         self.dropped.contains_key(&table)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.all.is_empty() && self.by_table.is_empty() && self.dropped.is_empty()
+        self.all.is_empty() && self.by_table.is_empty() && self.dropped.is_empty() && self.cut_offs.is_none()
     }
 
     /// Whether no tombstone is newer than `version`.
@@ -165,6 +178,9 @@ impl OwnerDeletions {
         mut time: TimeRange,
         mut keep: impl FnMut(TimeRange),
     ) {
+        if let Some(cut_offs) = &self.cut_offs {
+            time.first = time.first.max(cut_offs.of(table));
+        }
         let cuts = self.all.iter().chain(self.by_table.get(&table).into_iter().flatten());
         let mut hidden: Vec<TimeRange> =
             cuts.filter(|cut| cut.version > version).map(|cut| cut.range).collect();

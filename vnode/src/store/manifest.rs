@@ -117,6 +117,9 @@ pub struct Tombstone {
     pub first_tick: i64,
     /// Last hidden timestamp.
     pub last_tick_inclusive: i64,
+    /// Set by the expiry of some children. The files are rewritten however few rows they lose, because each later time
+    /// bucket would add another tombstone.
+    pub forces_compaction: bool,
 }
 
 impl Tombstone {

@@ -9,7 +9,8 @@
 //!
 //! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
-//! 1. `repair`, `maintenance`, `discard`, `expiry`, `integrity`: the methods of [`Store`] for background jobs, for KEEP, and for damaged files.
+//! 1. `repair`, `maintenance`, `discard`, `expiry`, `old_rows`, `integrity`: the methods of [`Store`] for background jobs,
+//!    for KEEP, and for damaged files.
 //! 2. `memory`: the budget, page cache and scheduler that all vnodes share.
 //! 3. `compaction`: picking, scheduling and merging files.
 //! 4. `flush`: writing merged rows to files.
@@ -17,13 +18,14 @@
 //! 6. `file`: reading, writing and verifying data files.
 //! 7. `memtable`: rows in memory.
 //! 8. `cache`, `format`: the decoded-page cache and the last cache; the layout of a data file.
-//! 9. `deletions`: tombstones and dropped tables.
+//! 9. `deletions`, `cut_offs`: tombstones and dropped tables; where KEEP ends for each table.
 //! 10. `rows`, `manifest`: row sets, keys and batches; the list of data files.
 //! 11. `budget`, `foreground`: memory accounting; tracking of running writes and scans.
 
 mod budget;
 mod cache;
 mod compaction;
+mod cut_offs;
 mod deletions;
 mod discard;
 mod expiry;
@@ -36,6 +38,7 @@ mod maintenance;
 mod manifest;
 mod memory;
 mod memtable;
+mod old_rows;
 mod repair;
 mod rows;
 mod scan;
@@ -64,6 +67,7 @@ pub(crate) use compaction::CompactionPermit;
 pub use compaction::{
     BucketKey, CompactionJob, CompactionOutcome, CompactionProgress, CompactionScope, CompactionSize,
 };
+pub use cut_offs::CutOffs;
 pub(crate) use discard::VerifiedFile;
 pub use discard::bucket_in_name;
 pub use file::verify_file;
@@ -74,6 +78,7 @@ pub use integrity::DamagedFile;
 pub use manifest::{DeleteScope, FileMeta, Manifest, Tombstone};
 pub(crate) use memory::Registration;
 pub use memory::VnodeMemory;
+pub(crate) use old_rows::OldRows;
 pub(crate) use rows::KeyedTag;
 pub use rows::{FoundTables, Selection, TableDirectory};
 pub(crate) use rows::{bucket_of, bucket_range};
@@ -258,14 +263,18 @@ impl Store {
         if range.is_empty() {
             return;
         }
-        self.last.delete(owner, &scope, range);
-        let tombstone = Tombstone {
+        self.add_tombstone(Tombstone {
             owner,
             version,
             scope,
             first_tick: range.first,
             last_tick_inclusive: range.last_inclusive,
-        };
+            forces_compaction: false,
+        });
+    }
+
+    fn add_tombstone(&mut self, tombstone: Tombstone) {
+        self.last.delete(tombstone.owner, &tombstone.scope, tombstone.time());
         // A replayed DELETE may already be in the manifest.
         if !self.deletions.tombstones.contains(&tombstone) {
             Arc::make_mut(&mut self.deletions).tombstones.push(tombstone);

@@ -247,6 +247,26 @@ async fn expiry_takes_one_version_for_each_bucket_and_no_reader_sees_it() {
 }
 
 #[tokio::test]
+async fn at_level_10_only_a_bound_on_the_deleted_rows_is_known() {
+    let stored = Stored::new().await;
+    let summary = RetentionRequest::summary(METER, None);
+    assert_eq!(stored.vnode.retention(&summary).unwrap().unrecorded, None);
+    stored.alter(keeping(30));
+    stored.vnode.tick().await.unwrap();
+    let cut_off = propose::expire::cut_off(&keeping(30).options, START_NS);
+    let logged = Unrecorded { before: cut_off, likely_before: cut_off };
+    assert_eq!(stored.vnode.retention(&summary).unwrap().unrecorded, Some(logged));
+    stored.vnode.close().await.unwrap();
+
+    let Stored { dir, clock, vnode, .. } = stored;
+    drop(vnode);
+    let vnode = try_open(dir.path(), &clock, keeping(100)).await.unwrap();
+    let Retention { deleted, unrecorded, .. } = vnode.retention(&summary).unwrap();
+    assert_eq!((deleted, unrecorded.map(|bounds| bounds.before)), (None, Some(START_MS - 30 * DAY_MS)));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn the_timer_expires_rows_without_a_statement() {
     let stored = Stored::new().await;
     stored.alter(keeping(30));
@@ -487,6 +507,8 @@ async fn a_lone_replica_expires_files_on_a_full_disk() {
     vnode.tick().await.unwrap();
     let state = &vnode.replica.state;
     assert_eq!((vnode.counts().files, state.read().store.has_obsolete()), (1, false));
+    let deleted = vnode.retention(&RetentionRequest::summary(METER, None)).unwrap().deleted;
+    assert_eq!(deleted, Some(TimeRange { first: START_MS + OLD, last_inclusive: START_MS + OLD }));
     disk.set_capacity(None);
     vnode.close().await.unwrap();
 }

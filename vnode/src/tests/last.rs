@@ -15,7 +15,7 @@ fn cached(model: CacheModel) -> DatabaseInfo {
 }
 
 /// The rows that LAST(v) chooses among, and of how many tables the cache gave them.
-async fn last(vnode: &Vnode) -> (Vec<Row>, usize) {
+pub(super) async fn last(vnode: &Vnode) -> (Vec<Row>, usize) {
     let latest = vec![LatestRow { with_value_of: Some(ColumnId(2)), columns: vec![ColumnId(2)] }];
     let summary = Summary { summands: None, latest: Some(latest) };
     let request = ScanRequest { order: ScanOrder::Any, ..request_all() };

@@ -43,6 +43,7 @@ mod services;
 mod since;
 mod split;
 mod streams;
+mod table_keep;
 mod tags;
 mod tails;
 mod together;

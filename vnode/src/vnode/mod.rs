@@ -8,6 +8,7 @@ mod numbered;
 mod orders;
 mod repair;
 mod replication;
+mod retention;
 mod row_offsets;
 mod scrub;
 mod split;
@@ -101,6 +102,10 @@ impl Vnode {
                 blocking(move || ServedRows::load(disk, &dir, now_ns)).await?
             };
             loaded.state.served_bound = served.bound();
+            // Files may have expired without a record since the checkpoint.
+            if loaded.checkpoint.is_some() && !loaded.state.stores_expired {
+                loaded.state.assume_unrecorded_expiry(&options.database.options, clock.now_ns());
+            }
             let state = Arc::new(RwLock::new(loaded.state));
             let mut group_options = GroupOptions::new(options.vgroup.0, &options.dir).with_wal(&wal);
             group_options.wal.salt_seed = clock.now_ns().cast_unsigned() ^ u64::from(options.vgroup.0);
@@ -207,7 +212,7 @@ impl Vnode {
         self.replica.database()
     }
 
-    /// Applies changes to KEEP, BUFFER, CACHEMODEL, CACHESIZE and the WAL_* options.
+    /// Applies changes to KEEP, also that of tables, and to BUFFER, CACHEMODEL, CACHESIZE and the WAL_* options.
     pub fn alter(&self, database: Arc<DatabaseInfo>) {
         self.replica.state.write().store.set_options(&database.options);
         self.replica.group.alter(&database.options.wal);
@@ -426,7 +431,7 @@ impl Vnode {
     /// Whether this replica has data files that are past KEEP by a trusted clock.
     #[must_use]
     pub fn has_expired_files(&self) -> bool {
-        self.expiry.due_cut_off().is_some()
+        self.expiry.has_expired_file()
     }
 
     /// What this replica keeps from WAL retention, for the others.

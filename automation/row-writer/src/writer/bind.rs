@@ -208,6 +208,9 @@ impl RowWriter {
             NeededSchema::new(to.stable, stable.cloned(), rules, Arc::clone(self.engine.schema_cache()));
         let rules = self.value_rules(to, options.precision, now_ns);
         let mut binder = Binder::new(needed, rules, options.accepted_ticks(now_ns));
+        if let Some(stable) = stable {
+            binder.apply_table_keeps(options, to.normal.is_none().then_some(stable.uid), now_ns);
+        }
         let has_values = pass(&mut binder);
         if has_values && binder.needed.is_changed() {
             return Ok(Plan::Extend(Box::new(binder.needed)));

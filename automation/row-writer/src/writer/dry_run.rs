@@ -28,6 +28,9 @@ impl RowWriter {
         let pass = |needed: NeededSchema| {
             let rules = self.value_rules(to, options.precision, now_ns);
             let mut binder = Binder::new(needed, rules, options.accepted_ticks(now_ns));
+            if let Some(stable) = stable {
+                binder.apply_table_keeps(options, Some(stable.uid), now_ns);
+            }
             let children = Vec::from_iter(series.iter().filter_map(|series| binder.bind(series)));
             (binder.needed, binder.rejected, children)
         };

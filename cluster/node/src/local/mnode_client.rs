@@ -47,6 +47,9 @@ impl MnodeClient for LocalMnode {
             Change::AlterStable { database, name, change } => {
                 mnode.alter_stable(by, &database, &name, change, origin).await.map(drop)
             }
+            Change::SetTableKeeps { database, changes } => {
+                mnode.set_table_keeps(by, &database, changes).await.map(drop)
+            }
             Change::ExtendStables { database, tables } => {
                 mnode.extend_stables(by, &database, &tables, origin).await.map(drop)
             }

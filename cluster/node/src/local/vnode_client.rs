@@ -219,6 +219,10 @@ impl VnodeClient for LocalVnode {
         })))
     }
 
+    async fn retention(&self, request: vnode::RetentionRequest) -> Result<vnode::Retention> {
+        self.current_tables().await?.retention(&request)
+    }
+
     async fn unread_holds(&self) -> Result<Vec<UnreadHold>> {
         self.current().await?.unread_holds().await
     }

@@ -156,7 +156,8 @@ impl Rules<'_> {
         let (first, last) = (show(job.plan.times.start()), show(job.plan.times.end()));
         let what = format!("value={} is outside the database's time range", show(&ticks));
         Err(job.error(row.line, field, &what).hint(format!(
-            "the accepted range is {first} to {last}; extend it with ALTER DATABASE .. KEEP for older rows"
+            "the accepted range is {first} to {last}; extend it with ALTER DATABASE .. KEEP for older rows, \
+             or raise the table's own KEEP"
         )))
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use model::limits::check_table_name;
-use model::{Code, DataType, Error, Result, Value};
+use model::{Code, DataType, DatabaseOptions, Error, Result, TableUid, Value};
 use serde_json::Value as Json;
 
 use super::limits::{MESSAGE_BYTES_MAX, bad_payload, check_size};
@@ -78,7 +78,15 @@ pub struct Binder<'a> {
     /// Whether a row without a time proposes `received_ns`.
     is_backdated: bool,
     accepted: RangeInclusive<i64>,
+    table_keeps: Option<KeptTables>,
     bytes: usize,
+}
+
+/// The tables of a database in which some have their own KEEP.
+struct KeptTables {
+    options: DatabaseOptions,
+    stable: Option<TableUid>,
+    now_ns: i64,
 }
 
 impl<'a> Binder<'a> {
@@ -91,8 +99,18 @@ impl<'a> Binder<'a> {
             received_ns: rules.received_ns,
             is_backdated: false,
             accepted,
+            table_keeps: None,
             bytes: 0,
         }
+    }
+
+    /// Also rejects the rows that are past the KEEP of their table: a child of `stable`, or a normal table.
+    pub fn apply_table_keeps(&mut self, options: &DatabaseOptions, stable: Option<TableUid>, now_ns: i64) {
+        self.table_keeps = (!options.table_keeps.is_empty()).then(|| KeptTables {
+            options: options.clone(),
+            stable,
+            now_ns,
+        });
     }
 
     /// Says that the next message was received earlier. Its rows without a time get that one, as a generated timestamp.
@@ -178,6 +196,9 @@ impl<'a> Binder<'a> {
         let is_generated = self.is_backdated && tick.is_none();
         if is_generated {
             tick = Some(self.check_kept(self.rules.precision.ticks_from_ns(self.received_ns))?);
+        }
+        if let (Some(tick), Some(kept)) = (tick, &self.table_keeps) {
+            kept.options.check_table_tick(kept.stable, table, tick, kept.now_ns)?;
         }
         let cells = self.cells(table, Role::Field, &point.fields, stores_ts);
         if let (Some(key), Some((2.., _))) = (self.needed.schema().key(), cells.first()) {

@@ -299,6 +299,7 @@ impl Chunk {
         let layout = self.measurements[index].admit_fields(index, fields, &mut self.cells)?;
         let tick =
             self.accepted_tick(time_ns.or(self.received_ns.map(i128::from)), index).map_err(at_time)?;
+        self.check_table_keep(owner, tick).map_err(at_time)?;
         let measurement = &self.measurements[index];
         measurement.note_placeholders(fields, &mut self.notes);
         if let Some(values) = measurement.push_row(layout, fields, &mut self.cells).map_err(at_time)? {
@@ -355,6 +356,21 @@ impl Chunk {
             self.measurements[measurement].needed.name(),
         )?;
         Ok(tick)
+    }
+
+    /// Checks a time against the KEEP of the series' table or super table.
+    fn check_table_keep(&self, series: usize, tick: i64) -> Result<()> {
+        let options = &self.context.database.options;
+        if options.table_keeps.is_empty() {
+            return Ok(());
+        }
+        let Series { measurement, table } = &self.series[series];
+        let Some(stable) = self.measurements[*measurement].needed.stored() else { return Ok(()) };
+        let name: &str = match table {
+            SeriesTable::Cached(target) => &target.table.name,
+            SeriesTable::Uncached(uncached) => uncached.search.first_name(),
+        };
+        options.check_table_tick(Some(stable.uid), name, tick, self.context.now_ns)
     }
 
     fn measurement(&mut self, name: &str) -> Result<usize> {

@@ -74,6 +74,11 @@ impl TableSearch {
         Ok(Self { name: name.to_owned(), second, step: Step::Primary })
     }
 
+    /// The name that the table has, unless another series has taken it or it dates from an earlier release.
+    pub fn first_name(&self) -> &str {
+        &self.name
+    }
+
     /// `tags` are sorted by name.
     pub fn hashed(measurement: &str, tags: &[Field<'_>], retention_policy: Option<&str>) -> Self {
         let mut text = String::with_capacity(256) + measurement;

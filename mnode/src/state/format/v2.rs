@@ -59,6 +59,7 @@ oneof!(state::Command = pb::Command in command {
     CreateStable { by, spec, has_exact_names },
     ExtendStables { by, database, tables },
     AlterStable { by, database, name, change },
+    SetTableKeeps { by, database, changes },
     DropStable { by, database, name, if_exists },
     CreateTopic { by, spec },
     ReloadTopic { by, spec },

@@ -42,6 +42,8 @@ pub struct TableOptions {
     pub comment: Option<String>,
     /// TTL in days
     pub ttl_days: Option<u32>,
+    /// KEEP in minutes; 0 removes it
+    pub keep_minutes: Option<u64>,
 }
 
 /// One child of CREATE TABLE .. USING.

@@ -139,6 +139,7 @@ fn check_times(relation: &Relation, batch: &Finished, now_ns: i64) -> Result<()>
         let name = relation.tables.get(run.table).map_or("", |table| table.name.as_str());
         for tick in ticks.get(run.start..run.end).unwrap_or_default() {
             options.check_tick(&accepted, *tick, name)?;
+            options.check_table_tick(relation.stable, name, *tick, now_ns)?;
         }
     }
     Ok(())

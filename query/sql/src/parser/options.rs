@@ -365,7 +365,7 @@ impl Parser<'_> {
         self.minutes()
     }
 
-    fn minutes(&mut self) -> Result<u64> {
+    pub(super) fn minutes(&mut self) -> Result<u64> {
         let token = self.peek();
         if token.kind == TokenKind::Integer {
             return Ok(self.integer()?.saturating_mul(MINUTES_PER_DAY));

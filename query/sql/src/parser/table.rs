@@ -223,8 +223,9 @@ impl Parser<'_> {
             {
                 self.ignore(option, NoEffect::Rollup);
                 self.comma_separated(|p| p.expect(TokenKind::Duration))?;
-            } else if stable && self.at_word("KEEP") {
-                return Err(self.unsupported("KEEP of a super table").hint("set KEEP on its database"));
+            } else if self.at_table_keep() {
+                self.bump();
+                options.keep_minutes = Some(self.minutes()?);
             } else if self.at_word("VIRTUAL") {
                 let token = self.bump();
                 if self.integer()? != 0 {
@@ -234,6 +235,11 @@ impl Parser<'_> {
                 return Ok(options);
             }
         }
+    }
+
+    /// In a list of child tables, `keep` can also be the name of the next one.
+    fn at_table_keep(&self) -> bool {
+        self.at_word("KEEP") && matches!(self.peek_at(1).kind, TokenKind::Integer | TokenKind::Duration)
     }
 
     fn comment(&mut self) -> Result<String> {
@@ -378,15 +384,12 @@ impl Parser<'_> {
             return Err(self.unsupported("BASE ON").hint(NO_VIRTUAL_TABLES));
         }
         self.refuse_word("ALTER", "a reference to another table's column", NO_VIRTUAL_TABLES)?;
-        if self.at_word("KEEP") {
-            return Err(self.unsupported("KEEP of a super table").hint("set KEEP on its database"));
-        }
-        if self.at_word("COMMENT") || self.at_word("TTL") {
+        if self.at_word("COMMENT") || self.at_word("TTL") || self.at_table_keep() {
             return self.table_options(stable).map(AlterTable::Options);
         }
         let changes = match stable {
-            true => "ADD, DROP, MODIFY or RENAME, then COLUMN or TAG; COMMENT",
-            false => "ADD, DROP, MODIFY or RENAME, then COLUMN; SET TAG; COMMENT; TTL",
+            true => "ADD, DROP, MODIFY or RENAME, then COLUMN or TAG; COMMENT; KEEP",
+            false => "ADD, DROP, MODIFY or RENAME, then COLUMN; SET TAG; COMMENT; KEEP; TTL",
         };
         Err(self.unexpected().hint(format!("expected one of: {changes}")))
     }

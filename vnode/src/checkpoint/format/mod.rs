@@ -9,8 +9,8 @@ use stored_types::pb::{common, vnode as pb};
 use super::Header;
 use crate::record::TopicDefinition;
 use crate::state::{
-    ChangeIds, Fences, GeneratedTimes, GroupState, KeepVersion, Passed, Producers, RowNumbers, SplitState,
-    StableEntry, TableEntry, Tails, TypeGuards,
+    ChangeIds, ExpiredRows, Fences, GeneratedTimes, GroupState, KeepVersion, Passed, Producers, RowNumbers,
+    SplitState, StableEntry, TableEntry, Tails, TypeGuards,
 };
 
 /// The format that this version writes. All values of a file have the same format.
@@ -69,6 +69,7 @@ entry!(Fences, pb::Fences);
 entry!(TypeGuards, pb::TypeGuards);
 entry!(Passed, pb::Passed);
 entry!(Tails, pb::Tails);
+entry!(ExpiredRows, pb::ExpiredRows);
 
 #[cfg(test)]
 mod tests {
@@ -98,6 +99,7 @@ mod tests {
                 "TypeGuards" => check::<TypeGuards>(&golden),
                 "Passed" => check::<Passed>(&golden),
                 "Tails" => check::<Tails>(&golden),
+                "ExpiredRows" => check::<ExpiredRows>(&golden),
                 "RowNumbers" => check::<RowNumbers>(&golden),
                 "Fences" => check::<Fences>(&golden),
                 other => panic!("unknown type {other}"),

@@ -48,7 +48,7 @@ frozen!(struct Tombstone => store::Tombstone {
     scope: DeleteScope,
     first_tick: i64,
     last_tick_inclusive: i64,
-});
+} with { forces_compaction: false });
 frozen!(struct KeepVersion => state::KeepVersion { from: u64, set_ns: i64 });
 frozen!(struct GroupState => state::GroupState {
     owner: Option<u64>,

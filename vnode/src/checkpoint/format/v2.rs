@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use stored_types::pb::vnode as pb;
 use stored_types::{FromStored, ToStored, enumeration, message, oneof};
 
-use crate::{checkpoint, record, state, store};
+use crate::{checkpoint, expired, record, retention, state, store};
 
 message!(checkpoint::Header = pb::Header { vgroup, raft, manifest, received_ns, next_table });
 message!(store::Manifest = pb::Manifest { files, tombstones, dropped, next_generation });
@@ -31,7 +31,10 @@ message!(
     }
 );
 oneof!(store::DeleteScope = pb::DeleteScope in delete_scope { All {}, Tables(value) });
-message!(store::Tombstone = pb::Tombstone { owner, version, scope, first_tick, last_tick_inclusive });
+message!(
+    store::Tombstone =
+        pb::Tombstone { owner, version, scope, first_tick, last_tick_inclusive, forces_compaction }
+);
 message!(state::KeepVersion = pb::KeepVersion { from, set_ns });
 message!(state::SplitState = pb::SplitState { origin, seal });
 message!(state::Seal = pb::Seal { at, topics, groups, has_keep_version, rows_released });
@@ -42,6 +45,11 @@ message!(state::TypeGuards = pb::TypeGuards { checks });
 message!(state::Tails = pb::Tails { topics });
 message!(state::TopicTails = pb::TopicTails { definition_version, first, tails });
 message!(state::Tail = pb::Tail { row, from, to });
+message!(state::ExpiredRows = pb::ExpiredRows { owners, unrecorded });
+message!(state::OwnerLoss = pb::OwnerLoss { version, lost });
+message!(expired::LostRanges = pb::LostRanges { first_tick, last_tick_inclusive, runs });
+message!(expired::LostRun = pb::LostRun { first_table, last_table, first_tick, last_tick_inclusive });
+message!(retention::Unrecorded = pb::Unrecorded { before, likely_before });
 message!(state::Passed = pb::Passed { ranges });
 message!(record::PassedRange = pb::PassedRange { interest, first, next });
 oneof!(record::Interest = pb::Interest in interest { Changes { relation, child }, Group { topic, group } });

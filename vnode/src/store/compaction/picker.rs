@@ -133,12 +133,14 @@ fn pick_automatic(
     pick_deleted(files, deletions)
 }
 
-/// Picks one file with many deleted rows.
+/// Picks one file with many deleted rows, or with expired ones.
 fn pick_deleted(files: &[&Arc<DataFile>], deletions: &Deletions) -> Option<(usize, usize)> {
     let has_many_deleted =
         |file: &DataFile| deleted_rows(file, deletions).saturating_mul(DELETED_RATIO) >= file.meta.rows;
     let small = |file: &DataFile| file.meta.bytes <= BYTES_MAX;
-    let at = files.iter().position(|file| small(file) && has_many_deleted(file))?;
+    let at = files
+        .iter()
+        .position(|file| deletions.force_compaction(&file.meta) || (small(file) && has_many_deleted(file)))?;
     Some((at, at + 1))
 }
 

@@ -206,7 +206,7 @@ impl DataFile {
         synced.map_err(|e| io_error("link data file", &self.path, e))
     }
 
-    /// Reads the table index of a damaged file. It and the footer have checksums of their own. Blocks.
+    /// Reads only the table index, also of a damaged file. It and the footer have checksums of their own. Blocks.
     pub(crate) fn salvage_table_index(&self) -> Result<TableIndex> {
         let (path, (file, footer)) = (&self.path, self.check()?);
         let encoded =

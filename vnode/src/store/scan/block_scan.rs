@@ -42,6 +42,7 @@ impl BlockScan {
             // Only record batches need it.
             output: Arc::new(Schema::empty()),
             time,
+            cut_offs: None,
             filters: Vec::new(),
             order: ScanOrder::TableTime,
             limit: None,

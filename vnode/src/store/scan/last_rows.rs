@@ -104,6 +104,7 @@ impl Search {
             columns: columns().map(|column| ScanColumn::Column(column.id)).collect(),
             output: Arc::new(Schema::new(columns().map(field).collect::<Vec<_>>())),
             time,
+            cut_offs: None,
             filters: Vec::new(),
             order: ScanOrder::Any,
             limit: None,

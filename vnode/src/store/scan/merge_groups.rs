@@ -21,9 +21,21 @@ pub(crate) struct Inputs {
     pub(crate) files: Vec<Arc<DataFile>>,
     /// Each memtable with the first sequence number that the snapshot excludes.
     pub(crate) memtables: Vec<(Arc<Memtable>, u64)>,
-    pub(crate) deletions: Arc<OwnerDeletions>,
+    pub(super) deletions: Arc<OwnerDeletions>,
+    /// The tick before which the KEEP of some tables hides rows, and the deletions that also hide those.
+    pub(super) hiding: Option<(i64, Arc<OwnerDeletions>)>,
     /// Throttles compaction while the scan runs.
     pub(crate) _foreground: ForegroundGuard,
+}
+
+impl Inputs {
+    /// The deletions for a time range. Where every table keeps its rows, block sums and the other shortcuts stay usable.
+    pub(super) fn deletions_in(&self, time: TimeRange) -> Arc<OwnerDeletions> {
+        match &self.hiding {
+            Some((latest, hiding)) if time.first < *latest => Arc::clone(hiding),
+            _ => Arc::clone(&self.deletions),
+        }
+    }
 }
 
 /// The inputs of one merge. A scan's groups are disjoint and ordered by time. A scan ordered by table has a single

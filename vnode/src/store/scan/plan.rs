@@ -7,6 +7,7 @@ use model::{TableSchema, TableUid};
 use query::memory::QueryMemory;
 use query::source::{RowFilter, ScanColumn, ScanOrder, TimeRange, TopN};
 
+use crate::store::cut_offs::CutOffs;
 use crate::store::deletions::OwnerDeletions;
 use crate::store::rows::{Projection, Selection};
 
@@ -33,8 +34,10 @@ pub struct ScanPlan {
     pub columns: Vec<ScanColumn>,
     /// Names and types of the output columns.
     pub output: SchemaRef,
-    /// The inclusive time range, already clamped to KEEP.
+    /// The inclusive time range, already clamped to the longest KEEP among the tables.
     pub time: TimeRange,
+    /// Set if a shorter KEEP hides a part of `time` for some tables.
+    pub cut_offs: Option<Arc<CutOffs>>,
     /// Only rows that pass all of these are returned. A filter causes no error on rows that earlier ones reject.
     pub filters: Vec<RowFilter>,
     /// Order that the caller relies on.
@@ -48,6 +51,12 @@ pub struct ScanPlan {
 }
 
 impl ScanPlan {
+    /// Leaves out the rows before each table's cut-off. This only hides rows, so a wrong clock does no lasting damage.
+    pub(crate) fn hiding(self, cut_offs: CutOffs) -> Self {
+        let time = TimeRange { first: self.time.first.max(cut_offs.earliest()), ..self.time };
+        Self { time, cut_offs: (time.first < cut_offs.latest()).then(|| Arc::new(cut_offs)), ..self }
+    }
+
     /// Whether one of the output columns is a BLOB.
     pub(crate) fn reads_blob(&self) -> bool {
         let mut blobs = self.schema.columns.iter().filter(|column| column.data_type.is_blob());

@@ -304,7 +304,7 @@ impl Scan {
             time: group.time,
             selection: self.plan.tables.clone(),
             projection: Arc::clone(&self.projection),
-            deletions: Arc::clone(&self.inputs.deletions),
+            deletions: self.inputs.deletions_in(group.time),
         };
         MergeInputs::of(group, range).map(Some)
     }

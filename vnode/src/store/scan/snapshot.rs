@@ -80,7 +80,9 @@ impl StoreSnapshot {
         let requested =
             summary.latest.as_deref().zip(last.filter(|_| !plan.reads_blob() && plan.filters.is_empty()));
         let hits = match requested {
-            Some((requested, last)) => last.lookup(requested, plan.time, &mut plan.tables)?,
+            Some((requested, last)) => {
+                last.lookup(requested, plan.time, plan.cut_offs.as_deref(), &mut plan.tables)?
+            }
             None => None,
         };
         if hits.is_some() && matches!(&plan.tables, Selection::Listed(tables, _) if tables.is_empty()) {
@@ -136,6 +138,10 @@ impl StoreSnapshot {
             files,
             memtables,
             deletions: Arc::new(self.deletions.of(plan.owner, plan.time)),
+            hiding: plan.cut_offs.as_ref().map(|cut_offs| {
+                let deletions = self.deletions.of(plan.owner, plan.time).hiding(Arc::clone(cut_offs));
+                (cut_offs.latest(), Arc::new(deletions))
+            }),
             _foreground: self.foreground.enter(),
         }
     }

@@ -321,6 +321,7 @@ impl Fixture {
             tables: Selection::All(Some(Arc::new(self.catalogue.clone()))),
             columns: wanted,
             time: TimeRange::ALL,
+            cut_offs: None,
             filters: Vec::new(),
             order: ScanOrder::TableTime,
             limit: None,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::invariant::Invariant as _;
 use model::{ColumnDef, Precision, Result, TableSchema, TableUid};
 use proto::keys::RowKeys;
-use query::source::ScanColumn;
+use query::source::{ScanColumn, TimeRange};
 
 use super::view::{MESSAGE_BYTES_MAX, View, after};
 use crate::block::{BlockRun, RowBlock};
@@ -134,7 +134,14 @@ impl Rows {
         let first = if owner == self.next.0 { self.next.1 } else { TableUid(0) };
         let mut uids = tables_from(view, &state, owner, first);
         // The group never gets a row that is left out here, so only a trusted clock may hide any.
-        let mut time = view.shared.replica.unexpired_times();
+        let replica = &view.shared.replica;
+        let cut_offs =
+            state.cut_offs(&replica.database().options, owner, None, replica.clock.expiry_now_ns());
+        let first_kept = uids.first().map_or(i64::MIN, |table| cut_offs.of(*table));
+        // A scan has one time range, so it ends before a table with another KEEP.
+        let alike = uids.iter().take_while(|table| cut_offs.of(**table) == first_kept).count();
+        uids.truncate(alike);
+        let mut time = TimeRange { first: first_kept, ..TimeRange::ALL };
         // A table that is resumed in the middle needs its own time range.
         if let Some(last) = self.last.as_ref().filter(|last| uids.first() == Some(&last.table)) {
             uids.truncate(1);

@@ -305,6 +305,22 @@ impl VnodeClient for ClusterVnode {
         self.report(self.on_leader(|| Ok(Call::ChangeLag(from)), local)).await
     }
 
+    async fn retention(&self, request: vnode::RetentionRequest) -> Result<vnode::Retention> {
+        let request = &request;
+        let attempt = |leader| async move {
+            if leader == self.peers.id() {
+                self.vnodes.client(self.vgroup)?.retention(request.clone()).await
+            } else if self.peers.metadata().level().has(Feature::ExpiredRanges) {
+                self.call(leader, &Call::Retention(request.clone())).await
+            } else {
+                let metadata = self.peers.metadata();
+                let placement = metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?;
+                Ok(vnode::Retention::unknown(&placement.database.options, self.vnodes.clock().now_ns()))
+            }
+        };
+        self.peers.on_leader(self.vgroup.0, attempt).await
+    }
+
     async fn fence(&self, fence: Fence) -> Result<()> {
         let local = |vnode: Arc<LocalVnode>| async move { vnode.fence(fence).await };
         self.on_leader(|| Ok(Call::Fence(fence)), local).await

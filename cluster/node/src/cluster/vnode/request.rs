@@ -72,6 +72,8 @@ pub(super) enum Call {
     InspectBucket(vnode::store::BucketKey),
     /// Needs [`model::Feature::DropDamagedFile`].
     Discard(vnode::Discard),
+    /// Needs [`model::Feature::ExpiredRanges`].
+    Retention(vnode::RetentionRequest),
 }
 
 /// The first message of a stream, sent with its vgroup.

@@ -74,6 +74,7 @@ impl PeerHandler for VnodeService {
             Call::ReadChanges(request) => encode(&vnode.read_changes(request).await?),
             Call::AwaitChanges(from) => encode(&vnode.await_changes(from).await?),
             Call::ChangeLag(from) => encode(&vnode.change_lag(from).await?),
+            Call::Retention(request) => encode(&vnode.retention(request).await?),
             Call::Fence(fence) => encode(&vnode.fence(fence).await?),
             Call::Status => encode(&vnode.status().await?),
             Call::DataFiles => encode(&vnode.data_files().await?),

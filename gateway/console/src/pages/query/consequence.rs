@@ -130,6 +130,9 @@ fn of_table_change(table: &str, change: &AlterTable) -> Option<String> {
     match change {
         AlterTable::DropColumn(name) => Some(format!("Drop the column {name} of {table} with its values.")),
         AlterTable::DropTag(name) => Some(format!("Drop the tag {name} of {table} with its values.")),
+        AlterTable::Options(options) if options.keep_minutes.is_some() => {
+            Some(format!("Change KEEP of {table}. Rows that are older will be deleted."))
+        }
         AlterTable::AddColumn(_)
         | AlterTable::ModifyColumn { .. }
         | AlterTable::ModifyStorage { .. }

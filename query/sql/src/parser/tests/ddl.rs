@@ -235,12 +235,7 @@ fn create_table_rules() {
     ] {
         assert_eq!(refused(sql), (Code::Syntax, format!("syntax error near \"{near}\"")), "{sql}");
     }
-    for (sql, construct) in [
-        ("CREATE STABLE q (ts TIMESTAMP,v INT) TAGS(g INT) KEEP 10d", "KEEP of a super table"),
-        ("CREATE TABLE USING m (tbname, g) FILE 'x.csv'", "CREATE TABLE USING .. FILE"),
-    ] {
-        assert_eq!(unsupported(sql), construct, "{sql}");
-    }
+    assert_eq!(unsupported("CREATE TABLE USING m (tbname, g) FILE 'x.csv'"), "CREATE TABLE USING .. FILE");
 }
 
 #[test]
@@ -564,4 +559,31 @@ fn a_name_is_never_empty() {
     let text = "Invalid identifier name: ` as select 1";
     assert_eq!(refused("CREATE TOPIC `` as select 1"), (Code::InvalidIdentifier, text.into()));
     assert_eq!(refused("USE ``").0, Code::InvalidIdentifier);
+}
+
+#[test]
+fn keep_is_an_option_of_every_kind_of_table_and_still_a_name() {
+    let minutes = |sql: &str| match parse(sql).unwrap() {
+        Statement::CreateStable { options, .. }
+        | Statement::CreateTable { options, .. }
+        | Statement::AlterTable { change: AlterTable::Options(options), .. } => vec![options.keep_minutes],
+        Statement::CreateChildren(children) => {
+            children.iter().map(|child| child.options.keep_minutes).collect()
+        }
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(minutes("CREATE STABLE q (ts TIMESTAMP, v INT) TAGS (g INT) KEEP 10d"), [Some(14_400)]);
+    assert_eq!(minutes("CREATE TABLE q (ts TIMESTAMP, v INT) COMMENT 'x' KEEP 2"), [Some(2_880)]);
+    assert_eq!(minutes("ALTER STABLE q KEEP 36h"), [Some(2_160)]);
+    assert_eq!(minutes("ALTER TABLE q KEEP 0"), [Some(0)]);
+    let children = "CREATE TABLE a USING m TAGS (1) keep USING m TAGS (2) KEEP 1500m keep.c USING m TAGS (3)";
+    assert_eq!(minutes(children), [None, Some(1_500), None]);
+    for sql in [
+        "ALTER STABLE q KEEP",
+        "ALTER STABLE q KEEP 1w",
+        "ALTER STABLE q KEEP 1d, 2d",
+        "ALTER TABLE q KEEP -1",
+    ] {
+        assert!(parse(sql).is_err(), "{sql}");
+    }
 }

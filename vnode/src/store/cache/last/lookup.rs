@@ -12,6 +12,7 @@ use query::source::{LatestRow, TimeRange};
 use super::layout::{Layout, array};
 use super::page::{NEVER, PAGE_BITS, Page};
 use super::rows::{LastRows, locate};
+use crate::store::cut_offs::CutOffs;
 use crate::store::rows::{MergedBatch, Projection, ReadColumn, Run, Selection};
 
 const IN_PAGE: &str = "a cached row lies within its page";
@@ -50,6 +51,7 @@ impl LastRows {
         self,
         requested: &[LatestRow],
         time: TimeRange,
+        cut_offs: Option<&CutOffs>,
         tables: &mut Selection,
     ) -> Result<Option<CacheHits>> {
         let choices: Option<Vec<Choice>> = requested.iter().map(|row| self.choice(row)).collect();
@@ -57,7 +59,12 @@ impl LastRows {
         let pages: Vec<(u64, Arc<Page>)> = self.pages.into_iter().collect();
         let (mut rows, mut answered, mut rest) = (Vec::new(), 0, Vec::new());
         let mut answers = |number: usize, at: usize| -> Option<bool> {
-            let ((_, page), rows_before) = (pages.get(number)?, rows.len());
+            let ((high, page), rows_before) = (pages.get(number)?, rows.len());
+            let mut time = time;
+            if let Some(cut_offs) = cut_offs {
+                let table = TableUid(high << PAGE_BITS | u64::from(*page.tables().get(at)?));
+                time.first = time.first.max(cut_offs.of(table));
+            }
             let found = find(&self.layout, page, (number, at), &choices, time, &mut rows)?;
             if !found {
                 rows.truncate(rows_before);

@@ -1,0 +1,136 @@
+//! Finds the tables whose rows are due to expire, and what they will lose.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::{DatabaseOptions, Result, TableKeeps, TableUid};
+use parking_lot::Mutex;
+
+use crate::blocking::blocking;
+use crate::propose::expire::cut_off;
+use crate::propose::expire_tables::{Losses, Survey, SurveyedOwner, bucket_cut_offs};
+use crate::replica::Replica;
+use crate::state::VnodeState;
+use crate::store::{CutOffs, OldRows};
+
+/// About the most time ranges of deleted rows that a vnode stores, and the most items in one record.
+const RUNS_MAX: usize = 16_384;
+/// What an owner may store, however small its share of the tables is.
+const OWNER_RUNS_MIN: usize = 16;
+/// How often one expiry surveys an owner. A survey is outdated if old rows arrive meanwhile.
+const ATTEMPTS_MAX: u8 = 3;
+
+/// Names of files.
+type Names = Arc<BTreeSet<String>>;
+
+/// Surveys the old files of one vnode.
+pub(super) struct Surveyor {
+    replica: Arc<Replica>,
+    /// For each owner, the old files that have nothing to lose by these cut-offs. The manifest cannot tell that if its
+    /// tables differ in KEEP.
+    clean: Mutex<BTreeMap<TableUid, (CutOffs, Names)>>,
+}
+
+impl Surveyor {
+    pub(super) fn new(replica: Arc<Replica>) -> Self {
+        Self { replica, clean: Mutex::default() }
+    }
+
+    /// Whether a survey may find something, by this node's copy of KEEP. Does no I/O.
+    pub(super) fn is_due(&self, now_ns: i64) -> bool {
+        !self.due(&self.replica.state.read(), now_ns).is_empty()
+    }
+
+    /// Whether an expiry would remove a whole file. Does no I/O.
+    pub(super) fn has_expired_file(&self, now_ns: i64) -> bool {
+        let due = self.due(&self.replica.state.read(), now_ns);
+        due.iter().any(|(rows, cut_offs)| rows.has_expired_file(cut_offs))
+    }
+
+    /// The next owners that have something to lose both by this node's options and by the `confirmed` ones. `attempts`
+    /// counts the surveys of each, so repeated calls end with an empty one.
+    pub(super) async fn survey(
+        &self,
+        confirmed: &DatabaseOptions,
+        now_ns: i64,
+        attempts: &mut BTreeMap<TableUid, u8>,
+    ) -> Result<Survey> {
+        let (version, due) = {
+            let state = self.replica.state.read();
+            self.clean.lock().retain(|owner, _| state.current_schema(*owner).is_some());
+            (state.applied(), self.due(&state, now_ns))
+        };
+        let (mut owners, mut items) = (Vec::new(), 0);
+        for (rows, own) in due {
+            let made = attempts.entry(rows.owner).or_default();
+            if *made >= ATTEMPTS_MAX {
+                continue;
+            }
+            *made += 1;
+            let cut_offs =
+                own.earlier_of(&bucket_cut_offs(&self.replica.state.read(), confirmed, rows.owner, now_ns));
+            let Some(owner) = self.survey_owner(rows, cut_offs).await? else { continue };
+            let listed: usize = owner.expired.children.iter().map(|children| children.tables.len()).sum();
+            items += 1 + listed + owner.expired.lost.as_ref().map_or(0, |lost| lost.runs.len());
+            owners.push(owner);
+            if items >= RUNS_MAX {
+                break;
+            }
+        }
+        Ok(Survey { version, owners })
+    }
+
+    /// `None` if no file has anything to lose.
+    async fn survey_owner(&self, rows: OldRows, cut_offs: CutOffs) -> Result<Option<SurveyedOwner>> {
+        let (owner, closing) = (rows.owner, self.replica.closing.subscribe());
+        let (tables, all_tables, earlier) = {
+            let state = self.replica.state.read();
+            let tables = if state.tables.exists(owner) { vec![owner] } else { state.tables.children(owner) };
+            (tables, state.tables.len(), state.expired.owners.get(&owner).cloned())
+        };
+        let runs_max = (RUNS_MAX.saturating_mul(tables.len()) / all_tables.max(1)).max(OWNER_RUNS_MIN);
+        let (known, used) = (self.clean_files(owner, &cut_offs), cut_offs.clone());
+        let (surveyed, clean) = blocking(move || {
+            let found = rows.expired_times(&tables, &cut_offs, &known, || *closing.borrow())?;
+            let (is_due, has_expired_file) = (found.is_due, rows.has_expired_file(&cut_offs));
+            let losses = Losses { tables: &tables, times: found.times, cut_offs };
+            let earlier = earlier.as_ref().map(|earlier| &earlier.lost);
+            let surveyed = is_due.then(|| losses.surveyed(owner, earlier, runs_max, has_expired_file));
+            Ok((surveyed, found.clean))
+        })
+        .await?;
+        if clean.is_empty() {
+            self.clean.lock().remove(&owner);
+        } else {
+            self.clean.lock().insert(owner, (used, Arc::new(clean)));
+        }
+        Ok(surveyed)
+    }
+
+    /// The owners with files that may have something to lose, and their cut-offs. A sealed vnode keeps its rows.
+    fn due(&self, state: &VnodeState, now_ns: i64) -> Vec<(OldRows, CutOffs)> {
+        if state.sealed_at().is_some() {
+            return Vec::new();
+        }
+        let database = self.replica.database();
+        let options = &database.options;
+        let latest = if options.table_keeps.is_empty() {
+            cut_off(options, now_ns)
+        } else {
+            *options.accepted_ticks_within(TableKeeps::MINUTES_MIN, now_ns).start()
+        };
+        let due = |rows: OldRows| {
+            let cut_offs = bucket_cut_offs(state, options, rows.owner, now_ns);
+            let is_due = rows.may_expire(&cut_offs, &self.clean_files(rows.owner, &cut_offs));
+            is_due.then_some((rows, cut_offs))
+        };
+        state.store.old_rows(latest).into_iter().filter_map(due).collect()
+    }
+
+    fn clean_files(&self, owner: TableUid, cut_offs: &CutOffs) -> Names {
+        match self.clean.lock().get(&owner) {
+            Some((known, names)) if known == cut_offs => Arc::clone(names),
+            _ => Names::default(),
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Builds an ExpireTables record from what the leader has found in its files.
+
+use std::collections::BTreeMap;
+
+use model::{DatabaseOptions, Result, TableUid, Version};
+use query::source::TimeRange;
+use wal::Kind;
+
+use super::expire::Expiration;
+use super::{Checked, Context};
+use crate::expired::{ExpiredChildren, ExpiredOwner, LostRanges, LostRun, covering};
+use crate::record::OffsetRecord;
+use crate::state::VnodeState;
+use crate::store::CutOffs;
+
+/// The expiry of some owners, as it was due at one version.
+#[derive(Debug)]
+pub(crate) struct Survey {
+    pub(crate) version: Version,
+    pub(crate) owners: Vec<SurveyedOwner>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SurveyedOwner {
+    pub(crate) expired: ExpiredOwner,
+    cut_offs: CutOffs,
+    pub(crate) has_expired_file: bool,
+}
+
+/// Which neighbouring tables share a [`LostRun`]. They always have the same cut-off.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Joining {
+    /// Those with equal ranges.
+    Equal,
+    /// Those that have lost something.
+    Losers,
+    /// Also those between them.
+    All,
+}
+
+/// For each table of an owner, the start of the oldest time bucket that is not wholly past its KEEP.
+pub(crate) fn bucket_cut_offs(
+    state: &VnodeState,
+    options: &DatabaseOptions,
+    owner: TableUid,
+    now_ns: i64,
+) -> CutOffs {
+    state.cut_offs(options, owner, None, Some(now_ns)).rounded(options.duration_ticks())
+}
+
+impl Survey {
+    /// Builds the record. `None` if no owner is still [current](Self::current).
+    pub(crate) fn checked(
+        &self,
+        expiration: Expiration,
+        state: &VnodeState,
+        context: &Context,
+    ) -> Result<Option<Checked>> {
+        let current = self.current(state, &context.database.options, expiration.now_ns);
+        if context.term != expiration.term || current.is_empty() {
+            return Ok(None);
+        }
+        let owners = current.into_iter().map(|owner| owner.expired.clone()).collect();
+        Checked::new(Kind::Offset, OffsetRecord::ExpireTables(owners).encode()).map(Some)
+    }
+
+    /// The owners that would lose only what the survey says, and that `options` do not keep longer. No write may be in
+    /// flight.
+    pub(crate) fn current(
+        &self,
+        state: &VnodeState,
+        options: &DatabaseOptions,
+        now_ns: i64,
+    ) -> Vec<&SurveyedOwner> {
+        let latest: BTreeMap<TableUid, i64> =
+            self.owners.iter().map(|owner| (owner.expired.owner, owner.cut_offs.latest())).collect();
+        let written = state.store.owners_written_before(&latest, self.version);
+        let is_current = |surveyed: &&SurveyedOwner| {
+            let (owner, cut_offs) = (surveyed.expired.owner, &surveyed.cut_offs);
+            state.sealed_at().is_none()
+                && state.current_schema(owner).is_some()
+                && !written.contains(&owner)
+                && cut_offs.earlier_of(&bucket_cut_offs(state, options, owner, now_ns)) == *cut_offs
+        };
+        self.owners.iter().filter(is_current).collect()
+    }
+}
+
+/// The tables of an owner, and what each of them loses.
+pub(crate) struct Losses<'a> {
+    /// In uid order.
+    pub(crate) tables: &'a [TableUid],
+    pub(crate) times: Vec<Option<TimeRange>>,
+    pub(crate) cut_offs: CutOffs,
+}
+
+impl Losses<'_> {
+    /// Adds what was lost `earlier`. Beyond about `runs_max` ranges, tables share wider ones.
+    pub(crate) fn surveyed(
+        mut self,
+        owner: TableUid,
+        earlier: Option<&LostRanges>,
+        runs_max: usize,
+        has_expired_file: bool,
+    ) -> SurveyedOwner {
+        let children = self.children();
+        let mut all = earlier.map(LostRanges::time);
+        for (table, time) in self.tables.iter().zip(&mut self.times) {
+            let known = earlier.and_then(|earlier| earlier.of(*table));
+            *time = time.map(|time| covering(known, time)).or(known);
+            all = time.map(|time| covering(all, time)).or(all);
+        }
+        let mut exact = [Joining::Equal, Joining::Losers].into_iter().map(|joining| self.runs(joining));
+        let runs = exact.find(|runs| runs.len() <= runs_max).unwrap_or_else(|| self.runs(Joining::All));
+        let lost = all.map(|all| LostRanges {
+            first_tick: all.first,
+            last_tick_inclusive: all.last_inclusive,
+            runs,
+        });
+        let expired = ExpiredOwner { owner, first_kept: self.cut_offs.earliest(), children, lost };
+        SurveyedOwner { expired, cut_offs: self.cut_offs, has_expired_file }
+    }
+
+    /// What the removal of whole files leaves to delete. The ranges are narrow, so that compaction spares older files.
+    fn children(&self) -> Vec<ExpiredChildren> {
+        let (first_kept, common) = (self.cut_offs.earliest(), self.cut_offs.common());
+        let mut by_cut_off: BTreeMap<i64, ExpiredChildren> = BTreeMap::new();
+        for (table, time) in self.tables.iter().zip(&self.times) {
+            let rest = time.map(|time| TimeRange { first: time.first.max(first_kept), ..time });
+            let Some(time) = rest.filter(|rest| !rest.is_empty()) else { continue };
+            let cut_off = self.cut_offs.of(*table);
+            let children = by_cut_off.entry(cut_off).or_insert_with(|| {
+                let is_complement = cut_off == common;
+                let tables = if is_complement { self.cut_offs.others().collect() } else { Vec::new() };
+                ExpiredChildren { tables, is_complement, time }
+            });
+            children.time = covering(Some(children.time), time);
+            if !children.is_complement {
+                children.tables.push(*table);
+            }
+        }
+        by_cut_off.into_values().collect()
+    }
+
+    fn runs(&self, joining: Joining) -> Vec<LostRun> {
+        let mut runs: Vec<LostRun> = Vec::new();
+        // The cut-off of the last run, while the next table can join it.
+        let mut open: Option<i64> = None;
+        for (&table, &time) in self.tables.iter().zip(&self.times) {
+            let cut_off = self.cut_offs.of(table);
+            let Some(time) = time else {
+                open = open.filter(|open| joining == Joining::All && *open == cut_off);
+                continue;
+            };
+            match runs.last_mut() {
+                Some(run) if open == Some(cut_off) && (joining != Joining::Equal || run.time() == time) => {
+                    *run = LostRun::new(run.first_table, table, covering(Some(run.time()), time));
+                }
+                _ => runs.push(LostRun::new(table, table, time)),
+            }
+            open = Some(cut_off);
+        }
+        runs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_tables_share_ranges_but_never_with_one_that_keeps_longer() {
+        let tables = Vec::from_iter((0..1_000).map(TableUid));
+        let time = |n: i64| (n % 100 != 50).then_some(TimeRange { first: n, last_inclusive: n + 1 });
+        for (runs_max, runs) in [(1_000, 990), (100, 11), (2, 2)] {
+            let cut_offs = CutOffs::new(5_000, [(TableUid(550), -7)]);
+            let losses = Losses { tables: &tables, times: (0..1_000).map(time).collect(), cut_offs };
+            let lost = losses.surveyed(TableUid(9_000), None, runs_max, false).expired.lost.unwrap();
+            assert_eq!(
+                (lost.runs.len(), lost.of(TableUid(550)), lost.of(TableUid(1_000))),
+                (runs, None, None)
+            );
+            for (n, table) in (0..).zip(&tables) {
+                assert!(time(n).is_none_or(|time| lost.of(*table).unwrap().intersect(time) == time));
+            }
+        }
+    }
+}

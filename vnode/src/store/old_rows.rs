@@ -1,0 +1,186 @@
+//! Finds out which tables have rows that are past KEEP, without reading rows.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use model::{Code, Error, Result, TableUid, Version};
+use query::source::TimeRange;
+
+use super::Store;
+use super::cut_offs::CutOffs;
+use super::deletions::Deletions;
+use super::file::DataFile;
+use super::manifest::FileMeta;
+use super::memtable::Memtable;
+use crate::expired::{before, covering};
+
+/// The old files of one owner, and the memtables of the same moment. It does not borrow the store.
+pub(crate) struct OldRows {
+    pub(crate) owner: TableUid,
+    files: Vec<Arc<DataFile>>,
+    memtables: Vec<Arc<Memtable>>,
+    deletions: Arc<Deletions>,
+}
+
+/// What an owner has before its cut-offs.
+pub(crate) struct ExpiredTimes {
+    /// For each table that was asked for, a range that covers those rows.
+    pub(crate) times: Vec<Option<TimeRange>>,
+    /// The names of the old files that have nothing to lose.
+    pub(crate) clean: BTreeSet<String>,
+    /// Whether any file has.
+    pub(crate) is_due: bool,
+}
+
+impl OldRows {
+    /// Whether an expiry may change a file, other than those that are known to be `clean`.
+    pub(crate) fn may_expire(&self, cut_offs: &CutOffs, clean: &BTreeSet<String>) -> bool {
+        self.files_before(cut_offs.latest()).any(|file| !clean.contains(&file.meta.name))
+    }
+
+    /// Whether an expiry removes a whole file.
+    pub(crate) fn has_expired_file(&self, cut_offs: &CutOffs) -> bool {
+        let earliest = cut_offs.earliest();
+        self.files.iter().any(|file| file.meta.last_tick_inclusive < earliest)
+    }
+
+    /// Reads the table indexes of the files that are not known to be `clean`. `tables` must be sorted. Blocks.
+    pub(crate) fn expired_times(
+        &self,
+        tables: &[TableUid],
+        cut_offs: &CutOffs,
+        clean: &BTreeSet<String>,
+        is_stopped: impl Fn() -> bool,
+    ) -> Result<ExpiredTimes> {
+        let mut found =
+            ExpiredTimes { times: vec![None; tables.len()], clean: BTreeSet::new(), is_due: false };
+        let (earliest, latest) = (cut_offs.earliest(), cut_offs.latest());
+        for file in self.files_before(latest) {
+            if is_stopped() {
+                return Err(Error::of(Code::ShuttingDown));
+            }
+            let loses_rows =
+                !clean.contains(&file.meta.name) && self.add_file(file, tables, cut_offs, &mut found.times);
+            if loses_rows || file.meta.last_tick_inclusive < earliest {
+                found.is_due = true;
+            } else {
+                found.clean.insert(file.meta.name.clone());
+            }
+        }
+        for memtable in self.memtables.iter().filter(|memtable| has_rows_before(memtable, self.owner, latest))
+        {
+            let in_memory = memtable.table_times(self.owner, tables.iter().copied())?;
+            for ((table, time), known) in tables.iter().zip(in_memory).zip(&mut found.times) {
+                let expired = time.map(|time| time.intersect(before(cut_offs.of(*table))));
+                if let Some(expired) = expired.filter(|expired| !expired.is_empty()) {
+                    *known = Some(covering(*known, expired));
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// Adds the expired rows of a file that are not deleted yet. Returns whether there are any.
+    fn add_file(
+        &self,
+        file: &DataFile,
+        tables: &[TableUid],
+        cut_offs: &CutOffs,
+        times: &mut [Option<TimeRange>],
+    ) -> bool {
+        let (meta, mut has_any) = (&file.meta, false);
+        let deletions = self.deletions.of(self.owner, meta.time());
+        let mut add = |table: TableUid, time: TimeRange| {
+            let Some(known) = tables.binary_search(&table).ok().and_then(|at| times.get_mut(at)) else {
+                return;
+            };
+            deletions.undeleted(
+                table,
+                meta.last_version,
+                time.intersect(before(cut_offs.of(table))),
+                |expired| {
+                    *known = Some(covering(*known, expired));
+                    has_any = true;
+                },
+            );
+        };
+        // Unlike opening the file, this keeps nothing in memory.
+        match file.salvage_table_index() {
+            Ok(index) => index.iter().for_each(|entry| add(entry.table, entry.time)),
+            // A damaged file must expire too.
+            Err(_) => tables
+                .iter()
+                .filter(|table| uids(meta).contains(*table))
+                .for_each(|table| add(*table, meta.time())),
+        }
+        has_any
+    }
+
+    fn files_before(&self, tick: i64) -> impl Iterator<Item = &Arc<DataFile>> {
+        self.files.iter().filter(move |file| file.meta.first_tick < tick)
+    }
+}
+
+impl Store {
+    /// Each owner that has files with rows before `tick`, in uid order.
+    pub(crate) fn old_rows(&self, tick: i64) -> Vec<OldRows> {
+        let mut owners: BTreeMap<TableUid, Vec<Arc<DataFile>>> = BTreeMap::new();
+        for file in self.files.iter().filter(|file| file.meta.first_tick < tick) {
+            owners.entry(file.meta.owner).or_default().push(Arc::clone(file));
+        }
+        let old_rows = |(owner, files): (TableUid, Vec<Arc<DataFile>>)| OldRows {
+            owner,
+            files,
+            memtables: self.memtables().cloned().collect(),
+            deletions: Arc::clone(&self.deletions),
+        };
+        owners.into_iter().map(old_rows).collect()
+    }
+
+    /// Those of some owners that may have got a row before their tick since `version`.
+    pub(crate) fn owners_written_before(
+        &self,
+        ticks: &BTreeMap<TableUid, i64>,
+        version: Version,
+    ) -> BTreeSet<TableUid> {
+        let is_written = |meta: &&FileMeta| {
+            meta.last_version > version && ticks.get(&meta.owner).is_some_and(|tick| meta.first_tick < *tick)
+        };
+        let mut owners: BTreeSet<TableUid> =
+            self.files.iter().map(|file| &file.meta).filter(is_written).map(|meta| meta.owner).collect();
+        for (&owner, &tick) in ticks {
+            let memtables = self.memtables().filter(|memtable| has_rows_before(memtable, owner, tick));
+            let mut blocks = memtables.flat_map(|memtable| memtable.spaced_blocks(owner, usize::MAX));
+            if blocks.any(|block| block.version > version && block.ticks.iter().any(|time| *time < tick)) {
+                owners.insert(owner);
+            }
+        }
+        owners
+    }
+
+    /// For each file and memtable with an owner's rows before `tick`: the tables that it may hold, and its earliest time.
+    pub(crate) fn starts_before(&self, owner: TableUid, tick: i64) -> Vec<(RangeInclusive<TableUid>, i64)> {
+        let files = self.files.iter().map(|file| &file.meta).filter(|meta| meta.owner == owner);
+        let in_memory = self.memtables().filter_map(|memtable| memtable.summary(owner));
+        let in_memory = in_memory.map(|rows| (TableUid(0)..=TableUid(u64::MAX), rows.time.first));
+        files
+            .map(|meta| (uids(meta), meta.first_tick))
+            .chain(in_memory)
+            .filter(|(_, first)| *first < tick)
+            .collect()
+    }
+
+    /// The earliest time in any file.
+    pub(crate) fn first_file_tick(&self) -> Option<i64> {
+        self.files.iter().map(|file| file.meta.first_tick).min()
+    }
+}
+
+fn has_rows_before(memtable: &Memtable, owner: TableUid, tick: i64) -> bool {
+    memtable.summary(owner).is_some_and(|rows| rows.time.first < tick)
+}
+
+fn uids(meta: &FileMeta) -> RangeInclusive<TableUid> {
+    meta.first_table..=meta.last_table
+}

@@ -1,0 +1,260 @@
+//! KEEP of super tables and tables, and the record of what expiry has deleted.
+
+use std::collections::BTreeMap;
+
+use model::{CacheModel, Code, KeepChange};
+use rand::{Rng as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+
+use super::cluster::Cluster;
+use super::*;
+
+const DAY_MS: i64 = 86_400_000;
+const DAY_MINUTES: u64 = 1_440;
+const BUCKET_MS: i64 = 10 * DAY_MS;
+const CHILDREN: [&str; 3] = ["a", "b", "c"];
+
+/// Gives `name`, or else the super table, a KEEP.
+fn set_keep(database: &mut DatabaseInfo, vnode: &Vnode, name: &str, days: u64) {
+    let uid = vnode.table(name).map_or(METER, |table| table.uid);
+    let change = KeepChange { uid, name: name.into(), stable: Some(METER), minutes: days * DAY_MINUTES };
+    Arc::make_mut(&mut database.options.table_keeps).apply(&change);
+    vnode.alter(Arc::new(database.clone()));
+}
+
+fn retention(vnode: &Vnode) -> Retention {
+    let page = Some(TablePage { first: TableUid(0), limit: 100 });
+    vnode.retention(&RetentionRequest { page, ..RetentionRequest::summary(METER, None) }).unwrap()
+}
+
+/// A vnode whose clock is trusted only while it is told to expire, and what it should hold.
+struct World {
+    dir: tempfile::TempDir,
+    clock: Arc<ManualClock>,
+    database: DatabaseInfo,
+    vnode: Arc<Vnode>,
+    /// Times are relative to the start.
+    now: i64,
+    /// KEEP in days by name, with that of the database under "".
+    keeps: BTreeMap<&'static str, i64>,
+    stored: BTreeMap<(&'static str, i64), i32>,
+    lost: BTreeMap<&'static str, Vec<i64>>,
+}
+
+impl World {
+    async fn new() -> Self {
+        let (dir, clock, mut database) = (tempfile::tempdir().unwrap(), clock(), database(1));
+        database.options.cache_model = CacheModel::Both;
+        clock.pause_expiry(true);
+        let vnode = try_open(dir.path(), &clock, database.clone()).await.unwrap();
+        with_meter(&vnode).await;
+        let (keeps, stored, lost) = (BTreeMap::from([("", 3_650)]), BTreeMap::new(), BTreeMap::new());
+        let mut world = Self { dir, clock, database, vnode, now: 0, keeps, stored, lost };
+        for name in CHILDREN {
+            world.write(name, 0, 0).await;
+        }
+        world
+    }
+
+    fn keep_days(&self, name: &str) -> i64 {
+        let own = self.keeps.get(name).or_else(|| self.keeps.get("meter"));
+        own.copied().unwrap_or(i64::MAX).min(self.keeps[""])
+    }
+
+    fn first_kept(&self, name: &str) -> i64 {
+        self.now - self.keep_days(name) * DAY_MS
+    }
+
+    fn set_keep(&mut self, name: &'static str, days: i64) {
+        self.keeps.insert(name, days);
+        self.keeps.retain(|_, days| *days > 0);
+        if name.is_empty() {
+            self.database.options.keep_minutes = [days.unsigned_abs() * DAY_MINUTES; 3];
+            self.vnode.alter(Arc::new(self.database.clone()));
+        } else {
+            set_keep(&mut self.database, &self.vnode, name, days.unsigned_abs());
+        }
+    }
+
+    async fn write(&mut self, name: &'static str, tick: i64, value: i32) {
+        let written = self.vnode.write(rows(&[(name, tick, value)], Some(1))).await;
+        if tick >= self.first_kept(name) {
+            written.unwrap();
+            self.stored.insert((name, tick), value);
+        } else {
+            assert_eq!(written.unwrap_err().code(), Code::TimestampOutOfRange);
+        }
+    }
+
+    async fn expire(&mut self) {
+        self.clock.pause_expiry(false);
+        self.vnode.tick().await.unwrap();
+        // Rows in memory go only with a file of their super table.
+        self.vnode.flush().await.unwrap();
+        self.vnode.tick().await.unwrap();
+        self.clock.pause_expiry(true);
+        // This waits for a run of the timer that has read the clock.
+        self.vnode.flush().await.unwrap();
+        for ((name, tick), value) in std::mem::take(&mut self.stored) {
+            if START_MS + tick < (START_MS + self.first_kept(name)).div_euclid(BUCKET_MS) * BUCKET_MS {
+                self.lost.entry(name).or_default().push(START_MS + tick);
+            } else {
+                self.stored.insert((name, tick), value);
+            }
+        }
+    }
+
+    async fn reopened(self, is_crash: bool) -> Self {
+        let Self { dir, clock, database, vnode, now, keeps, stored, lost } = self;
+        if is_crash {
+            crash(vnode).await;
+        } else {
+            vnode.close().await.unwrap();
+            drop(vnode);
+        }
+        let vnode = try_open(dir.path(), &clock, database.clone()).await.unwrap();
+        Self { dir, clock, database, vnode, now, keeps, stored, lost }
+    }
+
+    async fn check(&self, place: &str) {
+        let is_visible = |name: &str, tick: i64| tick >= self.first_kept(name);
+        let visible = self.stored.iter().filter(|((name, tick), _)| is_visible(name, *tick));
+        let visible = Vec::from_iter(visible.map(|((name, tick), value)| row(name, *tick, *value)));
+        for order in [ScanOrder::TableTime, ScanOrder::Time, ScanOrder::Any] {
+            let batches = self.vnode.scan(ScanRequest { order, ..request_all() }).unwrap();
+            let batches: Vec<RecordBatch> = batches.try_collect().await.unwrap();
+            let mut found = named_rows(&batches);
+            found.sort();
+            assert_eq!(found, visible, "{place}");
+        }
+        let newest =
+            CHILDREN.iter().filter_map(|name| visible.iter().rfind(|found| found.0 == *name).cloned());
+        let newest = Vec::from_iter(newest);
+        assert_eq!(super::last::last(&self.vnode).await.0, newest, "{place}");
+
+        let found = retention(&self.vnode);
+        assert_eq!((found.unrecorded, found.deleted.is_some()), (None, !self.lost.is_empty()), "{place}");
+        for (name, table) in CHILDREN.into_iter().zip(found.tables.unwrap()) {
+            let lost = self.lost.get(name).map(Vec::as_slice).unwrap_or_default();
+            assert_eq!(table.deleted.map(|time| time.first), lost.iter().copied().min(), "{place} {name}");
+            for range in [table.deleted, found.deleted] {
+                assert!(lost.iter().all(|tick| range.unwrap().contains(*tick)), "{place} {name}");
+            }
+            assert_eq!(
+                table.keep_minutes,
+                self.keep_days(name).unsigned_abs() * DAY_MINUTES,
+                "{place} {name}"
+            );
+            let hides = self.stored.keys().any(|(of, tick)| *of == name && !is_visible(name, *tick));
+            assert!(
+                found.keep_minutes <= table.keep_minutes && (table.may_hide_rows || !hides),
+                "{place} {name}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn rows_and_deleted_ranges_match_a_model_under_changing_keeps() {
+    for seed in 0..6 {
+        let (mut random, mut world) = (ChaCha8Rng::seed_from_u64(seed), World::new().await);
+        for step in 0..100 {
+            let child = CHILDREN[random.random_range(0..CHILDREN.len())];
+            match random.random_range(0..20) {
+                0..=8 => {
+                    let tick = world.now - random.random_range(0..90 * DAY_MS);
+                    world.write(child, tick, step).await;
+                }
+                9 | 10 => world.set_keep(child, 15 * random.random_range(0..6_i64)),
+                11 => world.set_keep("meter", 15 * random.random_range(0..6_i64)),
+                12 => world.set_keep("", 30 * random.random_range(1..5_i64)),
+                13 => {
+                    let passed_ms = random.random_range(0..15 * DAY_MS);
+                    world.clock.advance_ns(passed_ms * 1_000_000);
+                    world.now += passed_ms;
+                }
+                14 => world.vnode.flush().await.unwrap(),
+                15 => world.vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap(),
+                16 | 17 => world.expire().await,
+                choice => world = world.reopened(choice == 18).await,
+            }
+            world.check(&format!("seed={seed} step={step}")).await;
+        }
+        world.vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap();
+        assert_eq!(world.vnode.counts().file_rows, world.stored.len() as u64, "seed={seed}");
+        world.vnode.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn one_child_among_many_frees_its_space_with_one_record_that_no_reader_sees() {
+    let (dir, clock, mut database) = (tempfile::tempdir().unwrap(), clock(), database(1));
+    let vnode = open(dir.path(), &clock).await;
+    with_meter(&vnode).await;
+    let names = Vec::from_iter((0..10).map(|n| format!("t{n}")));
+    let old = Vec::from_iter(names.iter().map(|name| (name.as_str(), -40 * DAY_MS, 1)));
+    vnode.write(rows(&old, Some(1))).await.unwrap();
+    vnode.flush().await.unwrap();
+    let (applied, shown_end) = (vnode.positions().applied, vnode.shown_end());
+
+    set_keep(&mut database, &vnode, "t4", 5);
+    for _ in 0..3 {
+        vnode.tick().await.unwrap();
+        vnode.compactor.compact_automatically().await.unwrap();
+    }
+    assert_eq!((vnode.counts().file_rows, vnode.positions().applied), (9, applied.next()));
+    assert_eq!(vnode.shown_end(), shown_end);
+
+    // The union outlives the child, and its KEEP does not pass to the next table of its name.
+    vnode.drop_tables(vec![DropTable { name: "t4".into(), if_exists: false }]).await.unwrap();
+    vnode.write(rows(&[("t4", 0, 2)], Some(1))).await.unwrap();
+    let found = retention(&vnode);
+    assert!(found.deleted.unwrap().contains(START_MS - 40 * DAY_MS));
+    assert!(found.tables.unwrap().iter().all(|table| table.deleted.is_none()));
+    assert_eq!(found.keep_minutes, 3_650 * DAY_MINUTES);
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_snapshot_and_the_count_of_a_delete_leave_out_what_each_keep_hides() {
+    let mut world = World::new().await;
+    for name in CHILDREN {
+        world.write(name, -2 * DAY_MS, 1).await;
+    }
+    // No time bucket is past this.
+    world.set_keep("b", 1);
+    world.clock.pause_expiry(false);
+    with_topic(&world.vnode, TopicKind::Database, TopicMeta::Without).await;
+    let options = ReadOptions { snapshot: true, ..ReadOptions::default() };
+    let request = SubscribeRequest { options, ..request(OffsetReset::Earliest) };
+    let (mut reader, mut found) = (world.vnode.subscribe(request).await.unwrap(), 0);
+    while let Read::Batch(batch) = reader.next_read(i64::MAX).await.unwrap() {
+        found += batch.rows();
+    }
+    assert_eq!(found, 5);
+    let target = DeleteTarget::Stable(METER);
+    let delete = DeleteRequest { target, range: TimeRange::ALL, origin: Origin::Client, fence: None };
+    assert_eq!(world.vnode.delete(delete).await.unwrap().affected_rows, 5);
+    world.vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn replicas_lose_the_same_rows_by_the_keeps_of_the_leader() {
+    let mut database = database(1);
+    let cluster = Cluster::start(database.clone()).await;
+    let (_, leader) = cluster.leader().await;
+    let old = -40 * DAY_MS;
+    leader.write(rows(&[("a", old, 1), ("a", 0, 2), ("b", old, 3)], Some(1))).await.unwrap();
+    leader.flush().await.unwrap();
+    set_keep(&mut database, &leader, "b", 100);
+    set_keep(&mut database, &leader, "meter", 10);
+    leader.tick().await.unwrap();
+    drop(leader);
+    cluster.assert_rows(&[row("a", 0, 2), row("b", old, 3)]).await;
+    let lost = Some(TimeRange { first: START_MS + old, last_inclusive: START_MS + old });
+    for vnode in cluster.vnodes.values() {
+        let tables = retention(vnode).tables.unwrap();
+        assert_eq!(Vec::from_iter(tables.iter().map(|table| table.deleted)), [lost, None]);
+    }
+    cluster.stop().await;
+}
