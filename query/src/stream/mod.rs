@@ -9,6 +9,7 @@
 mod analyze;
 mod child;
 mod key_tags;
+mod neighbours;
 mod outputs;
 mod partition;
 mod queries;
