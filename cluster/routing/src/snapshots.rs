@@ -60,8 +60,8 @@ pub struct SnapshotContents {
 pub struct SnapshotCatalog {
     /// When the server was created or restored.
     pub origin_ns: i64,
-    /// Its databases, to list their vgroups. A peer sends them without `WAL_UNREAD_PERIOD`; a restore reads the
-    /// options from the snapshot's files.
+    /// Its databases, to list their vgroups. A peer sends them without `WAL_UNREAD_PERIOD` and the KEEP of tables; a
+    /// restore reads the options from the snapshot's files.
     pub databases: Vec<Arc<DatabaseInfo>>,
 }
 

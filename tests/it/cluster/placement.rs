@@ -93,6 +93,26 @@ async fn created_and_forked_replicas_keep_unread_records() {
     }
 }
 
+/// Nor do they carry the KEEP of tables.
+#[tokio::test(flavor = "multi_thread")]
+async fn forked_replicas_hide_rows_by_the_keep_of_each_table() {
+    let cluster = Cluster::start().await;
+    let connection = cluster.connect().await;
+    for sql in [
+        "CREATE DATABASE d VGROUPS 1 REPLICA 3",
+        "CREATE STABLE d.s (ts TIMESTAMP, v INT) TAGS (k INT)",
+        "CREATE TABLE d.a USING d.s TAGS (1)",
+        "CREATE TABLE d.b USING d.s TAGS (2) KEEP 365d",
+        "INSERT INTO d.a VALUES (now - 2d, 1) (now, 2) d.b VALUES (now - 2d, 3)",
+        "ALTER STABLE d.s KEEP 1d",
+    ] {
+        query(&connection, sql).await;
+    }
+    let parent = live_vgroups(&connection, "d").await[0];
+    query(&connection, &format!("SPLIT VGROUP {parent}")).await;
+    assert_eq!(column::<i64>(&connection, "SELECT v FROM d.s ORDER BY v").await, [2, 3]);
+}
+
 /// A split needs no cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_writer_opened_before_a_split_keeps_its_order() {
