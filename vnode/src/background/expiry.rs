@@ -255,6 +255,7 @@ impl Expiry {
                     let database = replica.database();
                     let mut state = replica.state.write();
                     let current = survey.current(&state, &database.options, expiration.now_ns);
+                    state.tables.check()?;
                     let whole = current.into_iter().filter(|owner| owner.has_expired_file);
                     state.expire_files(whole.map(|owner| owner.expired.clone()).collect());
                 }

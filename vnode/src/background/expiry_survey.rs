@@ -17,7 +17,7 @@ use crate::store::{CutOffs, OldRows};
 const RUNS_MAX: usize = 16_384;
 /// What an owner may store, however small its share of the tables is.
 const OWNER_RUNS_MIN: usize = 16;
-/// How often one expiry surveys an owner. A survey is outdated if old rows arrive meanwhile.
+/// How often one expiry surveys an owner. A survey is outdated if expired rows arrive meanwhile.
 const ATTEMPTS_MAX: u8 = 3;
 
 /// Names of files.
@@ -94,8 +94,8 @@ impl Surveyor {
             let found = rows.expired_times(&tables, &cut_offs, &known, || *closing.borrow())?;
             let (is_due, has_expired_file) = (found.is_due, rows.has_expired_file(&cut_offs));
             let losses = Losses { tables: &tables, times: found.times, cut_offs };
-            let earlier = earlier.as_ref().map(|earlier| &earlier.lost);
-            let surveyed = is_due.then(|| losses.surveyed(owner, earlier, runs_max, has_expired_file));
+            let surveyed =
+                is_due.then(|| losses.surveyed(owner, earlier.as_deref(), runs_max, has_expired_file));
             Ok((surveyed, found.clean))
         })
         .await?;

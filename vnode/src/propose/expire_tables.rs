@@ -10,7 +10,7 @@ use super::expire::Expiration;
 use super::{Checked, Context};
 use crate::expired::{ExpiredChildren, ExpiredOwner, LostRanges, LostRun, covering};
 use crate::record::OffsetRecord;
-use crate::state::VnodeState;
+use crate::state::{OwnerLoss, VnodeState};
 use crate::store::CutOffs;
 
 /// The expiry of some owners, as it was due at one version.
@@ -24,6 +24,8 @@ pub(crate) struct Survey {
 pub(crate) struct SurveyedOwner {
     pub(crate) expired: ExpiredOwner,
     cut_offs: CutOffs,
+    /// That of the ranges which `expired` includes and replaces. A record that has timed out can still bring newer ones.
+    earlier_version: Option<Version>,
     pub(crate) has_expired_file: bool,
 }
 
@@ -57,6 +59,8 @@ impl Survey {
         context: &Context,
     ) -> Result<Option<Checked>> {
         let current = self.current(state, &context.database.options, expiration.now_ns);
+        // A child that could not be read would get the KEEP of its super table.
+        state.tables.check()?;
         if context.term != expiration.term || current.is_empty() {
             return Ok(None);
         }
@@ -72,14 +76,15 @@ impl Survey {
         options: &DatabaseOptions,
         now_ns: i64,
     ) -> Vec<&SurveyedOwner> {
-        let latest: BTreeMap<TableUid, i64> =
-            self.owners.iter().map(|owner| (owner.expired.owner, owner.cut_offs.latest())).collect();
-        let written = state.store.owners_written_before(&latest, self.version);
+        let cut_offs: BTreeMap<TableUid, &CutOffs> =
+            self.owners.iter().map(|owner| (owner.expired.owner, &owner.cut_offs)).collect();
+        let written = state.store.owners_written_before(&cut_offs, self.version);
         let is_current = |surveyed: &&SurveyedOwner| {
             let (owner, cut_offs) = (surveyed.expired.owner, &surveyed.cut_offs);
             state.sealed_at().is_none()
                 && state.current_schema(owner).is_some()
                 && !written.contains(&owner)
+                && state.expired.owners.get(&owner).map(|loss| loss.version) == surveyed.earlier_version
                 && cut_offs.earlier_of(&bucket_cut_offs(state, options, owner, now_ns)) == *cut_offs
         };
         self.owners.iter().filter(is_current).collect()
@@ -99,10 +104,11 @@ impl Losses<'_> {
     pub(crate) fn surveyed(
         mut self,
         owner: TableUid,
-        earlier: Option<&LostRanges>,
+        earlier: Option<&OwnerLoss>,
         runs_max: usize,
         has_expired_file: bool,
     ) -> SurveyedOwner {
+        let (earlier_version, earlier) = earlier.map(|loss| (loss.version, &loss.lost)).unzip();
         let children = self.children();
         let mut all = earlier.map(LostRanges::time);
         for (table, time) in self.tables.iter().zip(&mut self.times) {
@@ -118,7 +124,7 @@ impl Losses<'_> {
             runs,
         });
         let expired = ExpiredOwner { owner, first_kept: self.cut_offs.earliest(), children, lost };
-        SurveyedOwner { expired, cut_offs: self.cut_offs, has_expired_file }
+        SurveyedOwner { expired, cut_offs: self.cut_offs, earlier_version, has_expired_file }
     }
 
     /// What the removal of whole files leaves to delete. The ranges are narrow, so that compaction spares older files.

@@ -138,21 +138,20 @@ impl Store {
         owners.into_iter().map(old_rows).collect()
     }
 
-    /// Those of some owners that may have got a row before their tick since `version`.
+    /// Those of some owners that may have got a row before its table's cut-off since `version`.
     pub(crate) fn owners_written_before(
         &self,
-        ticks: &BTreeMap<TableUid, i64>,
+        cut_offs: &BTreeMap<TableUid, &CutOffs>,
         version: Version,
     ) -> BTreeSet<TableUid> {
         let is_written = |meta: &&FileMeta| {
-            meta.last_version > version && ticks.get(&meta.owner).is_some_and(|tick| meta.first_tick < *tick)
+            meta.last_version > version
+                && cut_offs.get(&meta.owner).is_some_and(|of_owner| meta.first_tick < of_owner.latest())
         };
         let mut owners: BTreeSet<TableUid> =
             self.files.iter().map(|file| &file.meta).filter(is_written).map(|meta| meta.owner).collect();
-        for (&owner, &tick) in ticks {
-            let memtables = self.memtables().filter(|memtable| has_rows_before(memtable, owner, tick));
-            let mut blocks = memtables.flat_map(|memtable| memtable.spaced_blocks(owner, usize::MAX));
-            if blocks.any(|block| block.version > version && block.ticks.iter().any(|time| *time < tick)) {
+        for (&owner, &of_owner) in cut_offs {
+            if self.memtables().any(|memtable| memtable.has_expired_row_after(owner, version, of_owner)) {
                 owners.insert(owner);
             }
         }

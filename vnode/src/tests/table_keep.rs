@@ -8,6 +8,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::cluster::Cluster;
 use super::*;
+use crate::propose::expire_tables::{Losses, Survey, bucket_cut_offs};
 
 const DAY_MS: i64 = 86_400_000;
 const DAY_MINUTES: u64 = 1_440;
@@ -257,4 +258,51 @@ async fn replicas_lose_the_same_rows_by_the_keeps_of_the_leader() {
         assert_eq!(Vec::from_iter(tables.iter().map(|table| table.deleted)), [lost, None]);
     }
     cluster.stop().await;
+}
+
+/// A vnode that keeps everything, with the children a and b, and options by which only b keeps a row for 40 days.
+async fn with_pending_keeps(dir: &Path) -> (Arc<Vnode>, DatabaseInfo) {
+    let (vnode, mut pending) = (open(dir, &clock()).await, database(1));
+    with_meter(&vnode).await;
+    vnode.write(rows(&[("a", 0, 1), ("b", 0, 2)], Some(1))).await.unwrap();
+    set_keep(&mut pending, &vnode, "b", 100);
+    set_keep(&mut pending, &vnode, "meter", 10);
+    vnode.alter(Arc::new(database(1)));
+    (vnode, pending)
+}
+
+/// Starts a survey that finds nothing. The result tells whether it is still current.
+fn surveying(vnode: &Vnode, database: &DatabaseInfo) -> impl Fn() -> bool + use<> {
+    let (shared, options) = (Arc::clone(&vnode.replica.state), database.options.clone());
+    let state = vnode.replica.state.read();
+    let cut_offs = bucket_cut_offs(&state, &options, METER, START_NS);
+    let owner = Losses { tables: &[], times: Vec::new(), cut_offs }.surveyed(METER, None, 1, false);
+    let survey = Survey { version: state.applied(), owners: vec![owner] };
+    move || !survey.current(&shared.read(), &options, START_NS).is_empty()
+}
+
+#[tokio::test]
+async fn a_backfill_outdates_a_survey_only_with_rows_that_it_would_delete() {
+    let dir = tempfile::tempdir().unwrap();
+    let (vnode, pending) = with_pending_keeps(dir.path()).await;
+    let is_current = surveying(&vnode, &pending);
+    vnode.write(rows(&[("a", 1, 3), ("b", -40 * DAY_MS, 4)], None)).await.unwrap();
+    assert!(is_current());
+    vnode.write(rows(&[("a", -40 * DAY_MS, 5), ("b", 1, 6)], None)).await.unwrap();
+    assert!(!is_current());
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_survey_does_not_replace_the_ranges_of_a_record_that_it_has_missed() {
+    let dir = tempfile::tempdir().unwrap();
+    let (vnode, pending) = with_pending_keeps(dir.path()).await;
+    vnode.write(rows(&[("a", -40 * DAY_MS, 3)], None)).await.unwrap();
+    vnode.flush().await.unwrap();
+    let is_current = surveying(&vnode, &pending);
+    assert!(is_current());
+    vnode.alter(Arc::new(pending));
+    vnode.tick().await.unwrap();
+    assert!(retention(&vnode).deleted.is_some() && !is_current());
+    vnode.close().await.unwrap();
 }

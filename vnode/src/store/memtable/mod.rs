@@ -18,6 +18,7 @@ use query::source::TimeRange;
 
 use self::index::{Entry, OwnerRows, PAGE_BITS};
 use super::cache::{FileNumber, PageCache};
+use super::cut_offs::CutOffs;
 use super::rows::ticks_of;
 use crate::block::RowBlock;
 
@@ -147,6 +148,27 @@ impl Memtable {
         let owners = self.owners.read();
         let Some(rows) = owners.get(&owner) else { return Vec::new() };
         rows.blocks.iter().step_by((rows.blocks.len() / count.max(1)) | 1).cloned().collect()
+    }
+
+    /// Whether a write after `version` has a row before the cut-off of its table.
+    pub(crate) fn has_expired_row_after(
+        &self,
+        owner: TableUid,
+        version: Version,
+        cut_offs: &CutOffs,
+    ) -> bool {
+        let owners = self.owners.read();
+        let Some(rows) = owners.get(&owner) else { return false };
+        let (latest, mut tables) = (cut_offs.latest(), None::<Vec<Option<TableUid>>>);
+        let newer = rows.blocks.iter().rev().take_while(|block| block.version > version);
+        newer.filter(|block| block.time.first < latest).any(|block| {
+            let tables = tables.get_or_insert_with(|| rows.tables());
+            let all_kept = block.try_for_each_run(|number, run| {
+                let first_kept = cut_offs.of((*tables.get(number)?)?);
+                block.ticks.get(run)?.iter().all(|tick| *tick >= first_kept).then_some(())
+            });
+            all_kept.is_none()
+        })
     }
 
     /// Statistics for planning a scan or flush; `None` if the owner has no rows.
