@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, Version};
 use wal::{Disk, DumpFilter, Kind, WalError};
 
 use super::{Checkpoints, Header};
@@ -31,10 +31,12 @@ impl Checkpoints {
         // that is done before.
         replica.group.sync().await?;
         replica.group.roll().await?;
+        let now_ns = replica.clock.now_ns();
         let header = self.export(replica, into).await?;
+        let last_loss = replica.state.read().expired.owners.values().map(|loss| loss.version).max();
         let (disk, log) = (Arc::clone(&replica.disk), into.join("wal"));
         blocking(move || {
-            let valid_from_ns = valid_from_ns(&disk, &log, &header)?;
+            let valid_from_ns = valid_from_ns(&disk, &log, &header, last_loss, now_ns)?;
             Ok(ExportedCheckpoint { files: header.manifest.files.clone(), valid_from_ns })
         })
         .await
@@ -42,13 +44,20 @@ impl Checkpoints {
 }
 
 /// Compaction, expiry and DROP change a checkpoint's data files without advancing it. The files may therefore already lack
-/// what a later record removes.
-fn valid_from_ns(disk: &Arc<dyn Disk>, log: &Path, header: &Header) -> Result<i64> {
+/// what a later record removes. On a full disk they expire without a record, at an unknown time up to `now_ns`. The
+/// version of the `last_loss` to expiry shows that.
+fn valid_from_ns(
+    disk: &Arc<dyn Disk>,
+    log: &Path,
+    header: &Header,
+    last_loss: Option<Version>,
+    now_ns: i64,
+) -> Result<i64> {
     let of_wal = |e: WalError| Error::with(if e.is_damage() { Code::Damaged } else { Code::Io }, e);
     let from = header.applied().map(|applied| applied.next());
     let filter =
         DumpFilter { from, kinds: vec![Kind::Meta, Kind::Delete, Kind::Offset], ..DumpFilter::default() };
-    let mut time_ns = header.received_ns;
+    let (mut time_ns, mut known) = (header.received_ns, header.applied());
     for found in wal::dump(disk, log, filter).map_err(of_wal)? {
         let record = found.map_err(of_wal)?.record;
         let may_remove = match record.kind {
@@ -66,8 +75,8 @@ fn valid_from_ns(disk: &Arc<dyn Disk>, log: &Path, header: &Header) -> Result<i6
             _ => true,
         };
         if may_remove {
-            time_ns = time_ns.max(record.time_ns);
+            (time_ns, known) = (time_ns.max(record.time_ns), Some(record.version));
         }
     }
-    Ok(time_ns)
+    Ok(if last_loss > known { time_ns.max(now_ns) } else { time_ns })
 }

@@ -65,7 +65,7 @@ impl Checkpoints {
         replica: &Replica,
         jobs: &mut Vec<FlushJob>,
         mut header: Header,
-        snapshot: Snapshot,
+        mut snapshot: Snapshot,
     ) -> Result<()> {
         let schemas = replica.schemas();
         let (unwritten, outcomes) = blocking_and_release({
@@ -83,6 +83,8 @@ impl Checkpoints {
             for outcome in outcomes {
                 state.store.install(outcome);
             }
+            // The manifest may lack files that have expired without a record since the capture.
+            snapshot.expired = state.stored_expired();
             state.store.manifest()
         };
         if let Some(error) = error {
@@ -186,7 +188,7 @@ impl Checkpoints {
             debug_assert!(applied <= state.applied(), "checkpoint={applied} applied={}", state.applied());
             header.manifest = state.store.manifest_at(applied, header.manifest);
             // Files can expire without a record.
-            snapshot.expired = state.stores_expired.then(|| state.expired.clone());
+            snapshot.expired = state.stored_expired();
             // Whether the rows are released must be saved together with the manifest.
             if state.sealed_at().is_some_and(|sealed_at| sealed_at <= applied) {
                 snapshot.split = state.split.clone();

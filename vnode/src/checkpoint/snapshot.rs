@@ -127,7 +127,7 @@ impl Snapshot {
             type_guards: Some(state.type_guards.clone()),
             passed: state.passed.clone(),
             tails: Some(state.tails.clone()),
-            expired: state.stores_expired.then(|| state.expired.clone()),
+            expired: state.stored_expired(),
             tables: ChangedTables::of(state, &dirty.tables),
             stables: dirty.stables.iter().map(|uid| (*uid, state.stables.entry(*uid).cloned())).collect(),
             schemas: dirty.schemas.iter().map(schema).collect(),

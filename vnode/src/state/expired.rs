@@ -77,6 +77,11 @@ impl VnodeState {
         }
     }
 
+    /// What a checkpoint stores of it.
+    pub(crate) fn stored_expired(&self) -> Option<ExpiredRows> {
+        self.stores_expired.then(|| self.expired.clone())
+    }
+
     /// For a state whose checkpoint does not say what expiry has deleted up to `now_ns`.
     pub(crate) fn assume_unrecorded_expiry(&mut self, options: &DatabaseOptions, now_ns: i64) {
         // Without a table, it has never had a row.

@@ -496,6 +496,22 @@ async fn a_backup_is_not_valid_before_an_expiry_that_removed_its_files() {
 }
 
 #[tokio::test]
+async fn a_backup_is_not_valid_before_files_expired_without_a_record() {
+    let stored = Stored::new().await;
+    stored.clock.pause_expiry(true);
+    stored.clock.advance_ns(DAY_NS);
+    let lost =
+        LostRanges { first_tick: START_MS + OLD, last_tick_inclusive: START_MS + OLD, runs: Vec::new() };
+    let expired = ExpiredOwner { owner: METER, first_kept: START_MS, children: Vec::new(), lost: Some(lost) };
+    stored.vnode.replica.state.write().expire_files(vec![expired]);
+    stored.vnode.maintenance.tick().await.unwrap();
+    let into = tempfile::tempdir().unwrap();
+    let exported = stored.vnode.export_for_backup(&into.path().join("vnode")).await.unwrap();
+    assert_eq!((exported.files.len(), exported.valid_from_ns), (1, START_NS + DAY_NS));
+    stored.vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_lone_replica_expires_files_on_a_full_disk() {
     let dir = tempfile::tempdir().unwrap();
     let (vnode, disk) = on_a_small_disk(dir.path()).await;
