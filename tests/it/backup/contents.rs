@@ -46,6 +46,22 @@ async fn data_catalog_and_offsets_come_back_without_the_consumers() {
     assert_eq!(stored(&connect(&restored).await).await.len(), 210);
 }
 
+#[test]
+fn the_keep_of_each_table_comes_back() {
+    let (server, backups) = (Server::start(), Backups::new());
+    server.sql(
+        "CREATE DATABASE d VGROUPS 2; USE d; CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (k INT); \
+         CREATE TABLE a USING s TAGS (1) b USING s TAGS (2) KEEP 365d; \
+         INSERT INTO a VALUES (now - 100d, 1) (now, 2) b VALUES (now - 100d, 3); \
+         FLUSH DATABASE d; ALTER STABLE s KEEP 30d; TRIM DATABASE d",
+    );
+    backups.take(&server);
+    let listings = "SHOW CREATE STABLE d.s; SHOW CREATE TABLE d.b; SELECT v FROM d.s ORDER BY v";
+    let (restored, _) = backups.restore(None);
+    assert_eq!(restored.sql(listings), server.sql(listings));
+    assert_eq!(Vec::from_iter(restored.sql("SELECT v FROM d.s ORDER BY v").lines().skip(1)), ["2", "3"]);
+}
+
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_sent_until_the_reported_statements_are_run() {

@@ -8,6 +8,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::row_numbers::kill;
 use super::row_offsets::{resumes_at, row_commit};
+use super::table_keep::set_keep;
 use super::*;
 
 const PARENT: VgroupId = VgroupId(2);
@@ -568,6 +569,38 @@ async fn the_copy_of_a_childs_bucket_has_no_rows_of_its_sibling() {
     for child in CHILDREN {
         node.open(child).await;
     }
+    assert_eq!(node.rows().await, expected);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn children_inherit_the_keep_and_the_deleted_range_of_each_table() {
+    let mut node = Node::start().await;
+    let (parent, old) = (Arc::clone(&node.vnodes[&PARENT]), -40 * 86_400_000);
+    let [short, long] = CHILDREN.map(|child| name_in(child, "t"));
+    let (short, long) = (short.as_str(), long.as_str());
+    parent.write(rows(&[(short, old, 1), (short, 0, 2), (long, old, 3)], Some(1))).await.unwrap();
+    parent.flush().await.unwrap();
+    set_keep(&mut node.database, &parent, long, 100);
+    set_keep(&mut node.database, &parent, "meter", 10);
+    parent.tick().await.unwrap();
+    drop(parent);
+
+    node.split(PARENT, CHILDREN).await;
+    let lost = TimeRange { first: START_MS + old, last_inclusive: START_MS + old };
+    for (name, deleted, days) in [(short, Some(lost), 10), (long, None, 100)] {
+        let vnode = node.vnode_of(name);
+        vnode.tick().await.unwrap();
+        let child = vnode.table(name).map(|table| table.uid);
+        let found = vnode.retention(&RetentionRequest::summary(METER, child)).unwrap();
+        assert_eq!((found.deleted, found.unrecorded, found.keep_minutes), (deleted, None, days * 1_440));
+        // Rows that were only hidden would return.
+        let mut without = node.database.clone();
+        without.options.table_keeps = Arc::default();
+        vnode.alter(Arc::new(without));
+    }
+    let mut expected = vec![row(short, 0, 2), row(long, old, 3)];
+    expected.sort();
     assert_eq!(node.rows().await, expected);
     node.stop().await;
 }

@@ -16,7 +16,7 @@ const BUCKET_MS: i64 = 10 * DAY_MS;
 const CHILDREN: [&str; 3] = ["a", "b", "c"];
 
 /// Gives `name`, or else the super table, a KEEP.
-fn set_keep(database: &mut DatabaseInfo, vnode: &Vnode, name: &str, days: u64) {
+pub(super) fn set_keep(database: &mut DatabaseInfo, vnode: &Vnode, name: &str, days: u64) {
     let uid = vnode.table(name).map_or(METER, |table| table.uid);
     let change = KeepChange { uid, name: name.into(), stable: Some(METER), minutes: days * DAY_MINUTES };
     Arc::make_mut(&mut database.options.table_keeps).apply(&change);
@@ -257,6 +257,17 @@ async fn replicas_lose_the_same_rows_by_the_keeps_of_the_leader() {
         let tables = retention(vnode).tables.unwrap();
         assert_eq!(Vec::from_iter(tables.iter().map(|table| table.deleted)), [lost, None]);
     }
+
+    // The digests depend neither on each replica's KEEP nor on whether it has rewritten its file.
+    let (node, leader) = cluster.leader().await;
+    cluster.other_than(node).1.compact(TimeRange::ALL, &Arc::default()).await.unwrap();
+    let version = leader.begin_check().await.unwrap();
+    let expected = leader.digest(version).await.unwrap();
+    assert_eq!(expected.rows, 2);
+    for (_, vnode) in cluster.vnodes.iter().filter(|(other, _)| **other != node) {
+        assert_eq!(vnode.digest(version).await.unwrap(), expected);
+    }
+    drop(leader);
     cluster.stop().await;
 }
 
@@ -304,5 +315,41 @@ async fn a_survey_does_not_replace_the_ranges_of_a_record_that_it_has_missed() {
     vnode.alter(Arc::new(pending));
     vnode.tick().await.unwrap();
     assert!(retention(&vnode).deleted.is_some() && !is_current());
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_restore_replays_the_expiry_of_a_child_and_its_ranges() {
+    let (dir, old) = (tempfile::tempdir().unwrap(), -40 * DAY_MS);
+    let (vnode, pending) = with_pending_keeps(dir.path()).await;
+    vnode.write(rows(&[("a", old, 3), ("b", old, 4)], None)).await.unwrap();
+    vnode.flush().await.unwrap();
+    vnode.alter(Arc::new(pending));
+    vnode.tick().await.unwrap();
+    let into = tempfile::tempdir().unwrap();
+    let path = into.path().join("vnode");
+    vnode.export_for_backup(&path).await.unwrap();
+    vnode.close().await.unwrap();
+
+    // Without the KEEP of tables, rows that were only hidden would return.
+    let request = VnodeRestore {
+        vgroup: VgroupId(2),
+        database: Arc::new(database(1)),
+        source: raft::RestoreSource {
+            dir: path.clone(),
+            later_logs: Vec::new(),
+            until: None,
+            now_ns: START_NS,
+        },
+        used_next: model::Version::ZERO,
+        epoch: Epoch(9),
+    };
+    restore(&(Arc::new(StdDisk) as Arc<dyn wal::Disk>), &request).unwrap();
+    let vnode = open(&path, &clock()).await;
+    assert_eq!(scan(&vnode).await, [row("a", 0, 1), row("b", old, 4), row("b", 0, 2)]);
+    let found = retention(&vnode);
+    let lost = Some(TimeRange { first: START_MS + old, last_inclusive: START_MS + old });
+    assert_eq!((found.deleted, found.unrecorded), (lost, None));
+    assert_eq!(Vec::from_iter(found.tables.unwrap().iter().map(|table| table.deleted)), [lost, None]);
     vnode.close().await.unwrap();
 }
