@@ -57,6 +57,7 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
 # These compare with an earlier binary.
 COMPARISONS: dict[str, Callable[[Path, Path, int], Iterator[str]]] = {
     "mqtt-ingest": mqtt.ingest,
+    "mqtt-fan-out-change": mqtt.fan_out_change,
     "native": kafka_port.native,
 }
 # The ratios of the other workloads are of rates.
@@ -69,7 +70,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("workloads", nargs="+", choices=[*WORKLOADS, *COMPARISONS, "all"])
     parser.add_argument("--tidemark", type=Path, default=TARGET / "release/tidemark", help="the binary to measure")
-    parser.add_argument("--earlier", type=Path, help="the binary that mqtt-ingest and native compare with")
+    parser.add_argument("--earlier", type=Path, help=f"the reference of {', '.join(COMPARISONS)}")
     parser.add_argument("--rounds", type=int, default=3)
     args = parser.parse_args()
     for name, comparison in COMPARISONS.items():

@@ -108,7 +108,7 @@ def fan_out_cost(stream: Stream, in_flight: int, is_lockstep: bool, server: Serv
     return cost
 
 
-def fan_out(binary: Path, rounds: int) -> Iterator[str]:
+def fan_out_beside(references: dict[str, Start], binary: Path, rounds: int) -> Iterator[str]:
     """The rate counts deliveries. No subscriber can fall behind by more than Tidemark's `outbound_queue`."""
     for name, messages, in_flight, is_lockstep in [
         ("20 in flight", 200, 20, False),
@@ -117,7 +117,15 @@ def fan_out(binary: Path, rounds: int) -> Iterator[str]:
     ]:
         work = partial(fan_out_cost, Stream("bench/all", messages + 1), in_flight, is_lockstep)
         name = f"MQTT, 1 publisher to {SUBSCRIBERS:,} subscribers, {name}"
-        yield compare(name, rounds, work, partial(broker, binary), mosquittos(is_persistent=False))
+        yield compare(name, rounds, work, partial(broker, binary), references)
+
+
+def fan_out(binary: Path, rounds: int) -> Iterator[str]:
+    return fan_out_beside(mosquittos(is_persistent=False), binary, rounds)
+
+
+def fan_out_change(earlier: Path, binary: Path, rounds: int) -> Iterator[str]:
+    return fan_out_beside({earlier.name: partial(broker, earlier)}, binary, rounds)
 
 
 def create_sessions(server: Server, numbers: range) -> None:
