@@ -299,6 +299,12 @@ pub trait VnodeSource: Send + Sync + fmt::Debug {
         None
     }
 
+    /// A source whose scans all show the rows of one log version, that of the first. `None` if this one does so
+    /// already, or cannot.
+    fn pinned(&self) -> Option<Arc<dyn VnodeSource>> {
+        None
+    }
+
     /// Where the vgroup is led, if that is another node.
     fn remote(&self) -> Option<RemoteVnode> {
         None

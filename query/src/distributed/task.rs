@@ -229,6 +229,10 @@ impl VnodeSource for TaskVnode {
         self.get()?.scan_summed(request, summary)
     }
 
+    fn pinned(&self) -> Option<Arc<dyn VnodeSource>> {
+        self.get().ok()?.pinned()
+    }
+
     fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
         self.get()?.tables(request)
     }

@@ -2,12 +2,14 @@
 
 mod misfits;
 mod parts;
+mod pinned;
 mod planned_types;
 mod planner;
 mod table_filter;
 
 pub(crate) use misfits::misfits;
 pub(crate) use parts::split;
+pub(crate) use pinned::PinnedVnode;
 pub(crate) use planner::ScanPlanner;
 #[cfg(test)]
 pub(crate) use table_filter::{Candidates, Directory};

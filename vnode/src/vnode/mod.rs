@@ -713,6 +713,10 @@ impl VnodeSource for Vnode {
         (count > 1).then(|| crate::scan::split(&self.planner, count))
     }
 
+    fn pinned(&self) -> Option<Arc<dyn VnodeSource>> {
+        Some(Arc::new(crate::scan::PinnedVnode::new(self.planner.clone())))
+    }
+
     fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
         self.planner.tables(request)
     }

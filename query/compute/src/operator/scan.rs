@@ -205,6 +205,17 @@ impl VnodeScan {
         self.request.time
     }
 
+    /// The same scan with the vnode of `partition` [pinned](VnodeSource::pinned). It shares the metrics of this one.
+    pub(crate) fn pinned(&self, partition: usize) -> Self {
+        let mut scan = Self { metrics: self.metrics.clone(), ..self.with_request(self.request.clone()) };
+        if let Some(vnode) = scan.vnodes.get_mut(partition)
+            && let Some(pinned) = vnode.pinned()
+        {
+            *vnode = pinned;
+        }
+        scan
+    }
+
     /// The same scan of another time range and, if there are `names`, of those children in place of its own.
     pub(crate) fn elsewhere(&self, time: TimeRange, names: Option<&[String]>) -> Self {
         let mut request = ScanRequest { time, ..self.request.clone() };

@@ -84,11 +84,7 @@ impl Fixture {
                 0 | 1 => {
                     let first = rng.random_range(0..HOURS);
                     let range = TimeRange { first: time(first), last_inclusive: time(first + 40) };
-                    let target = DeleteTarget::Table(table.into());
-                    vnode
-                        .delete(DeleteRequest { target, range, origin: Origin::Client, fence: None })
-                        .await
-                        .unwrap();
+                    self.delete(table, range).await;
                 }
                 2..=4 => vnode.flush().await.unwrap(),
                 5 => vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap(),
@@ -103,6 +99,12 @@ impl Fixture {
                 _ => self.insert(table, rng).await,
             }
         }
+    }
+
+    pub(super) async fn delete(&self, table: &str, range: TimeRange) {
+        let target = DeleteTarget::Table(table.into());
+        let request = DeleteRequest { target, range, origin: Origin::Client, fence: None };
+        self.probe(table).vnode.delete(request).await.unwrap();
     }
 
     async fn create(&self, table: &str, rng: &mut ChaCha8Rng) {

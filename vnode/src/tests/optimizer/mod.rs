@@ -2,6 +2,7 @@
 //!
 //! The reference plan reads all rows and uses no cache. `SEED=n` replays one seed, `SEEDS=n` runs that many.
 
+mod counters;
 mod fixture;
 mod parts;
 mod probe;

@@ -11,7 +11,7 @@ use super::fixture::Fixture;
 use super::{queries, rows};
 
 /// Replaces each vnode of the super table by `count` parts, however small it is.
-fn in_parts(fixture: &Fixture, mut request: QueryRequest, count: usize) -> QueryRequest {
+pub(super) fn in_parts(fixture: &Fixture, mut request: QueryRequest, count: usize) -> QueryRequest {
     for name in relations_named(&request.query) {
         let relation = request.relations.get(&name).unwrap().clone();
         if matches!(relation.kind, RelationKind::Stable(_)) {
@@ -23,7 +23,7 @@ fn in_parts(fixture: &Fixture, mut request: QueryRequest, count: usize) -> Query
     request
 }
 
-fn engine() -> Engine {
+pub(super) fn engine() -> Engine {
     Engine::new(&EngineSettings { parallelism: 4, memory_bytes: 1 << 28 }).unwrap()
 }
 

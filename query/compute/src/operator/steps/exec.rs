@@ -17,7 +17,7 @@ use datafusion::physical_plan::{
 use futures::StreamExt as _;
 
 use super::Steps;
-use super::history::History;
+use super::history::{self, History};
 use super::run::Run;
 use crate::memory::QueryMemory;
 use crate::operator::node::Batches;
@@ -55,6 +55,12 @@ impl StepsExec {
 
     pub(crate) fn input(&self) -> &Arc<dyn ExecutionPlan> {
         &self.input
+    }
+
+    /// The node for one execution of `partition`. Its input must be opened before [`Self::apply_to`] is called.
+    pub(crate) fn pinned(&self, partition: usize) -> DfResult<Self> {
+        let input = history::pinned(&self.input, partition)?;
+        Ok(Self { input, steps: self.steps.clone(), properties: Arc::clone(&self.properties) })
     }
 
     /// The output and its schema for `rows`, which are one partition of the input. They have `schema`, in which some
@@ -139,8 +145,9 @@ impl ExecutionPlan for StepsExec {
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
-        let rows = self.input.execute(partition, Arc::clone(&context))?.boxed();
-        let (batches, schema) = self.apply_to(rows, &self.input.schema(), partition, &context)?;
+        let pinned = self.pinned(partition)?;
+        let rows = pinned.input.execute(partition, Arc::clone(&context))?.boxed();
+        let (batches, schema) = pinned.apply_to(rows, &pinned.input.schema(), partition, &context)?;
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
     }
 }

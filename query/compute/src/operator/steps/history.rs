@@ -87,14 +87,31 @@ impl History {
     }
 
     fn scan(&self, time: TimeRange, names: Option<&[String]>) -> DfResult<SendableRecordBatchStream> {
-        let earlier = Arc::clone(&self.input).rewrite_up(&mut |node| {
-            Ok(match node.downcast_ref::<VnodeScan>().map(|scan| scan.elsewhere(time, names)) {
-                Some(scan) => Transformed::yes(Arc::new(scan) as Arc<dyn ExecutionPlan>),
-                None => Transformed::no(node),
-            })
-        });
-        earlier.data()?.execute(self.partition, Arc::clone(&self.context))
+        let earlier = with_scan(&self.input, &|scan| scan.elsewhere(time, names))?;
+        earlier.execute(self.partition, Arc::clone(&self.context))
     }
+}
+
+/// `input` for one execution of `partition`, in which the searches see the same writes as the scan itself. Otherwise a
+/// correction of readings on both sides of the bound could look like a reset.
+pub(super) fn pinned(input: &Arc<dyn ExecutionPlan>, partition: usize) -> DfResult<Arc<dyn ExecutionPlan>> {
+    if lower_bound(input)? == i64::MIN {
+        return Ok(Arc::clone(input));
+    }
+    with_scan(input, &|scan| scan.pinned(partition))
+}
+
+fn with_scan(
+    input: &Arc<dyn ExecutionPlan>,
+    replace: &dyn Fn(&VnodeScan) -> VnodeScan,
+) -> DfResult<Arc<dyn ExecutionPlan>> {
+    let replaced = Arc::clone(input).rewrite_up(&mut |node| {
+        Ok(match node.downcast_ref::<VnodeScan>().map(replace) {
+            Some(scan) => Transformed::yes(Arc::new(scan) as Arc<dyn ExecutionPlan>),
+            None => Transformed::no(node),
+        })
+    });
+    replaced.data()
 }
 
 /// The first tick that the scan of `plan` reads. Fails for a plan that could not run again with another scan.

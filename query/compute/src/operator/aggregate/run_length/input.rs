@@ -99,6 +99,7 @@ fn with_dictionaries(
         return input.map(|input| filtered(filter, input)).transpose();
     }
     if let Some(steps) = plan.downcast_ref::<StepsExec>() {
+        let steps = steps.pinned(partition)?;
         let Some((batches, columns)) = with_dictionaries(steps.input(), partition, context)? else {
             return Ok(None);
         };
