@@ -7,7 +7,7 @@ use compute::function::counter::{CounterCall, is_counter};
 use compute::function::{self, Aggregation};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr as DfExpr, lit};
-use model::Result;
+use model::{Result, SqlDialect};
 use sql::ast::Expr;
 
 use crate::binder::groups::Groups;
@@ -64,7 +64,7 @@ impl Counters {
             let first = table.columns.len().saturating_sub(call.column_types().len());
             let columns: Vec<DfExpr> =
                 table.columns.drain(first..).map(|own| DfExpr::Column(own.column)).collect();
-            results.push((source, call.result(&columns, &mut aggregation)?));
+            results.push((source, call.result(&columns, SqlDialect::Tdengine, &mut aggregation)?));
         }
         Ok(results)
     }

@@ -340,7 +340,9 @@ fn integers_are_exact_to_the_ends_of_their_range() {
             &format!("INSERT INTO t VALUES (1, {min}, {}, 60, 150) (2, {max}, 3, 10, 1)", top - 1),
         ],
     );
-    for dialect in [SqlDialect::Tdengine, SqlDialect::Standard] {
+    for (dialect, overflow) in
+        [(SqlDialect::Tdengine, Code::FunctionFailed), (SqlDialect::Standard, Code::ValueOutOfRange)]
+    {
         store.dialect = dialect;
         answer(&store, &format!("SELECT INCREASE(u, {top}), INCREASE(u) FROM t"), json!([[5, 3]]));
         answer(
@@ -348,7 +350,7 @@ fn integers_are_exact_to_the_ends_of_their_range() {
             "SELECT INCREASE(half, 99), INCREASE(half, 98), INCREASE(above, 99) FROM t",
             json!([[10, 49, 1]]),
         );
-        refused(&store, "SELECT INCREASE(s) FROM t", Code::FunctionFailed);
+        refused(&store, "SELECT INCREASE(s) FROM t", overflow);
     }
 }
 

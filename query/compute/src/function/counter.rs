@@ -7,14 +7,16 @@ mod rate;
 use arrow_schema::DataType as Arrow;
 use datafusion::functions_aggregate::expr_fn as df;
 use datafusion::logical_expr::{Expr, cast};
-use model::{DECIMAL_DIGITS_MAX, DataType, DecimalText, Error, Result};
+use model::{DECIMAL_DIGITS_MAX, DataType, DecimalText, Error, Result, SqlDialect};
 use serde::{Deserialize, Serialize};
 
 use super::call::{Aggregation, type_error, value_error};
 use super::decimal::{arithmetic, types::Digits};
 use super::registry::{Category, Registry};
+use super::standard::narrowed;
 use super::statistics::reduction::{Reduction as _, ReductionUdaf};
 use super::sum::NARROW_SUM;
+use crate::error::from_datafusion;
 use crate::expr::{Ty, Typed};
 use rate::Rate;
 
@@ -125,8 +127,13 @@ impl CounterCall {
         types
     }
 
-    /// Adds the aggregate of `columns`, and returns the result of the call.
-    pub fn result(&self, columns: &[Expr], aggregation: &mut Aggregation<'_>) -> Result<Typed> {
+    /// Adds the aggregate of `columns`, and returns the result of the call. An overflow is that of SUM in `dialect`.
+    pub fn result(
+        &self,
+        columns: &[Expr],
+        dialect: SqlDialect,
+        aggregation: &mut Aggregation<'_>,
+    ) -> Result<Typed> {
         let step = match columns {
             [step] => step,
             [step, span, table] => {
@@ -138,7 +145,15 @@ impl CounterCall {
         Ok(match (self.total, Digits::of_decimal(self.counter.step_type())) {
             (DataType::Decimal { .. }, Some(digits)) => arithmetic::sum(step, digits, aggregation),
             (DataType::Double, _) => Typed::double(aggregation.add(df::sum(step.clone()))),
-            _ => NARROW_SUM.call((), Ty::plain(self.total), vec![aggregation.add(df::sum(step.clone()))]),
+            _ => {
+                let (sum, ty) = (aggregation.add(df::sum(step.clone())), Ty::plain(self.total));
+                match dialect {
+                    SqlDialect::Tdengine => NARROW_SUM.call((), ty, vec![sum]),
+                    SqlDialect::Standard => {
+                        Typed::new(narrowed(sum, &ty.arrow()).map_err(from_datafusion)?, ty)
+                    }
+                }
+            }
         })
     }
 }

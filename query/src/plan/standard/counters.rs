@@ -13,7 +13,7 @@ use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNod
 use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable as _, LogicalPlan, Projection};
-use model::{Code, Error};
+use model::{Code, Error, SqlDialect};
 
 use super::source::column_named;
 use crate::plan::context::Context;
@@ -92,7 +92,7 @@ fn over_steps(cx: &Context<'_>, aggregate: &Aggregate) -> DfResult<LogicalPlan> 
         };
         let mut aggregation = Aggregation { single_table: false, windowed: false, sink: &mut sink };
         let columns: Vec<Expr> = columns.into_iter().map(Expr::Column).collect();
-        let result = call.result(&columns, &mut aggregation).map_err(to_datafusion)?;
+        let result = call.result(&columns, SqlDialect::Standard, &mut aggregation).map_err(to_datafusion)?;
         *output = result.expr.alias_qualified(column.relation, column.name);
     }
     let groups = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(input), group_expr.clone(), aggregates)?);

@@ -51,11 +51,15 @@ fn widen_node(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
         if field.data_type() == wide.data_type() {
             return Ok(column);
         }
-        let typed_null = lit(ScalarValue::try_from(field.data_type())?);
-        Ok(call(NARROW, vec![column, typed_null]).alias_qualified(qualifier.cloned(), field.name()))
+        Ok(narrowed(column, field.data_type())?.alias_qualified(qualifier.cloned(), field.name()))
     });
     let columns = columns.collect::<DfResult<_>>()?;
     Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, node.into())?)))
+}
+
+/// `wide` as `data_type`, or an error if it does not fit.
+pub(in crate::function) fn narrowed(wide: Expr, data_type: &Arrow) -> DfResult<Expr> {
+    Ok(call(NARROW, vec![wide, lit(ScalarValue::try_from(data_type)?)]))
 }
 
 fn widen_call(mut expr: Expr, schema: &DFSchema) -> DfResult<Transformed<Expr>> {
