@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::stream::FutureRows;
 use model::{Clock as _, ClusterLevel};
 
 use super::Fixture;
@@ -53,16 +54,22 @@ impl Hours {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_future_row_is_named_and_stops_no_table() {
-    for window in ["INTERVAL(1m)", "SESSION(ts, 1m)", "STATE_WINDOW(v)"] {
+    let cases: [(&str, &[&str]); 5] = [
+        ("INTERVAL(1m)", &["1", "2", "3", "4"]),
+        ("SESSION(ts, 1m)", &["1", "2", "3", "4"]),
+        // A state closes only with the next row of its own table.
+        ("STATE_WINDOW(v)", &["1", "2", "3"]),
+        ("EVENT_WINDOW START WITH v % 2 = 1 END WITH v > 3", &["5", "8"]),
+        ("COUNT_WINDOW(2)", &["5", "5"]),
+    ];
+    for (window, totals) in cases {
         let h = Hours::at(ClusterLevel::NEWEST).await;
         h.create("", window).await;
         h.write("wrong", &[(-9, 1), (DECADE, 99)]).await;
         h.write("other", &[(-8, 2), (-7, 3)]).await;
         h.write("wrong", &[(-6, 4)]).await;
         h.write("other", &[(-5, 5)]).await;
-        // A state closes only with the next row of its own table.
-        let totals = ["1", "2", "3", "4"];
-        h.expect(if window.starts_with("STATE") { &totals[..3] } else { &totals[..] }).await;
+        h.expect(totals).await;
         assert_eq!([h.status("expired_rows").await, h.status("future_rows").await], ["0", "1"], "{window}");
         assert!(h.status("message").await.contains("table wrong"), "{window}");
     }
@@ -105,6 +112,61 @@ async fn at_once_writes_the_window_of_a_future_row_until_it_is_deleted() {
     h.expect(&["99"]).await;
     h.f.sql("DELETE FROM wrong WHERE ts > NOW").await;
     h.expect(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn max_delay_writes_the_window_of_a_future_row_after_a_restart() {
+    let h = Hours::at(ClusterLevel::NEWEST).await;
+    h.create("TRIGGER MAX_DELAY 1h", "INTERVAL(1m)").await;
+    h.write("wrong", &[(DECADE, 99)]).await;
+    h.expect(&[]).await;
+    h.f.engine.clock().jump_ns(2 * HOUR_NS);
+    h.expect(&["99"]).await;
+    h.f.sql("DELETE FROM wrong WHERE ts > NOW").await;
+    h.expect(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_result_of_a_future_row_stops_no_downstream_stream() {
+    let h = Hours::at(ClusterLevel::NEWEST).await;
+    h.create("TRIGGER AT_ONCE", "INTERVAL(1m)").await;
+    let query = "SELECT _wstart AS w, SUM(total) AS total FROM r PARTITION BY tbname INTERVAL(1m)";
+    h.f.sql(&format!("CREATE STREAM chained INTO r2 AS {query}")).await;
+    let mut supervisor = StreamSupervisor::start(&h.f.engine);
+    h.write("wrong", &[(DECADE, 99)]).await;
+    h.f.await_rows("SELECT future_rows FROM information_schema.ins_streams", &["1", "1"]).await;
+    h.write("other", &[(-8, 2), (-7, 3)]).await;
+    h.f.await_rows("SELECT total FROM r2", &["2"]).await;
+    supervisor.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_stream_notices_that_the_clock_has_reached_a_future_row() {
+    let h = Hours::at(ClusterLevel::NEWEST).await;
+    h.create("", "INTERVAL(1m)").await;
+    h.write("forecast", &[(-9, 1), (48, 2), (50, 3)]).await;
+    let mut supervisor = StreamSupervisor::start(&h.f.engine);
+    h.f.await_rows("SELECT future_rows FROM information_schema.ins_streams", &["2"]).await;
+    h.f.engine.clock().jump_ns(72 * HOUR_NS);
+    h.f.await_rows(TOTALS, &["1", "2"]).await;
+    supervisor.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_at_the_previous_level_finds_future_rows_that_the_clock_has_passed() {
+    let h = Hours::at(ClusterLevel::PREVIOUS).await;
+    h.create("", "INTERVAL(1m)").await;
+    h.write("forecast", &[(-9, 1), (48, 2), (50, 3)]).await;
+    h.expect(&[]).await;
+
+    // Only the former leader knew them.
+    let mnode = h.f.engine.mnode();
+    let mut stream = mnode.claim_stream(mnode.streams().await.unwrap()[0].id).await.unwrap();
+    stream.progress.future = FutureRows::default();
+    mnode.checkpoint_stream(stream.id, stream.epoch, stream.progress).await.unwrap();
+
+    h.f.engine.clock().jump_ns(72 * HOUR_NS);
+    h.expect(&["1", "2"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

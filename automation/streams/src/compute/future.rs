@@ -85,9 +85,10 @@ impl FutureTracker {
         first.map(|first| range(first, i64::MAX))
     }
 
-    pub fn needs_review(&self, precision: Precision, now_ns: i64) -> bool {
-        let reached = precision.ticks_from_ns(now_ns.saturating_sub(REVIEW_DELAY_NS));
-        self.saved.waiting_from.is_some_and(|time| self.has_unscheduled || time <= reached)
+    /// When the stored rows need the next review. It is 0 if that does not depend on the clock.
+    pub fn review_due_ns(&self, precision: Precision) -> Option<i64> {
+        let first_ns = precision.convert(self.saved.waiting_from?, Precision::Ns);
+        Some(if self.has_unscheduled { 0 } else { first_ns.saturating_add(REVIEW_DELAY_NS) })
     }
 }
 
@@ -111,15 +112,14 @@ mod tests {
         assert_eq!(future.note_rows("c", range(2 * NOW, 2 * NOW + 3), &spacing, horizon), None);
         let (table, time, waiting_from) = (Some("c".into()), Some(2 * NOW + 3), Some(horizon + 1));
         assert_eq!(future.saved, FutureRows { rows: 6, table, time, waiting_from });
-        assert!(!future.needs_review(Precision::Ms, NOW_NS));
-        assert!(future.needs_review(Precision::Ms, NOW_NS + 25 * HOUR_NS));
+        assert_eq!(future.review_due_ns(Precision::Ms), Some((horizon + 1) * 1_000_000 + REVIEW_DELAY_NS));
     }
 
     #[test]
     fn a_checkpoint_without_future_rows_is_reviewed_from_the_clock_on() {
         let progress = StreamProgress { min_time: Some(0), max_time: Some(5), ..StreamProgress::default() };
         let future = FutureTracker::new(&progress, NOW);
-        assert!(future.saved.waiting_from == Some(NOW) && future.needs_review(Precision::Ms, NOW_NS));
+        assert_eq!((future.saved.waiting_from, future.review_due_ns(Precision::Ms)), (Some(NOW), Some(0)));
     }
 
     #[test]

@@ -52,7 +52,7 @@ use futures::future::BoxFuture;
 use job::Report;
 use mnode::StableChange;
 use model::stream::{Stream, StreamProgress};
-use model::{DataType, DatabaseOptions, Error, Result, VgroupId, Zone};
+use model::{DataType, DatabaseOptions, Error, Feature, Result, VgroupId, Zone};
 use piece::Piece;
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
@@ -123,6 +123,9 @@ impl Computation {
             if let Some(backfill) = &stream.progress.backfill {
                 schedule.extend_to(backfill.since.unwrap_or(i64::MIN));
             }
+            if !engine.metadata().level().has(Feature::FutureRows) {
+                schedule.look_for_future_rows(plan, stream, cx.now_ns);
+            }
             let search = Search::new(schedule::gap_ticks(plan));
             Ok(Self {
                 engine: Arc::clone(engine),
@@ -159,8 +162,11 @@ impl Computation {
 
     /// Notes that the source has been read to its end.
     pub(crate) fn note_caught_up(&mut self, now_ns: i64) {
-        self.is_review_due =
-            self.worker.schedule.future.needs_review(self.definition.plan.precision(), now_ns);
+        self.is_review_due = self.review_due_ns().is_some_and(|due_ns| due_ns <= now_ns);
+    }
+
+    fn review_due_ns(&self) -> Option<i64> {
+        self.worker.schedule.future.review_due_ns(self.definition.plan.precision())
     }
 
     /// Notes a record of the source. Records come in the order of their receive times. `target` has the current options
@@ -234,7 +240,7 @@ impl Computation {
         if self.backfill.is_some() || !self.is_settled() {
             Some(0)
         } else {
-            self.worker.schedule.delayed_until_ns()
+            self.worker.schedule.delayed_until_ns().into_iter().chain(self.review_due_ns()).min()
         }
     }
 

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use model::VgroupId;
-use model::stream::{Ignored, StreamProgress, Trigger};
+use model::stream::{Ignored, Stream, StreamProgress, Trigger};
 use query::ast::CreateStream;
 use query::source::TimeRange;
 use query::stream::{Partitioning, StreamPlan, WindowKind};
@@ -92,6 +92,21 @@ impl Schedule {
         if plan.window() == WindowKind::Rows { i64::MAX } else { future::horizon(plan.precision(), clock_ns) }
     }
 
+    /// Call it if checkpoints cannot store future rows. Any row beyond the watermark may then be one, which the clock has
+    /// since passed. Untreated rows look the same, so a stream that has some looks only beyond the clock.
+    pub fn look_for_future_rows(&mut self, plan: &StreamPlan, stream: &Stream, now_ns: i64) {
+        let progress = &stream.progress;
+        let has_untreated = progress.ignored.untreated_rows > 0 || !progress.untreated.is_empty();
+        let after = if has_untreated {
+            plan.precision().ticks_from_ns(now_ns)
+        } else {
+            Self::horizon(plan, stream.created_ns)
+        };
+        if progress.min_time.is_some() {
+            self.future.note_stored_after(after.max(progress.max_time.unwrap_or(i64::MIN)));
+        }
+    }
+
     /// Call it before records are noted. Returns whether rows may have expired by a watermark that is too far ahead.
     pub fn follow_clock(&mut self, plan: &StreamPlan, created_ns: i64, now_ns: i64) -> bool {
         if plan.window() == WindowKind::Rows {
@@ -121,8 +136,10 @@ impl Schedule {
         // With AT_ONCE, their windows were written before the checkpoint.
         if std::mem::take(&mut self.future.has_unscheduled) && self.trigger != Trigger::AtOnce {
             let processed = range(self.min_time.unwrap_or(i64::MIN), i64::MAX);
-            for time in ahead.into_iter().chain([reached]) {
+            for time in ahead.into_iter().chain([reached]).filter(|time| !time.is_empty()) {
                 self.add(plan, None, plan.starts(time).intersect(processed), now_ns);
+                // MAX_DELAY began before the checkpoint.
+                self.delayed_until_ns = self.delayed_until_ns.map(|_| now_ns);
             }
         }
         if !reached.is_empty() {
