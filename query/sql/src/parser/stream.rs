@@ -284,15 +284,20 @@ impl Parser<'_> {
         let name = self.name(NameKind::Column)?;
         let data_type =
             if self.at(TokenKind::Word) { Some(self.written_type(TypePlace::Tag)?) } else { None };
-        if self.take_word("COMMENT") && !self.string()?.is_empty() {
-            self.ignore("COMMENT", NoEffect::TagComment);
-        }
+        self.stream_tag_comment()?;
         if self.at_word("AS") {
             return Err(self
                 .unsupported("an expression in the TAGS of a stream")
                 .hint("give the expression the tag's name in the query: PARTITION BY expression AS name"));
         }
         Ok(StreamTag { name, data_type, at })
+    }
+
+    fn stream_tag_comment(&mut self) -> Result<()> {
+        if self.take_word("COMMENT") && !self.string()?.is_empty() {
+            self.ignore("COMMENT", NoEffect::TagComment);
+        }
+        Ok(())
     }
 }
 

@@ -7,7 +7,7 @@ use super::translation::{Span, TRIGGER_FORM};
 use super::trigger::Key;
 use super::{NameKind, Parser, TypePlace};
 use crate::ast::{Expr, any};
-use crate::lexer::{Token, TokenKind};
+use crate::lexer::Token;
 
 pub(super) struct Output {
     target: Span,
@@ -120,9 +120,7 @@ impl Parser<'_> {
         let token = self.peek();
         let name = self.name(NameKind::Column)?;
         let (_, data_type) = self.with_span(|p| p.written_type(TypePlace::Tag))?;
-        if self.take_word("COMMENT") {
-            self.expect(TokenKind::Text)?;
-        }
+        self.stream_tag_comment()?;
         self.expect_word("AS").map_err(|error| error.hint("write TAGS (name type AS expression)"))?;
         let (expr, value) = self.expression_of_keys(keys)?;
         let key = Key::of_expr(keys, &expr).map(|key| key.name.clone());

@@ -180,6 +180,13 @@ fn differences_are_listed() {
 }
 
 #[test]
+fn the_comment_of_a_tag_gets_a_note() {
+    let sql = format!("CREATE STREAM s {MINUTES} INTO o TAGS (a INT COMMENT 'c' AS 1) AS {SUM} FROM %%trows");
+    let notes = parse_with_notes(&sql, &ParseOptions::default()).unwrap().notes;
+    assert!(matches!(notes.as_slice(), [note] if note.contains("COMMENT")), "{notes:?}");
+}
+
+#[test]
 fn the_tree_has_the_places_of_the_typed_statement() {
     let sql = format!("CREATE STREAM s {MINUTES}\n  INTO o AS {SUM} FROM %%trows");
     assert_eq!(create(&sql).target.at.0, Some(Place { line: 2, column: 8 }));
