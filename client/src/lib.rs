@@ -71,7 +71,9 @@ pub use consumer::{
 pub use decode::Column;
 #[doc(hidden)]
 pub use endpoint::endpoint_for;
-pub use model::{Code, DataType, Decimal, Error, Precision, Result, SqlDialect, TimeUnit, Value};
+pub use model::{
+    AcceptedTimes, Code, DataType, Decimal, Error, Precision, Result, SqlDialect, TimeUnit, Value,
+};
 pub use options::ConnectOptions;
 pub use prepare::PreparedInsert;
 #[doc(hidden)]

@@ -9,7 +9,8 @@
 //!
 //! 1. `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
 //!    `stream`, `backup`: the objects that users create, and what executors exchange with the server.
-//! 2. `extension`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`, `table_keep`: databases and tables.
+//! 2. `extension`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`, `table_keep`, `accepted_times`:
+//!    databases and tables.
 //! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`, `unread`:
 //!    parts of requests and their results.
 //! 4. `value`, `decimal`, `types`: values and their types.
@@ -18,6 +19,7 @@
 //! 7. `ids`, `quoting`, `secret_text`, `template`, `truncate`, `varint`: ids, text and integer encoding.
 //! -->
 
+mod accepted_times;
 pub mod alert;
 mod backoff;
 pub mod backup;
@@ -68,6 +70,7 @@ mod value;
 #[doc(hidden)]
 pub mod varint;
 
+pub use accepted_times::AcceptedTimes;
 pub use backoff::Backoff;
 pub use catalog::{DatabaseInfo, RetiredVgroup, Splits, StableInfo, TableInfo, TableKind};
 pub use clock::{

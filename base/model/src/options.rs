@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Code, Error, Precision, Result, TableKeeps, TableUid, Zone, format_timestamp};
+use crate::{AcceptedTimes, Code, Error, Precision, Result, TableKeeps, TableUid, Zone, format_timestamp};
 
 /// Everything CREATE DATABASE can say that Tidemark keeps. Options that only tune TDengine's own files are kept to be
 /// shown and have no effect; `docs/sql.md` lists them.
@@ -286,19 +286,17 @@ impl DatabaseOptions {
         own.unwrap_or(u64::MAX).min(self.keep_minutes[2])
     }
 
-    /// The effective KEEP in minutes of those children of a super table that have none of their own.
+    /// The ticks that the present and future children of a super table accept at `now_ns`.
     #[must_use]
-    pub fn stable_keep_minutes(&self, stable: TableUid) -> u64 {
-        self.effective_keep_minutes(self.table_keeps.of_stable(stable))
-    }
-
-    /// The shortest and the longest effective KEEP in minutes among the present and future children of a super table.
-    #[must_use]
-    pub fn children_keep_minutes(&self, stable: TableUid) -> RangeInclusive<u64> {
-        let inherited = self.stable_keep_minutes(stable);
-        let children = self.table_keeps.stables.get(&stable).into_iter().flat_map(|of| of.children.values());
-        let own = children.map(|child| self.effective_keep_minutes(Some(child.minutes)));
-        own.fold(inherited..=inherited, |all, own| own.min(*all.start())..=own.max(*all.end()))
+    pub fn children_times(&self, stable: TableUid, now_ns: i64) -> AcceptedTimes {
+        let ticks = |own: Option<u64>| self.accepted_ticks_within(self.effective_keep_minutes(own), now_ns);
+        let children = self.table_keeps.stables.get(&stable).into_iter().flat_map(|of| &of.children);
+        AcceptedTimes {
+            common: ticks(self.table_keeps.of_stable(stable)),
+            first_ticks: children
+                .map(|(name, keep)| (name.clone(), *ticks(Some(keep.minutes)).start()))
+                .collect(),
+        }
     }
 
     /// The effective KEEP in minutes of a child of `stable`, or of a normal table.

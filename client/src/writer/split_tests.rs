@@ -32,6 +32,8 @@ fn described(stable: u64, values: &[(u32, &str, DataType, bool)]) -> Arc<Target>
     let described = v1::DescribeTargetResponse {
         first_time: i64::MIN,
         last_time: i64::MAX,
+        child_times: Vec::new(),
+        common_first_time: None,
         precision: 0,
         vgroups: vec![2, 3, 4],
         leaders: Vec::new(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use model::{Code, ColumnId, Error, Precision, Result, TableUid, VgroupId};
+use model::{AcceptedTimes, Code, ColumnId, Error, Precision, Result, TableUid, VgroupId};
 use proto::v1;
 
 use crate::decode::Column;
@@ -23,7 +23,7 @@ pub struct Target {
     database: String,
     table: String,
     precision: Precision,
-    times: RangeInclusive<i64>,
+    times: AcceptedTimes,
     /// Each vgroup once.
     pub(super) vgroups: Vec<VgroupId>,
     /// For each hash slot, the index of its vgroup. After a split, a vgroup can have several slots.
@@ -58,7 +58,14 @@ impl Target {
             database: database.to_owned(),
             table: table.to_owned(),
             precision,
-            times: target.first_time..=target.last_time,
+            times: AcceptedTimes {
+                common: target.common_first_time.unwrap_or(target.first_time)..=target.last_time,
+                first_ticks: target
+                    .child_times
+                    .into_iter()
+                    .map(|child| (child.table, child.first_time))
+                    .collect(),
+            },
             vgroups,
             slots,
             stable: (target.stable != 0).then_some(TableUid(target.stable)),
@@ -86,10 +93,16 @@ impl Target {
     }
 
     /// Returns the timestamp range that the server accepted when the writer was created, in the database's precision.
-    /// The lower bound is set by `KEEP` and advances with time.
+    /// The lower bound is set by `KEEP` and advances with time. It is the earliest of any child table.
     #[must_use]
     pub fn times(&self) -> RangeInclusive<i64> {
-        self.times.clone()
+        self.times.of_any()
+    }
+
+    /// As [`Self::times`], for each child table. They differ if a child has its own `KEEP`.
+    #[must_use]
+    pub fn times_by_table(&self) -> &AcceptedTimes {
+        &self.times
     }
 
     /// Whether the target is a super table.

@@ -326,6 +326,8 @@ impl Writer for Fake {
         Ok(Response::new(v1::DescribeTargetResponse {
             first_time: i64::MIN,
             last_time: i64::MAX,
+            child_times: Vec::new(),
+            common_first_time: None,
             precision: 0,
             vgroups: vec![2, 3, 2, 4],
             stable: 9,

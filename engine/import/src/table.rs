@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use client::Column;
-use model::quote_name;
+use model::{AcceptedTimes, quote_name};
 
 /// The columns and tags of a table.
 #[derive(Clone, Debug)]
@@ -14,8 +14,8 @@ pub struct Table {
     pub tags: Vec<Column>,
     /// The name of the second column of a composite key.
     pub key: Option<String>,
-    /// The ticks that the database accepts.
-    pub times: RangeInclusive<i64>,
+    /// The ticks that it accepts.
+    pub times: AcceptedTimes,
 }
 
 impl Table {

@@ -1,14 +1,13 @@
 //! Routes write blocks to their vgroups.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use mnode::Catalog;
 use model::{
-    Clock as _, Code, DatabaseInfo, Error, Result, Retry, TableKind, TableSchema, TableUid, VgroupId,
-    VgroupOutcomes,
+    AcceptedTimes, Clock as _, Code, DatabaseInfo, Error, Result, Retry, TableKind, TableSchema, TableUid,
+    VgroupId, VgroupOutcomes,
 };
 use proto::write::WriteBlock;
 use query::ast::ObjectName;
@@ -56,14 +55,19 @@ pub struct WriteTarget {
     pub stable: Option<TableUid>,
     /// Columns and tags.
     pub schema: Arc<TableSchema>,
-    /// The longest effective KEEP among its tables.
-    keep_minutes: u64,
+    name: String,
 }
 
 impl WriteTarget {
-    /// The timestamps that vnodes accept at `now_ns`. A child with a shorter KEEP than others accepts fewer.
-    pub fn times(&self, now_ns: i64) -> RangeInclusive<i64> {
-        self.database.options.accepted_ticks_within(self.keep_minutes, now_ns)
+    /// The timestamps that vnodes accept at `now_ns`.
+    pub fn times(&self, now_ns: i64) -> AcceptedTimes {
+        let options = &self.database.options;
+        match self.stable {
+            Some(stable) => options.children_times(stable, now_ns),
+            None => {
+                options.accepted_ticks_within(options.table_keep_minutes(None, &self.name), now_ns).into()
+            }
+        }
     }
 }
 
@@ -169,20 +173,19 @@ impl Engine {
         Box::pin(self.cache.guard(async move {
             self.require_write(session, database)?;
             match self.find(database, table).await? {
-                Some(Found::Stable { database, stable }) => {
-                    let keep_minutes = *database.options.children_keep_minutes(stable.uid).end();
-                    Ok(WriteTarget {
-                        database,
-                        stable: Some(stable.uid),
-                        schema: Arc::clone(&stable.schema),
-                        keep_minutes,
-                    })
-                }
+                Some(Found::Stable { database, stable }) => Ok(WriteTarget {
+                    database,
+                    stable: Some(stable.uid),
+                    schema: Arc::clone(&stable.schema),
+                    name: stable.name.clone(),
+                }),
                 Some(Found::Table(FoundTable { database, table, .. })) => match &table.kind {
-                    TableKind::Normal { schema } => {
-                        let keep_minutes = database.options.table_keep_minutes(None, &table.name);
-                        Ok(WriteTarget { database, stable: None, schema: Arc::clone(schema), keep_minutes })
-                    }
+                    TableKind::Normal { schema } => Ok(WriteTarget {
+                        database,
+                        stable: None,
+                        schema: Arc::clone(schema),
+                        name: table.name.clone(),
+                    }),
                     TableKind::Child { .. } => Err(Error::with(Code::TableNotExist, &table.name)
                         .hint("write to its super table, naming the child")),
                 },

@@ -42,8 +42,14 @@ impl v1::writer_server::Writer for WriterService {
             .map_err(|e| to_status(&e))?;
         let times = target.times(self.0.clock().now_ns());
         Ok(Response::new(v1::DescribeTargetResponse {
-            first_time: *times.start(),
-            last_time: *times.end(),
+            first_time: *times.of_any().start(),
+            last_time: *times.common.end(),
+            common_first_time: (!times.first_ticks.is_empty()).then_some(*times.common.start()),
+            child_times: times
+                .first_ticks
+                .into_iter()
+                .map(|(table, first_time)| v1::ChildTime { table, first_time })
+                .collect(),
             precision: precision_to_wire(target.database.options.precision),
             vgroups: target.database.slots().iter().map(|vgroup| vgroup.0).collect(),
             leaders: target.database.vgroups.iter().filter_map(|&vgroup| leader(&self.0, vgroup)).collect(),

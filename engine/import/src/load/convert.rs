@@ -75,7 +75,7 @@ impl<'a> Converter<'a> {
         let Self { rules, children: cache, zone } = self;
         let (job, rows) = (rules.job, block.rows());
         let (plan, column) = (&job.plan, |field| Column::new(field, rows, &job.args.null, *zone));
-        let mut time = column(&plan.time).primary(plan.times.clone());
+        let mut time = column(&plan.time).primary(plan.times.of_all());
         let mut values: Vec<_> = plan.values.iter().map(column).collect();
         let mut children = cache.start_block(tables);
         // The order of the columns decides which error a row with several bad cells reports.
@@ -149,12 +149,16 @@ impl Rules<'_> {
             }
         });
         let ticks = ns.and_then(|ns| ticks(ns, field)).map_err(|misfit| job.misfit(row, field, misfit))?;
-        if job.plan.times.contains(&ticks) {
+        if !job.plan.times.first_ticks.is_empty() {
+            job.plan.name.fill(row, &mut self.name);
+        }
+        let accepted = job.plan.times.of_table(&self.name);
+        if accepted.contains(&ticks) {
             return Ok(ticks);
         }
         let show = |ticks: &i64| format_timestamp(*ticks, field.column.precision, Zone::UTC);
-        let (first, last) = (show(job.plan.times.start()), show(job.plan.times.end()));
-        let what = format!("value={} is outside the database's time range", show(&ticks));
+        let (first, last) = (show(accepted.start()), show(accepted.end()));
+        let what = format!("value={} is outside the time range of its table", show(&ticks));
         Err(job.error(row.line, field, &what).hint(format!(
             "the accepted range is {first} to {last}; extend it with ALTER DATABASE .. KEEP for older rows, \
              or raise the table's own KEEP"

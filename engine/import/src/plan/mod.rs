@@ -5,10 +5,8 @@ pub(super) mod field;
 pub(super) mod new_table;
 mod readings;
 
-use std::ops::RangeInclusive;
-
 use client::Column;
-use model::{Code, Error, Result};
+use model::{AcceptedTimes, Code, Error, Result};
 
 use super::detect::{Detected, names};
 use super::message::excerpt;
@@ -27,8 +25,8 @@ pub(super) struct Plan {
     /// The position in `values` of the second column of a composite key.
     pub key: Option<usize>,
     pub name: ChildName,
-    /// The ticks that the database accepts.
-    pub times: RangeInclusive<i64>,
+    /// The ticks that each table accepts.
+    pub times: AcceptedTimes,
     /// Whether some local time occurs twice because of a clock change.
     pub has_repeated_hour: bool,
     pub notes: Vec<String>,

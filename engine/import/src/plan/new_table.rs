@@ -54,7 +54,7 @@ pub fn table(detected: &Detected, args: &Options, database: Database, now_s: i64
     let sources = [&detected.time].into_iter().chain(detected.values.iter().filter(is_stored));
     let columns = sources.map(define).collect::<Result<_>>()?;
     let tags = detected.tags.iter().map(define).collect::<Result<_>>()?;
-    let table = Table { columns, tags, key, times: database.times(now_s) };
+    let table = Table { columns, tags, key, times: database.times(now_s).into() };
     check(&table).map(|()| table)
 }
 

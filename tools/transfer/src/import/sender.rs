@@ -30,7 +30,7 @@ impl import::Writer for Sender {
             columns: target.columns().cloned().collect(),
             tags: target.tags().cloned().collect(),
             key: target.key_column().map(|column| column.name.clone()),
-            times: target.times(),
+            times: target.times_by_table().clone(),
         }
     }
 

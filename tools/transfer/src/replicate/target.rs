@@ -1,12 +1,13 @@
 //! Applies rows and events to the target database. Every operation is idempotent.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray as _, BooleanArray};
 use arrow::compute::{cast, filter};
 use arrow::datatypes::{DataType as Arrow, Int64Type};
-use client::{Batch, Block, Connection, Message, Row, Writer};
+use client::{Batch, Block, Connection, Message, Row, Target, Writer};
 use model::{Code, DataType, Error, Result, quote_text};
 
 use super::event::{Change, Child, Column, Definition, Delete, Event, TableKind};
@@ -23,6 +24,9 @@ const NAMES_MAX: usize = 500;
 const CREATE_BYTES: usize = 512 << 10;
 /// Attempts of a statement while the server is busy or unreachable.
 const ATTEMPTS_MAX: u32 = 5;
+/// Rows this close to the end of `KEEP` count as expired. They could pass it on their way and fail their batch, and with
+/// dense rows every restart would meet others like them.
+const KEEP_MARGIN_S: i64 = 60;
 
 /// The database that receives the changes.
 #[derive(Debug)]
@@ -174,7 +178,7 @@ impl TargetDatabase {
                 self.reset_writers().await?;
             }
             let writer = self.writer(&owner).await?;
-            let (mut arrays, skipped) = rows_in_range(block, &writer.target().times())?;
+            let (mut arrays, skipped) = rows_in_range(block, &kept_times(writer.target(), table))?;
             if message.is_snapshot() {
                 for (array, column) in arrays.iter_mut().zip(block.columns()) {
                     *array = without_long_values(array, column.data_type)?;
@@ -461,8 +465,14 @@ fn is_applied(change: &Change, found: &[DescribedColumn]) -> bool {
     }
 }
 
+/// The timestamps that `table` accepts until a write has arrived.
+fn kept_times(target: &Target, table: &str) -> RangeInclusive<i64> {
+    let (first, last) = target.times_by_table().of_table(table).into_inner();
+    first.saturating_add(KEEP_MARGIN_S * target.precision().ticks_per_second())..=last
+}
+
 /// The rows of `block` whose timestamps are in `times`, and the number of the others.
-fn rows_in_range(block: &Block, times: &std::ops::RangeInclusive<i64>) -> Result<(Vec<ArrayRef>, u64)> {
+fn rows_in_range(block: &Block, times: &RangeInclusive<i64>) -> Result<(Vec<ArrayRef>, u64)> {
     let columns = block.batch().columns();
     let Some(timestamps) = columns.first() else { return Ok((Vec::new(), 0)) };
     let ticks = cast(timestamps, &Arrow::Int64).map_err(Error::internal)?;
