@@ -79,3 +79,14 @@ async fn an_invalid_keep_creates_nothing() {
     }
     assert_eq!(refusal(&old, "DROP TABLE n").await, Code::TableNotExist);
 }
+
+#[tokio::test]
+async fn a_series_with_an_alternate_name_has_the_keep_of_its_table() {
+    let db = Fixture::new().await;
+    db.lines(r"m,h=a\,b\=c v=1").await.unwrap();
+    let table = db.sql("SELECT tbname FROM m").await.remove(0);
+    db.sql("ALTER STABLE m KEEP 30").await;
+    db.sql(&format!("ALTER TABLE {table} KEEP 36500")).await;
+    let outcome = db.partial_lines("m,h=a\\,b\\=c v=2 1000\nm,h=other v=3 1000".into()).await;
+    assert_eq!((outcome.written, outcome.rejected), (1, 1));
+}

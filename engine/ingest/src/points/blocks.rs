@@ -53,6 +53,7 @@ impl Chunk {
             return Err(Error::internal("the points need a schema change"));
         }
         let tables = self.assign_tables();
+        self.reject_expired(&tables);
         // A stable sort, so that later points win. It takes linear time if each table has one row.
         self.rows.sort_by_key(|row| (row.owner, row.tick));
         let database = &self.context.database;
@@ -124,6 +125,28 @@ impl Chunk {
             table.is_ok()
         });
         tables.list
+    }
+
+    /// Rejects the rows that are past the KEEP of the table that they were assigned.
+    fn reject_expired(&mut self, tables: &[Table]) {
+        let (options, now_ns) = (&self.context.database.options, self.context.now_ns);
+        if options.table_keeps.is_empty() {
+            return;
+        }
+        self.rows.retain(|row| {
+            let given = (row.tick != GENERATED_TICK).then_some(row.tick);
+            let Some(tick) = given.or_else(|| self.received_ticks.get(&row.point).copied()) else {
+                return true;
+            };
+            let Table { measurement, target } = &tables[row.owner];
+            let needed = &self.measurements[*measurement].needed;
+            let stable = needed.stored().map(|stable| stable.uid);
+            let Err(error) = options.check_table_tick(stable, &target.table.name, tick, now_ns) else {
+                return true;
+            };
+            self.rejections.push(PointError::new(error, row.offset).in_table(needed.name()));
+            false
+        });
     }
 }
 

@@ -358,7 +358,8 @@ impl Chunk {
         Ok(tick)
     }
 
-    /// Checks a time against the KEEP of the series' table or super table.
+    /// Checks a time against the KEEP of the series' table or super table. While the table is not looked up, either of its
+    /// names may accept the time, and the plan checks it again.
     fn check_table_keep(&self, series: usize, tick: i64) -> Result<()> {
         let options = &self.context.database.options;
         if options.table_keeps.is_empty() {
@@ -366,11 +367,14 @@ impl Chunk {
         }
         let Series { measurement, table } = &self.series[series];
         let Some(stable) = self.measurements[*measurement].needed.stored() else { return Ok(()) };
-        let name: &str = match table {
-            SeriesTable::Cached(target) => &target.table.name,
-            SeriesTable::Uncached(uncached) => uncached.search.first_name(),
-        };
-        options.check_table_tick(Some(stable.uid), name, tick, self.context.now_ns)
+        let check = |name: &str| options.check_table_tick(Some(stable.uid), name, tick, self.context.now_ns);
+        match table {
+            SeriesTable::Cached(target) => check(&target.table.name),
+            SeriesTable::Uncached(uncached) => match check(uncached.search.first_name()) {
+                Err(_) if uncached.search.second_name().is_some_and(|name| check(name).is_ok()) => Ok(()),
+                checked => checked,
+            },
+        }
     }
 
     fn measurement(&mut self, name: &str) -> Result<usize> {

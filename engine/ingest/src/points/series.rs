@@ -74,7 +74,16 @@ impl TableSearch {
         Ok(Self { name: name.to_owned(), second, step: Step::Primary })
     }
 
-    /// The name that the table has, unless another series has taken it or it dates from an earlier release.
+    /// The name that the table has if it is not the first one.
+    pub fn second_name(&self) -> Option<&str> {
+        match &self.second {
+            SecondName::None => None,
+            SecondName::Folded(name) => Some(name),
+            SecondName::Alternate(identity) => Some(&identity.alternate),
+        }
+    }
+
+    /// The name that is looked up first.
     pub fn first_name(&self) -> &str {
         &self.name
     }
