@@ -1,9 +1,9 @@
 //! KEEP of super tables and tables. The mnode stores it for all of them, so it is set after the statement's other work.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
-use model::{ErrorKind, Feature, KeepChange, Result};
+use model::{ErrorKind, Feature, KeepChange, Result, quote_name};
 use query::ast::{AlterTable, ObjectName, Statement};
 use routing::MetadataChange;
 
@@ -18,6 +18,32 @@ pub(super) struct KeepPlan {
     /// By database: the names, with their new KEEP. Without one, only the entries of dropped tables are removed.
     tables: BTreeMap<String, Vec<(String, Option<u64>)>>,
     is_alter: bool,
+    /// The tables that CREATE found with another KEEP than it names.
+    unchanged: Vec<String>,
+}
+
+impl KeepPlan {
+    /// IF NOT EXISTS never sets a KEEP, which would delete rows. So it must say when one is missing, as after a CREATE that
+    /// failed halfway.
+    pub(super) fn note(&self) -> Option<String> {
+        let (first, others) = self.unchanged.split_first()?;
+        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        Some(format!(
+            "CREATE does not change the KEEP of {}{more}, which existed: use ALTER TABLE .. KEEP",
+            quote_name(first)
+        ))
+    }
+}
+
+/// The KEEP that a super table or table has itself, or 0.
+fn own_keep(found: &Found) -> u64 {
+    let own = match found {
+        Found::Stable { database, stable } => database.options.table_keeps.of_stable(stable.uid),
+        Found::Table(FoundTable { database, table, .. }) => {
+            database.options.table_keeps.of_table(table.stable(), &table.name, table.uid)
+        }
+    };
+    own.unwrap_or(0)
 }
 
 impl Engine {
@@ -38,11 +64,12 @@ impl Engine {
                 if let Some(value) = minutes {
                     metadata.level().require(Feature::TableKeep)?;
                     database.check_table_keep(value)?;
-                    // CREATE changes nothing of a table that exists.
-                    if !is_alter
-                        && (value == 0 || self.find(&database.info.name, &name.name).await?.is_some())
-                    {
-                        minutes = None;
+                    if !is_alter {
+                        let existing = self.find(&database.info.name, &name.name).await?;
+                        if existing.as_ref().is_some_and(|found| own_keep(found) != value) {
+                            plan.unchanged.push(name.name.clone());
+                        }
+                        minutes = (existing.is_none() && value > 0).then_some(value);
                     }
                 }
                 let keeps = &database.info.options.table_keeps;
@@ -81,16 +108,23 @@ impl Engine {
             {
                 return outcome;
             }
+            let mut applied = Ok(());
             for (database, tables) in plan.tables {
-                if let Err(error) = self.set_keeps(session, database, tables).await {
-                    let error = error.about("(the tables are changed, but their KEEP may not be)");
-                    return outcome.and(Err(error));
-                }
+                let set = self.set_keeps(session, database, tables).await;
+                applied = applied.and(set);
             }
-            outcome
+            if plan.is_alter {
+                return applied;
+            }
+            outcome.and(applied.map_err(|error| {
+                error
+                    .about("(the tables are created or dropped, but their KEEP may not be)")
+                    .hint("after CREATE, run ALTER TABLE .. KEEP; after DROP, repeat it with IF EXISTS")
+            }))
         })
     }
 
+    /// A vgroup that does not answer costs only its own tables their change.
     async fn set_keeps(
         &self,
         session: &Session,
@@ -98,9 +132,22 @@ impl Engine {
         tables: Vec<(String, Option<u64>)>,
     ) -> Result<()> {
         let (catalog, mut changes) = (self.cache.catalog(), Vec::new());
-        let keeps = &catalog.database(&database)?.info.options.table_keeps;
+        let info = &catalog.database(&database)?.info;
+        let (keeps, mut lookups, mut failed_vgroups) = (&info.options.table_keeps, Ok(()), BTreeSet::new());
         for (name, minutes) in tables {
-            let found = self.find(&database, &name).await?.map(|found| match found {
+            let vgroup = info.vgroup_of(&name);
+            if failed_vgroups.contains(&vgroup) {
+                continue;
+            }
+            let found = match self.find(&database, &name).await {
+                Ok(found) => found,
+                Err(error) => {
+                    failed_vgroups.insert(vgroup);
+                    lookups = Err(error);
+                    continue;
+                }
+            };
+            let found = found.map(|found| match found {
                 Found::Stable { stable, .. } => (stable.uid, Some(stable.uid)),
                 Found::Table(FoundTable { table, .. }) => (table.uid, table.stable()),
             });
@@ -110,10 +157,10 @@ impl Engine {
                 changes.push(KeepChange { uid, name, stable, minutes });
             }
         }
-        if changes.is_empty() {
-            return Ok(());
+        if !changes.is_empty() {
+            self.change_metadata(session, MetadataChange::SetTableKeeps { database, changes }).await?;
         }
-        self.change_metadata(session, MetadataChange::SetTableKeeps { database, changes }).await
+        lookups
     }
 }
 

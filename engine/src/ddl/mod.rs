@@ -45,10 +45,21 @@ impl Engine {
         cx: &'a StatementContext,
         statement: Statement,
     ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.define_with_note(session, cx, statement).await.map(drop) })
+    }
+
+    /// As [`Self::define`], with a note if a KEEP was not set because its table exists.
+    pub(crate) fn define_with_note<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        statement: Statement,
+    ) -> BoxFuture<'a, Result<Option<String>>> {
         Box::pin(async move {
             let keeps = self.plan_keeps(session, cx, &statement).await?;
+            let note = keeps.note();
             let outcome = self.define_without_keeps(session, cx, statement).await;
-            self.apply_keeps(session, keeps, outcome).await
+            self.apply_keeps(session, keeps, outcome).await.map(|()| note)
         })
     }
 

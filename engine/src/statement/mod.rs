@@ -206,7 +206,9 @@ impl Engine {
                 Statement::SetTags(change) => self.set_tags(session, cx, *change).await,
                 Statement::CreateIndex { stable, tag } => self.create_index(session, cx, &stable, &tag).await,
                 Statement::DropIndex | Statement::ResetQueryCache => Ok(Outcome::Done),
-                ddl => self.define(session, cx, ddl).await.map(|()| Outcome::Done),
+                ddl => {
+                    Ok(self.define_with_note(session, cx, ddl).await?.map_or(Outcome::Done, Outcome::Noted))
+                }
             }
         })
     }

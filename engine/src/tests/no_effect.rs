@@ -7,7 +7,7 @@ use crate::Outcome;
 
 const DAY_NS: i64 = 86_400_000_000_000;
 
-async fn note(f: &Fixture, sql: &str) -> String {
+pub(super) async fn note(f: &Fixture, sql: &str) -> String {
     let cx = f.engine.context(Some("d".into()), Zone::UTC);
     match f.engine.execute(&f.root, &cx, sql).await.unwrap() {
         Outcome::Noted(note) => note,

@@ -1,8 +1,12 @@
 //! KEEP of super tables and tables, from the statement to the writers.
 
-use model::{ClusterLevel, Code};
+use std::sync::Arc;
 
-use super::Fixture;
+use model::{ClusterLevel, Code};
+use vnode::{DropTable, TableDdl};
+
+use super::no_effect::note;
+use super::{Fixture, for_60_tables};
 use crate::SqlSettings;
 
 async fn refusal(db: &Fixture, sql: &str) -> Code {
@@ -89,4 +93,38 @@ async fn a_series_with_an_alternate_name_has_the_keep_of_its_table() {
     db.sql(&format!("ALTER TABLE {table} KEEP 36500")).await;
     let outcome = db.partial_lines("m,h=a\\,b\\=c v=2 1000\nm,h=other v=3 1000".into()).await;
     assert_eq!((outcome.written, outcome.rejected), (1, 1));
+}
+
+#[tokio::test]
+async fn a_create_that_fails_halfway_says_so_and_sets_what_it_can() {
+    let db = Fixture::new().await;
+    let layout = Arc::clone(&db.engine.cache.catalog().database("d").unwrap().info);
+    let (router, lost) = (Arc::clone(&db.router), layout.vgroup_of("c0"));
+    let failure = async move { *router.unreachable.lock() = lost };
+    db.router.script.lock().interruption = Some(("define", Box::pin(failure)));
+    let create = for_60_tables("CREATE TABLE", " IF NOT EXISTS c# USING s TAGS (#) KEEP 5");
+    let error = db.try_sql(&db.root, &create).await.unwrap_err();
+    assert!(error.message().contains("their KEEP may not be"), "{error}");
+    *db.router.unreachable.lock() = None;
+
+    for name in (0..60).map(|table| format!("c{table}")) {
+        let has_keep = show_create(&db, &name).await.ends_with(" KEEP 5d");
+        assert_eq!(has_keep, layout.vgroup_of(&name) != lost, "{name}");
+    }
+    assert!(note(&db, &create).await.contains("use ALTER TABLE .. KEEP"));
+    db.sql("ALTER TABLE c0 KEEP 5").await;
+    assert_eq!(note(&db, "CREATE TABLE IF NOT EXISTS c0 USING s TAGS (0) KEEP 5").await, "");
+}
+
+#[tokio::test]
+async fn the_keep_that_a_failed_drop_left_behind_can_be_removed() {
+    let db = Fixture::new().await;
+    let layout = Arc::clone(&db.engine.cache.catalog().database("d").unwrap().info);
+    for (name, repair) in [("a", "DROP TABLE IF EXISTS a"), ("b", "CREATE TABLE b USING s TAGS (1)")] {
+        db.sql(&format!("CREATE TABLE {name} USING s TAGS (1) KEEP 5")).await;
+        let first_step = TableDdl::Drop(vec![DropTable { name: name.to_owned(), if_exists: false }]);
+        db.engine.define_table(&db.root, Arc::clone(&layout), name, first_step).await.unwrap();
+        db.sql(repair).await;
+        db.sql(&format!("INSERT INTO {name} USING s TAGS (1) VALUES (now - 50d, 1)")).await;
+    }
 }

@@ -167,6 +167,7 @@ mod tests {
             "TRIM DATABASE d",
             "ALTER STABLE s DROP TAG t",
             "ALTER DATABASE d BUFFER 64 KEEP 30",
+            "ALTER STABLE s KEEP 30",
             "CREATE OR REPLACE VIEW v AS SELECT 1",
             "DROP CONSUMER GROUP g ON t",
             "DROP STREAM s",
