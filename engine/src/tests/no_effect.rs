@@ -77,6 +77,10 @@ fn options_of_streams_and_splits_have_notes() {
         parsed_options("CREATE STREAM x INTO o TAGS (k INT COMMENT 'c') AS SELECT 1 FROM s"),
         "COMMENT"
     );
+    let triggered = "CREATE STREAM x INTERVAL(1m) SLIDING(1m) FROM s PARTITION BY k \
+        STREAM_OPTIONS(LOW_LATENCY_CALC | DELETE_RECALC) INTO o TAGS (a INT COMMENT 'c' AS %%1) \
+        AS SELECT _twstart ts, SUM(v) FROM %%trows";
+    assert_eq!(parsed_options(triggered), "LOW_LATENCY_CALC, COMMENT");
     assert_eq!(parsed_options("SPLIT VGROUP 2 FORCE"), "FORCE");
     assert_eq!(parsed_options("SPLIT VGROUP 2"), "");
 }

@@ -29,6 +29,7 @@ pub(super) enum NoEffect {
     ForcedSplit,
     StreamUpdates,
     StreamState,
+    StreamLatency,
     StreamWithoutWindow,
     TagComment,
     Hint,
@@ -64,6 +65,9 @@ impl NoEffect {
             Self::ForcedSplit => "a split always keeps the backlog of consumers",
             Self::StreamUpdates => "an overwritten row replaces the old one, and never counts twice",
             Self::StreamState => "a stream keeps no window state",
+            Self::StreamLatency => {
+                "all streams have the same priority, and MAX_DELAY gives results of open windows"
+            }
             Self::StreamWithoutWindow => "a stream without a window writes each row at once",
             Self::TagComment => "comments on tags are not stored",
             Self::Hint => "the planner reads no hints",

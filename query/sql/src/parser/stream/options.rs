@@ -8,6 +8,7 @@ use super::trigger::WindowTrigger;
 use super::{MAX_DELAY_MIN_NS, Parser};
 use crate::ast::Window;
 use crate::lexer::{Token, TokenKind};
+use crate::parser::no_effect::NoEffect;
 
 const SUPPORTED: &str = "the options are WATERMARK, MAX_DELAY, PRE_FILTER, FILL_HISTORY, FILL_HISTORY_FIRST, \
     IGNORE_DISORDER, IGNORE_NODATA_TRIGGER, DELETE_RECALC, DELETE_OUTPUT_TABLE, LOW_LATENCY_CALC and EVENT_TYPE";
@@ -98,7 +99,7 @@ impl Parser<'_> {
             "IGNORE_NODATA_TRIGGER" => options.skips_empty_windows = true,
             "DELETE_RECALC" => options.recomputes_deleted = true,
             "DELETE_OUTPUT_TABLE" => options.drops_output_tables = true,
-            "LOW_LATENCY_CALC" => {}
+            "LOW_LATENCY_CALC" => self.ignore(name, NoEffect::StreamLatency),
             "EVENT_TYPE" => self.in_parentheses(Self::trigger_event_types)?,
             _ => {
                 let error = self.unsupported_at(format_args!("the stream option {name}"), token);
