@@ -8,7 +8,9 @@ use super::{Fixture, PASSWORD, log_in};
 async fn a_weak_password_needs_the_setting() {
     let f = Fixture::new().await;
     let statements = ["CREATE USER w PASS 'abcdefg1'", "ALTER USER u PASS 'abcdefgh'"];
-    for sql in statements {
+    let with_other_faults =
+        ["CREATE USER IF NOT EXISTS u PASS 'abcdefgh'", "ALTER USER nobody PASS 'abcdefgh'"];
+    for sql in statements.into_iter().chain(with_other_faults) {
         assert_eq!(f.try_sql(&f.root, sql).await.unwrap_err().code(), Code::InvalidPasswordFormat, "{sql}");
     }
     f.sql("ALTER ALL DNODES 'enableStrongPassword' '0'").await;

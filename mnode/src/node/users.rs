@@ -27,9 +27,10 @@ impl Mnode {
             let make =
                 |hash| Command::CreateUser { by: by.into(), name: name.into(), hash, sysinfo, createdb };
             let begin = async {
+                self.inner.check_new_password(password)?;
                 // Before the slow hash; checked again when it is applied.
                 self.inner.check(&make(String::new())).await?;
-                let hash = self.inner.new_hash(password).await?;
+                let hash = self.inner.hasher.hash(password).await?;
                 self.inner.submit_as(self.change, make(hash)).await
             };
             self.inner.once(self.change, Box::pin(begin)).await.map(drop)
@@ -60,9 +61,10 @@ impl Mnode {
                 createdb,
             };
             let begin = async {
+                password.map_or(Ok(()), |password| self.inner.check_new_password(password))?;
                 self.inner.check(&make(password.map(str::to_owned))).await?;
                 let hash = match password {
-                    Some(password) => Some(self.inner.new_hash(password).await?),
+                    Some(password) => Some(self.inner.hasher.hash(password).await?),
                     None => None,
                 };
                 self.inner.submit_as(self.change, make(hash)).await
@@ -186,9 +188,9 @@ impl Mnode {
 }
 
 impl Inner {
-    async fn new_hash(&self, password: &str) -> Result<String> {
+    /// Comes before the checks of the user and the privileges, as the parser's checks of a password do.
+    fn check_new_password(&self, password: &str) -> Result<()> {
         let strong = self.read(|state| state.setting(STRONG_PASSWORD)) != 0;
-        check_password(password, strong)?;
-        self.hasher.hash(password).await
+        check_password(password, strong)
     }
 }
