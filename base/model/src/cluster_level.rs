@@ -107,6 +107,9 @@ pub enum Feature {
     /// A stream's checkpoint has the rows that were dated in the future.
     FutureRows,
 
+    /// The results of a stream depend on rows outside their windows.
+    StreamNeighbours,
+
     /// A node stores the progress of its scrub, and starts it or reports on it for another node.
     Scrub,
 
@@ -180,6 +183,8 @@ impl Feature {
             Self::UnreadPeriod => (11, "WAL_UNREAD_PERIOD"),
 
             Self::FutureRows => (11, "storing the future rows of a stream"),
+
+            Self::StreamNeighbours => (11, "a stream that reads the rows next to its windows"),
 
             Self::Scrub => (11, "SCRUB"),
 

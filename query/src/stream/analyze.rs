@@ -6,10 +6,12 @@ use compute::source::{RelationKind, Relations};
 use model::{Error, Precision, Result};
 use sql::ast::{CreateStream, Select, Window, WindowDuration, any};
 
+use super::neighbours::Series;
 use super::outputs::Outputs;
 use super::partition::Partitions;
 use super::refusals::{
-    check_aggregates_have_window, check_clauses, check_expression, check_row_order, not_repeatable, refused,
+    check_aggregates_have_window, check_clauses, check_expression, check_interpolation, check_row_order,
+    not_repeatable, refused,
 };
 use super::selectors::keep_selector_rules;
 use super::source::Source;
@@ -25,7 +27,7 @@ use crate::plan::{plan, table_scope};
 /// Those of planning the query, and `InvalidStreamQuery` if a stream cannot maintain its result.
 pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) -> Result<StreamPlan> {
     let (written, name, alias) = check_clauses(&create.query)?;
-    written.expressions().into_iter().try_for_each(|expr| check_expression(expr, written.window.as_ref()))?;
+    written.expressions().into_iter().try_for_each(check_expression)?;
     check_aggregates_have_window(written)?;
     let relation = relations.get(name)?;
     let Some(schema) = relation.schema() else {
@@ -42,6 +44,7 @@ pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) 
     };
     let partitions = Partitions::new(create, written, &source)?;
     check_row_order(written, &source, partitions.merges_tables)?;
+    check_interpolation(written, &source, &partitions)?;
     if whole.single_use || source.cx.is_single_use() {
         return Err(not_repeatable("NOW or TODAY"));
     }
@@ -73,6 +76,7 @@ pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) 
     Ok(StreamPlan {
         grid: interval.map(|window| Grid::new(window, precision, session.zone, i64::MIN)).transpose()?,
         window: window_kind(select.window.as_ref(), precision),
+        series: Series::new(&select, &outputs, source.is_super_table),
         select,
         source: name.clone(),
         time,

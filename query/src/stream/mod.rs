@@ -33,6 +33,7 @@ use compute::calendar::grid::Grid;
 use model::{ColumnDef, Precision};
 use sql::ast::{Expr, ObjectName, Select};
 
+use neighbours::Series;
 use outputs::Outputs;
 use partition::Partitions;
 
@@ -50,6 +51,7 @@ pub struct StreamPlan {
     grid: Option<Grid>,
     outputs: Outputs,
     partitions: Partitions,
+    series: Series,
     reads_tags: bool,
     target: ObjectName,
     /// The names in `INTO t (a, b)`.

@@ -82,7 +82,7 @@ impl Partitions {
     }
 
     fn subtable_value(&mut self, mut expr: Expr, source: &Source<'_>) -> Result<Expr> {
-        check_expression(&expr, None)?;
+        check_expression(&expr)?;
         substitute(&mut expr, &|part| match part {
             Expr::Column { qualifier: None, name, .. } => self.aliased(name),
             _ => None,

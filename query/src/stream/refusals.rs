@@ -6,6 +6,9 @@ use compute::function::{self, Category};
 use model::{Code, Error, Result};
 use sql::ast::{Expr, Fill, ObjectName, Query, Select, SetExpr, TableRef, Window, WindowDuration, walk};
 
+use super::Partitioning;
+use super::neighbours::is_interpolated;
+use super::partition::Partitions;
 use super::source::Source;
 use crate::binder::visit::has_aggregate;
 
@@ -59,8 +62,8 @@ pub(super) fn check_clauses(query: &Query) -> Result<(&Select, &ObjectName, Opti
     }
 }
 
-/// Checks the functions and pseudo columns in `expr`, which belongs to a query with `window`.
-pub(super) fn check_expression(expr: &Expr, window: Option<&Window>) -> Result<()> {
+/// Checks the functions and pseudo columns in `expr`.
+pub(super) fn check_expression(expr: &Expr) -> Result<()> {
     first_error(expr, |part| match part {
         Expr::Subquery { at, .. } => Some(refused("a subquery", ONE_TABLE).or_at(at.0)),
         Expr::Over { at, .. } => Some(refused("OVER", ON_TARGET).or_at(at.0)),
@@ -69,23 +72,15 @@ pub(super) fn check_expression(expr: &Expr, window: Option<&Window>) -> Result<(
         {
             Some(refused(name, "use _wstart, _wend or a constant").or_at(at.0))
         }
-        Expr::Function { name, at, .. } => function_error(name, window).map(|error| error.or_at(at.0)),
+        Expr::Function { name, at, .. } => function_error(name).map(|error| error.or_at(at.0)),
         _ => None,
     })
 }
 
-fn function_error(name: &str, window: Option<&Window>) -> Option<Error> {
+fn function_error(name: &str) -> Option<Error> {
     let upper = name.to_uppercase();
     Some(match (name, function::category(name)?) {
         ("now" | "today" | "timezone" | "rand", _) => not_repeatable(&upper),
-        ("twa" | "elapsed", _) if matches!(window, Some(Window::Interval { .. })) => refused(
-            format_args!("{upper} with INTERVAL, where it depends on rows outside the window"),
-            if name == "twa" { "use AVG, or another kind of window" } else { "use SPREAD of the timestamp" },
-        ),
-        ("increase" | "rate", _) => refused(
-            format_args!("{upper}, which depends on rows outside the window"),
-            "use it in a query of the source",
-        ),
         (_, Category::MultiRow) => refused(
             format_args!("{upper}, which returns several rows for a window"),
             "use an aggregate with one result, such as MAX, MIN or PERCENTILE",
@@ -133,6 +128,31 @@ pub(super) fn check_row_order(select: &Select, source: &Source<'_>, merges_table
                 Some(refused(construct, BY_TABLE).or_at(at.0))
             }
             _ => None,
+        })
+    })
+}
+
+/// Refuses interpolation unless the neighbours of a row are simply the adjacent rows of its table.
+pub(super) fn check_interpolation(
+    select: &Select,
+    source: &Source<'_>,
+    partitions: &Partitions,
+) -> Result<()> {
+    select.expressions().into_iter().try_for_each(|expr| {
+        first_error(expr, |part| {
+            let Expr::Function { name, at, .. } = part else { return None };
+            let (place, hint) = if !is_interpolated(name, select) {
+                return None;
+            } else if partitions.merges_tables {
+                ("over several tables of a super table", BY_TABLE)
+            } else if partitions.kind == Partitioning::Other {
+                ("in partitions by a column", "partition by tbname and tags only")
+            } else if name == "twa" && source.schema.key().is_some() {
+                ("on a table with a composite key", "use AVG, or SESSION")
+            } else {
+                return None;
+            };
+            Some(refused(format_args!("{} with INTERVAL {place}", name.to_uppercase()), hint).or_at(at.0))
         })
     })
 }

@@ -82,9 +82,10 @@ fn queries_that_cannot_be_maintained_are_refused_with_a_remedy() {
         ("SELECT * FROM a WHERE ts > NOW - 1h", "NOW"),
         ("SELECT _qstart, COUNT(*) FROM a INTERVAL(1s)", "_qstart"),
         ("SELECT TOP(v, 2) FROM a INTERVAL(1s)", "TOP"),
-        ("SELECT INCREASE(v) FROM a INTERVAL(1s)", "INCREASE"),
-        ("SELECT TWA(v) FROM a INTERVAL(1s)", "TWA"),
-        ("SELECT COUNT(*) FROM a INTERVAL(1s) HAVING ELAPSED(ts) > 1", "ELAPSED"),
+        ("SELECT TWA(v) FROM s INTERVAL(1s)", "several tables"),
+        ("SELECT TWA(v) FROM a PARTITION BY note INTERVAL(1s)", "by a column"),
+        ("SELECT TWA(v) FROM keyed INTERVAL(1s)", "composite key"),
+        ("SELECT COUNT(*) FROM s INTERVAL(1s) HAVING ELAPSED(ts) > 1", "ELAPSED"),
         ("SELECT IRATE(v) FROM s PARTITION BY g INTERVAL(1s)", "IRATE"),
         ("SELECT COUNT(*) FROM a INTERVAL(1s) FILL(PREV)", "FILL"),
         ("SELECT COUNT(*) FROM a INTERVAL(1s, AUTO)", "AUTO"),
@@ -96,6 +97,30 @@ fn queries_that_cannot_be_maintained_are_refused_with_a_remedy() {
         assert!(error.message().contains(named), "{select}: {error}");
         assert_ne!(error.help(), Code::InvalidStreamQuery.help(), "{select}");
     }
+}
+
+#[test]
+fn points_are_the_rows_that_a_counter_or_average_reads() {
+    let store = Store::with(
+        "UTC",
+        &[
+            "CREATE TABLE t (ts TIMESTAMP, x DOUBLE, y INT)",
+            "INSERT INTO t VALUES (1,1,0) (2,1e308,1) (3,NULL,1) (4,1,1)",
+        ],
+    );
+    let select = "SELECT INCREASE(x * 10), RATE(x * 10), TWA(x) FROM t WHERE y = 1 INTERVAL(1s)";
+    let plan = analyzed(&store, &format!("INTO out AS {select}")).unwrap();
+    assert_eq!((plan.interpolated_series(), plan.series()), (0..1, 0..2));
+    let times = |series: usize| {
+        let points = rows(&store.answer(plan.points_query(None, TimeRange::ALL, &[series])).unwrap());
+        Vec::from_iter(points.iter().map(|row| row[1].clone()))
+    };
+    assert_eq!(times(0), [2, 4].map(Value::Timestamp));
+    // An infinite value is no reading.
+    assert_eq!(times(1), [Value::Timestamp(4)]);
+    assert!(
+        !analyzed(&store, "INTO out AS SELECT TWA(x) FROM t SESSION(ts, 1s)").unwrap().reads_previous_row()
+    );
 }
 
 #[test]

@@ -19,6 +19,10 @@ fn queries() -> Vec<(String, &'static str)> {
     let windowed = |part: &str, rest: &str| {
         (format!("SELECT _wstart AS w, {part} AS part, {AGGREGATES} FROM d.m {rest}"), AGGREGATED)
     };
+    let linked = |part: &str, [x, y]: [&str; 2], rest: &str| {
+        (format!("SELECT _wstart AS w, {part} AS part, {x} AS x, {y} AS y FROM d.m {rest}"), "w, part, x, y")
+    };
+    let counters = ["increase(v)", "increase(s * 2, 5)"];
     let mut queries = vec![
         (
             "SELECT ts, tbname AS part, v * 2 AS twice, s FROM d.m WHERE v > 2 PARTITION BY tbname".into(),
@@ -29,6 +33,16 @@ fn queries() -> Vec<(String, &'static str)> {
         windowed("s", "PARTITION BY s INTERVAL(15s)"),
         windowed("tbname", "PARTITION BY tbname INTERVAL(10s) HAVING count(*) > 1"),
         windowed("g", "PARTITION BY g SESSION(ts, 2s)"),
+        linked("0", counters, &format!("WHERE ts >= {} INTERVAL(5s)", START_MS + 7_000)),
+        linked("g", counters, "WHERE v <> 3 PARTITION BY g INTERVAL(6s) SLIDING(2s)"),
+        linked("s", counters, "PARTITION BY s INTERVAL(4s)"),
+        linked("g", counters, "PARTITION BY g SESSION(ts, 2s)"),
+        linked("tbname", ["twa(v)", "twa(s)"], "PARTITION BY tbname INTERVAL(4s)"),
+        linked(
+            "tbname",
+            ["elapsed(ts)", "increase(s)"],
+            "WHERE v > 2 PARTITION BY tbname INTERVAL(6s) SLIDING(3s)",
+        ),
     ];
     for window in [
         "INTERVAL(10s)",
@@ -39,6 +53,7 @@ fn queries() -> Vec<(String, &'static str)> {
         "COUNT_WINDOW(4, 2)",
     ] {
         queries.push(windowed("tbname", &format!("PARTITION BY tbname {window}")));
+        queries.push(linked("tbname", ["increase(v)", "rate(s)"], &format!("PARTITION BY tbname {window}")));
     }
     queries
 }

@@ -21,6 +21,7 @@ mod source_lines;
 mod source_packs;
 mod source_power_loss;
 mod source_statements;
+mod stream_neighbours;
 mod stream_power_loss;
 mod streams;
 

@@ -6,11 +6,12 @@
 //!
 //! 1. `schedule` applies the trigger and the `watermark` to the `dirty` ranges, and groups those that are due as `piece`s.
 //!    `backfill` makes pieces of the stored history. `future` rows move no watermark, which `review` corrects from storage.
+//!    `neighbours` adds the windows of the `nearest` rows, if results depend on rows outside their window.
 //! 2. `worker` divides large pieces, and widens each `part` of a piece to whole windows with `boundaries` or `count`.
 //! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
 //!    out windows of the `history`, and the `remainder` of a window whose first rows have expired.
 //!
-//! `ranges`, `dirty`, `piece`, `watermark`, `future`, `history`, `schedule`, `search`, `scope`, `gather`, `diff` and
+//! `ranges`, `dirty`, `piece`, `watermark`, `future`, `history`, `schedule`, `search`, `nearest`, `scope`, `gather`, `diff` and
 //! `clock_guard` do no I/O.
 
 mod backfill;
@@ -27,6 +28,8 @@ mod future;
 mod gather;
 mod history;
 mod job;
+mod nearest;
+mod neighbours;
 mod part;
 mod piece;
 mod ranges;
@@ -53,6 +56,7 @@ use job::Report;
 use mnode::StableChange;
 use model::stream::{Stream, StreamProgress};
 use model::{DataType, DatabaseOptions, Error, Feature, Result, VgroupId, Zone};
+use neighbours::Neighbours;
 use piece::Piece;
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
@@ -127,6 +131,7 @@ impl Computation {
                 schedule.look_for_future_rows(plan, stream, cx.now_ns);
             }
             let search = Search::new(schedule::gap_ticks(plan));
+            let neighbours = Neighbours::new(plan);
             Ok(Self {
                 engine: Arc::clone(engine),
                 stream: stream.clone(),
@@ -136,7 +141,7 @@ impl Computation {
                 definition,
                 needs_reload: false,
                 is_source_dropped: false,
-                worker: Worker { schedule, children: Children::default(), search },
+                worker: Worker { schedule, children: Children::default(), search, neighbours },
                 queue: VecDeque::new(),
                 has_orphans: false,
                 has_skipped: false,
@@ -355,6 +360,9 @@ impl Computation {
             return Ok(Report::default());
         }
         if self.queue.is_empty() {
+            if self.worker.schedule.unlinked.earliest().is_some() {
+                Box::pin(self.worker.neighbours.link(cx, &mut self.worker.schedule, now_ns)).await?;
+            }
             self.queue.extend(self.worker.schedule.take_due(cx.plan(), now_ns));
         }
         let is_backfill_due = self.queue.is_empty() || self.steps_since_backfill >= STEPS_BETWEEN_BACKFILL;

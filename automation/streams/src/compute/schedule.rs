@@ -41,6 +41,8 @@ pub(super) struct Schedule {
     /// For STATE, EVENT and COUNT, each table's newest timestamp, up to its receive time. Later rows belong to an open
     /// window.
     newest_rows: HashMap<Arc<str>, i64>,
+    /// The source times of changes whose neighbours have not been looked up. Due now.
+    pub unlinked: DirtySet,
     /// Due now.
     ready: DirtySet,
     /// Due when the watermark passes.
@@ -56,7 +58,8 @@ impl Schedule {
         let delay_ticks = plan.precision().ticks_from_ns(create.watermark_ns);
         let mut schedule = Self {
             trigger: if plan.window() == WindowKind::Rows { Trigger::AtOnce } else { create.trigger },
-            ignores_expired: create.ignore_expired,
+            // The next step of a counter begins at a late reading, so the step that ends there must count too.
+            ignores_expired: create.ignore_expired && !plan.has_counters(),
             gap_ticks: gap_ticks(plan),
             watermark: Watermark::new(plan.precision(), delay_ticks, progress.max_time),
             min_time: progress.min_time,
@@ -64,6 +67,7 @@ impl Schedule {
             ignored: progress.ignored,
             future: FutureTracker::new(progress, plan.precision().ticks_from_ns(now_ns)),
             newest_rows: HashMap::new(),
+            unlinked: DirtySet::default(),
             ready: DirtySet::default(),
             closing: DirtySet::default(),
             delayed: DirtySet::default(),
@@ -221,6 +225,7 @@ impl Schedule {
                 self.extend_to(live.first);
                 self.history.note(table, live.first);
                 self.add(plan, Some(table), live, received_ns);
+                self.note_unlinked(plan, Some(table), time.intersect(range(first, i64::MAX)));
             }
         }
         if let Some(time) = newest {
@@ -248,6 +253,7 @@ impl Schedule {
     /// Notes that stored rows were deleted, or now belong to another partition. Such a change never expires.
     pub fn invalidate(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, time: TimeRange, now_ns: i64) {
         let Some(min_time) = self.min_time else { return };
+        self.note_unlinked(plan, table, time);
         // Only WINDOW_CLOSE has no results of future rows.
         if let Some(future) = self.future.times(plan.precision().ticks_from_ns(now_ns))
             && self.trigger != Trigger::WindowClose
@@ -269,6 +275,31 @@ impl Schedule {
             keys.last_inclusive = keys.last_inclusive.max(keys.first);
         }
         self.add(plan, table, keys.intersect(range(i64::MIN, self.last_waiting(plan))), now_ns);
+    }
+
+    /// Notes a change of the rows in `time`, if it can affect the windows of other rows.
+    fn note_unlinked(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, time: TimeRange) {
+        // All later COUNT windows are recomputed anyway.
+        if !plan.reads_previous_row() || matches!(plan.window(), WindowKind::Count { .. }) {
+            return;
+        }
+        // The next reading is then in an open window, which already waits for the watermark.
+        let is_next_open = self.trigger == Trigger::WindowClose && time.last_inclusive > self.last_due(plan);
+        if plan.interpolates() || !is_next_open {
+            self.unlinked.add(table, time, self.gap_ticks);
+        }
+    }
+
+    /// Schedules a range of `unlinked`. It may have been joined from several changes, and hold their neighbours.
+    pub fn add_linked(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, time: TimeRange, now_ns: i64) {
+        let processed = range(self.min_time.unwrap_or(i64::MIN), self.last_waiting(plan));
+        self.add(plan, table, plan.starts(time).intersect(processed), now_ns);
+    }
+
+    /// Schedules the windows of a row next to a change, even if they are closed.
+    pub fn add_neighbour(&mut self, plan: &StreamPlan, table: &Arc<str>, ticks: i64, now_ns: i64) {
+        let processed = range(self.min_time.unwrap_or(i64::MIN), i64::MAX);
+        self.add(plan, Some(table), plan.starts(range(ticks, ticks)).intersect(processed), now_ns);
     }
 
     /// Notes the newest stored row. The backfill leaves open windows to this schedule.
@@ -321,7 +352,9 @@ impl Schedule {
 
     /// Whether [`Self::take_due`] has work, whatever the time.
     pub fn has_due(&self, plan: &StreamPlan) -> bool {
-        self.ready.earliest().is_some() || self.closing.earliest().is_some_and(|at| at <= self.last_due(plan))
+        self.unlinked.earliest().is_some()
+            || self.ready.earliest().is_some()
+            || self.closing.earliest().is_some_and(|at| at <= self.last_due(plan))
     }
 
     pub fn delayed_until_ns(&self) -> Option<i64> {
@@ -335,7 +368,7 @@ impl Schedule {
             all.extend(self.delayed.take_until(i64::MAX));
         }
         let closed = self.closing.take_until(self.last_due(plan));
-        let slack_ticks = self.gap_ticks.max(NEARBY_SECONDS * plan.precision().ticks_per_second());
+        let slack_ticks = slack_ticks(plan);
         let mut pieces = Piece::group(closed, slack_ticks, Windows::Closed);
         pieces.extend(Piece::group(all, slack_ticks, Windows::All));
         if matches!(plan.window(), WindowKind::Count { .. }) {
@@ -356,6 +389,11 @@ pub(super) fn gap_ticks(plan: &StreamPlan) -> i64 {
         WindowKind::Session { gap_ticks } => gap_ticks,
         _ => NEARBY_SECONDS * plan.precision().ticks_per_second(),
     }
+}
+
+/// Changes of different tables that are at most this far apart share their queries.
+pub(super) fn slack_ticks(plan: &StreamPlan) -> i64 {
+    gap_ticks(plan).max(NEARBY_SECONDS * plan.precision().ticks_per_second())
 }
 
 /// Earlier rows, or INTERVAL windows, have expired.

@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use model::stream::Trigger;
 use model::{Code, Result};
+use query::source::TimeRange;
 use query::stream::{Partitioning, StreamPlan, WindowKind};
 
 use super::children::{Children, NAMES_MAX};
 use super::context::{Budget, Context};
 use super::extent::extent;
 use super::job::{Job, Report, Source};
+use super::neighbours::Neighbours;
 use super::part::{Part, skip_expired};
 use super::piece::{Piece, Size, Windows};
 use super::ranges::{hull, range};
@@ -31,6 +33,7 @@ pub(super) struct Worker {
     pub schedule: Schedule,
     pub children: Children,
     pub search: Search,
+    pub neighbours: Neighbours,
 }
 
 impl Worker {
@@ -127,7 +130,16 @@ impl Worker {
                 Windows::All => i64::MAX,
                 Windows::Closed => self.schedule.last_due(plan),
             };
-            return Ok(Vec::from_iter(fixed_job(plan, parts, last_key)));
+            parts.iter_mut().for_each(|part| part.dirty.clip(range(i64::MIN, last_key)));
+            let Some(cover) = plan.cover_starts(hull(parts.iter().map(|part| part.dirty.hull()))) else {
+                return Ok(Vec::new());
+            };
+            if !plan.interpolates() {
+                return Ok(vec![fixed_job(cover.source, &parts)]);
+            }
+            let groups =
+                Box::pin(self.neighbours.widen(cx, parts, cover.source, watermark.max_time())).await?;
+            return Ok(groups.iter().map(|(source, parts)| fixed_job(*source, parts)).collect());
         }
         skip_expired(cx, &self.children, &mut parts).await?;
         let WindowKind::Count { size, slide } = plan.window() else {
@@ -154,14 +166,12 @@ impl Worker {
 }
 
 /// The job for a projection or INTERVAL, whose windows do not depend on the data.
-fn fixed_job(plan: &StreamPlan, mut parts: Vec<Part>, last_key: i64) -> Option<Job> {
-    parts.iter_mut().for_each(|part| part.dirty.clip(range(i64::MIN, last_key)));
-    let cover = plan.cover_starts(hull(parts.iter().map(|part| part.dirty.hull())))?;
-    let mut job = Job::new(Source::Range(cover.source));
-    for part in &parts {
+fn fixed_job(source: TimeRange, parts: &[Part]) -> Job {
+    let mut job = Job::new(Source::Range(source));
+    for part in parts {
         job.add(part, part.scope(part.dirty.clone(), i64::MAX));
     }
-    Some(job)
+    job
 }
 
 /// Removes the first piece, and the following parts that a long window has already covered up to `last_key`. The last

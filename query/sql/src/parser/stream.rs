@@ -16,7 +16,7 @@ use model::{Code, DurationLiteral, Error, Place, Result, SqlDialect};
 use super::no_effect::NoEffect;
 use super::types::TypePlace;
 use super::{NameKind, Parser, parse_all};
-use crate::ast::{CreateStream, Query, SetExpr, StreamStatement, StreamTag};
+use crate::ast::{CreateStream, Expr, Query, SetExpr, StreamStatement, StreamTag, any};
 use crate::lexer::{Token, TokenKind};
 
 pub(super) use draft::Draft;
@@ -117,7 +117,7 @@ impl Parser<'_> {
         let subtable = self.clause("SUBTABLE", Self::expr)?;
         self.expect_word("AS").map_err(|error| error.hint(FORM))?;
         let query = self.query()?;
-        self.ignore_stream_options(&options, has_window(&query));
+        self.ignore_stream_options(&options, &query);
         let sql = self.source_from(start);
         check_stream_length(sql.len())?;
         Ok(CreateStream {
@@ -187,7 +187,11 @@ impl Parser<'_> {
         }
     }
 
-    fn ignore_stream_options(&mut self, options: &Options, is_windowed: bool) {
+    fn ignore_stream_options(&mut self, options: &Options, query: &Query) {
+        let is_windowed = has_window(query);
+        if options.ignore_expired == Some(true) && has_counter(query) {
+            self.ignore("IGNORE EXPIRED 1", NoEffect::StreamCounters);
+        }
         if options.ignore_update == Some(true) {
             self.ignore("IGNORE UPDATE 1", NoEffect::StreamUpdates);
         }
@@ -309,6 +313,15 @@ fn check_stream_length(bytes: usize) -> Result<()> {
         );
     }
     Ok(())
+}
+
+fn has_counter(query: &Query) -> bool {
+    let SetExpr::Select(select) = &query.body else { return false };
+    let is_counter = |part: &Expr| match part {
+        Expr::Function { name, .. } => name == "increase" || name == "rate",
+        _ => false,
+    };
+    select.expressions().into_iter().any(|expr| any(expr, is_counter))
 }
 
 fn has_window(query: &Query) -> bool {
