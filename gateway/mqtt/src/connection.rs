@@ -245,6 +245,8 @@ impl Connection {
         let before = self.session.output.bytes.len();
         let queue = self.persistent.as_deref_mut();
         match self.subscriptions.deliver(cx, &self.peer.client, &mut self.session, queue, now.ns) {
+            // Most turns deliver nothing, and all connections share the counter.
+            Ok(0) => {}
             Ok(count) => self.state.delivered.increment(count),
             Err(refusal) => self.session.close(End::Closed(refusal)),
         }

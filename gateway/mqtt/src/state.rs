@@ -111,7 +111,9 @@ impl State {
     pub fn forward(&self, publisher: &Publisher, messages: &[Arc<Message>], from: Option<&Arc<Mailbox>>) {
         self.accepted.increment(messages.len() as u64);
         let public = messages.iter().filter(|message| !self.store.is_private(publisher, &message.topic));
-        self.hub.forward(self.mqtt.relay(), public, from);
+        if public.clone().next().is_some() {
+            self.hub.forward(self.mqtt.relay(), public, from);
+        }
     }
 
     /// Counts a message that was read from a table for a subscriber. Subscribers share one copy of a large one.

@@ -23,7 +23,9 @@ impl Session {
         if matches!(ack, Ack::Pubrec(id) if self.unreleased.contains(&id)) {
             return Ok(Step::Answer(ack, None));
         }
-        if let Err(refusal) = self.admit(&message.topic, now, may_publish) {
+        // This message had already arrived when the topic of the previous one was checked.
+        let is_checked = effects.to_store.last().is_some_and(|previous| previous.topic == message.topic);
+        if let Err(refusal) = self.admit(&message.topic, is_checked, now, may_publish) {
             effects.refuse(&message.topic, &refusal);
             if refusal.reason == Reason::NotAuthorized && is_thingsboard_topic(&message.topic) {
                 effects.denied.push(message);
@@ -87,6 +89,7 @@ impl Session {
     fn admit(
         &mut self,
         topic: &str,
+        is_checked: bool,
         now: Now,
         may_publish: &dyn Fn(&str) -> Result<()>,
     ) -> Result<(), Refusal> {
@@ -95,6 +98,9 @@ impl Session {
             return Err(Reason::QuotaExceeded.of(&Error::with(Code::MqttLimit, text)));
         }
         self.rate.take(now.instant);
+        if is_checked {
+            return Ok(());
+        }
         let valid = check_client_topic(topic).and_then(|()| self.settings.check_levels(topic));
         valid.map_err(|error| Reason::InvalidTopic.of(&error))?;
         if is_system_topic(topic) {

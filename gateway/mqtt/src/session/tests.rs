@@ -92,6 +92,21 @@ fn answers_wait_for_the_store_and_keep_their_order() {
 }
 
 #[test]
+fn consecutive_messages_of_one_read_share_the_check_of_their_topic() {
+    let mut f = Fixture::new(Version::V5, MqttSettings::default());
+    let input = [publish(1, 1, b'a'), publish(1, 2, b'a'), publish(1, 3, b'b')].concat();
+    for _ in 0..2 {
+        let (checks, mut effects) = (std::cell::Cell::new(0), Effects::default());
+        let may_publish = |_: &str| {
+            checks.set(checks.get() + 1);
+            Ok(())
+        };
+        f.session.receive(&input, f.now, may_publish, &mut effects);
+        assert_eq!((checks.get(), effects.to_store.len()), (2, 3));
+    }
+}
+
+#[test]
 fn mqtt_3_acknowledges_nothing_after_a_failure_but_forwards_what_was_stored() {
     let mut f = Fixture::new(Version::V311, MqttSettings::default());
     f.receive(&[publish(1, 1, b'a'), publish(1, 2, b'a'), publish(1, 3, b'a')].concat());
