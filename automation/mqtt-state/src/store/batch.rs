@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use engine::RequestMemory;
 use futures::FutureExt as _;
+use futures::future::poll_immediate;
 use ingest::RejectedValue;
 use ingest::messages::Rejections;
 use mappings::{Claims, decoded_bytes};
@@ -62,9 +63,8 @@ impl<'a> Batch<'a> {
     /// its rows goes on, because its resend would double those.
     pub async fn queue(mut self, is_refusable: bool, stop: &Notify) {
         let (cache, publisher, messages) = (self.store.engine.cache(), self.publisher, self.messages);
-        let mut first = 0;
+        let (mut first, mut routes) = (0, self.store.routes());
         while let Some(rest @ [message, ..]) = messages.get(first..) {
-            let routes = self.store.routes();
             let run = self.store.queued_run(self.publisher, &routes, rest);
             let indexes = first..first + run.len().max(1);
             let is_begun = AtomicBool::new(false);
@@ -77,16 +77,26 @@ impl<'a> Batch<'a> {
                     }
                 }
             };
-            let (queued, is_stopped) = {
+            let (queued, has_waited, is_stopped) = {
                 let mut step = pin!(step);
-                tokio::select! {
-                    biased;
-                    queued = &mut step => (queued, false),
-                    () = stop.notified() => {
-                        (if is_begun.load(Ordering::Relaxed) { step.await } else { Err(stopped()) }, true)
+                let immediate = poll_immediate(step.as_mut()).await;
+                if let Some(queued) = immediate {
+                    (queued, false, false)
+                } else {
+                    tokio::select! {
+                        biased;
+                        queued = &mut step => (queued, true, false),
+                        () = stop.notified() => {
+                            let is_begun = is_begun.load(Ordering::Relaxed);
+                            (if is_begun { step.await } else { Err(stopped()) }, true, true)
+                        }
                     }
                 }
             };
+            // The step may have changed the metadata, or outlasted a change.
+            if has_waited {
+                routes = self.store.routes();
+            }
             first = indexes.end;
             match queued.map_err(|error| cache.explain_now(error)) {
                 Ok(()) => self.publisher.note_progress(),
@@ -176,7 +186,7 @@ impl<'a> Batch<'a> {
         }
         let mut unstored = None;
         if is_read || (is_unmatched && store.settings.store_unmatched) {
-            match store.logged_row(routes, message, &mut uncopied).await {
+            match store.logged_row(routes, self.publisher, message, &mut uncopied).await {
                 Ok(row) => all.push(row),
                 // The topic needs a table in `_mqtt` only because of this payload.
                 Err(error)

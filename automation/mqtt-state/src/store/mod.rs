@@ -217,7 +217,16 @@ impl MqttStore {
             }
             let copies = store.queue_copies(origin, &publisher, &messages, &receipt).await;
             drop(receipt);
-            let (is_deferred, count) = (matches!(copies, Copies::Deferred(_)), messages.len());
+            if !matches!(copies, Copies::Deferred(_)) {
+                let outcomes: Outcomes = Box::pin(async move {
+                    let mut results = stored.await;
+                    store.settle_all(&publisher, &messages, &mut results).await;
+                    copies.settle(&mut results).await;
+                    results
+                });
+                return outcomes;
+            }
+            let count = messages.len();
             let outcomes: Outcomes = Box::pin(async move {
                 let copies = if copies.awaits_rows() {
                     copies
@@ -225,16 +234,12 @@ impl MqttStore {
                     store.queue_deferred(origin, &publisher, &messages, copies).await
                 };
                 let mut results = stored.await;
-                for (result, message) in results.iter_mut().zip(&messages) {
-                    if let Err(error) = result {
-                        *result = Box::pin(store.settle(&publisher, message, error.clone())).await;
-                    }
-                }
+                store.settle_all(&publisher, &messages, &mut results).await;
                 let copies = store.queue_deferred(origin, &publisher, &messages, copies).await;
                 copies.settle(&mut results).await;
                 results
             });
-            if is_deferred { spawned(outcomes, count) } else { outcomes }
+            spawned(outcomes, count)
         })
     }
 }
@@ -256,6 +261,15 @@ impl Store {
             return Ok(());
         }
         cache.confirm_mqtt_sessions().await
+    }
+
+    /// Replaces the errors of failed writes by the results of their messages.
+    async fn settle_all(&self, publisher: &Publisher, messages: &[Arc<Message>], results: &mut [Result<()>]) {
+        for (result, message) in results.iter_mut().zip(messages) {
+            if let Err(error) = result {
+                *result = Box::pin(self.settle(publisher, message, error.clone())).await;
+            }
+        }
     }
 
     /// The result of a message whose write has failed. DDL can make rows invalid after they were checked.

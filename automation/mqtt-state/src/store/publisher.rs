@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use super::gateway::Connected;
 use super::routes::Target;
+use super::system::LastTable;
 use crate::device_api::TopicForm;
 
 /// The client of one connection.
@@ -26,6 +27,8 @@ pub struct Publisher {
     pub(super) rpc_form: Mutex<TopicForm>,
     /// Closes once the last of its deferred copies are on their way to the sessions.
     pub(super) deferred: Mutex<Option<oneshot::Receiver<()>>>,
+    /// `None` until one of its messages goes to `_mqtt.messages`.
+    pub(super) last_table: Mutex<Option<Box<LastTable>>>,
 }
 
 impl Publisher {
@@ -39,6 +42,7 @@ impl Publisher {
             connected: Connected::new(),
             rpc_form: Mutex::new(TopicForm::Long),
             deferred: Mutex::new(None),
+            last_table: Mutex::new(None),
         }
     }
 

@@ -138,8 +138,16 @@ impl Store {
             None => ROW_TIME_NS,
         };
         let extra = [message.received_ns, expires_ns].map(Value::Timestamp);
+        let name = table_name(RETAINED.name, &message.topic);
         let bound = self
-            .bind_system((MessageTable::Retained, retained), message, Some(ROW_TIME_NS), extra, rejected)
+            .bind_system(
+                (MessageTable::Retained, retained),
+                name,
+                message,
+                Some(ROW_TIME_NS),
+                extra,
+                rejected,
+            )
             .await?;
         let mut count = self.retained.0.lock().await;
         if is_cleared {

@@ -13,7 +13,11 @@ use system_logs::mqtt::{MessageTable, NODE_BYTES_MAX, RowSize, has_overflow};
 
 use super::Store;
 use super::batch::Checked;
+use super::publisher::Publisher;
 use super::routes::Routes;
+
+/// A publisher keeps no longer topic in its [`LastTable`].
+const LAST_TOPIC_BYTES_MAX: usize = 256;
 
 /// The topic and the properties of a message, divided among the columns.
 struct Parts<'a> {
@@ -59,11 +63,33 @@ pub(super) fn table_name(stable: &str, topic: &str) -> String {
     name
 }
 
+/// The child table of `messages` for a publisher's last topic, which saves the hash while the topic stays the same.
+#[derive(Debug, Default)]
+pub(super) struct LastTable {
+    topic: String,
+    name: String,
+}
+
+impl LastTable {
+    fn name_of(&mut self, topic: &str) -> String {
+        let stable = MessageTable::Messages.name();
+        if topic.len() > LAST_TOPIC_BYTES_MAX {
+            return table_name(stable, topic);
+        }
+        if self.name.is_empty() || self.topic != topic {
+            topic.clone_into(&mut self.topic);
+            self.name = table_name(stable, topic);
+        }
+        self.name.clone()
+    }
+}
+
 impl Store {
     /// The row of a message in `messages`.
     pub(super) async fn logged_row(
         &self,
         routes: &Routes,
+        publisher: &Publisher,
         message: &Message,
         rejected: &mut Rejections,
     ) -> Result<Checked> {
@@ -74,18 +100,21 @@ impl Store {
         let node = self.engine.endpoint();
         let node = node.get(..node.floor_char_boundary(NODE_BYTES_MAX.into())).unwrap_or_default();
         let extra = [Value::Bool(message.retain), Value::Text(node.to_owned())];
-        let row =
-            self.bind_system((MessageTable::Messages, messages), message, None, extra, rejected).await?;
+        let name = publisher.last_table.lock().get_or_insert_default().name_of(&message.topic);
+        let row = self
+            .bind_system((MessageTable::Messages, messages), name, message, None, extra, rejected)
+            .await?;
         Ok((self.table(&row).await?, row))
     }
 
-    /// The row of a message in either super table, which is widened if it has to be.
+    /// The row of a message in the child table `name` of either super table, which is widened if it has to be.
     ///
     /// # Errors
     /// [`Code::MqttTooLarge`] if a user's stream or topic prevents that.
     pub(super) async fn bind_system(
         &self,
         (table, mut found): (MessageTable, CheckedStable),
+        name: String,
         message: &Message,
         tick: Option<i64>,
         extra: [Value; 2],
@@ -111,7 +140,7 @@ impl Store {
         let overflow = has_overflow(&stable.schema).then(|| overflow.map_or(Value::Null, Value::Bytes));
         let cells = (1..).zip(common.into_iter().chain(extra).chain(overflow)).collect();
         let child = ChildRows {
-            name: table_name(&stable.name, &message.topic),
+            name,
             tags: vec![(0, Value::Text(tag.to_owned()))],
             rows: vec![Row { tick, is_generated: false, cells }],
         };
@@ -131,6 +160,15 @@ fn not_widened(table: MessageTable, error: Error) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_last_table_follows_the_topic() {
+        let (mut last, long) = (LastTable::default(), "x".repeat(LAST_TOPIC_BYTES_MAX + 1));
+        for topic in ["", "a", "a", "b", long.as_str(), "b", "a"] {
+            assert_eq!(last.name_of(topic), table_name(MessageTable::Messages.name(), topic));
+            assert!(last.topic.len() <= LAST_TOPIC_BYTES_MAX);
+        }
+    }
 
     #[test]
     fn properties_beyond_a_blob_are_rejected_and_the_topic_is_kept() {
