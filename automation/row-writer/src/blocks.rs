@@ -42,10 +42,17 @@ pub(crate) fn request<'a>(
     let mut table_indexes: HashMap<(TableUid, &str), usize> = HashMap::new();
     // The last block for each super table, kind of timestamp and set of columns.
     let mut open: HashMap<(TableUid, bool, Vec<usize>), usize> = HashMap::new();
+    // The rows of one publisher follow each other, and then need no hash.
+    let mut previous: Option<((TableUid, &str), usize)> = None;
     for Bound { stable, checked_ns, mark, child, .. } in all {
         request.mark = *mark;
         request.as_of_ns = Some(request.as_of_ns.map_or(*checked_ns, |ns| ns.min(*checked_ns)));
-        let index = *table_indexes.entry((stable.uid, &child.name)).or_insert(tables.len());
+        let name = (stable.uid, child.name.as_str());
+        let index = match previous {
+            Some((known, index)) if known == name => index,
+            _ => *table_indexes.entry(name).or_insert(tables.len()),
+        };
+        previous = Some((name, index));
         if index == tables.len() {
             tables.push(Table { name: Arc::new(table_name(stable, child)), last: None });
         }

@@ -84,13 +84,15 @@ impl Lane {
             let Some(first) = jobs.first() else { return };
             let layout = engine.cache().layout(first.bound.database.id);
             let layout = layout.unwrap_or_else(|_| Arc::clone(&first.bound.database));
+            let vgroup = vgroup_of(&layout, first);
+            if jobs.iter().all(|job| vgroup_of(&layout, job) == vgroup) {
+                write_isolating(&engine, &layout, vgroup, jobs).await;
+                continue;
+            }
             // After a split, the tables of a lane are in several vgroups.
             let mut parts: BTreeMap<VgroupId, Vec<Job>> = BTreeMap::new();
             for job in jobs {
-                parts
-                    .entry(layout.vgroup_of(&job.bound.child.name).unwrap_or_default())
-                    .or_default()
-                    .push(job);
+                parts.entry(vgroup_of(&layout, &job)).or_default().push(job);
             }
             join_all(parts.into_iter().map(|(vgroup, jobs)| write_isolating(&engine, &layout, vgroup, jobs)))
                 .await;
@@ -115,6 +117,10 @@ impl Lane {
         }
         state.jobs.drain(..count).collect()
     }
+}
+
+fn vgroup_of(layout: &DatabaseInfo, job: &Job) -> VgroupId {
+    layout.vgroup_of(&job.bound.child.name).unwrap_or_default()
 }
 
 /// Writes jobs in order. A vnode refuses a request as a whole, so a refused one is halved until the cause is alone.
