@@ -158,16 +158,18 @@ impl Store {
         owners
     }
 
-    /// For each file and memtable with an owner's rows before `tick`: the tables that it may hold, and its earliest time.
+    /// For each file with an owner's rows before `tick`: the tables that it may hold, and its earliest time.
     pub(crate) fn starts_before(&self, owner: TableUid, tick: i64) -> Vec<(RangeInclusive<TableUid>, i64)> {
         let files = self.files.iter().map(|file| &file.meta).filter(|meta| meta.owner == owner);
-        let in_memory = self.memtables().filter_map(|memtable| memtable.summary(owner));
-        let in_memory = in_memory.map(|rows| (TableUid(0)..=TableUid(u64::MAX), rows.time.first));
-        files
-            .map(|meta| (uids(meta), meta.first_tick))
-            .chain(in_memory)
-            .filter(|(_, first)| *first < tick)
-            .collect()
+        files.filter(|meta| meta.first_tick < tick).map(|meta| (uids(meta), meta.first_tick)).collect()
+    }
+
+    /// Whether a memtable may have a row before `tick`, of one table or of any table of the owner.
+    pub(crate) fn has_unflushed_before(&self, owner: TableUid, table: Option<TableUid>, tick: i64) -> bool {
+        self.memtables().filter(|memtable| has_rows_before(memtable, owner, tick)).any(|memtable| {
+            let times = table.and_then(|table| memtable.table_times(owner, [table].into_iter()).ok());
+            times.is_none_or(|times| times.iter().flatten().any(|time| time.first < tick))
+        })
     }
 
     /// The earliest time in any file.

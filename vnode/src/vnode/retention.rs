@@ -26,7 +26,8 @@ impl Vnode {
                 keep_minutes: state.keep_minutes(options, owner, uid),
                 may_hide_rows: starts
                     .iter()
-                    .any(|(tables, first)| tables.contains(&uid) && *first < cut_offs.of(uid)),
+                    .any(|(tables, first)| tables.contains(&uid) && *first < cut_offs.of(uid))
+                    || state.store.has_unflushed_before(owner, Some(uid), cut_offs.of(uid)),
             })
         };
         let tables: Vec<TableRetention> = listed(&state, request).into_iter().filter_map(of_table).collect();
@@ -39,7 +40,9 @@ impl Vnode {
                 let shortest = own.fold(state.keep_minutes(options, owner, owner), u64::min);
                 // A child that is not in this vgroup has no rows here.
                 let is_whole = request.child.is_none();
-                (lost.filter(|_| is_whole).map(LostRanges::time), shortest, is_whole && !starts.is_empty())
+                let has_old_rows =
+                    !starts.is_empty() || state.store.has_unflushed_before(owner, None, cut_offs.latest());
+                (lost.filter(|_| is_whole).map(LostRanges::time), shortest, is_whole && has_old_rows)
             }
         };
         state.tables.check()?;
