@@ -52,6 +52,9 @@ pub trait ServiceHooks: Send + Sync {
     /// The rows of `ins_streams` that the user may see.
     fn streams_table<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Relation>>;
 
+    /// A line for each stream that the user may see, and whose window is too long for the KEEP of its source.
+    fn short_keep_notes(&self, session: &Session) -> Vec<String>;
+
     /// Fails if a service still needs `table`, or without one anything in `database`. The user may drop it.
     fn check_drop<'a>(&'a self, database: &'a str, table: Option<&'a str>) -> BoxFuture<'a, Result<()>>;
 

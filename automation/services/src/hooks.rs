@@ -39,6 +39,10 @@ impl ServiceHooks for Services {
         self.streams.table(session)
     }
 
+    fn short_keep_notes(&self, session: &Session) -> Vec<String> {
+        self.streams.short_keep_notes(session)
+    }
+
     fn check_drop<'a>(&'a self, database: &'a str, table: Option<&'a str>) -> BoxFuture<'a, Result<()>> {
         self.rules.check_drop(database, table)
     }

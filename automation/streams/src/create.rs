@@ -10,10 +10,11 @@ use model::{Code, ColumnDef, DatabaseInfo, Error, Feature, Result, TableSchema, 
 use query::ast::{CreateStream, ObjectName};
 use query::parser::parse_create_stream;
 use query::source::{Relation, RelationKind};
-use query::stream::{FittedPlan, StreamPlan, analyze};
+use query::stream::{FittedPlan, Partitioning, StreamPlan, analyze};
 use routing::MetadataChange;
 
 use crate::service::Streams;
+use crate::source_keep::{SourceKeep, TooLong};
 use crate::statement::{is_in_database, named_database};
 use crate::stored_rows;
 use crate::vgroups::source_log_ends;
@@ -57,11 +58,13 @@ impl Streams {
                 return Err(Error::with(Code::InvalidStreamQuery, "the source must be a table"));
             }
         };
+        let keep = SourceKeep::new(&source.database.options, source_parent, source.name(), source_uid);
+        let keep_note = check_keep(&create, &plan, keep)?;
         let database = self.engine.readable_database(session, target_database);
         let database = Arc::clone(&database.map_err(|error| error.or_at(target.at.0))?.info);
         // Before the offsets are taken, so that it counts no row that the stream will process.
-        let note =
-            Box::pin(stored_rows::note(&self.engine, session, cx, &create, &plan, &database.options)).await;
+        let kept_from = self.target_kept_from(&database, target, cx.now_ns).await?;
+        let note = Box::pin(stored_rows::note(&self.engine, session, cx, &create, &plan, kept_from)).await;
         // Before the target is created, so that an offline source vgroup leaves nothing behind.
         let offsets = source_log_ends(&self.engine, &source.database.name).await?;
         let prepared = self.prepare_stream_target(session, &database, target, plan).await;
@@ -96,7 +99,7 @@ impl Streams {
             Err(error) if matches!(error.code(), Code::StreamCycle | Code::StreamTargetInvalid) => {
                 Err(error.or_at(target.at.0))
             }
-            result => result.map(|()| outcome(&create, note)),
+            result => result.map(|()| outcome(&create, [keep_note, note])),
         }
     }
 
@@ -148,6 +151,21 @@ impl Streams {
             .await
     }
 
+    /// The first timestamp that the target's KEEP allows.
+    async fn target_kept_from(
+        &self,
+        database: &DatabaseInfo,
+        target: &ObjectName,
+        now_ns: i64,
+    ) -> Result<i64> {
+        let options = &database.options;
+        let minutes = match self.engine.find(&database.name, &target.name).await? {
+            Some(Found::Stable { stable, .. }) => options.stable_keep_minutes(stable.uid),
+            _ => options.effective_keep_minutes(None),
+        };
+        Ok(*options.accepted_ticks_within(minutes, now_ns).start())
+    }
+
     /// Creates the target if it is missing, and checks that the stream's results fit it.
     async fn prepare_stream_target(
         &self,
@@ -179,13 +197,24 @@ impl Streams {
     }
 }
 
-/// Joins `note` with what a translated statement does differently.
-fn outcome(create: &CreateStream, note: Option<String>) -> Outcome {
+/// Refuses windows that KEEP cannot hold. If only single tables would lose their results, it returns a note.
+fn check_keep(create: &CreateStream, plan: &StreamPlan, keep: SourceKeep) -> Result<Option<String>> {
+    let check = |minutes| TooLong::check(create, plan.precision(), minutes);
+    let is_per_table = plan.partitioning() == Partitioning::PerTable;
+    if let Some(found) = check(if is_per_table { keep.usual_minutes } else { keep.shortest_minutes }) {
+        return Err(Error::with(Code::InvalidStreamQuery, found.cause).hint(found.remedy));
+    }
+    Ok(check(keep.shortest_minutes).map(|found| format!("in some tables {}; {}", found.cause, found.remedy)))
+}
+
+/// Joins `notes` with what a translated statement does differently.
+fn outcome(create: &CreateStream, notes: [Option<String>; 2]) -> Outcome {
     let translation = create.translation.as_ref().filter(|translation| !translation.differences.is_empty());
     let differences = translation.map(|translation| {
         format!("stream {} differs from TDengine: {}", create.name, translation.differences.join("; "))
     });
-    let notes = note.into_iter().chain(differences).reduce(|first, second| format!("{first}; {second}"));
+    let notes =
+        notes.into_iter().flatten().chain(differences).reduce(|first, second| format!("{first}; {second}"));
     notes.map_or(Outcome::Done, Outcome::Noted)
 }
 

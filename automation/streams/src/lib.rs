@@ -7,12 +7,13 @@
 //! 1. `statement`, `create`, `stored_rows`, `table`, `service`: the statements, `ins_streams` and the metrics.
 //! 2. `runner`: reads the changes of each stream's source on the mnode's leader.
 //! 3. `compute`: turns those changes into rows of the target.
-//! 4. `vgroups`: requests to all vgroups of a source or target.
+//! 4. `vgroups`, `source_keep`: requests to all vgroups of a source or target, and the source's KEEP.
 
 mod compute;
 mod create;
 mod runner;
 mod service;
+mod source_keep;
 mod statement;
 mod stored_rows;
 mod table;

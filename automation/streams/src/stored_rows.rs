@@ -2,7 +2,7 @@
 
 use engine::service::STATUS_TIMEOUT;
 use engine::{Engine, Outcome, Session, StatementContext};
-use model::{DatabaseOptions, Error, Result, Value};
+use model::{Error, Result, Value};
 use query::ast::{CreateStream, Query};
 use query::source::TimeRange;
 use query::stream::{StreamPlan, value_at};
@@ -10,19 +10,19 @@ use tokio::time::timeout;
 
 use crate::table::counted;
 
-/// `target` has the options of the target's database. A count that fails or takes long only makes the note vaguer.
+/// The target's KEEP allows results from `kept_from` on. A count that fails or takes long only makes the note vaguer.
 pub(crate) async fn note(
     engine: &Engine,
     session: &Session,
     cx: &StatementContext,
     create: &CreateStream,
     plan: &StreamPlan,
-    target: &DatabaseOptions,
+    kept_from: i64,
 ) -> Option<String> {
     let (left_out, why) = if create.fill_history {
-        let first = plan.first_row_from(*target.accepted_ticks(cx.now_ns).start());
+        let first = plan.first_row_from(kept_from);
         let left_out = TimeRange { last_inclusive: first.saturating_sub(1), ..TimeRange::ALL };
-        (left_out, ", whose results would be older than KEEP of the target's database")
+        (left_out, ", whose results would be older than KEEP of the target")
     } else if create.translation.is_some() {
         (
             TimeRange::ALL,

@@ -6,14 +6,16 @@ use engine::Session;
 use engine::service::Kind::{self, Big, Int, Text, Time};
 use engine::service::{Cell, STATUS_TIMEOUT, SystemTable};
 use futures::future::{BoxFuture, join_all};
-use model::stream::{FutureRows, Stream, StreamProgress};
-use model::{Code, Error, Precision, Result, WalHolder, Zone, format_timestamp};
+use model::stream::{FinalWindows, FutureRows, Stream, StreamProgress};
+use model::{Code, DatabaseOptions, Error, Precision, Result, WalHolder, Zone, format_timestamp};
+use query::ast::CreateStream;
 use query::parser::parse_create_stream;
 use query::source::Relation;
 use routing::MNODE_GROUP;
 use tokio::time::timeout;
 
 use crate::service::Streams;
+use crate::source_keep::{SourceKeep, TooLong};
 use crate::vgroups::stream_lag;
 
 /// Those of TDengine 3.4, those of 3.3, and then Tidemark's own.
@@ -25,7 +27,7 @@ const COLUMNS: &[(&str, Kind)] = &[
     ("source_table", Text), ("owner", Text), ("lag", Big), ("last_error", Text), ("last_error_time", Time),
     ("ignored_rows", Big), ("skipped_results", Big), ("expired_rows", Big), ("untreated_rows", Big), ("past_keep_rows", Big),
     ("held_bytes", Big), ("unread_expires", Time),
-    ("future_rows", Big), ("future_table", Text), ("future_time", Time),
+    ("future_rows", Big), ("future_table", Text), ("future_time", Time), ("final_changes", Big),
 ];
 
 impl Streams {
@@ -72,6 +74,10 @@ impl Streams {
                 let unread =
                     source.filter(|_| sees_source).and_then(|source| holds.total(&holder, &source.info));
                 let ignored = &stream.progress.ignored;
+                let definition = options.as_ref().zip(source);
+                let short_keep =
+                    definition.and_then(|(create, source)| too_long(stream, create, &source.info.options));
+                let message = joined([message(stream, &lag, precision, delay_ticks), short_keep]);
                 table.push([
                     stream.name.as_str().into(),
                     of_source(&stream.source_database),
@@ -81,7 +87,7 @@ impl Streams {
                     status(stream).into(),
                     Cell::Null,
                     Cell::Null,
-                    message(stream, &lag, precision, delay_ticks).filter(|_| is_own).into(),
+                    message.filter(|_| is_own).into(),
                     of_source(&stream.source_database),
                     of_target(&stream.target_database),
                     of_target(&stream.target_table),
@@ -104,6 +110,7 @@ impl Streams {
                     future_time
                         .map(|(time, precision)| Cell::TimeMs(precision.convert(time, Precision::Ms)))
                         .into(),
+                    stream.progress.finals.changes.into(),
                 ]);
             }
             table.relation("ins_streams")
@@ -130,6 +137,20 @@ impl Streams {
             });
             streams.into_iter().map(|stream| (stream.name, stream.progress)).collect()
         })
+    }
+
+    /// A line for each stream that the user may see, and whose window is too long for the KEEP of its source.
+    #[must_use]
+    pub fn short_keep_notes(&self, session: &Session) -> Vec<String> {
+        let metadata = self.engine.metadata();
+        let privileges = metadata.privileges(&session.user);
+        let visible = metadata.streams().filter(|stream| privileges.sees_stream(stream));
+        let notes = visible.filter_map(|stream| {
+            let source = metadata.catalog().database(&stream.source_database).ok()?;
+            let text = too_long(stream, &parse_create_stream(&stream.sql).ok()?, &source.info.options)?;
+            Some(format!("stream {}: {text}", stream.name))
+        });
+        notes.collect()
     }
 
     async fn stream_lag_in_time(&self, stream: &Stream) -> Result<u64> {
@@ -164,13 +185,34 @@ fn message(
             let show = |time: Option<i64>| Some(format_timestamp(time?, precision?, Zone::UTC));
             let watermark =
                 progress.max_time.zip(delay_ticks).map(|(time, delay)| time.saturating_sub(delay));
-            let parts = [
+            joined([
                 left_out(progress, show(watermark)),
                 dated_ahead(&progress.future, show(progress.future.time)),
-            ];
-            parts.into_iter().flatten().reduce(|left, right| format!("{left}; {right}"))
+                left_final(&progress.finals, show(progress.finals.time)),
+            ])
         }
     }
+}
+
+fn joined(parts: impl IntoIterator<Item = Option<String>>) -> Option<String> {
+    parts.into_iter().flatten().reduce(|left, right| format!("{left}; {right}"))
+}
+
+/// `source` has the options of the source's database.
+fn too_long(stream: &Stream, create: &CreateStream, source: &DatabaseOptions) -> Option<String> {
+    let found = TooLong::check(create, source.precision, SourceKeep::of(stream, source).shortest_minutes)?;
+    Some(format!("{} and its result is partial or missing; {}", found.cause, found.remedy))
+}
+
+/// `time` is the start of the last such window.
+fn left_final(finals: &FinalWindows, time: Option<String>) -> Option<String> {
+    let table = finals.table.as_ref().map(|table| format!(" in table {table}")).unwrap_or_default();
+    Some(format!(
+        "ignored {} of final windows, the last{table} at {}: some of their rows are past the source's KEEP, \
+         and raising it helps only until those are deleted",
+        counted(finals.changes, "change"),
+        time?
+    ))
 }
 
 /// `time` is that of the last future row.

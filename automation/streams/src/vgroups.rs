@@ -9,6 +9,8 @@ use model::stream::Stream;
 use model::{Code, Error, Result, Version, VgroupId};
 use vnode::Fence;
 
+use crate::source_keep::SourceKeep;
+
 pub(crate) const fn fence_of(stream: &Stream) -> Fence {
     Fence { stream: stream.id.0, epoch: stream.epoch }
 }
@@ -54,7 +56,9 @@ pub(crate) async fn stream_lag(engine: &Engine, stream: &Stream) -> Result<u64> 
     let lags = Vec::from_iter(lags);
     let lag = try_join_all(lags).await?.into_iter().fold(0, u64::saturating_add);
     let has_layout = BTreeSet::from_iter(&layout.vgroups).into_iter().eq(offsets.keys());
-    let is_busy = stream.progress.backfill.is_some() || !stream.progress.untreated.is_empty();
+    let digest = stream.progress.finals.keep_digest;
+    let has_new_keep = digest.is_some_and(|digest| digest != SourceKeep::of(stream, &layout.options).digest);
+    let is_busy = has_new_keep || stream.progress.backfill.is_some() || !stream.progress.untreated.is_empty();
     Ok(lag.max(u64::from(is_busy || !has_layout)))
 }
 

@@ -104,7 +104,7 @@ pub enum Feature {
     /// A database has a `WAL_UNREAD_PERIOD`, and a node asks a vgroup's leader what it keeps for its readers.
     UnreadPeriod,
 
-    /// A stream's checkpoint has the rows that were dated in the future.
+    /// A stream's checkpoint has the rows that were dated in the future, and what its final windows have ignored.
     FutureRows,
 
     /// The results of a stream depend on rows outside their windows.

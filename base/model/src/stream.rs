@@ -127,6 +127,9 @@ pub struct StreamProgress {
     /// The postcard form of this type is frozen, so a message that needs this value carries it separately.
     #[serde(skip)]
     pub future: FutureRows,
+    /// Stored and sent like `future`.
+    #[serde(skip)]
+    pub finals: FinalWindows,
 }
 
 impl StreamProgress {
@@ -177,6 +180,21 @@ pub struct FutureRows {
     pub time: Option<i64>,
     /// Stored rows from this time on may have yet to move the watermark.
     pub waiting_from: Option<i64>,
+}
+
+/// What a stream has left undone because source rows had expired.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FinalWindows {
+    /// How often a final window has ignored a change, or got no result, since the stream was created.
+    pub changes: u64,
+    /// The source table of the last one, if partitions are tables.
+    pub table: Option<String>,
+    /// The start of its window.
+    pub time: Option<i64>,
+    /// Set if KEEP only hid the rows, so that another KEEP may show them. It identifies the KEEP of all source tables.
+    pub keep_digest: Option<u64>,
+    /// The latest clock by which it hid them, in nanoseconds since the Unix epoch.
+    pub hidden_at_ns: Option<i64>,
 }
 
 /// Skipped records of one source vgroup.

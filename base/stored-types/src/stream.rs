@@ -1,7 +1,9 @@
 //! Maps streams to `proto/mnode.proto`.
 
 use model::Result;
-use model::stream::{Backfill, FutureRows, Ignored, Stream, StreamId, StreamProgress, Untreated};
+use model::stream::{
+    Backfill, FinalWindows, FutureRows, Ignored, Stream, StreamId, StreamProgress, Untreated,
+};
 
 use crate::pb::mnode as pb;
 use crate::{FromStored, ToStored, message, required};
@@ -39,11 +41,13 @@ message!(
         last_error,
         ignored,
         untreated,
-        future
+        future,
+        finals
     }
 );
 message!(Ignored = pb::StreamIgnored { expired_rows, untreated_rows, past_keep_rows, skipped_results } or default);
 message!(FutureRows = pb::StreamFutureRows { rows, table, time, waiting_from } or default);
+message!(FinalWindows = pb::StreamFinalWindows { changes, table, time, keep_digest, hidden_at_ns } or default);
 message!(Untreated = pb::StreamUntreated { vgroup, from, end });
 message!(Backfill = pb::Backfill { since, next_time, next_table });
 required!(Box<Stream> = pb::Stream);

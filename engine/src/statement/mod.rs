@@ -18,6 +18,7 @@ mod scrub;
 mod set_tags;
 mod show;
 mod show_storage;
+mod stream_impact;
 mod topic;
 mod validate;
 mod view;
@@ -140,12 +141,16 @@ impl Engine {
             }
             let watch = self.watch_impact(session, cx, &statement).await;
             let views = self.dependent_views(session, cx, &statement);
+            let keep_notes = self.watch_keep(session, &statement);
             let mut outcome = match needs_admission(&statement) {
                 true => self.cache.guard(self.dispatch(session, cx, statement)).await,
                 false => self.dispatch(session, cx, statement).await,
             };
             if let Some(watch) = watch {
                 outcome = self.report_impact(session, watch, outcome).await;
+            }
+            if let Some(before) = keep_notes {
+                outcome = outcome.map(|outcome| self.with_keep_notes(session, &before, outcome));
             }
             outcome.map(|outcome| view_impact::with_view_note(outcome, &views))
         })

@@ -86,6 +86,7 @@ impl Engine {
                         "future_rows",
                         "future_table",
                         "future_time",
+                        "final_changes",
                     ];
                     let all = Listing::of("ins_streams").columns(columns).order_by(&["stream_name"]);
                     match database {

@@ -47,7 +47,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use model::stream::{FutureRows, StreamId};
+use model::stream::{FinalWindows, FutureRows, StreamId};
 use model::{Clock, ClusterLevel, Code, DatabaseId, DnodeId, Error, Result, SharedLevel, VgroupId};
 use parking_lot::{Mutex, RwLock};
 use raft::{Fsync, Group, GroupOptions, Proposal, Replication, Status};
@@ -156,7 +156,7 @@ struct Inner {
     move_failures: Mutex<BTreeMap<u64, String>>,
     stale_databases: Mutex<BTreeSet<DatabaseId>>,
     /// The part of the streams' checkpoints that the cluster level does not allow to store yet.
-    future_rows: Mutex<BTreeMap<StreamId, FutureRows>>,
+    unstored_progress: Mutex<BTreeMap<StreamId, (FutureRows, FinalWindows)>>,
     registry: Mutex<Option<Arc<TermRegistry>>>,
     stop: watch::Sender<bool>,
     driver: Mutex<Option<JoinHandle<()>>>,
@@ -227,7 +227,7 @@ impl Mnode {
                 checks: AtomicU64::new(0),
                 move_failures: Mutex::default(),
                 stale_databases: Mutex::default(),
-                future_rows: Mutex::default(),
+                unstored_progress: Mutex::default(),
                 registry: Mutex::default(),
                 stop: watch::Sender::new(false),
                 driver: Mutex::default(),

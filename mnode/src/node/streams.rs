@@ -1,7 +1,7 @@
 //! Statements on streams, and the claims and checkpoints of their runner.
 
 use futures::future::BoxFuture;
-use model::stream::{FutureRows, Stream, StreamId, StreamProgress};
+use model::stream::{FinalWindows, FutureRows, Stream, StreamId, StreamProgress};
 use model::{Feature, Result, truncate};
 
 use super::Mnode;
@@ -20,14 +20,15 @@ impl Mnode {
     /// All streams with their latest checkpoints, in name order.
     #[must_use]
     pub fn streams(&self) -> Vec<Stream> {
-        self.inner.read(|state| state.streams().map(|stream| self.with_future_rows(stream)).collect())
+        self.inner.read(|state| state.streams().map(|stream| self.with_unstored(stream)).collect())
     }
 
-    fn with_future_rows(&self, stream: &Stream) -> Stream {
+    fn with_unstored(&self, stream: &Stream) -> Stream {
         let mut stream = stream.clone();
-        if stream.progress.future == FutureRows::default() {
-            stream.progress.future =
-                self.inner.future_rows.lock().get(&stream.id).cloned().unwrap_or_default();
+        let StreamProgress { future, finals, .. } = &mut stream.progress;
+        if *future == FutureRows::default() && *finals == FinalWindows::default() {
+            (*future, *finals) =
+                self.inner.unstored_progress.lock().get(&stream.id).cloned().unwrap_or_default();
         }
         stream
     }
@@ -46,7 +47,7 @@ impl Mnode {
             });
             self.inner.submit(&Command::ClaimStream { id, from_epoch }).await?;
             self.inner.read(|state| {
-                state.running_stream(id, from_epoch + 1).map(|stream| self.with_future_rows(stream))
+                state.running_stream(id, from_epoch + 1).map(|stream| self.with_unstored(stream))
             })
         })
     }
@@ -66,13 +67,15 @@ impl Mnode {
             progress.last_error =
                 progress.last_error.map(|(time_ns, text)| (time_ns, truncate::message(text)));
             let is_stored = self.inner.read(|state| state.level().has(Feature::FutureRows));
-            let unstored =
-                if is_stored { FutureRows::default() } else { std::mem::take(&mut progress.future) };
+            let unstored = (!is_stored)
+                .then(|| (std::mem::take(&mut progress.future), std::mem::take(&mut progress.finals)));
             self.inner.submit(&Command::CheckpointStream { id, epoch, progress }).await?;
-            if unstored == FutureRows::default() {
-                self.inner.future_rows.lock().remove(&id);
+            if let Some(unstored) =
+                unstored.filter(|of| *of != (FutureRows::default(), FinalWindows::default()))
+            {
+                self.inner.unstored_progress.lock().insert(id, unstored);
             } else {
-                self.inner.future_rows.lock().insert(id, unstored);
+                self.inner.unstored_progress.lock().remove(&id);
             }
             Ok(())
         })

@@ -9,6 +9,7 @@ use model::limits::{check_tag_bytes, value_bytes};
 use model::{Code, Error, Result, Value};
 use sha2::{Digest as _, Sha256};
 
+use super::syntax::is_pseudo;
 use super::value::cell;
 use super::{FittedPlan, Partitioning, TagSource};
 
@@ -102,6 +103,21 @@ impl FittedPlan {
             && name
                 .rsplit_once('_')
                 .is_some_and(|(_, id)| id.parse().is_ok_and(|id| name.ends_with(&self.suffix(id))))
+    }
+
+    /// Whether partitions are tables, and a changed tag can give a table another child.
+    #[must_use]
+    pub fn has_tag_keys(&self) -> bool {
+        self.partitioning() == Partitioning::PerTable && self.partitions.keys.len() > 1 && self.reads_tags()
+    }
+
+    /// The target's tag that has the name of a child's source table.
+    #[must_use]
+    pub fn table_tag(&self) -> Option<&str> {
+        self.tags.iter().find_map(|(def, source)| {
+            let (TagSource::Identity(index) | TagSource::Key(index)) = source else { return None };
+            is_pseudo(self.identity.get(*index)?, "tbname").then_some(def.name.as_str())
+        })
     }
 
     fn identity_start(&self, batch: &RecordBatch) -> Result<usize> {

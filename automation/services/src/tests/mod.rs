@@ -3,6 +3,7 @@
 mod alarms;
 mod bursts;
 mod dead_letters;
+mod final_windows;
 mod future_rows;
 mod ignored_rows;
 mod integrations;

@@ -64,8 +64,7 @@ impl Pass {
         } else if let Some(start) = self.next.take() {
             *self = Self::at(start);
         }
-        // Differences in expired history are expected here.
-        Ok(Report { has_frozen_change: false, ..report })
+        Ok(report)
     }
 
     async fn begin(&self, cx: &mut Context<'_>, worker: &mut Worker) -> Result<VecDeque<Piece>> {

@@ -170,8 +170,8 @@ impl Round<'_> {
         if let Some(evidence) = self.boundary_evidence(keys.first, segments) {
             self.needed_ticks.push(dirty.first.saturating_sub(evidence));
         }
-        let first_window = segments.first().map(|segment| segment.time);
-        Some(Scope { first_window, ..part.scope(RangeSet::of(keys), self.open_from(segments)) })
+        let scope = part.scope(RangeSet::of(keys), self.open_from(segments));
+        Some(Scope { segments: segments.iter().map(|segment| segment.time).collect(), ..scope })
     }
 
     /// The earliest row that a probe must read to find the boundary at `first_key`.

@@ -1,18 +1,21 @@
 //! The target child of each source table, for streams whose partitions are tables.
 //!
 //! A query's result cannot tell the child of a table whose windows have all vanished.
+//!
+//! A changed tag can give a table a new child. The former one keeps the final results, and each job of the table moves the
+//! others. So one decision covers both the write and the delete.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
-use model::Result;
+use model::{Clock as _, Result};
 use proto::write::TableName;
 use query::source::TimeRange;
 
 use super::context::{Context, names_of};
+use super::expiry;
 use super::extent::{first_keys, target_children};
-use super::ranges::range;
 use super::write::delete;
 
 /// The longest list of table names in a query.
@@ -24,6 +27,9 @@ const SHORT_LIST_NAMES: usize = 64;
 pub(super) struct Children {
     /// `None` for a child that cannot be stored.
     by_table: HashMap<Arc<str>, Option<Arc<TableName>>>,
+    formers: HashMap<Arc<str>, Vec<Arc<TableName>>>,
+    /// Whether the target does not tell the former children, so that only those seen here are known.
+    remembers_formers: bool,
     has_listed_all: bool,
 }
 
@@ -41,8 +47,36 @@ impl Children {
         self.by_table.keys()
     }
 
+    /// The children that `table` had with other tags.
+    pub fn formers(&self, table: &str) -> &[Arc<TableName>] {
+        self.formers.get(table).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// The names of its child and of the former ones.
+    pub fn family(&self, table: &str) -> Vec<&str> {
+        self.get(table).into_iter().chain(self.formers(table)).map(|child| child.name.as_str()).collect()
+    }
+
+    /// [`Self::load_all`] must follow.
     pub fn forget(&mut self, table: &str) {
-        self.by_table.remove(table);
+        if let Some((table, Some(child))) = self.by_table.remove_entry(table) {
+            self.remember(table, child);
+        }
+    }
+
+    pub fn forget_all(&mut self) {
+        self.has_listed_all = false;
+        for (table, child) in std::mem::take(&mut self.by_table) {
+            if let Some(child) = child {
+                self.remember(table, child);
+            }
+        }
+    }
+
+    fn remember(&mut self, table: Arc<str>, child: Arc<TableName>) {
+        if self.remembers_formers && self.formers(&table).iter().all(|known| known.name != child.name) {
+            self.formers.entry(table).or_default().push(child);
+        }
     }
 
     /// Whether `count` tables are so many that a query should read all tables instead of listing them.
@@ -71,8 +105,26 @@ impl Children {
     }
 
     pub async fn load_all(&mut self, cx: &mut Context<'_>) -> Result<()> {
-        *self = Self::default();
+        self.forget_all();
         self.read(cx, None).await?;
+        let plan = cx.plan();
+        self.remembers_formers = plan.has_tag_keys() && plan.table_tag().is_none();
+        if plan.has_tag_keys() && !self.remembers_formers {
+            self.formers.clear();
+            for (name, table) in target_children(cx).await? {
+                if let Some(table) =
+                    table.filter(|table| self.get(table).is_some_and(|child| child.name != name))
+                {
+                    self.formers.entry(table.into()).or_default().push(Arc::new(TableName::new(name, None)));
+                }
+            }
+        }
+        let by_table = &self.by_table;
+        self.formers.retain(|table, formers| {
+            let current = by_table.get(table).and_then(Option::as_ref);
+            formers.retain(|former| current.is_some_and(|child| child.name != former.name));
+            !formers.is_empty()
+        });
         self.has_listed_all = true;
         Ok(())
     }
@@ -87,18 +139,38 @@ impl Children {
         Ok(())
     }
 
-    /// Empties the target children whose source table was dropped or has other tags now.
+    /// Deletes the live results of the target children that belong to no source table.
     pub async fn empty_orphans(&mut self, cx: &mut Context<'_>) -> Result<()> {
         self.load_all(cx).await?;
-        let mut orphans = target_children(cx).await?;
-        let current: HashSet<&str> =
-            self.by_table.values().flatten().map(|child| child.name.as_str()).collect();
-        orphans.retain(|name| cx.plan().owns_child(name) && !current.contains(name.as_str()));
-        let time = range(cx.source_kept_from, i64::MAX);
+        let listed = target_children(cx).await?;
+        let known = self.by_table.values().flatten().chain(self.formers.values().flatten());
+        let known: HashSet<&str> = known.map(|child| child.name.as_str()).collect();
+        let orphans = Vec::from_iter(
+            listed.into_iter().map(|(name, _)| name).filter(|name| !known.contains(name.as_str())),
+        );
+        if orphans.is_empty() {
+            return Ok(());
+        }
+        // If a table has only moved, later steps must write the windows that this one deletes.
+        cx.expiry.renew_margin(cx.engine.clock().now_ns());
+        let (plan, loss) = (cx.plan(), expiry::summary(cx).await?);
+        if !loss.hidden.is_empty() {
+            cx.note_hidden();
+        }
+        let live = loss.live_keys(&|time| plan.starts(time));
         for names in orphans.chunks(NAMES_MAX) {
-            // Consumers of the target would see a DELETE that changes nothing.
-            let with_rows = first_keys(cx, Some(names), time).await?;
-            delete(cx, with_rows.keys().map(|name| (name.as_str(), time)).collect()).await?;
+            let mut emptied: BTreeSet<String> = BTreeSet::new();
+            for &time in &live {
+                // Consumers of the target would see a DELETE that changes nothing.
+                let with_rows = first_keys(cx, Some(names), time).await?;
+                delete(cx, with_rows.keys().map(|name| (name.as_str(), time)).collect()).await?;
+                emptied.extend(with_rows.into_keys());
+            }
+            if !emptied.is_empty() {
+                let emptied = Vec::from_iter(emptied);
+                let kept = first_keys(cx, Some(emptied.as_slice()), TimeRange::ALL).await?;
+                kept.into_values().for_each(|key| cx.note_final(None, key));
+            }
         }
         Ok(())
     }

@@ -7,13 +7,16 @@ use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use engine::{Engine, Outcome, ResultStream, Session, StatementContext};
 use futures::future::BoxFuture;
+use model::stream::FinalWindows;
 use model::{Code, DatabaseInfo, Error, Result, TableUid};
 use query::ast::Query;
 use query::source::TimeRange;
 use query::stream::FittedPlan;
 
 use super::definition::Definition;
+use super::expiry::Expiry;
 use super::piece::{Piece, Size};
+use super::ranges::range;
 
 /// A piece is divided if the rows within its range take more memory.
 const PIECE_BYTES_MAX: usize = 48 << 20;
@@ -30,10 +33,15 @@ pub(super) struct Context<'a> {
     pub definition: &'a Definition,
     pub target_database: Arc<DatabaseInfo>,
     pub target_uid: TableUid,
-    /// The timestamps that the target's KEEP allows.
-    pub storable: TimeRange,
-    /// The source's KEEP may have removed earlier rows.
-    pub source_kept_from: i64,
+    /// The stream's WATERMARK.
+    pub watermark_ns: i64,
+    pub expiry: Expiry,
+    pub finals: FinalWindows,
+    pub causes: Causes,
+    /// Whether the step belongs to a pass over the stored rows.
+    pub is_pass: bool,
+    /// Set with an error if the step must be repeated because KEEP or the clock has changed.
+    pub must_repeat: bool,
     /// A window that ends earlier has only history that the stream was not asked to fill in.
     pub history_before: i64,
     /// Why a result was not stored.
@@ -42,6 +50,14 @@ pub(super) struct Context<'a> {
     pub skipped_results: usize,
     /// Set with an error if the step must be repeated after a key tag of the target has got this type.
     pub wider_tag: Option<(String, model::DataType)>,
+}
+
+/// The kinds of changes that are not in the target yet, besides written rows.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Causes {
+    pub has_delete: bool,
+    /// A changed tag or a dropped table.
+    pub has_table_change: bool,
 }
 
 impl<'a> Context<'a> {
@@ -65,10 +81,44 @@ impl<'a> Context<'a> {
         self.skipped = Some(error.about("(a result was not stored)"));
     }
 
-    /// Reports a result that stays as it is, because some of its source rows may have expired.
-    pub fn skip_expired_window(&mut self) {
-        let error = Error::with(Code::TimestampOutOfRange, "the window begins before the source's KEEP");
-        self.skip(error.hint("raise KEEP of the source database, or use shorter windows"), 1);
+    /// Reports a window that gets no result for its new rows, because its first ones have expired.
+    pub fn skip_outgrown_window(&mut self) {
+        let error = Error::with(Code::TimestampOutOfRange, "the window began before the source's KEEP");
+        self.skip(
+            error.hint("give the source a KEEP that is longer than the windows; deleted rows do not return"),
+            1,
+        );
+    }
+
+    /// Reports that a final window has ignored a change, or got no result.
+    pub fn note_final(&mut self, table: Option<&str>, key: i64) {
+        self.finals.changes = self.finals.changes.saturating_add(1);
+        (self.finals.table, self.finals.time) = (table.map(str::to_owned), Some(key));
+    }
+
+    /// Notes that work was left undone because of rows that are only hidden.
+    pub fn note_hidden(&mut self) {
+        self.finals.keep_digest = Some(self.expiry.keep.digest);
+        self.finals.hidden_at_ns = self.finals.hidden_at_ns.max(Some(self.statement.now_ns));
+    }
+
+    /// Whether the step follows changes of the source. A pass also visits windows that nothing has changed.
+    pub const fn is_change(&self) -> bool {
+        !self.is_pass || self.causes.has_table_change
+    }
+
+    /// The error that ends the step, and makes the stream take it again.
+    pub fn repeat(&mut self) -> Error {
+        self.must_repeat = true;
+        Error::text(Code::Unreachable, "the source's KEEP has changed during a step")
+    }
+
+    /// The timestamps that the KEEP of a target child allows, or that of any child.
+    pub fn storable(&self, child: Option<&str>) -> TimeRange {
+        let options = &self.target_database.options;
+        let own = child.map(|child| options.table_keep_minutes(Some(self.target_uid), child));
+        let ticks = options.accepted_ticks_within(options.effective_keep_minutes(own), self.statement.now_ns);
+        range(*ticks.start(), *ticks.end())
     }
 }
 

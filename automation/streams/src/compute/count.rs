@@ -12,10 +12,14 @@ use query::stream::Partitioning;
 use super::children::Children;
 use super::context::{Budget, Context, names_of};
 use super::diff::ticks_of;
+use super::expiry;
+use super::final_keys::results_around;
+use super::finality::Around;
 use super::job::{Job, Source};
 use super::part::Part;
 use super::piece::Piece;
 use super::ranges::{RangeSet, hull, range};
+use super::scope::Scope;
 use super::search::Search;
 
 /// The number of tables in a query that gives each its own start.
@@ -32,12 +36,9 @@ pub(super) async fn starts(
 ) -> Result<Vec<(i64, Part)>> {
     let (mut starts, mut needed_ticks) = (Vec::new(), Vec::new());
     let is_known = |part: &mut Part| {
-        let is_first = part.first_intact_key.is_some() || part.dirty.hull().first == i64::MIN;
-        is_first || cx.plan().partitioning() == Partitioning::Other
+        part.dirty.hull().first == i64::MIN || cx.plan().partitioning() == Partitioning::Other
     };
-    starts.extend(
-        pending.extract_if(.., is_known).map(|part| (part.first_intact_key.unwrap_or(i64::MIN), part)),
-    );
+    starts.extend(pending.extract_if(.., is_known).map(|part| (i64::MIN, part)));
     let mut round = 0;
     while !pending.is_empty() {
         let distance = search.distance(round);
@@ -63,6 +64,42 @@ pub(super) async fn starts(
     }
     search.learn(needed_ticks);
     Ok(starts)
+}
+
+/// A count across missing rows would move all later windows. So it begins at the first result after them instead.
+/// Returns the starts of the parts that have also changed before the deleted rows, which are counted separately.
+pub(super) async fn skip_lost(
+    cx: &mut Context<'_>,
+    children: &Children,
+    starts: &mut [(i64, Part)],
+) -> Result<Vec<(i64, Part)>> {
+    let summary = cx.expiry.summary();
+    let reaching = starts.iter().filter(|(start, _)| summary.reaches(*start));
+    let tables = Vec::from_iter(reaching.filter_map(|(_, part)| part.table_name()));
+    let own = expiry::of_partitions(cx, children, &tables).await?;
+    let (mut early, mut moved, mut partitions) = (Vec::new(), Vec::new(), Vec::new());
+    for (index, (start, part)) in starts.iter_mut().enumerate() {
+        let loss = part.table_name().and_then(|table| own.get(table)).copied().unwrap_or(summary);
+        let Some(end) = loss.end().filter(|end| *start <= *end) else { continue };
+        part.lost_until = Some(end);
+        let intact = loss.before_deleted();
+        if !intact.intersect(part.dirty.hull()).is_empty() {
+            early.push((intact.first.max(*start), Part { intact, ..part.clone() }));
+        }
+        *start = end.saturating_add(1);
+        moved.push(index);
+        partitions.push((children.family(part.table_name().unwrap_or_default()), end));
+    }
+    // A query has one start for all partitions that are not tables.
+    if moved.is_empty() || cx.plan().partitioning() == Partitioning::Other {
+        return Ok(early);
+    }
+    for (index, Around { next, .. }) in moved.into_iter().zip(results_around(cx, &partitions).await?) {
+        if let (Some((start, _)), Some(next)) = (starts.get_mut(index), next) {
+            *start = next;
+        }
+    }
+    Ok(early)
 }
 
 /// The ascending keys of each part's child during `time`. The only child of a single partition has the empty name.
@@ -107,7 +144,8 @@ pub(super) fn jobs(
     let job = |source, parts: &[&(i64, Part)]| {
         let mut job = Job::new(source);
         for (start, part) in parts {
-            job.add(part, part.scope(RangeSet::of(range(*start, last_inclusive)), open_from));
+            let scope = part.scope(RangeSet::of(range(*start, last_inclusive)), open_from);
+            job.add(part, Scope { count_from: *start, ..scope });
         }
         job
     };

@@ -30,17 +30,17 @@ pub(super) struct Difference {
     pub deletes: Vec<(usize, TimeRange)>,
     /// Indices of expected rows, ascending by child and key.
     pub writes: Vec<usize>,
-    /// Whether a stored row differs from the expected one and may not be changed.
-    pub has_frozen_change: bool,
+    /// The child and the time of each final window whose expected result is not the stored one.
+    pub withheld: Vec<(usize, i64)>,
 }
 
-/// Stored rows before `frozen_before` are neither changed nor deleted. `may_delete` tells whether `stored` has all rows
-/// of a child in a range.
+/// Nothing is written or deleted where `is_final` holds for a child and a time. `may_delete` tells whether `stored` has all
+/// rows of a child in a range.
 pub(super) fn compare(
     expected: &ChildRows,
     stored: &ChildRows,
     has_composite_key: bool,
-    frozen_before: i64,
+    is_final: impl Fn(usize, i64) -> bool,
     may_delete: impl Fn(usize, TimeRange) -> bool,
 ) -> Result<Difference> {
     let fields = expected.columns.iter().map(|column| SortField::new(column.data_type().clone()));
@@ -53,8 +53,8 @@ pub(super) fn compare(
     let mut follows_delete = false;
     for ((child, ticks), expected, stored) in instants(&expected, &stored) {
         let differs = |row: &&Entry<'_>| find(stored, row).is_none_or(|found| found.values != row.values);
-        if ticks < frozen_before && !stored.is_empty() {
-            difference.has_frozen_change |= expected.iter().any(|row| differs(&row));
+        if is_final(child, ticks) {
+            difference.withheld.extend(expected.iter().any(|row| differs(&row)).then_some((child, ticks)));
             follows_delete = false;
             continue;
         }
@@ -170,7 +170,7 @@ mod tests {
     fn only_differences_are_written_and_adjacent_deletes_are_joined() {
         let expected = rows(&[(1, 5, Some(1)), (0, 4, None), (0, 3, Some(3))]);
         let stored = rows(&[(0, 1, None), (0, 2, None), (0, 3, Some(3)), (0, 4, Some(4)), (0, 5, None)]);
-        let difference = compare(&expected, &stored, false, i64::MIN, |_, _| true).unwrap();
+        let difference = compare(&expected, &stored, false, |_, _| false, |_, _| true).unwrap();
         assert_eq!(difference.writes, [1, 0]);
         assert_eq!(difference.deletes, [(0, range(1, 2)), (0, range(5, 5))]);
     }
@@ -178,14 +178,17 @@ mod tests {
     #[test]
     fn rows_that_share_a_deleted_timestamp_are_written_again() {
         let (expected, stored) = (rows(&[(0, 1, Some(7))]), rows(&[(0, 1, Some(7)), (0, 1, Some(8))]));
-        let difference = compare(&expected, &stored, true, i64::MIN, |_, _| true).unwrap();
+        let difference = compare(&expected, &stored, true, |_, _| false, |_, _| true).unwrap();
         assert_eq!((difference.deletes, difference.writes), (vec![(0, range(1, 1))], vec![0]));
     }
 
     #[test]
-    fn frozen_rows_stay() {
-        let (expected, stored) = (rows(&[(0, 2, Some(1))]), rows(&[(0, 1, Some(9)), (0, 2, Some(9))]));
-        let difference = compare(&expected, &stored, false, 3, |_, _| true).unwrap();
-        assert_eq!(difference, Difference { has_frozen_change: true, ..Difference::default() });
+    fn final_windows_are_not_written_changed_or_deleted() {
+        let expected = rows(&[(0, 2, Some(1)), (0, 3, Some(1))]);
+        let stored = rows(&[(0, 0, Some(9)), (0, 1, Some(9)), (0, 2, Some(9)), (0, 4, Some(9))]);
+        let difference =
+            compare(&expected, &stored, false, |_, key| (1..=3).contains(&key), |_, _| true).unwrap();
+        let deletes = vec![(0, range(0, 0)), (0, range(4, 4))];
+        assert_eq!(difference, Difference { deletes, writes: Vec::new(), withheld: vec![(0, 2), (0, 3)] });
     }
 }

@@ -56,15 +56,22 @@ pub(super) async fn first_keys(
     Ok(keys)
 }
 
-/// The names of all target children.
-pub(super) async fn target_children(cx: &Context<'_>) -> Result<Vec<String>> {
-    let select = select(cx, [table_name()], None, TimeRange::ALL);
+/// The children that the stream has named, each with its source table if a tag has that.
+pub(super) async fn target_children(cx: &Context<'_>) -> Result<Vec<(String, Option<String>)>> {
+    let tag = cx.plan().table_tag().map(str::to_owned);
+    let tag = tag.map(|name| Expr::Column { qualifier: None, name, quoted: true, at: At::default() });
+    let select = select(cx, [table_name()].into_iter().chain(tag), None, TimeRange::ALL);
     let mut result = cx.query(query(Select { tags_only: true, ..select })).await?;
-    let mut names = Vec::new();
+    let mut children = Vec::new();
     while let Some(batch) = result.query.next().await.transpose()? {
-        names.extend(names_of(batch.columns().first())?.iter().flatten().map(str::to_owned));
+        let (names, tables) = (names_of(batch.columns().first())?, names_of(batch.columns().last())?);
+        for (name, table) in names.iter().zip(tables.iter()) {
+            let table = table.filter(|_| batch.num_columns() > 1).map(str::to_owned);
+            children
+                .extend(name.filter(|name| cx.plan().owns_child(name)).map(|name| (name.to_owned(), table)));
+        }
     }
-    Ok(names)
+    Ok(children)
 }
 
 /// A source table that has a row at `time`.

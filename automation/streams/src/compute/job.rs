@@ -13,12 +13,12 @@ use query::stream::{FittedPlan, WindowKind};
 
 use super::children::{Children, child_of};
 use super::context::{Budget, Context, names_of};
-use super::diff::{ChildRows, compare, ticks_of};
+use super::diff::{ChildRows, Difference, compare, ticks_of};
+use super::final_keys::{self, Run};
 use super::gather::Gathered;
 use super::history::History;
 use super::part::Part;
 use super::ranges::hull;
-use super::remainder;
 use super::scope::{OpenWindows, Scope, Verdict, Window};
 use super::write::{delete, upsert};
 
@@ -49,6 +49,8 @@ struct Partition {
     table: Option<Arc<str>>,
     child: Arc<TableName>,
     scope: Scope,
+    /// For a former child of `table`, the index of the partition that has the current one.
+    current: Option<usize>,
 }
 
 /// What the jobs of a piece have done.
@@ -61,8 +63,6 @@ pub(super) struct Report {
     pub early_keys: Vec<(Arc<str>, i64)>,
     /// The source table and the end of each window that was left out because it is open.
     pub open_windows: Vec<(Option<Arc<str>>, i64)>,
-    /// Whether a result was not updated because its source rows may have expired.
-    pub has_frozen_change: bool,
 }
 
 impl Job {
@@ -86,12 +86,17 @@ impl Job {
             return;
         };
         self.by_table.insert(Arc::clone(table), self.partitions.len());
-        self.push(Partition { table: Some(Arc::clone(table)), child: Arc::clone(child), scope });
+        self.push(Partition {
+            table: Some(Arc::clone(table)),
+            child: Arc::clone(child),
+            scope,
+            current: None,
+        });
     }
 
     /// Adds a partition that is not a table, and returns its index.
     pub fn add_child(&mut self, child: Arc<TableName>, scope: Scope) -> usize {
-        self.push(Partition { table: None, child, scope })
+        self.push(Partition { table: None, child, scope, current: None })
     }
 
     fn push(&mut self, partition: Partition) -> usize {
@@ -120,23 +125,34 @@ impl Job {
         mut budget: Budget,
         report: &mut Report,
     ) -> Result<()> {
-        let probed = self.partitions.iter_mut().filter(|partition| partition.scope.first_window.is_some());
-        let probed =
-            Vec::from_iter(probed.map(|partition| (partition.child.name.as_str(), &mut partition.scope)));
-        remainder::exclude(cx, children, open, probed).await?;
-        let scopes = self.partitions.iter_mut().map(|partition| &mut partition.scope);
-        scopes.chain(&mut self.others).for_each(|scope| scope.keys.clip(cx.storable));
+        for Partition { child, scope, .. } in &mut self.partitions {
+            scope.keys.clip(cx.storable(Some(&child.name)));
+        }
+        if let Some(scope) = &mut self.others {
+            scope.keys.clip(cx.storable(None));
+        }
+        // One KEEP can hide both the rows and their results.
+        let storable = cx.storable(None);
+        if self.scopes().any(|scope| scope.dirty.first < storable.first)
+            && !cx.expiry.summary().hidden.is_empty()
+        {
+            cx.note_hidden();
+        }
         if self.scopes().all(|scope| scope.keys.ranges().is_empty()) {
             return Ok(());
         }
         let expected = self.read_source(cx, children, history, open, &mut budget, report).await?;
+        self.add_formers(children);
         let stored = self.read_target(cx, children, &mut budget).await?;
 
-        let has_composite_key = cx.plan().columns().iter().any(|column| column.is_key);
-        let may_delete =
-            |index: usize, time| self.partitions.get(index).is_some_and(|of| of.scope.keys.covers(time));
-        let difference = compare(&expected, &stored, has_composite_key, cx.source_kept_from, may_delete)?;
-        report.has_frozen_change |= difference.has_frozen_change;
+        let keys = ticks_of(stored.columns.first())?;
+        let first_row = self.scopes().map(Scope::first_row).min().unwrap_or(i64::MAX);
+        let mut runs = Vec::new();
+        if final_keys::may_exist(cx, first_row, &keys) {
+            runs = self.runs(&stored.children, &keys);
+            Box::pin(final_keys::find(cx, children, open, &mut runs)).await?;
+        }
+        let difference = self.difference(cx, &expected, &stored, runs)?;
 
         let names = Vec::from_iter(self.partitions.into_iter().map(|partition| partition.child));
         let deletes = difference
@@ -146,6 +162,83 @@ impl Job {
         delete(cx, deletes.collect()).await?;
         report.written_rows += upsert(cx, &names, &expected, difference.writes).await?;
         Ok(())
+    }
+
+    /// Adds the former children of the tables. No result belongs in them, so they lose those that are live.
+    fn add_formers(&mut self, children: &Children) {
+        let mut formers = Vec::new();
+        for (index, Partition { table, scope, .. }) in self.partitions.iter().enumerate() {
+            for child in table.iter().flat_map(|table| children.formers(table)) {
+                let scope = Scope::new(scope.keys.clone(), scope.dirty, scope.open_from);
+                formers.push(Partition {
+                    table: table.clone(),
+                    child: Arc::clone(child),
+                    scope,
+                    current: Some(index),
+                });
+            }
+        }
+        for former in formers {
+            self.push(former);
+        }
+    }
+
+    /// The index in [`Self::runs`] of a partition. Former children come last, and only if all partitions are tables.
+    fn run_of(&self, index: usize) -> usize {
+        self.partitions.get(index).and_then(|partition| partition.current).unwrap_or(index)
+    }
+
+    /// `owners` and `keys` have the partition and the time of each stored row.
+    fn runs(&self, owners: &[usize], keys: &[i64]) -> Vec<Run<'_>> {
+        let current = self.partitions.iter().filter(|partition| partition.current.is_none());
+        let scopes = current
+            .map(|of| (of.table.as_ref(), &of.scope))
+            .chain(self.others.iter().map(|scope| (None, scope)));
+        let mut runs = Vec::from_iter(scopes.map(|(table, scope)| Run::new(table, scope)));
+        for (index, partition) in self.partitions.iter().enumerate() {
+            if let Some(run) = runs.get_mut(self.run_of(index)) {
+                run.children.push(&partition.child.name);
+            }
+        }
+        for (&index, &key) in owners.iter().zip(keys) {
+            if let Some(run) = runs.get_mut(self.run_of(index)) {
+                run.stored.push(key);
+            }
+        }
+        runs.iter_mut().for_each(|run| run.stored.sort_unstable());
+        runs
+    }
+
+    /// The changes to the target outside the final keys of `runs`. Reports those within.
+    fn difference(
+        &self,
+        cx: &mut Context<'_>,
+        expected: &ChildRows,
+        stored: &ChildRows,
+        mut runs: Vec<Run<'_>>,
+    ) -> Result<Difference> {
+        let has_composite_key = cx.plan().columns().iter().any(|column| column.is_key);
+        let is_final = |index: usize, key: i64| {
+            runs.get(self.run_of(index))
+                .is_some_and(|run| run.final_keys.iter().any(|keys| keys.contains(key)))
+        };
+        let may_delete =
+            |index: usize, time| self.partitions.get(index).is_some_and(|of| of.scope.keys.covers(time));
+        let difference = compare(expected, stored, has_composite_key, is_final, may_delete)?;
+        for &(index, key) in &difference.withheld {
+            if let Some(run) = runs.get_mut(index)
+                && (cx.is_change() || run.stored.binary_search(&key).is_err())
+            {
+                run.ignored_key = Some(key);
+            }
+        }
+        let mut ignored = Vec::from_iter(runs.iter().filter_map(|run| Some((run.table, run.ignored_key?))));
+        // Partitions that are not tables share their changes.
+        ignored.dedup_by(|left, right| left.0 == right.0);
+        for (table, key) in ignored {
+            cx.note_final(table.map(|table| &**table), key);
+        }
+        Ok(difference)
     }
 
     async fn read_source(
@@ -224,7 +317,9 @@ impl Job {
                 keys.get(rows).unwrap_or_default().iter().filter(|key| scope.keys.contains(**key)).count();
             return Ok(None);
         };
-        Ok(Some(self.add_child(child, scope.clone())))
+        let mut scope = scope.clone();
+        scope.keys.clip(cx.storable(Some(&child.name)));
+        Ok(Some(self.add_child(child, scope)))
     }
 
     async fn read_target(
@@ -248,7 +343,7 @@ impl Job {
                 let name = name.unwrap_or_default();
                 let known = current.filter(|(known, _)| *known == name);
                 let (_, index) =
-                    *current.insert(known.unwrap_or_else(|| (name, self.stored_partition(plan, name))));
+                    *current.insert(known.unwrap_or_else(|| (name, self.stored_partition(cx, name))));
                 let is_in_scope =
                     |index: &usize| self.partitions.get(*index).is_some_and(|of| of.scope.keys.contains(key));
                 if let Some(index) = index.filter(is_in_scope) {
@@ -262,11 +357,12 @@ impl Job {
     }
 
     /// The index of a target child's partition, or `None` if the job leaves it alone.
-    fn stored_partition(&mut self, plan: &FittedPlan, child: &str) -> Option<usize> {
+    fn stored_partition(&mut self, cx: &Context<'_>, child: &str) -> Option<usize> {
         if let Some(&index) = self.by_child.get(child) {
             return Some(index);
         }
-        let scope = self.others.as_ref().filter(|_| plan.owns_child(child))?.clone();
+        let mut scope = self.others.as_ref().filter(|_| cx.plan().owns_child(child))?.clone();
+        scope.keys.clip(cx.storable(Some(child)));
         Some(self.add_child(Arc::new(TableName::new(child, None)), scope))
     }
 }

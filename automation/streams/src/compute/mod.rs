@@ -9,10 +9,11 @@
 //!    `neighbours` adds the windows of the `nearest` rows, if results depend on rows outside their window.
 //! 2. `worker` divides large pieces, and widens each `part` of a piece to whole windows with `boundaries` or `count`.
 //! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
-//!    out windows of the `history`, and the `remainder` of a window whose first rows have expired.
+//!    out windows of the `history`, and the `final_keys`.
+//! 4. `finality` decides which windows are final, from what `expiry` and `unrecorded` learn about missing rows.
 //!
-//! `ranges`, `dirty`, `piece`, `watermark`, `future`, `history`, `schedule`, `search`, `nearest`, `scope`, `gather`, `diff` and
-//! `clock_guard` do no I/O.
+//! `ranges`, `dirty`, `piece`, `watermark`, `future`, `history`, `schedule`, `search`, `nearest`, `scope`, `gather`,
+//! `diff`, `finality` and `clock_guard` do no I/O.
 
 mod backfill;
 mod boundaries;
@@ -23,7 +24,10 @@ mod count;
 mod definition;
 mod diff;
 mod dirty;
+mod expiry;
 mod extent;
+mod final_keys;
+mod finality;
 mod future;
 mod gather;
 mod history;
@@ -33,28 +37,30 @@ mod neighbours;
 mod part;
 mod piece;
 mod ranges;
-mod remainder;
 mod review;
 mod schedule;
 mod scope;
 mod search;
+mod unrecorded;
 mod watermark;
 mod worker;
 mod write;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use backfill::Pass;
 use children::Children;
 use clock_guard::{ClockGuard, Verdict};
-use context::Context;
+use context::{Causes, Context};
 use definition::{Definition, find_target};
 use engine::{Engine, Session};
+use expiry::Expiry;
 use futures::future::BoxFuture;
 use job::Report;
 use mnode::StableChange;
-use model::stream::{Stream, StreamProgress};
+use model::stream::{FinalWindows, Stream, StreamProgress};
 use model::{DataType, DatabaseOptions, Error, Feature, Result, VgroupId, Zone};
 use neighbours::Neighbours;
 use piece::Piece;
@@ -62,7 +68,6 @@ use query::ast::CreateStream;
 use query::parser::parse_create_stream;
 use query::source::TimeRange;
 use query::stream::Partitioning;
-use ranges::range;
 use routing::MetadataChange;
 use schedule::Schedule;
 use search::Search;
@@ -72,6 +77,8 @@ use worker::Worker;
 
 /// The backfill gets a step after this many others, so that it ends under a constant load.
 const STEPS_BETWEEN_BACKFILL: u32 = 8;
+/// The pause before a step is repeated, in which a new KEEP can reach the vgroups.
+const REPEAT_PAUSE: Duration = Duration::from_millis(20);
 
 /// The work that one running stream owes its target.
 #[derive(Debug)]
@@ -97,6 +104,9 @@ pub(crate) struct Computation {
     is_watermark_ahead: bool,
     is_review_due: bool,
     clock_guard: ClockGuard,
+    expiry: Expiry,
+    finals: FinalWindows,
+    causes: Causes,
     backfill: Option<Pass>,
     steps_since_backfill: u32,
 }
@@ -132,6 +142,7 @@ impl Computation {
             }
             let search = Search::new(schedule::gap_ticks(plan));
             let neighbours = Neighbours::new(plan);
+            let source = Arc::clone(&engine.cache().catalog().database(&stream.source_database)?.info);
             Ok(Self {
                 engine: Arc::clone(engine),
                 stream: stream.clone(),
@@ -148,6 +159,9 @@ impl Computation {
                 is_watermark_ahead: false,
                 is_review_due: false,
                 clock_guard: ClockGuard::default(),
+                expiry: Expiry::new(Arc::new(stream.clone()), source),
+                finals: stream.progress.finals.clone(),
+                causes: Causes::default(),
                 backfill: stream.progress.backfill.clone().map(Pass::at),
                 steps_since_backfill: 0,
             })
@@ -163,6 +177,19 @@ impl Computation {
     pub(crate) fn note_clock(&mut self, now_ns: i64) {
         self.is_watermark_ahead |=
             self.worker.schedule.follow_clock(&self.definition.plan, self.stream.created_ns, now_ns);
+    }
+
+    /// Notes the source's KEEP. If that may show rows that were hidden, their windows catch up.
+    pub(crate) fn note_keep(&mut self, now_ns: i64) -> Result<()> {
+        let catalog = self.engine.cache().catalog();
+        let source = &catalog.database(&self.stream.source_database)?.info;
+        self.expiry.follow(source, self.engine.clock().status().jumps, now_ns);
+        let has_new_keep = self.finals.keep_digest.is_some_and(|digest| digest != self.expiry.keep.digest);
+        if has_new_keep || self.finals.hidden_at_ns > Some(now_ns.saturating_add(expiry::MARGIN_NS)) {
+            (self.finals.keep_digest, self.finals.hidden_at_ns) = (None, None);
+            self.recompute_results();
+        }
+        Ok(())
     }
 
     /// Notes that the source has been read to its end.
@@ -183,12 +210,20 @@ impl Computation {
         target: &DatabaseOptions,
         now_ns: i64,
     ) {
-        let kept_from = *target.accepted_ticks(record.received_ns).start();
-        self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, kept_from, now_ns);
+        let (uid, children) = (self.stream.target_uid, &self.worker.children);
+        let edge = |minutes: u64| *target.accepted_ticks_within(minutes, record.received_ns).start();
+        let usual = edge(target.stable_keep_minutes(uid));
+        let has_own_keeps = target.table_keeps.stables.get(&uid).is_some_and(|of| !of.children.is_empty());
+        let kept_from = |table: &str| {
+            let child = if has_own_keeps { children.get(table) } else { None };
+            child.map_or(usual, |child| edge(target.table_keep_minutes(Some(uid), &child.name)))
+        };
+        self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, &kept_from, now_ns);
         for change in &record.changes {
             match change {
                 Change::Rows { .. } | Change::Generated(_) => {}
                 Change::Deleted { table, time } => {
+                    self.causes.has_delete = true;
                     self.worker.schedule.invalidate(
                         &self.definition.plan,
                         table.as_ref(),
@@ -214,6 +249,7 @@ impl Computation {
         if !is_dropped && !plan.reads_tags() {
             return;
         }
+        self.causes.has_table_change = true;
         // If the source itself is gone, the reload fails and the results stay.
         self.is_source_dropped |= is_dropped && **name == self.stream.source_table;
         self.needs_reload |= self.is_source_dropped;
@@ -262,6 +298,7 @@ impl Computation {
     /// Fills in everything but the offsets, the untreated records and the last error.
     pub(crate) fn save(&self, progress: &mut StreamProgress) {
         self.worker.schedule.save(progress);
+        progress.finals.clone_from(&self.finals);
         progress.backfill = self.backfill.as_ref().map(|pass| pass.position().clone());
     }
 
@@ -289,25 +326,27 @@ impl Computation {
             let definition =
                 Definition::load(&engine, &session, &statement, &self.stream, &self.create).await?;
             self.definition = Arc::new(definition);
-            self.worker.children = Children::default();
+            self.worker.children.forget_all();
             self.needs_reload = false;
             self.is_source_dropped = false;
         }
-        let source_database =
-            Arc::clone(&engine.cache().catalog().database(&self.stream.source_database)?.info);
-        let keep_ms = |options: &DatabaseOptions| options.keep_minutes[2].saturating_mul(60_000);
-        let keep_ms = keep_ms(&source_database.options).min(keep_ms(&target_database.options));
+        self.note_keep(statement.now_ns)?;
+        let target_minutes = *target_database.options.children_keep_minutes(target.uid).start();
+        let keep_ms = self.expiry.keep.shortest_minutes.min(target_minutes).saturating_mul(60_000);
         if self.clock_guard.before_step(&engine.clock().status(), keep_ms)? == Verdict::Recompute {
             self.recompute_results();
         }
-        let storable = target_database.options.accepted_ticks(statement.now_ns);
         let definition = Arc::clone(&self.definition);
         let mut cx = Context {
             engine: &engine,
             session,
             definition: &definition,
-            storable: range(*storable.start(), *storable.end()),
-            source_kept_from: *source_database.options.accepted_ticks(statement.now_ns).start(),
+            watermark_ns: self.create.watermark_ns,
+            expiry: self.expiry.clone(),
+            finals: std::mem::take(&mut self.finals),
+            causes: self.causes,
+            is_pass: false,
+            must_repeat: false,
             statement,
             target_database,
             target_uid: target.uid,
@@ -317,13 +356,19 @@ impl Computation {
             wider_tag: None,
         };
         let report = self.work(&mut cx, now_ns).await;
+        (self.expiry, self.finals) = (cx.expiry.clone(), std::mem::take(&mut cx.finals));
+        if cx.must_repeat {
+            tokio::time::sleep(REPEAT_PAUSE).await;
+            return Ok(Step { rows: 0, skipped: None });
+        }
         if let Some((tag, data_type)) = cx.wider_tag.take() {
             self.widen_tag(&cx.session, tag, data_type).await?;
             return Ok(Step { rows: 0, skipped: None });
         }
         let report = report?;
-        if report.has_frozen_change {
-            cx.skip_expired_window();
+        if self.is_settled() {
+            let has_table_change = self.causes.has_table_change && self.backfill.is_some();
+            self.causes = Causes { has_delete: false, has_table_change };
         }
         self.has_skipped |= cx.skipped.is_some();
         self.worker.schedule.ignored.skipped_results += cx.skipped_results as u64;
@@ -354,6 +399,9 @@ impl Computation {
             self.is_review_due = false;
             return Ok(Report::default());
         }
+        Box::pin(expiry::prepare(cx)).await?;
+        let is_recomputation = self.causes.has_table_change || self.backfill.is_some();
+        Box::pin(unrecorded::search(cx, is_recomputation)).await?;
         if self.has_orphans {
             self.worker.children.empty_orphans(cx).await?;
             self.has_orphans = false;
@@ -370,7 +418,7 @@ impl Computation {
             self.steps_since_backfill = self.steps_since_backfill.saturating_add(1);
             return Box::pin(self.worker.advance(cx, &mut self.queue)).await;
         };
-        self.steps_since_backfill = 0;
+        (self.steps_since_backfill, cx.is_pass) = (0, true);
         let report = Box::pin(pass.step(cx, &mut self.worker)).await?;
         self.backfill.take_if(|pass| pass.is_finished());
         Ok(report)

@@ -107,7 +107,7 @@ impl Neighbours {
     }
 
     /// The nearest points on one side of each of `ranges`. Ranges that end close together share their queries.
-    async fn find(
+    pub async fn find(
         &mut self,
         cx: &Context<'_>,
         goal: Goal,
@@ -142,7 +142,7 @@ impl Neighbours {
 }
 
 /// Replaces a change of all tables with one for each. A source without child tables has the empty name.
-async fn by_table(cx: &Context<'_>, changes: &[DirtyRange]) -> Result<Vec<(Arc<str>, TimeRange)>> {
+pub(super) async fn by_table(cx: &Context<'_>, changes: &[DirtyRange]) -> Result<Vec<(Arc<str>, TimeRange)>> {
     let has_child_tables = cx.plan().has_child_tables();
     let mut all: Vec<Arc<str>> = Vec::new();
     if !has_child_tables {

@@ -9,6 +9,11 @@ pub(super) const fn range(first: i64, last_inclusive: i64) -> TimeRange {
     TimeRange { first, last_inclusive }
 }
 
+/// The times before `next`.
+pub(super) const fn before(next: i64) -> TimeRange {
+    if next == i64::MIN { range(i64::MAX, i64::MIN) } else { range(i64::MIN, next - 1) }
+}
+
 /// The smallest range that contains all of `ranges`. It is empty if there are none.
 pub(super) fn hull(ranges: impl IntoIterator<Item = TimeRange>) -> TimeRange {
     ranges.into_iter().filter(|next| !next.is_empty()).fold(range(i64::MAX, i64::MIN), |all, next| {

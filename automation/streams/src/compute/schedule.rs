@@ -176,14 +176,14 @@ impl Schedule {
         self.history = History::default();
     }
 
-    /// Notes the written rows of a record, and then advances the watermark. The target's KEEP allows results from
-    /// `kept_from` on.
+    /// Notes the written rows of a record, and then advances the watermark. `kept_from` gives the first result of a
+    /// table that the target's KEEP allows.
     pub fn note_rows(
         &mut self,
         plan: &StreamPlan,
         record: &ChangeRecord,
         vgroup: VgroupId,
-        kept_from: i64,
+        kept_from: &dyn Fn(&str) -> i64,
         now_ns: i64,
     ) {
         // The clock may have been ahead when the record was received.
@@ -216,6 +216,7 @@ impl Schedule {
                 first_live.min(self.first_appended(plan, table, last.unwrap_or(i64::MIN).min(received)));
             let expired = spacing.rows_before(*time, first);
             self.ignored.expired_rows += expired;
+            let kept_from = kept_from(table);
             if keys.first < kept_from {
                 let past_keep = spacing.rows_before(*time, plan.first_row_from(kept_from));
                 self.ignored.past_keep_rows += past_keep.saturating_sub(expired);

@@ -10,12 +10,18 @@ use super::ranges::{RangeSet, range};
 pub(super) struct Scope {
     /// Window starts, or the timestamps of a projection.
     pub keys: RangeSet,
-    /// The first changed source time.
-    pub dirty_from: i64,
+    /// From the first to the last change.
+    pub dirty: TimeRange,
     /// A window that ends at this time or later is open.
     pub open_from: i64,
-    /// The first to the last row of the earliest window that a probe found.
-    pub first_window: Option<TimeRange>,
+    /// The runs of rows between two boundaries that a probe found. For COUNT, only the first window.
+    pub segments: Vec<TimeRange>,
+    /// The windows that the run has written, or left out because they are open.
+    pub windows: Vec<TimeRange>,
+    /// For COUNT, the time from which rows are counted.
+    pub count_from: i64,
+    /// The last time of a missing row, if that has determined `count_from`.
+    pub lost_until: Option<i64>,
 }
 
 /// A SESSION, STATE, EVENT or COUNT window in a result.
@@ -46,14 +52,28 @@ pub(super) enum Verdict {
 }
 
 impl Scope {
+    pub const fn new(keys: RangeSet, dirty: TimeRange, open_from: i64) -> Self {
+        let (count_from, lost_until) = (i64::MAX, None);
+        Self { keys, dirty, open_from, segments: Vec::new(), windows: Vec::new(), count_from, lost_until }
+    }
+
+    /// Its results depend on the source rows from this time on.
+    pub fn first_row(&self) -> i64 {
+        let probed = self.segments.first().map_or(i64::MAX, |segment| segment.first);
+        self.keys.hull().first.min(probed).min(self.count_from)
+    }
+
     /// Judges the next window of the partition, and narrows the scope around those that must stay as they are.
     /// `has_end` tells whether the query read the source to its end.
     pub fn judge(&mut self, window: Window, open: OpenWindows, has_end: bool) -> Verdict {
         if !self.keys.contains(window.start) {
             return Verdict::Skip;
         }
-        let is_short = window.is_full == Some(false);
-        if window.is_full == Some(true) && window.end < self.dirty_from {
+        let (time, is_short) = (range(window.start, window.end), window.is_full == Some(false));
+        if window.is_full.is_some() && self.segments.is_empty() {
+            self.segments.push(time);
+        }
+        if window.is_full == Some(true) && window.end < self.dirty.first {
             self.keys.clip(range(window.start.saturating_add(1), i64::MAX));
             return Verdict::Skip;
         }
@@ -61,10 +81,13 @@ impl Scope {
             return Verdict::Skip;
         }
         if open == OpenWindows::Write || (!is_short && window.end < self.open_from) {
+            self.windows.push(time);
             return Verdict::Write;
         }
         if open == OpenWindows::Keep {
             self.keys.clip(range(i64::MIN, window.start.saturating_sub(1)));
+        } else {
+            self.windows.push(time);
         }
         Verdict::Wait
     }
@@ -76,8 +99,7 @@ mod tests {
 
     #[test]
     fn unchanged_and_delayed_count_windows_leave_the_scope() {
-        let mut scope =
-            Scope { keys: RangeSet::of(range(0, 100)), dirty_from: 15, open_from: 100, first_window: None };
+        let mut scope = Scope::new(RangeSet::of(range(0, 100)), range(15, 15), 100);
         let verdicts = [(0, 9, true), (10, 19, true), (20, 22, false)].map(|(start, end, is_full)| {
             scope.judge(Window { start, end, is_full: Some(is_full) }, OpenWindows::Keep, true)
         });

@@ -13,7 +13,7 @@ use super::context::{Budget, Context};
 use super::extent::extent;
 use super::job::{Job, Report, Source};
 use super::neighbours::Neighbours;
-use super::part::{Part, skip_expired};
+use super::part::Part;
 use super::piece::{Piece, Size, Windows};
 use super::ranges::{hull, range};
 use super::schedule::Schedule;
@@ -91,7 +91,9 @@ impl Worker {
             return Ok(Vec::new());
         };
         let tables = self.children.restrict(parts.iter().filter_map(Part::table_name));
-        let children = self.children.restrict(parts.iter().filter_map(Part::child_name));
+        let children = self.children.restrict(
+            parts.iter().filter_map(Part::table_name).flat_map(|table| self.children.family(table)),
+        );
         let source = extent(cx, plan.extent_query(tables.as_deref(), cover.source)).await?;
         let target = extent(cx, plan.target_extent_query(children.as_deref(), cover.keys)).await?;
         let source_rows_max =
@@ -141,13 +143,16 @@ impl Worker {
                 Box::pin(self.neighbours.widen(cx, parts, cover.source, watermark.max_time())).await?;
             return Ok(groups.iter().map(|(source, parts)| fixed_job(*source, parts)).collect());
         }
-        skip_expired(cx, &self.children, &mut parts).await?;
         let WindowKind::Count { size, slide } = plan.window() else {
             return boundaries::jobs(cx, &self.children, piece, parts, &mut self.search, watermark).await;
         };
         let overlap = usize::try_from(size.div_ceil(slide.max(1))).unwrap_or(usize::MAX);
-        let starts = count::starts(cx, &self.children, piece, parts, &mut self.search, overlap).await?;
-        Ok(count::jobs(starts, piece.range.last_inclusive, &self.search, watermark.get()))
+        let mut starts = count::starts(cx, &self.children, piece, parts, &mut self.search, overlap).await?;
+        let early = Box::pin(count::skip_lost(cx, &self.children, &mut starts)).await?;
+        let early_end = hull(early.iter().map(|(_, part)| part.intact)).intersect(piece.range).last_inclusive;
+        let mut jobs = count::jobs(early, early_end, &self.search, watermark.get());
+        jobs.extend(count::jobs(starts, piece.range.last_inclusive, &self.search, watermark.get()));
+        Ok(jobs)
     }
 
     fn note_report(&mut self, plan: &StreamPlan, report: &Report) {

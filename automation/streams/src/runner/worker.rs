@@ -79,6 +79,7 @@ impl<'a> Worker<'a> {
                 Arc::clone(&self.engine.cache().catalog().database(&self.stream.target_database)?.info);
             let now_ns = self.engine.clock().now_ns();
             self.computation.note_clock(now_ns);
+            self.computation.note_keep(now_ns)?;
             let mut unyielded = 0;
             while let Some((vgroup, record)) = self.feed.pop() {
                 self.computation.note(&record, vgroup, &target.options, now_ns);

@@ -17,7 +17,7 @@ use mnode::{
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
-use model::stream::{FutureRows, Stream, StreamId, StreamProgress};
+use model::stream::{FinalWindows, FutureRows, Stream, StreamId, StreamProgress};
 use model::{
     Code, ConsumerId, DnodeId, Epoch, Error, Feature, Origin, Release, Result, TopicId, Version, VgroupId,
 };
@@ -250,9 +250,10 @@ impl MnodeClient for ClusterMnode {
     async fn streams(&self) -> Result<Vec<Stream>> {
         let reply = self.send(None, Request::Streams).await?;
         let mut streams: Vec<Stream> = self.accept(&reply).await?;
-        let (_, future): (Reply<Vec<Stream>>, Vec<FutureRows>) = announcement::split(&reply)?;
-        for (stream, future) in streams.iter_mut().zip(future) {
-            stream.progress.future = future;
+        let (_, appended): (Reply<Vec<Stream>>, Vec<(FutureRows, FinalWindows)>) =
+            announcement::split(&reply)?;
+        for (stream, appended) in streams.iter_mut().zip(appended) {
+            (stream.progress.future, stream.progress.finals) = appended;
         }
         Ok(streams)
     }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// [`mnode::ChangeId`]. It has no `Debug`, because it can hold a password.
 ///
 /// The releases of executors are appended as announcements, to `ExecutorSync` and to the reply to `Executors`. So are the
-/// future rows of streams, to the reply to `Streams`.
+/// future rows and final windows of streams, to the reply to `Streams`.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
     Execute { user: String, origin: Origin, change: MetadataChange },

@@ -113,7 +113,7 @@ impl MnodeService {
                     self.peers.catalog_cache().await_mqtt_sessions(version).await.map(|()| Bytes::new())
                 }
                 Request::CheckpointAlerts(offsets) => self.reply(mnode.checkpoint_alerts(offsets).await),
-                Request::Streams => self.reply_with_future_rows(mnode.streams().await),
+                Request::Streams => self.reply_with_progress(mnode.streams().await),
                 Request::Executors => self.reply_with_releases(mnode.executors().await),
             }
         })
@@ -152,9 +152,10 @@ impl MnodeService {
         announcement::append(&self.reply(result)?, &releases)
     }
 
-    fn reply_with_future_rows(&self, result: Result<Vec<Stream>>) -> Result<Bytes> {
-        let future = Vec::from_iter(result.iter().flatten().map(|stream| stream.progress.future.clone()));
-        announcement::append(&self.reply(result)?, &future)
+    fn reply_with_progress(&self, result: Result<Vec<Stream>>) -> Result<Bytes> {
+        let progress = result.iter().flatten().map(|stream| &stream.progress);
+        let appended = Vec::from_iter(progress.map(|of| (of.future.clone(), of.finals.clone())));
+        announcement::append(&self.reply(result)?, &appended)
     }
 
     /// Errors that call for another leader stay outside the [`Reply`], where [`Peers::on_leader`] sees them.

@@ -1,0 +1,288 @@
+//! Streams whose source rows expire. Each run continues from the checkpoints, as after a restart.
+
+use std::sync::Arc;
+
+use engine::Outcome;
+use model::{Clock as _, ClusterLevel, Code, Zone};
+
+use super::Fixture;
+use crate::StreamSupervisor;
+
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
+const DAILY: &str = "PARTITION BY tbname, k INTERVAL(1d)";
+const LEVELS: [ClusterLevel; 2] = [ClusterLevel::PREVIOUS, ClusterLevel::NEWEST];
+
+/// Has the source `raw.m`, and writes results to `d.r`. Days count from today.
+struct Meters {
+    f: Fixture,
+    start_ms: i64,
+}
+
+impl Meters {
+    async fn new() -> Self {
+        Self::at(ClusterLevel::NEWEST).await
+    }
+
+    async fn at(level: ClusterLevel) -> Self {
+        let f = Fixture::open_at(level, tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk), |_| {}).await;
+        let f = f.populated().await;
+        f.sql("CREATE DATABASE raw VGROUPS 2 DURATION 1d KEEP 100d").await;
+        f.sql("CREATE STABLE raw.m (ts TIMESTAMP, v INT, s INT) TAGS (k INT)").await;
+        Self { start_ms: f.engine.clock().now_ns() / 1_000_000, f }
+    }
+
+    fn time(&self, day: i64, hour: i64) -> i64 {
+        (self.start_ms / DAY_MS + day) * DAY_MS + hour * HOUR_MS
+    }
+
+    async fn create(&self, names: &str, value: &str, window: &str) {
+        let head = format!("CREATE STREAM st TRIGGER AT_ONCE IGNORE EXPIRED 0 FILL_HISTORY 1 INTO r {names}");
+        self.f.sql(&format!("{head} AS SELECT _wstart AS w, {value} AS total FROM raw.m {window}")).await;
+    }
+
+    /// Each row is a day, an hour and a value. Its state is the day.
+    async fn write(&self, table: &str, rows: &[(i64, i64, i32)]) {
+        let rows =
+            rows.iter().map(|&(day, hour, value)| format!("({}, {value}, {day})", self.time(day, hour)));
+        self.f
+            .sql(&format!("INSERT INTO raw.{table} USING raw.m TAGS (1) VALUES {}", String::from_iter(rows)))
+            .await;
+    }
+
+    /// Makes KEEP end near noon of `day`. Rows of that day are never deleted.
+    async fn keep_from(&self, what: &str, day: i64) {
+        let hours = (self.start_ms - self.time(day, 12)) / HOUR_MS;
+        self.f.sql(&format!("ALTER {what} KEEP {hours}h")).await;
+    }
+
+    /// Deletes the days before `day`.
+    async fn expire(&self, what: &str, day: i64) {
+        self.f.sql("FLUSH DATABASE raw").await;
+        self.keep_from(what, day).await;
+        self.f.sql("TRIM DATABASE raw").await;
+    }
+
+    async fn raise_keep(&self) {
+        self.f.sql("ALTER DATABASE raw KEEP 100d").await;
+    }
+
+    /// Runs the stream until it has caught up, and returns the tag and the value of each result.
+    async fn run(&self) -> String {
+        let mut supervisor = StreamSupervisor::start(&self.f.engine);
+        self.f.await_rows("SELECT `lag` FROM information_schema.ins_streams", &["0"]).await;
+        supervisor.stop().await;
+        let sql = "SELECT k, CAST(total AS BIGINT) FROM r ORDER BY w, k, total";
+        let rows = self.f.rows(&self.f.root, sql, [0, 1]).await.unwrap();
+        Vec::from_iter(rows.iter().map(|row| row.join(":"))).join(" ")
+    }
+
+    async fn status(&self, column: &str) -> String {
+        self.f.sql(&format!("SELECT {column} FROM information_schema.ins_streams")).await.concat()
+    }
+
+    /// The sum of all results, and of those with the tag 2.
+    async fn sums(&self) -> [String; 2] {
+        self.run().await;
+        let all = self.f.sql("SELECT SUM(total) FROM r").await.concat();
+        [all, self.f.sql("SELECT SUM(total) FROM r WHERE k = 2").await.concat()]
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_changes_a_window_whose_rows_were_deleted() {
+    for level in LEVELS {
+        let m = Meters::at(level).await;
+        m.create("", "SUM(v)", DAILY).await;
+        m.write("a", &[(-9, 6, 100), (-8, 6, 200), (-2, 6, 4)]).await;
+        assert_eq!(m.run().await, "1:100 1:200 1:4");
+        m.expire("DATABASE raw", -5).await;
+        m.raise_keep().await;
+
+        m.write("a", &[(-8, 9, 1), (-2, 9, 1)]).await;
+        assert_eq!(m.run().await, "1:100 1:200 1:5");
+        assert_eq!([m.status("status").await, m.status("final_changes").await], ["ready", "1"]);
+        assert!(m.status("message").await.contains("in table a"));
+
+        m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+        assert_eq!(m.run().await, "1:100 1:200 2:5");
+        m.f.sql("DROP STREAM st").await;
+        m.create("", "SUM(v)", DAILY).await;
+        assert_eq!(m.run().await, "1:100 1:200 2:5");
+        m.f.sql("DROP TABLE raw.a").await;
+        assert_eq!(m.run().await, "1:100 1:200");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_tag_moves_the_window_at_the_edge_only_once_keep_is_raised() {
+    for (names, window) in [
+        ("", "PARTITION BY k INTERVAL(1d)"),
+        ("", "PARTITION BY k SESSION(ts, 13h)"),
+        ("", DAILY),
+        ("SUBTABLE(CONCAT('k', CAST(k AS VARCHAR(4))))", DAILY),
+        ("TAGS (k INT)", "PARTITION BY tbname INTERVAL(1d)"),
+        ("", "PARTITION BY tbname, k SESSION(ts, 13h)"),
+        ("", "PARTITION BY tbname, k STATE_WINDOW(s)"),
+        ("", "PARTITION BY tbname, k EVENT_WINDOW START WITH v > 0 END WITH v > 1 AND v <> 4"),
+        ("", "PARTITION BY tbname, k COUNT_WINDOW(2)"),
+    ] {
+        let m = Meters::new().await;
+        m.create(names, "SUM(v)", window).await;
+        m.write("a", &[(-5, 6, 1), (-5, 18, 2), (-2, 6, 4), (-2, 18, 8)]).await;
+        m.write("b", &[(-5, 7, 16), (-2, 7, 32)]).await;
+        m.run().await;
+        m.keep_from("DATABASE raw", -5).await;
+        m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+        assert_eq!(m.sums().await, ["63", "12"], "{names} {window}");
+        assert_eq!(m.status("status").await, "ready", "{names} {window}");
+        m.raise_keep().await;
+        assert_eq!(m.sums().await, ["63", "15"], "{names} {window}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_window_that_passed_the_edge_unprocessed_is_reported_and_not_written() {
+    for level in LEVELS {
+        let m = Meters::at(level).await;
+        m.write("a", &[(-5, 6, 1), (-5, 18, 2), (-2, 6, 4)]).await;
+        m.create("", "SUM(v)", DAILY).await;
+        m.keep_from("DATABASE raw", -5).await;
+        assert_eq!(m.run().await, "1:4");
+        assert!(m.status("message").await.contains("final windows"));
+        m.raise_keep().await;
+        assert_eq!(m.run().await, "1:3 1:4");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_window_at_the_edge_is_live_while_no_row_is_hidden() {
+    let m = Meters::new().await;
+    m.keep_from("DATABASE raw", -5).await;
+    m.create("", "SUM(v)", "PARTITION BY k INTERVAL(1d)").await;
+    m.write("a", &[(-5, 18, 10), (-1, 6, 100)]).await;
+    assert_eq!(m.run().await, "1:10 1:100");
+    m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+    assert_eq!(m.run().await, "2:10 2:100");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_that_never_expired_gets_its_windows() {
+    for window in [DAILY, "PARTITION BY tbname, k SESSION(ts, 13h)", "PARTITION BY tbname, k COUNT_WINDOW(2)"]
+    {
+        let m = Meters::new().await;
+        m.create("", "SUM(v)", window).await;
+        m.write("a", &[(-9, 6, 1), (-9, 18, 2), (-2, 6, 4), (-2, 18, 8)]).await;
+        m.run().await;
+        m.expire("DATABASE raw", -5).await;
+        m.raise_keep().await;
+        m.write("a", &[(-20, 6, 16), (-20, 18, 32)]).await;
+        assert_eq!(m.run().await, "1:48 1:3 1:12", "{window}");
+        m.f.sql("DELETE FROM raw.a").await;
+        assert_eq!(m.run().await, "1:3", "{window}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_short_keep_freezes_only_its_table_and_outlives_it() {
+    let m = Meters::new().await;
+    m.create("", "SUM(v)", DAILY).await;
+    m.write("a", &[(-9, 6, 1), (-2, 6, 2)]).await;
+    m.write("b", &[(-9, 6, 10)]).await;
+    m.run().await;
+    m.expire("TABLE raw.a", -5).await;
+    m.write("b", &[(-9, 9, 10)]).await;
+    m.f.sql("ALTER TABLE raw.b SET TAG k = 2").await;
+    assert_eq!(m.run().await, "1:1 2:20 1:2");
+
+    // The new table has lost nothing, but it has the child of the old one.
+    m.f.sql("DROP TABLE raw.a").await;
+    m.write("a", &[(-1, 6, 3)]).await;
+    assert_eq!(m.run().await, "1:1 2:20 1:3");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_under_a_wrong_clock_is_made_up_after_a_restart() {
+    let m = Meters::new().await;
+    m.create("", "SUM(v)", DAILY).await;
+    m.write("a", &[(-2, 6, 1)]).await;
+    m.run().await;
+    m.write("a", &[(-2, 9, 2)]).await;
+    m.f.engine.clock().jump_ns(365 * DAY_MS * 1_000_000);
+    assert_eq!(m.run().await, "1:1");
+    m.f.engine.clock().jump_ns(-365 * DAY_MS * 1_000_000);
+    m.write("a", &[(-1, 6, 4)]).await;
+    assert_eq!(m.run().await, "1:3 1:4");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_step_from_an_expired_reading_stays_and_a_new_meter_is_live() {
+    for window in [DAILY, "PARTITION BY k INTERVAL(1d)"] {
+        let m = Meters::new().await;
+        m.create("", "INCREASE(v)", window).await;
+        m.write("a", &[(-20, 6, 100), (-20, 9, 101), (-3, 6, 150), (-3, 9, 151)]).await;
+        m.write("b", &[(-2, 6, 10), (-2, 9, 12)]).await;
+        assert_eq!(m.run().await, "1:1 1:50 1:2", "{window}");
+        m.expire("DATABASE raw", -5).await;
+        m.write("a", &[(-3, 7, 150)]).await;
+        m.write("b", &[(-2, 12, 15)]).await;
+        assert_eq!(m.run().await, "1:1 1:50 1:5", "{window}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_meter_that_returns_does_not_freeze_the_current_window() {
+    let m = Meters::new().await;
+    m.create("", "INCREASE(v)", "PARTITION BY k INTERVAL(1d)").await;
+    m.write("a", &[(-20, 6, 100), (-20, 9, 101)]).await;
+    m.run().await;
+    m.expire("DATABASE raw", -5).await;
+    m.write("a", &[(0, 1, 150), (0, 2, 151)]).await;
+    assert_eq!(m.run().await, "1:1 1:1");
+    m.write("a", &[(0, 3, 155)]).await;
+    assert_eq!(m.run().await, "1:1 1:5");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_window_that_outgrows_keep_is_reported() {
+    for window in ["SESSION(ts, 2d)", "STATE_WINDOW(v)", "COUNT_WINDOW(100)"] {
+        let m = Meters::new().await;
+        m.create("", "SUM(v)", &format!("PARTITION BY tbname, k {window}")).await;
+        m.write("a", &[(-5, 6, 1), (-5, 18, 1), (-4, 18, 1)]).await;
+        m.run().await;
+        m.keep_from("DATABASE raw", -5).await;
+        m.write("a", &[(-3, 18, 1)]).await;
+        assert_eq!(m.run().await, "1:3", "{window}");
+        assert!(m.status("last_error").await.contains("KEEP"), "{window}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interval_that_keep_cannot_hold_is_refused_or_named() {
+    let m = Meters::new().await;
+    m.create("", "SUM(v)", "PARTITION BY k INTERVAL(1n)").await;
+    let cx = m.f.engine.context(Some("d".into()), Zone::UTC);
+    for (sql, is_noted) in [
+        ("ALTER DATABASE raw KEEP 32d", false),
+        ("ALTER DATABASE raw KEEP 31d", true),
+        ("ALTER STABLE raw.m KEEP 30d", true),
+    ] {
+        let outcome = m.f.engine.execute(&m.f.root, &cx, sql).await.unwrap();
+        assert_eq!(matches!(outcome, Outcome::Noted(note) if note.contains("stream st:")), is_noted, "{sql}");
+        assert_eq!(m.status("message").await.contains("too long"), is_noted, "{sql}");
+    }
+    m.raise_keep().await;
+    let create = "CREATE STREAM monthly INTO months AS SELECT _wstart, SUM(v) FROM raw.m INTERVAL(1n)";
+    assert_eq!(m.f.try_sql(&m.f.root, create).await.unwrap_err().code(), Code::InvalidStreamQuery);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_keep_of_the_target_table_limits_its_results() {
+    let m = Meters::new().await;
+    m.create("", "SUM(v)", DAILY).await;
+    m.run().await;
+    m.keep_from("STABLE r", -5).await;
+    m.write("a", &[(-9, 6, 1), (-2, 6, 2)]).await;
+    assert_eq!(m.run().await, "1:2");
+    assert_eq!([m.status("status").await, m.status("past_keep_rows").await], ["ready", "1"]);
+}

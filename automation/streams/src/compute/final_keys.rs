@@ -1,0 +1,298 @@
+//! Finds the final windows of a job that has read its source and its target. [`super::finality`] has the rules.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use model::{Clock as _, Result};
+use query::source::TimeRange;
+use query::stream::{Partitioning, StreamPlan, WindowKind};
+
+use super::children::{Children, NAMES_MAX};
+use super::context::Context;
+use super::expiry;
+use super::extent::first_keys;
+use super::finality::{Around, Loss, Remainder, end_of_moved_sessions, keys_within};
+use super::nearest::{Goal, Side};
+use super::neighbours::{Neighbours, by_table};
+use super::ranges::{before, hull, range};
+use super::scope::{OpenWindows, Scope};
+
+/// A window that has lost the reading before it stays live for this long after it could close. Otherwise a meter that
+/// returns from a long silence would stop the current window of its partition.
+const CURRENT_NS: i64 = 3_600_000_000_000;
+
+/// One partition of a job.
+pub(super) struct Run<'a> {
+    pub table: Option<&'a Arc<str>>,
+    /// The target children that can have its results.
+    pub children: Vec<&'a str>,
+    pub scope: &'a Scope,
+    /// The ascending keys of their results in the scope.
+    pub stored: Vec<i64>,
+    pub final_keys: Vec<TimeRange>,
+    /// A final window that ignores a change, or gets no result.
+    pub ignored_key: Option<i64>,
+}
+
+impl<'a> Run<'a> {
+    pub const fn new(table: Option<&'a Arc<str>>, scope: &'a Scope) -> Self {
+        Self {
+            table,
+            children: Vec::new(),
+            scope,
+            stored: Vec::new(),
+            final_keys: Vec::new(),
+            ignored_key: None,
+        }
+    }
+}
+
+/// Whether a job can have final windows. Its scopes depend on the rows from `first_row` on, and have the `stored` results.
+pub(super) fn may_exist(cx: &mut Context<'_>, first_row: i64, stored: &[i64]) -> bool {
+    let (plan, now_ns) = (cx.plan(), cx.engine.clock().now_ns());
+    if plan.reads_previous_row() {
+        let past = past_keys(cx);
+        if stored.iter().any(|key| past.contains(*key)) {
+            return true;
+        }
+    }
+    !cx.expiry.is_recent(with_boundary(plan, first_row), now_ns)
+}
+
+/// Fills in the final keys of `runs`.
+pub(super) async fn find(
+    cx: &mut Context<'_>,
+    children: &Children,
+    open: OpenWindows,
+    runs: &mut [Run<'_>],
+) -> Result<()> {
+    let plan = cx.plan();
+    let summary = expiry::summary(cx).await?;
+    let mut tables: Vec<&str> = Vec::new();
+    for run in runs.iter().filter(|run| summary.reaches(with_boundary(plan, run.scope.first_row()))) {
+        tables.extend(run.table.map(|table| &**table));
+    }
+    let own = expiry::of_partitions(cx, children, &tables).await?;
+    let mut remainders: Vec<(usize, Remainder)> = Vec::new();
+    for (index, run) in runs.iter_mut().enumerate() {
+        let loss = run.table.and_then(|table| own.get(&**table)).copied().unwrap_or(summary);
+        apply_loss(cx, run, loss)?;
+        remainders
+            .extend(Remainder::find(plan.window(), loss, run.scope, &run.stored).map(|found| (index, found)));
+    }
+    if !remainders.is_empty() {
+        exclude_remainders(cx, open, runs, &remainders).await?;
+    }
+    if plan.reads_previous_row() && summary.recorded_end().is_some() {
+        exclude_first_points(cx, runs).await?;
+    }
+    expiry::confirm(cx)
+}
+
+/// The time of the first row that could join a window which begins at `first_row`.
+fn with_boundary(plan: &StreamPlan, first_row: i64) -> i64 {
+    first_row.saturating_sub(session_gap(plan)).saturating_sub(1)
+}
+
+fn session_gap(plan: &StreamPlan) -> i64 {
+    if let WindowKind::Session { gap_ticks } = plan.window() { gap_ticks } else { 0 }
+}
+
+/// Excludes the windows that overlap missing rows.
+fn apply_loss(cx: &mut Context<'_>, run: &mut Run<'_>, loss: Loss) -> Result<()> {
+    let (plan, scope) = (cx.plan(), run.scope);
+    // More rows have expired since the start of the count was chosen.
+    if loss.reaches(scope.count_from) && scope.lost_until != loss.end() {
+        return Err(cx.repeat());
+    }
+    let starts = |time: TimeRange| plan.starts(time);
+    let cut = Vec::from_iter(
+        scope.windows.iter().copied().filter(|window| loss.overlaps(*window, session_gap(plan))),
+    );
+    if cx.is_change() {
+        let is_uncounted = scope.lost_until.is_some_and(|end| end < scope.dirty.first)
+            && scope.dirty.first < scope.count_from;
+        run.ignored_key =
+            loss.ignored_key(&starts, scope.dirty, &run.stored).or(is_uncounted.then_some(scope.dirty.first));
+    }
+    let is_affected =
+        scope.dirty.first <= loss.hidden.last_inclusive || scope.lost_until.is_some() || !cut.is_empty();
+    if is_affected && !loss.hidden.is_empty() {
+        cx.note_hidden();
+    }
+    run.final_keys = loss.final_keys(&starts);
+    run.final_keys.extend(cut);
+    Ok(())
+}
+
+/// Each remainder comes with the index of its run.
+async fn exclude_remainders(
+    cx: &mut Context<'_>,
+    open: OpenWindows,
+    runs: &mut [Run<'_>],
+    remainders: &[(usize, Remainder)],
+) -> Result<()> {
+    let mut partitions = Vec::new();
+    for (index, found) in remainders {
+        partitions
+            .push((runs.get(*index).map(|run| run.children.clone()).unwrap_or_default(), found.lost_until));
+    }
+    let arounds = results_around(cx, &partitions).await?;
+    let mut cut = hull([]);
+    for (&(index, found), around) in remainders.iter().zip(arounds) {
+        let (Some(run), Some(keys)) = (runs.get_mut(index), found.final_keys(around, open)) else { continue };
+        run.final_keys.push(keys);
+        cut = hull([cut, range(keys.first, found.window.last_inclusive)]);
+        if found.is_outgrown() {
+            cx.skip_outgrown_window();
+        }
+    }
+    if cut.is_empty() {
+        return Ok(());
+    }
+    if !cx.expiry.summary().hidden.is_empty() {
+        cx.note_hidden();
+    }
+    let plan = cx.plan();
+    if let WindowKind::Session { gap_ticks } = plan.window()
+        && plan.partitioning() == Partitioning::Other
+        && cx.causes.has_table_change
+        && runs.iter().any(|run| run.stored.first().is_some_and(|key| *key < cut.first))
+    {
+        let mut unstored: Vec<TimeRange> = Vec::new();
+        for run in runs.iter() {
+            unstored.extend(
+                run.scope.windows.iter().filter(|window| run.stored.binary_search(&window.first).is_err()),
+            );
+        }
+        let keys = range(cut.first, end_of_moved_sessions(cut.last_inclusive, gap_ticks, unstored));
+        runs.iter_mut().for_each(|run| run.final_keys.push(keys));
+    }
+    Ok(())
+}
+
+/// The results of some partitions around a time. Each has its children, or none if it is the only one.
+pub(super) async fn results_around(cx: &Context<'_>, partitions: &[(Vec<&str>, i64)]) -> Result<Vec<Around>> {
+    let mut arounds = vec![Around::default(); partitions.len()];
+    let first = first_results(cx, partitions, &Vec::from_iter(0..partitions.len()), i64::MIN).await?;
+    let mut by_time: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
+    for (index, ((_, time), first)) in partitions.iter().zip(first).enumerate() {
+        if first.is_some_and(|key| key <= *time) {
+            by_time.entry(*time).or_default().push(index);
+        }
+    }
+    for (time, indices) in by_time {
+        let later = first_results(cx, partitions, &indices, time.saturating_add(1)).await?;
+        for (index, next) in indices.into_iter().zip(later) {
+            if let Some(around) = arounds.get_mut(index) {
+                *around = Around { has_earlier: true, next };
+            }
+        }
+    }
+    Ok(arounds)
+}
+
+/// The first key from `time` on of the partitions at `indices`.
+async fn first_results(
+    cx: &Context<'_>,
+    partitions: &[(Vec<&str>, i64)],
+    indices: &[usize],
+    time: i64,
+) -> Result<Vec<Option<i64>>> {
+    let (mut families, mut names) = (Vec::new(), Vec::<String>::new());
+    for (children, _) in indices.iter().filter_map(|index| partitions.get(*index)) {
+        names.extend(children.iter().map(|child| (*child).to_owned()));
+        families.push(children);
+    }
+    let is_listed = (1..=NAMES_MAX).contains(&names.len());
+    let mut keys = first_keys(cx, is_listed.then_some(names.as_slice()), range(time, i64::MAX)).await?;
+    keys.retain(|child, _| cx.plan().owns_child(child));
+    let mut found = Vec::new();
+    for children in families {
+        let own = children.iter().filter_map(|child| keys.get(*child)).min();
+        found.push(if children.is_empty() { keys.values().min() } else { own }.copied());
+    }
+    Ok(found)
+}
+
+/// The keys of the INTERVAL windows that are not current any more. For other windows, their ends.
+fn past_keys(cx: &Context<'_>) -> TimeRange {
+    let closed_ns = cx.statement.now_ns.saturating_sub(cx.watermark_ns).saturating_sub(CURRENT_NS);
+    before(cx.plan().first_open(cx.plan().precision().ticks_from_ns(closed_ns)))
+}
+
+/// Excludes the results that have a table's first point after its missing rows. They need the point before it.
+async fn exclude_first_points(cx: &mut Context<'_>, runs: &mut [Run<'_>]) -> Result<()> {
+    let (plan, past) = (cx.plan(), past_keys(cx));
+    let mut last_row: Option<i64> = None;
+    let mut tables: Vec<Arc<str>> = Vec::new();
+    for run in runs.iter() {
+        let Some(&key) = keys_within(&run.stored, past).last() else { continue };
+        last_row = last_row.max(plan.cover_starts(range(key, key)).map(|cover| cover.source.last_inclusive));
+        last_row = last_row.max(run.scope.windows.last().map(|window| window.last_inclusive));
+        tables.extend(run.table.cloned());
+    }
+    let Some(limit) = last_row else { return Ok(()) };
+    let is_per_table = plan.partitioning() == Partitioning::PerTable;
+    if !is_per_table {
+        tables = by_table(cx, &[(None, TimeRange::ALL)]).await?.into_iter().map(|(table, _)| table).collect();
+    }
+    let points = first_points(cx, &tables, limit).await?;
+    let mut shared: Vec<TimeRange> = Vec::new();
+    let all_points = Vec::from_iter(points.values().flatten().copied().filter(|_| !is_per_table));
+    for run in runs.iter_mut() {
+        let own = run.table.and_then(|table| points.get(table));
+        let keys = results_with(plan, run, own.unwrap_or(&all_points), past);
+        if !keys.is_empty() && !cx.expiry.summary().hidden.is_empty() {
+            cx.note_hidden();
+        }
+        let finals = if is_per_table { &mut run.final_keys } else { &mut shared };
+        finals.extend(keys.into_iter().map(|key| range(key, key)));
+    }
+    // A table may have changed partitions, so the window is final in all.
+    shared.sort_unstable_by_key(|keys| keys.first);
+    shared.dedup();
+    runs.iter_mut().for_each(|run| run.final_keys.extend_from_slice(&shared));
+    Ok(())
+}
+
+/// For each table that has lost rows, the time of the first later point of each series, up to `limit`.
+async fn first_points(
+    cx: &mut Context<'_>,
+    tables: &[Arc<str>],
+    limit: i64,
+) -> Result<HashMap<Arc<str>, Vec<i64>>> {
+    let plan = cx.plan();
+    let names: Vec<&str> = tables.iter().map(|table| &**table).filter(|_| plan.has_child_tables()).collect();
+    let own = expiry::of_tables(cx, &names).await?;
+    let (summary, mut lost) = (cx.expiry.summary(), Vec::new());
+    for table in tables {
+        let end = own.get(&**table).unwrap_or(&summary).recorded_end();
+        lost.extend(end.map(|end| (Arc::clone(table), range(end, end))));
+    }
+    let goal = Goal { side: Side::After, series: plan.series().len(), limit, max_time: Some(i64::MAX) };
+    let mut points: HashMap<Arc<str>, Vec<i64>> = HashMap::new();
+    for point in Neighbours::new(plan).find(cx, goal, &lost).await? {
+        points.entry(point.table).or_default().push(point.ticks);
+    }
+    Ok(points)
+}
+
+/// The keys of the run's `past` results whose windows have one of `points`.
+fn results_with(plan: &StreamPlan, run: &Run<'_>, points: &[i64], past: TimeRange) -> Vec<i64> {
+    let mut keys = Vec::new();
+    for &point in points {
+        if plan.window() == WindowKind::Interval {
+            keys.extend_from_slice(keys_within(
+                &run.stored,
+                plan.starts(range(point, point)).intersect(past),
+            ));
+        }
+        for window in run.scope.windows.iter().filter(|window| window.contains(point)) {
+            if past.contains(window.last_inclusive) {
+                keys.extend_from_slice(keys_within(&run.stored, range(window.first, window.first)));
+            }
+        }
+    }
+    keys
+}

@@ -1,0 +1,123 @@
+//! The KEEP of a stream's source, and whether it holds the stream's windows.
+
+use model::stream::Stream;
+use model::{DatabaseOptions, Precision, TableUid, TimeUnit, minutes_text};
+use query::ast::{CreateStream, SetExpr, Window, WindowDuration};
+
+const MINUTE_NS: i128 = 60_000_000_000;
+const HOUR_NS: i128 = 60 * MINUTE_NS;
+const DAY_NS: i128 = 24 * HOUR_NS;
+
+/// The effective KEEP of the source's tables.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SourceKeep {
+    pub shortest_minutes: u64,
+    pub longest_minutes: u64,
+    /// That of the children without their own.
+    pub usual_minutes: u64,
+    /// Differs if that of any table does. Checkpoints store it.
+    pub digest: u64,
+}
+
+impl SourceKeep {
+    pub(crate) fn of(stream: &Stream, options: &DatabaseOptions) -> Self {
+        Self::new(options, stream.source_parent, &stream.source_table, stream.source_uid)
+    }
+
+    /// `parent` is the super table of a child.
+    pub(crate) fn new(
+        options: &DatabaseOptions,
+        parent: Option<TableUid>,
+        name: &str,
+        uid: TableUid,
+    ) -> Self {
+        let keeps = &options.table_keeps;
+        let own = keeps.of_table(parent, name, uid).or_else(|| keeps.of_stable(parent.unwrap_or(uid)));
+        let minutes = options.effective_keep_minutes(own);
+        let mut keep = Self {
+            shortest_minutes: minutes,
+            longest_minutes: minutes,
+            usual_minutes: minutes,
+            digest: minutes,
+        };
+        for child in keeps.stables.get(&uid).into_iter().flat_map(|stable| stable.children.values()) {
+            let minutes = options.effective_keep_minutes(Some(child.minutes));
+            keep.shortest_minutes = keep.shortest_minutes.min(minutes);
+            keep.longest_minutes = keep.longest_minutes.max(minutes);
+            for value in [child.uid.0, minutes] {
+                keep.digest = keep.digest.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31) ^ value;
+            }
+        }
+        keep
+    }
+}
+
+/// Why a KEEP cannot hold the windows of a stream, and what helps.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TooLong {
+    pub cause: String,
+    pub remedy: String,
+}
+
+impl TooLong {
+    /// `None` if an INTERVAL closes before its first row expires, and for other windows.
+    pub(crate) fn check(create: &CreateStream, precision: Precision, keep_minutes: u64) -> Option<Self> {
+        let SetExpr::Select(select) = &create.query.body else { return None };
+        let Some(Window::Interval { interval, .. }) = &select.window else { return None };
+        let needed_ns = longest_ns(*interval, precision)? + i128::from(create.watermark_ns);
+        let with = if create.watermark_ns > 0 { " with its WATERMARK" } else { "" };
+        (needed_ns >= i128::from(keep_minutes) * MINUTE_NS).then(|| Self {
+            cause: format!(
+                "the INTERVAL{with} is too long for KEEP {} of the source, so a window loses rows before it closes",
+                minutes_text(keep_minutes)
+            ),
+            remedy: format!(
+                "write shorter windows, such as days, to a table with a longer KEEP and create a second stream on that, \
+                 or raise the source's KEEP to {}d",
+                needed_ns / DAY_NS + 1
+            ),
+        })
+    }
+}
+
+/// A calendar unit can have an hour more when daylight saving ends.
+fn longest_ns(interval: WindowDuration, precision: Precision) -> Option<i128> {
+    let ticks_ns = |ticks: i64| i128::from(ticks) * i128::from(precision.ns_per_tick());
+    match interval {
+        WindowDuration::Ticks(ticks) => Some(ticks_ns(ticks)),
+        WindowDuration::Literal(length) => match length.months() {
+            Some(months) => {
+                Some((i128::from(months / 12) * 366 + i128::from(months % 12) * 31) * DAY_NS + HOUR_NS)
+            }
+            None => {
+                let is_local = matches!(length.unit, TimeUnit::Day | TimeUnit::Week);
+                Some(ticks_ns(length.ticks(precision)?) + if is_local { HOUR_NS } else { 0 })
+            }
+        },
+        WindowDuration::Auto => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use query::parser::parse_create_stream;
+
+    use super::*;
+
+    #[test]
+    fn keep_must_exceed_the_longest_window_and_the_watermark() {
+        for (options, window, days) in [
+            ("", "INTERVAL(1d)", 2),
+            ("WATERMARK 23h", "INTERVAL(1d)", 3),
+            ("", "INTERVAL(48h) SLIDING(1h)", 3),
+            ("", "INTERVAL(1n)", 32),
+            ("", "INTERVAL(1y)", 367),
+        ] {
+            let sql = format!("CREATE STREAM s {options} INTO r AS SELECT COUNT(*) FROM t {window}");
+            let create = parse_create_stream(&sql).unwrap();
+            let check = |days: u64| TooLong::check(&create, Precision::Ms, days * 24 * 60);
+            assert_eq!(check(days), None, "{sql}");
+            assert!(check(days - 1).unwrap().remedy.ends_with(&format!(" {days}d")), "{sql}");
+        }
+    }
+}
