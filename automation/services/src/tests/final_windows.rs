@@ -202,6 +202,18 @@ async fn a_short_keep_freezes_only_its_table_and_outlives_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_short_keep_freezes_only_its_table_without_a_tag_for_tbname() {
+    let m = Meters::new().await;
+    m.create("TAGS (k INT)", "SUM(v)", "PARTITION BY tbname INTERVAL(1d)").await;
+    m.write("a", &[(-9, 6, 1)]).await;
+    m.write("b", &[(-9, 6, 10)]).await;
+    m.run().await;
+    m.expire("TABLE raw.a", -5).await;
+    m.write("b", &[(-9, 9, 10)]).await;
+    assert_eq!(m.run().await, "1:1 1:20");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_change_under_a_wrong_clock_is_made_up_after_a_restart() {
     let m = Meters::new().await;
     m.create("", "SUM(v)", DAILY).await;

@@ -30,6 +30,7 @@ pub(super) struct Children {
     formers: HashMap<Arc<str>, Vec<Arc<TableName>>>,
     /// Whether the target does not tell the former children, so that only those seen here are known.
     remembers_formers: bool,
+    has_untraced: bool,
     has_listed_all: bool,
 }
 
@@ -55,6 +56,11 @@ impl Children {
     /// The names of its child and of the former ones.
     pub fn family(&self, table: &str) -> Vec<&str> {
         self.get(table).into_iter().chain(self.formers(table)).map(|child| child.name.as_str()).collect()
+    }
+
+    /// Whether the target has a child that may be a former one of any table.
+    pub const fn has_untraced(&self) -> bool {
+        self.has_untraced
     }
 
     /// [`Self::load_all`] must follow.
@@ -125,8 +131,17 @@ impl Children {
             formers.retain(|former| current.is_some_and(|child| child.name != former.name));
             !formers.is_empty()
         });
+        self.has_untraced = self.remembers_formers && !self.orphans(cx).await?.is_empty();
         self.has_listed_all = true;
         Ok(())
+    }
+
+    /// The target children that belong to no source table.
+    async fn orphans(&self, cx: &Context<'_>) -> Result<Vec<String>> {
+        let listed = target_children(cx).await?;
+        let known = self.by_table.values().flatten().chain(self.formers.values().flatten());
+        let known: HashSet<&str> = known.map(|child| child.name.as_str()).collect();
+        Ok(listed.into_iter().map(|(name, _)| name).filter(|name| !known.contains(name.as_str())).collect())
     }
 
     async fn read(&mut self, cx: &mut Context<'_>, tables: Option<&[String]>) -> Result<()> {
@@ -142,12 +157,7 @@ impl Children {
     /// Deletes the live results of the target children that belong to no source table.
     pub async fn empty_orphans(&mut self, cx: &mut Context<'_>) -> Result<()> {
         self.load_all(cx).await?;
-        let listed = target_children(cx).await?;
-        let known = self.by_table.values().flatten().chain(self.formers.values().flatten());
-        let known: HashSet<&str> = known.map(|child| child.name.as_str()).collect();
-        let orphans = Vec::from_iter(
-            listed.into_iter().map(|(name, _)| name).filter(|name| !known.contains(name.as_str())),
-        );
+        let orphans = self.orphans(cx).await?;
         if orphans.is_empty() {
             return Ok(());
         }

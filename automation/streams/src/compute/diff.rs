@@ -1,6 +1,7 @@
 //! Compares the rows that the target should have with those that it has.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::buffer::ScalarBuffer;
@@ -43,8 +44,7 @@ pub(super) fn compare(
     is_final: impl Fn(usize, i64) -> bool,
     may_delete: impl Fn(usize, TimeRange) -> bool,
 ) -> Result<Difference> {
-    let fields = expected.columns.iter().map(|column| SortField::new(column.data_type().clone()));
-    let converter = RowConverter::new(fields.collect()).map_err(Error::internal)?;
+    let converter = converter_for(expected)?;
     let expected = Encoded::new(expected, &converter, has_composite_key)?;
     let stored = Encoded::new(stored, &converter, has_composite_key)?;
     let (expected, stored) = (expected.sorted(), stored.sorted());
@@ -72,6 +72,31 @@ pub(super) fn compare(
         difference.writes.extend(expected.iter().filter(|row| is_stale || differs(row)).map(|row| row.index));
     }
     Ok(difference)
+}
+
+/// Each child and time whose rows equal those of the child that `other` names for it.
+pub(super) fn copies(
+    stored: &ChildRows,
+    has_composite_key: bool,
+    other: impl Fn(usize, i64) -> Option<usize>,
+) -> Result<Vec<(usize, i64)>> {
+    let encoded = Encoded::new(stored, &converter_for(stored)?, has_composite_key)?;
+    let mut by_instant: BTreeMap<(usize, i64), Vec<Row<'_>>> = BTreeMap::new();
+    for entry in encoded.sorted() {
+        by_instant.entry(entry.instant).or_default().push(entry.values);
+    }
+    let mut copies = Vec::new();
+    for (&(child, ticks), rows) in &by_instant {
+        if other(child, ticks).and_then(|other| by_instant.get(&(other, ticks))) == Some(rows) {
+            copies.push((child, ticks));
+        }
+    }
+    Ok(copies)
+}
+
+fn converter_for(rows: &ChildRows) -> Result<RowConverter> {
+    let fields = rows.columns.iter().map(|column| SortField::new(column.data_type().clone()));
+    RowConverter::new(fields.collect()).map_err(Error::internal)
 }
 
 /// The values of a timestamp column.
@@ -180,6 +205,13 @@ mod tests {
         let (expected, stored) = (rows(&[(0, 1, Some(7))]), rows(&[(0, 1, Some(7)), (0, 1, Some(8))]));
         let difference = compare(&expected, &stored, true, |_, _| false, |_, _| true).unwrap();
         assert_eq!((difference.deletes, difference.writes), (vec![(0, range(1, 1))], vec![0]));
+    }
+
+    #[test]
+    fn only_an_equal_result_is_a_copy() {
+        let stored =
+            rows(&[(0, 1, Some(5)), (0, 2, Some(6)), (1, 1, Some(5)), (1, 2, Some(7)), (1, 3, None)]);
+        assert_eq!(copies(&stored, false, |child, _| (child == 1).then_some(0)).unwrap(), [(1, 1)]);
     }
 
     #[test]

@@ -201,8 +201,8 @@ pub(super) async fn of_partitions(
     children: &Children,
     tables: &[&str],
 ) -> Result<HashMap<String, Loss>> {
-    // A former child cannot be traced to its table then, so the same windows must be final for all.
-    if cx.plan().has_tag_keys() && cx.plan().table_tag().is_none() {
+    // Any table may have results in such a child, so the same windows must be final for all.
+    if children.has_untraced() {
         return Ok(HashMap::new());
     }
     let mut losses = of_tables(cx, tables).await?;

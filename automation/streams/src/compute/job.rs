@@ -13,12 +13,12 @@ use query::stream::{FittedPlan, WindowKind};
 
 use super::children::{Children, child_of};
 use super::context::{Budget, Context, names_of};
-use super::diff::{ChildRows, Difference, compare, ticks_of};
+use super::diff::{ChildRows, Difference, compare, copies, ticks_of};
 use super::final_keys::{self, Run};
 use super::gather::Gathered;
 use super::history::History;
 use super::part::Part;
-use super::ranges::hull;
+use super::ranges::{hull, range};
 use super::scope::{OpenWindows, Scope, Verdict, Window};
 use super::write::{delete, upsert};
 
@@ -154,14 +154,17 @@ impl Job {
         }
         let difference = self.difference(cx, &expected, &stored, runs)?;
 
-        let names = Vec::from_iter(self.partitions.into_iter().map(|partition| partition.child));
-        let deletes = difference
-            .deletes
-            .iter()
-            .filter_map(|&(index, time)| Some((names.get(index)?.name.as_str(), time)));
-        delete(cx, deletes.collect()).await?;
+        let names = Vec::from_iter(self.partitions.iter().map(|partition| Arc::clone(&partition.child)));
+        let (mut stale, mut moved) = (Vec::new(), Vec::new());
+        for &(index, time) in &difference.deletes {
+            let Some(partition) = self.partitions.get(index) else { continue };
+            let deletes = if partition.current.is_some() { &mut moved } else { &mut stale };
+            deletes.push((partition.child.name.as_str(), time));
+        }
+        delete(cx, stale).await?;
         report.written_rows += upsert(cx, &names, &expected, difference.writes).await?;
-        Ok(())
+        // Last, because a window may be final before an interrupted move is repeated.
+        delete(cx, moved).await
     }
 
     /// Adds the former children of the tables. No result belongs in them, so they lose those that are live.
@@ -224,7 +227,16 @@ impl Job {
         };
         let may_delete =
             |index: usize, time| self.partitions.get(index).is_some_and(|of| of.scope.keys.covers(time));
-        let difference = compare(expected, stored, has_composite_key, is_final, may_delete)?;
+        let mut difference = compare(expected, stored, has_composite_key, is_final, may_delete)?;
+        // An interrupted move has left its results in both children.
+        if !runs.is_empty() && self.partitions.iter().any(|partition| partition.current.is_some()) {
+            let current = |index: usize, key: i64| {
+                self.partitions.get(index).and_then(|of| of.current).filter(|_| is_final(index, key))
+            };
+            for (index, key) in copies(stored, has_composite_key, current)? {
+                difference.deletes.push((index, range(key, key)));
+            }
+        }
         for &(index, key) in &difference.withheld {
             if let Some(run) = runs.get_mut(index)
                 && (cx.is_change() || run.stored.binary_search(&key).is_err())
