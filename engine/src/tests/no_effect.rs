@@ -73,6 +73,10 @@ fn options_of_streams_and_splits_have_notes() {
         let sql = format!("CREATE STREAM x {options} INTO o AS SELECT 1 FROM s {window}");
         assert_eq!(parsed_options(&sql), expected, "{sql}");
     }
+    for (value, expected) in [("RATE(v) * 2", "IGNORE EXPIRED 1"), ("SUM(v)", "")] {
+        let sql = format!("CREATE STREAM x IGNORE EXPIRED 1 INTO o AS SELECT {value} FROM s INTERVAL(1m)");
+        assert_eq!(parsed_options(&sql), expected, "{sql}");
+    }
     assert_eq!(
         parsed_options("CREATE STREAM x INTO o TAGS (k INT COMMENT 'c') AS SELECT 1 FROM s"),
         "COMMENT"

@@ -53,6 +53,13 @@ fn queries() -> Vec<(String, &'static str)> {
         "COUNT_WINDOW(4, 2)",
     ] {
         queries.push(windowed("tbname", &format!("PARTITION BY tbname {window}")));
+    }
+    for window in [
+        "SESSION(ts, 5s)",
+        "STATE_WINDOW(s)",
+        "EVENT_WINDOW START WITH v > 6 END WITH v < 3",
+        "COUNT_WINDOW(4, 2)",
+    ] {
         queries.push(linked("tbname", ["increase(v)", "rate(s)"], &format!("PARTITION BY tbname {window}")));
     }
     queries

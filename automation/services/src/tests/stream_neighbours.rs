@@ -14,7 +14,7 @@ const TOTALS: &str = "SELECT total FROM r ORDER BY w, total";
 
 impl Fixture {
     /// Each row is a minute and a value.
-    async fn write_minutes(&self, table: &str, rows: &[(i64, i32)]) {
+    async fn write_readings(&self, table: &str, rows: &[(i64, i32)]) {
         let rows = rows.iter().map(|(minute, value)| format!("({}, {value})", START_MS + minute * MINUTE_MS));
         self.sql(&format!("INSERT INTO {table} USING s TAGS (1) VALUES {}", String::from_iter(rows))).await;
     }
@@ -42,13 +42,13 @@ async fn a_change_reaches_the_window_of_the_next_reading() {
         "a INTERVAL(1h)",
     ] {
         let f = Fixture::new().await;
-        f.write_minutes("a", &[(0, 10), (1, 11), (100_000, 50)]).await;
+        f.write_readings("a", &[(0, 10), (1, 11), (100_000, 50)]).await;
         let select = format!("SELECT _wstart AS w, INCREASE(v) AS total FROM {rest}");
         f.sql(&format!("CREATE STREAM st TRIGGER AT_ONCE FILL_HISTORY 1 INTO r AS {select}")).await;
         f.expect_totals(&["1", "39"]).await;
-        f.write_minutes("a", &[(2, 15)]).await;
+        f.write_readings("a", &[(2, 15)]).await;
         f.expect_totals(&["5", "35"]).await;
-        f.write_minutes("a", &[(2, 20)]).await;
+        f.write_readings("a", &[(2, 20)]).await;
         f.expect_totals(&["10", "30"]).await;
         f.delete_minute("s", 2).await;
         f.expect_totals(&["1", "39"]).await;
@@ -56,16 +56,29 @@ async fn a_change_reaches_the_window_of_the_next_reading() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_delayed_neighbour_survives_a_restart() {
+    let f = Fixture::new().await;
+    f.write_readings("a", &[(0, 10), (1, 11), (600, 50)]).await;
+    let select = "SELECT _wstart AS w, INCREASE(v) AS total FROM s PARTITION BY tbname INTERVAL(1h)";
+    f.sql(&format!("CREATE STREAM st TRIGGER MAX_DELAY 1h FILL_HISTORY 1 INTO r AS {select}")).await;
+    f.expect_totals(&["1", "39"]).await;
+    // The window of the next reading is open, so it still waits at the checkpoint.
+    f.write_readings("a", &[(2, 15)]).await;
+    f.run_streams().await;
+    f.expect_totals(&["5", "35"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn late_readings_count_with_the_default_options() {
     let f = Fixture::new().await;
-    f.write_minutes("a", &[(-600, 1), (-500, 4)]).await;
+    f.write_readings("a", &[(-600, 1), (-500, 4)]).await;
     let select = "SELECT _wstart AS w, INCREASE(v) AS total FROM s PARTITION BY tbname INTERVAL(1h)";
     f.sql(&format!("CREATE STREAM st INTO r AS {select}")).await;
     // The first window has the step from the history.
-    f.write_minutes("a", &[(0, 10), (180, 40)]).await;
+    f.write_readings("a", &[(0, 10), (180, 40)]).await;
     f.expect_totals(&["6"]).await;
-    f.write_minutes("a", &[(30, 12), (90, 20)]).await;
-    f.write_minutes("a", &[(240, 41)]).await;
+    f.write_readings("a", &[(30, 12), (90, 20)]).await;
+    f.write_readings("a", &[(240, 41)]).await;
     f.expect_totals(&["8", "8", "20"]).await;
     f.delete_minute("a", -500).await;
     f.expect_totals(&["11", "8", "20"]).await;
@@ -77,14 +90,14 @@ async fn the_next_row_corrects_a_closed_average() {
     let select =
         "SELECT _wstart AS w, CAST(ROUND(TWA(v)) AS INT) AS total FROM s PARTITION BY tbname INTERVAL(1h)";
     f.sql(&format!("CREATE STREAM st INTO r AS {select}")).await;
-    f.write_minutes("a", &[(0, 0)]).await;
-    f.write_minutes("b", &[(300, 7)]).await;
+    f.write_readings("a", &[(0, 0)]).await;
+    f.write_readings("b", &[(300, 7)]).await;
     f.expect_totals(&["0"]).await;
     // Its own window stays open.
-    f.write_minutes("a", &[(330, 330)]).await;
+    f.write_readings("a", &[(330, 330)]).await;
     f.expect_totals(&["30"]).await;
     // The second window of `a` begins at the value 300.
-    f.write_minutes("a", &[(360, 360)]).await;
+    f.write_readings("a", &[(360, 360)]).await;
     f.expect_totals(&["30", "7", "330"]).await;
     f.sql(&format!("DELETE FROM a WHERE ts > {START_MS}")).await;
     f.expect_totals(&["0", "7"]).await;
@@ -94,7 +107,7 @@ async fn the_next_row_corrects_a_closed_average() {
 async fn hours_add_up_to_days_across_a_clock_change() {
     let f = Fixture::new().await;
     let readings = Vec::from_iter((0..=72_i32).map(|hour| (i64::from(hour) * 60, hour * 10)));
-    f.write_minutes("a", &readings).await;
+    f.write_readings("a", &readings).await;
     let berlin = f.engine.context(Some("d".into()), Zone::parse("Europe/Berlin").unwrap());
     for (target, rest) in [
         ("hours", "INCREASE(v) AS total FROM s PARTITION BY tbname INTERVAL(1h)"),
@@ -106,7 +119,7 @@ async fn hours_add_up_to_days_across_a_clock_change() {
         f.engine.execute(&f.root, &berlin, &sql).await.unwrap();
     }
     f.expect_totals(&["230", "230", "240"]).await;
-    f.write_minutes("a", &[(23 * 60 + 30, 235)]).await;
+    f.write_readings("a", &[(23 * 60 + 30, 235)]).await;
     f.expect_totals(&["235", "225", "240"]).await;
 }
 
