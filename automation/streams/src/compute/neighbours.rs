@@ -45,8 +45,9 @@ impl Neighbours {
                 return Err(error);
             }
         };
+        // A range may have been joined from several changes, and hold their neighbours.
         for (table, time) in changes {
-            schedule.add_linked(cx.plan(), table.as_ref(), time, now_ns);
+            schedule.add_stored(cx.plan(), table.as_ref(), time, now_ns);
         }
         for point in points {
             schedule.add_neighbour(cx.plan(), &point.table, point.ticks, now_ns);

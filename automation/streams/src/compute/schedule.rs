@@ -253,8 +253,15 @@ impl Schedule {
 
     /// Notes that stored rows were deleted, or now belong to another partition. Such a change never expires.
     pub fn invalidate(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, time: TimeRange, now_ns: i64) {
+        if self.min_time.is_some() {
+            self.note_unlinked(plan, table, time);
+            self.add_stored(plan, table, time, now_ns);
+        }
+    }
+
+    /// Schedules the windows of the stored rows in `time`, even if they are closed.
+    pub fn add_stored(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, time: TimeRange, now_ns: i64) {
         let Some(min_time) = self.min_time else { return };
-        self.note_unlinked(plan, table, time);
         // Only WINDOW_CLOSE has no results of future rows.
         if let Some(future) = self.future.times(plan.precision().ticks_from_ns(now_ns))
             && self.trigger != Trigger::WindowClose
@@ -289,12 +296,6 @@ impl Schedule {
         if plan.interpolates() || !is_next_open {
             self.unlinked.add(table, time, self.gap_ticks);
         }
-    }
-
-    /// Schedules a range of `unlinked`. It may have been joined from several changes, and hold their neighbours.
-    pub fn add_linked(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, time: TimeRange, now_ns: i64) {
-        let processed = range(self.min_time.unwrap_or(i64::MIN), self.last_waiting(plan));
-        self.add(plan, table, plan.starts(time).intersect(processed), now_ns);
     }
 
     /// Schedules the windows of a row next to a change, even if they are closed.
