@@ -141,7 +141,9 @@ impl Computation {
                 schedule.look_for_future_rows(plan, stream, cx.now_ns);
             }
             let search = Search::new(schedule::gap_ticks(plan));
-            let neighbours = Neighbours::new(plan);
+            let mut neighbours = Neighbours::new(plan);
+            neighbours.history_until =
+                (!create.fill_history).then(|| plan.precision().ticks_from_ns(stream.created_ns));
             let source = Arc::clone(&engine.cache().catalog().database(&stream.source_database)?.info);
             Ok(Self {
                 engine: Arc::clone(engine),

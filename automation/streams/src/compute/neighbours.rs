@@ -28,11 +28,14 @@ const FIRST_DISTANCE_SECONDS: i64 = 10;
 #[derive(Debug)]
 pub(super) struct Neighbours {
     search: Search,
+    /// Without FILL_HISTORY, rows that the stream does not know may be stored up to about this time.
+    pub history_until: Option<i64>,
 }
 
 impl Neighbours {
     pub fn new(plan: &StreamPlan) -> Self {
-        Self { search: Search::new(FIRST_DISTANCE_SECONDS * plan.precision().ticks_per_second()) }
+        let search = Search::new(FIRST_DISTANCE_SECONDS * plan.precision().ticks_per_second());
+        Self { search, history_until: None }
     }
 
     /// Schedules the windows of the points next to the unlinked changes of `schedule`.
@@ -114,6 +117,7 @@ impl Neighbours {
         goal: Goal,
         ranges: &[(Arc<str>, TimeRange)],
     ) -> Result<Vec<Point>> {
+        let goal = Goal { max_time: goal.max_time.max(self.history_until), ..goal };
         let mut starts: Vec<DirtyRange> = Vec::new();
         for (table, time) in ranges {
             let ticks = if goal.side == Side::Before { time.first } else { time.last_inclusive };
