@@ -29,7 +29,7 @@ impl Fixture {
         counts
     }
 
-    async fn note(&self, sql: &str) -> Option<String> {
+    pub(super) async fn note(&self, sql: &str) -> Option<String> {
         let cx = self.engine.context(Some("d".into()), Zone::UTC);
         match self.engine.execute(&self.root, &cx, sql).await.unwrap() {
             Outcome::Noted(note) => Some(note),

@@ -124,6 +124,17 @@ async fn hours_add_up_to_days_across_a_clock_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_stream_that_would_ignore_corrections_gets_a_note() {
+    let f = Fixture::new().await;
+    f.sql("CREATE STREAM st INTO hours AS SELECT _wstart AS w, INCREASE(v) AS total FROM s INTERVAL(1h)")
+        .await;
+    let days = "SELECT _wstart AS w, SUM(total) AS total FROM hours INTERVAL(1d)";
+    let note = f.note(&format!("CREATE STREAM usual INTO r1 AS {days}")).await.unwrap();
+    assert!(note.ends_with("create it with IGNORE EXPIRED 0"), "{note}");
+    assert_eq!(f.note(&format!("CREATE STREAM complete IGNORE EXPIRED 0 INTO r2 AS {days}")).await, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn such_streams_wait_for_the_upgrade() {
     let dir = tempfile::tempdir().unwrap();
     let f =
