@@ -124,6 +124,31 @@ async fn a_stream_goes_on_after_a_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_restore_after_keep_was_raised_keeps_the_results_of_expired_rows() {
+    let (server, backups) = (Server::start(), Backups::new());
+    prepare(&server, "VGROUPS 2 DURATION 1d KEEP 10d");
+    let days = String::from_iter((0..9).map(|day| format!(" (NOW - {day}d, 100)")));
+    server.sql(&format!(
+        "CREATE DATABASE results VGROUPS 1; \
+         CREATE STREAM s TRIGGER AT_ONCE IGNORE EXPIRED 0 INTO results.sums AS \
+         SELECT _wstart, sum(v) AS total FROM d.m PARTITION BY tbname INTERVAL(1d); \
+         INSERT INTO d.a USING d.m TAGS (1) VALUES{days}"
+    ));
+    let value = |server: &Server, sql: &str| server.sql(sql).lines().nth(1).unwrap_or_default().to_owned();
+    let (lag, total) =
+        ("SELECT `lag` FROM information_schema.ins_streams", "SELECT sum(total) FROM results.sums");
+    wait_for("the stream has caught up", || async { value(&server, lag) == "0" }).await;
+    server.sql("FLUSH DATABASE d; ALTER DATABASE d KEEP 3d; TRIM DATABASE d; ALTER DATABASE d KEEP 30d");
+    assert_eq!(value(&server, "SELECT count(*) FROM d.m WHERE ts < NOW - 5d"), "0");
+    backups.take(&server);
+
+    let (restored, _) = backups.restore(None);
+    restored.sql("INSERT INTO d.a VALUES (NOW - 7d, 1) (NOW, 2)");
+    wait_for("the stream has recomputed its target", || async { value(&restored, lag) == "0" }).await;
+    assert_eq!(value(&restored, total), "902");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_old_backup_keeps_its_backlog_for_one_retention_period() {
     // The backlog must be read within this time, which also passes on a held clock.
     const PERIOD_S: u64 = 8;
