@@ -22,6 +22,7 @@ mod source_lines;
 mod source_packs;
 mod source_power_loss;
 mod source_statements;
+mod stream_model;
 mod stream_neighbours;
 mod stream_power_loss;
 mod streams;
@@ -74,6 +75,16 @@ impl Fixture {
         disk: Arc<dyn wal::Disk>,
         edit: impl FnOnce(&mut routing::Components),
     ) -> Self {
+        Self::open_with_clock(level, dir, disk, Arc::default(), edit).await
+    }
+
+    async fn open_with_clock(
+        level: ClusterLevel,
+        dir: tempfile::TempDir,
+        disk: Arc<dyn wal::Disk>,
+        clock: Arc<routing::SystemClock>,
+        edit: impl FnOnce(&mut routing::Components),
+    ) -> Self {
         let limits = Limits {
             memory_bytes: 256 << 20,
             queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
@@ -83,10 +94,9 @@ impl Fixture {
             blocking_threads: 4,
             integrations: IntegrationLimits::default(),
         };
-        let node =
-            LocalNode::open(DataDir::open(dir.path()).unwrap(), disk, Arc::default(), limits.storage_bytes())
-                .await
-                .unwrap();
+        let node = LocalNode::open(DataDir::open(dir.path()).unwrap(), disk, clock, limits.storage_bytes())
+            .await
+            .unwrap();
         if level == ClusterLevel::NEWEST {
             node.mnode().raise_level_if_alone().await.unwrap();
         }

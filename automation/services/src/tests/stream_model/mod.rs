@@ -1,0 +1,62 @@
+//! Streams against a model that keeps every row for ever. `STREAM_SEED=N` replays one seed, and `STREAM_SEEDS=N` runs that
+//! many.
+//!
+//! `workload` chooses the operations, and `run` applies them to the `server` and to the model of the `source`. `windows`
+//! and `sessions` judge the `results` of each `stream`.
+//!
+//! The source does not change between the first step of a stream and the next check. So a final window must have what it
+//! had at the last check, however the steps were ordered or interrupted.
+
+mod results;
+mod run;
+mod server;
+mod sessions;
+mod source;
+mod stream;
+mod windows;
+mod workload;
+
+use run::{Interruption, Run};
+use source::{Change, KeepOf};
+use workload::{DECK, Operation, WHILE_RUNNING};
+
+/// The hours that pass in each round. The shortest KEEP has 48.
+const ROUND_HOURS: [i64; 10] = [7, 30, 50, 14, 100, 5, 26, 60, 11, 40];
+const INTERRUPTIONS: [Interruption; 3] = [Interruption::None, Interruption::Kill, Interruption::WalExpiry];
+
+fn seeds() -> std::ops::Range<u64> {
+    let variable = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
+    variable("STREAM_SEED").map_or(0..variable("STREAM_SEEDS").unwrap_or(1), |seed| seed..seed + 1)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_result_is_current_or_as_it_was_when_its_window_was_whole() {
+    for seed in seeds() {
+        let mut run = Run::start(seed).await;
+        for (round, hours) in ROUND_HOURS.into_iter().enumerate() {
+            // The first operations are still pending when their rows expire.
+            run.draw(2).await;
+            run.pass_time(hours).await;
+            run.draw(2).await;
+            let live = WHILE_RUNNING[round % WHILE_RUNNING.len()];
+            run.catch_up(INTERRUPTIONS[round % INTERRUPTIONS.len()], live).await;
+        }
+
+        // A long KEEP shows which rows are gone, and a restore recomputes the windows that had them.
+        run.change(Change::Keep(KeepOf::Database, 72)).await;
+        run.operate(Operation::Expire).await;
+        for (of, hours) in [(KeepOf::Database, 2_400), (KeepOf::Stable, 0), (KeepOf::Child, 0)] {
+            run.change(Change::Keep(of, hours)).await;
+        }
+        for operation in [Operation::WriteLate, Operation::Retag, Operation::Backup, Operation::Restore] {
+            run.operate(operation).await;
+        }
+        run.catch_up(Interruption::None, Operation::WriteLate).await;
+
+        let (coverage, operations) = (&run.coverage, &run.operations);
+        assert!(DECK.iter().all(|operation| operations.contains(operation)), "{operations:?}");
+        assert!(coverage.expired_rows > 0 && coverage.removed_rows > 0, "{coverage:?}");
+        assert!(coverage.final_windows > 0 && coverage.final_sessions > 0, "{coverage:?}");
+        assert!(coverage.ignored_changes > 0 && coverage.current_windows > 0, "{coverage:?}");
+    }
+}

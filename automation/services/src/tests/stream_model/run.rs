@@ -1,0 +1,183 @@
+//! Applies each operation to the server and to the model. The streams run only in [`Run::catch_up`].
+
+use tempfile::TempDir;
+
+use super::results::Coverage;
+use super::server::Server;
+use super::sessions::Sessions;
+use super::source::{Change, Source};
+use super::stream::{FIRST_HOURS, STREAMS};
+use super::windows::{Windows, window_of};
+use super::workload::{Operation, Workload};
+
+/// The first KEEP, and the history that the streams begin with.
+const KEEP_HOURS: i64 = 96;
+
+/// What happens while the streams have work.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Interruption {
+    None,
+    /// The streams end in the middle of it, without a last checkpoint, and the node restarts.
+    Kill,
+    /// The streams are paused, and their unread WAL is deleted.
+    WalExpiry,
+}
+
+/// What a restore returns to.
+#[derive(Clone)]
+struct Model {
+    source: Source,
+    /// One for each stream.
+    judges: Vec<Judge>,
+}
+
+#[derive(Clone)]
+enum Judge {
+    Windows(Windows),
+    Sessions(Sessions),
+}
+
+pub(super) struct Run {
+    server: Server,
+    model: Model,
+    workload: Workload,
+    backup: Option<(TempDir, Model)>,
+    pub operations: Vec<Operation>,
+    pub coverage: Coverage,
+}
+
+impl Run {
+    pub async fn start(seed: u64) -> Self {
+        let source = Source::new(KEEP_HOURS, KEEP_HOURS);
+        let server = Server::start(seed, &source).await;
+        let judges = Vec::from_iter(STREAMS.into_iter().map(|stream| match stream.hours {
+            Some(hours) => Judge::Windows(Windows::new(stream, hours)),
+            None => Judge::Sessions(Sessions::default()),
+        }));
+        let mut run = Self {
+            server,
+            model: Model { source, judges },
+            workload: Workload::new(seed),
+            backup: None,
+            operations: Vec::new(),
+            coverage: Coverage::default(),
+        };
+        run.change(Change::Retag(0, 1)).await;
+        run.write_readings(0).await;
+        for (number, stream) in STREAMS.into_iter().enumerate() {
+            run.server.run(&stream.create_sql(number)).await;
+        }
+        run
+    }
+
+    pub async fn change(&mut self, change: Change) {
+        self.server.change(&change).await;
+        self.model.source.apply(&change);
+    }
+
+    async fn write_readings(&mut self, first: i64) {
+        let readings = self.workload.readings(&self.model.source, first);
+        self.change(readings).await;
+    }
+
+    /// Advances the clock, and writes the readings of that time.
+    pub async fn pass_time(&mut self, hours: i64) {
+        let before = self.model.source.now;
+        self.server.set_clock(before + hours);
+        self.model.source.set_clock(before + hours);
+        self.write_readings(before + 1).await;
+    }
+
+    pub async fn draw(&mut self, count: usize) {
+        for _ in 0..count {
+            let operation = self.workload.draw();
+            self.operate(operation).await;
+        }
+    }
+
+    pub async fn operate(&mut self, operation: Operation) {
+        self.operations.push(operation);
+        self.server.note(&format!("{operation:?}"));
+        match operation {
+            Operation::Expire => self.server.trim("TRIM DATABASE raw").await,
+            Operation::Restart => self.server.restart(None).await,
+            Operation::Backup => self.backup = Some(self.take_backup().await),
+            Operation::Restore => self.restore().await,
+            _ => {
+                let change = self.workload.change(operation, &self.model.source).unwrap();
+                self.change(change).await;
+            }
+        }
+    }
+
+    async fn take_backup(&self) -> (TempDir, Model) {
+        (self.server.restored_copy().await, self.model.clone())
+    }
+
+    async fn restore(&mut self) {
+        let (dir, mut model) = match self.backup.take() {
+            Some(backup) => backup,
+            None => self.take_backup().await,
+        };
+        self.server.restart(Some(dir)).await;
+        model.source.set_clock(self.model.source.now);
+        self.model = model;
+    }
+
+    /// Lets the streams do their work and checks them. Does the same for `live`, which meets their state in memory.
+    pub async fn catch_up(&mut self, interruption: Interruption, live: Operation) {
+        // A row at the clock's time closes all past windows, and keeps `lag` above 0 until the streams have run.
+        self.write_readings(self.model.source.now).await;
+        self.server.note(&format!("the streams start, interruption: {interruption:?}"));
+        match interruption {
+            Interruption::None => {}
+            Interruption::Kill => self.kill().await,
+            Interruption::WalExpiry => self.expire_wal().await,
+        }
+        let mut supervisor = self.server.start_streams();
+        self.check().await;
+        self.operate(live).await;
+        self.check().await;
+        supervisor.stop().await;
+    }
+
+    async fn kill(&mut self) {
+        let source = &self.model.source;
+        let window = window_of(source.now, FIRST_HOURS);
+        let count: usize = source.tables.iter().map(|table| table.rows.range(window.clone()).count()).sum();
+        let supervisor = self.server.start_streams();
+        self.server.await_count(window.start, count).await;
+        drop(supervisor);
+        self.server.restart(None).await;
+    }
+
+    async fn expire_wal(&mut self) {
+        for number in 0..STREAMS.len() {
+            self.server.run(&format!("PAUSE STREAM s{number}")).await;
+        }
+        self.server.run("ALTER DATABASE raw WAL_RETENTION_PERIOD 0").await;
+        self.server.trim("TRIM DATABASE raw WAL").await;
+        self.server.run("ALTER DATABASE raw WAL_RETENTION_PERIOD 3600").await;
+        for number in 0..STREAMS.len() {
+            self.server.run(&format!("RESUME STREAM s{number}")).await;
+        }
+    }
+
+    async fn check(&mut self) {
+        self.server.note("check");
+        self.server.await_lag_0().await;
+        let Model { source, judges } = &mut self.model;
+        source.observe(&self.server.source_rows().await);
+        for table in &source.tables {
+            self.coverage.expired_rows += table.expired.len();
+            self.coverage.removed_rows += table.removed.len();
+        }
+        for (number, judge) in judges.iter_mut().enumerate() {
+            let rows = self.server.results(number).await;
+            match judge {
+                Judge::Windows(windows) => windows.check(source, &rows, &mut self.coverage),
+                Judge::Sessions(sessions) => sessions.check(source, &rows, &mut self.coverage),
+            }
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! The node under test, on a simulated clock. It has the source `raw.m`, and the targets in `d`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::TryStreamExt as _;
+use model::{Clock as _, ClusterLevel};
+use node::local::data_dir::DataDir;
+use node::restore::{finish_restore, plan_restore};
+use routing::{FileRange, SystemClock};
+use tempfile::TempDir;
+
+use super::results::Row;
+use super::source::{BUCKET_HOURS, CHILD, Change, KeepOf, Rows, Source, TABLES};
+use super::stream::STREAMS;
+use crate::StreamSupervisor;
+use crate::tests::Fixture;
+
+const HOUR_MS: i64 = 3_600_000;
+/// Hour 0 is 2100-01-01. A restore reads the system's clock, which must not be later.
+const START_MS: i64 = 4_102_444_800_000;
+const PAST_THE_HOUR_MS: i64 = 600_000;
+
+pub(super) struct Server {
+    /// `None` during a restart.
+    fixture: Option<Fixture>,
+    seed: u64,
+    history: Vec<String>,
+}
+
+impl Server {
+    /// Creates the tables of `source`, which has no rows yet.
+    pub async fn start(seed: u64, source: &Source) -> Self {
+        let fixture = open(tempfile::tempdir().unwrap(), clock_ns(source.now)).await;
+        let mut server = Self { fixture: Some(fixture), seed, history: Vec::new() };
+        let keep = source.keep(KeepOf::Database);
+        // With one vgroup, a kill cannot leave a part of a write.
+        server.run("CREATE DATABASE d VGROUPS 1 KEEP 36500").await;
+        server.run(&format!("CREATE DATABASE raw VGROUPS 2 DURATION {BUCKET_HOURS}h KEEP {keep}h")).await;
+        server.run("CREATE STABLE raw.m (ts TIMESTAMP, v INT) TAGS (k INT)").await;
+        for table in 0..TABLES {
+            server.run(&format!("CREATE TABLE raw.t{table} USING raw.m TAGS (0)")).await;
+        }
+        server
+    }
+
+    fn fixture(&self) -> &Fixture {
+        self.fixture.as_ref().unwrap()
+    }
+
+    /// Adds a comment to the history.
+    pub fn note(&mut self, text: &str) {
+        self.history.push(format!("-- {text}"));
+    }
+
+    pub async fn run(&mut self, sql: &str) {
+        self.history.push(format!("{sql};"));
+        self.fixture().sql(sql).await;
+    }
+
+    pub async fn change(&mut self, change: &Change) {
+        self.note(&format!("{change:?}"));
+        self.fixture().sql(&sql_of(change)).await;
+    }
+
+    pub fn set_clock(&mut self, hour: i64) {
+        self.note(&format!("hour {hour}"));
+        let clock = self.fixture().engine.clock();
+        clock.advance_ns(clock_ns(hour) - clock.now_ns());
+    }
+
+    /// Flushes the source and runs `trim`. A restart or restore has paused deletion until then.
+    pub async fn trim(&mut self, trim: &str) {
+        self.fixture().engine.clock().end_grace();
+        self.run("FLUSH DATABASE raw").await;
+        self.run(trim).await;
+    }
+
+    pub fn start_streams(&self) -> StreamSupervisor {
+        StreamSupervisor::start(&self.fixture().engine)
+    }
+
+    pub async fn await_lag_0(&self) {
+        self.fixture().await_rows("SELECT DISTINCT `lag` FROM information_schema.ins_streams", &["0"]).await;
+    }
+
+    /// Waits until the window of `s0` that begins at `start` has `count` rows.
+    pub async fn await_count(&self, start: i64, count: usize) {
+        let (sql, count) = (format!("SELECT n FROM r0 WHERE w = {}", time_ms(start)), count.to_string());
+        self.fixture().await_rows(&sql, &[count.as_str()]).await;
+    }
+
+    pub async fn source_rows(&self) -> Rows {
+        let f = self.fixture();
+        let rows =
+            f.rows(&f.root, "SELECT tbname, CAST(ts AS BIGINT), v FROM raw.m", [0, 1, 2]).await.unwrap();
+        let mut parsed = Rows::new();
+        for [table, time, value] in rows {
+            parsed.insert((table_of(&table).unwrap(), hour_of(&time)), value.parse().unwrap());
+        }
+        parsed
+    }
+
+    /// The sorted results of a stream.
+    pub async fn results(&self, number: usize) -> Vec<Row> {
+        let (f, sql) = (self.fixture(), STREAMS[number].results_sql(number));
+        let mut results = Vec::new();
+        for [start, end, table, tag, count, total] in f.rows(&f.root, &sql, [0, 1, 2, 3, 4, 5]).await.unwrap()
+        {
+            results.push(Row {
+                table: table_of(&table),
+                start: hour_of(&start),
+                end: hour_of(&end),
+                tag: tag.parse().unwrap(),
+                count: count.parse().unwrap(),
+                total: (!total.is_empty()).then(|| total.parse().unwrap()),
+            });
+        }
+        results.sort_unstable();
+        results
+    }
+
+    /// Takes a backup, and restores it into a new directory.
+    pub async fn restored_copy(&self) -> TempDir {
+        let (f, dir) = (self.fixture(), tempfile::tempdir().unwrap());
+        let backup = f.engine.begin_backup(&f.root, false).await.unwrap();
+        let plan = plan_restore(std::slice::from_ref(backup.listing()), None).unwrap();
+        for planned in &plan.files {
+            let range =
+                FileRange { file: planned.file, offset: 0, len: backup.listing().files[planned.file].len };
+            let chunks = f.engine.read_backup(&f.root, backup.id(), range).await.unwrap();
+            let chunks: Vec<Bytes> = chunks.try_collect().await.unwrap();
+            let content: Vec<u8> = chunks.concat();
+            let path = dir.path().join(&planned.path);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, content).unwrap();
+        }
+        finish_restore(dir.path(), &plan).await.unwrap();
+        dir
+    }
+
+    /// Closes the node, and opens `other` or the same directory.
+    pub async fn restart(&mut self, other: Option<TempDir>) {
+        let Fixture { engine, services, root, _node: node, _dir: dir } = self.fixture.take().unwrap();
+        engine.begin_shutdown();
+        node.close().await.unwrap();
+        let now_ns = engine.clock().now_ns();
+        drop((engine, services, root, node));
+        // Cancelled tasks hold the directory until they are dropped.
+        let released = async {
+            while DataDir::open(dir.path()).is_err() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), released).await.expect("the directory is released");
+        self.fixture = Some(open(other.unwrap_or(dir), now_ns).await);
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}\nreplay with STREAM_SEED={}", self.history.join("\n"), self.seed);
+        }
+    }
+}
+
+async fn open(dir: TempDir, now_ns: i64) -> Fixture {
+    let clock = Arc::new(SystemClock::simulated(now_ns));
+    Fixture::open_with_clock(ClusterLevel::NEWEST, dir, Arc::new(wal::StdDisk), clock, |_| {}).await
+}
+
+fn sql_of(change: &Change) -> String {
+    match change {
+        Change::Write(rows) => {
+            let rows = rows
+                .iter()
+                .map(|(&(table, hour), value)| format!(" raw.t{table} VALUES ({}, {value})", time_ms(hour)));
+            format!("INSERT INTO{}", String::from_iter(rows))
+        }
+        Change::Delete(only, hours) => {
+            let table = only.map_or_else(|| "m".to_owned(), |table| format!("t{table}"));
+            let (first, last) = (time_ms(*hours.start()), time_ms(*hours.end()));
+            format!("DELETE FROM raw.{table} WHERE ts >= {first} AND ts <= {last}")
+        }
+        Change::Retag(table, tag) => format!("ALTER TABLE raw.t{table} SET TAG k = {tag}"),
+        Change::Keep(of, hours) => {
+            let keep = if *hours == 0 { "0".to_owned() } else { format!("{hours}h") };
+            match of {
+                KeepOf::Database => format!("ALTER DATABASE raw KEEP {keep}"),
+                KeepOf::Stable => format!("ALTER STABLE raw.m KEEP {keep}"),
+                KeepOf::Child => format!("ALTER TABLE raw.t{CHILD} KEEP {keep}"),
+            }
+        }
+    }
+}
+
+const fn time_ms(hour: i64) -> i64 {
+    START_MS + hour * HOUR_MS
+}
+
+const fn clock_ns(hour: i64) -> i64 {
+    (time_ms(hour) + PAST_THE_HOUR_MS) * 1_000_000
+}
+
+fn hour_of(time_ms: &str) -> i64 {
+    let since_ms = time_ms.parse::<i64>().unwrap() - START_MS;
+    assert_eq!(since_ms % HOUR_MS, 0, "{time_ms}");
+    since_ms / HOUR_MS
+}
+
+fn table_of(name: &str) -> Option<usize> {
+    name.strip_prefix('t').map(|index| index.parse().unwrap())
+}
