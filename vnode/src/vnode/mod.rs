@@ -714,7 +714,7 @@ impl VnodeSource for Vnode {
     }
 
     fn pinned(&self) -> Option<Arc<dyn VnodeSource>> {
-        Some(Arc::new(crate::scan::PinnedVnode::new(self.planner.0.clone())))
+        Some(Arc::new(crate::scan::PinnedVnode::new((*self.planner).clone())))
     }
 
     fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
