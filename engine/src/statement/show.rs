@@ -5,7 +5,6 @@ use model::document::DocumentKind;
 use model::{Code, Error, Result};
 use query::ast::{ObjectName, Show, ShowTableKind, ShownTag};
 
-use super::index::AUTOMATIC;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::hooks::ServiceStatement;
@@ -52,10 +51,9 @@ impl Engine {
                     let database = Some(cx.database_of(&table)?.to_owned());
                     let listing = in_database("ins_indexes", database, "INDEXES")?
                         .where_text("table_name", &table.name);
-                    return Ok(self
-                        .select(session, cx, listing.into_query())
-                        .await?
-                        .with_rows_note(AUTOMATIC));
+                    return Ok(self.select(session, cx, listing.into_query()).await?.with_rows_note(
+                        "every tag is indexed at its first use, so named indexes are not stored",
+                    ));
                 }
                 Show::Views { database, like } => in_database("ins_views", database, "VIEWS")?
                     .like("view_name", like)
