@@ -208,8 +208,8 @@ fn too_long(stream: &Stream, create: &CreateStream, source: &DatabaseOptions) ->
 fn left_final(finals: &FinalWindows, time: Option<String>) -> Option<String> {
     let table = finals.table.as_ref().map(|table| format!(" in table {table}")).unwrap_or_default();
     Some(format!(
-        "ignored {} of final windows, the last{table} at {}: some of their rows are past the source's KEEP, \
-         and raising it helps only until those are deleted",
+        "final windows lack {}, the last{table} at {}: some of their rows, or the readings before them, are past the \
+         source's KEEP, and raising it helps only until those are deleted",
         counted(finals.changes, "change"),
         time?
     ))

@@ -243,6 +243,89 @@ async fn the_step_from_an_expired_reading_stays_and_a_new_meter_is_live() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_step_from_an_expired_reading_stays_in_a_child_without_tbname() {
+    let m = Meters::new().await;
+    m.create("TAGS (k INT)", "INCREASE(v)", "PARTITION BY tbname INTERVAL(1d)").await;
+    m.write("a", &[(-20, 6, 100), (-20, 9, 101), (-3, 6, 150), (-3, 9, 151), (-2, 6, 155)]).await;
+    assert_eq!(m.run().await, "1:1 1:50 1:4");
+    m.expire("DATABASE raw", -5).await;
+    m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+    assert_eq!(m.run().await, "1:1 1:50 2:4");
+    m.f.sql("ALTER TABLE raw.a SET TAG k = 3").await;
+    assert_eq!(m.run().await, "1:1 1:50 3:4");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_result_without_its_first_step_is_reported() {
+    for (window, day) in [(DAILY, -3), (DAILY, 0), ("PARTITION BY k INTERVAL(1d)", -3)] {
+        let m = Meters::new().await;
+        m.create("", "INCREASE(v)", window).await;
+        m.write("a", &[(-5, 6, 100), (-5, 9, 101)]).await;
+        m.run().await;
+        m.keep_from("DATABASE raw", -5).await;
+        m.write("a", &[(day, 1, 150), (day, 2, 152)]).await;
+        assert_eq!(m.run().await, "1:1 1:2", "{window} {day}");
+        assert_eq!(m.status("final_changes").await, "1", "{window} {day}");
+        assert!(m.status("message").await.contains("the readings before them"));
+        m.raise_keep().await;
+        assert_eq!(m.run().await, "1:1 1:51", "{window} {day}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_delete_gives_a_final_session_no_second_result() {
+    let m = Meters::new().await;
+    m.create("", "SUM(v)", "PARTITION BY tbname, k SESSION(ts, 13h)").await;
+    m.write("a", &[(-5, 6, 1), (-5, 18, 2), (-4, 6, 4), (-4, 18, 8)]).await;
+    assert_eq!(m.run().await, "1:15");
+    m.keep_from("DATABASE raw", -5).await;
+    m.f.sql(&format!("DELETE FROM raw.a WHERE ts = {}", m.time(-4, 6))).await;
+    // The stream is also behind.
+    m.write("a", &[(-2, 6, 16)]).await;
+    assert_eq!(m.run().await, "1:15 1:16");
+    assert_ne!(m.status("final_changes").await, "0");
+    m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+    assert_eq!(m.run().await, "1:15 2:16");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_row_gives_a_final_state_no_second_result() {
+    let m = Meters::new().await;
+    m.create("", "SUM(v)", "PARTITION BY tbname, k STATE_WINDOW(v)").await;
+    m.write("a", &[(-5, 6, 1), (-5, 18, 1), (-4, 18, 1)]).await;
+    assert_eq!(m.run().await, "1:3");
+    m.keep_from("DATABASE raw", -5).await;
+    m.write("a", &[(-4, 6, 7)]).await;
+    assert_eq!(m.run().await, "1:3");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_window_at_the_edge_outlives_the_only_table_with_hidden_rows() {
+    for window in [DAILY, "PARTITION BY k INTERVAL(1d)"] {
+        let m = Meters::new().await;
+        m.create("", "SUM(v)", window).await;
+        m.write("a", &[(-5, 6, 1), (-5, 18, 2), (-2, 6, 4)]).await;
+        m.run().await;
+        m.keep_from("DATABASE raw", -5).await;
+        m.f.sql("DROP TABLE raw.a").await;
+        assert_eq!(m.run().await, "1:3", "{window}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_longer_keep_applies_a_delete_that_left_no_row_to_hide() {
+    let m = Meters::new().await;
+    m.create("", "SUM(v)", DAILY).await;
+    m.write("a", &[(-9, 6, 1), (-2, 6, 2)]).await;
+    m.run().await;
+    m.f.sql(&format!("DELETE FROM raw.a WHERE ts = {}", m.time(-9, 6))).await;
+    m.keep_from("DATABASE raw", -5).await;
+    assert_eq!(m.run().await, "1:1 1:2");
+    m.raise_keep().await;
+    assert_eq!(m.run().await, "1:2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_meter_that_returns_does_not_freeze_the_current_window() {
     let m = Meters::new().await;
     m.create("", "INCREASE(v)", "PARTITION BY k INTERVAL(1d)").await;

@@ -16,6 +16,8 @@ use query::source::TimeRange;
 use super::context::{Context, names_of};
 use super::expiry;
 use super::extent::{first_keys, target_children};
+use super::first_steps;
+use super::ranges::{hull, without};
 use super::write::delete;
 
 /// The longest list of table names in a query.
@@ -30,7 +32,7 @@ pub(super) struct Children {
     formers: HashMap<Arc<str>, Vec<Arc<TableName>>>,
     /// Whether the target does not tell the former children, so that only those seen here are known.
     remembers_formers: bool,
-    has_untraced: bool,
+    untraced: Vec<String>,
     has_listed_all: bool,
 }
 
@@ -58,9 +60,9 @@ impl Children {
         self.get(table).into_iter().chain(self.formers(table)).map(|child| child.name.as_str()).collect()
     }
 
-    /// Whether the target has a child that may be a former one of any table.
-    pub const fn has_untraced(&self) -> bool {
-        self.has_untraced
+    /// The target children that may be former ones of any table.
+    pub fn untraced(&self) -> &[String] {
+        &self.untraced
     }
 
     /// [`Self::load_all`] must follow.
@@ -131,7 +133,7 @@ impl Children {
             formers.retain(|former| current.is_some_and(|child| child.name != former.name));
             !formers.is_empty()
         });
-        self.has_untraced = self.remembers_formers && !self.orphans(cx).await?.is_empty();
+        self.untraced = if self.remembers_formers { self.orphans(cx).await? } else { Vec::new() };
         self.has_listed_all = true;
         Ok(())
     }
@@ -167,8 +169,17 @@ impl Children {
         if !loss.hidden.is_empty() {
             cx.note_hidden();
         }
-        let live = loss.live_keys(&|time| plan.starts(time));
+        let mut live = loss.live_keys(&|time| plan.starts(time));
+        if self.remembers_formers && plan.reads_previous_row() && loss.recorded_end().is_some() {
+            let time = hull(live.iter().copied());
+            let kept = Box::pin(first_steps::kept_keys(cx, &orphans, time)).await?;
+            live = live.into_iter().flat_map(|time| without(time, &kept)).collect();
+        }
+        let past_keep = loss.past_keep(&|time| plan.starts(time));
         for names in orphans.chunks(NAMES_MAX) {
+            if !past_keep.is_empty() && !first_keys(cx, Some(names), past_keep).await?.is_empty() {
+                cx.note_hidden();
+            }
             let mut emptied: BTreeSet<String> = BTreeSet::new();
             for &time in &live {
                 // Consumers of the target would see a DELETE that changes nothing.

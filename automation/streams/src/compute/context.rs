@@ -38,6 +38,8 @@ pub(super) struct Context<'a> {
     pub expiry: Expiry,
     pub finals: FinalWindows,
     pub causes: Causes,
+    /// The newest timestamp when the stream last had no work. A later window lacks a result only because it is new.
+    pub settled_until: i64,
     /// Whether the step belongs to a pass over the stored rows.
     pub is_pass: bool,
     /// Set with an error if the step must be repeated because KEEP or the clock has changed.
@@ -90,13 +92,13 @@ impl<'a> Context<'a> {
         );
     }
 
-    /// Reports that a final window has ignored a change, or got no result.
+    /// Reports that a final window has ignored a change, or got no result or one without its first step.
     pub fn note_final(&mut self, table: Option<&str>, key: i64) {
         self.finals.changes = self.finals.changes.saturating_add(1);
         (self.finals.table, self.finals.time) = (table.map(str::to_owned), Some(key));
     }
 
-    /// Notes that work was left undone because of rows that are only hidden.
+    /// Notes that work was left undone that another KEEP may allow.
     pub fn note_hidden(&mut self) {
         self.finals.keep_digest = Some(self.expiry.keep.digest);
         self.finals.hidden_at_ns = self.finals.hidden_at_ns.max(Some(self.statement.now_ns));

@@ -42,6 +42,10 @@ pub(super) struct Expiry {
     pub searched: Searched,
     /// It has found that earlier rows are missing.
     pub missing_before: i64,
+    /// Whether the drop of a table is not in the target yet. KEEP may have hidden rows of it, which no vgroup knows now.
+    has_drop: bool,
+    /// The edge when the last drop was complete, under the same KEEP and clock.
+    dropped_before: i64,
 }
 
 /// A bound of [`Unrecorded`].
@@ -64,6 +68,8 @@ impl Expiry {
             answers: None,
             searched: Searched::Nothing,
             missing_before: i64::MIN,
+            has_drop: false,
+            dropped_before: i64::MIN,
         }
     }
 
@@ -71,7 +77,16 @@ impl Expiry {
     pub fn follow(&mut self, database: &Arc<DatabaseInfo>, clock_jumps: u64, now_ns: i64) {
         if !self.is_based_on(database, clock_jumps) {
             let new = Self::new(Arc::clone(&self.stream), Arc::clone(database));
-            *self = Self { clock_jumps, missing_before: self.missing_before, ..new };
+            let has_same_edge =
+                new.keep.usual_minutes == self.keep.usual_minutes && clock_jumps == self.clock_jumps;
+            let dropped_before = if has_same_edge { self.dropped_before } else { i64::MIN };
+            *self = Self {
+                clock_jumps,
+                missing_before: self.missing_before,
+                has_drop: self.has_drop,
+                dropped_before,
+                ..new
+            };
         }
         self.now_ns = now_ns;
         self.pass_time(now_ns);
@@ -98,6 +113,26 @@ impl Expiry {
         *self.database.options.accepted_ticks_within(keep_minutes, self.hiding_ns).start()
     }
 
+    /// Makes the edge count as hidden, because a source table has been dropped.
+    pub const fn note_drop(&mut self) {
+        self.has_drop = true;
+    }
+
+    /// Notes that all drops are in the target.
+    pub fn settle_drops(&mut self) {
+        self.dropped_before = self.dropped_edge();
+        self.has_drop = false;
+    }
+
+    fn dropped_edge(&self) -> i64 {
+        if self.has_drop { self.edge(self.keep.usual_minutes) } else { self.dropped_before }
+    }
+
+    /// Whether the vgroups can tell the loss of each table.
+    pub fn knows_tables(&self) -> bool {
+        self.answers().iter().all(|answer| answer.tables.is_some())
+    }
+
     /// Whether no KEEP at all can have cost a row from `time` on, by `now_ns`. The vgroups need not be asked then.
     pub fn is_recent(&mut self, time: i64, now_ns: i64) -> bool {
         self.pass_time(now_ns);
@@ -111,7 +146,8 @@ impl Expiry {
     /// The loss of all tables, by the last answers.
     pub fn summary(&self) -> Loss {
         let of = |all: &Retention| self.loss(all, all.keep_minutes, all.may_hide_rows, all.deleted);
-        self.answers().iter().map(of).fold(Loss::NONE, Loss::union)
+        let dropped = Loss { hidden: before(self.dropped_edge()), ..Loss::NONE };
+        self.answers().iter().map(of).fold(dropped, Loss::union)
     }
 
     /// The latest bounds of all vgroups.
@@ -202,7 +238,7 @@ pub(super) async fn of_partitions(
     tables: &[&str],
 ) -> Result<HashMap<String, Loss>> {
     // Any table may have results in such a child, so the same windows must be final for all.
-    if children.has_untraced() {
+    if !children.untraced().is_empty() {
         return Ok(HashMap::new());
     }
     let mut losses = of_tables(cx, tables).await?;

@@ -11,7 +11,8 @@ use super::children::{Children, NAMES_MAX};
 use super::context::Context;
 use super::expiry;
 use super::extent::first_keys;
-use super::finality::{Around, Loss, Remainder, end_of_moved_sessions, keys_within};
+use super::finality::{Around, Fragments, Loss, Occasion, Remainder, end_of_moved_sessions, keys_within};
+use super::first_steps;
 use super::nearest::{Goal, Side};
 use super::neighbours::{Neighbours, by_table};
 use super::ranges::{before, hull, range};
@@ -29,8 +30,10 @@ pub(super) struct Run<'a> {
     pub scope: &'a Scope,
     /// The ascending keys of their results in the scope.
     pub stored: Vec<i64>,
+    /// The ascending keys of the computed windows that have no result, if results depend on the row before them.
+    pub unstored: Vec<i64>,
     pub final_keys: Vec<TimeRange>,
-    /// A final window that ignores a change, or gets no result.
+    /// A final window that ignores a change, or gets no result or one without its first step.
     pub ignored_key: Option<i64>,
 }
 
@@ -41,6 +44,7 @@ impl<'a> Run<'a> {
             children: Vec::new(),
             scope,
             stored: Vec::new(),
+            unstored: Vec::new(),
             final_keys: Vec::new(),
             ignored_key: None,
         }
@@ -56,7 +60,9 @@ pub(super) fn may_exist(cx: &mut Context<'_>, first_row: i64, stored: &[i64]) ->
             return true;
         }
     }
-    !cx.expiry.is_recent(with_boundary(plan, first_row), now_ns)
+    // The gap of a DELETE can hide how early a session began.
+    let may_cut = cx.causes.has_delete && matches!(plan.window(), WindowKind::Session { .. });
+    !cx.expiry.is_recent(with_boundary(plan, first_row), now_ns) || may_cut
 }
 
 /// Fills in the final keys of `runs`.
@@ -74,17 +80,25 @@ pub(super) async fn find(
     }
     let own = expiry::of_partitions(cx, children, &tables).await?;
     let mut remainders: Vec<(usize, Remainder)> = Vec::new();
+    let mut fragments: Vec<(usize, Fragments)> = Vec::new();
     for (index, run) in runs.iter_mut().enumerate() {
         let loss = run.table.and_then(|table| own.get(&**table)).copied().unwrap_or(summary);
         apply_loss(cx, run, loss)?;
         remainders
             .extend(Remainder::find(plan.window(), loss, run.scope, &run.stored).map(|found| (index, found)));
+        fragments.extend(find_fragments(cx, children, open, run, loss).map(|found| (index, found)));
+    }
+    if !fragments.is_empty() {
+        exclude_fragments(cx, runs, &fragments).await?;
     }
     if !remainders.is_empty() {
         exclude_remainders(cx, open, runs, &remainders).await?;
     }
     if plan.reads_previous_row() && summary.recorded_end().is_some() {
         exclude_first_points(cx, runs).await?;
+        if !children.untraced().is_empty() {
+            first_steps::exclude_kept(cx, children.untraced(), runs).await?;
+        }
     }
     expiry::confirm(cx)
 }
@@ -117,11 +131,59 @@ fn apply_loss(cx: &mut Context<'_>, run: &mut Run<'_>, loss: Loss) -> Result<()>
     }
     let is_affected =
         scope.dirty.first <= loss.hidden.last_inclusive || scope.lost_until.is_some() || !cut.is_empty();
-    if is_affected && !loss.hidden.is_empty() {
+    let is_past_keep = !keys_within(&run.stored, loss.past_keep(&starts)).is_empty();
+    if is_past_keep || (is_affected && !loss.hidden.is_empty()) {
         cx.note_hidden();
     }
     run.final_keys = loss.final_keys(&starts);
     run.final_keys.extend(cut);
+    Ok(())
+}
+
+fn find_fragments(
+    cx: &Context<'_>,
+    children: &Children,
+    open: OpenWindows,
+    run: &Run<'_>,
+    loss: Loss,
+) -> Option<Fragments> {
+    let (kind, partitioning) = (cx.plan().window(), cx.plan().partitioning());
+    let is_table_change = cx.causes.has_table_change && loss.reaches(run.scope.dirty.first);
+    // The results of old rows may be moving here from a child that the run does not know.
+    let may_move = is_table_change && (run.table.is_none() || !children.untraced().is_empty());
+    // Such a count begins at a result.
+    let is_aligned = matches!(kind, WindowKind::Count { .. }) && partitioning != Partitioning::Other;
+    if may_move || is_aligned {
+        return None;
+    }
+    let occasion = Occasion {
+        open,
+        is_recomputation: cx.is_pass || is_table_change,
+        has_delete: cx.causes.has_delete,
+        settled_until: cx.settled_until,
+    };
+    Fragments::find(kind, loss, run.scope, &run.stored, occasion)
+}
+
+/// Each of `fragments` comes with the index of its run.
+async fn exclude_fragments(
+    cx: &mut Context<'_>,
+    runs: &mut [Run<'_>],
+    fragments: &[(usize, Fragments)],
+) -> Result<()> {
+    let mut partitions = Vec::new();
+    for (index, found) in fragments {
+        partitions
+            .push((runs.get(*index).map(|run| run.children.clone()).unwrap_or_default(), found.lost_until));
+    }
+    let arounds = results_around(cx, &partitions).await?;
+    for ((index, found), around) in fragments.iter().zip(arounds) {
+        let (Some(run), Some(keys)) = (runs.get_mut(*index), found.final_keys(around)) else { continue };
+        run.final_keys.push(keys);
+        if !cx.expiry.summary().hidden.is_empty() {
+            cx.note_hidden();
+        }
+    }
     Ok(())
 }
 
@@ -193,7 +255,7 @@ pub(super) async fn results_around(cx: &Context<'_>, partitions: &[(Vec<&str>, i
 }
 
 /// The first key from `time` on of the partitions at `indices`.
-async fn first_results(
+pub(super) async fn first_results(
     cx: &Context<'_>,
     partitions: &[(Vec<&str>, i64)],
     indices: &[usize],
@@ -216,7 +278,7 @@ async fn first_results(
 }
 
 /// The keys of the INTERVAL windows that are not current any more. For other windows, their ends.
-fn past_keys(cx: &Context<'_>) -> TimeRange {
+pub(super) fn past_keys(cx: &Context<'_>) -> TimeRange {
     let closed_ns = cx.statement.now_ns.saturating_sub(cx.watermark_ns).saturating_sub(CURRENT_NS);
     before(cx.plan().first_open(cx.plan().precision().ticks_from_ns(closed_ns)))
 }
@@ -235,7 +297,7 @@ async fn exclude_first_points(cx: &mut Context<'_>, runs: &mut [Run<'_>]) -> Res
     let Some(limit) = last_row else { return Ok(()) };
     let is_per_table = plan.partitioning() == Partitioning::PerTable;
     if !is_per_table {
-        tables = by_table(cx, &[(None, TimeRange::ALL)]).await?.into_iter().map(|(table, _)| table).collect();
+        tables = all_tables(cx).await?;
     }
     let points = first_points(cx, &tables, limit).await?;
     let mut shared: Vec<TimeRange> = Vec::new();
@@ -256,8 +318,13 @@ async fn exclude_first_points(cx: &mut Context<'_>, runs: &mut [Run<'_>]) -> Res
     Ok(())
 }
 
+/// The names of the source's tables.
+pub(super) async fn all_tables(cx: &Context<'_>) -> Result<Vec<Arc<str>>> {
+    Ok(by_table(cx, &[(None, TimeRange::ALL)]).await?.into_iter().map(|(table, _)| table).collect())
+}
+
 /// For each table that has lost rows, the time of the first later point of each series, up to `limit`.
-async fn first_points(
+pub(super) async fn first_points(
     cx: &mut Context<'_>,
     tables: &[Arc<str>],
     limit: i64,

@@ -15,6 +15,7 @@ use super::children::{Children, child_of};
 use super::context::{Budget, Context, names_of};
 use super::diff::{ChildRows, Difference, compare, copies, ticks_of};
 use super::final_keys::{self, Run};
+use super::first_steps;
 use super::gather::Gathered;
 use super::history::History;
 use super::part::Part;
@@ -132,10 +133,10 @@ impl Job {
             scope.keys.clip(cx.storable(None));
         }
         // One KEEP can hide both the rows and their results.
-        let storable = cx.storable(None);
-        if self.scopes().any(|scope| scope.dirty.first < storable.first)
-            && !cx.expiry.summary().hidden.is_empty()
-        {
+        let (storable, loss) = (cx.storable(None), cx.expiry.summary());
+        let first_change = self.scopes().map(|scope| scope.dirty.first).min().unwrap_or(i64::MAX);
+        let is_past_keep = cx.is_change() && first_change < loss.kept_from;
+        if first_change < storable.first && (is_past_keep || !loss.hidden.is_empty()) {
             cx.note_hidden();
         }
         if self.scopes().all(|scope| scope.keys.ranges().is_empty()) {
@@ -148,9 +149,19 @@ impl Job {
         let keys = ticks_of(stored.columns.first())?;
         let first_row = self.scopes().map(Scope::first_row).min().unwrap_or(i64::MAX);
         let mut runs = Vec::new();
-        if final_keys::may_exist(cx, first_row, &keys) {
+        let (has_finals, has_steps) =
+            (final_keys::may_exist(cx, first_row, &keys), cx.plan().reads_previous_row());
+        if has_finals || has_steps {
             runs = self.runs(&stored.children, &keys);
+        }
+        if has_steps {
+            self.note_unstored(&mut runs, &expected)?;
+        }
+        if has_finals {
             Box::pin(final_keys::find(cx, children, open, &mut runs)).await?;
+        }
+        if has_steps {
+            Box::pin(first_steps::report_missing(cx, &mut runs)).await?;
         }
         let difference = self.difference(cx, &expected, &stored, runs)?;
 
@@ -210,6 +221,20 @@ impl Job {
         }
         runs.iter_mut().for_each(|run| run.stored.sort_unstable());
         runs
+    }
+
+    /// Fills in [`Run::unstored`].
+    fn note_unstored(&self, runs: &mut [Run<'_>], expected: &ChildRows) -> Result<()> {
+        let keys = ticks_of(expected.columns.first())?;
+        for (&index, &key) in expected.children.iter().zip(keys.iter()) {
+            if let Some(run) = runs.get_mut(self.run_of(index))
+                && run.stored.binary_search(&key).is_err()
+            {
+                run.unstored.push(key);
+            }
+        }
+        runs.iter_mut().for_each(|run| run.unstored.sort_unstable());
+        Ok(())
     }
 
     /// The changes to the target outside the final keys of `runs`. Reports those within.

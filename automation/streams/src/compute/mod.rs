@@ -9,7 +9,7 @@
 //!    `neighbours` adds the windows of the `nearest` rows, if results depend on rows outside their window.
 //! 2. `worker` divides large pieces, and widens each `part` of a piece to whole windows with `boundaries` or `count`.
 //! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
-//!    out windows of the `history`, and the `final_keys`.
+//!    out windows of the `history`, and the `final_keys`. `first_steps` adds those that depend on an expired reading.
 //! 4. `finality` decides which windows are final, from what `expiry` and `unrecorded` learn about missing rows.
 //!
 //! `ranges`, `dirty`, `piece`, `watermark`, `future`, `history`, `schedule`, `search`, `nearest`, `scope`, `gather`,
@@ -28,6 +28,7 @@ mod expiry;
 mod extent;
 mod final_keys;
 mod finality;
+mod first_steps;
 mod future;
 mod gather;
 mod history;
@@ -107,6 +108,10 @@ pub(crate) struct Computation {
     expiry: Expiry,
     finals: FinalWindows,
     causes: Causes,
+    /// See [`Context::settled_until`].
+    settled_until: i64,
+    /// Whether the pass may find earlier windows that never got a result.
+    has_gaps: bool,
     backfill: Option<Pass>,
     steps_since_backfill: u32,
 }
@@ -145,6 +150,12 @@ impl Computation {
             neighbours.history_until =
                 (!create.fill_history).then(|| plan.precision().ticks_from_ns(stream.created_ns));
             let source = Arc::clone(&engine.cache().catalog().database(&stream.source_database)?.info);
+            let (mut expiry, pass) =
+                (Expiry::new(Arc::new(stream.clone()), source), &stream.progress.backfill);
+            // The checkpoint does not say what has caused a recomputation.
+            if pass.as_ref().is_some_and(|pass| pass.since.is_some()) {
+                expiry.note_drop();
+            }
             Ok(Self {
                 engine: Arc::clone(engine),
                 stream: stream.clone(),
@@ -161,9 +172,11 @@ impl Computation {
                 is_watermark_ahead: false,
                 is_review_due: false,
                 clock_guard: ClockGuard::default(),
-                expiry: Expiry::new(Arc::new(stream.clone()), source),
+                expiry,
                 finals: stream.progress.finals.clone(),
                 causes: Causes::default(),
+                settled_until: stream.progress.max_time.filter(|_| pass.is_none()).unwrap_or(i64::MIN),
+                has_gaps: pass.is_some(),
                 backfill: stream.progress.backfill.clone().map(Pass::at),
                 steps_since_backfill: 0,
             })
@@ -252,6 +265,9 @@ impl Computation {
             return;
         }
         self.causes.has_table_change = true;
+        if is_dropped {
+            self.expiry.note_drop();
+        }
         // If the source itself is gone, the reload fails and the results stay.
         self.is_source_dropped |= is_dropped && **name == self.stream.source_table;
         self.needs_reload |= self.is_source_dropped;
@@ -267,6 +283,7 @@ impl Computation {
     /// Schedules a pass over the times that the target may have results for.
     fn recompute_results(&mut self) {
         if let Some(since) = self.worker.schedule.min_time() {
+            self.has_gaps = true;
             self.backfill = Some(Pass::after(self.backfill.take(), Some(since)));
         }
     }
@@ -347,6 +364,7 @@ impl Computation {
             expiry: self.expiry.clone(),
             finals: std::mem::take(&mut self.finals),
             causes: self.causes,
+            settled_until: self.settled_until,
             is_pass: false,
             must_repeat: false,
             statement,
@@ -371,6 +389,11 @@ impl Computation {
         if self.is_settled() {
             let has_table_change = self.causes.has_table_change && self.backfill.is_some();
             self.causes = Causes { has_delete: false, has_table_change };
+            if self.backfill.is_none() {
+                self.settled_until = self.worker.schedule.watermark().max_time().unwrap_or(i64::MIN);
+                self.has_gaps = false;
+                self.expiry.settle_drops();
+            }
         }
         self.has_skipped |= cx.skipped.is_some();
         self.worker.schedule.ignored.skipped_results += cx.skipped_results as u64;
@@ -421,6 +444,9 @@ impl Computation {
             return Box::pin(self.worker.advance(cx, &mut self.queue)).await;
         };
         (self.steps_since_backfill, cx.is_pass) = (0, true);
+        if self.has_gaps {
+            cx.settled_until = i64::MIN;
+        }
         let report = Box::pin(pass.step(cx, &mut self.worker)).await?;
         self.backfill.take_if(|pass| pass.is_finished());
         Ok(report)

@@ -53,6 +53,10 @@ impl Part {
     /// The scope of a run that replaces `keys`.
     pub fn scope(&self, mut keys: RangeSet, open_from: i64) -> Scope {
         keys.clip(self.intact);
-        Scope { lost_until: self.lost_until, ..Scope::new(keys, self.dirty.hull(), open_from) }
+        Scope {
+            changes: self.dirty.clone(),
+            lost_until: self.lost_until,
+            ..Scope::new(keys, self.dirty.hull(), open_from)
+        }
     }
 }

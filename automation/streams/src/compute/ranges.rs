@@ -21,6 +21,18 @@ pub(super) fn hull(ranges: impl IntoIterator<Item = TimeRange>) -> TimeRange {
     })
 }
 
+/// The parts of `time` between the ascending `points`.
+pub(super) fn without(time: TimeRange, points: &[i64]) -> Vec<TimeRange> {
+    let (mut parts, mut rest) = (Vec::new(), time);
+    for &point in points {
+        parts.push(rest.intersect(before(point)));
+        rest.first = rest.first.max(point.saturating_add(1));
+    }
+    parts.push(rest);
+    parts.retain(|part| !part.is_empty());
+    parts
+}
+
 /// Ascending ranges that neither overlap nor touch. To stay small, the set may grow by times that were never added.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct RangeSet(Vec<TimeRange>);
@@ -118,6 +130,11 @@ mod tests {
         set.take_until(60, |part| taken.push(part));
         assert_eq!(taken, [range(0, 10), range(50, 60)]);
         assert_eq!(set.ranges(), [range(61, i64::MAX)]);
+    }
+
+    #[test]
+    fn points_divide_a_range() {
+        assert_eq!(without(range(0, 9), &[-5, 0, 4, 5, 20]), [range(1, 3), range(6, 9)]);
     }
 
     #[test]

@@ -12,6 +12,8 @@ pub(super) struct Scope {
     pub keys: RangeSet,
     /// From the first to the last change.
     pub dirty: TimeRange,
+    /// The changes themselves. Empty for a former child.
+    pub changes: RangeSet,
     /// A window that ends at this time or later is open.
     pub open_from: i64,
     /// The runs of rows between two boundaries that a probe found. For COUNT, only the first window.
@@ -52,9 +54,18 @@ pub(super) enum Verdict {
 }
 
 impl Scope {
-    pub const fn new(keys: RangeSet, dirty: TimeRange, open_from: i64) -> Self {
+    pub fn new(keys: RangeSet, dirty: TimeRange, open_from: i64) -> Self {
         let (count_from, lost_until) = (i64::MAX, None);
-        Self { keys, dirty, open_from, segments: Vec::new(), windows: Vec::new(), count_from, lost_until }
+        Self {
+            keys,
+            dirty,
+            changes: RangeSet::default(),
+            open_from,
+            segments: Vec::new(),
+            windows: Vec::new(),
+            count_from,
+            lost_until,
+        }
     }
 
     /// Its results depend on the source rows from this time on.

@@ -2,12 +2,14 @@
 //! checks invariants instead of values.
 
 use super::results::{Coverage, Row};
-use super::source::Source;
+use super::source::{Source, Table};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sessions {
     /// The results at the last check.
     stored: Vec<Row>,
+    /// The source at the last check.
+    source: Source,
 }
 
 impl Sessions {
@@ -21,15 +23,25 @@ impl Sessions {
             }
         }
 
-        // No row counts twice. A target has no window ends, so that cannot hold if DELETE has cut a final session in two.
+        // No row counts twice. A target has no window ends, so a late row or a recomputation can break that for a final
+        // session with a gap from DELETE. The DELETE itself cannot.
+        let has_only_shrunk = |(new, old): (&Table, &Table)| {
+            (new.tag, new.kept_from) == (old.tag, old.kept_from)
+                && new.rows.iter().all(|(hour, value)| old.rows.get(hour) == Some(value))
+        };
+        let has_only_deletes = source.tables.iter().zip(&self.source.tables).all(has_only_shrunk);
         for (index, row) in rows.iter().enumerate() {
             let removed = &source.tables[row.table.unwrap()].removed;
-            let was_cut = removed.range(row.start..=row.end).next().is_some();
+            let is_within =
+                |old: &Row| old.table == row.table && (row.start + 1..=row.end).contains(&old.start);
+            let was_cut = removed.range(row.start..=row.end).next().is_some()
+                && (!has_only_deletes || self.stored.iter().any(is_within));
             for later in rows[index + 1..].iter().filter(|later| later.table == row.table) {
                 let is_apart = later.start > row.end || (was_cut && later.start > row.start);
                 assert!(is_apart, "the sessions {row:?} and {later:?} share rows");
             }
         }
         self.stored = rows.to_vec();
+        self.source.clone_from(source);
     }
 }

@@ -31,13 +31,11 @@ pub(super) struct Windows {
     hours: i64,
     /// The results at the last check.
     stored: Results,
-    /// Windows that were allowed to fall behind without a hidden row. A longer KEEP need not update them.
-    outdated: BTreeSet<Key>,
 }
 
 impl Windows {
     pub fn new(stream: Stream, hours: i64) -> Self {
-        Self { stream, hours, stored: Results::new(), outdated: BTreeSet::new() }
+        Self { stream, hours, stored: Results::new() }
     }
 
     /// `rows` are sorted.
@@ -66,11 +64,6 @@ impl Windows {
                 self.stream, source.now
             );
 
-            if found == model {
-                self.outdated.remove(&key);
-            } else if verdict != Verdict::Incomplete && !may_be_open {
-                self.outdated.insert(key);
-            }
             if !found.is_empty() {
                 coverage.current_windows += usize::from(verdict == Verdict::Live);
                 coverage.final_windows += usize::from(verdict == Verdict::Incomplete);
@@ -99,7 +92,6 @@ impl Windows {
         } else if tables.iter().any(|table| start < table.whole_from())
             || (keeps_step && has_first_reading)
             || (has_result && lacks_step)
-            || self.outdated.contains(&key)
         {
             Verdict::Either
         } else {
