@@ -189,7 +189,9 @@ impl Streams {
     ) -> Result<i64> {
         let options = &database.options;
         let minutes = match self.engine.find(&database.name, &target.name).await? {
-            Some(Found::Stable { stable, .. }) => options.stable_keep_minutes(stable.uid),
+            Some(Found::Stable { stable, .. }) => {
+                options.effective_keep_minutes(options.table_keeps.of_stable(stable.uid))
+            }
             _ => options.effective_keep_minutes(None),
         };
         Ok(*options.accepted_ticks_within(minutes, now_ns).start())

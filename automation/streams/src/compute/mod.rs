@@ -76,6 +76,8 @@ use vnode::Fence;
 use vnode::changes::{Change, ChangeRecord};
 use worker::Worker;
 
+use crate::source_keep::SourceKeep;
+
 /// The backfill gets a step after this many others, so that it ends under a constant load.
 const STEPS_BETWEEN_BACKFILL: u32 = 8;
 /// The pause before a step is repeated, in which a new KEEP can reach the vgroups.
@@ -227,7 +229,7 @@ impl Computation {
     ) {
         let (uid, children) = (self.stream.target_uid, &self.worker.children);
         let edge = |minutes: u64| *target.accepted_ticks_within(minutes, record.received_ns).start();
-        let usual = edge(target.stable_keep_minutes(uid));
+        let usual = edge(target.effective_keep_minutes(target.table_keeps.of_stable(uid)));
         let has_own_keeps = target.table_keeps.stables.get(&uid).is_some_and(|of| !of.children.is_empty());
         let kept_from = |table: &str| {
             let child = if has_own_keeps { children.get(table) } else { None };
@@ -350,7 +352,8 @@ impl Computation {
             self.is_source_dropped = false;
         }
         self.note_keep(statement.now_ns)?;
-        let target_minutes = *target_database.options.children_keep_minutes(target.uid).start();
+        let target_minutes =
+            SourceKeep::new(&target_database.options, None, &target.name, target.uid).shortest_minutes;
         let keep_ms = self.expiry.keep.shortest_minutes.min(target_minutes).saturating_mul(60_000);
         if self.clock_guard.before_step(&engine.clock().status(), keep_ms)? == Verdict::Recompute {
             self.recompute_results();
