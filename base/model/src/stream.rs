@@ -195,6 +195,20 @@ pub struct FinalWindows {
     pub keep_digest: Option<u64>,
     /// The latest clock by which it hid them, in nanoseconds since the Unix epoch.
     pub hidden_at_ns: Option<i64>,
+    /// The start of the latest window that may have ignored a change.
+    pub ignored_until: Option<i64>,
+    /// Earlier source rows may have been deleted by an expiry that left no record.
+    pub missing_before: Option<i64>,
+    /// KEEP may have hidden the earlier rows of a source table that has been dropped.
+    pub dropped_before: Option<i64>,
+    /// Identifies the KEEP of all source tables when the stream last looked.
+    pub steady_digest: Option<u64>,
+    /// Since when that KEEP has been in force, in nanoseconds since the Unix epoch.
+    pub steady_since_ns: Option<i64>,
+    /// How many of [`Ignored::expired_rows`] a recomputation has applied since.
+    pub applied_late_rows: u64,
+    /// The same for [`Ignored::untreated_rows`].
+    pub applied_untreated_rows: u64,
 }
 
 /// Skipped records of one source vgroup.

@@ -47,7 +47,22 @@ message!(
 );
 message!(Ignored = pb::StreamIgnored { expired_rows, untreated_rows, past_keep_rows, skipped_results } or default);
 message!(FutureRows = pb::StreamFutureRows { rows, table, time, waiting_from } or default);
-message!(FinalWindows = pb::StreamFinalWindows { changes, table, time, keep_digest, hidden_at_ns } or default);
+message!(
+    FinalWindows = pb::StreamFinalWindows {
+        changes,
+        table,
+        time,
+        keep_digest,
+        hidden_at_ns,
+        ignored_until,
+        missing_before,
+        dropped_before,
+        steady_digest,
+        steady_since_ns,
+        applied_late_rows,
+        applied_untreated_rows
+    } or default
+);
 message!(Untreated = pb::StreamUntreated { vgroup, from, end });
 message!(Backfill = pb::Backfill { since, next_time, next_table });
 required!(Box<Stream> = pb::Stream);
