@@ -33,6 +33,7 @@ use crate::vnode_control::IdleGroup;
 /// A change of the metadata. `by` is the user that asks; commands without it are the coordinator's own.
 #[derive(Clone, Debug, PartialEq)]
 #[allow(missing_docs, reason = "the fields repeat the statement that the variant is named after")]
+#[allow(clippy::large_enum_variant, reason = "few commands exist at a time")]
 pub enum Command {
     /// Makes `root`; nothing if there are users already.
     Bootstrap { root_hash: String },
