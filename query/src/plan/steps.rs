@@ -60,7 +60,10 @@ fn refused(what: &str, hint: &str) -> DataFusionError {
 }
 
 fn not_readings() -> DataFusionError {
-    refused("over rows that are grouped, limited, combined or not stored in a table", IN_SUBQUERY)
+    refused(
+        "over rows that are grouped, limited, combined, joined by ASOF or WINDOW, or not stored in a table",
+        IN_SUBQUERY,
+    )
 }
 
 /// Stands for any column of another table.

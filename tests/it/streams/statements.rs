@@ -50,7 +50,10 @@ async fn a_stream_is_created_listed_and_dropped() {
     run(&c, &["INSERT INTO a (ts, v) VALUES (1000, 1)", ROLLUP, "INSERT INTO a (ts, v) VALUES (2000, 2)"])
         .await;
     assert_eq!(sums(&c).await, ["2000,2"]);
-    assert_eq!(sorted_rows(&c, "SHOW d.STREAMS").await, ["rollup1,ready,NULL,0,NULL,0,0,0,NULL"]);
+    assert_eq!(
+        sorted_rows(&c, "SHOW d.STREAMS").await,
+        ["rollup1,ready,NULL,0,NULL,0,0,0,NULL,0,NULL,NULL,0"]
+    );
     assert_eq!(query(&c, "SHOW other.STREAMS").await.iter().count(), 0);
     let columns = "source_db, source_table, target_db, target_table, `trigger`, `watermark`, owner, `sql`";
     assert_eq!(listed(&c, columns).await, [format!("d,s,d,sums,at once,0,root,{ROLLUP}")]);

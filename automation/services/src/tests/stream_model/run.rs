@@ -34,7 +34,7 @@ struct Model {
 #[derive(Clone)]
 enum Judge {
     Windows(Windows),
-    Sessions(Sessions),
+    Sessions(Box<Sessions>),
 }
 
 pub(super) struct Run {
@@ -52,7 +52,7 @@ impl Run {
         let server = Server::start(seed, &source).await;
         let judges = Vec::from_iter(STREAMS.into_iter().map(|stream| match stream.hours {
             Some(hours) => Judge::Windows(Windows::new(stream, hours)),
-            None => Judge::Sessions(Sessions::default()),
+            None => Judge::Sessions(Box::default()),
         }));
         let mut run = Self {
             server,

@@ -155,7 +155,7 @@ impl Parser<'_> {
         let written = comparisons.len();
         comparisons.retain(|comparison| !selects_own_table(*comparison, &trigger.keys));
         if !is_own_table && !trigger.keys.is_empty() && comparisons.len() == written {
-            let construct = format!("a query on {table}, which has the rows of all partitions");
+            let construct = format!("a query on {table} instead of on the rows of the partition");
             return Err(self.unsupported_at(construct, from).hint(READ_TROWS));
         }
         let is_interval = matches!(trigger.window, Window::Interval { .. });
