@@ -208,8 +208,8 @@ fn too_long(stream: &Stream, create: &CreateStream, source: &DatabaseOptions) ->
 fn left_final(finals: &FinalWindows, time: Option<String>) -> Option<String> {
     let table = finals.table.as_ref().map(|table| format!(" in table {table}")).unwrap_or_default();
     Some(format!(
-        "final windows lack {}, the last{table} at {}: some of their rows, or the readings before them, are past the \
-         source's KEEP, and raising it helps only until those are deleted",
+        "final windows have missed {}, the last{table} at {}: some of their rows, or the readings before them, were \
+         past the source's KEEP, and raising it helps only until those are deleted",
         counted(finals.changes, "change"),
         time?
     ))
@@ -226,14 +226,18 @@ fn dated_ahead(future: &FutureRows, time: Option<String>) -> Option<String> {
     ))
 }
 
-/// What the stream has left out, and why.
+/// What the stream has left out and no recomputation has applied, and why.
 fn left_out(progress: &StreamProgress, watermark: Option<String>) -> Option<String> {
-    let ignored = &progress.ignored;
+    let StreamProgress { ignored, finals, .. } = progress;
     let watermark = watermark.map(|time| format!("the watermark is at {time}, ")).unwrap_or_default();
     let closed = format!("for closed windows ({watermark}see WATERMARK and IGNORE EXPIRED)");
     let causes = [
-        (ignored.expired_rows, "late row", closed.as_str()),
-        (ignored.untreated_rows, "row", "after RESUME STREAM IGNORE UNTREATED"),
+        (ignored.expired_rows.saturating_sub(finals.applied_late_rows), "late row", closed.as_str()),
+        (
+            ignored.untreated_rows.saturating_sub(finals.applied_untreated_rows),
+            "row",
+            "after RESUME STREAM IGNORE UNTREATED",
+        ),
         (ignored.past_keep_rows, "row", "older than the target's KEEP"),
         (ignored.skipped_results, "result", "that could not be stored"),
     ];

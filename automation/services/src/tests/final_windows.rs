@@ -1,9 +1,11 @@
 //! Streams whose source rows expire. Each run continues from the checkpoints, as after a restart.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use engine::Outcome;
-use model::{Clock as _, ClusterLevel, Code, Zone};
+use model::{Clock as _, ClusterLevel, Code, Precision, Zone, format_timestamp};
+use node::local::data_dir::DataDir;
 
 use super::Fixture;
 use crate::StreamSupervisor;
@@ -30,6 +32,17 @@ impl Meters {
         f.sql("CREATE DATABASE raw VGROUPS 2 DURATION 1d KEEP 100d").await;
         f.sql("CREATE STABLE raw.m (ts TIMESTAMP, v INT, s INT) TAGS (k INT)").await;
         Self { start_ms: f.engine.clock().now_ns() / 1_000_000, f }
+    }
+
+    /// Restarts the node at the newest level.
+    async fn upgraded(self) -> Self {
+        let Self { f: Fixture { engine, services, root, _node: node, _dir: dir }, start_ms } = self;
+        engine.begin_shutdown();
+        node.close().await.unwrap();
+        drop((engine, services, root, node));
+        // Cancelled tasks hold the directory until they are dropped.
+        eventually(async || DataDir::open(dir.path()).is_ok()).await;
+        Self { f: Fixture::open(dir, Arc::new(wal::StdDisk), |_| {}).await, start_ms }
     }
 
     fn time(&self, day: i64, hour: i64) -> i64 {
@@ -87,6 +100,15 @@ impl Meters {
         let all = self.f.sql("SELECT SUM(total) FROM r").await.concat();
         [all, self.f.sql("SELECT SUM(total) FROM r WHERE k = 2").await.concat()]
     }
+}
+
+async fn eventually(is_true: impl AsyncFn() -> bool) {
+    let polled = async {
+        while !is_true().await {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), polled).await.expect("the condition holds");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -152,6 +174,7 @@ async fn a_window_that_passed_the_edge_unprocessed_is_reported_and_not_written()
         assert!(m.status("message").await.contains("final windows"));
         m.raise_keep().await;
         assert_eq!(m.run().await, "1:3 1:4");
+        assert!(level == ClusterLevel::PREVIOUS || !m.status("message").await.contains("final windows"));
     }
 }
 
@@ -267,6 +290,7 @@ async fn a_new_result_without_its_first_step_is_reported() {
         assert_eq!(m.run().await, "1:1 1:2", "{window} {day}");
         assert_eq!(m.status("final_changes").await, "1", "{window} {day}");
         assert!(m.status("message").await.contains("the readings before them"));
+        assert!(m.status("message").await.contains("in table a"), "{window} {day}");
         m.raise_keep().await;
         assert_eq!(m.run().await, "1:1 1:51", "{window} {day}");
     }
@@ -380,4 +404,113 @@ async fn the_keep_of_the_target_table_limits_its_results() {
     m.write("a", &[(-9, 6, 1), (-2, 6, 2)]).await;
     assert_eq!(m.run().await, "1:2");
     assert_eq!([m.status("status").await, m.status("past_keep_rows").await], ["ready", "1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_stream_stores_what_an_unrecorded_expiry_has_deleted() {
+    let m = Meters::at(ClusterLevel::PREVIOUS).await;
+    m.create("", "SUM(v)", DAILY).await;
+    m.write("a", &[(-9, 6, 100), (-8, 6, 200), (-2, 6, 4)]).await;
+    m.run().await;
+    m.expire("DATABASE raw", -5).await;
+    m.raise_keep().await;
+
+    let m = m.upgraded().await;
+    let mut supervisor = StreamSupervisor::start(&m.f.engine);
+    let mnode = m.f.engine.mnode();
+    eventually(async || mnode.streams().await.unwrap()[0].progress.finals.missing_before.is_some()).await;
+    supervisor.stop().await;
+
+    // No result is older than this row, or newer and without rows.
+    m.write("a", &[(-9, 9, 1), (-8, 9, 1)]).await;
+    m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+    assert_eq!(m.run().await, "1:100 1:200 2:4");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_ignored_reading_moves_no_step_of_the_next_window() {
+    for window in [DAILY, "PARTITION BY k INTERVAL(1d)"] {
+        // The final window has the first reading after the expired ones, or is at the edge.
+        for (expired_day, final_day) in [(-9, -4), (-5, -5)] {
+            let m = Meters::new().await;
+            m.create("", "INCREASE(v)", window).await;
+            m.write("a", &[(expired_day, 6, 0), (final_day, 18, 100), (-3, 6, 200), (-2, 6, 207)]).await;
+            m.run().await;
+            m.expire("DATABASE raw", -5).await;
+            m.write("a", &[(final_day, 20, 180)]).await;
+            assert_eq!(m.sums().await[0], "207", "{window} {final_day}");
+            m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+            assert_eq!(m.sums().await, ["207", "7"], "{window} {final_day}");
+
+            // Its own rows still count.
+            m.write("a", &[(-3, 9, 205)]).await;
+            assert!(m.run().await.ends_with("1:100 2:25 2:2"), "{window} {final_day}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_meter_that_was_silent_for_longer_than_keep_freezes_no_past_window() {
+    let m = Meters::new().await;
+    m.create("", "INCREASE(v)", "PARTITION BY k INTERVAL(1d)").await;
+    m.write("a", &[(-20, 6, 0), (-20, 9, 10)]).await;
+    m.run().await;
+    m.expire("DATABASE raw", -5).await;
+    m.write("b", &[(-2, 1, 0), (-2, 2, 100)]).await;
+    assert_eq!(m.run().await, "1:10 1:100");
+
+    // As if KEEP had been the same for days.
+    let mnode = m.f.engine.mnode();
+    let mut stream = mnode.claim_stream(mnode.streams().await.unwrap()[0].id).await.unwrap();
+    stream.progress.finals.steady_since_ns = Some(m.time(-4, 0) * 1_000_000);
+    mnode.checkpoint_stream(stream.id, stream.epoch, stream.progress).await.unwrap();
+
+    m.write("a", &[(-2, 3, 2_000), (-2, 4, 2_030)]).await;
+    assert_eq!(m.run().await, "1:10 1:130");
+    m.write("b", &[(-2, 5, 150)]).await;
+    assert_eq!(m.run().await, "1:10 1:180");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_longer_keep_spares_the_final_results_of_a_dropped_table() {
+    for (window, results) in [(DAILY, "1:30 1:1"), ("PARTITION BY k INTERVAL(1d)", "1:10 1:1")] {
+        let m = Meters::new().await;
+        m.create("", "SUM(v)", window).await;
+        m.write("a", &[(-8, 6, 1), (-2, 6, 2)]).await;
+        m.write("b", &[(-9, 6, 10)]).await;
+        m.run().await;
+        m.keep_from("DATABASE raw", -5).await;
+        m.f.sql("DROP TABLE raw.a").await;
+        assert_eq!(m.run().await, "1:10 1:1", "{window}");
+        m.raise_keep().await;
+        m.write("b", &[(-9, 9, 20)]).await;
+        assert_eq!(m.run().await, results, "{window}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_message_names_the_last_window_without_a_result() {
+    let m = Meters::new().await;
+    m.create("", "SUM(v)", DAILY).await;
+    m.run().await;
+    m.write("a", &[(-9, 6, 1), (-8, 6, 1), (-7, 6, 1), (-2, 6, 2)]).await;
+    m.keep_from("DATABASE raw", -5).await;
+    assert_eq!(m.run().await, "1:2");
+    let last = format_timestamp(m.time(-7, 0), Precision::Ms, Zone::UTC);
+    assert!(m.status("message").await.contains(&last));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recomputation_counts_no_result_that_is_under_its_old_key() {
+    let m = Meters::new().await;
+    m.create("", "INCREASE(v)", "PARTITION BY k INTERVAL(1d)").await;
+    m.write("a", &[(-5, 6, 100), (-5, 9, 101), (-3, 6, 150), (-3, 9, 151)]).await;
+    m.run().await;
+    m.keep_from("DATABASE raw", -4).await;
+    m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+    assert_eq!(m.run().await, "1:1 1:50");
+    let changes = m.status("final_changes").await;
+    m.keep_from("DATABASE raw", -5).await;
+    assert_eq!(m.run().await, "1:1 1:50");
+    assert_eq!(m.status("final_changes").await, changes);
 }

@@ -209,7 +209,31 @@ async fn rows_that_expired_by_a_clock_years_ahead_are_filled_in() {
     h.write("device", &[(-8, 2), (-7, 3)]).await;
     h.expect(&["1"]).await;
     assert_eq!(h.status("expired_rows").await, "2");
+    assert!(h.status("message").await.contains("2 late rows"));
 
     h.f.engine.clock().jump_ns(-DECADE * HOUR_NS);
+    let mut supervisor = StreamSupervisor::start(&h.f.engine);
+    let unfinished = "SELECT stream_name FROM information_schema.ins_streams \
+                      WHERE message LIKE '%late row%' OR message LIKE 'computing%'";
+    h.f.await_rows(unfinished, &[]).await;
+    h.f.await_rows(TOTALS, &["1", "2"]).await;
+    supervisor.stop().await;
     h.expect(&["1", "2"]).await;
+    assert_eq!(h.status("expired_rows").await, "2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_message_names_only_a_future_row_that_is_stored() {
+    let h = Hours::at(ClusterLevel::NEWEST).await;
+    h.create("TRIGGER AT_ONCE", "INTERVAL(1m)").await;
+    h.write("early", &[(DECADE, 1)]).await;
+    h.expect(&["1"]).await;
+    h.write("wrong", &[(DECADE + 1, 2)]).await;
+    h.expect(&["1", "2"]).await;
+    h.f.sql("DELETE FROM wrong WHERE ts > NOW").await;
+    h.expect(&["1"]).await;
+    assert!(h.status("message").await.contains("table early"));
+    h.f.sql("DELETE FROM early WHERE ts > NOW").await;
+    h.expect(&[]).await;
+    assert!(!h.status("message").await.contains("wrong rows"));
 }

@@ -15,6 +15,7 @@ use query::stream::FittedPlan;
 
 use super::definition::Definition;
 use super::expiry::Expiry;
+use super::followers::ChangedRows;
 use super::piece::{Piece, Size};
 use super::ranges::range;
 
@@ -37,11 +38,16 @@ pub(super) struct Context<'a> {
     pub watermark_ns: i64,
     pub expiry: Expiry,
     pub finals: FinalWindows,
+    /// The latest final window that was reported since the stream last had no work.
+    pub last_final: Option<i64>,
     pub causes: Causes,
+    pub changed: Arc<ChangedRows>,
     /// The newest timestamp when the stream last had no work. A later window lacks a result only because it is new.
     pub settled_until: i64,
     /// Whether the step belongs to a pass over the stored rows.
     pub is_pass: bool,
+    /// Whether that pass replaces records which the stream has not read.
+    pub is_blind: bool,
     /// Set with an error if the step must be repeated because KEEP or the clock has changed.
     pub must_repeat: bool,
     /// A window that ends earlier has only history that the stream was not asked to fill in.
@@ -95,7 +101,10 @@ impl<'a> Context<'a> {
     /// Reports that a final window has ignored a change, or got no result or one without its first step.
     pub fn note_final(&mut self, table: Option<&str>, key: i64) {
         self.finals.changes = self.finals.changes.saturating_add(1);
-        (self.finals.table, self.finals.time) = (table.map(str::to_owned), Some(key));
+        if self.last_final <= Some(key) {
+            self.last_final = Some(key);
+            (self.finals.table, self.finals.time) = (table.map(str::to_owned), Some(key));
+        }
     }
 
     /// Notes that work was left undone that another KEEP may allow.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use futures::future::try_join_all;
-use model::stream::Stream;
+use model::stream::{FinalWindows, Stream};
 use model::{CLOCK_TOLERANCE_NS, Clock as _, DatabaseInfo, Result, TableKeeps, VgroupId};
 use query::source::TimeRange;
 use routing::layout::vgroup_for;
@@ -15,6 +15,7 @@ use vnode::{Retention, RetentionRequest, Unrecorded};
 
 use super::children::{Children, NAMES_MAX};
 use super::context::Context;
+use super::extent::has_results;
 use super::finality::Loss;
 use super::ranges::{before, hull};
 use crate::source_keep::SourceKeep;
@@ -42,10 +43,21 @@ pub(super) struct Expiry {
     pub searched: Searched,
     /// It has found that earlier rows are missing.
     pub missing_before: i64,
-    /// Whether the drop of a table is not in the target yet. KEEP may have hidden rows of it, which no vgroup knows now.
-    has_drop: bool,
-    /// The edge when the last drop was complete, under the same KEEP and clock.
+    pub drops: Drops,
+    /// The latest edge at a drop that has left results before it.
     dropped_before: i64,
+}
+
+/// The drops of tables that are not in the target yet. KEEP may have hidden rows of those, which no vgroup knows now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Drops {
+    Settled,
+    /// [`check_drops`] is due.
+    New,
+    /// The edge counts as hidden until they are settled.
+    Passing,
+    /// The target has results before the edge, so it counts as hidden for ever.
+    Lasting,
 }
 
 /// A bound of [`Unrecorded`].
@@ -58,6 +70,7 @@ pub(super) enum Searched {
 
 impl Expiry {
     pub fn new(stream: Arc<Stream>, database: Arc<DatabaseInfo>) -> Self {
+        let FinalWindows { missing_before, dropped_before, .. } = stream.progress.finals;
         Self {
             keep: SourceKeep::of(&stream, &database.options),
             stream,
@@ -67,29 +80,32 @@ impl Expiry {
             hiding_ns: i64::MIN,
             answers: None,
             searched: Searched::Nothing,
-            missing_before: i64::MIN,
-            has_drop: false,
-            dropped_before: i64::MIN,
+            missing_before: missing_before.unwrap_or(i64::MIN),
+            drops: Drops::Settled,
+            dropped_before: dropped_before.unwrap_or(i64::MIN),
         }
+    }
+
+    /// Fills in the bounds that the vgroups cannot tell again.
+    pub fn save(&self, finals: &mut FinalWindows) {
+        finals.missing_before = (self.missing_before > i64::MIN).then_some(self.missing_before);
+        finals.dropped_before = (self.dropped_before > i64::MIN).then_some(self.dropped_before);
     }
 
     /// Call it before each step.
     pub fn follow(&mut self, database: &Arc<DatabaseInfo>, clock_jumps: u64, now_ns: i64) {
         if !self.is_based_on(database, clock_jumps) {
             let new = Self::new(Arc::clone(&self.stream), Arc::clone(database));
-            let has_same_edge =
-                new.keep.usual_minutes == self.keep.usual_minutes && clock_jumps == self.clock_jumps;
-            let dropped_before = if has_same_edge { self.dropped_before } else { i64::MIN };
-            *self = Self {
-                clock_jumps,
-                missing_before: self.missing_before,
-                has_drop: self.has_drop,
-                dropped_before,
-                ..new
-            };
+            let (missing_before, drops, dropped_before) =
+                (self.missing_before, self.drops, self.dropped_before);
+            *self = Self { clock_jumps, missing_before, drops, dropped_before, ..new };
         }
         self.now_ns = now_ns;
         self.pass_time(now_ns);
+        // The clock was far ahead at the drop.
+        if self.dropped_before > self.database.options.precision.ticks_from_ns(now_ns) {
+            self.dropped_before = self.edge(self.keep.usual_minutes);
+        }
     }
 
     fn is_based_on(&self, database: &Arc<DatabaseInfo>, clock_jumps: u64) -> bool {
@@ -113,19 +129,17 @@ impl Expiry {
         *self.database.options.accepted_ticks_within(keep_minutes, self.hiding_ns).start()
     }
 
-    /// Makes the edge count as hidden, because a source table has been dropped.
-    pub const fn note_drop(&mut self) {
-        self.has_drop = true;
-    }
-
     /// Notes that all drops are in the target.
     pub fn settle_drops(&mut self) {
-        self.dropped_before = self.dropped_edge();
-        self.has_drop = false;
+        if self.drops == Drops::Lasting {
+            self.dropped_before = self.dropped_edge();
+        }
+        self.drops = Drops::Settled;
     }
 
     fn dropped_edge(&self) -> i64 {
-        if self.has_drop { self.edge(self.keep.usual_minutes) } else { self.dropped_before }
+        let edge = if self.drops == Drops::Settled { i64::MIN } else { self.edge(self.keep.usual_minutes) };
+        edge.max(self.dropped_before)
     }
 
     /// Whether the vgroups can tell the loss of each table.
@@ -181,6 +195,19 @@ impl Expiry {
 pub(super) async fn prepare(cx: &mut Context<'_>) -> Result<()> {
     if cx.expiry.answers.is_none() {
         summary(cx).await?;
+    }
+    Ok(())
+}
+
+/// Finds out whether new drops leave results that a longer KEEP must not delete.
+pub(super) async fn check_drops(cx: &mut Context<'_>) -> Result<()> {
+    if cx.expiry.drops == Drops::New {
+        let edge = cx.expiry.dropped_edge();
+        if has_results(cx, before(edge)).await? {
+            (cx.expiry.drops, cx.expiry.dropped_before) = (Drops::Lasting, edge);
+        } else {
+            cx.expiry.drops = Drops::Passing;
+        }
     }
     Ok(())
 }

@@ -56,6 +56,15 @@ pub(super) async fn first_keys(
     Ok(keys)
 }
 
+/// Whether the stream has a result with one of `keys`.
+pub(super) async fn has_results(cx: &Context<'_>, keys: TimeRange) -> Result<bool> {
+    if keys.is_empty() {
+        return Ok(false);
+    }
+    let found = first_keys(cx, None, keys).await?;
+    Ok(found.keys().any(|child| cx.plan().owns_child(child)))
+}
+
 /// The children that the stream has named, each with its source table if a tag has that.
 pub(super) async fn target_children(cx: &Context<'_>) -> Result<Vec<(String, Option<String>)>> {
     let tag = cx.plan().table_tag().map(str::to_owned);

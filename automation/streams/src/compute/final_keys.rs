@@ -13,14 +13,15 @@ use super::expiry;
 use super::extent::first_keys;
 use super::finality::{Around, Fragments, Loss, Occasion, Remainder, end_of_moved_sessions, keys_within};
 use super::first_steps;
-use super::nearest::{Goal, Side};
+use super::followers;
+use super::nearest::{Goal, Point, Side};
 use super::neighbours::{Neighbours, by_table};
 use super::ranges::{before, hull, range};
 use super::scope::{OpenWindows, Scope};
 
 /// A window that has lost the reading before it stays live for this long after it could close. Otherwise a meter that
 /// returns from a long silence would stop the current window of its partition.
-const CURRENT_NS: i64 = 3_600_000_000_000;
+pub(super) const CURRENT_NS: i64 = 3_600_000_000_000;
 
 /// One partition of a job.
 pub(super) struct Run<'a> {
@@ -35,7 +36,25 @@ pub(super) struct Run<'a> {
     pub final_keys: Vec<TimeRange>,
     /// A final window that ignores a change, or gets no result or one without its first step.
     pub ignored_key: Option<i64>,
+    /// The final keys that [`followers`] has added, and whether a difference in each is reported.
+    pub followers: BTreeMap<i64, bool>,
+    /// The keys that have the first point of a table after its missing rows, each with that table.
+    pub step_tables: Vec<(i64, Arc<str>)>,
 }
+
+/// The first point of a series after the missing rows of its table.
+#[derive(Clone, Debug)]
+pub(super) struct FirstPoint {
+    pub table: Arc<str>,
+    pub ticks: i64,
+    /// The last time at which the table may lack a row.
+    pub lost_until: i64,
+    /// Whether a result can have the step to it. It cannot if the rows before it had expired by its time.
+    pub may_have_step: bool,
+}
+
+/// By table.
+pub(super) type FirstPoints = HashMap<Arc<str>, Vec<FirstPoint>>;
 
 impl<'a> Run<'a> {
     pub const fn new(table: Option<&'a Arc<str>>, scope: &'a Scope) -> Self {
@@ -47,7 +66,13 @@ impl<'a> Run<'a> {
             unstored: Vec::new(),
             final_keys: Vec::new(),
             ignored_key: None,
+            followers: BTreeMap::new(),
+            step_tables: Vec::new(),
         }
+    }
+
+    pub fn is_final(&self, key: i64) -> bool {
+        self.final_keys.iter().any(|keys| keys.contains(key))
     }
 }
 
@@ -128,6 +153,10 @@ fn apply_loss(cx: &mut Context<'_>, run: &mut Run<'_>, loss: Loss) -> Result<()>
             && scope.dirty.first < scope.count_from;
         run.ignored_key =
             loss.ignored_key(&starts, scope.dirty, &run.stored).or(is_uncounted.then_some(scope.dirty.first));
+        // Other changes can cover windows that never had a row.
+        if run.ignored_key.is_some() && !cx.causes.has_delete && !cx.causes.has_table_change {
+            run.ignored_key = loss.last_key_of(&starts, scope.changes.ranges()).or(run.ignored_key);
+        }
     }
     let is_affected =
         scope.dirty.first <= loss.hidden.last_inclusive || scope.lost_until.is_some() || !cut.is_empty();
@@ -301,7 +330,7 @@ async fn exclude_first_points(cx: &mut Context<'_>, runs: &mut [Run<'_>]) -> Res
     }
     let points = first_points(cx, &tables, limit).await?;
     let mut shared: Vec<TimeRange> = Vec::new();
-    let all_points = Vec::from_iter(points.values().flatten().copied().filter(|_| !is_per_table));
+    let all_points = Vec::from_iter(points.values().flatten().filter(|_| !is_per_table).cloned());
     for run in runs.iter_mut() {
         let own = run.table.and_then(|table| points.get(table));
         let keys = results_with(plan, run, own.unwrap_or(&all_points), past);
@@ -309,12 +338,16 @@ async fn exclude_first_points(cx: &mut Context<'_>, runs: &mut [Run<'_>]) -> Res
             cx.note_hidden();
         }
         let finals = if is_per_table { &mut run.final_keys } else { &mut shared };
-        finals.extend(keys.into_iter().map(|key| range(key, key)));
+        finals.extend(keys.iter().map(|(key, _)| range(*key, *key)));
+        run.step_tables = keys;
     }
     // A table may have changed partitions, so the window is final in all.
     shared.sort_unstable_by_key(|keys| keys.first);
     shared.dedup();
     runs.iter_mut().for_each(|run| run.final_keys.extend_from_slice(&shared));
+    if plan.window() == WindowKind::Interval {
+        Box::pin(followers::exclude(cx, runs, &tables, &points, limit)).await?;
+    }
     Ok(())
 }
 
@@ -323,12 +356,12 @@ pub(super) async fn all_tables(cx: &Context<'_>) -> Result<Vec<Arc<str>>> {
     Ok(by_table(cx, &[(None, TimeRange::ALL)]).await?.into_iter().map(|(table, _)| table).collect())
 }
 
-/// For each table that has lost rows, the time of the first later point of each series, up to `limit`.
+/// The first points of those of `tables` that have lost rows, up to `limit`.
 pub(super) async fn first_points(
     cx: &mut Context<'_>,
     tables: &[Arc<str>],
     limit: i64,
-) -> Result<HashMap<Arc<str>, Vec<i64>>> {
+) -> Result<FirstPoints> {
     let plan = cx.plan();
     let names: Vec<&str> = tables.iter().map(|table| &**table).filter(|_| plan.has_child_tables()).collect();
     let own = expiry::of_tables(cx, &names).await?;
@@ -338,26 +371,37 @@ pub(super) async fn first_points(
         lost.extend(end.map(|end| (Arc::clone(table), range(end, end))));
     }
     let goal = Goal { side: Side::After, series: plan.series().len(), limit, max_time: Some(i64::MAX) };
-    let mut points: HashMap<Arc<str>, Vec<i64>> = HashMap::new();
-    for point in Neighbours::new(plan).find(cx, goal, &lost).await? {
-        points.entry(point.table).or_default().push(point.ticks);
+    let keep_minutes = i64::try_from(cx.expiry.keep.longest_minutes).unwrap_or(i64::MAX);
+    let keep_ticks = plan.precision().ticks_from_ns(keep_minutes.saturating_mul(60_000_000_000));
+    let steady_since = cx.finals.steady_since_ns.map_or(i64::MAX, |ns| plan.precision().ticks_from_ns(ns));
+    let mut points = FirstPoints::new();
+    for Point { table, ticks, distance_ticks } in Neighbours::new(plan).find(cx, goal, &lost).await? {
+        let may_have_step = ticks < steady_since || distance_ticks <= keep_ticks;
+        let point =
+            FirstPoint { table, ticks, lost_until: ticks.saturating_sub(distance_ticks), may_have_step };
+        points.entry(Arc::clone(&point.table)).or_default().push(point);
     }
     Ok(points)
 }
 
-/// The keys of the run's `past` results whose windows have one of `points`.
-fn results_with(plan: &StreamPlan, run: &Run<'_>, points: &[i64], past: TimeRange) -> Vec<i64> {
+/// The keys of the run's `past` results that may have the step to one of `points`, each with the table of that point.
+fn results_with(
+    plan: &StreamPlan,
+    run: &Run<'_>,
+    points: &[FirstPoint],
+    past: TimeRange,
+) -> Vec<(i64, Arc<str>)> {
     let mut keys = Vec::new();
-    for &point in points {
+    for point in points.iter().filter(|point| point.may_have_step) {
+        let mut add = |starts: TimeRange| {
+            keys.extend(keys_within(&run.stored, starts).iter().map(|key| (*key, Arc::clone(&point.table))));
+        };
         if plan.window() == WindowKind::Interval {
-            keys.extend_from_slice(keys_within(
-                &run.stored,
-                plan.starts(range(point, point)).intersect(past),
-            ));
+            add(plan.starts(range(point.ticks, point.ticks)).intersect(past));
         }
-        for window in run.scope.windows.iter().filter(|window| window.contains(point)) {
+        for window in run.scope.windows.iter().filter(|window| window.contains(point.ticks)) {
             if past.contains(window.last_inclusive) {
-                keys.extend_from_slice(keys_within(&run.stored, range(window.first, window.first)));
+                add(range(window.first, window.first));
             }
         }
     }

@@ -109,6 +109,13 @@ impl Loss {
         };
         ignored.filter_map(named).max()
     }
+
+    /// The last final key among `changes`.
+    pub fn last_key_of(self, starts: Starts<'_>, changes: &[TimeRange]) -> Option<i64> {
+        let recorded = [self.hidden, self.deleted].into_iter().filter(|time| !time.is_empty()).map(starts);
+        let ignored = recorded.flat_map(|keys| changes.iter().map(move |changed| keys.intersect(*changed)));
+        ignored.filter(|keys| !keys.is_empty()).map(|keys| keys.last_inclusive).max()
+    }
 }
 
 /// The part of ascending `keys` that lies in `time`.
@@ -292,6 +299,13 @@ mod tests {
         assert_eq!(loss.ignored_key(&tens, TimeRange::ALL, &[90, 100, 110]), Some(100));
         assert_eq!(loss.ignored_key(&tens, range(80, 80), &[]), Some(80));
         assert_eq!(loss.ignored_key(&tens, range(110, 120), &[110]), None);
+    }
+
+    #[test]
+    fn the_last_ignored_key_is_one_that_has_changed() {
+        let loss = Loss { hidden: before(105), ..Loss::NONE };
+        assert_eq!(loss.last_key_of(&tens, &[range(60, 130)]), Some(100));
+        assert_eq!(loss.last_key_of(&tens, &[range(60, 70), range(120, 130)]), Some(70));
     }
 
     #[test]

@@ -34,7 +34,8 @@ pub(super) async fn kept_keys(
     let cover = plan.cover_starts(range(last, last)).filter(|_| is_interval);
     let limit = cover.map_or(past.last_inclusive, |cover| cover.source.last_inclusive);
     let tables = all_tables(cx).await?;
-    let points = BTreeSet::from_iter(first_points(cx, &tables, limit).await?.into_values().flatten());
+    let points = first_points(cx, &tables, limit).await?.into_values().flatten();
+    let points = BTreeSet::from_iter(points.filter(|point| point.may_have_step).map(|point| point.ticks));
     let mut kept: BTreeSet<i64> = BTreeSet::new();
     for point in points {
         let starts = plan.starts(range(point, point));
@@ -70,6 +71,10 @@ pub(super) async fn exclude_kept(
 
 /// Reports the new results that lack their first step.
 pub(super) async fn report_missing(cx: &mut Context<'_>, runs: &mut [Run<'_>]) -> Result<()> {
+    // Final windows get no new result.
+    for Run { unstored, final_keys, .. } in runs.iter_mut() {
+        unstored.retain(|key| !final_keys.iter().any(|keys| keys.contains(*key)));
+    }
     if runs.iter().all(|run| run.unstored.is_empty()) {
         return Ok(());
     }
@@ -92,16 +97,18 @@ pub(super) async fn report_missing(cx: &mut Context<'_>, runs: &mut [Run<'_>]) -
         tables = all_tables(cx).await?;
     }
     let points = first_points(cx, &tables, limit).await?;
-    let shared = Vec::from_iter(points.values().flatten().copied().filter(|_| !is_per_table));
+    let shared = Vec::from_iter(points.values().flatten().filter(|_| !is_per_table).cloned());
     for index in suspects {
         let Some(run) = runs.get_mut(index) else { continue };
-        let mut found: Option<i64> = None;
-        for &point in run.table.and_then(|table| points.get(table)).unwrap_or(&shared) {
-            let window = run.scope.windows.iter().find(|window| window.contains(point));
-            let time = window.map_or(range(point, point), |window| range(window.first, window.first));
-            found = found.max(keys_within(&run.unstored, plan.starts(time)).last().copied());
+        let mut found: Option<(i64, &Arc<str>)> = None;
+        for point in run.table.and_then(|table| points.get(table)).unwrap_or(&shared) {
+            let window = run.scope.windows.iter().find(|window| window.contains(point.ticks));
+            let start = window.map_or(point.ticks, |window| window.first);
+            let key = keys_within(&run.unstored, plan.starts(range(start, start))).last();
+            found = found.max(key.map(|key| (*key, &point.table)));
         }
-        run.ignored_key = run.ignored_key.or(found);
+        run.ignored_key = run.ignored_key.or(found.map(|(key, _)| key));
+        run.step_tables.extend(found.map(|(key, table)| (key, Arc::clone(table))));
         if found.is_some() && !loss.hidden.is_empty() {
             cx.note_hidden();
         }

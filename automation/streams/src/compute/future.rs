@@ -66,6 +66,15 @@ impl FutureTracker {
         spacing.last_until(time, horizon)
     }
 
+    /// Notes that the rows in `time` are gone from a table, or from all. The next review names another row, if there is one.
+    pub fn note_removed(&mut self, table: Option<&str>, time: TimeRange) {
+        if self.saved.time.is_some_and(|last| time.contains(last))
+            && (table.is_none() || table == self.saved.table.as_deref())
+        {
+            (self.saved.table, self.saved.time, self.has_unscheduled) = (None, None, true);
+        }
+    }
+
     /// Notes that unknown rows may be stored beyond `horizon`.
     pub fn note_stored_after(&mut self, horizon: i64) {
         if let Some(first) = horizon.checked_add(1) {

@@ -1,6 +1,6 @@
 //! One run of the stream's query, and the update of the target from its result.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -246,10 +246,8 @@ impl Job {
         mut runs: Vec<Run<'_>>,
     ) -> Result<Difference> {
         let has_composite_key = cx.plan().columns().iter().any(|column| column.is_key);
-        let is_final = |index: usize, key: i64| {
-            runs.get(self.run_of(index))
-                .is_some_and(|run| run.final_keys.iter().any(|keys| keys.contains(key)))
-        };
+        let is_final =
+            |index: usize, key: i64| runs.get(self.run_of(index)).is_some_and(|run| run.is_final(key));
         let may_delete =
             |index: usize, time| self.partitions.get(index).is_some_and(|of| of.scope.keys.covers(time));
         let mut difference = compare(expected, stored, has_composite_key, is_final, may_delete)?;
@@ -262,19 +260,7 @@ impl Job {
                 difference.deletes.push((index, range(key, key)));
             }
         }
-        for &(index, key) in &difference.withheld {
-            if let Some(run) = runs.get_mut(index)
-                && (cx.is_change() || run.stored.binary_search(&key).is_err())
-            {
-                run.ignored_key = Some(key);
-            }
-        }
-        let mut ignored = Vec::from_iter(runs.iter().filter_map(|run| Some((run.table, run.ignored_key?))));
-        // Partitions that are not tables share their changes.
-        ignored.dedup_by(|left, right| left.0 == right.0);
-        for (table, key) in ignored {
-            cx.note_final(table.map(|table| &**table), key);
-        }
+        report_finals(cx, &mut runs, &difference.withheld);
         Ok(difference)
     }
 
@@ -401,6 +387,32 @@ impl Job {
         let mut scope = self.others.as_ref().filter(|_| cx.plan().owns_child(child))?.clone();
         scope.keys.clip(cx.storable(Some(child)));
         Some(self.add_child(Arc::new(TableName::new(child, None)), scope))
+    }
+}
+
+/// Reports the last final window of each partition that has missed a change. `withheld` is that of [`Difference`].
+fn report_finals(cx: &mut Context<'_>, runs: &mut [Run<'_>], withheld: &[(usize, i64)]) {
+    // After a changed tag, the result is in another partition.
+    let shared = runs.iter().filter(|run| run.table.is_none() && !withheld.is_empty());
+    let shared: HashSet<i64> = shared.flat_map(|run| &run.stored).copied().collect();
+    for &(index, key) in withheld {
+        let Some(run) = runs.get_mut(index) else { continue };
+        let has_result = run.stored.binary_search(&key).is_ok() || shared.contains(&key);
+        if run.followers.get(&key).copied().unwrap_or(cx.is_change() || !has_result) {
+            run.ignored_key = run.ignored_key.max(Some(key));
+        }
+    }
+    let mut ignored = Vec::from_iter(runs.iter().filter_map(|run| Some((run.table, run.ignored_key?))));
+    // Partitions that are not tables share their changes.
+    ignored.sort_unstable();
+    ignored.reverse();
+    ignored.dedup_by_key(|(table, _)| *table);
+    // Each pass finds the same windows.
+    ignored.retain(|(_, key)| cx.is_change() || cx.finals.time != Some(*key));
+    for (table, key) in ignored {
+        let mut steps = runs.iter().flat_map(|run| &run.step_tables);
+        let table = table.or_else(|| steps.find(|(of, _)| *of == key).map(|(_, table)| table));
+        cx.note_final(table.map(|table| &**table).filter(|table| !table.is_empty()), key);
     }
 }
 

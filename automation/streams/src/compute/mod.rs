@@ -9,7 +9,8 @@
 //!    `neighbours` adds the windows of the `nearest` rows, if results depend on rows outside their window.
 //! 2. `worker` divides large pieces, and widens each `part` of a piece to whole windows with `boundaries` or `count`.
 //! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
-//!    out windows of the `history`, and the `final_keys`. `first_steps` adds those that depend on an expired reading.
+//!    out windows of the `history`, and the `final_keys`. `first_steps` adds those that depend on an expired reading,
+//!    and `followers` those that depend on an ignored change.
 //! 4. `finality` decides which windows are final, from what `expiry` and `unrecorded` learn about missing rows.
 //!
 //! `ranges`, `dirty`, `piece`, `watermark`, `future`, `history`, `schedule`, `search`, `nearest`, `scope`, `gather`,
@@ -29,6 +30,7 @@ mod extent;
 mod final_keys;
 mod finality;
 mod first_steps;
+mod followers;
 mod future;
 mod gather;
 mod history;
@@ -57,11 +59,12 @@ use clock_guard::{ClockGuard, Verdict};
 use context::{Causes, Context};
 use definition::{Definition, find_target};
 use engine::{Engine, Session};
-use expiry::Expiry;
+use expiry::{Drops, Expiry};
+use followers::ChangedRows;
 use futures::future::BoxFuture;
 use job::Report;
 use mnode::StableChange;
-use model::stream::{FinalWindows, Stream, StreamProgress};
+use model::stream::{FinalWindows, Ignored, Stream, StreamProgress};
 use model::{DataType, DatabaseOptions, Error, Feature, Result, VgroupId, Zone};
 use neighbours::Neighbours;
 use piece::Piece;
@@ -108,13 +111,21 @@ pub(crate) struct Computation {
     is_review_due: bool,
     clock_guard: ClockGuard,
     expiry: Expiry,
+    /// Whether the first search for `unrecorded` expiry waits for the stream to catch up.
+    awaits_search: bool,
+    is_search_due: bool,
     finals: FinalWindows,
+    /// See [`Context::last_final`].
+    last_final: Option<i64>,
     causes: Causes,
+    changed: Arc<ChangedRows>,
     /// See [`Context::settled_until`].
     settled_until: i64,
     /// Whether the pass may find earlier windows that never got a result.
     has_gaps: bool,
     backfill: Option<Pass>,
+    /// What the stream had ignored before the pass, which applies those rows.
+    ignored_before_pass: Ignored,
     steps_since_backfill: u32,
 }
 
@@ -156,8 +167,9 @@ impl Computation {
                 (Expiry::new(Arc::new(stream.clone()), source), &stream.progress.backfill);
             // The checkpoint does not say what has caused a recomputation.
             if pass.as_ref().is_some_and(|pass| pass.since.is_some()) {
-                expiry.note_drop();
+                expiry.drops = Drops::Passing;
             }
+            let has_begun = pass.as_ref().is_some_and(|pass| pass.next_time.is_some());
             Ok(Self {
                 engine: Arc::clone(engine),
                 stream: stream.clone(),
@@ -175,11 +187,16 @@ impl Computation {
                 is_review_due: false,
                 clock_guard: ClockGuard::default(),
                 expiry,
+                awaits_search: stream.progress.min_time.is_some(),
+                is_search_due: false,
                 finals: stream.progress.finals.clone(),
+                last_final: None,
                 causes: Causes::default(),
+                changed: Arc::default(),
                 settled_until: stream.progress.max_time.filter(|_| pass.is_none()).unwrap_or(i64::MIN),
                 has_gaps: pass.is_some(),
                 backfill: stream.progress.backfill.clone().map(Pass::at),
+                ignored_before_pass: if has_begun { Ignored::default() } else { stream.progress.ignored },
                 steps_since_backfill: 0,
             })
         })
@@ -201,6 +218,10 @@ impl Computation {
         let catalog = self.engine.cache().catalog();
         let source = &catalog.database(&self.stream.source_database)?.info;
         self.expiry.follow(source, self.engine.clock().status().jumps, now_ns);
+        let digest = Some(self.expiry.keep.digest);
+        if self.definition.plan.reads_previous_row() && self.finals.steady_digest != digest {
+            (self.finals.steady_digest, self.finals.steady_since_ns) = (digest, Some(now_ns));
+        }
         let has_new_keep = self.finals.keep_digest.is_some_and(|digest| digest != self.expiry.keep.digest);
         if has_new_keep || self.finals.hidden_at_ns > Some(now_ns.saturating_add(expiry::MARGIN_NS)) {
             (self.finals.keep_digest, self.finals.hidden_at_ns) = (None, None);
@@ -212,6 +233,10 @@ impl Computation {
     /// Notes that the source has been read to its end.
     pub(crate) fn note_caught_up(&mut self, now_ns: i64) {
         self.is_review_due = self.review_due_ns().is_some_and(|due_ns| due_ns <= now_ns);
+        // A later row could hide what is missing. A pending DELETE would look like it.
+        if self.awaits_search && !self.causes.has_delete {
+            (self.awaits_search, self.is_search_due) = (false, true);
+        }
     }
 
     fn review_due_ns(&self) -> Option<i64> {
@@ -238,9 +263,11 @@ impl Computation {
         self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, &kept_from, now_ns);
         for change in &record.changes {
             match change {
-                Change::Rows { .. } | Change::Generated(_) => {}
+                Change::Rows { table, time, .. } => self.note_changed(Some(table), *time, now_ns),
                 Change::Deleted { table, time } => {
                     self.causes.has_delete = true;
+                    self.note_changed(table.as_ref(), *time, now_ns);
+                    self.worker.schedule.future.note_removed(table.as_deref(), *time);
                     self.worker.schedule.invalidate(
                         &self.definition.plan,
                         table.as_ref(),
@@ -250,8 +277,14 @@ impl Computation {
                 }
                 Change::Table { name, dropped } => self.note_table(name, *dropped, record.received_ns),
                 Change::Schema => self.needs_reload = true,
-                Change::Created(_) => {}
+                Change::Created(_) | Change::Generated(_) => {}
             }
+        }
+    }
+
+    fn note_changed(&mut self, table: Option<&Arc<str>>, time: TimeRange, now_ns: i64) {
+        if self.definition.plan.reads_previous_row() {
+            Arc::make_mut(&mut self.changed).note(&self.definition.plan, table, time, now_ns);
         }
     }
 
@@ -268,7 +301,8 @@ impl Computation {
         }
         self.causes.has_table_change = true;
         if is_dropped {
-            self.expiry.note_drop();
+            self.expiry.drops = Drops::New;
+            self.worker.schedule.future.note_removed(Some(&**name), TimeRange::ALL);
         }
         // If the source itself is gone, the reload fails and the results stay.
         self.is_source_dropped |= is_dropped && **name == self.stream.source_table;
@@ -286,7 +320,7 @@ impl Computation {
     fn recompute_results(&mut self) {
         if let Some(since) = self.worker.schedule.min_time() {
             self.has_gaps = true;
-            self.backfill = Some(Pass::after(self.backfill.take(), Some(since)));
+            self.start_pass(Some(since));
         }
     }
 
@@ -294,7 +328,22 @@ impl Computation {
     pub(crate) fn recompute(&mut self) {
         self.needs_reload = true;
         self.worker.schedule.include_history();
-        self.backfill = Some(Pass::after(self.backfill.take(), None));
+        self.start_pass(None);
+    }
+
+    fn start_pass(&mut self, since: Option<i64>) {
+        self.ignored_before_pass = self.worker.schedule.ignored;
+        self.backfill = Some(Pass::after(self.backfill.take(), since));
+    }
+
+    /// Notes what a finished pass has made up for.
+    fn end_pass(&self, cx: &mut Context<'_>) {
+        let (ignored, finals) = (self.ignored_before_pass, &mut cx.finals);
+        finals.applied_late_rows = finals.applied_late_rows.max(ignored.expired_rows);
+        finals.applied_untreated_rows = finals.applied_untreated_rows.max(ignored.untreated_rows);
+        if finals.keep_digest.is_none() && cx.expiry.summary().end().is_none() {
+            (finals.table, finals.time) = (None, None);
+        }
     }
 
     /// When [`Self::step`] has work without further changes. It is 0 if there is work now.
@@ -312,6 +361,8 @@ impl Computation {
             && !self.has_orphans
             && !self.is_watermark_ahead
             && !self.is_review_due
+            && !self.is_search_due
+            && self.expiry.drops != Drops::New
             && !self.is_source_dropped
             && !self.worker.schedule.has_due(&self.definition.plan)
     }
@@ -320,6 +371,7 @@ impl Computation {
     pub(crate) fn save(&self, progress: &mut StreamProgress) {
         self.worker.schedule.save(progress);
         progress.finals.clone_from(&self.finals);
+        self.expiry.save(&mut progress.finals);
         progress.backfill = self.backfill.as_ref().map(|pass| pass.position().clone());
     }
 
@@ -366,9 +418,12 @@ impl Computation {
             watermark_ns: self.create.watermark_ns,
             expiry: self.expiry.clone(),
             finals: std::mem::take(&mut self.finals),
+            last_final: self.last_final,
             causes: self.causes,
+            changed: Arc::clone(&self.changed),
             settled_until: self.settled_until,
             is_pass: false,
+            is_blind: false,
             must_repeat: false,
             statement,
             target_database,
@@ -380,6 +435,7 @@ impl Computation {
         };
         let report = self.work(&mut cx, now_ns).await;
         (self.expiry, self.finals) = (cx.expiry.clone(), std::mem::take(&mut cx.finals));
+        self.last_final = cx.last_final;
         if cx.must_repeat {
             tokio::time::sleep(REPEAT_PAUSE).await;
             return Ok(Step { rows: 0, skipped: None });
@@ -392,6 +448,7 @@ impl Computation {
         if self.is_settled() {
             let has_table_change = self.causes.has_table_change && self.backfill.is_some();
             self.causes = Causes { has_delete: false, has_table_change };
+            (self.changed, self.last_final) = (Arc::default(), None);
             if self.backfill.is_none() {
                 self.settled_until = self.worker.schedule.watermark().max_time().unwrap_or(i64::MIN);
                 self.has_gaps = false;
@@ -429,7 +486,9 @@ impl Computation {
         }
         Box::pin(expiry::prepare(cx)).await?;
         let is_recomputation = self.causes.has_table_change || self.backfill.is_some();
-        Box::pin(unrecorded::search(cx, is_recomputation)).await?;
+        Box::pin(unrecorded::search(cx, is_recomputation || self.is_search_due)).await?;
+        self.is_search_due = false;
+        Box::pin(expiry::check_drops(cx)).await?;
         if self.has_orphans {
             self.worker.children.empty_orphans(cx).await?;
             self.has_orphans = false;
@@ -447,11 +506,14 @@ impl Computation {
             return Box::pin(self.worker.advance(cx, &mut self.queue)).await;
         };
         (self.steps_since_backfill, cx.is_pass) = (0, true);
+        cx.is_blind = pass.position().since.is_none();
         if self.has_gaps {
             cx.settled_until = i64::MIN;
         }
         let report = Box::pin(pass.step(cx, &mut self.worker)).await?;
-        self.backfill.take_if(|pass| pass.is_finished());
+        if self.backfill.take_if(|pass| pass.is_finished()).is_some() {
+            self.end_pass(cx);
+        }
         Ok(report)
     }
 }

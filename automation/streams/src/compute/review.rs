@@ -22,11 +22,13 @@ pub(super) async fn future_rows(cx: &Context<'_>, schedule: &mut Schedule) -> Re
     let near = stored(cx, after(reached, horizon)).await?;
     let far = stored(cx, after(horizon, i64::MAX)).await?;
 
-    // The stream has not read the records of these rows, or has lost their count.
-    if schedule.future.has_unscheduled && far.rows as u64 > schedule.future.saved.rows {
+    // The stream has not read the records of these rows, or has lost their count, or the named one is gone.
+    let is_unnamed = far.rows > 0 && schedule.future.saved.time.is_none();
+    if schedule.future.has_unscheduled && (is_unnamed || far.rows as u64 > schedule.future.saved.rows) {
         let table = source_table_at(cx, far.time.last_inclusive).await?;
         let saved = &mut schedule.future.saved;
-        (saved.rows, saved.table, saved.time) = (far.rows as u64, table, Some(far.time.last_inclusive));
+        saved.rows = saved.rows.max(far.rows as u64);
+        (saved.table, saved.time) = (table, Some(far.time.last_inclusive));
     }
     schedule.note_review(plan, past.time, [near.time, far.time], now_ns);
     Ok(())

@@ -4,18 +4,17 @@
 //! must also be a result whose window has no rows.
 
 use model::Result;
-use query::source::TimeRange;
 
 use super::context::Context;
 use super::expiry::Searched;
-use super::extent::{extent, first_keys};
+use super::extent::{extent, has_results};
 use super::ranges::{before, range};
 
-/// Searches once for each KEEP. A recomputation also spares the results before the oldest stored row.
-pub(super) async fn search(cx: &mut Context<'_>, is_recomputation: bool) -> Result<()> {
-    let wanted = if is_recomputation { Searched::Possible } else { Searched::Likely };
+/// Searches once for each KEEP. A thorough search also spares the results before the oldest stored row.
+pub(super) async fn search(cx: &mut Context<'_>, is_thorough: bool) -> Result<()> {
+    let wanted = if is_thorough { Searched::Possible } else { Searched::Likely };
     // A DELETE leaves such results too, until it has been processed.
-    if cx.expiry.searched >= wanted || (cx.causes.has_delete && !is_recomputation) {
+    if cx.expiry.searched >= wanted || (cx.causes.has_delete && !is_thorough) {
         return Ok(());
     }
     if let Some(bounds) = cx.expiry.unrecorded() {
@@ -25,7 +24,7 @@ pub(super) async fn search(cx: &mut Context<'_>, is_recomputation: bool) -> Resu
         {
             missing_before = missing_before.max(bounds.likely_before);
         }
-        if is_recomputation
+        if is_thorough
             && let Some(found) = survey(cx, bounds.before).await?
             && found.has_earlier_results
         {
@@ -57,12 +56,4 @@ async fn survey(cx: &Context<'_>, bound: i64) -> Result<Option<Survey>> {
     let has_earlier_results = has_results(cx, keys.intersect(before(plan.first_open(first_row)))).await?;
     let later = keys.intersect(range(rows.last_inclusive.saturating_add(1), i64::MAX));
     Ok(Some(Survey { first_row, has_earlier_results, has_later_results: has_results(cx, later).await? }))
-}
-
-async fn has_results(cx: &Context<'_>, keys: TimeRange) -> Result<bool> {
-    if keys.is_empty() {
-        return Ok(false);
-    }
-    let found = first_keys(cx, None, keys).await?;
-    Ok(found.keys().any(|child| cx.plan().owns_child(child)))
 }

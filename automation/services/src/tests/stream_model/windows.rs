@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::results::{Coverage, Row};
-use super::source::{Source, TABLES};
+use super::source::{Source, TABLES, Table};
 use super::stream::{Function, Partitions, Stream, Trigger};
 
 /// The table and the start of a window. Partitions that share tables have no table, because they are judged together.
@@ -83,20 +83,42 @@ impl Windows {
             let first = table.rows.range(table.whole_from()..).next();
             first.is_some_and(|(hour, _)| (start..end).contains(hour))
         });
+        // The reading before such a silence may have expired before its step was computed.
+        let ends_long_silence = tables.iter().any(|table| {
+            let (previous, next) =
+                (table.rows.range(..start).next_back(), table.rows.range(start..end).next());
+            previous.zip(next).is_some_and(|((from, _), (to, _))| to - from > source.now - table.kept_from)
+        });
         if tables.iter().any(|table| table.lacks(start..end)) {
             Verdict::Incomplete
-        } else if source.tables.iter().all(|table| end < table.kept_from) || (keeps_step && lacks_step) {
+        } else if source.tables.iter().all(|table| end < table.kept_from)
+            || (keeps_step && lacks_step && !ends_long_silence)
+        {
             Verdict::Final
         } else if self.stream.trigger == Trigger::WindowClose && end > source.watermark_max() {
             Verdict::Open
         } else if tables.iter().any(|table| start < table.whole_from())
-            || (keeps_step && has_first_reading)
+            || (keeps_step && (has_first_reading || self.may_follow_final(tables, start)))
             || (has_result && lacks_step)
         {
             Verdict::Either
         } else {
             Verdict::Live
         }
+    }
+
+    /// Whether the window at `start` has a table's first reading after a window that may be final.
+    fn may_follow_final(&self, tables: &[Table], start: i64) -> bool {
+        let hours = tables.iter().flat_map(|table| {
+            let first = table.rows.range(table.whole_from()..).next().map(|(hour, _)| *hour);
+            first.into_iter().chain([table.whole_from() - 1])
+        });
+        hours.map(|hour| window_of(hour, self.hours).end).filter(|end| *end <= start).any(|end| {
+            tables.iter().any(|table| {
+                let next = table.rows.range(end..).find(|(hour, _)| !table.absent.contains(*hour));
+                next.is_some_and(|(hour, _)| (start..start + self.hours).contains(hour))
+            })
+        })
     }
 
     /// The results of the model's rows, with or without those that the server lacks.
