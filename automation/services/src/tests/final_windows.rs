@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Outcome;
+use model::stream::Backfill;
 use model::{Clock as _, ClusterLevel, Code, Precision, Zone, format_timestamp};
 use node::local::data_dir::DataDir;
 
@@ -486,6 +487,24 @@ async fn a_longer_keep_spares_the_final_results_of_a_dropped_table() {
         m.write("b", &[(-9, 9, 20)]).await;
         assert_eq!(m.run().await, results, "{window}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drop_holds_no_window_back_while_no_row_has_expired() {
+    let m = Meters::new().await;
+    m.create("", "INCREASE(v)", "PARTITION BY k INTERVAL(1d)").await;
+    m.write("a", &[(-3, 6, 0), (-3, 9, 10)]).await;
+    m.write("b", &[(-3, 6, 0), (-3, 9, 1)]).await;
+    assert_eq!(m.run().await, "1:11");
+
+    // As if FILL_HISTORY had not finished.
+    let mnode = m.f.engine.mnode();
+    let mut stream = mnode.claim_stream(mnode.streams().await.unwrap()[0].id).await.unwrap();
+    stream.progress.backfill = Some(Backfill::default());
+    mnode.checkpoint_stream(stream.id, stream.epoch, stream.progress).await.unwrap();
+
+    m.f.sql("DROP TABLE raw.a").await;
+    assert_eq!(m.run().await, "1:1");
 }
 
 #[tokio::test(flavor = "multi_thread")]

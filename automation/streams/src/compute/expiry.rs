@@ -164,6 +164,11 @@ impl Expiry {
         self.answers().iter().map(of).fold(dropped, Loss::union)
     }
 
+    /// Whether rows are known to be missing, apart from the edge of [`Drops::Passing`].
+    pub fn has_lasting_loss(&self) -> bool {
+        Self { drops: Drops::Settled, ..self.clone() }.summary().recorded_end().is_some()
+    }
+
     /// The latest bounds of all vgroups.
     pub fn unrecorded(&self) -> Option<Unrecorded> {
         self.answers().iter().filter_map(|answer| answer.unrecorded).reduce(|left, right| Unrecorded {

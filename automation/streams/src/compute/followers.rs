@@ -55,6 +55,10 @@ pub(super) async fn exclude(
     points: &FirstPoints,
     limit: i64,
 ) -> Result<()> {
+    // No result lies before the edge of a passing drop, so none has ignored a change.
+    if !cx.expiry.has_lasting_loss() {
+        return Ok(());
+    }
     let plan = cx.plan();
     let goal = Goal { side: Side::After, series: plan.series().len(), limit, max_time: Some(i64::MAX) };
     for ((first, last), owners) in final_windows(cx, points) {
