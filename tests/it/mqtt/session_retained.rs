@@ -86,6 +86,30 @@ fn a_replacement_that_the_queue_lacks_is_sent_in_place_of_the_retained_message()
 }
 
 #[test]
+fn a_resent_retained_message_is_followed_by_its_replacement() {
+    let mut server = start();
+    let (login, mut publisher) = (with_window(1), Client::connect(&server, V5, &Login::root()));
+    for topic in ["r/0", "r/1"] {
+        assert_eq!(publisher.publish_with(&retained(topic, "old")), Some(0));
+    }
+    let mut client = connect(&server, V5, &login, false);
+    assert_eq!(client.subscribe("r/+", 1), 1);
+    assert_eq!(client.receive_unacknowledged().topic, "r/0");
+    for (topic, payload) in [("r/0", "new"), ("r/1", "")] {
+        publisher.send_publish(&Publish { qos: 0, ..retained(topic, payload) });
+    }
+    assert_eq!(publisher.publish("r/end", "last"), Some(0));
+    server.kill();
+    server.start_again();
+
+    let mut client = connect(&server, V5, &login, true);
+    for expected in [("r/0", "old"), ("r/0", "new"), ("r/1", "old"), ("r/1", ""), ("r/end", "last")] {
+        let message = client.receive();
+        assert_eq!((message.topic.as_str(), message.text()), expected);
+    }
+}
+
+#[test]
 fn a_publish_during_subscribe_is_the_last_value_after_a_lost_connection() {
     let server = start();
     let mut publisher = Client::connect(&server, V5, &Login::root());

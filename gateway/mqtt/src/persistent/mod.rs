@@ -36,6 +36,8 @@ pub(super) struct Persistent {
     cursor: Cursor,
     gate: Gate,
     retained: RetainedFilter,
+    /// The replacement of the retained copy that was just resent. It is sent before any other message.
+    correction: Option<Delivery>,
     reading: Option<Reading>,
     page: PageMemory,
     saving: Option<BoxFuture<'static, Result<()>>>,
@@ -73,6 +75,7 @@ impl Persistent {
             cursor,
             gate: Gate::default(),
             retained: RetainedFilter::default(),
+            correction: None,
             reading: None,
             page: PageMemory::default(),
             saving: None,
@@ -89,12 +92,12 @@ impl Persistent {
 
     /// Whether messages from before this connection are still to be sent.
     pub fn has_backlog(&self) -> bool {
-        self.cursor.has_backlog()
+        self.cursor.has_backlog() || self.correction.is_some()
     }
 
     /// Whether retained messages in the queue are still to be sent.
     pub fn has_retained(&self) -> bool {
-        self.cursor.has_retained()
+        self.cursor.has_retained() || self.correction.is_some()
     }
 
     /// The size of those that this connection has queued.
@@ -151,6 +154,12 @@ impl Persistent {
         now_ns: i64,
         may_receive: &mut dyn FnMut(&str) -> Result<bool, Refusal>,
     ) -> Result<Option<Dequeued>, Refusal> {
+        if let Some(correction) = self.correction.take_if(|_| session.has_room(0)) {
+            if !may_receive(&correction.message.topic)? {
+                return Ok(Some(Dequeued::Denied));
+            }
+            return Ok(Some(Dequeued::Delivered(session.deliver(&correction, now_ns))));
+        }
         if !session.has_room(1) {
             return Ok(None);
         }
@@ -166,6 +175,11 @@ impl Persistent {
         let (message, qos) = match verdict.map_err(|error| Reason::Failed.of(&error))? {
             Verdict::Send => (Some(Arc::clone(&next.message)), next.qos),
             Verdict::Substitute(newer) => (Some(newer), 0),
+            Verdict::Correct(message) => {
+                let ids = next.subscription_ids.iter().copied().collect();
+                self.correction = Some(Delivery { message, qos: 0, retain: next.retain, ids });
+                (Some(Arc::clone(&next.message)), next.qos)
+            }
             Verdict::Skip => (None, 0),
         };
         let dequeued = match message {

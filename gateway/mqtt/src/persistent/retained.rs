@@ -3,6 +3,7 @@
 //! A topic's next retained message can enter the queue between the read of the old one and the queueing of its copy. The store
 //! has each retained message before any queue does. So a copy follows no newer message if the store still has it at some time
 //! after it was queued. Any other copy is skipped. The queue may lack its replacement, so that is sent in its place.
+//! A copy that may have been sent before has to be resent, so its replacement follows it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -37,8 +38,8 @@ pub(super) struct RetainedFilter {
     pub confirmed: BTreeMap<Fingerprint, u64>,
     /// The sequences of the other copies in the last read.
     unconfirmed: BTreeSet<u64>,
-    /// The messages of the last read, if it has such copies.
-    in_read: BTreeSet<Fingerprint>,
+    /// The messages of the last read, if it has such copies, each with its last sequence.
+    in_read: BTreeMap<Fingerprint, u64>,
     /// Finds the replacement of the next copy. A task, so that a client that takes nothing leaves no query half done.
     lookup: Option<JoinSet<Result<Option<Arc<Message>>>>>,
 }
@@ -50,6 +51,8 @@ pub(super) enum Verdict {
     Skip,
     /// Send this instead, with QoS 0, because it could not be resent.
     Substitute(Arc<Message>),
+    /// Send it, and then this with QoS 0.
+    Correct(Arc<Message>),
 }
 
 impl RetainedFilter {
@@ -63,7 +66,8 @@ impl RetainedFilter {
             }
         }
         if !self.unconfirmed.is_empty() {
-            self.in_read.extend(messages.iter().map(|queued| Fingerprint::of(&queued.message)));
+            self.in_read
+                .extend(messages.iter().map(|queued| (Fingerprint::of(&queued.message), queued.sequence)));
         }
     }
 
@@ -76,7 +80,7 @@ impl RetainedFilter {
         is_dup: bool,
     ) -> Poll<Result<Verdict>> {
         let mut replacement = None;
-        if !is_dup && self.unconfirmed.contains(&next.sequence) {
+        if self.unconfirmed.contains(&next.sequence) {
             let lookup = self.lookup.get_or_insert_with(|| {
                 let (store, message, mut task) = (store.clone(), Arc::clone(&next.message), JoinSet::new());
                 task.spawn(async move { store.replacement(&message).await });
@@ -103,12 +107,12 @@ impl RetainedFilter {
         if !is_dup && self.refused.iter().any(|refused| refused.contains(&next.sequence)) {
             return Verdict::Skip;
         }
-        match replacement {
-            None => Verdict::Send,
-            Some(newer) if newer.payload.is_empty() || self.in_read.contains(&Fingerprint::of(&newer)) => {
-                Verdict::Skip
-            }
-            Some(newer) => Verdict::Substitute(newer),
+        let Some(newer) = replacement else { return Verdict::Send };
+        match self.in_read.get(&Fingerprint::of(&newer)) {
+            Some(&sequence) if is_dup && sequence > next.sequence => Verdict::Send,
+            _ if is_dup => Verdict::Correct(newer),
+            None if !newer.payload.is_empty() => Verdict::Substitute(newer),
+            _ => Verdict::Skip,
         }
     }
 }
@@ -139,6 +143,19 @@ mod tests {
         let replacements = [None, Some(Arc::default()), Some(copy(2, 1).message), Some(Arc::clone(&missing))];
         let verdicts = replacements.map(|replacement| filter.verdict(&old, false, replacement));
         assert_eq!(verdicts, [Verdict::Send, Verdict::Skip, Verdict::Skip, Verdict::Substitute(missing)]);
+    }
+
+    #[test]
+    fn a_resent_copy_is_followed_by_its_replacement_unless_that_comes_later_in_the_read() {
+        let (mut filter, old) = (RetainedFilter::default(), copy(2, 0));
+        filter.note_read(&[copy(0, 1), copy(1, 2), copy(2, 0), copy(3, 1)]);
+        for replacement in [None, Some(copy(3, 1).message)] {
+            assert_eq!(filter.verdict(&old, true, replacement), Verdict::Send);
+        }
+        let (earlier, missing, cleared) = (copy(1, 2).message, copy(0, 3).message, Arc::<Message>::default());
+        for newer in [earlier, missing, cleared] {
+            assert_eq!(filter.verdict(&old, true, Some(Arc::clone(&newer))), Verdict::Correct(newer));
+        }
     }
 
     #[test]
