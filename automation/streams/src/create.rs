@@ -16,7 +16,6 @@ use routing::MetadataChange;
 
 use crate::service::Streams;
 use crate::source_keep::{SourceKeep, TooLong};
-use crate::statement::{is_in_database, named_database};
 use crate::stored_rows;
 use crate::vgroups::source_log_ends;
 
@@ -268,4 +267,14 @@ fn stable_spec(database: &str, name: &str, schema: &TableSchema) -> StableSpec {
         tags: schema.tags.iter().map(spec).collect(),
         comment: None,
     }
+}
+
+/// The database in the name of a stream, if one was written.
+pub(crate) fn named_database<'a>(cx: &'a StatementContext, name: &'a ObjectName) -> Option<&'a str> {
+    name.database.as_ref().and(cx.database_of(name).ok())
+}
+
+/// Whether `database.name` can name the stream.
+pub(crate) fn is_in_database(stream: &Stream, database: &str) -> bool {
+    stream.source_database == database || stream.target_database == database
 }

@@ -11,6 +11,7 @@ use model::{Code, Error, Result};
 use query::ast::{ObjectName, StreamStatement};
 use routing::MetadataChange;
 
+use crate::create::{is_in_database, named_database};
 use crate::service::Streams;
 use crate::vgroups::{fence_stream, source_log_ends};
 
@@ -116,14 +117,4 @@ impl Streams {
         let change = StreamChange::Resume { id: stream.id, skip_to };
         self.engine.change_metadata(session, MetadataChange::Stream(change)).await.map(|()| Outcome::Done)
     }
-}
-
-/// The database in the name of a stream, if one was written.
-pub(crate) fn named_database<'a>(cx: &'a StatementContext, name: &'a ObjectName) -> Option<&'a str> {
-    name.database.as_ref().and(cx.database_of(name).ok())
-}
-
-/// Whether `database.name` can name the stream.
-pub(crate) fn is_in_database(stream: &Stream, database: &str) -> bool {
-    stream.source_database == database || stream.target_database == database
 }

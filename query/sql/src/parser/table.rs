@@ -223,8 +223,7 @@ impl Parser<'_> {
             {
                 self.ignore(option, NoEffect::Rollup);
                 self.comma_separated(|p| p.expect(TokenKind::Duration))?;
-            } else if self.at_table_keep() {
-                self.bump();
+            } else if self.take_word("KEEP") {
                 options.keep_minutes = Some(self.minutes()?);
             } else if self.at_word("VIRTUAL") {
                 let token = self.bump();
@@ -235,11 +234,6 @@ impl Parser<'_> {
                 return Ok(options);
             }
         }
-    }
-
-    /// In a list of child tables, `keep` can also be the name of the next one.
-    fn at_table_keep(&self) -> bool {
-        self.at_word("KEEP") && matches!(self.peek_at(1).kind, TokenKind::Integer | TokenKind::Duration)
     }
 
     fn comment(&mut self) -> Result<String> {
@@ -384,7 +378,7 @@ impl Parser<'_> {
             return Err(self.unsupported("BASE ON").hint(NO_VIRTUAL_TABLES));
         }
         self.refuse_word("ALTER", "a reference to another table's column", NO_VIRTUAL_TABLES)?;
-        if self.at_word("COMMENT") || self.at_word("TTL") || self.at_table_keep() {
+        if self.at_word("COMMENT") || self.at_word("TTL") || self.at_word("KEEP") {
             return self.table_options(stable).map(AlterTable::Options);
         }
         let changes = match stable {

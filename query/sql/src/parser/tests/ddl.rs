@@ -562,7 +562,7 @@ fn a_name_is_never_empty() {
 }
 
 #[test]
-fn keep_is_an_option_of_every_kind_of_table_and_still_a_name() {
+fn keep_is_an_option_of_every_kind_of_table() {
     let minutes = |sql: &str| match parse(sql).unwrap() {
         Statement::CreateStable { options, .. }
         | Statement::CreateTable { options, .. }
@@ -576,7 +576,7 @@ fn keep_is_an_option_of_every_kind_of_table_and_still_a_name() {
     assert_eq!(minutes("CREATE TABLE q (ts TIMESTAMP, v INT) COMMENT 'x' KEEP 2"), [Some(2_880)]);
     assert_eq!(minutes("ALTER STABLE q KEEP 36h"), [Some(2_160)]);
     assert_eq!(minutes("ALTER TABLE q KEEP 0"), [Some(0)]);
-    let children = "CREATE TABLE a USING m TAGS (1) keep USING m TAGS (2) KEEP 1500m keep.c USING m TAGS (3)";
+    let children = "CREATE TABLE a USING m TAGS (1) b USING m TAGS (2) KEEP 1500m d.c USING m TAGS (3)";
     assert_eq!(minutes(children), [None, Some(1_500), None]);
     for sql in [
         "ALTER STABLE q KEEP",

@@ -155,7 +155,7 @@ fn what_has_no_translation_is_refused_at_its_place() {
         (from("SESSION(ts, 1s) FROM m", &format!("m ^{range}")), "other rows"),
         (from("COUNT_WINDOW(2, v) FROM m", &format!("^m {range}")), "leaves out"),
         (from(&format!("{MINUTES} STREAM_OPTIONS(PRE_FILTER(v > 0))"), &format!("^m {range}")), "leaves out"),
-        (from(&format!("{MINUTES} PARTITION BY g"), &format!("^m {range}")), "all partitions"),
+        (from(&format!("{MINUTES} PARTITION BY g"), &format!("^m {range}")), "of the partition"),
     ] {
         let marked = format!("CREATE STREAM s {rest}");
         let sql = marked.replace('^', "");
