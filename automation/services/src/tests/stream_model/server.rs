@@ -61,7 +61,11 @@ impl Server {
 
     pub async fn change(&mut self, change: &Change) {
         self.note(&format!("{change:?}"));
-        self.fixture().sql(&sql_of(change)).await;
+        let fixture = self.fixture();
+        if let Err(error) = fixture.try_sql(&fixture.root, &sql_of(change)).await {
+            // The database's KEEP was at its minimum already.
+            assert_eq!(error.code(), model::Code::OptionsNotChanged, "{error}");
+        }
     }
 
     pub fn set_clock(&mut self, hour: i64) {
