@@ -26,12 +26,12 @@ pub(super) fn steps(counter: Counter, numbers: &Numbers, stretches: &[Stretch]) 
             // Without a maximum, every reading is above it.
             let maximum = maximum_bits.map_or(f64::NEG_INFINITY, f64::from_bits);
             let step = |previous: f64, value: f64| float_step(previous, value, maximum);
-            let steps = map_pairs::<f64, f64>(values, stretches, |reading| reading.float, step);
+            let steps = map_pairs::<f64, f64>(values, stretches, |reading| reading.float, step)?;
             Ok(Arc::new(Float64Array::new(steps.into(), validity(values.len(), stretches))))
         }
         (Counter::Exact { precision, scale, maximum, is_integer }, Numbers::Exact(values)) => {
             let step = |previous: i128, value: i128| exact_step(previous, value, maximum, is_integer);
-            let steps = map_pairs::<i128, i128>(values, stretches, |reading| reading.exact, step);
+            let steps = map_pairs::<i128, i128>(values, stretches, |reading| reading.exact, step)?;
             let steps = Decimal128Array::new(steps.into(), validity(values.len(), stretches))
                 .with_precision_and_scale(precision, scale.cast_signed())?;
             // A narrower step has a digit more than its readings.
@@ -45,10 +45,10 @@ pub(super) fn steps(counter: Counter, numbers: &Numbers, stretches: &[Stretch]) 
 }
 
 /// The nanoseconds that the step of each row spans.
-pub(super) fn spans(ticks: &[i64], ns_per_tick: i64, stretches: &[Stretch]) -> ArrayRef {
+pub(super) fn spans(ticks: &[i64], ns_per_tick: i64, stretches: &[Stretch]) -> DfResult<ArrayRef> {
     let span = |previous: i64, time: i64| time.abs_diff(previous) as f64 * ns_per_tick as f64;
-    let spans = map_pairs::<i64, f64>(ticks, stretches, |reading| reading.ticks, span);
-    Arc::new(Float64Array::new(spans.into(), validity(ticks.len(), stretches)))
+    let spans = map_pairs::<i64, f64>(ticks, stretches, |reading| reading.ticks, span)?;
+    Ok(Arc::new(Float64Array::new(spans.into(), validity(ticks.len(), stretches))))
 }
 
 /// It has only selections, so that a loop over it is vectorized.
@@ -78,12 +78,14 @@ fn map_pairs<T: Copy, U: Copy + Default>(
     stretches: &[Stretch],
     number: impl Fn(Reading) -> T,
     step: impl Fn(T, T) -> U,
-) -> Vec<U> {
+) -> DfResult<Vec<U>> {
     let mut results = vec![U::default(); values.len()];
     for Stretch { rows, previous } in stretches {
-        let earlier = values.get(rows.clone()).unwrap_or_default();
+        let earlier = values.get(rows.clone());
         let slots = results.get_mut(rows.clone()).and_then(<[U]>::split_first_mut);
-        let Some(((first, later), (head, tail))) = earlier.split_first().zip(slots) else { continue };
+        let Some((earlier @ [first, later @ ..], (head, tail))) = earlier.zip(slots) else {
+            return internal_err!("a stretch of readings is empty or outside its batch");
+        };
         if let Some(previous) = previous {
             *head = step(number(*previous), *first);
         }
@@ -91,7 +93,7 @@ fn map_pairs<T: Copy, U: Copy + Default>(
             *slot = step(*before, *value);
         }
     }
-    results
+    Ok(results)
 }
 
 /// Which of so many rows have a step.

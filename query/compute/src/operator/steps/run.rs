@@ -128,7 +128,7 @@ impl Run {
                     &rows.ticks,
                     ns_per_tick(&self.output, &self.steps)?,
                     stretches,
-                ));
+                )?);
             }
         }
         Ok(RecordBatch::try_new(Arc::clone(&self.output), columns)?)
