@@ -226,7 +226,9 @@ impl Engine {
                 Ok(query::plan::plan(&query, &relations, &session).is_ok_and(|plan| plan.has_newer_form()))
             };
             if self.queries.complete(is_newer).await? {
-                return Err(refusal.about("(to_char or date_trunc of an interval, or LATERAL with JOIN)"));
+                return Err(refusal.about(
+                    "(to_char or date_trunc of an interval, a comparison of rows, or LATERAL with JOIN)",
+                ));
             }
             Ok(())
         })

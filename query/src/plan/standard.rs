@@ -111,7 +111,7 @@ pub(super) fn plan_standard(
     let sources = source::resolve(cx, query, plan_named)?;
     let times = time_types(&sources, session);
     let Analyzed { plan, sums, has_moved_lateral } = logical_plan(query, &sources, session, times)?;
-    cx.has_newer_syntax.set(has_moved_lateral);
+    cx.has_newer_syntax.set(has_moved_lateral || query.compares_rows);
 
     let number = cx.unique();
     let (mut columns, mut projection) = (Vec::<Output>::new(), Vec::new());

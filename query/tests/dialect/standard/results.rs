@@ -77,6 +77,7 @@ fn plans_know_the_forms_that_the_previous_release_lacks() {
         ("SELECT to_char(ts, 'DD'), date_trunc('day', ts, s) FROM t", false),
         ("SELECT to_char(now() - ts, 'DD') FROM t", true),
         ("SELECT k FROM t WHERE date_trunc('day', now() - ts) > INTERVAL '1 day'", true),
+        ("SELECT k FROM t WHERE (k, g) IN ((1, 1), (2, 2))", true),
         ("SELECT n FROM t, LATERAL (SELECT count(*) AS n FROM u WHERE u.k = t.k) z", false),
         (
             "SELECT n FROM t, LATERAL (SELECT count(*) AS n FROM u WHERE u.k < t.k) z JOIN staff ON id = 1",

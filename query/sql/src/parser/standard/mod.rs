@@ -71,7 +71,7 @@ impl Parser<'_> {
             Parameters::Bound { constants, .. } => Values::Bound(constants),
         };
         let (source, tokens) = tokens::read(self.sql, offset)?;
-        let (query, tables) = if nesting::check(&tokens)? > INLINE_HEIGHT_MAX {
+        let Parsed { query, tables, compares_rows } = if nesting::check(&tokens)? > INLINE_HEIGHT_MAX {
             on_large_stack(|| parse(&source, tokens, values))?
         } else {
             parse(&source, tokens, values)?
@@ -87,6 +87,7 @@ impl Parser<'_> {
             text: self.source_from(offset).to_owned(),
             offset,
             keeps_wall_clocks: false,
+            compares_rows,
         })
     }
 
@@ -99,11 +100,14 @@ impl Parser<'_> {
     }
 }
 
-fn parse(
-    source: &Source<'_>,
-    tokens: Vec<TokenWithSpan>,
-    values: Values<'_>,
-) -> Result<(Box<Query>, Vec<ObjectName>)> {
+/// The parts of a [`StandardQuery`] that its tree gives.
+struct Parsed {
+    query: Box<Query>,
+    tables: Vec<ObjectName>,
+    compares_rows: bool,
+}
+
+fn parse(source: &Source<'_>, tokens: Vec<TokenWithSpan>, values: Values<'_>) -> Result<Parsed> {
     let count = tokens.len();
     let grammar = Grammar::new(nesting::reads_max(count));
     let mut parser = sqlparser::parser::Parser::new(&grammar)
@@ -115,9 +119,9 @@ fn parse(
         Err(error) => return Err(syntax_error::convert(&error, source, &parser, &grammar)),
     };
     let start = Some(source.place(0));
-    rewrite::rewrite(&mut query, values).map_err(|error| error.or_at(start))?;
+    let compares_rows = rewrite::rewrite(&mut query, values).map_err(|error| error.or_at(start))?;
     let tables = analyze::tables(&query).map_err(|error| error.or_at(start))?;
-    Ok((query, tables))
+    Ok(Parsed { query, tables, compares_rows })
 }
 
 /// sqlparser recurses with large frames, and builds and drops a chain of operators as a tree of that height.

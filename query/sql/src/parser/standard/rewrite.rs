@@ -34,7 +34,8 @@ pub(super) enum Values<'a> {
     Bound(&'a [ast::Expr]),
 }
 
-pub(super) fn rewrite(query: &mut Query, values: Values<'_>) -> Result<()> {
+/// Returns whether `query` compared rows.
+pub(super) fn rewrite(query: &mut Query, values: Values<'_>) -> Result<bool> {
     let is_used =
         if let Values::Bound(constants) = values { vec![false; constants.len()] } else { Vec::new() };
     let mut rewriter = Rewriter {
@@ -44,8 +45,10 @@ pub(super) fn rewrite(query: &mut Query, values: Values<'_>) -> Result<()> {
         depth: 0,
         last_span: Span::empty(),
         at_parameter: false,
+        compares_rows: false,
     };
-    visit_mut(NodeMut::Query(query), &mut rewriter)
+    visit_mut(NodeMut::Query(query), &mut rewriter)?;
+    Ok(rewriter.compares_rows)
 }
 
 /// Stops a visitor at an error.
@@ -62,6 +65,7 @@ struct Rewriter<'a> {
     last_span: Span,
     /// Whether the next value is a parameter that stays.
     at_parameter: bool,
+    compares_rows: bool,
 }
 
 impl VisitorMut for Rewriter<'_> {
@@ -80,7 +84,7 @@ impl VisitorMut for Rewriter<'_> {
             return ControlFlow::Break(too_deep(DEPTH_MAX, span_place(self.last_span)));
         }
         flow(expand_array_literal(expr))?;
-        row_comparisons::expand(expr);
+        self.compares_rows |= row_comparisons::expand(expr);
         match expr {
             Expr::Identifier(name) => self.last_span = name.span,
             Expr::Value(ValueWithSpan { value: Value::Placeholder(name), span }) => {
