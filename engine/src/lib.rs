@@ -88,8 +88,8 @@ pub use vnode::subscribe::{
 };
 pub use vnode::{ROW_METADATA_BYTES_MAX, RowCommit, RowOffset};
 pub use write::{
-    LoadProgress, PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite,
-    StartedWrite, WriteTarget, Written,
+    LoadKeys, LoadProgress, PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol,
+    SchemalessWrite, StartedWrite, WriteTarget, Written,
 };
 
 #[cfg(test)]

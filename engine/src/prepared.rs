@@ -17,7 +17,7 @@ pub use self::typed::TypedStatement;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
-use crate::write::{InsertSelect, LoadProgress};
+use crate::write::{InsertSelect, LoadKeys, LoadProgress, Written};
 
 /// A statement that can be executed many times. It keeps the current database, the time zone and the SQL mode of
 /// its preparation.
@@ -219,7 +219,7 @@ impl Engine {
             let cx = statement.context(self);
             match &statement.body {
                 Body::Template(template) => {
-                    self.insert_bound(session, &cx, template, bindings, 0).await.map(Outcome::from)
+                    self.insert_bound(session, &cx, template, bindings, 0, None).await.map(Outcome::from)
                 }
                 Body::Read(sql) | Body::Other(sql) if expected == 0 => self.execute(session, &cx, sql).await,
                 Body::Read(sql) => self.execute_row(session, &cx, sql, single_row(bindings)?).await,
@@ -228,7 +228,7 @@ impl Engine {
                     for binding in bindings {
                         self.execute_many(session, statement, binding, &mut progress).await?;
                     }
-                    Ok(Outcome::Affected(progress.affected))
+                    Ok(progress.into())
                 }
             }
         })
@@ -257,10 +257,13 @@ impl Engine {
                     .hint("execute it as a query")),
                 Body::Other(sql) => {
                     for row in 0..binding.rows() {
-                        if let Outcome::Affected(count) | Outcome::Warned { affected: count, .. } =
-                            self.execute_row(session, &cx, sql, &binding.slice(row..row + 1)).await?
-                        {
-                            progress.affected += count;
+                        match self.execute_row(session, &cx, sql, &binding.slice(row..row + 1)).await? {
+                            Outcome::Affected(affected) => progress.affected += affected,
+                            Outcome::Warned { affected, note } => {
+                                progress.affected += affected;
+                                progress.note = Some(note);
+                            }
+                            _ => {}
                         }
                         progress.rows += 1;
                     }
@@ -313,12 +316,29 @@ impl Engine {
         columns: Option<Vec<String>>,
         rows: Binding,
     ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move { Ok(self.load_arrays(session, cx, table, columns, rows, None).await?.rows) })
+    }
+
+    /// As [`Self::insert_arrays`]. With the `keys` of a load, it also warns of rows that replace those of earlier calls.
+    ///
+    /// # Errors
+    /// As [`Self::execute_prepared`].
+    #[inline(never)]
+    pub fn load_arrays<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        table: ObjectName,
+        columns: Option<Vec<String>>,
+        rows: Binding,
+        keys: Option<&'a mut LoadKeys>,
+    ) -> BoxFuture<'a, Result<Written>> {
         Box::pin(async move {
             // The arrays are not SQL, and convert alike in both modes.
             let cx = &cx.clone().with_dialect(SqlDialect::Tdengine);
             let template =
                 InsertTemplate::for_table(table, columns, rows.arrays().len(), &self.insert_context(cx))?;
-            self.insert_bound(session, cx, &template, &[rows], 0).await.map(|written| written.rows)
+            self.insert_bound(session, cx, &template, &[rows], 0, keys).await
         })
     }
 }

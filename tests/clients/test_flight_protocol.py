@@ -107,6 +107,26 @@ def test_handles_keep_their_sql_mode_and_server_info_follows_it(root):
     assert root.get(root.ticket("PreparedStatementQuery", handle)) == {"a": [3]}
 
 
+def test_an_ingest_warns_of_replaced_rows_in_a_header(root, grpc, new_database, sql):
+    notes = []
+
+    class Notes(flight.ClientMiddleware):
+        def received_headers(self, headers):
+            notes.extend(headers.get("tidemark-note", []))
+
+    class Factory(flight.ClientMiddlewareFactory):
+        def start_call(self, _):
+            return Notes()
+
+    db = new_database()
+    sql(f"CREATE TABLE {db}.t (ts TIMESTAMP, v INT)")
+    options = [("grpc.enable_http_proxy", 0)]
+    root.flight = flight.connect(f"grpc://{grpc}", generic_options=options, middleware=[Factory()])
+    row = pa.record_batch({"ts": pa.array([1_700_000_000_000], pa.timestamp("ms")), "v": [1]})
+    root.append(db, pa.Table.from_batches([row, row]))
+    assert ["at least 1 replaced" in note for note in notes] == [True]
+
+
 def test_unclaimed_tickets_are_bounded(root):
     root.headers = [root.flight.authenticate_basic_token("root", "taosdata")]
     tickets = [root.query("SELECT 1 AS a") for _ in range(257)]

@@ -1,9 +1,13 @@
 //! INSERT and DELETE in standard mode, outside the PostgreSQL port.
 
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array};
 use model::{Result, SqlDialect, Zone};
+use query::binding::Binding;
 
 use super::Fixture;
-use crate::Outcome;
+use crate::{LoadProgress, Outcome};
 
 impl Fixture {
     /// The affected rows and the note.
@@ -63,6 +67,27 @@ async fn rows_that_replace_each_other_give_a_warning() {
                 fixture.write_in(dialect, &format!("INSERT INTO t {source}")).await.unwrap();
             assert!(affected == 1 && note.contains("1 replaced") && note.contains("composite key"), "{note}");
         }
+    }
+}
+
+#[tokio::test]
+async fn one_row_that_replaces_a_row_of_an_earlier_batch_gives_a_warning() {
+    let fixture = Fixture::new().await;
+    let cx = fixture.engine.context(Some("d".into()), Zone::UTC);
+    for (table, key, expected) in
+        [("plain", "", "least 2 replaced"), ("keyed", "PRIMARY KEY", "least 1 replaced")]
+    {
+        fixture.sql(&format!("CREATE TABLE {table} (ts TIMESTAMP, k INT {key})")).await;
+        let sql = format!("INSERT INTO {table} VALUES (?, ?)");
+        let insert = fixture.engine.prepare_statement(&fixture.root, &cx, &sql).await.unwrap();
+        let mut progress = LoadProgress::default();
+        for columns in [[[10_i64, 20, 30], [1, 1, 1]], [[10, 20, 25], [1, 2, 1]]] {
+            let arrays = columns.map(|values| Arc::new(Int64Array::from(values.to_vec())) as ArrayRef);
+            let binding = Binding::new(arrays.to_vec()).unwrap();
+            fixture.engine.execute_many(&fixture.root, &insert, &binding, &mut progress).await.unwrap();
+        }
+        let Outcome::Warned { note, .. } = Outcome::from(progress) else { panic!("{table}: no warning") };
+        assert!(note.contains(expected), "{note}");
     }
 }
 

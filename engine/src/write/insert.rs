@@ -23,6 +23,7 @@ use query::lexer::{Lexer, TokenKind, with_dialect_quotes};
 use routing::TableLookup;
 use routing::layout::vgroup_for;
 
+use super::load_keys::LoadKeys;
 use super::select::InsertSelect;
 use super::written::Written;
 use crate::engine::Engine;
@@ -52,7 +53,7 @@ impl Engine {
                 return Ok(written);
             }
             let sql = with_dialect_quotes(sql, cx.dialect);
-            let written = self.insert_values(session, cx, &sql).await;
+            let written = self.insert_values(session, cx, &sql, None).await;
             // The parser refuses a FILE clause after it has authorized its table, and before anything is written.
             if written.as_ref().is_err_and(|error| error.code() == Code::NotSupported)
                 && let Some(dir) = &self.sql.insert_file_dir
@@ -64,14 +65,18 @@ impl Engine {
         })
     }
 
-    /// Runs an INSERT with VALUES and the dialect's quotes.
+    /// Runs an INSERT with VALUES and the dialect's quotes. If it is a batch of a load, `keys` has those of the earlier ones.
     pub(super) async fn insert_values(
         &self,
         session: &Session,
         cx: &StatementContext,
         sql: &str,
+        keys: Option<&mut LoadKeys>,
     ) -> Result<Written> {
-        let plan = self.bind_insert(session, cx, sql, parse_insert).await?;
+        let mut plan = self.bind_insert(session, cx, sql, parse_insert).await?;
+        if let Some(keys) = keys {
+            keys.record(self, &mut plan).await?;
+        }
         self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(sql)).await
     }
 

@@ -3,6 +3,7 @@
 mod blocks;
 mod file;
 mod insert;
+mod load_keys;
 mod schemaless;
 mod select;
 mod standard_values;
@@ -10,6 +11,7 @@ mod template;
 mod written;
 
 pub use blocks::{StartedWrite, WriteTarget};
+pub use load_keys::LoadKeys;
 pub use schemaless::{
     PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite, TimeChooser,
 };

@@ -4,11 +4,14 @@ use futures::future::BoxFuture;
 use model::Result;
 use query::binding::Binding;
 use query::insert::{InsertCatalog, InsertContext, InsertPlan, InsertTemplate};
+use query::literal::Warnings;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::insert::mentions_clock;
+use super::load_keys::LoadKeys;
 use super::written::Written;
 use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
 
 /// The planning memory for one chunk of a bulk load.
@@ -18,16 +21,29 @@ const CHUNK_ROWS: usize = 65_536;
 const INLINE_BYTES_MAX: usize = 1 << 20;
 
 /// How far a bulk load has come.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct LoadProgress {
     /// Bound rows that have been executed.
     pub rows: usize,
     /// Rows written or deleted.
     pub affected: u64,
+    /// The warning of a DELETE.
+    pub(crate) note: Option<String>,
+    warnings: Warnings,
+    keys: LoadKeys,
+}
+
+impl From<LoadProgress> for Outcome {
+    fn from(LoadProgress { affected, note, warnings, .. }: LoadProgress) -> Self {
+        match note {
+            Some(note) => Self::Warned { affected, note },
+            None => Written { rows: affected, warnings }.into(),
+        }
+    }
 }
 
 impl Engine {
-    /// Validates all rows, then writes them.
+    /// Validates all rows, then writes them. If they are a batch of a load, `keys` has those of its earlier batches.
     pub(crate) fn insert_bound<'a>(
         &'a self,
         session: &'a Session,
@@ -35,11 +51,15 @@ impl Engine {
         template: &'a InsertTemplate,
         bindings: &'a [Binding],
         rows_before: usize,
+        keys: Option<&'a mut LoadKeys>,
     ) -> BoxFuture<'a, Result<Written>> {
         Box::pin(async move {
             let bytes = bindings.iter().map(|binding| template.planning_bytes(binding)).sum();
             let _memory = self.reserve_request(bytes).await?;
-            let plan = self.plan_bound(session, cx, template, bindings, rows_before, bytes).await?;
+            let mut plan = self.plan_bound(session, cx, template, bindings, rows_before, bytes).await?;
+            if let Some(keys) = keys {
+                keys.record(self, &mut plan).await?;
+            }
             self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(template.sql())).await
         })
     }
@@ -72,8 +92,10 @@ impl Engine {
         Box::pin(async move {
             for chunk in chunks(template, binding) {
                 let rows = chunk.rows();
-                progress.affected +=
-                    self.insert_bound(session, cx, template, &[chunk], progress.rows).await?.rows;
+                let keys = Some(&mut progress.keys);
+                let written = self.insert_bound(session, cx, template, &[chunk], progress.rows, keys).await?;
+                progress.affected += written.rows;
+                progress.warnings += written.warnings;
                 progress.rows += rows;
             }
             Ok(())

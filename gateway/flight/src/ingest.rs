@@ -2,7 +2,7 @@
 
 use arrow::record_batch::RecordBatch;
 use arrow_flight::sql::{CommandStatementIngest, TableExistsOption, TableNotExistOption};
-use engine::{IfExists, IngestRequest, LoadProgress};
+use engine::{IfExists, IngestRequest, LoadProgress, Outcome};
 use model::{Code, Error, Result};
 use query::ast::ObjectName;
 
@@ -10,12 +10,12 @@ use super::call::Call;
 use super::schema::{CATALOG, TAG_KEY, is_our_catalog};
 use super::upload::{Upload, conclude, empty_upload};
 
-/// Returns the number of rows written.
+/// Writes the uploaded batches.
 pub(super) async fn ingest(
     call: &Call,
     command: CommandStatementIngest,
     upload: &mut Upload<'_>,
-) -> Result<u64> {
+) -> Result<Outcome> {
     let Call { engine, session, cx, .. } = call;
     let mut request = request(call, command)?;
     let first = upload.next().await?;
@@ -26,7 +26,7 @@ pub(super) async fn ingest(
     }
     let mut first = first.or_else(|| upload.schema().map(RecordBatch::new_empty)).ok_or_else(empty_upload)?;
     if first.num_columns() == 0 && request.if_exists == IfExists::Append {
-        return Ok(0);
+        return Ok(Outcome::Affected(0));
     }
     while first.num_rows() == 0
         && let Some(next) = upload.next().await?

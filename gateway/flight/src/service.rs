@@ -11,12 +11,13 @@ use arrow_flight::{
     HandshakeRequest, HandshakeResponse, PollInfo, PutResult, SchemaResult, Ticket,
 };
 use bytes::Bytes;
-use engine::Engine;
+use engine::{Engine, Outcome};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use gateway_http::Authorization;
 use model::{Error, Origin, Result};
 use prost::Message as _;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::call::{Call, Settings, authorization, decode_command, status, unsupported};
@@ -95,14 +96,15 @@ impl FlightSql {
         }
     }
 
-    async fn put(&self, call: &Call, upload: &mut Upload<'_>) -> Result<Vec<u8>> {
+    /// Returns the encoded result, and the warnings of a write.
+    async fn put(&self, call: &Call, upload: &mut Upload<'_>) -> Result<(Vec<u8>, Option<String>)> {
         // ADBC sends the command with the first batch, so an empty frame arrives as no message at all.
         let Some(command) = upload.command().await? else {
-            return Ok(DoPutUpdateResult { record_count: 0 }.encode_to_vec());
+            return Ok((DoPutUpdateResult { record_count: 0 }.encode_to_vec(), None));
         };
-        let affected = match command {
+        let outcome = match command {
             Command::CommandStatementUpdate(update) => {
-                statement::affected(call, call.engine.execute(&call.session, &call.cx, &update.query).await?)?
+                call.engine.execute(&call.session, &call.cx, &update.query).await?
             }
             Command::CommandPreparedStatementUpdate(update) => {
                 self.statements.update(call, &update.prepared_statement_handle, upload).await?
@@ -111,13 +113,14 @@ impl FlightSql {
             Command::CommandPreparedStatementQuery(query) => {
                 let handle = query.prepared_statement_handle;
                 self.statements.bind(call, &handle, upload).await?;
-                return Ok(
-                    DoPutPreparedStatementResult { prepared_statement_handle: Some(handle) }.encode_to_vec()
-                );
+                let result = DoPutPreparedStatementResult { prepared_statement_handle: Some(handle) };
+                return Ok((result.encode_to_vec(), None));
             }
             other => return Err(unsupported(&other)),
         };
-        Ok(DoPutUpdateResult { record_count: affected.cast_signed() }.encode_to_vec())
+        let note = if let Outcome::Warned { note, .. } = &outcome { Some(note.clone()) } else { None };
+        let record_count = statement::affected(call, outcome)?.cast_signed();
+        Ok((DoPutUpdateResult { record_count }.encode_to_vec(), note))
     }
 
     async fn action(&self, call: &Call, action: Action) -> Result<Option<Vec<u8>>> {
@@ -203,7 +206,15 @@ impl FlightService for FlightSql {
         if result.is_err() {
             upload.drain().await;
         }
-        Ok(items([PutResult { app_metadata: result.map_err(status)?.into() }]))
+        let (encoded, note) = result.map_err(status)?;
+        let mut response = items([PutResult { app_metadata: encoded.into() }]);
+        // The result of an update has no field for it.
+        if let Some(note) = note
+            && let Ok(value) = note.escape_default().to_string().parse::<AsciiMetadataValue>()
+        {
+            response.metadata_mut().insert("tidemark-note", value);
+        }
+        Ok(response)
     }
 
     async fn do_action(&self, request: Request<Action>) -> Reply<Self::DoActionStream> {

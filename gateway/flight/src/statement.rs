@@ -136,7 +136,7 @@ impl Statements {
     }
 
     /// Executes a statement for each uploaded row, or once if it has no parameters.
-    pub async fn update(&self, call: &Call, handle: &[u8], upload: &mut Upload<'_>) -> Result<u64> {
+    pub async fn update(&self, call: &Call, handle: &[u8], upload: &mut Upload<'_>) -> Result<Outcome> {
         let statement = self.get(call, handle)?.statement;
         let mut progress = LoadProgress::default();
         let load = async {
@@ -146,12 +146,12 @@ impl Statements {
             }
             Ok(())
         };
-        let count = conclude(load.await, progress)?;
+        let outcome = conclude(load.await, progress)?;
         if upload.schema().is_some_and(|schema| !schema.fields().is_empty()) {
-            return Ok(count);
+            return Ok(outcome);
         }
         // Some clients bind the parameters of an update in a call of their own, as for a query.
-        affected(call, self.execute(call, handle).await?)
+        self.execute(call, handle).await
     }
 
     fn get(&self, call: &Call, handle: &[u8]) -> Result<Prepared> {

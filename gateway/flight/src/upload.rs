@@ -6,7 +6,7 @@ use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
 use arrow_flight::FlightData;
 use arrow_flight::sql::Command;
-use engine::{LoadProgress, RequestMemory};
+use engine::{LoadProgress, Outcome, RequestMemory};
 use model::{Code, Error, Result};
 use prost::Message as _;
 use tonic::Streaming;
@@ -93,10 +93,10 @@ pub(super) fn empty_upload() -> Error {
     malformed("the upload is empty").hint("send at least one record batch, which may have no rows")
 }
 
-/// The affected rows of a finished load, or its error with the number of rows that took effect.
-pub(super) fn conclude(loaded: Result<()>, progress: LoadProgress) -> Result<u64> {
+/// The outcome of a finished load, or its error with the number of rows that took effect.
+pub(super) fn conclude(loaded: Result<()>, progress: LoadProgress) -> Result<Outcome> {
     match loaded {
-        Ok(()) => Ok(progress.affected),
+        Ok(()) => Ok(progress.into()),
         Err(error) if progress.rows == 0 => Err(error),
         Err(error) => Err(error.about(format_args!("(the first {} rows took effect)", progress.rows))),
     }

@@ -233,6 +233,15 @@ def test_cut_and_repeated_timestamps_give_warnings(port, new_database):
     assert [notice.split()[0] for notice in notices] == ["timestamps", "rows"]
 
 
+def test_one_row_that_replaces_a_row_of_an_earlier_batch_gives_a_warning(connection):
+    notices = []
+    connection.add_notice_handler(lambda notice: notices.append(notice.message_primary))
+    connection.execute("CREATE TABLE t (ts TIMESTAMP, v INT)")
+    with connection.cursor().copy("COPY t FROM STDIN") as copy:
+        copy.write("".join(f"{at(n)}\t1\n" for n in [*range(33_000), 7]))
+    assert ["at least 1 replaced" in notice for notice in notices] == [True]
+
+
 @pytest.mark.parametrize(
     ("statement", "message"),
     [

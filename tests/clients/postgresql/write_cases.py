@@ -56,7 +56,7 @@ TEXTS = {
     ],
     "unknown": [
         *["", "1", " 3 ", "-1", "2.7", "1e3", "3000000000", "t", "off", "yes", "NaN", "-Infinity", "null"],
-        *["äöüß", "\\x0102", "it's", "20261201", "2026-07-01 12:00 CET", *TIMES, *NONSENSE],
+        *["äöüß", "\\x0102", "it's", "ab    ", "20261201", "2026-07-01 12:00 CET", *TIMES, *NONSENSE],
     ],
     "boolean": ["true", "false"],
     "smallint": ["1", "-32768"],

@@ -9,6 +9,7 @@ use model::{Error, Result};
 use query::insert::file::{Block, InsertFile};
 
 use self::source::Source;
+use super::load_keys::LoadKeys;
 use super::written::Written;
 use crate::engine::Engine;
 use crate::session::{Session, StatementContext};
@@ -27,9 +28,10 @@ impl Engine {
             for path in insert.blocks.iter().filter_map(|block| block.path.as_deref()) {
                 open(dir, path).await?;
             }
-            let mut written = Written::default();
+            let (mut written, mut keys) = (Written::default(), LoadKeys::default());
             for block in &insert.blocks {
-                if let Err(error) = self.insert_block(session, cx, dir, block, &mut written).await {
+                if let Err(error) = self.insert_block(session, cx, dir, block, &mut written, &mut keys).await
+                {
                     return Err(match written.rows {
                         0 => error,
                         rows => error
@@ -49,10 +51,11 @@ impl Engine {
         dir: &Path,
         block: &Block<'_>,
         written: &mut Written,
+        keys: &mut LoadKeys,
     ) -> Result<()> {
         let Some(path) = &block.path else {
             *written += self
-                .insert_values(session, cx, &block.statement())
+                .insert_values(session, cx, &block.statement(), Some(keys))
                 .await
                 .map_err(|error| block.locate(error))?;
             return Ok(());
@@ -65,7 +68,7 @@ impl Engine {
             let Some(rows) = rows? else { return Ok(()) };
             let mut statements = block.statements(&rows);
             while let Some(sql) = statements.next_statement() {
-                match self.insert_values(session, cx, &sql).await {
+                match self.insert_values(session, cx, &sql, Some(&mut *keys)).await {
                     Ok(part) => *written += part,
                     Err(error) => statements.failed(error)?,
                 }

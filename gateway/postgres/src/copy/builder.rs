@@ -9,7 +9,7 @@ use arrow::array::{
 };
 use arrow::buffer::{Buffer, OffsetBuffer, ScalarBuffer};
 use model::{Code, DataType, DatabaseOptions, Decimal, DecimalText, Error, Precision, Zone};
-use query::binding::expand_compact_time;
+use query::binding::{expand_compact_time, without_excess_blanks};
 use query::literal::{Leniency, LiteralContext, Misfit, Raw, Warnings, parse_binary, parse_value, range_of};
 
 use super::table::Target;
@@ -236,6 +236,7 @@ impl Builder {
 
     fn push_string(&mut self, text: &str, times: &Times) -> PgResult<()> {
         let data_type = self.target.data_type;
+        let text = without_excess_blanks(text, data_type);
         if data_type == DataType::Json || !data_type.fits(text) {
             let literals = LiteralContext::new(times.options.precision, times.zone, 0);
             parse_value(data_type, Raw::Quoted(text), &literals).map_err(|misfit| match misfit {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Engine, RequestMemory, Session, StatementContext};
+use engine::{Engine, LoadKeys, RequestMemory, Session, StatementContext};
 use model::{Code, Error};
 use query::ast::ObjectName;
 use query::literal::Warnings;
@@ -12,7 +12,6 @@ use tokio::task::JoinHandle;
 use super::builder::Times;
 use super::decoder::Decoder;
 use super::options::OnError;
-use super::repeats::Repeats;
 use super::report::Progress;
 use super::statement::CopyFrom;
 use super::table::targets;
@@ -31,7 +30,8 @@ pub(crate) struct CopyIn {
     /// The write of the previous batch. If the load is dropped, it ends by itself.
     writing: Option<JoinHandle<Written>>,
     progress: Progress,
-    repeats: Repeats,
+    /// The running write has them meanwhile.
+    keys: LoadKeys,
     /// Whether every row has been tried.
     is_complete: bool,
     memory: RequestMemory,
@@ -63,21 +63,20 @@ impl CopyIn {
             cut: 0,
             warnings: Warnings::default(),
         };
-        let repeats = Repeats::new(&targets);
         let mut decoder = Decoder::new(targets, &copy.options, times)?;
         let memory = engine.reserve_request(0).await?;
         let table = ObjectName::new(Some(&database), table.name);
         let writer = Writer { engine, session, cx, table, columns, on_error: copy.options.on_error };
         // Without rows, the engine only authorizes the write and checks the column list.
         let no_rows = decoder.take_batch()?.rows;
-        writer.insert(no_rows).await?;
+        writer.insert(no_rows, None).await?;
         Ok(Self {
             decoder,
             format: copy.options.format(),
             writer: Arc::new(writer),
             writing: None,
             progress: Progress::default(),
-            repeats,
+            keys: LoadKeys::default(),
             is_complete: false,
             memory,
         })
@@ -166,8 +165,8 @@ impl CopyIn {
     async fn start_write(&mut self) -> PgResult<()> {
         self.await_write().await?;
         let batch = self.decoder.take_batch()?;
-        self.progress.repeated += self.repeats.add(&batch.rows);
-        self.writing = Some(tokio::spawn(Arc::clone(&self.writer).write(batch)));
+        let keys = std::mem::take(&mut self.keys);
+        self.writing = Some(tokio::spawn(Arc::clone(&self.writer).write(batch, keys)));
         Ok(())
     }
 
@@ -175,7 +174,8 @@ impl CopyIn {
         let Some(task) = &mut self.writing else { return Ok(()) };
         let written = task.await;
         self.writing = None;
-        let Written { progress, failure } = written.map_err(Error::internal)?;
+        let Written { progress, failure, keys } = written.map_err(Error::internal)?;
+        self.keys = keys;
         self.progress.merge(progress);
         failure.map_or(Ok(()), Err)
     }

@@ -4,7 +4,7 @@
 //!
 //! 1. `load`, `dump`: the two directions.
 //! 2. `writer`, `decoder`: store batches, and make them from the client's bytes.
-//! 3. `report`, `repeats`: what a load has stored and rejected, and which keys recur.
+//! 3. `report`: what a load has stored and rejected.
 //! 4. `builder`: converts values to the type of their column.
 //! 5. `lines`, `tuples`, `split`: find the rows and fields of text and CSV, and of the binary format.
 //! 6. `table`: resolves the table and its columns.
@@ -16,7 +16,6 @@ mod dump;
 mod lines;
 mod load;
 mod options;
-mod repeats;
 mod report;
 mod split;
 mod statement;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engine::{Engine, Session, StatementContext};
+use engine::{Engine, LoadKeys, Session, StatementContext};
 use model::{Code, Error, Result};
 use query::ast::ObjectName;
 use query::binding::Binding;
@@ -27,32 +27,33 @@ pub(super) struct Written {
     pub progress: Progress,
     /// Why the load must end.
     pub failure: Option<PgError>,
+    pub keys: LoadKeys,
 }
 
 impl Writer {
-    /// Stores all rows, or none if one of them is invalid. Returns the number of distinct keys.
-    pub async fn insert(&self, rows: Binding) -> Result<u64> {
+    /// Stores all rows, or none if one of them is invalid. Returns how many replace another row of the load.
+    pub async fn insert(&self, rows: Binding, keys: Option<&mut LoadKeys>) -> Result<u64> {
         self.session.check_open()?;
-        self.engine
-            .insert_arrays(&self.session, &self.cx, self.table.clone(), Some(self.columns.clone()), rows)
-            .await
+        let (table, columns) = (self.table.clone(), Some(self.columns.clone()));
+        let written = self.engine.load_arrays(&self.session, &self.cx, table, columns, rows, keys).await?;
+        Ok(written.warnings.replaced)
     }
 
     /// Stores the rows in their order. If the engine refuses some, halving the batch finds them.
-    pub async fn write(self: Arc<Self>, batch: Batch) -> Written {
+    pub async fn write(self: Arc<Self>, batch: Batch, mut keys: LoadKeys) -> Written {
         let mut progress = Progress { rejections: batch.rejections, ..Progress::default() };
         let mut parts = vec![(0, batch.lines.as_slice())];
         while let Some((start, lines)) = parts.pop() {
             let (Some(&first), Some(&last)) = (lines.first(), lines.last()) else { continue };
-            match self.insert(batch.rows.slice(start..start + lines.len())).await {
-                Ok(distinct) => {
+            match self.insert(batch.rows.slice(start..start + lines.len()), Some(&mut keys)).await {
+                Ok(replaced) => {
                     progress.stored += lines.len() as u64;
-                    progress.repeated += (lines.len() as u64).saturating_sub(distinct);
+                    progress.repeated += replaced;
                     progress.last_line = last;
                 }
                 Err(error) if !is_about_row(error.code()) => {
                     progress.uncertain_lines = Some([first, last]);
-                    return Written { progress, failure: Some(error.after_partial_write().into()) };
+                    return Written { progress, failure: Some(error.after_partial_write().into()), keys };
                 }
                 Err(_) if lines.len() > 1 => {
                     let (earlier, later) = lines.split_at(lines.len() / 2);
@@ -64,12 +65,12 @@ impl Writer {
                     let error = located(error.into(), &self.table.name, first, None);
                     progress.rejections.add(first, error.clone());
                     if self.on_error == OnError::Stop {
-                        return Written { progress, failure: Some(error) };
+                        return Written { progress, failure: Some(error), keys };
                     }
                 }
             }
         }
-        Written { progress, failure: None }
+        Written { progress, failure: None, keys }
     }
 }
 

@@ -178,7 +178,8 @@ fn is_nonzero(number: Scalar<'_>) -> Option<bool> {
 }
 
 /// `text` without the blanks at its end that are beyond the length of `to`.
-fn without_excess_blanks(text: &str, to: DataType) -> &str {
+#[must_use]
+pub fn without_excess_blanks(text: &str, to: DataType) -> &str {
     if to.fits(text) {
         return text;
     }

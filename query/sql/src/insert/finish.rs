@@ -68,11 +68,13 @@ impl Gather {
     /// them gets anything, so that a statement with one bad row writes nothing.
     pub(super) fn finish(self, now_ns: i64, mut warnings: Warnings) -> Result<InsertPlan> {
         let mut writes = Writes::default();
+        let composite_key =
+            self.relations.iter().find_map(|relation| relation.schema.key().map(|key| key.id));
         for relation in self.relations {
             finish_relation(relation, now_ns, &mut writes)?;
         }
         warnings.replaced = self.rows.saturating_sub(writes.plan.affected);
-        Ok(InsertPlan { warnings, ..writes.plan })
+        Ok(InsertPlan { composite_key, warnings, ..writes.plan })
     }
 }
 

@@ -20,7 +20,7 @@ mod template;
 
 use std::sync::Arc;
 
-use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableSchema, TableUid, VgroupId, Zone};
+use model::{Code, ColumnId, DatabaseInfo, Error, Result, StableInfo, TableSchema, TableUid, VgroupId, Zone};
 use proto::write::WriteBlock;
 
 pub use prepare::{Parameter, PreparedInsert, prepare_insert};
@@ -109,6 +109,8 @@ pub struct InsertPlan {
     pub writes: Vec<VgroupWrite>,
     /// Affected rows: distinct keys over the statement.
     pub affected: u64,
+    /// The column that is part of the key, if one of the tables has a composite key.
+    pub composite_key: Option<ColumnId>,
     /// What to tell the user once it is written.
     pub warnings: Warnings,
 }

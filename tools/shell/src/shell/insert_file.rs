@@ -7,6 +7,7 @@ use client::Connection;
 use model::{Code, Error, Result, SqlDialect};
 use sql::insert::file::{InsertFile, Row, RowParser};
 use tokio::sync::mpsc;
+use tool_common::note;
 use tool_common::text_reader::TextReader;
 
 /// Writes the blocks in order. `affected` counts the rows, also after an error.
@@ -16,10 +17,12 @@ pub(super) async fn run(insert: &InsertFile<'_>, connection: &Connection, affect
             return Err(unreadable(path, io::ErrorKind::IsADirectory.into()));
         }
     }
+    let mut has_warned = false;
     for block in &insert.blocks {
         let Some(path) = &block.path else {
-            *affected +=
-                execute(&block.statement(), connection).await.map_err(|error| block.locate(error))?;
+            *affected += execute(&block.statement(), connection, &mut has_warned)
+                .await
+                .map_err(|error| block.locate(error))?;
             continue;
         };
         let mut chunks = spawn_reader(path.clone())?;
@@ -27,7 +30,7 @@ pub(super) async fn run(insert: &InsertFile<'_>, connection: &Connection, affect
             let rows = rows?;
             let mut statements = block.statements(&rows);
             while let Some(sql) = statements.next_statement() {
-                match execute(&sql, connection).await {
+                match execute(&sql, connection, &mut has_warned).await {
                     Ok(count) => *affected += count,
                     Err(error) => statements.failed(error)?,
                 }
@@ -37,8 +40,16 @@ pub(super) async fn run(insert: &InsertFile<'_>, connection: &Connection, affect
     Ok(())
 }
 
-async fn execute(sql: &str, connection: &Connection) -> Result<u64> {
-    Ok(connection.sql_with_dialect(SqlDialect::Tdengine, sql).await?.affected_rows())
+/// Prints only the first warning, because the other statements of a file would repeat it.
+async fn execute(sql: &str, connection: &Connection, has_warned: &mut bool) -> Result<u64> {
+    let result = connection.sql_with_dialect(SqlDialect::Tdengine, sql).await?;
+    if let Some(summary) = result.summary()
+        && !summary.note.is_empty()
+        && !std::mem::replace(has_warned, true)
+    {
+        note(&format!("note: {}", summary.note));
+    }
+    Ok(result.affected_rows())
 }
 
 /// Reads on a detached thread, so that a blocked read delays neither Ctrl-C nor the exit.
