@@ -174,21 +174,33 @@ impl Rules<'_> {
         for field in &plan.tags {
             tags.push(self.tag(row, field)?);
         }
+        plan.name.fill(row, &mut self.name);
+        let stored = &self.job.children;
+        if plan.name.naming == Naming::Given || stored.has(&self.name, &tags) {
+            return Ok(Child { name: self.name.clone(), tags });
+        }
+        // Tags that several children share identify none of them.
+        let name = match stored.others(&self.name, &tags) {
+            [name] => name.clone(),
+            _ => self.new_name(&tags),
+        };
+        Ok(Child { name, tags })
+    }
+
+    /// The name under which line protocol finds a new child. `self.name` is the template's.
+    fn new_name(&self, tags: &[Value]) -> String {
+        let (plan, table) = (&self.job.plan, &self.job.args.into.table);
         if plan.name.naming == Naming::Points {
             let text = |tag: &Value| if tag.is_null() { String::new() } else { tag.to_string() };
             let names = plan.tags.iter().map(|field| field.column.name.as_str());
             let named: Vec<_> = names.zip(tags.iter().map(text)).collect();
-            self.name = ingest::points::series_table_name(&self.job.args.into.table, &named);
-        } else {
-            plan.name.fill(row, &mut self.name);
+            return ingest::points::series_table_name(table, &named);
         }
-        // Tags that several children share identify none of them.
-        if plan.name.naming != Naming::Given
-            && let [stored] = self.job.children.others(&self.name, &tags)
-        {
-            return Ok(Child { name: stored.clone(), tags });
+        // Without the list, an earlier import may have stored the series under the template's name.
+        if self.job.children.is_listed && !plan.name.columns().eq(plan.tags.iter().map(|tag| tag.source)) {
+            return ingest::points::imported_table_name(table, tags);
         }
-        Ok(Child { name: self.name.clone(), tags })
+        self.name.clone()
     }
 
     /// Empty if the row has no table. Its errors and NULL words are reported when its tags are converted.

@@ -126,3 +126,18 @@ fn a_series_that_exists_keeps_its_child() {
     let hashed = ingest::points::series_table_name("t", &[("site", "b".to_owned())]);
     has(&load(&stored(ingest::POINT_TIME), &children, file, "--tags site"), &hashed);
 }
+
+#[test]
+fn a_new_child_has_the_name_that_points_look_for_and_a_stored_one_keeps_its_own() {
+    let child = |name: &str| Child {
+        name: name.into(),
+        tags: vec![Value::Text("a".into()), Value::Text("x".into())],
+    };
+    let (children, tags) = ([child("t_x_a"), child("twin")], [("site", NChar(8)), ("host", NChar(8))]);
+    let file = "ts,site,host,v\n2026-01-01,a,x,1\n2026-01-01,b,y,2\n";
+    let stored = |time: &str| table(&[(time, Timestamp), ("v", Int)], &tags);
+    let said = load(&stored("ts"), &children, file, "--tags host,site");
+    has(&said, "t_x_a [");
+    has(&said, "t_b_y [");
+    has(&load(&stored(ingest::POINT_TIME), &children, file, "--tags host,site"), "t_x_a [");
+}

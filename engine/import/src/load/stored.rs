@@ -10,20 +10,27 @@ pub struct StoredChildren {
     by_name: HashMap<String, Vec<Value>>,
     /// Built for the first child that is not found by its name.
     by_tags: OnceLock<HashMap<String, Vec<String>>>,
+    /// Whether the server has listed them. It has not for a new table, or for a user without READ.
+    pub is_listed: bool,
 }
 
 impl StoredChildren {
     pub fn new(by_name: HashMap<String, Vec<Value>>) -> Self {
-        Self { by_name, by_tags: OnceLock::new() }
+        Self { by_name, by_tags: OnceLock::new(), is_listed: true }
     }
 
     pub fn tags(&self, name: &str) -> Option<&Vec<Value>> {
         self.by_name.get(name)
     }
 
+    /// Whether the child `name` exists with these tags.
+    pub fn has(&self, name: &str, tags: &[Value]) -> bool {
+        self.tags(name).is_some_and(|stored| are_same(stored, tags))
+    }
+
     /// The sorted names of the children with these tags, unless the child `name` has them.
     pub fn others(&self, name: &str, tags: &[Value]) -> &[String] {
-        if self.by_name.is_empty() || self.tags(name).is_some_and(|stored| are_same(stored, tags)) {
+        if self.by_name.is_empty() || self.has(name, tags) {
             return &[];
         }
         let by_tags = self.by_tags.get_or_init(|| {

@@ -23,7 +23,7 @@ pub struct ChildName {
 pub enum Naming {
     /// The template alone: the user chose it, or the table is a normal one.
     Given,
-    /// The tags. A new child is named by the template.
+    /// The tags. A new child is named by the template, with the tags in the table's order.
     Tags,
     /// The tags. A new child is named as line protocol would name it, so that later points find it.
     Points,

@@ -22,7 +22,7 @@ pub use decode::{
 };
 pub use point::{Field, PointError, PointResult};
 pub use rejections::Rejections;
-pub use series::series_table_name;
+pub use series::{imported_table_name, series_table_name};
 
 pub use crate::value::Scalar;
 

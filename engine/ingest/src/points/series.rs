@@ -14,7 +14,7 @@
 //! the super table and the tags, joined by `_`. That table is used if neither hashed name exists and it has the same tags.
 
 use md5::{Digest as _, Md5};
-use model::limits::check_table_name;
+use model::limits::{NAME_BYTES_MAX, check_table_name};
 use model::{Code, Error, Result, StableInfo, TableInfo, TableKind, Value};
 
 use super::point::Field;
@@ -25,8 +25,10 @@ use crate::value::Scalar;
 const TERMINATOR: [u8; 1] = [0xff];
 /// Comes before the retention policy. It does not occur in UTF-8 either.
 const POLICY_MARK: [u8; 1] = [0xfe];
+/// Bounds the lookups of imported names that end with empty tags.
+const EMPTY_TAGS_MAX: usize = 4;
 
-/// The search for a series' table, which takes up to three lookups.
+/// The search for a series' table, which takes two lookups and those of imported names.
 #[derive(Debug)]
 pub(super) struct TableSearch {
     /// The name that is looked up first.
@@ -42,6 +44,8 @@ struct Imported {
     name: String,
     /// In the super table's order, up to the last one that the series has.
     tags: Vec<Value>,
+    /// How many longer names are left. Each further tag that the super table had during the import added a `_`.
+    longer_names: usize,
 }
 
 /// Where else the series may be.
@@ -135,14 +139,15 @@ impl TableSearch {
         let is_foreign =
             |stable: &&StableInfo| stable.schema.columns.first().is_some_and(|time| time.name != POINT_TIME);
         let Some(stable) = stable.filter(is_foreign) else { return self };
-        let Some(last) = given.iter().map(|(position, _)| *position).max() else { return self };
+        let last = given.iter().map(|(position, _)| *position).max().unwrap_or(0);
         let mut tags = vec![Value::Null; last + 1];
         for (position, value) in given {
             tags[*position] = value.clone();
         }
-        let parts = tags.iter().map(|tag| if tag.is_null() { String::new() } else { tag.to_string() });
-        let name = parts.fold(stable.name.clone(), |name, part| name + "_" + &part).replace('.', "_");
-        Self { imported: check_table_name(&name).is_ok().then(|| Box::new(Imported { name, tags })), ..self }
+        let name = imported_table_name(&stable.name, &tags);
+        let longer_names = stable.schema.tags.len().saturating_sub(tags.len()).min(EMPTY_TAGS_MAX);
+        let is_valid = check_table_name(&name).is_ok();
+        Self { imported: is_valid.then(|| Box::new(Imported { name, tags, longer_names })), ..self }
     }
 
     /// The name to look up next, unless the search is over.
@@ -163,12 +168,16 @@ impl TableSearch {
             TableKind::Child { stable: uid, tags } if *uid == stable.uid => Some(tags),
             _ => None,
         });
-        if let (Step::Imported { creates_alternate }, Some(imported)) = (self.step, &self.imported) {
+        if let (Step::Imported { creates_alternate }, Some(imported)) = (self.step, &mut self.imported) {
             let rest = child_tags.and_then(|tags| tags.strip_prefix(imported.tags.as_slice()));
-            self.step = match rest.is_some_and(|rest| rest.iter().all(Value::is_null)) {
-                true => Step::FoundImported,
-                false => Step::Done { is_alternate: creates_alternate, exists: false },
-            };
+            if rest.is_some_and(|rest| rest.iter().all(Value::is_null)) {
+                self.step = Step::FoundImported;
+            } else if imported.longer_names > 0 && imported.name.len() < NAME_BYTES_MAX {
+                imported.longer_names -= 1;
+                imported.name.push('_');
+            } else {
+                self.step = Step::Done { is_alternate: creates_alternate, exists: false };
+            }
             return;
         }
         self.step = match (self.step, &self.second) {
@@ -225,6 +234,13 @@ pub fn series_table_name(stable: &str, tags: &[(&str, String)]) -> String {
         SecondName::Alternate(identity) if !identity.is_plain => identity.alternate,
         _ => search.name,
     }
+}
+
+/// The name under which points look for an imported child of `stable`. `tags` are in the super table's order.
+#[must_use]
+pub fn imported_table_name(stable: &str, tags: &[Value]) -> String {
+    let parts = tags.iter().map(|tag| if tag.is_null() { String::new() } else { tag.to_string() });
+    parts.fold(stable.to_owned(), |name, part| name + "_" + &part).replace('.', "_")
 }
 
 impl Identity {

@@ -106,8 +106,12 @@ fn a_series_goes_to_the_imported_child_with_its_tags() {
     database.put("m", TableSchema::new(columns, tags.into()));
     database.table_name_key = Some("name".into());
     database.write("m,name=m_a_b_1_2,site=a_b,host=1.2 v=1 1");
+    database.write("m,name=m_c_,site=c v=1 1");
+    database.write("m,name=m__ v=1 1");
     database.table_name_key = None;
     assert_eq!(database.write("m,host=1.2,site=a_b v=2 2").tables(), ["m_a_b_1_2"]);
+    assert_eq!(database.write("m,site=c v=2 2").tables(), ["m_c_"]);
+    assert_eq!(database.write("m v=2 2").tables(), ["m__"]);
     // An import would give this series the same name.
     assert!(database.write("m,host=b_1.2,site=a v=3 3").tables()[0].starts_with("t_"));
 }
