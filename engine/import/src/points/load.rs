@@ -2,10 +2,13 @@
 //!
 //! The server rejects a whole request because of one invalid point. That point is then marked, and those around it are
 //! sent again.
+//!
+//! The timestamp 0 is 1970 in a file, but the server would store its own time. Such a point is sent with 1 ns instead, in
+//! a request of that unit.
 
 use std::ops::Range;
 
-use model::{Code, Error, Precision, Result};
+use model::{Error, Precision, Result, TimeUnit};
 
 use super::check::Checker;
 use super::reader::{Entry, PointReader, line_ends};
@@ -31,6 +34,8 @@ struct Pending {
     /// Its part of the batch's text, with the line end.
     text: Range<usize>,
     is_rounded: bool,
+    /// Whether its timestamp is 0 in the file.
+    is_zero: bool,
     error: Option<Error>,
 }
 
@@ -46,6 +51,7 @@ pub(super) struct Loader<'a> {
     /// Falls after a rejection, so that many invalid points do not each cost a whole batch.
     request_points_max: usize,
     rounded: LineCount,
+    zeros: LineCount,
     summary: Summary,
 }
 
@@ -70,6 +76,7 @@ impl<'a> Loader<'a> {
             pending: Vec::new(),
             request_points_max: BATCH_POINTS_MAX,
             rounded: LineCount::default(),
+            zeros: LineCount::default(),
             summary: Summary { rows: 0, written: 0, skipped: 0, repeats: 0, notes: Vec::new(), error: None },
         }
     }
@@ -81,6 +88,12 @@ impl<'a> Loader<'a> {
                 "timestamps were rounded down to the database's precision {}, so points can overwrite each other: {}, \
                  first on line {}",
                 self.precision, self.rounded.count, self.rounded.first
+            ));
+        }
+        if self.zeros.count > 0 && self.precision == Precision::Ns {
+            self.summary.notes.push(format!(
+                "the timestamp 0 is stored as 1970 plus one nanosecond: {}, first on line {}",
+                self.zeros.count, self.zeros.first
             ));
         }
         self.summary
@@ -98,28 +111,35 @@ impl<'a> Loader<'a> {
 
     fn push(&mut self, Entry { line, point, .. }: Entry<'_>) {
         let start = self.text.len();
+        let is_zero = point.as_ref().is_ok_and(|(_, point)| point.timestamp == Some(0));
         let added = point.and_then(|(text, point)| self.add(text, point.timestamp));
         self.pending.push(Pending {
             line,
             text: start..self.text.len(),
             is_rounded: matches!(added, Ok(true)),
+            is_zero,
             error: added.err(),
         });
     }
 
     /// Returns whether the database rounds the timestamp.
     fn add(&mut self, text: &str, timestamp: Option<i128>) -> Result<bool> {
-        if timestamp == Some(0) {
-            // InfluxDB means 1970, but the server would store its own time.
-            return Err(Error::with(Code::TimestampOutOfRange, "the timestamp 0 cannot be imported")
-                .hint("change it to 1 for 1970, or remove it for the server's time"));
+        let (start, is_zero) = (self.text.len(), timestamp == Some(0));
+        if is_zero {
+            self.text.extend([text.trim_end().trim_end_matches(['0', '+', '-']), "1\n"]);
+        } else {
+            self.text.extend([text, "\n"]);
         }
+        let unit = self.request_unit(is_zero);
         if let Sink::DryRun(checker) = &mut self.sink {
-            checker.check(text, self.unit.time)?;
+            checker.check(self.text.get(start..).unwrap_or_default(), unit)?;
         }
-        self.text.extend([text, "\n"]);
         let tick_ns = i128::from(self.precision.ns_per_tick());
         Ok(tick_ns > self.unit.ns && timestamp.is_some_and(|time| time % (tick_ns / self.unit.ns) != 0))
+    }
+
+    const fn request_unit(&self, is_zero: bool) -> TimeUnit {
+        if is_zero { TimeUnit::Nanosecond } else { self.unit.time }
     }
 
     fn flush(&mut self) -> Result<()> {
@@ -154,14 +174,15 @@ impl<'a> Loader<'a> {
 
     /// Sends the valid points at the start of `pending`, and returns their number. Returns 0 if it has marked one instead.
     fn write(&mut self, pending: &mut [Pending]) -> Result<usize> {
-        let count =
-            pending.iter().take(self.request_points_max).take_while(|point| point.error.is_none()).count();
+        let is_zero = pending.first().is_some_and(|point| point.is_zero);
+        let points = pending.iter().take(self.request_points_max);
+        let count = points.take_while(|point| point.error.is_none() && point.is_zero == is_zero).count();
         let points = pending.split_at_mut(count).0;
         if let Sink::Server(write) = self.sink {
             let span = points.first().zip(points.last()).map(|(first, last)| first.text.start..last.text.end);
             let text = span.and_then(|span| self.text.get(span));
             if let Err(error) =
-                write(text.ok_or_else(|| Error::internal("no points to write"))?, self.unit.time)
+                write(text.ok_or_else(|| Error::internal("no points to write"))?, self.request_unit(is_zero))
             {
                 return self.mark(points, error).map(|()| 0);
             }
@@ -169,6 +190,9 @@ impl<'a> Loader<'a> {
         }
         self.summary.rows += count as u64;
         points.iter().filter(|point| point.is_rounded).for_each(|point| self.rounded.add(point.line));
+        if is_zero {
+            points.iter().for_each(|point| self.zeros.add(point.line));
+        }
         if count == self.request_points_max {
             self.request_points_max = (2 * count).min(BATCH_POINTS_MAX);
         }

@@ -116,6 +116,10 @@ impl Survey {
             self.untimed.add(line);
             return;
         };
+        // It is the same in every unit.
+        if timestamp == 0 {
+            return;
+        }
         self.timed.add(line);
         for (unit, first) in Unit::ALL.iter().zip(&mut self.plausible) {
             if first.is_none() && unit.is_plausible(timestamp) {

@@ -13,6 +13,7 @@ use crate::{Observer, TableName, Writer};
 struct Fake {
     told: RefCell<Vec<String>>,
     written: RefCell<String>,
+    units: RefCell<Vec<TimeUnit>>,
 }
 
 impl Server for Fake {
@@ -49,11 +50,12 @@ impl Reporter for Fake {
 
 impl Fake {
     fn import(&self, content: &str, flags: &[&str]) -> Result<Summary> {
-        let write = |text: &str, _: TimeUnit| {
+        let write = |text: &str, unit: TimeUnit| {
             if let Some(offset) = text.find("bad ") {
                 return Err(Error::of(Code::LineType).at(Place::of(text, offset)));
             }
             self.written.borrow_mut().push_str(text);
+            self.units.borrow_mut().push(unit);
             Ok(())
         };
         open(content, flags)?.import(self, &write, self, 1_790_000_000)
@@ -113,7 +115,7 @@ fn a_table_is_not_taken_for_points() {
 fn invalid_points_stop_the_import_or_are_skipped() {
     let (first, last) = ("m s=\"a\r\nb\" 1700000000", "m v=2 1700000003");
     let content =
-        format!("{first}\r\n\r\nbad v=1 1700000001\nm s=\"open 1700000002\nm v=1 0\nbad v=2 1\r{last}");
+        format!("{first}\r\n\r\nbad v=1 1700000001\nm s=\"open 1700000002\nm v= 0\nbad v=2 1\r{last}");
     let fake = Fake::default();
     let summary = fake.import(&content, &[]).unwrap();
     assert!(summary.error.unwrap().message().starts_with("file=f line=4 "));
@@ -122,6 +124,16 @@ fn invalid_points_stop_the_import_or_are_skipped() {
     let summary = fake.import(&content, &["--on-error=skip"]).unwrap();
     assert_eq!((summary.rows, summary.written, summary.skipped), (6, 2, 4));
     assert_eq!((fake.skipped_lines(), fake.written.take()), (vec![4, 5, 6, 7], format!("{first}\n{last}\n")));
+}
+
+#[test]
+fn the_timestamp_0_is_1970() {
+    let fake = Fake::default();
+    let summary = fake.import("m v=1 1700000000\nm v=10 0\nm v=0 -00 \nm v=2 1700000001", &[]).unwrap();
+    assert_eq!(fake.written.take(), "m v=1 1700000000\nm v=10 1\nm v=0 1\nm v=2 1700000001\n");
+    assert_eq!(fake.units.take(), [TimeUnit::Second, TimeUnit::Nanosecond, TimeUnit::Second]);
+    assert!(summary.notes[0].ends_with("one nanosecond: 2, first on line 2"), "{:?}", summary.notes);
+    assert!(open("m v=1 0", &[]).is_ok());
 }
 
 #[test]
