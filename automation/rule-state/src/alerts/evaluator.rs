@@ -233,6 +233,13 @@ impl Evaluator {
                 Some(_) => {}
                 None => self.latest.drop_column(column.id),
             }
+            // Otherwise the column would count as one that never had a value, which clears the alarm.
+            if column.data_type.is_numeric()
+                && let Some(ticks) = self.latest.forget_unparsed(column.id)
+            {
+                let until_ns = self.definition.precision.convert(ticks, Precision::Ns);
+                self.seed_until_ns = self.seed_until_ns.max(Some(until_ns));
+            }
         }
         if is_retyped {
             self.condition = AlertCondition::compile(&self.definition)?;

@@ -168,6 +168,17 @@ impl Latest {
         has_deleted
     }
 
+    /// Forgets the text that is NULL now that its column is a number. Returns the last timestamp of such a value.
+    pub fn forget_unparsed(&mut self, id: ColumnId) -> Option<i64> {
+        let (place, mut last) = (self.place(id)?, None::<i64>);
+        for cell in self.tables.values_mut().filter_map(|cells| cells.get_mut(place)) {
+            if matches!(cell.value, Value::Text(_)) && double(&cell.value).is_none() {
+                last = last.max(std::mem::take(cell).ticks);
+            }
+        }
+        last
+    }
+
     pub fn drop_column(&mut self, id: ColumnId) {
         if let Some(place) = self.place(id) {
             self.tables

@@ -20,7 +20,7 @@ use crate::alerts::transition::Transition;
 pub const SECOND: i64 = 1_000_000_000;
 pub const A: ColumnId = ColumnId(2);
 pub const B: ColumnId = ColumnId(3);
-const S: ColumnId = ColumnId(4);
+pub const S: ColumnId = ColumnId(4);
 pub const G: ColumnId = ColumnId(5);
 
 /// The start and the end of each alarm of each table.

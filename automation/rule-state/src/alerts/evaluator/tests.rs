@@ -1,7 +1,7 @@
-use model::SqlDialect;
 use model::alert::{Hold, Hours};
+use model::{DataType, SqlDialect};
 
-use super::driver::{A, B, Driver, G, SECOND, Written, a, at, b, definition};
+use super::driver::{A, B, Driver, G, S, SECOND, Written, a, at, b, definition};
 use super::*;
 
 const DAY: i64 = 86_400;
@@ -244,6 +244,25 @@ fn a_deleted_value_gives_way_to_the_stored_one_before_it() {
     assert!(d.evaluator.needs_seed());
     d.evaluator.seed("t", B, (1_000, Value::Int(9)));
     assert_eq!([d.write(12, &[b(0, 1)]), d.write(12, &[a(3, 9)])], ["", "+3"]);
+}
+
+#[test]
+fn text_that_becomes_a_number_keeps_its_value_and_a_placeholder_gives_way() {
+    let types = [DataType::Timestamp, DataType::Int, DataType::Int, DataType::Int];
+    let columns = ["ts", "a", "b", "s"].map(str::to_owned).into_iter().zip(types).collect();
+    let schema = TableSchema::new(columns, Vec::new());
+    for (latest, is_forgotten) in [("35.0", false), ("unavailable", true)] {
+        let mut d = driver("s > 30 OR b > 5", 0);
+        d.evaluator.note_seeded();
+        assert_eq!([s(1, "35.0"), s(2, latest)].map(|row| d.live(row)), ["+1", ""]);
+        d.evaluator.set_schema(&schema).unwrap();
+        assert_eq!(d.evaluator.needs_seed(), is_forgotten);
+        if is_forgotten {
+            assert_eq!(d.evaluator.wanted_seeds(), (vec![B, S], 2_000));
+            d.evaluator.seed("t", S, (1_000, Value::Int(35)));
+        }
+        assert_eq!([b(3, 1), s(4, "20")].map(|row| d.live(row)), ["", "-4"]);
+    }
 }
 
 #[test]
