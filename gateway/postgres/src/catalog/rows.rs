@@ -258,7 +258,7 @@ fn descriptions(table: &mut Table, snapshot: &Snapshot) {
 fn pg_tables(table: &mut Table, snapshot: &Snapshot) {
     for relation in snapshot.tables_and_views().filter(|relation| relation.kind == "r") {
         row!(table; schemaname: &relation.schema, tablename: &relation.name,
-            tableowner: snapshot.role_name(relation.owner), hasindexes: true);
+            tableowner: snapshot.role_name(relation.owner), hasindexes: !relation.key.is_empty());
     }
 }
 

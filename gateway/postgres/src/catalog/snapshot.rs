@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::{RelationDescription, SchemaDescription, TableType};
+use model::Precision;
 
 use super::datum::Datum;
 use super::definitions::{DEFINITIONS, INFORMATION_SCHEMA, PG_CATALOG};
@@ -166,7 +167,7 @@ impl Snapshot {
             let name = schema.database.name.clone();
             let (oid, owner) = (self.allocate(["schema", "", &name]), self.add_role(&schema.owner, None));
             let (can_read, can_write) = (schema.access.read, schema.access.write);
-            let time_digits = if schema.database.options.precision == model::Precision::Ms { 3 } else { 6 };
+            let time_digits = if schema.database.options.precision == Precision::Ms { 3 } else { 6 };
             self.schemas.push(Schema {
                 oid,
                 name,
@@ -181,7 +182,7 @@ impl Snapshot {
             for schema in schemas {
                 for relation in &schema.relations {
                     if children == (relation.table_type == TableType::Child) {
-                        self.add_table(&schema.database.name, relation);
+                        self.add_table(&schema.database.name, schema.database.options.precision, relation);
                     }
                 }
             }
@@ -211,7 +212,7 @@ impl Snapshot {
     }
 
     /// Adds a table with the index of its primary key, or a view.
-    fn add_table(&mut self, schema: &str, description: &RelationDescription) {
+    fn add_table(&mut self, schema: &str, precision: Precision, description: &RelationDescription) {
         let Some((schema_oid, owner)) = self.schema(schema).map(|schema| (schema.oid, schema.owner)) else {
             return;
         };
@@ -221,8 +222,10 @@ impl Snapshot {
             modifier: modifier(column.data_type),
             is_nullable: column.is_nullable,
         });
+        // Clients get microseconds. A finer time that they send back would name no row, or another one.
+        let has_key = precision != Precision::Ns;
         let numbered = (1..).zip(&description.columns);
-        let key = numbered.filter(|(_, column)| column.is_key).map(|(position, _)| position);
+        let key = numbered.filter(|(_, column)| has_key && column.is_key).map(|(position, _)| position);
         let table = Relation {
             oid: self.allocate(["relation", schema, &description.name]),
             schema_oid,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::{ColumnDescription, RelationDescription, SchemaDescription, TableType};
-use model::{DataType, DatabaseId, DatabaseInfo};
+use model::{DataType, DatabaseId, DatabaseInfo, Precision};
 
 use super::CatalogQuery;
 use super::datum::Datum;
@@ -144,6 +144,15 @@ fn a_key_need_not_be_the_first_columns() {
     let (index, _) = snapshot.primary_keys().next().unwrap();
     assert_eq!(index.key, [1, 3]);
     assert_eq!(index.column_list(), "ts, \"Site\"");
+}
+
+#[test]
+fn times_with_nanoseconds_are_no_key() {
+    for (precision, keys) in [(Precision::Us, 1), (Precision::Ns, 0)] {
+        let mut plant = schema("plant", vec![table("events", TableType::Normal)]);
+        Arc::get_mut(&mut plant.database).unwrap().options.precision = precision;
+        assert_eq!(snapshot_of(&[plant]).primary_keys().count(), keys);
+    }
 }
 
 #[test]
