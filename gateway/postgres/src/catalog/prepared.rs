@@ -14,7 +14,7 @@ use super::datum::{Datum, Row, too_large, unsupported};
 use super::execute::{Budget, execute};
 use super::functions::Effects;
 use super::plan::Kind;
-use super::snapshot::Snapshot;
+use super::snapshot::{Reads, Snapshot};
 use super::types::{self, OID, Oid, TEXT, TEXT_ARRAY};
 use crate::errors::{PgError, PgResult};
 use crate::values::{Column, Encoded, Parameters, Rows};
@@ -84,6 +84,11 @@ impl CatalogQuery {
         self.bound.is_complete
     }
 
+    /// The parts of a snapshot that it needs.
+    pub(super) const fn reads(&self) -> Reads {
+        self.bound.reads
+    }
+
     /// Runs it against the current catalog. Dropping the future cancels it.
     pub fn run<'a>(
         self: &'a Arc<Self>,
@@ -116,7 +121,7 @@ impl CatalogQuery {
             _ => None,
         });
         let constants: Vec<(&Datum, bool)> = constants.collect();
-        let snapshot = context.snapshot(self.bound.reads, &constants).await?;
+        let snapshot = context.snapshot(self.reads(), &constants).await?;
 
         let cancel = CancelOnDrop(Arc::default());
         let mut budget = Budget::new(context.engine.catalog_memory(), Arc::clone(&cancel.0));

@@ -4,8 +4,8 @@ use super::datum::{Datum, Row};
 use super::definitions::Definition;
 use super::names::KEYWORDS;
 use super::snapshot::{
-    COLUMNS, NO_DATABASE, PG_CATALOG_OID, RELATIONS, ROOT_OID, Reads, Relation, SYSTEM_SCHEMAS, Snapshot,
-    index_definition,
+    COLUMNS, LISTING, NO_DATABASE, PG_CATALOG_OID, RELATIONS, ROOT_OID, Reads, Relation, SYSTEM_SCHEMAS,
+    Snapshot, index_definition,
 };
 use super::types::{
     self, ANYARRAY, ARRAY_FUNCTIONS, CHAR, Class, FLOAT4, FLOAT8, INT2, INT4, INT8, NUMERIC, Oid,
@@ -60,7 +60,10 @@ fn source(definition: &Definition) -> Option<(Reads, Fill)> {
 
 /// The parts of a snapshot that the relation is made from. `None` if it is always empty.
 pub(super) fn reads(definition: &Definition) -> Option<Reads> {
-    source(definition).map(|(reads, _)| reads)
+    let (reads, _) = source(definition)?;
+    // Tools join the comments to their list of schemas.
+    let is_listing = reads & RELATIONS != 0 && definition.name != "pg_description";
+    Some(if is_listing { reads | LISTING } else { reads })
 }
 
 pub(super) fn rows(definition: &'static Definition, snapshot: &Snapshot) -> Vec<Row> {

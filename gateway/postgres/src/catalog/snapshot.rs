@@ -19,6 +19,8 @@ pub(super) type Reads = u8;
 pub(super) const RELATIONS: Reads = 1;
 pub(super) const COLUMNS: Reads = RELATIONS | 2;
 pub(super) const SIZES: Reads = RELATIONS | 4;
+/// A system table that gives the schema of each table, index or constraint.
+pub(super) const LISTING: Reads = 8;
 
 /// The schema name that stands for the connection's database.
 pub(super) const PUBLIC: &str = "public";
@@ -292,7 +294,7 @@ impl Snapshot {
     /// Decides what `public` holds in a query that has these `constants`.
     ///
     /// The connection's database is listed as two schemas, but its tables only once: under its own name, which `public`
-    /// then matches. A query that reads no tables finds the row of `public` instead. If the client goes on with that
+    /// then matches. A query that lists no tables finds the row of `public` instead. If the client goes on with that
     /// row's OID, the tables are there.
     pub fn place_public(&mut self, reads: Reads, constants: &[(&Datum, bool)]) {
         let Some((own, public)) = self.public_schema().map(|schema| (schema.oid, schema.public_oid())) else {
@@ -302,7 +304,7 @@ impl Snapshot {
         let is_public = |value: &Datum| {
             value.as_int().or_else(|| value.as_text()?.parse().ok()) == Some(i64::from(public))
         };
-        self.is_public_separate = reads & RELATIONS == 0 || values.any(is_public);
+        self.is_public_separate = reads & LISTING == 0 || values.any(is_public);
         if self.is_public_separate {
             for relation in self.relations.iter_mut().filter(|relation| relation.schema_oid == own) {
                 relation.schema_oid = public;

@@ -11,7 +11,7 @@ use super::CatalogQuery;
 use super::datum::Datum;
 use super::definitions::DEFINITIONS;
 use super::execute::Budget;
-use super::snapshot::{RELATIONS, Snapshot};
+use super::snapshot::{LISTING, Snapshot};
 use super::spelling::{Tokens, Usage, is_of_interest};
 use super::types::{INT8, NAME, OID, REGCLASS, TEXT, TYPES, array_of};
 use crate::errors::PgResult;
@@ -64,8 +64,9 @@ fn snapshot_of(schemas: &[SchemaDescription]) -> Snapshot {
 /// Runs `sql` in the database `plant`, which has `meters` and the view `hot`. The database `other` has `Pumps`.
 fn run(sql: &str, values: &[&'static str]) -> PgResult<Vec<Vec<Option<Encoded>>>> {
     let plant = schema("plant", vec![table("hot", TableType::View), table("meters", TableType::Stable)]);
-    let snapshot = snapshot_of(&[schema("other", vec![table("Pumps", TableType::Normal)]), plant]);
+    let mut snapshot = snapshot_of(&[schema("other", vec![table("Pumps", TableType::Normal)]), plant]);
     let query = CatalogQuery::prepare(&normalized(sql), &[])?;
+    snapshot.place_public(query.reads(), &[]);
     let parameters = Parameters {
         values: values.iter().map(|value| Some(Bytes::from_static(value.as_bytes()))).collect(),
         formats: vec![Format::Text; values.len()],
@@ -176,6 +177,12 @@ fn public_is_listed_and_stays_the_database_of_the_login() {
     assert_answers(&[
         ("SELECT schema_name FROM information_schema.schemata", "other;plant;public"),
         ("SELECT count(*) FROM pg_namespace WHERE nspname = 'public'", "1"),
+        ("SELECT nspname, obj_description(oid) FROM pg_namespace WHERE nspname = 'public'", "public|"),
+        (
+            "SELECT nspname FROM pg_namespace n LEFT JOIN pg_description ON objoid = n.oid \
+             WHERE nspname <> 'public' AND n.oid > 16000 ORDER BY 1",
+            "other;plant",
+        ),
         (
             "SELECT nspname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = 'hot'",
             "plant",
@@ -188,11 +195,11 @@ fn public_is_listed_and_stays_the_database_of_the_login() {
     let schema_of = |snapshot: &Snapshot, name: &str| {
         snapshot.schema_name(snapshot.relation_named(name).unwrap().schema_oid).unwrap().to_owned()
     };
-    snapshot.place_public(RELATIONS, &[]);
+    snapshot.place_public(LISTING, &[]);
     assert_eq!(["public.meters", "meters"].map(|name| schema_of(&snapshot, name)), ["plant", "other"]);
 
     let oid = Datum::from(snapshot.public_schema().unwrap().public_oid());
-    snapshot.place_public(RELATIONS, &[(&oid, false)]);
+    snapshot.place_public(LISTING, &[(&oid, false)]);
     assert_eq!(["plant.meters", "meters"].map(|name| schema_of(&snapshot, name)), ["public", "other"]);
 
     let text = Tokens::new("SELECT 1 FROM plant.public.t").normalized(Some("plant"), "other");
