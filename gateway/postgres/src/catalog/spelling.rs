@@ -171,6 +171,10 @@ impl<'a> Tokens<'a> {
                     Some(schema) if !self.is_call(index) => Some((index, quoted(schema))),
                     _ => Some((index + 1, String::new())),
                 },
+                // A new database of that name would take `public` away from every connection.
+                PUBLIC if self.word(0) == "create" && self.word(1) == "schema" => {
+                    public_schema.map(|schema| (index, quoted(schema)))
+                }
                 // `plant.public.meters`, also while another database is current.
                 name if public_schema == Some(name) && self.text(index + 2) == PUBLIC => {
                     self.replacement(index, name)

@@ -204,6 +204,7 @@ fn public_is_listed_and_stays_the_database_of_the_login() {
 
     let text = Tokens::new("SELECT 1 FROM plant.public.t").normalized(Some("plant"), "other");
     assert_eq!(text.split_whitespace().last(), Some("\"plant\".t"));
+    assert_eq!(normalized("CREATE SCHEMA IF NOT EXISTS public"), "CREATE SCHEMA IF NOT EXISTS \"plant\"");
 }
 
 /// The expected rows are those of PostgreSQL.
