@@ -99,6 +99,7 @@ async fn delete_compares_as_select_and_still_takes_the_times_of_the_dialect() {
         fixture.write_in(SqlDialect::Standard, &format!("DELETE FROM s WHERE {condition}")).await
     };
     assert_eq!(delete("tbname LIKE 'A%'").await.unwrap(), (0, String::new()));
+    assert_eq!(delete("ts > '20240102'").await.unwrap(), (0, String::new()));
     for condition in ["ts <= 1704067200000 AND k = 1", "ts < now - 1d"] {
         let (affected, note) = delete(condition).await.unwrap();
         assert!(affected == 1 && note.contains("not standard SQL"), "{condition}: {note}");
@@ -118,6 +119,8 @@ async fn delete_with_a_time_of_the_dialect_compares_tags_as_standard_sql() {
         ("lower(place) = 'abc'", 2),
         ("place = 0", 0),
         ("place = 7", 1),
+        ("ts > '20240102'", 0),
+        ("ts < '20240102'", 5),
     ] {
         for (index, tag) in ["'abc'", "'Abc'", "'a.c'", "'7'", "NULL"].into_iter().enumerate() {
             fixture.sql(&format!("INSERT INTO m{index} USING m TAGS ({tag}) VALUES ('2024-01-01', 1)")).await;

@@ -69,7 +69,7 @@ TEXTS = {
     "bytea": ["\\x0102", "1"],
     "timestamptz": TIMES,
     "timestamp": TIMES[:2],
-    "date": TIMES[:1],
+    "date": [TIMES[0], "20261201"],
     "interval": ["1 day 02:00:00"],
 }
 VALUES = [Value(text, type_name) for type_name, texts in TEXTS.items() for text in texts]

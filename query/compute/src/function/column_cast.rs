@@ -45,7 +45,7 @@ impl ColumnCast {
     }
 
     /// For standard mode, where INSERT converts and checks each value. This only does what needs the query's types: it prints
-    /// times and floats for a text column, and gives timestamps the precision of theirs. `sql_type` is that of the source.
+    /// times for a text column, and gives timestamps the precision of theirs. `sql_type` is that of the source.
     ///
     /// # Errors
     /// If the conversion cannot be planned.
@@ -68,7 +68,6 @@ impl ColumnCast {
                 };
                 call(Target::Text, shown)
             }
-            DataType::Float | DataType::Double if to.0.is_string() => call(Target::Text, value),
             _ => value,
         };
         Self::of_expr(Ty::of(from.0, from.1).arrow(), &converted)

@@ -146,6 +146,7 @@ impl Argument {
         };
         Ok(match (value, element, to.modifiers.as_slice()) {
             (Self::Text(text), SqlType::Date | SqlType::Timestamp, _) => {
+                let text = input::expand_compact_time(text.trim()).unwrap_or(text);
                 let local = input::local_part(&text, element == SqlType::Date);
                 Self::Text(local.ok_or_else(|| invalid(&text, element))?.to_owned())
             }

@@ -2,6 +2,8 @@
 //!
 //! The rules are PostgreSQL's. A few conversions that it refuses are made with a warning. Nothing wraps or becomes zero.
 
+use std::fmt::{Display, LowerExp};
+
 use model::{DECIMAL_DIGITS_MAX, DataType, DecimalText, Value};
 
 use super::convert::{Converted, convert, integer};
@@ -66,8 +68,8 @@ pub(super) fn assign<'a>(
                 let whole = rounded(value).and_then(|whole| integer(whole, to));
                 whole.map(Converted::Value).ok_or(Misfit::Overflow(to))
             }
-            (Kind::Text, Float(number)) if number.is_infinite() => plain(infinity(number < 0.0)),
-            (Kind::Text, Double(number)) if number.is_infinite() => plain(infinity(number < 0.0)),
+            (Kind::Text, Float(number)) => Ok(Converted::Text(float_text(number, 6).into())),
+            (Kind::Text, Double(number)) => Ok(Converted::Text(float_text(number, 15).into())),
             (Kind::Fraction | Kind::Text, _) => plain(value),
             (Kind::Time, Int(_)) => lenient(Leniency::NumberAsTime, value),
             (Kind::Time, _) => {
@@ -168,8 +170,18 @@ fn rounded(number: Scalar<'_>) -> Option<i128> {
     }
 }
 
-const fn infinity<'a>(is_negative: bool) -> Scalar<'a> {
-    Scalar::Text(if is_negative { "-Infinity" } else { "Infinity" })
+/// The shortest digits that identify `value`. A number below 0.0001, or with more than `digits` digits before the point,
+/// gets an exponent.
+#[must_use]
+pub fn float_text(value: impl Display + LowerExp, digits: i32) -> String {
+    let scientific = format!("{value:e}");
+    let parts: Option<(&str, i32)> =
+        scientific.split_once('e').and_then(|(mantissa, exponent)| Some((mantissa, exponent.parse().ok()?)));
+    match parts {
+        None => scientific.replace("inf", "Infinity"),
+        Some((_, exponent)) if (-4..digits).contains(&exponent) => value.to_string(),
+        Some((mantissa, exponent)) => format!("{mantissa}e{exponent:+03}"),
+    }
 }
 
 fn is_nonzero(number: Scalar<'_>) -> Option<bool> {
@@ -232,6 +244,7 @@ mod tests {
             (Scalar::Text("20261201T000000Z"), Timestamp, day.clone(), None),
             (Scalar::Text(r"\x0102"), Varbinary(4), Value::Bytes(vec![1, 2]), None),
             (Scalar::Double(f64::NEG_INFINITY), Varchar(9), Value::Text("-Infinity".into()), None),
+            (Scalar::Double(1e300), Varchar(9), Value::Text("1e+300".into()), None),
             (Scalar::Text("a   "), Varchar(2), Value::Text("a ".into()), None),
             (Scalar::Text("2.7"), Int, Value::Int(3), Some(Leniency::FractionText)),
             (Scalar::Text("1796083200000"), Timestamp, day, Some(Leniency::NumberAsTime)),

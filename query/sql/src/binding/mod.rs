@@ -15,7 +15,7 @@ use model::{Code, DataType, Error, Precision, Result};
 
 pub use argument::Argument;
 pub(crate) use argument::{exact_decimal, misplaced_list};
-pub use assign::without_excess_blanks;
+pub use assign::{float_text, without_excess_blanks};
 pub(crate) use convert::{append, append_literal, literal_value, tag_value};
 pub use input::expand_compact_time;
 pub(crate) use scalar::{Reader, Scalar, reader};

@@ -1,6 +1,5 @@
 //! Values as text, in PostgreSQL's formats.
 
-use std::fmt::{Display, LowerExp};
 use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _, StringArray};
@@ -10,6 +9,7 @@ use arrow::util::display::{ArrayFormatter, FormatOptions};
 use arrow_schema::{DataType as Arrow, TimeUnit};
 use datafusion::common::Result as DfResult;
 use model::{Code, Error, VARCHAR_BYTES_MAX, Zone};
+use sql::binding::float_text;
 
 use super::interval::{intervals, is_interval};
 use super::time::{self, SECOND_NS};
@@ -30,10 +30,10 @@ pub(super) fn print(array: &ArrayRef, zone: Zone) -> DfResult<ArrayRef> {
             intervals(array)?.iter().map(|value| value.map(interval)).collect()
         }
         Arrow::Float32 => {
-            array.as_primitive::<Float32Type>().iter().map(|value| Some(float(value?, 6))).collect()
+            array.as_primitive::<Float32Type>().iter().map(|value| Some(float_text(value?, 6))).collect()
         }
         Arrow::Float64 => {
-            array.as_primitive::<Float64Type>().iter().map(|value| Some(float(value?, 15))).collect()
+            array.as_primitive::<Float64Type>().iter().map(|value| Some(float_text(value?, 15))).collect()
         }
         Arrow::Time32(_) | Arrow::Time64(_) => {
             let times = cast(array, &Arrow::Time64(TimeUnit::Nanosecond))?;
@@ -80,19 +80,6 @@ fn timestamp(nanos: i128, zone: Option<Zone>) -> DfResult<String> {
 /// The point and the digits after it, without trailing zeros.
 fn fraction(nanos: i128) -> String {
     format!(".{:09}", nanos.rem_euclid(SECOND_NS)).trim_end_matches('0').trim_end_matches('.').to_owned()
-}
-
-/// The shortest digits that identify `value`. A number below 0.0001, or with more than `digits` digits before the point,
-/// gets an exponent.
-fn float(value: impl Display + LowerExp, digits: i32) -> String {
-    let scientific = format!("{value:e}");
-    let parts: Option<(&str, i32)> =
-        scientific.split_once('e').and_then(|(mantissa, exponent)| Some((mantissa, exponent.parse().ok()?)));
-    match parts {
-        None => scientific.replace("inf", "Infinity"),
-        Some((_, exponent)) if (-4..digits).contains(&exponent) => value.to_string(),
-        Some((mantissa, exponent)) => format!("{mantissa}e{exponent:+03}"),
-    }
 }
 
 /// `HH:MM:SS` and the fraction, without a sign.

@@ -10,6 +10,7 @@ use arrow::datatypes::Int64Type;
 use arrow_schema::{DataType as Arrow, TimeUnit};
 use datafusion::common::{DataFusionError, Result as DfResult};
 use model::{Code, Error, Precision, Zone, parse_timestamp};
+use sql::binding::expand_compact_time;
 
 use crate::calendar::{WallClock, within_time};
 use crate::error::to_datafusion;
@@ -60,7 +61,8 @@ pub(super) fn first_instant(wall: i128, zone: Zone) -> i128 {
 
 /// Reads a time with an optional offset or zone name. Without one it is in `zone`.
 pub fn parse_instant(text: &str, zone: Zone) -> DfResult<i128> {
-    let trimmed = text.trim();
+    let expanded = expand_compact_time(text.trim());
+    let trimmed = expanded.as_deref().unwrap_or(text).trim();
     let zoned = trimmed
         .rsplit_once(' ')
         .and_then(|(time, name)| Some((time.trim_end(), Zone::parse_standard(name)?)));
