@@ -166,7 +166,7 @@ fn a_zone_in_the_header_applies_unless_the_flag_names_one() {
         f.load(file(name), &[]).has("*", &TWO_ROWS).says(&["--tz"]);
     }
     f.load(file("Time (UTC+1)"), &["--tz", "America/New_York"]).has("*", &TWO_ROWS);
-    f.load(file("Time (CET)"), &[]).is_refused(&["CET", "--tz"]);
+    f.load(file("Time (CEST)"), &[]).is_refused(&["CEST", "--tz"]);
 }
 
 #[test]

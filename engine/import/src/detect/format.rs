@@ -21,7 +21,7 @@ const COVER_ROWS_MAX: usize = 100;
 /// Detects format, encoding and column names.
 pub fn open(source: Source, args: &Options, notes: &mut Vec<String>) -> Result<Input> {
     let head = source.head()?;
-    if head.starts_with(b"PK\x03\x04") {
+    if workbook::has_magic(&head) {
         let args = Options { delimiter: Some(b','), raw_text: true, ..args.clone() };
         // A sheet with an error is chosen, so that the error is reported.
         let is_skipped = |sheet: &Source| is_cover(sheet, &args).is_ok_and(|is_cover| is_cover);
@@ -119,14 +119,17 @@ fn is_nem12_body(head: &[u8]) -> bool {
     second.starts_with(b"300,20") && second.get(12) == Some(&b',')
 }
 
+/// Portals name such files `.xls` too.
+fn is_markup(head: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(head).to_ascii_lowercase();
+    let start = text.trim_start_matches('\u{feff}').trim_start();
+    ["<?xml", "<!doctype", "<html", "<meta ", "<table"].iter().any(|tag| start.starts_with(tag))
+}
+
 /// The name of a format that is not read, and how to convert it.
 fn unsupported(head: &[u8]) -> Option<(&'static str, &'static str)> {
     const UNPACK: &str = "unpack it, or pipe its content into `tidemark import -`";
     Some(match head {
-        [0xd0, 0xcf, 0x11, 0xe0, ..] => (
-            "an Excel workbook in the old format (xls) or with a password",
-            "save it as xlsx without a password, or as CSV",
-        ),
         [0x28, 0xb5, 0x2f, 0xfd, ..] => ("compressed with zstd", UNPACK),
         [0xfd, b'7', b'z', b'X', b'Z', ..] => ("compressed with xz", UNPACK),
         [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..] => ("compressed with bzip2", UNPACK),
@@ -135,6 +138,9 @@ fn unsupported(head: &[u8]) -> Option<(&'static str, &'static str)> {
             "NEM12 meter data, with a day of readings on each line",
             "convert it to one reading per line, or download the portal's plain CSV",
         ),
+        _ if is_markup(head) => {
+            ("HTML or XML", "download the data as CSV, or open the file in a spreadsheet and save it as xlsx")
+        }
         _ if head.get(256..262) == Some(b"\0ustar") => ("a tar archive", UNPACK),
         _ if is_line_protocol(head) => (
             "InfluxDB line protocol",

@@ -16,6 +16,8 @@ use crate::read::record::{Kind, Record};
 /// Metadata above the header may look like data on this many lines, as `Exported,2026-01-26` does.
 const DATED_METADATA_ROWS_MAX: usize = 5;
 const UNIT_ROWS_MAX: usize = 3;
+/// Among fewer lines, one that starts with `#` is more likely a header with a fault.
+const COMMENT_BLOCK_ROWS_MIN: usize = 10;
 
 /// The first records of a file in one dialect.
 pub struct Sample<'a> {
@@ -55,7 +57,15 @@ impl<'a> Sample<'a> {
     pub fn first_data_row(&self) -> Option<&'a Record> {
         let is_data =
             |row: &&Record| row.used() > 1 || self.data.first().is_none_or(|first| first.line == row.line);
-        self.rows.iter().filter(|row| !is_comment(row)).find(is_data)
+        self.rows.iter().skip(self.comment_block()).filter(|row| !is_comment(row)).find(is_data)
+    }
+
+    /// The number of rows above the data, if there are many and all start with `#`.
+    fn comment_block(&self) -> usize {
+        let count = self.rows.iter().take_while(|row| row.cell(0).text.starts_with('#')).count();
+        let ends_at_data =
+            self.rows.get(count).zip(self.data.first()).is_some_and(|(row, data)| row.line == data.line);
+        if ends_at_data && count >= COMMENT_BLOCK_ROWS_MIN { count } else { 0 }
     }
 
     pub fn header(&self) -> Option<&'a Record> {
@@ -73,6 +83,7 @@ impl<'a> Sample<'a> {
             above.filter(|row| names_time(row) || (!is_comment(row) && (row.used() > 1 || self.used == 1)));
         let candidates = candidates.filter(|row| filled(row) > 1 || self.fits(row));
         let best = candidates.max_by_key(|row| self.likelihood(row, first_data));
+        let best = best.filter(|row| self.fits(row) || self.comment_block() == 0);
         let below_metadata = || {
             let end = self.data.get(DATED_METADATA_ROWS_MAX).or(self.data.last())?.line;
             let rows = self.rows.iter().filter(|row| (first_data.line..end).contains(&row.line));

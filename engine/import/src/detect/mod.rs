@@ -62,6 +62,11 @@ pub(super) fn columns(
         notes.push(format!("tags={}, as in {}", list(&args.tags, ","), args.into));
     }
     let mut detected = in_valid_encoding(input, args, table, notes)?;
+    if args.time_format.is_none()
+        && detected.profile.column(detected.time)?.times.continuous_order().is_some()
+    {
+        notes.push("no date shows the order of day and month, so it is the one that makes the days consecutive; --time-format selects another".into());
+    }
     zone::apply(&mut detected, args, notes)?;
     Ok(detected)
 }

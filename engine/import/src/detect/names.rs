@@ -45,6 +45,8 @@ impl TimeName {
             "zeitstempel",
             "datum",
             "heure",
+            "horodate",
+            "horodatage",
             "fecha",
             "hora",
             "ora",
@@ -85,6 +87,7 @@ pub fn is_leading_time(name: &str, other: &str) -> bool {
         ("begin", "end"),
         ("from", "to"),
         ("open", "close"),
+        ("connect", "disconnect"),
         ("von", "bis"),
         ("utc", "local"),
     ];

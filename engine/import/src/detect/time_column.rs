@@ -100,9 +100,20 @@ impl<'a> Chooser<'a> {
                 self.having(|column| self.is_unreadable_time(column) && self.rank(column) == TimeName::Exact),
             );
         }
-        if !rivals.is_empty() {
-            rivals.insert(0, first);
-            let only = self.only_unique(&rivals)?.ok_or_else(|| self.ambiguous(&rivals))?;
+        if !rivals.is_empty() && !self.owns_clocks(first) {
+            // Each row may repeat the start and the end of the whole export.
+            let ends_export = |end: &&ColumnProfile| {
+                end.times.is_constant()
+                    && names::is_leading_time(self.input.name(first.index), self.input.name(end.index))
+            };
+            let starts_export = first.times.is_constant() && others.iter().any(ends_export);
+            let only = match rivals[..] {
+                [only] if starts_export && only.times.has_time_of_day() && !only.times.is_constant() => only,
+                _ => {
+                    rivals.insert(0, first);
+                    self.only_unique(&rivals)?.ok_or_else(|| self.ambiguous(&rivals))?
+                }
+            };
             let name = self.list(&[only]);
             notes.push(format!(
                 "time={name}, the only time column that keeps the rows apart; --ts selects another"
@@ -116,6 +127,15 @@ impl<'a> Chooser<'a> {
             ));
         }
         Ok(Some(first))
+    }
+
+    /// Whether all times of day are named after this column of bare dates, as `Usage Start Time` is after `Usage Date`.
+    fn owns_clocks(&self, date: &ColumnProfile) -> bool {
+        let (name, clocks) = (self.input.name(date.index).to_lowercase(), self.having(is_clock));
+        let Some(stem) = name.strip_suffix("date").filter(|stem| !stem.is_empty()) else { return false };
+        !date.times.has_time_of_day()
+            && !clocks.is_empty()
+            && clocks.iter().all(|clock| self.input.name(clock.index).to_lowercase().starts_with(stem))
     }
 
     /// For a new table, the column without repeats, if each other one would lose most rows whatever the tags.
@@ -229,9 +249,12 @@ impl<'a> Chooser<'a> {
         if clocks.is_empty() {
             let hours = self
                 .having(|column| column.index != date.index && self.has_hours(column) && !is_stored(&column));
-            // `0800` and `18.00.00` are times of day; `8` may be a duration.
-            let is_evident =
-                |text: &str| (text.len() >= 4 && text.starts_with('0')) || text.matches('.').count() == 2;
+            // `0800`, `180000` and `18.00.00` are times of day; `8` and `08.50` may be hours.
+            let is_evident = |text: &str| match text.matches('.').count() {
+                0 => text.len() == 6 || (text.len() >= 4 && text.starts_with('0')),
+                1 => text.len() > 5 && text.starts_with('0'),
+                dots => dots == 2,
+            };
             return match hours[..] {
                 [] => Ok(None),
                 [hour] if is_evident(first_value(hour)) && reads_joined(&[date, hour]) => Ok(Some(hour)),

@@ -4,6 +4,7 @@ use model::Zone;
 
 use super::extent::Extent;
 use crate::message::{Ambiguity, Example};
+use crate::parse::SECONDS_PER_DAY;
 use crate::parse::calendar::{self, Calendar, DateOrder};
 use crate::parse::digits::Digits;
 use crate::parse::epoch::EpochUnit;
@@ -36,6 +37,8 @@ pub struct TimeStats {
     unordered: u64,
     by_order: [(DateOrder, Extent); 3],
     first_unordered: Option<Example>,
+    /// A bit for each hour of the day that they have.
+    unordered_hours: u32,
     /// The first date for which two orders give different valid days.
     first_ambiguous: Option<Example>,
     /// Whether there is a date like `25.01.2026`, and the first like `01.25.2026`.
@@ -59,6 +62,7 @@ impl TimeStats {
             unordered: 0,
             by_order: DateOrder::ALL.map(|order| (order, empty)),
             first_unordered: None,
+            unordered_hours: 0,
             first_ambiguous: None,
             has_dotted_day_first: false,
             dotted_month_first: None,
@@ -82,6 +86,7 @@ impl TimeStats {
         ];
         by_order.chain(by_unit).chain(single).for_each(|(own, other)| *own = own.merge(other));
         self.unordered += other.unordered;
+        self.unordered_hours |= other.unordered_hours;
         self.numbers += other.numbers;
         self.short_compact += other.short_compact;
         self.clocks += other.clocks;
@@ -156,6 +161,7 @@ impl TimeStats {
         for (order, extent) in &mut self.by_order {
             let Some(time) = calendar.read(*order) else { continue };
             extent.add(time, line);
+            self.unordered_hours |= 1_u32 << (time.seconds.rem_euclid(SECONDS_PER_DAY) / 3_600);
             self.first_unordered.get_or_insert_with(|| Example::new(line, text));
             if previous.replace(time).is_some_and(|previous| previous != time) {
                 self.first_ambiguous.get_or_insert_with(|| Example::new(line, text));
@@ -263,19 +269,34 @@ impl TimeStats {
         })
     }
 
+    /// The orders that read at least `count` dates.
+    fn orders(&self, count: u64) -> Vec<DateOrder> {
+        self.by_order.iter().filter(|(_, extent)| extent.count >= count).map(|(order, _)| *order).collect()
+    }
+
+    /// If several orders read all dates: the one in which the rows cover consecutive days around the clock, while the
+    /// others put those days a month or more apart.
+    pub fn continuous_order(&self) -> Option<DateOrder> {
+        let complete = self.orders(self.unordered);
+        let hours = |extent: &Extent| extent.latest_s.abs_diff(extent.earliest_s) / 3_600;
+        let mut short = self
+            .by_order
+            .iter()
+            .filter(|(order, extent)| complete.contains(order) && hours(extent) < 27 * 24);
+        let (order, extent) = short.next().filter(|_| short.next().is_none())?;
+        let is_dense = self.unordered_hours.count_ones() == 24 && extent.count * 10 >= hours(extent) * 9;
+        (complete.len() > 1 && is_dense).then_some(*order)
+    }
+
     fn order(&self) -> Result<DateOrder, Ambiguity> {
-        let reading = |count| -> Vec<_> {
-            self.by_order
-                .iter()
-                .filter(|(_, extent)| extent.count >= count)
-                .map(|(order, _)| *order)
-                .collect()
-        };
-        let complete = reading(self.unordered);
+        if let Some(order) = self.continuous_order() {
+            return Ok(order);
+        }
+        let complete = self.orders(self.unordered);
         let (orders, example, what) = match (&complete[..], &self.first_ambiguous) {
             ([order], _) | ([order, ..], None) => return Ok(*order),
             ([], _) => (
-                reading(1),
+                self.orders(1),
                 &self.first_unordered,
                 "is in a column that mixes day-first and month-first dates",
             ),

@@ -1,6 +1,7 @@
-//! Finds totals without a label in a table of periods, such as a row for the year below those of its days.
+//! Finds totals without a label, such as a row for the year below those of its days.
 //!
-//! A total starts with one shorter period of its series and ends with another. It would overwrite the first of them.
+//! In a table of periods, a total starts with one shorter period of its series and ends with another. Elsewhere it is the
+//! first or last row, and holds the sums of the others. It would overwrite a reading, or has no time at all.
 
 use std::collections::HashMap;
 
@@ -13,13 +14,19 @@ use super::times::TimeReading;
 use super::{Detected, names};
 use crate::options::Options;
 use crate::parse::calendar::{Calendar, period_start};
+use crate::parse::number::normalize;
 use crate::parse::time_format::TimeFormat;
 use crate::read::block::{Block, Row};
 use crate::read::parallel::for_each_block;
+use crate::read::record::Kind;
 use crate::table::Table;
 
 /// Rows that are compared at once. Of earlier rows, only the first period of each series is kept.
 const WINDOW_ROWS: usize = 500_000;
+/// Longer files are not added up, which takes a pass. A year of quarter hours fits.
+const SUMMED_ROWS_MAX: u64 = 50_000;
+/// With fewer readings, a sum could be chance.
+const SUMMANDS_MIN: u64 = 3;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Period {
@@ -30,6 +37,14 @@ struct Period {
     line: u64,
 }
 
+/// The first or the last row.
+struct OuterRow {
+    line: u64,
+    /// A hash of its series and time. `None` if it has no time.
+    key: Option<u64>,
+    numbers: Vec<f64>,
+}
+
 /// Removes the totals from the input, and returns a note if there are any. `table` is the target, if it exists.
 pub fn leave_out(detected: &mut Detected, args: &Options, table: Option<&Table>) -> Result<Option<String>> {
     if args.allow_repeats
@@ -38,15 +53,71 @@ pub fn leave_out(detected: &mut Detected, args: &Options, table: Option<&Table>)
     {
         return Ok(None);
     }
-    let lines = find(detected, args)?;
-    let Some(first) = lines.first() else { return Ok(None) };
-    let note = format!(
-        "ignored totals, whose period spans those of other lines: {}, first on line {first}; --allow-repeats loads them",
-        lines.len()
-    );
+    let mut lines = find(detected, args)?;
+    let note = if let Some(first) = lines.first() {
+        format!(
+            "ignored totals, whose period spans those of other lines: {}, first on line {first}; --allow-repeats loads them",
+            lines.len()
+        )
+    } else {
+        let Some(line) = find_sum(detected, args)? else { return Ok(None) };
+        lines.push(line);
+        format!("ignored line {line}, which holds the sums of the other lines")
+    };
     detected.input.left_out = lines;
     detected.profile = Profile::of(&detected.input, args, &detected.tags)?;
     Ok(Some(note))
+}
+
+/// The first or last line, if it has no time of its own and holds the sums of half of its numeric columns.
+fn find_sum(detected: &Detected, args: &Options) -> Result<Option<u64>> {
+    let (input, profile) = (&detected.input, &detected.profile);
+    let has_own_times =
+        profile.column(detected.time)?.values == profile.rows && profile.keys.sample.is_unique();
+    if has_own_times || profile.rows > SUMMED_ROWS_MAX {
+        return Ok(None);
+    }
+    let columns = detected.values.iter().filter_map(|column| profile.columns.get(*column));
+    let columns: Vec<_> = columns.filter(|column| column.is_majority(column.numbers.count(None))).collect();
+    let series = series_columns(detected, args);
+    let (mut reader, mut block) = (input.reader()?, Block::default());
+    let (mut sums, mut keys) = (vec![(0.0_f64, 0_u64); columns.len()], Vec::new());
+    let (mut first, mut last) = (None, None);
+    while reader.next(&mut block)? {
+        for row in (0..block.rows()).map(|row| block.row(row)) {
+            let numbers: Vec<f64> = columns.iter().map(|column| number(row, column, args)).collect();
+            for ((sum, summands), number) in sums.iter_mut().zip(&numbers) {
+                *sum += *number;
+                *summands += u64::from(*number != 0.0);
+            }
+            let time = row.cell(detected.time).trimmed();
+            let hash = series.iter().fold(0, |hash, column| combine_bytes(hash, row.raw(*column).bytes()));
+            let key = (!time.is_empty()).then(|| combine_bytes(hash, time.as_bytes()));
+            let outer = if keys.is_empty() { &mut first } else { &mut last };
+            *outer = Some(OuterRow { line: row.line, key, numbers });
+            keys.push(key);
+        }
+    }
+    let is_total = |row: &OuterRow| {
+        let (mut filled, mut summed) = (0_u32, 0_u32);
+        for (number, (sum, summands)) in row.numbers.iter().zip(&sums).filter(|(number, _)| **number != 0.0) {
+            filled += 1;
+            // The sum includes the row itself, and the readings may be rounded.
+            summed +=
+                u32::from(*summands > SUMMANDS_MIN && (*sum - 2.0 * *number).abs() <= number.abs() / 1_000.0);
+        }
+        let has_own_time = row.key.is_some() && keys.iter().filter(|key| **key == row.key).count() == 1;
+        !has_own_time && summed > 0 && summed * 2 >= filled
+    };
+    Ok([last, first].into_iter().flatten().find(is_total).map(|row| row.line))
+}
+
+/// Zero if the cell is no number.
+fn number(row: Row<'_>, column: &ColumnProfile, args: &Options) -> f64 {
+    let cell = row.cell(column.index);
+    let mark = args.decimal.or_else(|| column.numbers.evident_mark()).filter(|_| cell.kind != Kind::Number);
+    let plain = normalize(cell.trimmed(), mark.unwrap_or_default());
+    plain.and_then(|plain| plain.parse::<f64>().ok()).unwrap_or(0.0)
 }
 
 /// The lines of the totals, in ascending order.

@@ -5,14 +5,25 @@ use model::{Result, Zone};
 use super::Detected;
 use super::names::TimeName;
 use super::profile::{ColumnProfile, Profile};
+use super::times::TimeReading;
 use crate::message::{Ambiguity, excerpt};
 use crate::options::Options;
 use crate::parse::calendar::{self, Calendar, DateOrder};
-use crate::parse::is_one_of;
+use crate::parse::{SECONDS_PER_DAY, is_one_of};
 use crate::read::Input;
 
 /// Longer names are not searched for a zone.
 const LABEL_BYTES_MAX: usize = 512;
+
+/// The abbreviations for winter and summer, the hours east of UTC in winter, and a zone that has both.
+const SEASONS: &[(&str, &str, i32, &str)] = &[
+    ("CET", "CEST", 1, "Europe/Berlin"),
+    ("MEZ", "MESZ", 1, "Europe/Berlin"),
+    ("EET", "EEST", 2, "Europe/Athens"),
+    ("EST", "EDT", -5, "America/New_York"),
+    ("MST", "MDT", -7, "America/Denver"),
+    ("PST", "PDT", -8, "America/Los_Angeles"),
+];
 
 /// What a label says about the zone.
 #[derive(Debug, PartialEq, Eq)]
@@ -48,6 +59,8 @@ pub fn apply(detected: &mut Detected, args: &mut Options, notes: &mut Vec<String
         }
         return Ok(());
     }
+    let zone =
+        if zone == Stated::Unclear { by_season(label, time, args).unwrap_or(Stated::Unclear) } else { zone };
     match zone {
         Stated::Offset(offset) => detected.offset = Some(offset),
         Stated::Named(name) => {
@@ -65,6 +78,33 @@ pub fn apply(detected: &mut Detected, args: &mut Options, notes: &mut Vec<String
     }
     notes.push(format!("times are read in the zone of \"{shown}\"; --tz selects another zone"));
     Ok(())
+}
+
+/// `CET/CEST` changes its clock. `CET` alone may or may not, which makes no difference if all times are in winter.
+fn by_season(label: &str, time: &ColumnProfile, args: &Options) -> Option<Stated<'static>> {
+    let words: Vec<&str> = abbreviations(label).collect();
+    let first = *words.first()?;
+    let &(winter, summer, hours, name) = SEASONS.iter().find(|zone| first == zone.0 || first == zone.1)?;
+    if words == [winter, summer] || words == [summer, winter] {
+        return Some(Stated::Named(name));
+    }
+    let given = args.time_format.clone().map(TimeReading::Format);
+    let extent = time.times.extent(&given.or_else(|| time.times.reading(time.first.as_ref()).ok())?);
+    let (zone, offset) = (Zone::parse(name)?, (hours + i32::from(first == summer)) * 3_600);
+    let (from_s, to_s) =
+        (extent.earliest_s.saturating_sub(SECONDS_PER_DAY), extent.latest_s.saturating_add(SECONDS_PER_DAY));
+    // No season is shorter than a month.
+    let is_one_season =
+        (from_s..to_s).step_by(30 * 86_400).chain([to_s]).all(|at| zone.offset_at(at) == offset);
+    (words.len() == 1 && extent.count > 0 && is_one_season).then_some(Stated::Offset(offset))
+}
+
+/// The words of a label that name a zone other than UTC.
+fn abbreviations(label: &str) -> impl Iterator<Item = &str> {
+    label.split(|c: char| !c.is_alphabetic()).filter(|word| {
+        calendar::abbreviation_hours(word).is_some_and(|hours| hours != 0)
+            || matches!(*word, "CST" | "CDT" | "IST" | "BST" | "MEZ" | "MESZ")
+    })
 }
 
 /// Reports the default zone, and refuses it if a column seems to name another.
@@ -114,11 +154,7 @@ pub fn stated(label: &str) -> Option<Stated<'_>> {
     if let Some(zone) = iana_name(label).map(Stated::Named).or_else(|| offset(label).map(Stated::Offset)) {
         return Some(zone);
     }
-    let is_abbreviation = |word: &str| {
-        calendar::abbreviation_hours(word).is_some_and(|hours| hours != 0)
-            || matches!(word, "CST" | "CDT" | "IST" | "BST" | "MEZ" | "MESZ")
-    };
-    if label.split(|c: char| !c.is_alphabetic()).any(is_abbreviation) {
+    if abbreviations(label).next().is_some() {
         return Some(Stated::Unclear);
     }
     let lower = label.to_lowercase();

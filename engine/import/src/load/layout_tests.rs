@@ -27,6 +27,58 @@ fn a_zone_in_the_header_or_below_it_decides() {
 }
 
 #[test]
+fn an_abbreviation_decides_if_daylight_saving_makes_no_difference() {
+    let file =
+        |zone: &str, month: u32| format!("Time ({zone}),v\n2026-01-25 08:00,1\n2026-{month:02}-20 08:00,2\n");
+    assert_eq!(rows(file("CET", 2), "", "in the zone of"), ["07:00 1", "07:00 2"]);
+    assert_eq!(rows(file("CET/CEST", 7), "", "in the zone of"), ["07:00 1", "06:00 2"]);
+    assert_eq!(rows("Time (PDT),v\n2026-07-01 08:00,1\n", "", "in the zone of"), ["15:00 1"]);
+    for (zone, month) in [("CET", 7), ("CET", 12), ("CEST", 2), ("CST", 2), ("CET/EST", 2)] {
+        assert!(says(file(zone, month), "", "give --tz").is_empty());
+    }
+}
+
+#[test]
+fn readings_around_the_clock_show_the_order_of_day_and_month() {
+    let file = |days: [&str; 2], hours: u32| {
+        let lines =
+            days.into_iter().flat_map(|day| (0..hours).map(move |hour| format!("{day} {hour}:00,1\n")));
+        format!("ts,v\n{}", String::from_iter(lines))
+    };
+    for days in [["01/04/2024", "02/04/2024"], ["4/1/24", "4/2/24"]] {
+        let written = says(file(days, 24), "", "makes the days consecutive");
+        assert!(written[0].starts_with("2024-04-01") && written[47].starts_with("2024-04-02"), "{written:?}");
+        says(file(days, 12), "", "no other line shows the date order");
+    }
+    says(file(["01/04/2024", "07/04/2024"], 24), "", "no other line shows the date order");
+}
+
+#[test]
+fn times_of_day_are_read_with_a_dot_or_without_a_separator() {
+    for file in ["ts;v\n2026-01-25 18.30;1\n", "Date,Time,v\n20260125,183000,1\n"] {
+        assert_eq!(rows(file, "", "written=1"), ["18:30 1"]);
+    }
+    says("Date,Hour,v\n2026-01-25,08.50,1\n", "", "to join date and time of day");
+}
+
+#[test]
+fn a_preamble_may_be_a_table_or_a_block_of_comments() {
+    let table = "PRM;Du;Au\n1111111111111;25/01/2026;26/01/2026\nHorodate;Valeur\n{8};1\n{9};2\n";
+    assert_eq!(rows(dated(table), "", "`Horodate` TIMESTAMP"), ["08:00 1", "09:00 2"]);
+    let comments = "#7\tDate def.:\n".repeat(10) + "{8}\t1\t2\n{9}\t3\t4\n";
+    assert_eq!(rows(dated(&comments), "", "no header"), ["08:00 1|2", "09:00 3|4"]);
+}
+
+#[test]
+fn the_old_excel_format_is_read_and_markup_is_named() {
+    // The second sheet starts at B2, and has a merged cell.
+    let file = include_bytes!("two_rows.xls.gz");
+    assert_eq!(rows(file, "", "written=2"), ["08:00 Süd|1.5|true", "09:00 Süd|2.0|false"]);
+    says(b"\xd0\xcf\x11\xe0 cut off", "", "no readable Excel workbook (xls)");
+    says(dated("<HTML><table>\n<tr><td>{8}</td></tr>\n"), "", "is HTML or XML");
+}
+
+#[test]
 fn repeated_and_blank_names_are_completed() {
     for (header, names) in [
         ("time,a,ok,ok_2,ok", "`a` BIGINT, `ok` BIGINT, `ok_2` BIGINT, `ok_3` BIGINT"),
@@ -81,12 +133,22 @@ fn a_period_is_stored_at_its_start() {
         "Datum;Zeit von;Zeit bis;v\n25.01.2026;08:00;08:15;1\n",
         "Van datum;Van tijdstip;Tot datum;Tot tijdstip;v\n25-01-2026;08:00;25-01-2026;08:15;1\n",
         "Datum;v\n25.01.2026 08:00 - 25.01.2026 09:00;1\n",
+        "USAGE_DATE,REVISION_DATE,USAGE_START_TIME,USAGE_END_TIME\n01/25/2026,01/26/2026 06:18,08:00,08:15\n",
+        "connectionTime,disconnectTime\n2026-01-25 08:00,2026-01-25 09:00\n",
         "period,v\n2026-01-25 08:00 to 09:00,1\n",
         "time,v\n2026-01-25 09:00:00 CET+0100,1\n",
     ] {
         assert!(rows(file, "", "written=1")[0].starts_with("08:00"), "{file}");
     }
     says("Date,End Time,v\n2026-01-25,00:00,1\n", "", "--ts 'Date,End Time'");
+}
+
+#[test]
+fn the_period_of_the_whole_export_is_not_the_time() {
+    let rows = (0..100)
+        .map(|row| format!("2026-01-01,2026-02-01,2026-01-25 08:{:02}:{:02},{row}\n", row / 60, row % 60));
+    let file = format!("start,end,measured,v\n{}", String::from_iter(rows));
+    assert_eq!(says(file, "", "time=measured, the only").len(), 100);
 }
 
 #[test]
@@ -111,7 +173,23 @@ fn a_total_without_a_label_overwrites_no_reading() {
 }
 
 #[test]
-fn a_short_line_is_a_row_only_if_it_ends_with_its_time() {
+fn a_row_of_sums_without_a_time_of_its_own_is_a_total() {
+    let readings = "{8},1\n{9},2\n2026-01-25 10:00,4\n";
+    let file = |above: &str, below: &str| dated(&format!("ts,v\n{above}{readings}{below}"));
+    for (above, below) in [("", "{8},7\n"), ("", ",7\n"), ("{8},7\n", "")] {
+        assert_eq!(rows(file(above, below), "", "holds the sums"), ["08:00 1", "09:00 2", "10:00 4"]);
+    }
+    says(file("", "{8},8\n"), "", "written=4 skipped=0 repeats=1");
+    says(file("", ",8\n"), "", "the time is missing");
+    says(file("", "2026-01-25 11:00,7\n"), "", "written=4 skipped=0 repeats=0");
+}
+
+#[test]
+fn a_short_line_is_a_row_only_if_it_ends_with_its_time_or_lacks_a_note() {
+    assert_eq!(
+        rows(dated("ts,v,NOTES\n{8},1\n{9},2,guess\n"), "", "skipped=0"),
+        ["08:00 1|NULL", "09:00 2|guess"]
+    );
     let file = dated(
         "entity_id,state,last_changed,target,mode\ns,5,{8}\nc,6,{9},21,eco\nc,7,2026-01-25 10:00,eco\n",
     );

@@ -66,6 +66,11 @@ impl Calendar {
         {
             clock = next;
         }
+        if clock.seconds == 0
+            && let Some(dotted) = scanner.attempt(Scanner::dotted_clock)
+        {
+            clock = dotted;
+        }
         clock.offset = scanner.offset()?;
         Some(Self { date, clock })
     }
@@ -301,6 +306,13 @@ impl<'a> Scanner<'a> {
             hour = (hour <= 12).then_some(hour % 12 + half)?;
         }
         Some(WallTime { seconds: second_of_day(hour, minute, second)?, ..clock })
+    }
+
+    /// ` 08.30` at the end of a cell, as in Denmark and Finland
+    fn dotted_clock(&mut self) -> Option<WallTime> {
+        let [b' ', _, _, b'.', _, _] = self.0 else { return None };
+        let mut field = |before: &[u8]| self.take(before).then(|| self.field(2))?.map(|field| field.value);
+        Some(WallTime { seconds: second_of_day(field(b" ")?, field(b".")?, 0)?, ..WallTime::default() })
     }
 
     fn meridiem(&mut self) -> Option<u32> {

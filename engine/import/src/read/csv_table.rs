@@ -29,6 +29,8 @@ const TOTAL_WORDS: &[&str] = &[
     "suma",
 ];
 
+const NOTE_WORDS: &[&str] = &["note", "notes", "comment", "comments", "remark", "remarks"];
+
 /// Where the table is in a CSV file.
 #[derive(Clone, Debug)]
 pub struct CsvLayout {
@@ -245,7 +247,10 @@ impl CsvTable {
             && used <= width
             && self.layout.time_column == Some(record.len() - 1)
             && !(self.reader.lines.line_end().is_empty() && self.previous_time.is_empty());
-        let fits = is_complete || ends_with_time;
+        // Utilities that use Opower end a line before its empty `NOTES`.
+        let lacks_note = record.len() + 1 == width
+            && is_one_of(self.layout.first.cell(record.len()).trimmed(), NOTE_WORDS);
+        let fits = is_complete || ends_with_time || lacks_note;
         if self.is_ignored(record, is_complete) {
             Ok(Next::Ignored)
         } else if self.is_influx && is_influx_header(record) {

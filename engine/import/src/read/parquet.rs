@@ -195,7 +195,7 @@ fn decode<T, E: Display>(file: &str, step: impl FnOnce() -> Result<T, E>) -> Res
 }
 
 /// Catches a panic of `step` without printing it. Panics elsewhere are printed as usual.
-fn catch_silently<T>(step: impl FnOnce() -> T) -> std::thread::Result<T> {
+pub(super) fn catch_silently<T>(step: impl FnOnce() -> T) -> std::thread::Result<T> {
     thread_local!(static IS_CATCHING: Cell<bool> = const { Cell::new(false) });
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

@@ -1,4 +1,4 @@
-//! Rewrites a sheet of an Excel workbook (xlsx) as CSV, so that titles, units and totals are recognized as they are there.
+//! Rewrites a sheet of an Excel workbook as CSV, so that titles, units and totals are recognized as they are there.
 //!
 //! Only numbers are written without quotes. Each row of the sheet becomes a line.
 
@@ -7,12 +7,13 @@ use std::fs::File;
 use std::io::{self, BufReader, Read as _};
 use std::ops::RangeInclusive;
 
-use calamine::{DataRef, ExcelDateTime, Reader as _, SheetType, SheetVisible, Xlsx};
+use calamine::{Data, DataRef, ExcelDateTime, Reader as _, SheetType, SheetVisible, Xls, XlsOptions, Xlsx};
 use hashbrown::{HashMap, HashSet};
 use model::{Code, Error, Result};
 use zip::ZipArchive;
 
 use super::block::LineCount;
+use super::parquet::catch_silently;
 use super::record::{CELLS_MAX, LINE_BYTES_MAX, line_too_long, too_many_cells};
 use super::source::{self, Conversion, Source};
 use crate::message::{excerpt, list};
@@ -24,8 +25,21 @@ const PARTS_BYTES_MAX: u64 = 256 << 20;
 /// Excel's own limits.
 const ROWS_MAX: u32 = 1 << 20;
 const SERIAL_DAYS_MAX: f64 = 2_958_466.0;
+/// Of all sheets in the old format together, which are held in memory.
+const XLS_CELLS_MAX: usize = 1 << 24;
 
-type Workbook = Xlsx<BufReader<File>>;
+const XLSX_MAGIC: &[u8] = b"PK\x03\x04";
+const XLS_MAGIC: &[u8] = b"\xd0\xcf\x11\xe0";
+
+enum Workbook {
+    Xlsx(Box<Xlsx<BufReader<File>>>),
+    Xls(Box<Xls<BufReader<File>>>),
+}
+
+/// Whether a file starts like a workbook.
+pub fn has_magic(head: &[u8]) -> bool {
+    head.starts_with(XLSX_MAGIC) || head.starts_with(XLS_MAGIC)
+}
 
 /// Reads the sheet `wanted`, else the first visible one that has cells. If that `is_cover`, a later one is preferred.
 pub fn to_csv(
@@ -34,11 +48,12 @@ pub fn to_csv(
     is_cover: &dyn Fn(&Source) -> bool,
     notes: &mut Vec<String>,
 ) -> Result<Source> {
-    let file = source.to_file()?;
-    check_archive(source.name(), &file, source.limits().unpacked_bytes_max)?;
-    let mut workbook = Xlsx::new(BufReader::new(file)).map_err(|cause| damaged(source.name(), &cause))?;
-    let sheets = workbook.sheets_metadata().iter().filter(|sheet| sheet.typ == SheetType::WorkSheet);
-    let sheets: Vec<_> = sheets.cloned().collect();
+    let mut workbook = open(source)?;
+    let mut sheets = match &workbook {
+        Workbook::Xlsx(book) => book.sheets_metadata().to_vec(),
+        Workbook::Xls(book) => book.sheets_metadata().to_vec(),
+    };
+    sheets.retain(|sheet| sheet.typ == SheetType::WorkSheet);
     let names = || list(sheets.iter().map(|sheet| &sheet.name), ", ");
     let mut cover = None;
     for sheet in &sheets {
@@ -79,6 +94,35 @@ pub fn to_csv(
     let what = wanted.map_or("no visible sheet".to_owned(), |name| format!("no sheet {}", excerpt(name)));
     Err(Error::text(Code::CsvCell, format!("file={} has {what} with cells", source.name()))
         .hint(format!("select one of {} with --sheet", names())))
+}
+
+fn open(source: &Source) -> Result<Workbook> {
+    let (name, file, bytes_max) = (source.name(), source.to_file()?, source.limits().unpacked_bytes_max);
+    if !source.head()?.starts_with(XLS_MAGIC) {
+        check_archive(name, &file, bytes_max)?;
+        let book = Xlsx::new(BufReader::new(file)).map_err(|cause| damaged(name, &cause))?;
+        return Ok(Workbook::Xlsx(Box::new(book)));
+    }
+    // Each cell gets a copy of its shared string, so the size of the file does not limit the memory.
+    if bytes_max.is_some() {
+        let text = format!("file={name} is an Excel workbook in the old format (xls) or with a password");
+        return Err(Error::text(Code::CsvCell, text)
+            .hint("save it as xlsx without a password, or use `tidemark import`"));
+    }
+    let mut options = XlsOptions::default();
+    options.max_cells = XLS_CELLS_MAX;
+    let read = || Xls::new_with_options(BufReader::new(file), options).map_err(|cause| cause.to_string());
+    match catch_silently(read) {
+        Ok(Ok(book)) => Ok(Workbook::Xls(Box::new(book))),
+        Ok(Err(cause)) => Err(unreadable_xls(name, &cause)),
+        Err(_) => Err(unreadable_xls(name, "invalid data")),
+    }
+}
+
+fn unreadable_xls(name: &str, cause: &str) -> Error {
+    let text =
+        format!("file={name} has a password, or is no readable Excel workbook (xls): {}", excerpt(cause));
+    Error::text(Code::CsvCell, text).hint("save it as xlsx without a password, or as CSV")
 }
 
 /// Unpacks the XML parts once. That checks their checksums, and their sizes before any of them is held in memory.
@@ -143,8 +187,24 @@ impl SheetReader<'_> {
     /// Visits the cells that have a value, with their row and column from 0.
     fn for_each_cell(&mut self, mut visit: impl FnMut(u32, u32, &DataRef<'_>) -> Result<()>) -> Result<()> {
         let file = self.source.name();
-        let mut cells =
-            self.workbook.worksheet_cells_reader(self.name).map_err(|cause| damaged(file, &cause))?;
+        let book = match &mut *self.workbook {
+            Workbook::Xlsx(book) => book,
+            Workbook::Xls(book) => {
+                let range = book
+                    .worksheet_range(self.name)
+                    .map_err(|cause| unreadable_xls(file, &cause.to_string()))?;
+                let (top, left) = range.start().unwrap_or_default();
+                for (cells, row) in range.rows().zip(top..) {
+                    for (cell, column) in cells.iter().zip(left..) {
+                        if let Some(value) = xls_value(cell) {
+                            visit(row, column, &value)?;
+                        }
+                    }
+                }
+                return Ok(());
+            }
+        };
+        let mut cells = book.worksheet_cells_reader(self.name).map_err(|cause| damaged(file, &cause))?;
         let mut previous = None;
         while let Some(cell) =
             cells.next_cell_with_formula_metadata().map_err(|cause| damaged(file, &cause))?
@@ -190,8 +250,15 @@ impl SheetReader<'_> {
 
     /// The last row of each cell that is merged with those below it, by its position.
     fn merged_down(&mut self) -> Result<HashMap<(u32, u32), u32>> {
-        let merged = self.workbook.merge_cells_by_sheet_name(self.name);
-        let merged = merged.map_err(|cause| damaged(self.source.name(), &cause))?;
+        let (file, sheet) = (self.source.name(), self.name);
+        let merged = match &mut *self.workbook {
+            Workbook::Xlsx(book) => {
+                book.merge_cells_by_sheet_name(sheet).map_err(|cause| damaged(file, &cause))?
+            }
+            Workbook::Xls(book) => book
+                .merge_cells_by_sheet_name(sheet)
+                .map_err(|cause| unreadable_xls(file, &cause.to_string()))?,
+        };
         Ok(merged
             .iter()
             .filter(|area| area.end.0 > area.start.0)
@@ -255,6 +322,21 @@ impl RowWriter<'_> {
         } else {
             self.out.write(line.as_bytes())
         }
+    }
+}
+
+/// `None` for an empty cell.
+fn xls_value(cell: &Data) -> Option<DataRef<'_>> {
+    match cell {
+        Data::String(text) | Data::DateTimeIso(text) | Data::DurationIso(text) => {
+            (!text.is_empty()).then_some(DataRef::SharedString(text.as_str()))
+        }
+        Data::Int(number) => Some(DataRef::Int(*number)),
+        Data::Float(number) => Some(DataRef::Float(*number)),
+        Data::Bool(value) => Some(DataRef::Bool(*value)),
+        Data::DateTime(date) => Some(DataRef::DateTime(*date)),
+        Data::Error(error) => Some(DataRef::Error(error.clone())),
+        Data::Empty => None,
     }
 }
 
