@@ -2,7 +2,8 @@
 //!
 //! There are no transactions. So in a block, DROP of a table, super table or database waits for COMMIT. If other
 //! statements come first, they must see the effect. A normal or child table is then copied before it is dropped. A super
-//! table or database cannot be copied: it waits unless the block needs its name, or that of a child.
+//! table or database cannot be copied: the CREATE of its successor waits too, and other statements that need the DROP
+//! are refused.
 //!
 //! A rollback removes no row, because other clients may have written since. DELETE never waits, because at COMMIT it
 //! would take their rows too.
@@ -19,10 +20,18 @@ use crate::execution::outcome::Outcome;
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
 
+const COMMIT_FIRST: &str =
+    "a rollback could not restore what is dropped; COMMIT right after the DROP, or use autocommit";
+
 /// What a transaction block drops, in the order of its statements. Without a commit or rollback, what is pending never
 /// happens, and the copies stay.
 #[derive(Default)]
-pub struct Destructions(Vec<Destruction>);
+pub struct Destructions(Vec<Step>);
+
+enum Step {
+    Drop(Box<Destruction>),
+    Create(Box<Successor>),
+}
 
 struct Destruction {
     object: Object,
@@ -31,6 +40,15 @@ struct Destruction {
     copy: Option<String>,
     /// Set once the copy is complete.
     original: Option<Original>,
+    /// Whether the block has gone on to create a table of this name.
+    is_replaced: bool,
+}
+
+/// A CREATE that waits for COMMIT, because it needs the name of something that cannot be copied.
+struct Successor {
+    object: Object,
+    cx: StatementContext,
+    statement: Statement,
 }
 
 #[derive(PartialEq, Eq)]
@@ -73,8 +91,47 @@ impl Destructions {
         Self(self.0.split_off(count.min(self.0.len())))
     }
 
+    /// Refuses a statement that might use a table or database whose CREATE waits for COMMIT.
+    ///
+    /// # Errors
+    /// If there is one, unless `sql` is a CREATE, DROP or USE.
+    pub fn check_next(&self, cx: &StatementContext, sql: &str) -> Result<()> {
+        match self.successors().next() {
+            Some(object) if !matches!(first_word(sql, cx).as_str(), "CREATE" | "DROP" | "USE") => {
+                Err(needs_commit(object))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn pending(&self) -> impl Iterator<Item = &Object> {
-        self.0.iter().filter(|each| each.is_pending).map(|each| &each.object)
+        self.0.iter().filter_map(|step| match step {
+            Step::Drop(each) if each.is_pending => Some(&each.object),
+            _ => None,
+        })
+    }
+
+    fn successors(&self) -> impl Iterator<Item = &Object> {
+        self.0.iter().filter_map(|step| match step {
+            Step::Create(successor) => Some(&successor.object),
+            Step::Drop(_) => None,
+        })
+    }
+
+    fn has_successor(&self, object: &Object) -> bool {
+        self.successors().any(|successor| successor.has_name_of(object))
+    }
+
+    fn defer_drop(&mut self, object: Object) -> Result<()> {
+        if self.has_successor(&object) {
+            return Err(needs_commit(&object));
+        }
+        if self.pending().all(|known| *known != object) {
+            let each =
+                Destruction { object, is_pending: true, copy: None, original: None, is_replaced: false };
+            self.0.push(Step::Drop(Box::new(each)));
+        }
+        Ok(())
     }
 
     /// Refuses to replace a super table with a normal table in PostgreSQL's spelling. Loaders such as pandas do that
@@ -96,6 +153,26 @@ impl Object {
         Self { kind, database: database.to_owned(), name: name.to_owned() }
     }
 
+    /// `None` also for child tables, of which one statement creates many.
+    fn created_by(cx: &StatementContext, statement: Option<&Statement>) -> Result<Option<Self>> {
+        Ok(match statement {
+            Some(Statement::CreateDatabase { name, .. }) => Some(Self::new(Kind::Database, name, name)),
+            Some(Statement::CreateStable { name, .. }) => {
+                Some(Self::new(Kind::Stable, cx.database_of(name)?, &name.name))
+            }
+            Some(Statement::CreateTable { name, .. }) => {
+                Some(Self::new(Kind::Table, cx.database_of(name)?, &name.name))
+            }
+            _ => None,
+        })
+    }
+
+    fn has_name_of(&self, other: &Self) -> bool {
+        (self.kind == Kind::Database) == (other.kind == Kind::Database)
+            && self.database == other.database
+            && self.name == other.name
+    }
+
     fn drop_sql(&self) -> String {
         let kind = match self.kind {
             Kind::Table => "TABLE",
@@ -110,8 +187,7 @@ impl Engine {
     /// Call this before each statement of a transaction block. `sql` is empty for one that the caller runs itself.
     ///
     /// # Errors
-    /// If the statement is invalid, not authorized or a TRUNCATE, would replace a super table, or a table cannot be
-    /// copied.
+    /// If the statement is invalid, not authorized or a TRUNCATE, or needs the DROP of something that cannot be copied.
     #[inline(never)]
     pub fn admit_to_block<'a>(
         &'a self,
@@ -126,32 +202,43 @@ impl Engine {
                 return Err(Error::not_supported("TRUNCATE in a transaction block")
                     .hint("a rollback could not undo it; run it with autocommit, or use DELETE FROM"));
             }
+            block.check_next(cx, sql)?;
             let mut statement = None;
             // Nothing is dropped for a definition that is invalid.
             if verb == "DROP" || (verb == "CREATE" && block.pending().next().is_some()) {
                 let parsed = parser::parse_with_notes(sql, &self.parse_options(cx))?;
                 block.check_successor(cx, &parsed)?;
-                statement = Some(parsed.statement);
+                statement = Some(parsed);
             }
-            let Some(objects) = self.dropped_by(session, cx, statement.as_ref()).await? else {
-                let warnings = self.make_way(session, cx, block, sql, statement.as_ref()).await?;
-                return Ok(Admission { deferred: None, warnings });
-            };
-            let note = "in a transaction block, DROP needs a COMMIT";
-            let deferred = (!objects.is_empty()).then(|| Outcome::Noted(note.to_owned()));
-            for object in objects {
-                if block.pending().all(|known| *known != object) {
-                    block.0.push(Destruction { object, is_pending: true, copy: None, original: None });
+            let next = statement.as_ref().map(|parsed| &parsed.statement);
+            if let Some(objects) = self.dropped_by(session, cx, next).await? {
+                let note = "in a transaction block, DROP needs a COMMIT";
+                let deferred = (!objects.is_empty()).then(|| Outcome::Noted(note.to_owned()));
+                for object in objects {
+                    self.check_unused(&object)?;
+                    block.defer_drop(object)?;
                 }
+                return Ok(Admission { deferred, warnings: Vec::new() });
             }
-            Ok(Admission { deferred, warnings: Vec::new() })
+            let waiting = self.must_wait(session, cx, block, sql, next).await?;
+            if let (Some(object), Some(Parsed { statement, mut notes, .. })) = (waiting, statement) {
+                let successor = Successor { object, cx: cx.clone(), statement };
+                self.try_out(session, &successor).await?;
+                notes.push(format!("{} will be replaced at COMMIT", successor.object.name));
+                block.0.push(Step::Create(Box::new(successor)));
+                return Ok(Admission {
+                    deferred: Some(Outcome::Noted(notes.join("\n"))),
+                    warnings: Vec::new(),
+                });
+            }
+            Ok(Admission { deferred: None, warnings: self.make_way(session, cx, block, sql).await? })
         })
     }
 
     /// Carries out what is pending, and drops the copies. Returns the notes of those statements.
     ///
     /// # Errors
-    /// Those of the first statement that fails. The later ones are not run.
+    /// Those of the first statement that fails. The later ones are not run, and the copied tables are restored.
     #[inline(never)]
     pub fn commit_block<'a>(
         &'a self,
@@ -159,18 +246,23 @@ impl Engine {
         block: Destructions,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
-            let mut notes = Vec::new();
-            for each in &block.0 {
-                if each.is_pending {
-                    notes.extend(self.destroy(session, &each.object).await?);
+            let mut notes = match self.carry_out(session, &block).await {
+                Ok(notes) => notes,
+                Err(error) => {
+                    self.roll_back_block(session, block).await;
+                    return Err(error);
                 }
-                self.drop_copy(session, each).await?;
+            };
+            for step in &block.0 {
+                if let Step::Drop(each) = step {
+                    notes.extend(self.discard_copy(session, each).await);
+                }
             }
             Ok(notes)
         })
     }
 
-    /// Forgets what is pending, and restores the copied tables whose place is free. Returns a warning for each copy.
+    /// Forgets what is pending, and restores the copied tables. Returns a warning for each copy.
     #[inline(never)]
     pub fn roll_back_block<'a>(
         &'a self,
@@ -179,23 +271,37 @@ impl Engine {
     ) -> BoxFuture<'a, Vec<String>> {
         Box::pin(async move {
             let mut warnings = Vec::new();
-            while let Some(each) = block.0.pop() {
-                let (name, Some(copy)) = (&each.object.name, &each.copy) else { continue };
-                if let Some(original) = &each.original {
-                    if let Err(error) = self.restore_table(session, &each.object, original, copy).await {
-                        warnings.push(format!(
-                            "table {name} was not restored, and its rows are in {copy}: {error}"
-                        ));
-                        continue;
-                    }
-                    warnings.push(format!("table {name} was restored from a copy, as a new table"));
+            while let Some(step) = block.0.pop() {
+                let Step::Drop(each) = step else { continue };
+                if let Err(error) = self.restore_table(session, &each, &mut warnings).await {
+                    let (Object { database, name, .. }, copy) =
+                        (&each.object, each.copy.as_deref().unwrap_or("?"));
+                    // The client may have left.
+                    tracing::warn!(%database, table = %name, copy, %error, "a dropped table was not restored");
+                    warnings
+                        .push(format!("table {name} was not restored, and its rows are in {copy}: {error}"));
+                    continue;
                 }
-                if let Err(error) = self.drop_copy(session, &each).await {
-                    warnings.push(format!("the copy {copy} was not dropped: {error}"));
-                }
+                warnings.extend(self.discard_copy(session, &each).await);
             }
             warnings
         })
+    }
+
+    async fn carry_out(&self, session: &Session, block: &Destructions) -> Result<Vec<String>> {
+        let mut notes = Vec::new();
+        for step in &block.0 {
+            match step {
+                Step::Drop(each) if each.is_pending => {
+                    notes.extend(self.destroy(session, &each.object).await?)
+                }
+                Step::Drop(_) => {}
+                Step::Create(successor) => {
+                    self.execute_parsed(session, &successor.cx, successor.statement.clone()).await?;
+                }
+            }
+        }
+        Ok(notes)
     }
 
     /// `None` if it is no statement that waits for COMMIT. Empty if it will fail, or finds nothing to drop.
@@ -250,62 +356,138 @@ impl Engine {
         Ok(Some(Object::new(kind, database, &name.name)))
     }
 
-    /// Drops what must be gone before `next` runs. Returns warnings.
+    /// Refuses a DROP that the mnode would refuse at COMMIT, when the earlier ones have taken effect.
+    fn check_unused(&self, object: &Object) -> Result<()> {
+        let metadata = self.cache.metadata();
+        let database = metadata.catalog().database(&object.database)?;
+        let mut topics = metadata.catalog().topics_of(database.info.id);
+        let is_used = match object.kind {
+            Kind::Table => false,
+            Kind::Stable => {
+                let uid = database.stable(&object.name)?.uid;
+                topics.any(|topic| topic.stable == Some(uid))
+                    || metadata
+                        .streams()
+                        .any(|stream| stream.source_relation() == uid || stream.target_uid == uid)
+            }
+            Kind::Database => {
+                topics.any(|topic| !metadata.is_readers_alert(topic))
+                    || metadata.streams().any(|stream| {
+                        (stream.source_database == object.name) != (stream.target_database == object.name)
+                    })
+            }
+        };
+        if is_used {
+            return Err(Error::text(
+                Code::TopicMustDrop,
+                format!("topics, alerts or streams use {}", object.name),
+            )
+            .hint("drop them first; outside a transaction block, this error names them"));
+        }
+        Ok(())
+    }
+
+    /// What `next` creates, if it replaces something that cannot be copied. Fails if it needs such a DROP for another
+    /// reason.
+    async fn must_wait(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        block: &Destructions,
+        sql: &str,
+        next: Option<&Statement>,
+    ) -> Result<Option<Object>> {
+        let created = Object::created_by(cx, next)?;
+        let mut waits = false;
+        for step in &block.0 {
+            let Step::Drop(each) = step else { continue };
+            let object = &each.object;
+            if !each.is_pending || self.can_copy(session, object) {
+                continue;
+            }
+            let has_successor = block.has_successor(object);
+            let is_in_the_way = match (object.kind, &created) {
+                (Kind::Table, _) => true,
+                (Kind::Database, Some(new)) => new.database == object.database,
+                (Kind::Stable, Some(new)) => {
+                    new.kind != Kind::Database
+                        && new.database == object.database
+                        && self.stable_name(&new.database, &new.name).await?.as_ref() == Some(&object.name)
+                }
+                (Kind::Database | Kind::Stable, None) if has_successor => first_word(sql, cx) == "CREATE",
+                (Kind::Database, None) => false,
+                // New children may take the names of its own.
+                (Kind::Stable, None) => may_create_tables(sql, cx) && mentions(sql, cx, "using"),
+            };
+            if !is_in_the_way {
+                continue;
+            }
+            if has_successor || !created.as_ref().is_some_and(|new| new.has_name_of(object)) {
+                return Err(needs_commit(object));
+            }
+            waits = true;
+        }
+        Ok(created.filter(|_| waits))
+    }
+
+    fn can_copy(&self, session: &Session, object: &Object) -> bool {
+        object.kind == Kind::Table && self.require_read(session, &object.database).is_ok()
+    }
+
+    /// Creates it under another name, and drops that. At COMMIT, an error would come after the DROP.
+    async fn try_out(&self, session: &Session, successor: &Successor) -> Result<()> {
+        let Successor { object, cx, statement } = successor;
+        let (mut statement, trial) = (statement.clone(), format!("trial_{}", cx.now_ns));
+        let mut database = object.database.as_str();
+        match &mut statement {
+            Statement::CreateStable { name, .. } | Statement::CreateTable { name, .. } => {
+                name.name.clone_from(&trial);
+            }
+            Statement::CreateDatabase { name, .. } => {
+                name.clone_from(&trial);
+                database = trial.as_str();
+            }
+            _ => return Err(Error::internal("the statement creates no table or database")),
+        }
+        self.execute_parsed(session, cx, statement).await?;
+        self.destroy(session, &Object::new(object.kind, database, &trial)).await.map(drop)
+    }
+
+    /// Copies and drops the tables that must be gone before `sql` runs. Returns warnings.
     async fn make_way(
         &self,
         session: &Session,
         cx: &StatementContext,
         block: &mut Destructions,
         sql: &str,
-        next: Option<&Statement>,
     ) -> Result<Vec<String>> {
-        let (mut warnings, mut databases) = (Vec::new(), Vec::<String>::new());
-        for each in &mut block.0 {
-            if !each.is_pending || !self.is_in_the_way(cx, &each.object, sql, next).await? {
-                continue;
+        let mut warnings = Vec::new();
+        for step in &mut block.0 {
+            let Step::Drop(each) = step else { continue };
+            if each.is_pending && self.can_copy(session, &each.object) {
+                if each.original.is_none() {
+                    // Each step is recorded before it is taken, because the future may be dropped.
+                    self.drop_copy(session, each).await?;
+                    let copy = self.name_beside(&each.object, "saved");
+                    each.copy = Some(copy.clone());
+                    each.original = self.copy_table(session, &each.object, &copy).await?;
+                }
+                warnings.extend(self.destroy(session, &each.object).await?);
+                each.is_pending = false;
+                if let (Some(copy), Some(_)) = (&each.copy, &each.original) {
+                    let name = &each.object.name;
+                    warnings.push(format!("{name} is dropped now, and {copy} keeps its rows until COMMIT"));
+                }
             }
-            let is_readable = self.require_read(session, &each.object.database).is_ok();
-            if each.object.kind == Kind::Table && is_readable && each.original.is_none() {
-                self.copy_table(session, each).await?;
+            if each.original.is_some()
+                && !each.is_replaced
+                && may_create_tables(sql, cx)
+                && mentions(sql, cx, &each.object.name)
+            {
+                each.is_replaced = self.find(&each.object.database, &each.object.name).await?.is_none();
             }
-            warnings.extend(self.destroy(session, &each.object).await?);
-            each.is_pending = false;
-            let name = &each.object.name;
-            warnings.push(match &each.copy {
-                Some(copy) => format!("{name} is dropped now, and {copy} keeps its rows until COMMIT"),
-                None => format!("{name} is dropped now, and a rollback will not restore it"),
-            });
-            if each.object.kind == Kind::Database {
-                databases.push(name.clone());
-            }
-        }
-        // Their tables are gone too. COMMIT must not drop new ones of the same names.
-        for each in block.0.iter_mut().filter(|each| databases.contains(&each.object.database)) {
-            (each.is_pending, each.copy, each.original) = (false, None, None);
         }
         Ok(warnings)
-    }
-
-    async fn is_in_the_way(
-        &self,
-        cx: &StatementContext,
-        object: &Object,
-        sql: &str,
-        next: Option<&Statement>,
-    ) -> Result<bool> {
-        Ok(match (object.kind, next) {
-            (Kind::Table, _) => true,
-            (Kind::Database, Some(Statement::CreateDatabase { name, .. })) => *name == object.name,
-            (Kind::Database, _) => false,
-            (Kind::Stable, Some(Statement::CreateTable { name, .. })) => {
-                cx.database_of(name)? == object.database.as_str()
-                    && self.stable_name(&object.database, &name.name).await?.as_ref() == Some(&object.name)
-            }
-            // New children may take the names of its own.
-            (Kind::Stable, Some(Statement::CreateChildren(_))) => true,
-            (Kind::Stable, Some(_)) => first_word(sql, cx) == "CREATE" && mentions(sql, cx, &object.name),
-            (Kind::Stable, None) => parser::is_insert(sql) && mentions(sql, cx, "using"),
-        })
     }
 
     /// The super table that has this name, or a child of this name.
@@ -320,12 +502,15 @@ impl Engine {
         })
     }
 
-    /// Records each step before it is taken, because the future may be dropped.
-    async fn copy_table(&self, session: &Session, each: &mut Destruction) -> Result<()> {
-        self.drop_copy(session, each).await?;
-        let object = &each.object;
+    fn name_beside(&self, object: &Object, purpose: &str) -> String {
+        // This fits a table's name even if each character has four bytes.
+        format!("{:.40}_{purpose}_{}", object.name, self.context(None, Zone::UTC).now_ns)
+    }
+
+    /// Copies the rows into the new normal table `copy`. `None` if there is no such table.
+    async fn copy_table(&self, session: &Session, object: &Object, copy: &str) -> Result<Option<Original>> {
         let Some(Found::Table(found)) = self.find(&object.database, &object.name).await? else {
-            return Ok(());
+            return Ok(None);
         };
         let columns = match &found.table.kind {
             TableKind::Normal { schema } => schema.columns.clone(),
@@ -333,43 +518,79 @@ impl Engine {
         };
         let column_names = Vec::from_iter(columns.iter().map(|column| quote_name(&column.name))).join(", ");
         let create_table = self.create_table_text(&found)?;
-        // This fits a table's name even if each character has four bytes.
-        let name = format!("{:.40}_saved_{}", object.name, self.context(None, Zone::UTC).now_ns);
-        let (copy, table) = (quote_name(&name), quote_name(&object.name));
-        each.copy = Some(name);
-        self.run_beside(session, object, &format!("CREATE TABLE {copy} ({})", definitions(&columns))).await?;
-        self.run_beside(session, object, &format!("INSERT INTO {copy} SELECT {column_names} FROM {table}"))
+        let (target, table) = (quote_name(copy), quote_name(&object.name));
+        self.run_beside(session, object, &format!("CREATE TABLE {target} ({})", definitions(&columns)))
             .await?;
-        each.original = Some(Original { create_table, column_names });
-        Ok(())
+        self.run_beside(session, object, &format!("INSERT INTO {target} SELECT {column_names} FROM {table}"))
+            .await?;
+        let copied = self.count_beside(session, object, copy).await?;
+        if self.count_beside(session, object, &object.name).await? != copied {
+            let what = format!("saving {} for a rollback while its rows change", object.name);
+            return Err(Error::not_supported(what).hint(COMMIT_FIRST));
+        }
+        Ok(Some(Original { create_table, column_names }))
     }
 
-    /// Fails if the table has a successor, unless that is empty and has the same definition.
+    async fn count_beside(&self, session: &Session, object: &Object, table: &str) -> Result<u64> {
+        let name = ObjectName::new(Some(object.database.as_str()), table);
+        self.count_rows(session, &self.context(None, Zone::UTC), &name).await
+    }
+
+    /// Does nothing without a complete copy. Fails if another client has taken the name, unless its table is empty and
+    /// has the same definition.
     async fn restore_table(
         &self,
         session: &Session,
-        object: &Object,
-        original: &Original,
-        copy: &str,
+        each: &Destruction,
+        warnings: &mut Vec<String>,
     ) -> Result<()> {
-        match self.find(&object.database, &object.name).await? {
-            None => {
-                self.run_beside(session, object, &original.create_table).await?;
+        let (object, Some(copy), Some(original)) = (&each.object, &each.copy, &each.original) else {
+            return Ok(());
+        };
+        let is_missing = match self.find(&object.database, &object.name).await? {
+            None => true,
+            Some(Found::Stable { .. }) => {
+                return Err(Error::text(Code::TableExists, "a super table has that name"));
             }
-            Some(Found::Table(found)) if self.create_table_text(&found)? == original.create_table => {
-                let cx = self.context(None, Zone::UTC);
-                let name = ObjectName::new(Some(object.database.as_str()), object.name.as_str());
-                if self.count_rows(session, &cx, &name).await? > 0 {
-                    return Err(Error::text(Code::TableExists, "a table of that name has rows"));
+            Some(Found::Table(found)) => {
+                let has_rows = self.count_beside(session, object, &object.name).await? > 0;
+                let must_go = has_rows || self.create_table_text(&found)? != original.create_table;
+                if must_go && !each.is_replaced {
+                    return Err(Error::text(Code::TableExists, "another table has that name"));
                 }
+                if has_rows {
+                    warnings.push(self.set_aside(session, object).await?);
+                }
+                if must_go {
+                    self.destroy(session, object).await?;
+                }
+                must_go
             }
-            Some(_) => {
-                return Err(Error::text(Code::TableExists, "a table of that name has another definition"));
-            }
+        };
+        if is_missing {
+            self.run_beside(session, object, &original.create_table).await?;
         }
         let (table, copy, columns) = (quote_name(&object.name), quote_name(copy), &original.column_names);
         let insert = format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {copy}");
-        self.run_beside(session, object, &insert).await.map(drop)
+        self.run_beside(session, object, &insert).await?;
+        warnings.push(format!("table {} was restored from a copy, as a new table", object.name));
+        Ok(())
+    }
+
+    /// Keeps the rows of a successor that is rolled back, since other clients may have written some. Returns a warning.
+    async fn set_aside(&self, session: &Session, object: &Object) -> Result<String> {
+        let aside = self.name_beside(object, "undone");
+        if let Err(error) = self.copy_table(session, object, &aside).await {
+            self.destroy(session, &Object::new(Kind::Table, &object.database, &aside)).await?;
+            return Err(error);
+        }
+        Ok(format!("the rows that were written to the new {} are in {aside}", object.name))
+    }
+
+    /// Returns a warning if it fails.
+    async fn discard_copy(&self, session: &Session, each: &Destruction) -> Option<String> {
+        let error = self.drop_copy(session, each).await.err()?;
+        Some(format!("the copy {} was not dropped: {error}", each.copy.as_ref()?))
     }
 
     async fn drop_copy(&self, session: &Session, each: &Destruction) -> Result<()> {
@@ -391,6 +612,15 @@ impl Engine {
         let cx = self.context(Some(object.database.clone()), Zone::UTC).with_dialect(SqlDialect::Tdengine);
         self.execute(session, &cx, sql).await
     }
+}
+
+fn needs_commit(dropped: &Object) -> Error {
+    Error::not_supported(format!("this statement between the DROP of {} and its COMMIT", dropped.name))
+        .hint(COMMIT_FIRST)
+}
+
+fn may_create_tables(sql: &str, cx: &StatementContext) -> bool {
+    first_word(sql, cx) == "CREATE" || (parser::is_insert(sql) && mentions(sql, cx, "using"))
 }
 
 fn first_word(sql: &str, cx: &StatementContext) -> String {

@@ -39,6 +39,9 @@ async fn a_rollback_leaves_the_old_tables() {
         "DROP DATABASE d",
         "DROP TABLE t, c; SELECT 1",
         "DROP TABLE t; CREATE TABLE t (ts timestamptz, v int) COMMENT 'old'",
+        "DROP TABLE t; CREATE TABLE t (ts timestamptz, w text)",
+        "DROP STABLE s; CREATE STABLE s (ts TIMESTAMP, w INT) TAGS (g INT)",
+        "DROP DATABASE d; CREATE DATABASE d VGROUPS 1; USE d",
     ] {
         let mut block = Destructions::default();
         run(&fixture, &mut block, script).await.unwrap();
@@ -50,32 +53,45 @@ async fn a_rollback_leaves_the_old_tables() {
     assert_eq!(fixture.column(&fixture.root, "SHOW CREATE TABLE t", 1).await.unwrap(), definition);
 }
 
-#[tokio::test]
-async fn a_rollback_removes_no_rows_that_others_wrote() {
-    for successor in ["(ts TIMESTAMP, v INT) COMMENT 'old'", "(ts TIMESTAMP, v BIGINT)"] {
-        let (fixture, mut block) = (filled().await, Destructions::default());
-        run(&fixture, &mut block, &format!("DROP TABLE t; CREATE TABLE t {successor}")).await.unwrap();
-        fixture.sql("INSERT INTO t VALUES ('2024-01-01', 2)").await;
-        let warnings = fixture.engine.roll_back_block(&fixture.root, block).await;
+/// The name of the table that begins with `prefix`.
+async fn named(fixture: &Fixture, prefix: &str) -> String {
+    fixture.sql("SHOW TABLES").await.into_iter().find(|name| name.starts_with(prefix)).unwrap()
+}
 
-        assert_eq!(fixture.sql("SELECT v FROM t").await, ["2"]);
-        let tables = fixture.sql("SHOW TABLES").await;
-        let copy = tables.iter().find(|name| name.starts_with("t_saved_")).unwrap();
-        assert_eq!(fixture.sql(&format!("SELECT v FROM {copy}")).await, ["1"]);
-        assert!(warnings.concat().contains(copy.as_str()), "{warnings:?}");
-    }
+#[tokio::test]
+async fn a_rollback_sets_the_rows_of_the_successor_aside() {
+    let (fixture, mut block) = (filled().await, Destructions::default());
+    run(&fixture, &mut block, REPLACE).await.unwrap();
+    let warnings = fixture.engine.roll_back_block(&fixture.root, block).await;
+
+    assert_eq!(fixture.sql("SELECT v FROM t").await, ["1"]);
+    let aside = named(&fixture, "t_undone_").await;
+    assert_eq!(fixture.sql(&format!("SELECT w FROM {aside}")).await, ["2"]);
+    assert!(warnings.concat().contains(aside.as_str()), "{warnings:?}");
+    assert_eq!(fixture.sql("SHOW TABLES").await.len(), 3);
+}
+
+#[tokio::test]
+async fn a_rollback_leaves_the_table_of_another_client() {
+    let (fixture, mut block) = (filled().await, Destructions::default());
+    run(&fixture, &mut block, "DROP TABLE t; SELECT 1").await.unwrap();
+    fixture.sql("CREATE TABLE t (ts TIMESTAMP, v INT) COMMENT 'old'").await;
+    fixture.sql("INSERT INTO t VALUES ('2024-01-01', 2)").await;
+    let warnings = fixture.engine.roll_back_block(&fixture.root, block).await;
+
+    assert_eq!(fixture.sql("SELECT v FROM t").await, ["2"]);
+    let copy = named(&fixture, "t_saved_").await;
+    assert_eq!(fixture.sql(&format!("SELECT v FROM {copy}")).await, ["1"]);
+    assert!(warnings.concat().contains(copy.as_str()), "{warnings:?}");
 }
 
 #[tokio::test]
 async fn a_commit_removes_no_rows_that_came_after_their_statement() {
     let (fixture, mut block) = (filled().await, Destructions::default());
-    fixture.sql("CREATE STABLE other (ts TIMESTAMP, v INT) TAGS (k INT)").await;
-    let script = "DROP STABLE s; INSERT INTO c USING other TAGS (1) VALUES ('2024-01-02', 3); DELETE FROM t";
-    run(&fixture, &mut block, script).await.unwrap();
+    run(&fixture, &mut block, "DROP STABLE s; DELETE FROM t").await.unwrap();
     fixture.sql("INSERT INTO t VALUES ('2024-01-02', 2)").await;
     fixture.engine.commit_block(&fixture.root, block).await.unwrap();
     assert_eq!(fixture.sql("SELECT v FROM t").await, ["2"]);
-    assert_eq!(fixture.sql("SELECT v FROM other").await, ["3"]);
 }
 
 #[tokio::test]
@@ -89,19 +105,35 @@ async fn a_commit_leaves_the_new_tables_and_no_copy() {
 }
 
 #[tokio::test]
-async fn a_loader_cannot_replace_a_super_table() {
+async fn a_super_table_or_database_is_replaced_only_at_commit() {
     let fixture = filled().await;
+    let replace = "DROP STABLE s; CREATE STABLE s (ts TIMESTAMP, w INT) TAGS (k INT)";
+    fixture.sql("CREATE STABLE used (ts TIMESTAMP, v INT) TAGS (k INT)").await;
+    fixture.sql("CREATE TOPIC reader AS STABLE used").await;
     for (script, code) in [
         ("DROP TABLE s; CREATE TABLE IF NOT EXISTS s (ts timestamptz, v int)", Code::NotSupported),
         ("TRUNCATE s", Code::NotSupported),
         ("DROP STABLE s; CREATE STABLE s (ts TIMESTAMP, v WRONG) TAGS (k INT)", Code::Syntax),
+        ("DROP STABLE s; INSERT INTO c USING used TAGS (1) VALUES ('2024-01-02', 3)", Code::NotSupported),
+        ("DROP STABLE s; DROP STABLE used", Code::TopicMustDrop),
     ] {
         let error = run(&fixture, &mut Destructions::default(), script).await.unwrap_err();
         assert_eq!(error.code(), code, "{script}");
-        assert_eq!(fixture.sql("SELECT v FROM s").await, ["1"], "{script}");
     }
+    for next in ["INSERT INTO c VALUES ('2024-01-02', 3)", "CREATE TABLE e USING s TAGS (1)", "DROP STABLE s"]
+    {
+        let error =
+            run(&fixture, &mut Destructions::default(), &format!("{replace}; {next}")).await.unwrap_err();
+        assert!(error.help().contains("COMMIT right after"), "{next}");
+    }
+    fixture.sql("DROP TOPIC reader").await;
+    let script = "DROP DATABASE d; CREATE DATABASE d REPLICA 3";
+    assert!(run(&fixture, &mut Destructions::default(), script).await.is_err());
+    assert_eq!(fixture.sql("SELECT v FROM s").await, ["1"]);
+
     let mut block = Destructions::default();
-    run(&fixture, &mut block, "DROP STABLE s; CREATE TABLE s (ts TIMESTAMP, w INT)").await.unwrap();
+    run(&fixture, &mut block, replace).await.unwrap();
     fixture.engine.commit_block(&fixture.root, block).await.unwrap();
     assert!(fixture.sql("SELECT w FROM s").await.is_empty());
+    assert_eq!(fixture.sql("SHOW STABLES").await.len(), 2);
 }

@@ -66,11 +66,13 @@ pub(crate) async fn run(shared: Arc<Shared>, stream: TcpStream) {
                 sleep(SESSION_GRACE).await;
             };
             let mut client = Client::new(&mut socket, login);
-            tokio::select! {
+            let failure = tokio::select! {
                 biased;
                 Err(failure) = dispatch::serve(&mut client) => failure,
                 () = ended => session_ended(),
-            }
+            };
+            client.state.close().await;
+            failure
         }
         Err(failure) => failure,
     };

@@ -98,6 +98,11 @@ impl State {
         self.control.fail();
     }
 
+    /// Call this when the connection ends. It restores the tables that an open block has dropped.
+    pub async fn close(&mut self) {
+        self.engine.roll_back_block(&self.session, std::mem::take(&mut self.destructions)).await;
+    }
+
     /// Refuses to go on in a failed transaction block.
     pub fn check_not_failed(&self) -> PgResult<()> {
         self.control.check_not_failed()
@@ -193,13 +198,23 @@ impl State {
         if ended.count() == 0 {
             return Ok(reply);
         }
-        if matches!(&reply, Reply::Done(tag) if tag == "COMMIT") {
-            for note in self.engine.commit_block(&self.session, ended).await? {
+        let commits = matches!(&reply, Reply::Done(tag) if tag == "COMMIT");
+        let (engine, session) = (Arc::clone(&self.engine), self.session.clone());
+        // In a task, so that a timeout or a client that leaves cannot stop it between a DROP and its CREATE.
+        let ending = tokio::spawn(async move {
+            if commits {
+                engine.commit_block(&session, ended).await
+            } else {
+                Ok(engine.roll_back_block(&session, ended).await)
+            }
+        });
+        let lines = ending.await.map_err(|_| Error::internal("ending the transaction block failed"))??;
+        if commits {
+            for note in lines {
                 self.control.note(note);
             }
         } else {
-            let warnings = self.engine.roll_back_block(&self.session, ended).await;
-            self.control.warn_of_tables(warnings);
+            self.control.warn_of_tables(lines);
         }
         Ok(reply)
     }
@@ -323,6 +338,7 @@ impl State {
 
     async fn prepare_target(&self, sql: &str, declared: &[u32]) -> PgResult<(Target, Option<Vec<Column>>)> {
         let cx = self.context();
+        self.destructions.check_next(&cx, sql)?;
         match self.route(&cx, sql, declared).await? {
             Route::Catalog(query) => {
                 let columns = query.columns().to_vec();
