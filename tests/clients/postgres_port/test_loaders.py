@@ -30,6 +30,13 @@ def test_pandas_leaves_the_old_rows_or_the_new_ones(port, database, connection, 
     engine.dispose()
 
 
+@pytest.mark.parametrize("columns", [["device", "timestamp", "v"], ["timestamp", "device", "v"]])
+def test_devices_stay_apart_without_an_index(port, database, connection, columns):
+    with adbc.connect(port.url(database)) as loader:
+        FRAME[columns].to_sql("t", loader, index=False)
+    assert stored(connection) == ROWS
+
+
 def test_adbc_creates_and_replaces_a_table(port, database, connection):
     with adbc.connect(port.url(database)) as loader:
         FRAME.to_sql("t", loader)

@@ -29,8 +29,11 @@ const ALIASES: &[(&[&str], DataType)] = &[
 const NUMERIC_SCALE: u64 = 10;
 /// The columns in which pandas over ADBC, and dlt, identify rows. Both name the columns that they write.
 const ROW_IDS: [&str; 2] = ["__index_level_0__", "_dlt_id"];
-/// The column in which pandas over SQLAlchemy numbers the rows. It comes first.
-const PANDAS_INDEX: &str = "index";
+/// The last words of names such as `sensor_id`, whose columns say which series a row belongs to.
+const SERIES_WORDS: &[&str] = &[
+    "id", "name", "device", "host", "location", "machine", "meter", "metric", "sensor", "site", "station",
+    "symbol",
+];
 
 /// What the text of a column says beyond its stored definition.
 #[derive(Clone, Copy, Debug, Default)]
@@ -189,7 +192,9 @@ impl Parser<'_> {
         let mut time = columns.remove(at);
         let (is_moved, is_time_key) = (at > 0, std::mem::take(&mut time.is_key));
         self.has_postgres_syntax |= is_moved || is_time_key;
-        let row_id = if self.has_postgres_syntax && !has_key { row_id(columns, is_moved) } else { None };
+        // In a super table, the tags keep the rows apart.
+        let needs_key = self.has_postgres_syntax && !has_key && !self.at_word("TAGS");
+        let row_id = if needs_key { row_id(columns, is_moved) } else { None };
         if let Some(position) = row_id {
             let mut key = columns.remove(position);
             key.is_key = true;
@@ -202,9 +207,10 @@ impl Parser<'_> {
         if is_moved || row_id.is_some() {
             let key = columns.first().filter(|column| column.is_key);
             let key = key.map(|column| format!(", {}", column.name)).unwrap_or_default();
+            let advice =
+                if is_moved || row_id != Some(0) { ", so name the columns in INSERT and COPY" } else { "" };
             self.remark(format!(
-                "the table begins with its primary key ({}{key}), so name the columns in INSERT and COPY; rows with the \
-                 same key replace each other",
+                "the table begins with its primary key ({}{key}){advice}; rows with the same key replace each other",
                 time.name
             ));
         }
@@ -249,6 +255,15 @@ fn row_id(columns: &[Written], is_time_moved: bool) -> Option<usize> {
     let can_be_key = |column: &Written| check_key_type(column.data_type).is_ok();
     let named =
         columns.iter().position(|column| ROW_IDS.contains(&column.name.as_str()) && can_be_key(column));
-    let first = columns.first().filter(|column| column.name == PANDAS_INDEX || column.spelling.is_not_null);
-    named.or((is_time_moved && first.is_some_and(can_be_key)).then_some(0))
+    // What precedes the time is pandas' index, or a device.
+    let first = columns.first().filter(|column| is_time_moved || names_series(column));
+    named.or(first.is_some_and(can_be_key).then_some(0))
+}
+
+/// A key refuses NULL, so a column that may hold any text does not become one.
+fn names_series(column: &Written) -> bool {
+    let name = column.name.to_ascii_lowercase();
+    let word = name.rsplit(['_', ' ']).next().unwrap_or_default();
+    SERIES_WORDS.iter().any(|known| word == *known || word.strip_suffix("id") == Some(*known))
+        || (column.spelling.is_not_null && matches!(column.data_type, DataType::Varchar(_)))
 }

@@ -8,7 +8,7 @@ use model::{Code, ColumnStorage, Compression, DataType, Encoding, Error, Level, 
 use super::no_effect::NoEffect;
 use super::postgres_table::Spelling;
 use super::types::TypePlace;
-use super::unsupported::{NO_NORMAL_TAGS, NO_VIRTUAL_TABLES};
+use super::unsupported::{NO_HYPERTABLES, NO_NORMAL_TAGS, NO_VIRTUAL_TABLES};
 use super::{NameKind, Parser, check_name, is_system_database};
 use crate::ast::{
     AlterTable, ColumnSpec, CreateChild, DropTable, ObjectName, Statement, TableOptions, TagLiteral,
@@ -59,6 +59,10 @@ impl Parser<'_> {
         let mut columns = self.column_list()?;
         if self.take_word("TAGS") {
             return self.stable_tail(if_not_exists, name, columns);
+        }
+        if self.is_standard() {
+            // TimescaleDB's newer spelling of `create_hypertable`.
+            self.refuse_word("WITH", "CREATE TABLE .. WITH", NO_HYPERTABLES)?;
         }
         self.finish_columns(&mut columns);
         let columns = Self::check_columns(columns, None)?.0;

@@ -6,6 +6,8 @@ use super::Parser;
 
 pub(super) const NO_VIRTUAL_TABLES: &str = "create a view that joins the source tables on their timestamps";
 pub(super) const NO_NORMAL_TAGS: &str = "create a super table with these tags, and the table as its child";
+pub(super) const NO_HYPERTABLES: &str = "every table is partitioned by time already, and holds one series; for many \
+    devices, create a super table, as in CREATE STABLE m (ts timestamptz, v float8) TAGS (device text)";
 pub(super) const WEEKS: &str =
     "weeks begin on Thursday; INTERVAL(1w, 4d) begins them on Monday, and INTERVAL(1w, 3d) on Sunday";
 const NO_FUNCTIONS: &str = "use the built-in functions, a view, or a script in a rule chain";

@@ -8,13 +8,12 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use crate::ast::span_place;
+use crate::parser::unsupported::NO_HYPERTABLES;
 use crate::visitor::{Node, for_each_expr};
 
 const NO_FILES: &str = "SQL cannot reach the server's files; load a file with tidemark import";
 const NO_TRANSACTIONS: &str = "there are no transactions: each statement takes effect by itself";
 const PREPARE_IN_CLIENT: &str = "prepare statements through the client's API";
-const SUPER_TABLES: &str = "every table is partitioned by time already, and holds one series; for many devices, create a \
-    super table, as in CREATE STABLE m (ts timestamptz, v float8) TAGS (device text)";
 /// Columns of a result.
 const COLUMNS_MAX: usize = 4096;
 /// Items of CUBE, which makes a grouping set of each subset. PostgreSQL has the same limit.
@@ -192,7 +191,7 @@ fn check_alias(alias: &TableAlias) -> Result<()> {
 fn check_not_hypertable(name: &ObjectName) -> Result<()> {
     let function = name.0.last().and_then(ObjectNamePart::as_ident);
     if function.is_some_and(|function| function.value.eq_ignore_ascii_case("create_hypertable")) {
-        return refuse("create_hypertable", name.span(), SUPER_TABLES);
+        return refuse("create_hypertable", name.span(), NO_HYPERTABLES);
     }
     Ok(())
 }

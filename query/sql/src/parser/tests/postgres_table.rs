@@ -77,13 +77,25 @@ fn the_time_moves_to_the_front_and_a_row_id_joins_the_key() {
     );
     assert!(note.contains("(timestamp, index)"), "{note}");
     same("ts timestamptz, v int, _dlt_id varchar(9)", "ts TIMESTAMP, _dlt_id VARCHAR(9) PRIMARY KEY, v INT");
-    same("n int8, ts timestamptz", "ts TIMESTAMP, n BIGINT");
+    same("n int8, ts timestamptz", "ts TIMESTAMP, n BIGINT PRIMARY KEY");
+    same("v real, ts timestamptz", "ts TIMESTAMP, v FLOAT");
+    same("ts timestamptz, pair varchar(9) NOT NULL", "ts TIMESTAMP, pair VARCHAR(9) PRIMARY KEY");
+    same("ts timestamptz, sensor_id int", "ts TIMESTAMP, sensor_id INT PRIMARY KEY");
+    same("ts timestamptz, note varchar(9)", "ts TIMESTAMP, note VARCHAR(9)");
+    same(
+        "ts timestamptz, state varchar(9) NOT NULL) TAGS (k int",
+        "ts TIMESTAMP, state VARCHAR(9)) TAGS (k INT",
+    );
     same("ts timestamp, v int, _dlt_id int", "ts TIMESTAMP, v INT, _dlt_id INT");
 }
 
 #[test]
 fn create_hypertable_points_to_super_tables() {
-    for sql in ["SELECT create_hypertable('t', 'ts')", "SELECT * FROM create_hypertable('t', 'ts')"] {
+    for sql in [
+        "SELECT create_hypertable('t', 'ts')",
+        "SELECT * FROM create_hypertable('t', 'ts')",
+        "CREATE TABLE t (ts timestamptz, v int) WITH (tsdb.hypertable)",
+    ] {
         assert!(standard(sql).unwrap_err().help().contains("super table"), "{sql}");
     }
 }
