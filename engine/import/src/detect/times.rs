@@ -44,6 +44,8 @@ pub struct TimeStats {
     /// Whether there is a date like `25.01.2026`, and the first like `01.25.2026`.
     has_dotted_day_first: bool,
     dotted_month_first: Option<Example>,
+    /// The least and the greatest [`calendar::year_first_days`].
+    year_first_days: Option<(u32, u32)>,
     numbers: u64,
     by_unit: [(EpochUnit, Extent); 4],
     compact: Extent,
@@ -66,6 +68,7 @@ impl TimeStats {
             first_ambiguous: None,
             has_dotted_day_first: false,
             dotted_month_first: None,
+            year_first_days: None,
             numbers: 0,
             by_unit: EpochUnit::ALL.map(|unit| (unit, empty)),
             compact: empty,
@@ -94,6 +97,26 @@ impl TimeStats {
         Example::keep_first(&mut self.first_unordered, other.first_unordered);
         Example::keep_first(&mut self.first_ambiguous, other.first_ambiguous);
         Example::keep_first(&mut self.dotted_month_first, other.dotted_month_first);
+        if let Some((least, greatest)) = other.year_first_days {
+            self.add_year_first(least, greatest);
+        }
+    }
+
+    fn add_year_first(&mut self, least: u32, greatest: u32) {
+        let (known_least, known_greatest) = self.year_first_days.unwrap_or((least, greatest));
+        self.year_first_days = Some((known_least.min(least), known_greatest.max(greatest)));
+    }
+
+    /// Whether dates like `26.01.25` give several rows a day if the year comes first, and are years apart otherwise.
+    fn seems_year_first(&self) -> bool {
+        self.year_first_days.is_some_and(|(least, greatest)| {
+            let days = u64::from(greatest - least) + 1;
+            let day_first_days = self.known.latest_s.abs_diff(self.known.earliest_s) / 86_400;
+            days > 1
+                && self.known.has_time_of_day
+                && self.known.count >= 4 * days
+                && day_first_days > 10 * days
+        })
     }
 
     /// Adds a date that starts with its year.
@@ -145,6 +168,9 @@ impl TimeStats {
                 _ = self.dotted_month_first.get_or_insert_with(|| Example::new(line, text))
             }
             _ => {}
+        }
+        if let Some(days) = calendar::year_first_days(text) {
+            self.add_year_first(days, days);
         }
         let Some(calendar) = Calendar::parse(text) else {
             if let Some(month) = calendar::compact(text) {
@@ -237,6 +263,12 @@ impl TimeStats {
                 [DateOrder::Mdy, DateOrder::Dmy].map(|order| calendar::pattern(&example.text, order));
             let hint = format!("give --time-format '{mdy}', or '{dmy}' if this cell is wrong");
             return Err(Ambiguity { example, what: "has the month before the day".into(), hint });
+        }
+        if let Some(example) = first.filter(|_| self.seems_year_first()).cloned() {
+            let [ymd, dmy] =
+                [DateOrder::Ymd, DateOrder::Dmy].map(|order| calendar::pattern(&example.text, order));
+            let hint = format!("give --time-format '{ymd}', or '{dmy}' if the rows are years apart");
+            return Err(Ambiguity { example, what: "seems to start with the year".into(), hint });
         }
         if self.unordered > 0 || self.dates() >= self.numbers {
             return self.order().map(TimeReading::Calendar);

@@ -54,6 +54,18 @@ fn readings_around_the_clock_show_the_order_of_day_and_month() {
 }
 
 #[test]
+fn dotted_dates_that_seem_to_start_with_the_year_need_a_format() {
+    let file = |days: [&str; 2]| {
+        let lines = days.into_iter().flat_map(|day| (10..16).map(move |hour| format!("{day} {hour}:00;1\n")));
+        format!("ts;v\n{}", String::from_iter(lines))
+    };
+    assert!(says(file(["21.04.08", "21.04.09"]), "", "--time-format '%y.%m.%d %H:%M', or").is_empty());
+    for days in [["08.04.21", "09.04.21"], ["31.12.20", "01.01.21"], ["08.04.21", "09.04.25"]] {
+        says(file(days), "", "written=12");
+    }
+}
+
+#[test]
 fn times_of_day_are_read_with_a_dot_or_without_a_separator() {
     for file in ["ts;v\n2026-01-25 18.30;1\n", "Date,Time,v\n20260125,183000,1\n"] {
         assert_eq!(rows(file, "", "written=1"), ["18:30 1"]);

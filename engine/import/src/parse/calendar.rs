@@ -130,6 +130,14 @@ pub fn dotted_fields(text: &str) -> Option<(u32, u32)> {
     Some((field()?, field()?))
 }
 
+/// For a cell that starts like `26.01.25 `, roughly the days since 2000 if the year comes first.
+pub fn year_first_days(text: &str) -> Option<u32> {
+    let [_, _, b'.', _, _, b'.', _, _, b' ', ..] = text.as_bytes() else { return None };
+    let mut scanner = Scanner(text.as_bytes());
+    let mut field = || scanner.field(2).filter(|_| scanner.skip(b". ")).map(|field| field.value);
+    Some(field()? * 372 + field()? * 31 + field()?)
+}
+
 /// Whether `text` is a time of day without a date.
 pub fn is_time_of_day(text: &str) -> bool {
     let mut scanner = Scanner(text.as_bytes());
