@@ -54,9 +54,22 @@ fn type_first(results: Vec<&mut Expr>, schema: &DFSchema, times: TimeTypes) {
             Arrow::Float64 if own.is_integer() || own.is_decimal() => {
                 times.conversion(Target::Scaled(0)).call(vec![value])
             }
+            // The first cast changes nothing. It shows that the second was not written.
+            Arrow::Int64 if own.is_integer() => cast(cast(value, own.clone()), common),
             _ => cast(value, common),
         };
     }
+}
+
+/// The result of a CASE as it was written, if [`typed`] has widened it to BIGINT.
+pub(super) fn unwidened<'e>(result: &'e Expr, schema: &DFSchema) -> &'e Expr {
+    if let Expr::Cast(wide) = result
+        && let Expr::Cast(same) = &*wide.expr
+        && same.expr.get_type(schema).is_ok_and(|own| own == *same.field.data_type())
+    {
+        return &same.expr;
+    }
+    result
 }
 
 /// `plan` with the final types in its set operations, and in the operators above them.

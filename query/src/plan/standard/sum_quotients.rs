@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use sql::binding::SqlType;
 use sqlparser::ast::BinaryOperator;
 
+use super::branches::unwidened;
 use super::quotients::{STEPS_MAX, definition, keeps_numeric};
 use super::source::Source;
 use super::types::{TimeTypes, sql_type_of};
@@ -159,13 +160,7 @@ fn results(case: &Case) -> impl Iterator<Item = &Expr> {
 fn is_bigint(value: &Expr, schema: &DFSchema) -> bool {
     match value {
         Expr::Literal(ScalarValue::Int64(Some(number)), _) => i32::try_from(*number).is_err(),
-        // The planner casts the first result to the type of the literals.
-        Expr::Case(case) => results(case).any(|result| match result {
-            Expr::Cast(to) if to.expr.get_type(schema).is_ok_and(|own| own.is_integer()) => {
-                is_bigint(&to.expr, schema)
-            }
-            _ => is_bigint(result, schema),
-        }),
+        Expr::Case(case) => results(case).any(|result| is_bigint(unwidened(result, schema), schema)),
         Expr::ScalarFunction(call) if keeps_numeric(call.name()) => {
             call.args.iter().any(|arg| is_bigint(arg, schema))
         }

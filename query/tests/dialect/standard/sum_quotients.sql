@@ -27,6 +27,10 @@ SELECT sum(k) / 4 + sum(CASE WHEN k > 1 THEN 1 ELSE 0 END) / 3 FROM t
 ----
 1
 
+SELECT sum(CASE WHEN k > 1 THEN k ELSE 0 END) / 2 AS narrow, sum(CASE WHEN k > 0 THEN k::bigint ELSE 0 END) / 4 AS wide FROM t
+----
+2|1.5
+
 SELECT (SELECT max(n) FROM (SELECT count(*) AS n FROM u) AS x), n / 4 FROM (SELECT sum(k::bigint) AS n FROM t) AS x
 ----
 7|1.5
