@@ -24,7 +24,7 @@ pub(super) fn push(
     earlier: &[Table],
     own: &[Table],
 ) -> bool {
-    let is_moved = !items.is_empty() && needs_earlier(&mut item, earlier);
+    let is_moved = !items.is_empty() && needs_earlier(&mut item, earlier, own);
     if is_moved {
         qualify_conditions(&mut item, own);
         let mut joins: Vec<Join> = items.drain(1..).map(|other| cross_join(nested(other))).collect();
@@ -63,7 +63,7 @@ fn table_count(factor: &TableFactor) -> usize {
     table_count(&item.relation) + item.joins.iter().map(|join| table_count(&join.relation)).sum::<usize>()
 }
 
-fn needs_earlier(item: &mut TableWithJoins, earlier: &[Table]) -> bool {
+fn needs_earlier(item: &mut TableWithJoins, earlier: &[Table], own: &[Table]) -> bool {
     use JoinOperator as Op;
     // A right or full join would add its unmatched rows once, and not for each row of the earlier items.
     let can_move = |join: &Join| {
@@ -75,7 +75,7 @@ fn needs_earlier(item: &mut TableWithJoins, earlier: &[Table]) -> bool {
     if item.joins.is_empty() || !item.joins.iter().all(can_move) {
         return false;
     }
-    let mut references = References { tables: earlier, is_found: false };
+    let mut references = References { earlier, own, is_found: false };
     for join in &mut item.joins {
         if let TableFactor::Derived { lateral: true, subquery, .. } = &mut join.relation {
             // The hook never fails.
@@ -85,9 +85,10 @@ fn needs_earlier(item: &mut TableWithJoins, earlier: &[Table]) -> bool {
     references.is_found || matches!(item.relation, TableFactor::Derived { lateral: true, .. })
 }
 
-/// Looks for a column that is qualified with one of `tables`.
+/// Looks for a column that may belong to one of the `earlier` tables.
 struct References<'a> {
-    tables: &'a [Table],
+    earlier: &'a [Table],
+    own: &'a [Table],
     is_found: bool,
 }
 
@@ -97,7 +98,11 @@ impl VisitorMut for References<'_> {
             && let [.., table, _] = parts.as_slice()
         {
             let table = folded(table);
-            self.is_found |= self.tables.iter().any(|(name, _)| *name == table);
+            self.is_found |= self.earlier.iter().any(|(name, _)| *name == table);
+        } else if let Expr::Identifier(ident) = &*expr {
+            let name = folded(ident);
+            let has_column = |(_, columns): &Table| columns.iter().any(|column| column.name == name);
+            self.is_found |= self.earlier.iter().any(has_column) && !self.own.iter().any(has_column);
         }
         ControlFlow::Continue(())
     }

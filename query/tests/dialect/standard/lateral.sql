@@ -15,3 +15,9 @@ SELECT z.n FROM t a, LATERAL (SELECT count(*) AS n FROM u WHERE u.k <= a.k) z JO
 1
 2
 3
+
+SELECT z.n FROM (SELECT k AS most FROM t) a, staff c JOIN LATERAL (SELECT count(*) AS n FROM u WHERE k <= most) z ON true WHERE c.id = 1 ORDER BY 1
+----
+1
+2
+3
