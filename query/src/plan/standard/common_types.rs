@@ -59,6 +59,13 @@ pub(super) fn align_join(mut node: LogicalPlan) -> DfResult<LogicalPlan> {
             results.push((column.clone(), other));
             continue;
         }
+        if let (Expr::Column(column), Arrow::Timestamp(unit, None), Arrow::Timestamp(_, zone @ Some(_))) =
+            (&*left, &one, &other)
+            && is_set_operation
+        {
+            results.push((column.clone(), Arrow::Timestamp(*unit, zone.clone())));
+            continue;
+        }
         for (key, own, other) in [(left, &one, &other), (right, &other, &one)] {
             if gives_way(own, other) {
                 *key = cast(std::mem::take(key), other.clone());
