@@ -16,6 +16,7 @@ use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
 use super::common_types::{align_join, align_union, gives_way, preferred};
 use super::literals;
+use super::sum_quotients::mark_bigint_cast;
 use super::types::{TimeTypes, is_text};
 
 /// `expr`, a CASE or a scalar subquery, with its final type.
@@ -27,7 +28,11 @@ pub(super) fn typed(mut expr: Expr, schema: &DFSchema, times: TimeTypes) -> DfRe
         }
         Expr::Case(case) => {
             let results = case.when_then_expr.iter_mut().map(|(_, then)| then).chain(&mut case.else_expr);
-            type_first(results.map(AsMut::as_mut).collect(), schema, times);
+            let mut results: Vec<&mut Expr> = results.map(AsMut::as_mut).collect();
+            for result in &mut results {
+                mark_bigint_cast(result, schema);
+            }
+            type_first(results, schema, times);
         }
         _ => {}
     }
@@ -54,22 +59,9 @@ fn type_first(results: Vec<&mut Expr>, schema: &DFSchema, times: TimeTypes) {
             Arrow::Float64 if own.is_integer() || own.is_decimal() => {
                 times.conversion(Target::Scaled(0)).call(vec![value])
             }
-            // The first cast changes nothing. It shows that the second was not written.
-            Arrow::Int64 if own.is_integer() => cast(cast(value, own.clone()), common),
             _ => cast(value, common),
         };
     }
-}
-
-/// The result of a CASE as it was written, if [`typed`] has widened it to BIGINT.
-pub(super) fn unwidened<'e>(result: &'e Expr, schema: &DFSchema) -> &'e Expr {
-    if let Expr::Cast(wide) = result
-        && let Expr::Cast(same) = &*wide.expr
-        && same.expr.get_type(schema).is_ok_and(|own| own == *same.field.data_type())
-    {
-        return &same.expr;
-    }
-    result
 }
 
 /// `plan` with the final types in its set operations, and in the operators above them.

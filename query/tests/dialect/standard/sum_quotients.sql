@@ -31,6 +31,14 @@ SELECT sum(CASE WHEN k > 1 THEN k ELSE 0 END) / 2 AS narrow, sum(CASE WHEN k > 0
 ----
 2|1.5
 
+SELECT sum(k * g) / 3 AS narrow, sum(k::bigint * 1) / 4 AS wide, sum(length(s)) / 2 AS letters FROM t
+----
+2|1.5|1
+
+SELECT sum(one) / 2 AS ones, sum(twice) / 8 AS narrow, sum(big) / 4 AS wide FROM (SELECT 1 AS one, k * 2 AS twice, k::bigint AS big FROM t) AS x
+----
+1|1|1.5
+
 SELECT (SELECT max(n) FROM (SELECT count(*) AS n FROM u) AS x), n / 4 FROM (SELECT sum(k::bigint) AS n FROM t) AS x
 ----
 7|1.5
