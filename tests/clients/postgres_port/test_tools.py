@@ -112,8 +112,12 @@ def test_orms_tell_child_tables_apart(port, new_database, sql):
         session.commit()
     engine.dispose()
 
-    # Django's delete() of a model with a composite key.
     with port.connect(name) as connection:
+        # Django's inspectdb.
+        connection.execute("SELECT attname FROM pg_attribute JOIN pg_class c ON attrelid = c.oid WHERE relname = 's'")
+        fields = connection.execute('SELECT * FROM "s" LIMIT 1').description
+        assert [field.name for field in fields] == ["ts", "v", "site", "tbname"]
+        # Its delete() of a model with a composite key.
         row = "('2024-01-01 00:00:00+00:00'::timestamptz, 'b')"
         connection.execute(f'DELETE FROM "s" WHERE ("s"."ts", "s"."tbname") IN ({row})')
     assert sql(f"SELECT site FROM {name}.s") == [["c"]]

@@ -7,7 +7,7 @@ use model::limits::NAME_BYTES_MAX;
 use parking_lot::Mutex;
 
 use super::datum::Datum;
-use super::names::table_names_in;
+use super::names::{quoted, table_names_in};
 use super::snapshot::{COLUMNS, PUBLIC, RELATIONS, Reads, RoleOptions, SIZES, Snapshot};
 use super::types::Oid;
 use crate::errors::PgResult;
@@ -30,13 +30,39 @@ pub(crate) struct Context<'a> {
     pub named_tables: &'a NamedTables,
 }
 
-/// The child tables that a connection has named last. Clients look up a name, and then go on with its OID.
+/// The tables that a connection has named last.
 #[derive(Debug, Default)]
-pub(crate) struct NamedTables(Mutex<VecDeque<(Oid, String)>>);
+pub(crate) struct NamedTables {
+    /// Clients look up a name, and then go on with its OID.
+    children: Mutex<VecDeque<(Oid, String)>>,
+    /// The quoted name of the super table whose columns the previous statement has read.
+    described: Mutex<Option<String>>,
+}
 
 impl NamedTables {
+    /// Call this for each statement. Returns the query to run in place of Django's probe of a super table.
+    ///
+    /// Django reads a table's columns from the catalog, but its model gets only those that the probe then returns. `*` lacks
+    /// `tbname`, and a model without a field of its key is invalid.
+    pub(super) fn completed_probe(&self, sql: &str) -> Option<String> {
+        let table = self.described.lock().take()?;
+        if sql != format!("SELECT * FROM {table} LIMIT 1") {
+            return None;
+        }
+        let completed = format!("SELECT *, tbname FROM {table} LIMIT 1");
+        // A prepared statement is routed again when it runs.
+        *self.described.lock() = Some(table);
+        Some(completed)
+    }
+
+    /// Notes that a query reads the columns of the tables with these `names`.
+    pub(super) fn describe(&self, snapshot: &Snapshot, names: &[String]) {
+        let is_stable = |name: &String| snapshot.relation_named(name).is_some_and(|table| table.is_stable);
+        *self.described.lock() = names.iter().map(|name| quoted(name)).find(is_stable);
+    }
+
     fn remember(&self, snapshot: &Snapshot) {
-        let mut tables = self.0.lock();
+        let mut tables = self.children.lock();
         for child in snapshot.relations.iter().filter(|relation| relation.is_child) {
             tables.retain(|(oid, _)| *oid != child.oid);
             tables.truncate(REMEMBERED_MAX - 1);
@@ -56,7 +82,9 @@ impl NamedTables {
         }
         // The OID after a table's is that of its index.
         let is_used = |oid: Oid| oids.contains(&i64::from(oid)) || oids.contains(&(i64::from(oid) + 1));
-        names.extend(self.0.lock().iter().filter(|(oid, _)| is_used(*oid)).map(|(_, name)| name.clone()));
+        names.extend(
+            self.children.lock().iter().filter(|(oid, _)| is_used(*oid)).map(|(_, name)| name.clone()),
+        );
         names.into_iter().filter(|name| !name.is_empty()).take(NAMES_MAX).collect()
     }
 }
@@ -95,6 +123,9 @@ impl Context<'_> {
         snapshot.add_schemas(&schemas);
         snapshot.place_public(reads, constants);
         self.named_tables.remember(&snapshot);
+        if view_columns {
+            self.named_tables.describe(&snapshot, &children);
+        }
         Ok(snapshot)
     }
 }

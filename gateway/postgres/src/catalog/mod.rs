@@ -65,6 +65,9 @@ pub(crate) fn route<'a, 'sql: 'a>(
     declared: &'a [u32],
 ) -> BoxFuture<'a, PgResult<Route<'sql>>> {
     Box::pin(async move {
+        if let Some(completed) = context.named_tables.completed_probe(sql) {
+            return Ok(Route::Engine(Cow::Owned(completed)));
+        }
         let unchanged = Route::Engine(Cow::Borrowed(sql));
         if !is_of_interest(sql) {
             return Ok(unchanged);

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use engine::{ColumnDescription, RelationDescription, SchemaDescription, TableType};
 use model::{DataType, DatabaseId, DatabaseInfo, Precision};
 
-use super::CatalogQuery;
 use super::datum::Datum;
 use super::definitions::DEFINITIONS;
 use super::execute::Budget;
 use super::snapshot::{LISTING, Snapshot};
 use super::spelling::{Tokens, Usage, is_of_interest};
 use super::types::{INT8, NAME, OID, REGCLASS, TEXT, TYPES, array_of};
+use super::{CatalogQuery, NamedTables};
 use crate::errors::PgResult;
 use crate::values::{Encoded, Format, Parameters};
 
@@ -145,6 +145,20 @@ fn a_key_need_not_be_the_first_columns() {
     let (index, _) = snapshot.primary_keys().next().unwrap();
     assert_eq!(index.key, [1, 3]);
     assert_eq!(index.column_list(), "ts, \"Site\"");
+}
+
+#[test]
+fn only_the_probe_after_a_super_tables_columns_gets_tbname() {
+    let tables = vec![table("events", TableType::Normal), table("meters", TableType::Stable)];
+    let (snapshot, named) = (snapshot_of(&[schema("plant", tables)]), NamedTables::default());
+    let probe = |name: &str| named.completed_probe(&format!("SELECT * FROM \"{name}\" LIMIT 1"));
+    named.describe(&snapshot, &["events".to_owned()]);
+    assert_eq!(probe("events"), None);
+
+    named.describe(&snapshot, &["meters".to_owned()]);
+    assert_eq!(probe("meters").unwrap(), "SELECT *, tbname FROM \"meters\" LIMIT 1");
+    assert_eq!(named.completed_probe("SELECT * FROM \"meters\""), None);
+    assert_eq!(probe("meters"), None);
 }
 
 #[test]
