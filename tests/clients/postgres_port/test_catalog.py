@@ -65,7 +65,8 @@ def test_public_stays_the_database_of_the_connection(new_database, db):
     db.execute(f"CREATE TABLE {other}.events (ts TIMESTAMP, v INT)")
     for path in ["pg_catalog", other]:
         db.execute(f"SET search_path = {path}")
-        db.execute("INSERT INTO public.events VALUES (now() - interval '1 day', 'a')")
+        note = "(SELECT 'a' FROM public.meters HAVING count(*) = 0)"
+        db.execute(f"INSERT INTO public.events VALUES (now() - interval '1 day', {note})")
         with db.cursor().copy("COPY public.events FROM STDIN") as copy:
             copy.write_row([datetime.now(UTC), "b"])
         with db.cursor().copy("COPY public.events TO STDOUT") as copy:

@@ -42,7 +42,7 @@ pub(crate) use self::names::quote_ident;
 use self::names::quote_literal;
 pub(crate) use self::prepared::CatalogQuery;
 use self::prepared::log_failure;
-use self::snapshot::NO_DATABASE;
+use self::snapshot::{NO_DATABASE, PUBLIC};
 use self::spelling::{SystemCall, Tokens, Usage, edited, is_of_interest};
 use self::types::{BOOL, Class, INT8};
 use crate::errors::PgResult;
@@ -69,11 +69,17 @@ pub(crate) fn route<'a, 'sql: 'a>(
             return Ok(Route::Engine(Cow::Owned(completed)));
         }
         let unchanged = Route::Engine(Cow::Borrowed(sql));
-        if !is_of_interest(sql) {
+        // The engine takes `public` for the current database, also in a subquery among the rows of an INSERT.
+        let may_be_misread = context
+            .login_database
+            .is_some_and(|login| context.cx.database.as_deref() != Some(login))
+            && sql.as_bytes().windows(PUBLIC.len()).any(|word| word.eq_ignore_ascii_case(PUBLIC.as_bytes()))
+            && Tokens::new(sql).first_word() == "insert";
+        if !may_be_misread && !is_of_interest(sql) {
             return Ok(unchanged);
         }
         let catalog = context.cx.database.as_deref().or(context.login_database).unwrap_or(NO_DATABASE);
-        let mut text = Tokens::new(sql).normalized(context.public_schema(), catalog);
+        let mut text = Tokens::read(sql, may_be_misread).normalized(context.public_schema(), catalog);
         let tokens = Tokens::new(&text);
         let is_query = matches!(tokens.first_word(), "select" | "with" | "values" | "(");
         let usage = if is_query { tokens.usage() } else { Usage::Nothing };

@@ -100,6 +100,11 @@ pub(super) struct Tokens<'a> {
 
 impl<'a> Tokens<'a> {
     pub fn new(sql: &'a str) -> Self {
+        Self::read(sql, false)
+    }
+
+    /// With the rows of an INSERT too, if `with_rows` is set.
+    pub fn read(sql: &'a str, with_rows: bool) -> Self {
         let mut tokens = Vec::<Token>::new();
         for lexeme in StandardLexer::new(sql, 0).take(TOKENS_MAX) {
             let range = lexeme.start..lexeme.end;
@@ -110,7 +115,7 @@ impl<'a> Tokens<'a> {
                 LexemeKind::Symbol(_) | LexemeKind::Semicolon => written.to_owned(),
                 _ => String::new(),
             };
-            if text == "values" && tokens.first().is_some_and(|first| first.text == "insert") {
+            if !with_rows && text == "values" && tokens.first().is_some_and(|first| first.text == "insert") {
                 break;
             }
             tokens.push(Token { text, kind: lexeme.kind, range });
