@@ -130,6 +130,9 @@ impl Parser<'_> {
         if !self.is_standard() {
             return Ok(());
         }
+        if self.at(TokenKind::LeftBracket) || self.at_word("ARRAY") {
+            return Err(self.unsupported("arrays").hint("use a column or a row for each element, or text"));
+        }
         loop {
             if self.take_words(&["NOT", "NULL"]) {
                 column.spelling.is_not_null = true;

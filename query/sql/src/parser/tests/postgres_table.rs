@@ -64,6 +64,7 @@ fn constraints_make_the_key_or_get_a_note() {
         ("ts timestamptz, v int, k int, PRIMARY KEY (ts, k)", Code::KeyPosition),
         ("ts timestamptz, v int, PRIMARY KEY (other)", Code::InvalidColumn),
         ("ts timestamptz DEFAULT now(), v int", Code::NotSupported),
+        ("ts timestamptz, v int[]", Code::NotSupported),
     ] {
         assert_eq!(standard(&format!("CREATE TABLE t ({columns})")).unwrap_err().code(), code, "{columns}");
     }
