@@ -17,8 +17,8 @@ use super::feed::{Chunk, log_ends};
 use super::machine::LastAlarm;
 use super::outages::Outages;
 use super::output::{Output, Snapshot};
-use super::seed::{follow_schema, seed};
-use super::tables::{Tables, dropped_columns, list_tables};
+use super::seed::seed;
+use super::tables::{Tables, follow_schema, list_tables};
 use super::task::Task;
 use super::transition::{Position, Transition};
 use crate::alarms::NS_PER_MS;
@@ -111,16 +111,12 @@ impl Attempt {
         }
         let (engine, definition) = (&*self.task.rules.engine, &*self.task.definition);
         let _permit = self.task.shared.loaders.acquire().await.map_err(Error::internal)?;
-        let is_altered = std::mem::take(&mut self.is_altered);
-        if is_altered {
-            self.dropped_columns = dropped_columns(engine, definition).await?;
+        if std::mem::take(&mut self.is_altered) {
+            self.dropped_columns = follow_schema(engine, definition, &mut self.evaluator).await?;
         }
         if self.dropped_columns.is_none() {
             self.evaluator.set_tables(&Tables::new(), engine.clock().now_ns())?;
         } else {
-            if is_altered {
-                follow_schema(engine, definition.topic.database, &mut self.evaluator).await?;
-            }
             seed(engine, definition.topic.database, &mut self.evaluator).await?;
             if std::mem::take(&mut self.is_unlisted) {
                 let tables = list_tables(engine, definition, self.evaluator.needs_tags()).await?;

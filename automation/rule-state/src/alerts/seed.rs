@@ -37,16 +37,6 @@ impl RuleState {
     }
 }
 
-/// Follows the changed types and the dropped columns of the alert's table.
-pub(super) async fn follow_schema(
-    engine: &Engine,
-    database: DatabaseId,
-    evaluator: &mut Evaluator,
-) -> Result<()> {
-    let table = find_table(engine, database, evaluator.definition()).await?;
-    table.map_or(Ok(()), |(_, schema)| evaluator.set_schema(&schema))
-}
-
 /// Gives `evaluator` the stored values that it lacks, if any.
 pub(super) async fn seed(engine: &Engine, database: DatabaseId, evaluator: &mut Evaluator) -> Result<()> {
     if !evaluator.needs_seed() {

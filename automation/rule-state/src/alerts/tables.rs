@@ -2,13 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use engine::Engine;
-use model::{ColumnId, Result, StableInfo, TableInfo, TableKind, TableUid, Value};
+use model::{ColumnId, DataType, Result, StableInfo, TableInfo, TableKind, TableSchema, TableUid, Value};
+use query::topic::TopicColumn;
 
 use super::definition::Definition;
+use super::evaluator::Evaluator;
+use super::seed::find_table;
 
 const LIST_PAGE: usize = 10_000;
+/// The catalog stays behind for long only while a vgroup is offline.
+const CATALOG_POLLS_MAX: u32 = 50;
+const CATALOG_POLL: Duration = Duration::from_millis(20);
 
 /// Tables by name, with their tags.
 pub(super) type Tables = BTreeMap<String, Vec<(ColumnId, Value)>>;
@@ -57,20 +64,71 @@ pub(super) async fn list_tables(
     Ok(tables)
 }
 
-/// What was dropped of the columns that the alert reads. `None` if its table was. A vgroup that is offline is not asked.
-pub(super) async fn dropped_columns(engine: &Engine, definition: &Definition) -> Result<Option<Vec<String>>> {
+/// Gives `evaluator` the present columns of its table. Returns what was dropped of those that it reads, or `None` if the
+/// table was.
+pub(super) async fn follow_schema(
+    engine: &Engine,
+    definition: &Definition,
+    evaluator: &mut Evaluator,
+) -> Result<Option<Vec<String>>> {
+    let mut polls = 0;
+    loop {
+        // The catalog is read first, because it shows a change only after every vnode has applied it.
+        let found = find_table(engine, definition.topic.database, &definition.source).await?;
+        let Some(changes) = column_changes(engine, definition).await? else { return Ok(None) };
+        if let Some((_, listed)) = found {
+            let schema = changes.applied_to(&listed, &definition.source.columns);
+            // Stored values are read with the catalog's types.
+            if schema != *listed && polls < CATALOG_POLLS_MAX {
+                polls += 1;
+                tokio::time::sleep(CATALOG_POLL).await;
+                continue;
+            }
+            evaluator.set_schema(&schema)?;
+        }
+        return Ok(Some(Vec::from_iter(changes.dropped)));
+    }
+}
+
+/// What the vgroups report of the columns that an alert reads, by the names in its definition.
+#[derive(Default)]
+struct ColumnChanges {
+    dropped: BTreeSet<String>,
+    /// During a change, the vgroups can report different types.
+    types: Vec<(String, DataType)>,
+}
+
+impl ColumnChanges {
+    /// `listed` with the changes that it does not show yet. `known` are the columns of the definition.
+    fn applied_to(&self, listed: &TableSchema, known: &[TopicColumn]) -> TableSchema {
+        let mut schema = listed.clone();
+        schema.columns.retain_mut(|column| {
+            let Some(known) = known.iter().find(|known| known.id == column.id) else { return true };
+            let from = column.data_type;
+            let newer = self.types.iter().find(|(name, to)| *name == known.name && from.was_changed_to(*to));
+            column.data_type = newer.map_or(from, |(_, to)| *to);
+            !self.dropped.contains(&known.name)
+        });
+        schema
+    }
+}
+
+/// `None` if the alert's table was dropped. A vgroup that is offline is not asked.
+async fn column_changes(engine: &Engine, definition: &Definition) -> Result<Option<ColumnChanges>> {
     let layout = engine.cache().layout(definition.topic.database)?;
-    let mut dropped = BTreeSet::new();
+    let mut changes = ColumnChanges::default();
     for vgroup in definition.vgroups(&layout) {
         let Ok(vnode) = engine.vnode(vgroup) else { continue };
         for source in vnode.topic_sources(&[definition.topic.id]).await? {
             if !source.has_table {
                 return Ok(None);
             }
-            dropped.extend(source.dropped_columns);
+            changes.dropped.extend(source.dropped_columns);
+            // The topic delivers the table's name and a verdict first.
+            changes.types.extend(source.retyped_columns.into_iter().flatten().skip(2));
         }
     }
-    Ok(Some(Vec::from_iter(dropped)))
+    Ok(Some(changes))
 }
 
 /// The name of a child of the alert's super table, and with `stable` its tags.
@@ -82,4 +140,29 @@ fn child(
     let TableKind::Child { stable: uid, tags } = &table.kind else { return None };
     let ids = stable.into_iter().flat_map(|stable| &stable.schema.tags).map(|tag| tag.id);
     (*uid == definition.relation).then(|| (table.name.clone(), ids.zip(tags.iter().cloned()).collect()))
+}
+
+#[cfg(test)]
+mod tests {
+    use DataType::{Double, Int, Timestamp, Varchar};
+
+    use super::*;
+
+    #[test]
+    fn one_vgroup_that_is_ahead_of_the_catalog_decides() {
+        let columns = [("ts", Timestamp), ("a", Varchar(20)), ("b", Int), ("c", Int)];
+        let listed = TableSchema::new(columns.map(|(name, of)| (name.to_owned(), of)).into(), Vec::new());
+        let known = Vec::from_iter(listed.columns.iter().map(|column| TopicColumn {
+            name: column.name.clone(),
+            id: column.id,
+            data_type: column.data_type,
+            is_tag: false,
+        }));
+        let types = [("a", Varchar(9)), ("c", Int), ("a", Double)].map(|(name, of)| (name.to_owned(), of));
+        let changes = ColumnChanges { dropped: BTreeSet::from(["b".to_owned()]), types: types.into() };
+        let schema = changes.applied_to(&listed, &known);
+        let types = Vec::from_iter(schema.columns.iter().map(|column| column.data_type));
+        assert_eq!(types, [Timestamp, Double, Int]);
+        assert_eq!(ColumnChanges::default().applied_to(&listed, &known), listed);
+    }
 }

@@ -77,6 +77,24 @@ async fn the_alerts_of_a_table_get_their_own_rows_from_shared_reads() {
 }
 
 #[tokio::test]
+async fn a_running_alert_follows_the_types_of_its_columns() {
+    let f = Fixture::new().await;
+    f.sql("CREATE DATABASE one VGROUPS 1").await;
+    f.sql("CREATE STABLE one.m (ts TIMESTAMP, a INT, t VARCHAR(16)) TAGS (site INT)").await;
+    f.sql("CREATE ALERT whole ON one.m WHEN a > 30").await;
+    f.sql("CREATE ALERT either ON one.m WHEN t > 30 OR a > 80").await;
+    let _supervisor = AlertSupervisor::start(&f.services.rules);
+    f.sql("INSERT INTO one.x USING one.m TAGS (1) VALUES (NOW - 2s, 1, '35.0') (NOW - 1s, 1, 'unknown')")
+        .await;
+    await_rows(&f, ACTIVE, "either:x").await;
+
+    f.sql("ALTER STABLE one.m MODIFY COLUMN a DOUBLE").await;
+    f.sql("ALTER STABLE one.m MODIFY COLUMN t DOUBLE").await;
+    f.sql("INSERT INTO one.x (ts, a) VALUES (NOW, 30.5)").await;
+    await_rows(&f, ACTIVE, "either:x whole:x").await;
+}
+
+#[tokio::test]
 async fn durations_count_only_uptime_across_a_stop_a_kill_and_a_jump() {
     let f = Fixture::new().await;
     let clock = f.engine.clock();
