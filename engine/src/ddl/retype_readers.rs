@@ -6,8 +6,8 @@ use std::sync::Arc;
 use mnode::TopicKind;
 use model::stream::Stream;
 use model::{
-    Code, ColumnId, DataType, DatabaseInfo, Error, NeededColumn, Result, StableInfo, TableInfo, TableKind,
-    TableSchema, TableUid,
+    Code, ColumnDef, ColumnId, DataType, DatabaseInfo, Error, NeededColumn, Result, StableInfo, TableInfo,
+    TableKind, TableSchema, TableUid, quote_text,
 };
 use query::parser::parse_create_stream;
 use query::plan::{Relations, relations_named};
@@ -131,7 +131,31 @@ impl Reader {
                 .map(|_| None),
             ReaderQuery::Stream(query) => query.target_change(&self.name, before, after, types),
         };
-        planned.map_err(|cause| self.name.refusal(&cause))
+        let checked = self.check_words(before, types).and(planned);
+        checked.map_err(|cause| self.name.refusal(&cause))
+    }
+
+    /// `v = 'unavailable'` still compiles for a number column, but would then be true for 0.
+    fn check_words(&self, before: &TableSchema, types: &Types) -> Result<()> {
+        let is_parsed =
+            |column: &&ColumnDef| types.get(&column.id).is_some_and(|to| column.data_type.parses_to(*to));
+        for column in before.columns.iter().filter(is_parsed) {
+            let (query, name) = match &self.query {
+                ReaderQuery::Topic(definition) => {
+                    let known = definition.columns.iter().find(|known| known.id == column.id);
+                    (definition.select()?, known.map(|known| &known.name))
+                }
+                ReaderQuery::Stream(query) => {
+                    (Some(parse_create_stream(&query.stream.sql)?.query), Some(&column.name))
+                }
+            };
+            if let Some(word) = query.zip(name).and_then(|(query, name)| query.word_compared_with(name)) {
+                let text =
+                    format!("it compares {} with {}, which is no number", column.name, quote_text(&word));
+                return Err(Error::text(Code::InvalidOperation, text));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -68,6 +68,24 @@ async fn only_a_reader_is_told_the_text_that_does_not_convert() {
 }
 
 #[tokio::test]
+async fn a_topic_that_compares_the_column_with_a_word_blocks_the_change() {
+    let f = with_readings(Fixture::new().await).await;
+    for query in [
+        "t FROM m WHERE t <> 'unavailable'",
+        "t FROM m WHERE k = 1 AND t IN ('1', '')",
+        "CASE t WHEN 'unknown' THEN 1 END FROM m",
+        "NULLIF(t, 'unknown') FROM m",
+    ] {
+        f.sql(&format!("CREATE TOPIC words AS SELECT {query}")).await;
+        let error = f.try_sql(&f.root, REMEDY).await.unwrap_err();
+        assert!(error.message().contains("which is no number"), "{query}: {error}");
+        f.sql("DROP TOPIC words").await;
+    }
+    f.sql("CREATE TOPIC numbers AS SELECT t FROM m WHERE t > '9.5' AND id <> 'x'").await;
+    f.sql(REMEDY).await;
+}
+
+#[tokio::test]
 async fn the_change_waits_for_the_cluster_level() {
     let f = with_readings(Fixture::at_level(ClusterLevel::PREVIOUS, SqlSettings::default()).await).await;
     assert_eq!(f.try_sql(&f.root, REMEDY).await.unwrap_err().code(), Code::UpgradeNotFinalized);

@@ -95,6 +95,17 @@ pub struct TopicColumn {
 }
 
 impl TopicDefinition {
+    /// Its SELECT, unless it is the topic of a super table.
+    ///
+    /// # Errors
+    /// If the statement does not parse.
+    pub fn select(&self) -> Result<Option<Query>> {
+        Ok(match parse(self)? {
+            Parsed::Query(query) => Some(*query),
+            Parsed::Children(_) => None,
+        })
+    }
+
     /// The definition of `sql` over `relation` as it is now.
     fn new(dialect: SqlDialect, sql: &str, relation: &Relation, session: &Session) -> Result<Self> {
         let (kind, uid, child, schema) = match &relation.kind {

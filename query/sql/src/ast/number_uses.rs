@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::{DecimalText, Value};
 use sqlparser::ast as sql;
 
 use super::{BinaryOp, Expr, Query, SetExpr, walk};
@@ -37,6 +38,45 @@ impl Query {
             SetExpr::Union { .. } | SetExpr::Nested(_) => {}
         }
         names
+    }
+
+    /// A text that is no number, and that a SELECT of the dialect compares with `name`. Beside a number column, it would
+    /// count as its leading digits, or as 0.
+    #[must_use]
+    pub fn word_compared_with(&self, name: &str) -> Option<String> {
+        let SetExpr::Select(select) = &self.body else { return None };
+        let mut found = None::<String>;
+        for root in select.expressions() {
+            walk(root, &mut |expr| {
+                let compared = compared(expr);
+                if found.is_none() && compared.iter().copied().filter_map(column).any(|other| other == name) {
+                    found = compared.into_iter().find_map(word);
+                }
+                true
+            });
+        }
+        found
+    }
+}
+
+/// The parts of `expr` that it converts to one type.
+fn compared(expr: &Expr) -> Vec<&Expr> {
+    match expr {
+        Expr::Binary { left, right, .. } => vec![&**left, &**right],
+        Expr::Between { expr, low, high, .. } => vec![&**expr, &**low, &**high],
+        Expr::InList { expr, list, .. } => list.iter().chain([&**expr]).collect(),
+        Expr::Case { operand: Some(operand), branches, .. } => {
+            branches.iter().map(|(when, _)| when).chain([&**operand]).collect()
+        }
+        Expr::Function { name, args, .. } if name.eq_ignore_ascii_case("nullif") => args.iter().collect(),
+        _ => Vec::new(),
+    }
+}
+
+fn word(expr: &Expr) -> Option<String> {
+    match expr {
+        Expr::Literal(Value::Text(text)) if DecimalText::parse(text.trim()).is_none() => Some(text.clone()),
+        _ => None,
     }
 }
 
