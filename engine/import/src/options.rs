@@ -67,7 +67,7 @@ pub struct Options {
     #[arg(long, value_name = "TEXT")]
     pub null: Vec<String>,
     /// Time zone of timestamps without an offset [default: a zone in the column's name, else the server's]
-    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone)]
+    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true)]
     pub zone: Option<String>,
     /// The zone of the session, unless that is UTC.
     #[arg(skip)]

@@ -61,7 +61,7 @@ pub struct SqlArgs {
     #[arg(long = "continue")]
     pub go_on: bool,
     /// Time zone for output and for timestamps without an offset [default: the server's in scripts, else local]
-    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone)]
+    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true)]
     pub zone: Option<String>,
     /// Server and user
     #[command(flatten)]

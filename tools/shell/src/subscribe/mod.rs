@@ -119,7 +119,7 @@ pub struct SubscribeArgs {
     #[arg(long)]
     pub no_reconnect: bool,
     /// Time zone for output and --since
-    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, default_value = "UTC")]
+    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true, default_value = "UTC")]
     pub zone: String,
     /// Server and user
     #[command(flatten)]

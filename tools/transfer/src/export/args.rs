@@ -43,7 +43,7 @@ pub struct ExportArgs {
     #[arg(long, value_name = "MODE", value_parser = parse_dialect, default_value_t)]
     pub(super) dialect: SqlDialect,
     /// Time zone of the query, CSV and xlsx [default: the server's, but CSV prints UTC]
-    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone)]
+    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true)]
     pub(super) zone: Option<String>,
     /// In CSV, do not put an apostrophe before text that a spreadsheet would run as a formula
     #[arg(long)]
