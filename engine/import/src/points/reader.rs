@@ -38,6 +38,8 @@ pub(super) struct PointReader<'a> {
     is_at_end: bool,
     line: u64,
     origin: Origin,
+    /// The length of the previous point's timestamp.
+    time_digits: u32,
     /// Between `# DDL` and `# DML`, lines are InfluxQL.
     is_in_ddl: bool,
     /// Whether `# DML` was read.
@@ -55,6 +57,7 @@ impl<'a> PointReader<'a> {
             is_at_end: false,
             line: 1,
             origin: Origin::default(),
+            time_digits: 0,
             is_in_ddl: false,
             is_export: false,
         }
@@ -73,8 +76,18 @@ impl<'a> PointReader<'a> {
         let bytes = rest.get(..scanned.bytes).unwrap_or(rest);
         self.at += bytes.len();
         self.line += line_ends(bytes);
-        let encoding = self.encoding;
+        let (encoding, lacks_line_end) = (self.encoding, self.is_at_end && bytes.len() == rest.len());
+        let digits_before = self.time_digits;
+        if let Ok(point) = &scanned.point {
+            self.time_digits = point.timestamp.map_or(0, digits);
+        }
+        let is_cut = lacks_line_end && self.time_digits < digits_before;
         let point = scanned.point.and_then(|point| match valid_text(bytes, encoding) {
+            // No other timestamp starts with 0.
+            Some(_) if is_cut && point.timestamp != Some(0) => {
+                Err(Error::with(Code::LineFormat, "the file ends in the middle of a point")
+                    .hint("copy the file again, or add a line end if it is complete"))
+            }
             Some(text) => Ok((text, point)),
             None => Err(Error::with(Code::LineFormat, format!("the text is not {}", encoding.name()))),
         });
@@ -125,6 +138,10 @@ impl<'a> PointReader<'a> {
         self.is_at_end = read.map_err(|cause| self.source.error(cause))? < room;
         Ok(())
     }
+}
+
+fn digits(timestamp: i128) -> u32 {
+    timestamp.unsigned_abs().checked_ilog10().map_or(1, |log| log + 1)
 }
 
 /// Counts LF, CRLF and CR, as the server does.

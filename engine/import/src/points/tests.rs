@@ -137,6 +137,14 @@ fn the_timestamp_0_is_1970() {
 }
 
 #[test]
+fn a_last_point_that_is_cut_off_is_a_bad_line() {
+    for (last, written) in [("m v=2 170000000", 1), ("m v=2", 1), ("m v=2 170000000\n", 2), ("m v=2 0", 2)] {
+        let summary = Fake::default().import(&format!("m v=1 1700000000\n{last}"), &[]).unwrap();
+        assert_eq!((summary.written, summary.error.is_some()), (written, written == 1), "{last:?}");
+    }
+}
+
+#[test]
 fn points_cross_the_ends_of_buffers_and_batches() {
     let (fake, content) =
         (Fake::default(), format!("m s=\"{}\n\" 1700000000\n", "x".repeat(50_000)).repeat(300));
