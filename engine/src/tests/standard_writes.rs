@@ -109,7 +109,7 @@ async fn delete_compares_as_select_and_still_takes_the_times_of_the_dialect() {
 #[tokio::test]
 async fn delete_with_a_time_of_the_dialect_compares_tags_as_standard_sql() {
     let fixture = Fixture::new().await;
-    fixture.sql("CREATE STABLE m (ts TIMESTAMP, v INT) TAGS (place VARCHAR(8))").await;
+    fixture.sql("CREATE STABLE m (ts TIMESTAMP, v INT) TAGS (place VARCHAR(8), b BOOL)").await;
     for (condition, expected) in [
         ("place LIKE 'a%'", 2),
         ("place LIKE 'a._'", 1),
@@ -119,11 +119,14 @@ async fn delete_with_a_time_of_the_dialect_compares_tags_as_standard_sql() {
         ("lower(place) = 'abc'", 2),
         ("place = 0", 0),
         ("place = 7", 1),
-        ("ts > '20240102'", 0),
-        ("ts < '20240102'", 5),
+        ("b = 'true'", 5),
+        ("b = 'f'", 0),
+        ("b = 'garbage'", 0),
     ] {
         for (index, tag) in ["'abc'", "'Abc'", "'a.c'", "'7'", "NULL"].into_iter().enumerate() {
-            fixture.sql(&format!("INSERT INTO m{index} USING m TAGS ({tag}) VALUES ('2024-01-01', 1)")).await;
+            fixture
+                .sql(&format!("INSERT INTO m{index} USING m TAGS ({tag}, true) VALUES ('2024-01-01', 1)"))
+                .await;
         }
         let sql = format!("DELETE FROM m WHERE ts < now - 1d AND {condition}");
         assert_eq!(fixture.write_in(SqlDialect::Standard, &sql).await.unwrap().0, expected, "{sql}");

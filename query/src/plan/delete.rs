@@ -10,7 +10,7 @@ use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan};
 use datafusion::scalar::ScalarValue;
 use model::{Code, DataType, Error, Precision, Result, StableInfo, Value};
 use sql::ast::{BinaryOp, Expr};
-use sql::binding::expand_compact_time;
+use sql::binding::{Argument, SqlType};
 
 use crate::binder::scope::Scope;
 use crate::binder::visit::{any, walk};
@@ -75,7 +75,7 @@ pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session
 }
 
 /// Makes a condition of the dialect compare as standard SQL does where the dialect would take more rows: LIKE respects case,
-/// NOT does not hold for NULL, text that is no number does not count as 0, and `'20261201'` is a date.
+/// NOT does not hold for NULL, text that is no number does not count as 0, and `'true'` is true.
 pub fn use_standard_comparisons(filter: &mut Expr, relation: &Relation) {
     let take = |expr: &mut Expr| std::mem::replace(expr, Expr::Literal(Value::Null));
     let mut parts = vec![(filter, false)];
@@ -87,7 +87,7 @@ pub fn use_standard_comparisons(filter: &mut Expr, relation: &Relation) {
         if is_negated {
             negate(part);
         }
-        expand_dates(part, relation);
+        read_booleans(part, relation);
         if let Some(tag) = text_beside_number(part, relation).cloned() {
             let pattern = Box::new(Expr::Literal(Value::Text(NUMBER_REGEX.to_owned())));
             let left = Box::new(Expr::Match { expr: Box::new(tag), negated: false, pattern });
@@ -131,30 +131,27 @@ fn negate(condition: &mut Expr) {
     }
 }
 
-/// Spells out the compact dates that `condition` compares with a time. The dialect would read them as ticks.
-fn expand_dates(condition: &mut Expr, relation: &Relation) {
+/// Reads the text that `condition` compares with a BOOL tag. In the dialect it counts as 0, so that `'true'` equals false.
+fn read_booleans(condition: &mut Expr, relation: &Relation) {
+    let (RelationKind::Stable(stable) | RelationKind::Child { stable, .. }) = &relation.kind else { return };
     let operands: Vec<&mut Expr> = match condition {
         Expr::Binary { left, op, right } if is_comparison(*op) => vec![&mut **left, &mut **right],
         Expr::Between { expr, low, high, .. } => vec![&mut **expr, &mut **low, &mut **high],
         Expr::InList { expr, list, .. } => std::iter::once(&mut **expr).chain(list).collect(),
         _ => return,
     };
-    // The only column that DELETE takes is the primary timestamp.
-    let is_time = |name: &str| {
-        let tag = match &relation.kind {
-            RelationKind::Stable(stable) | RelationKind::Child { stable, .. } => stable.schema.tag(name),
-            _ => None,
-        };
-        name != "tbname" && tag.is_none_or(|(_, tag)| tag.data_type == DataType::Timestamp)
-    };
-    if !operands.iter().any(|operand| matches!(&**operand, Expr::Column { name, .. } if is_time(name))) {
+    let is_bool =
+        |name: &str| stable.schema.tag(name).is_some_and(|(_, tag)| tag.data_type == DataType::Bool);
+    if !operands.iter().any(|operand| matches!(&**operand, Expr::Column { name, .. } if is_bool(name))) {
         return;
     }
     for operand in operands {
-        if let Expr::Literal(Value::Text(text)) = operand
-            && let Some(expanded) = expand_compact_time(text)
-        {
-            *text = expanded;
+        if let Expr::Literal(Value::Text(text)) = &*operand {
+            let value = match Argument::Text(text.clone()).cast(SqlType::Bool) {
+                Ok(Argument::Bool(flag)) => Value::Bool(flag),
+                _ => Value::Null,
+            };
+            *operand = Expr::Literal(value);
         }
     }
 }
