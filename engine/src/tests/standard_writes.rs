@@ -52,6 +52,9 @@ async fn values_and_queries_store_the_same() {
     }
     fixture.write_in(SqlDialect::Standard, "INSERT INTO t (ts, s) SELECT ts, ts FROM t").await.unwrap();
     assert_eq!(fixture.sql("SELECT s FROM t").await, ["2024-01-01 00:00:00+00"]);
+    let ticks = fixture.write_in(SqlDialect::Standard, "INSERT INTO t (ts, f) SELECT ts, ts FROM t").await;
+    assert!(ticks.unwrap().1.contains("ticks"));
+    assert_eq!(fixture.sql("SELECT CAST(f AS BIGINT) FROM t").await, ["1704067200000"]);
 }
 
 #[tokio::test]

@@ -10,7 +10,6 @@ import pytest
 
 from postgresql.writes import FAULTS, INSERTS, Comparison, Effect, Outcome, Result, Server, judge
 
-REFUSED_SHARE_MAX = 0.05
 SHOWN_MAX = 40
 
 
@@ -34,9 +33,7 @@ def check(name: str, run: Iterable[Result]) -> None:
     summary = f"{name}: " + "; ".join(f"{count} {outcome.value}" for outcome, count in counts.items())
     with Path(os.environ["TIDEMARK_TEST_REPORT"]).open("a") as file:
         print(summary, file=file)
-    has_too_many_refusals = counts[Outcome.REFUSED] > len(results) * REFUSED_SHARE_MAX
-    failing = [*FAULTS, Outcome.REFUSED] if has_too_many_refusals else FAULTS
-    faults = [f"{result.outcome.name}: {result.description}" for result in results if result.outcome in failing]
+    faults = [f"{result.outcome.name}: {result.description}" for result in results if result.outcome in FAULTS]
     if faults:
         pytest.fail("\n".join([summary, *faults[:SHOWN_MAX]]), pytrace=False)
 

@@ -83,6 +83,13 @@ def is_stored_differently(value: Value, column: Column) -> bool:
     return is_text and (value.type in ("bytea", "timestamptz", "timestamp") or value == Value("1e3", "number"))
 
 
+def is_outside_type(value: Value, column: Column) -> bool:
+    """DECIMAL has no NaN, and TIMESTAMP no infinity. A quoted integer must fit the type that it is compared with."""
+    if column.bounds and value.type == "unknown" and value.text.removeprefix("-").isdigit():
+        return not column.bounds[0] <= int(value.text) <= column.bounds[1]
+    return (column.declared.partition("(")[0], value.text) in [("DECIMAL", "NaN"), ("TIMESTAMP", "-Infinity")]
+
+
 def is_compared_differently(value: Value, column: Column) -> bool:
     """A decimal that is compared with a FLOAT is converted to FLOAT."""
     return column.declared == "FLOAT" and value.type in ("number", "numeric(20,3)")

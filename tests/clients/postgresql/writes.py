@@ -15,6 +15,7 @@ from postgresql.write_cases import (
     Column,
     Value,
     is_compared_differently,
+    is_outside_type,
     is_stored_differently,
 )
 
@@ -45,13 +46,14 @@ class Outcome(Enum):
     SAME = "store the same, or are refused by both"
     WARNED = "are refused by PostgreSQL, and stored with a warning"
     AS_SELECT = "are refused by PostgreSQL, and delete what SELECT finds"
+    OUTSIDE_TYPE = "are refused, because Tidemark's type has no such value"
     REFUSED = "are refused only by Tidemark"
     WRONG = "store something else"
     NO_ERROR = "should have been refused"
     INTERNAL = "fail with an internal error"
 
 
-FAULTS = [Outcome.WRONG, Outcome.NO_ERROR, Outcome.INTERNAL]
+FAULTS = [Outcome.REFUSED, Outcome.WRONG, Outcome.NO_ERROR, Outcome.INTERNAL]
 
 
 @dataclass(frozen=True)
@@ -154,9 +156,9 @@ class Comparison:
             )
             for value in VALUES:
                 if (statement := INSERTS[form](value)) and not is_stored_differently(value, column):
-                    yield self.insert(statement, value, f"{form}: {value.sql} into {column.declared}")
+                    yield self.insert(statement, value, column, f"{form}: {value.sql} into {column.declared}")
 
-    def insert(self, statement: Statement, value: Value, description: str) -> Result:
+    def insert(self, statement: Statement, value: Value, column: Column, description: str) -> Result:
         found, expected = self.tidemark.effect(statement, "t"), self.postgres.effect(statement, "t")
         # Drivers declare their strings as text, so Tidemark reads text as PostgreSQL reads a quoted literal.
         if expected.error == WRONG_TYPE and value.type == "text" and not found.error:
@@ -164,6 +166,8 @@ class Comparison:
         if found.rows or expected.rows:
             self.both("DELETE FROM t")
         outcome = judge(found, expected, [], value.text not in NONSENSE)
+        if outcome == Outcome.REFUSED and is_outside_type(value, column):
+            outcome = Outcome.OUTSIDE_TYPE
         return Result(outcome, f"{description}: {found} for {expected}")
 
     def deletes(self, operator: str) -> Iterator[Result]:
@@ -197,6 +201,8 @@ class Comparison:
             outcome = judge(found, expected, before, may_store=False)
             if outcome == Outcome.NO_ERROR and expected.error == NO_OPERATOR and found.rows == unselected:
                 outcome = Outcome.AS_SELECT
+            if outcome == Outcome.REFUSED and is_outside_type(value, column):
+                outcome = Outcome.OUTSIDE_TYPE
             yield Result(outcome, f"{statement.sql}, with {column.declared}: {found} for {expected}")
             if not found.rows == expected.rows == before:
                 before = None

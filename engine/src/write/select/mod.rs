@@ -93,6 +93,9 @@ impl Engine {
             {
                 warnings.insert(Leniency::TextColumn);
             }
+            if cx.is_standard() && columns.iter().zip(&parameters).any(|(from, to)| reads_ticks(from, to)) {
+                warnings.insert(Leniency::TimeAsNumber);
+            }
             Ok(BoundSelect { query, columns, target: Target { template, casts, composite_key, warnings } })
         })
     }
@@ -172,7 +175,9 @@ fn column_cast(from: &OutputColumn, to: &ParameterInfo, cx: &StatementContext) -
         _ => to.data_type.ok_or_else(|| Error::internal("a column of an INSERT has no type"))?,
     };
     let (source, target) = ((from.data_type, from.precision), (data_type, to.precision));
-    let cast = if cx.is_standard() && to.role != Role::TableName {
+    let cast = if cx.is_standard() && reads_ticks(from, to) {
+        ColumnCast::new(source, (DataType::BigInt, from.precision), cx.zone)
+    } else if cx.is_standard() && to.role != Role::TableName {
         ColumnCast::standard(source, from.sql_type(), target, cx.zone)
     } else {
         ColumnCast::new(source, target, cx.zone)
@@ -180,6 +185,11 @@ fn column_cast(from: &OutputColumn, to: &ParameterInfo, cx: &StatementContext) -
     cast.map_err(|error| {
         error.about(format_args!("cannot write {} {} to {} {data_type}", from.name, from.data_type, to.name))
     })
+}
+
+/// Whether a timestamp is stored in a number. A parameter cannot be, because its unit is the client's choice.
+fn reads_ticks(from: &OutputColumn, to: &ParameterInfo) -> bool {
+    from.data_type == DataType::Timestamp && to.data_type.is_some_and(|to| to.is_numeric())
 }
 
 /// Whether a table's text column is read as another type. Computed text, as of a literal, has the longest VARCHAR type.

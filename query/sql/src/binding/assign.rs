@@ -80,9 +80,6 @@ pub(super) fn assign<'a>(
         },
 
         (Time { .. } | Instant(_), Kind::Time | Kind::Text) => plain(value),
-        (Time { ticks, .. }, Kind::Integer | Kind::Fraction) => {
-            lenient(Leniency::TimeAsNumber, Int(ticks.into()))
-        }
         (Time { .. } | Instant(_), _) => Err(Misfit::Symbol),
 
         // Connectors bind text as bytes.
@@ -251,7 +248,6 @@ mod tests {
             (Scalar::Text(r"a\b"), Varbinary(4), Value::Bytes(br"a\b".to_vec()), Some(Leniency::Backslash)),
             (Scalar::Int(2), Bool, Value::Bool(true), Some(Leniency::NumberAsBool)),
             (Scalar::Bool(true), Double, Value::Double(1.0), Some(Leniency::BoolAsNumber)),
-            (time, BigInt, Value::Int(1_796_083_200_000), Some(Leniency::TimeAsNumber)),
         ] {
             let literals = literals();
             assert_eq!(tag_value(value, &column(to), &literals).unwrap(), expected, "{value}");
@@ -265,7 +261,7 @@ mod tests {
             (Scalar::Text("garbage"), Timestamp),
             (Scalar::Text("abc"), Varchar(2)),
             (Scalar::Text(r"\x0"), Varbinary(4)),
-            (time, Int),
+            (time, BigInt),
             (time, Bool),
         ] {
             assert!(tag_value(value, &column(to), &literals()).is_err(), "{value}");
