@@ -517,7 +517,7 @@ impl Engine {
             TableKind::Child { stable, .. } => self.stable_of(&found, *stable)?.schema.columns.clone(),
         };
         let column_names = Vec::from_iter(columns.iter().map(|column| quote_name(&column.name))).join(", ");
-        let create_table = self.create_table_text(&found)?;
+        let create_table = self.create_table_text(&found, true)?;
         let (target, table) = (quote_name(copy), quote_name(&object.name));
         self.run_beside(session, object, &format!("CREATE TABLE {target} ({})", definitions(&columns)))
             .await?;
@@ -554,7 +554,7 @@ impl Engine {
             }
             Some(Found::Table(found)) => {
                 let has_rows = self.count_beside(session, object, &object.name).await? > 0;
-                let must_go = has_rows || self.create_table_text(&found)? != original.create_table;
+                let must_go = has_rows || self.create_table_text(&found, true)? != original.create_table;
                 if must_go && !each.is_replaced {
                     return Err(Error::text(Code::TableExists, "another table has that name"));
                 }

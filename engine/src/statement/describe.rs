@@ -153,13 +153,14 @@ impl Engine {
                     );
                     (stable.name.clone(), sql)
                 }
-                Found::Table(found) => (found.table.name.clone(), self.create_table_text(&found)?),
+                Found::Table(found) => (found.table.name.clone(), self.create_table_text(&found, false)?),
             };
             Outcome::text([("Table", vec![name]), ("Create Table", vec![sql])])
         })
     }
 
-    pub(super) fn create_table_text(&self, found: &FoundTable) -> Result<String> {
+    /// The dialect shows a JSON tag without its quotes, and rounds floats. With `is_exact`, the text recreates the table.
+    pub(super) fn create_table_text(&self, found: &FoundTable, is_exact: bool) -> Result<String> {
         let table = &found.table;
         let mut sql = match &table.kind {
             TableKind::Normal { schema } => {
@@ -169,7 +170,8 @@ impl Engine {
                 let stable = self.stable_of(found, *stable)?;
                 let names: Vec<_> = stable.schema.tags.iter().map(|tag| quote_name(&tag.name)).collect();
                 let typed = tags.iter().zip(&stable.schema.tags);
-                let values: Vec<_> = typed.map(|(value, tag)| tag_text(value, tag.data_type)).collect();
+                let values: Vec<_> =
+                    typed.map(|(value, tag)| tag_text(value, tag.data_type, is_exact)).collect();
                 format!(
                     "CREATE TABLE {} USING {} ({}) TAGS ({})",
                     quote_name(&table.name),
@@ -240,11 +242,13 @@ fn comment(text: Option<&str>) -> String {
 }
 
 /// A tag value as SHOW CREATE TABLE prints it.
-fn tag_text(value: &Value, data_type: DataType) -> String {
+fn tag_text(value: &Value, data_type: DataType, is_exact: bool) -> String {
     match value {
-        Value::Text(text) if data_type == DataType::Json => text.clone(),
+        Value::Text(text) if data_type == DataType::Json && !is_exact => text.clone(),
         Value::Bytes(_) => format!("\"{value}\""),
         Value::Text(text) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")),
+        Value::Double(v) if is_exact => format!("{v:e}"),
+        Value::Float(v) if is_exact => format!("{v:e}"),
         Value::Double(v) => scientific(*v),
         Value::Float(v) => scientific(f64::from(*v)),
         Value::Timestamp(ticks) => ticks.to_string(),

@@ -53,6 +53,19 @@ async fn a_rollback_leaves_the_old_tables() {
     assert_eq!(fixture.column(&fixture.root, "SHOW CREATE TABLE t", 1).await.unwrap(), definition);
 }
 
+#[tokio::test]
+async fn a_rollback_restores_tags_exactly() {
+    let (fixture, mut block) = (Fixture::new().await, Destructions::default());
+    fixture.sql("CREATE STABLE j (ts TIMESTAMP, v INT) TAGS (k JSON)").await;
+    fixture.sql(r#"INSERT INTO c USING j TAGS ('{"a":"b"}') VALUES ('2024-01-01', 1)"#).await;
+    fixture.sql("CREATE STABLE g (ts TIMESTAMP, v INT) TAGS (lat DOUBLE)").await;
+    fixture.sql("INSERT INTO e USING g TAGS (52.123456789) VALUES ('2024-01-01', 1)").await;
+    run(&fixture, &mut block, "DROP TABLE c, e; SELECT 1").await.unwrap();
+    fixture.engine.roll_back_block(&fixture.root, block).await;
+    assert_eq!(fixture.sql("SELECT v FROM j WHERE k->'a' = 'b'").await, ["1"]);
+    assert_eq!(fixture.sql("SELECT lat FROM g").await, ["52.123456789"]);
+}
+
 /// The name of the table that begins with `prefix`.
 async fn named(fixture: &Fixture, prefix: &str) -> String {
     fixture.sql("SHOW TABLES").await.into_iter().find(|name| name.starts_with(prefix)).unwrap()
