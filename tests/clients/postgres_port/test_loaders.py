@@ -1,5 +1,7 @@
 """pandas and ADBC create, fill and replace tables with their defaults."""
 
+from datetime import date
+
 import adbc_driver_postgresql.dbapi as adbc
 import pandas as pd
 import pytest
@@ -33,15 +35,17 @@ def test_pandas_leaves_the_old_rows_or_the_new_ones(port, database, connection, 
 @pytest.mark.parametrize("columns", [["device", "timestamp", "v"], ["timestamp", "device", "v"]])
 def test_devices_stay_apart_without_an_index(port, database, connection, columns):
     with adbc.connect(port.url(database)) as loader:
-        FRAME[columns].to_sql("t", loader, index=False)
+        FRAME[columns].to_sql("t", loader, schema="public", index=False)
     assert stored(connection) == ROWS
 
 
 def test_adbc_creates_and_replaces_a_table(port, database, connection):
     with adbc.connect(port.url(database)) as loader:
-        FRAME.to_sql("t", loader)
+        # Without a schema, pandas would find the tables of the other tests.
+        FRAME.assign(day=date(2026, 1, 2)).to_sql("t", loader, schema="public")
         assert stored(connection) == ROWS
-        FRAME.tail(1).to_sql("t", loader, if_exists="replace", index=False)
+        assert connection.execute("SELECT DISTINCT day::date FROM t").fetchall() == [(date(2026, 1, 2),)]
+        FRAME.tail(1).to_sql("t", loader, schema="public", if_exists="replace", index=False)
         assert stored(connection) == ROWS[1:]
 
 

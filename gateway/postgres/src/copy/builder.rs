@@ -184,6 +184,11 @@ impl Builder {
             (Type::Numeric, _) => {
                 return self.push_text(&numeric::read_binary(bytes).ok_or_else(|| self.malformed())?, times);
             }
+            // A column that was created as `date`.
+            (Type::Timestamptz, &[_, _, _, _]) => {
+                let day = time::binary_to_text(bytes, Type::Date).ok_or_else(|| self.malformed())?;
+                return self.push_text(&day, times);
+            }
             (Type::Timestamptz, _) => {
                 let ticks = time::read_binary(bytes).and_then(|micros| times.ticks(micros, Precision::Us));
                 return self.push_ticks(ticks.ok_or_else(|| self.malformed())?, times);

@@ -139,7 +139,7 @@ pub(crate) fn read_binary(bytes: &[u8]) -> Option<i64> {
 }
 
 /// Turns a binary `timestamp`, `date`, `time` or `interval` into text.
-pub(super) fn binary_to_text(bytes: &[u8], value_type: Type) -> Option<String> {
+pub(crate) fn binary_to_text(bytes: &[u8], value_type: Type) -> Option<String> {
     let mut text = BytesMut::new();
     match value_type {
         Type::Interval => {
