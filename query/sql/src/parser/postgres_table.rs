@@ -25,6 +25,7 @@ const ALIASES: &[(&[&str], DataType)] = &[
     (&["DATE"], DataType::Timestamp),
     (&["UUID"], DataType::Varchar(36)),
 ];
+const NO_REFERENCES: &str = "leave it out; what describes a device can be a tag";
 /// The scale of a `numeric` that declares none.
 const NUMERIC_SCALE: u64 = 10;
 /// The columns in which pandas over ADBC, and dlt, identify rows. Both name the columns that they write.
@@ -145,13 +146,16 @@ impl Parser<'_> {
         }
         self.refuse_word("DEFAULT", "DEFAULT", "leave it out, and write the value in each INSERT")?;
         self.refuse_word("CHECK", "CHECK", "leave it out")?;
-        self.refuse_word("REFERENCES", "REFERENCES", "leave it out; what describes a device can be a tag")
+        self.refuse_word("REFERENCES", "REFERENCES", NO_REFERENCES)
     }
 
     /// Reads `[CONSTRAINT name] {PRIMARY KEY | UNIQUE} (columns)`, and adds the columns of a primary key to `keys`.
     pub(super) fn take_table_constraint(&mut self, keys: &mut Vec<String>) -> Result<bool> {
         let start = if self.at_word("CONSTRAINT") { 2 } else { 0 };
         let is_word = |ahead: usize, word: &str| self.is_word(self.peek_at(start + ahead), word);
+        if self.is_standard() && is_word(0, "FOREIGN") && is_word(1, "KEY") {
+            return Err(self.unsupported("FOREIGN KEY").hint(NO_REFERENCES));
+        }
         let is_key = is_word(0, "PRIMARY") && is_word(1, "KEY");
         let list = start + if is_key { 2 } else { 1 };
         let is_constraint =

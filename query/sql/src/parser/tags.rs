@@ -86,6 +86,9 @@ impl Parser<'_> {
         self.expect_word("ON")?;
         let stable = self.object_name(NameKind::Table)?;
         if self.is_standard() {
+            if self.take_word("USING") {
+                self.expect(TokenKind::Word)?;
+            }
             let tag = self.in_parentheses(Self::index_columns)?;
             self.remark(
                 "CREATE INDEX has no effect: the time and tags are always indexed, and other columns never"

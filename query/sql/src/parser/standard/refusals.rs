@@ -26,6 +26,8 @@ pub(super) const STATEMENTS: &[(&[&str], &str)] = &[
     (&["CREATE", "UNBOUNDED", "EXTERNAL", "TABLE"], NO_FILES),
     (&["CREATE", "OR", "REPLACE", "EXTERNAL", "TABLE"], NO_FILES),
     (&["CREATE", "FOREIGN", "TABLE"], NO_FILES),
+    (&["CREATE", "EXTENSION"], "leave it out; time_bucket and super tables are built in"),
+    (&["CREATE", "UNIQUE", "INDEX"], "leave it out, and declare PRIMARY KEY (time, device) in CREATE TABLE"),
     (&["UPDATE"], "insert the row again with the same timestamp"),
     (&["TABLE"], "write SELECT * FROM name"),
     (&["BEGIN"], NO_TRANSACTIONS),

@@ -65,6 +65,7 @@ fn constraints_make_the_key_or_get_a_note() {
         ("ts timestamptz, v int, PRIMARY KEY (other)", Code::InvalidColumn),
         ("ts timestamptz DEFAULT now(), v int", Code::NotSupported),
         ("ts timestamptz, v int[]", Code::NotSupported),
+        ("ts timestamptz, v int, FOREIGN KEY (v) REFERENCES o (id)", Code::NotSupported),
     ] {
         assert_eq!(standard(&format!("CREATE TABLE t ({columns})")).unwrap_err().code(), code, "{columns}");
     }
@@ -106,7 +107,10 @@ fn statements_of_loaders_parse() {
     let statement = |sql| standard(sql).unwrap().statement;
     assert_eq!(statement("CREATE SCHEMA \"s\""), parse("CREATE DATABASE s").unwrap());
     assert_eq!(statement("TRUNCATE TABLE s.t"), parse("DELETE FROM s.t").unwrap());
-    assert!(matches!(statement("CREATE INDEX ON t (a, timestamp DESC)"), Statement::CreateIndex { .. }));
+    assert!(matches!(
+        statement("CREATE INDEX ON t USING btree (a, timestamp DESC)"),
+        Statement::CreateIndex { .. }
+    ));
     let added = statement("ALTER TABLE t ADD COLUMN a bigint, ADD COLUMN b boolean");
     let Statement::AlterTable { change: AlterTable::AddColumns(columns), .. } = added else { panic!() };
     assert_eq!(Vec::from_iter(columns.iter().map(|c| c.data_type)), [DataType::BigInt, DataType::Bool]);
