@@ -40,6 +40,14 @@ FUNCTIONS = """
 CREATE FUNCTION time_bucket(width interval, t timestamptz) RETURNS timestamptz
 RETURN date_bin(width, t, '2000-01-03 00:00Z');
 
+CREATE FUNCTION time_bucket(width interval, t timestamp) RETURNS timestamp RETURN date_bin(width, t, '2000-01-03');
+
+CREATE FUNCTION time_bucket(width interval, t timestamptz, origin timestamptz) RETURNS timestamptz
+RETURN date_bin(width, t, origin);
+
+CREATE FUNCTION time_bucket(width interval, t timestamp, origin timestamp) RETURNS timestamp
+RETURN date_bin(width, t, origin);
+
 CREATE FUNCTION time_bucket(width interval, t timestamptz, shift interval) RETURNS timestamptz
 RETURN time_bucket(width, t - shift) + shift;
 

@@ -27,6 +27,7 @@ CHOICES = {
     "unit": strings("hour; day; month"),
     "stride": strings("90 minutes; 1 day"),
     "field": "epoch day dow week".split(),
+    "now": "now() current_timestamp transaction_timestamp() localtimestamp".split(),
     "sign": ["+", "-"],
     "compare": ["=", "<"],
     "extreme": ["greatest", "least"],
@@ -42,6 +43,8 @@ VALUES = [
     date_trunc({unit}, {moment}); date_trunc({unit}, {moment}, {zone}); date_trunc({unit}, span)
     date_trunc('month', {moment}, 'Europe/Berlin') AT TIME ZONE 'Europe/Berlin'
     date_bin({stride}, {moment}, {origin}); date_bin({stride}, '2024-07-01 12:00', {origin})
+    time_bucket({stride}, {stamp}); time_bucket({stride}, {stamp}, origin => {origin})
+    time_bucket({stride}, instant, INTERVAL '10 minutes'); time_bucket('1 week', {moment}, timezone => {zone})
     extract({field} FROM {moment})::float8; date_part('{field}', {moment}); date_part('hour', {moment})
     date_part('timezone', instant); date_part('month', span); date_part('epoch', clock)
     age({moment}, {moment}); age({moment}, {origin}); ({moment} - {moment}); ({moment} - {origin})
@@ -58,6 +61,9 @@ VALUES = [
     make_date(2024, 3, k % 28 + 1); make_interval(days => k); concat({moment}, clock, span); ({moment} || '')
     {aggregate}({moment}) OVER (ORDER BY k); lag({moment}) OVER (ORDER BY k); first_value({moment}) OVER (ORDER BY k)
     lead({moment}, 1, {origin}) OVER (ORDER BY k); count(*) OVER (ORDER BY wall RANGE INTERVAL '1 day' PRECEDING)
+    last_value({moment}) OVER (ORDER BY k); nth_value({moment}, 2) OVER (ORDER BY k); sum(span) OVER (ORDER BY k)
+    format('%s', {moment}); concat_ws(' ', {moment}, span)
+    {now} - {now}; date_trunc('millennium', {now}); current_date - current_date; localtime - localtime
     """),
     differs("(instant {sign} span)", D.REPEATED_TIME, "shift(instant, {0}1 * span)"),
 ]
@@ -69,6 +75,7 @@ QUERIES = same("""
     SELECT {moment} AS c FROM times UNION ALL SELECT {moment} FROM times
     SELECT {aggregate}({moment}) AS c FROM times; SELECT DISTINCT {moment} AS c FROM times
     SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY {moment}) AS c FROM times
+    SELECT mode() WITHIN GROUP (ORDER BY {moment}) AS c FROM times; SELECT {aggregate}(clock) AS c FROM times
     SELECT a.k AS c, b.k FROM times a JOIN times b ON a.{moment} = b.{moment}
     SELECT k AS c FROM times WHERE {moment} IN (SELECT {moment} FROM times)
     SELECT c FROM (VALUES ({bound} FIRST), ({bound} LAST)) AS v (c)
