@@ -170,7 +170,7 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
     if repeats.count > 0 {
         notes.push(format!(
             "repeats={}: lines overwritten by a later line with the same table and time; if they belong \
-             to different devices or times, pass --tags or --ts",
+             to different devices or times, pass --tags or --ts, or --tz for a clock change",
             repeats.count
         ));
     }

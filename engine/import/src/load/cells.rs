@@ -231,7 +231,7 @@ fn number(text: &str, kind: Kind, field: &Field) -> Result<Value, Misfit> {
             let hint = "the column is read with the other decimal mark; correct the cell, or give --decimal , or --decimal .";
             return Err(Misfit { hint: Some(hint), ..Misfit::wrong_type(field) });
         }
-        None if is_infinity(text) => plain_number(text, data_type),
+        None if is_infinity(text) => plain_number(&text.replace('\u{221e}', "inf"), data_type),
         None => None,
     };
     value.ok_or_else(|| Misfit::wrong_type(field))

@@ -130,6 +130,17 @@ fn a_changed_header_stops_the_import_even_if_bad_lines_are_skipped() {
 }
 
 #[test]
+fn a_repeated_preamble_is_named_as_another_table() {
+    let table = "Meter,Register,Unit\nts,v\n{8},1\n{9},2\n";
+    says(dated(&table.repeat(2)), "", "line=5 repeats a line above the header");
+}
+
+#[test]
+fn the_infinity_sign_is_a_number() {
+    assert_eq!(rows(dated("ts,v\n{8},1.5\n{9},-\u{221e}\n"), "", "skipped=0"), ["08:00 1.5", "09:00 -inf"]);
+}
+
+#[test]
 fn a_cover_sheet_is_passed_over() {
     let cover: &[&[&str]] = &[&["Energy report"], &["Site", "Hall 2"], &["Exported", "d46050"]];
     let data: &[&[&str]] = &[&["Time", "kW"], &["d46047.5", "#1"]];

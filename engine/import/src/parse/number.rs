@@ -113,7 +113,7 @@ pub fn scaled(plain: &str, power: i32) -> Option<i128> {
 
 /// Whether `text` spells an infinite value.
 pub fn is_infinity(text: &str) -> bool {
-    is_one_of(text.strip_prefix(['+', '-']).unwrap_or(text), &["inf", "infinity"])
+    is_one_of(text.strip_prefix(['+', '-']).unwrap_or(text), &["inf", "infinity", "\u{221e}"])
 }
 
 /// Whether `text` has leading zeros, which a numeric type would drop.

@@ -29,6 +29,10 @@ const TOTAL_WORDS: &[&str] = &[
     "suma",
 ];
 
+/// What is remembered of the lines above the header.
+const PREAMBLE_LINES_MAX: usize = 50;
+const PREAMBLE_LINE_BYTES_MAX: usize = 1 << 10;
+
 const NOTE_WORDS: &[&str] = &["note", "notes", "comment", "comments", "remark", "remarks"];
 
 /// Where the table is in a CSV file.
@@ -142,11 +146,20 @@ pub struct CsvTable {
     suspect_until: u64,
     /// Whether no row was read since the header or the last blank line. Remarks stand there.
     is_between_rows: bool,
+    /// The first lines above the header.
+    preamble: Vec<String>,
 }
 
 impl CsvTable {
     pub fn new(mut lines: Lines, layout: CsvLayout) -> Result<Self> {
-        while lines.number() + 1 < layout.first.line && lines.advance()? {}
+        let mut preamble = Vec::new();
+        while lines.number() + 1 < layout.first.line && lines.advance()? {
+            if preamble.len() < PREAMBLE_LINES_MAX {
+                preamble.extend(
+                    lines.text().filter(|text| text.len() <= PREAMBLE_LINE_BYTES_MAX).map(str::to_owned),
+                );
+            }
+        }
         let mut reader = CsvReader::new(lines, layout.dialect);
         if layout.has_header
             && let Next::Bad(error) = reader.next(&mut Record::default())?
@@ -160,6 +173,7 @@ impl CsvTable {
             previous_time: String::new(),
             suspect_until: 0,
             is_between_rows: true,
+            preamble,
         })
     }
 
@@ -231,6 +245,13 @@ impl CsvTable {
             || layout.unit_lines.contains(&record.line)
     }
 
+    /// Whether the line that was just read is text that also stands above the header.
+    fn repeats_preamble(&self, record: &Record) -> bool {
+        !self.preamble.is_empty()
+            && self.reader.lines.text().is_some_and(|text| self.preamble.iter().any(|line| line == text))
+            && !has_values(record)
+    }
+
     fn next(&mut self, record: &mut Record) -> Result<Next> {
         let used = loop {
             match (self.reader.next(record)?, record.used()) {
@@ -260,6 +281,11 @@ impl CsvTable {
             let names = list(record.cells().map(Cell::trimmed), ",");
             Err(bad_line(file, record.line, &format!("is a new header with other columns: {names}"))
                 .hint("split the file at this line, and import each part"))
+        } else if self.repeats_preamble(record) {
+            Ok(Next::Bad(
+                bad_line(file, record.line, "repeats a line above the header, so another table starts here")
+                    .hint("split the file at this line, and import each part"),
+            ))
         } else if fits {
             self.is_between_rows = false;
             if self.layout.time_column == Some(record.len() - 1) {
