@@ -191,9 +191,8 @@ impl Rules<'_> {
     fn new_name(&self, tags: &[Value]) -> String {
         let (plan, table) = (&self.job.plan, &self.job.args.into.table);
         if plan.name.naming == Naming::Points {
-            let text = |tag: &Value| if tag.is_null() { String::new() } else { tag.to_string() };
             let names = plan.tags.iter().map(|field| field.column.name.as_str());
-            let named: Vec<_> = names.zip(tags.iter().map(text)).collect();
+            let named: Vec<_> = names.zip(tags).collect();
             return ingest::points::series_table_name(table, &named);
         }
         // Without the list, an earlier import may have stored the series under the template's name.

@@ -123,7 +123,7 @@ fn a_series_that_exists_keeps_its_child() {
         &load(&stored("ts"), &children, file, "--tags site --name n{site}"),
         r#"[("na", "INV-1"), ("nc", "x")]"#,
     );
-    let hashed = ingest::points::series_table_name("t", &[("site", "b".to_owned())]);
+    let hashed = ingest::points::series_table_name("t", &[("site", &Value::Text("b".into()))]);
     has(&load(&stored(ingest::POINT_TIME), &children, file, "--tags site"), &hashed);
 }
 

@@ -218,7 +218,8 @@ impl TableSearch {
 
 /// The name with which points would create the child of `stable` that has `tags`, given as stored names and values.
 #[must_use]
-pub fn series_table_name(stable: &str, tags: &[(&str, String)]) -> String {
+pub fn series_table_name(stable: &str, tags: &[(&str, &Value)]) -> String {
+    let tags = Vec::from_iter(tags.iter().map(|(name, value)| (*name, tag_text(value))));
     let (mut fields, mut policy) = (Vec::new(), None);
     for (name, value) in tags.iter().filter(|(_, value)| !value.is_empty()) {
         if *name == RETENTION_POLICY {
@@ -239,8 +240,17 @@ pub fn series_table_name(stable: &str, tags: &[(&str, String)]) -> String {
 /// The name under which points look for an imported child of `stable`. `tags` are in the super table's order.
 #[must_use]
 pub fn imported_table_name(stable: &str, tags: &[Value]) -> String {
-    let parts = tags.iter().map(|tag| if tag.is_null() { String::new() } else { tag.to_string() });
-    parts.fold(stable.to_owned(), |name, part| name + "_" + &part).replace('.', "_")
+    tags.iter().map(tag_text).fold(stable.to_owned(), |name, part| name + "_" + &part).replace('.', "_")
+}
+
+fn tag_text(tag: &Value) -> String {
+    match tag {
+        Value::Null => String::new(),
+        // `Value` pads and rounds floats for display.
+        Value::Float(float) => float.to_string(),
+        Value::Double(float) => float.to_string(),
+        _ => tag.to_string(),
+    }
 }
 
 impl Identity {
