@@ -22,6 +22,7 @@ mod time;
 mod value;
 
 pub use convert::ValueRules;
+pub use convert::loose::{is_quoted_number, names_version};
 pub use names::{
     FoundStable, MESSAGE_TIME, NO_COLUMN, NO_TAG, POINT_TIME, POINT_VALUE, RETENTION_POLICY, Role,
     find_stable, stored_column, written_name,

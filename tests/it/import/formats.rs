@@ -39,12 +39,12 @@ fn damaged_and_unsupported_files_are_named() {
 #[test]
 fn json_lines_keep_their_types_and_late_keys() {
     let f = Fixture::new();
-    let file = r#"{"v":1.200,"ts":"2026-01-25T08:00:00Z","id":"17","ok":true,"big":89000000001234567891}
+    let file = r#"{"v":1.200,"ts":"2026-01-25T08:00:00Z","id":"017","ok":true,"big":89000000001234567891}
 
 {"ts":"2026-01-25T09:00:00Z","id":"","v":NaN,"ok":null,"more":[1]}
 "#;
     f.load(file, &[])
-        .has("v, id, ok, big, more", &["1.2,17,true,89000000001234567891,", ",\"\",,,[1]"])
+        .has("v, id, ok, big, more", &["1.2,017,true,89000000001234567891,", ",\"\",,,[1]"])
         .says(&["(`ts` TIMESTAMP, `v` DOUBLE, `id` VARCHAR(16), `ok` BOOL"]);
     f.load(format!("{file}{{\"ts\":\n{{\"v\":1,\"v\":2}}\n"), &["--on-error", "skip"]).says(&[
         "line=4 is not a JSON object",

@@ -44,6 +44,8 @@ pub struct ColumnProfile {
     pub has_infinity: bool,
     /// How many of `values` are of each [`Kind`].
     kinds: [u64; Kind::COUNT],
+    /// Whether some [`Kind::String`] is neither a number by the rules of `docs/ingest.md`, nor a word for NULL.
+    pub has_text_string: bool,
     /// Whether some cell has no quotes.
     has_unquoted: bool,
     pub bytes_max: usize,
@@ -113,6 +115,7 @@ impl ColumnProfile {
             booleans: 0,
             has_infinity: false,
             kinds: [0; Kind::COUNT],
+            has_text_string: false,
             has_unquoted: false,
             bytes_max: 0,
             first: None,
@@ -130,13 +133,16 @@ impl ColumnProfile {
             self.take_short_numbers(block, &mut rows);
             self.take_words(block, &mut rows);
         }
-        for (row, cell) in block.column(self.index, rows) {
+        for (row, cell) in block.column(self.index, rows.clone()) {
             if cell.len() == 0 || cell.is_in(&args.null) {
                 continue;
             }
             if self.first.is_none() || !self.add_usual(cell, || block.line(row), args) {
                 self.add(cell.cell(), block.line(row), args);
             }
+        }
+        if self.count(Kind::String) > 0 && !self.has_text_string {
+            self.has_text_string = block.column(self.index, rows).any(|(_, cell)| is_text_string(cell, args));
         }
     }
 
@@ -227,6 +233,7 @@ impl ColumnProfile {
         self.booleans += other.booleans;
         self.has_infinity |= other.has_infinity;
         self.kinds.iter_mut().zip(other.kinds).for_each(|(own, other)| *own += other);
+        self.has_text_string |= other.has_text_string;
         self.has_unquoted |= other.has_unquoted;
         self.bytes_max = self.bytes_max.max(other.bytes_max);
         let line = |first: &Option<Example>| first.as_ref().map_or(u64::MAX, |first| first.line);
@@ -273,4 +280,13 @@ impl ColumnProfile {
     pub fn is_majority(&self, count: u64) -> bool {
         count * 2 > self.values
     }
+}
+
+fn is_text_string(cell: RawCell<'_>, args: &Options) -> bool {
+    let text = cell.cell().text;
+    cell.kind() == Kind::String
+        && !(text.is_empty()
+            || ingest::is_quoted_number(text)
+            || is_null_word(text)
+            || cell.is_in(&args.null))
 }

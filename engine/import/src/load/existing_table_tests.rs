@@ -80,6 +80,8 @@ fn a_later_file_adds_the_columns_that_have_values() {
 fn numbers_for_a_text_column_get_a_note() {
     let stored = table(&[("ts", Timestamp), ("t", Varchar(16)), ("id", Varchar(16))], &[]);
     has(&load(&stored, &[], "ts,t,id\n2026-01-01,9.5,007\n", ""), "numbers are stored as text in t;");
+    let json = r#"{"ts":"2026-01-01","t":"21.0","id":"007"}"#;
+    has(&load(&stored, &[], json, ""), "numbers are stored as text in t;");
 }
 
 #[test]

@@ -118,10 +118,22 @@ fn a_tag_conflict_tells_null_from_the_text_null() {
 }
 
 #[test]
-fn quoted_json_numbers_and_booleans_get_a_note() {
-    let line = r#"{"ts": "2026-01-13 08:00:00", "temp": "-1.5", "ok": "true", "n": 2, "site": "a"}"#;
-    says(line, "", "temp stored as text: the numbers are in quotes");
-    says(line, "", "ok stored as text: true and false are in quotes");
+fn quoted_json_numbers_are_numbers_unless_their_spelling_matters() {
+    let file = |key: &str, cells: &str| {
+        let line =
+            |(cell, day): (&str, u8)| format!("{{\"ts\":\"2026-01-0{day}\",\"n\":1,\"{key}\":\"{cell}\"}}\n");
+        String::from_iter(cells.split(' ').zip(1_u8..9).map(line))
+    };
+    let rows = says(file("v", "21.0 unavailable -9.50 100"), "", "`v` DOUBLE");
+    let values: Vec<_> = rows.iter().map(|row| row.rsplit('|').next().unwrap()).collect();
+    assert_eq!(values, ["21.0", "NULL", "-9.5", "100.0"]);
+    says(file("v", "26 27"), "", "`v` BIGINT");
+    says(file("v", "26 27"), "--tags v", "TAGS (`v` VARCHAR");
+    for cells in ["1 007", "1 12e3", "1 +49", "1 2 on", "1 1234567890123456"] {
+        says(file("v", cells), "", "v stored as text: the numbers are in quotes");
+    }
+    says(file("fw", "1.2 1.10"), "", "`fw` VARCHAR");
+    says(file("ok", "true"), "", "ok stored as text: true and false are in quotes");
 }
 
 #[test]

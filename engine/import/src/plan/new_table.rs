@@ -124,9 +124,10 @@ pub fn notes(detected: &Detected, plan: &Plan) -> Vec<String> {
             )
         })
     };
-    let numbers = note("the numbers are in quotes", |stats| {
-        stats.count(Kind::String) == stats.values && stats.is_majority(stats.numbers.count(None))
-    });
+    let numbers =
+        note("the numbers are in quotes, and may be identifiers or are among other values", |stats| {
+            stats.count(Kind::String) == stats.values && stats.is_majority(stats.numbers.count(None))
+        });
     let booleans =
         note("true and false are in quotes or among other values", |stats| stats.is_majority(stats.booleans));
     numbers.into_iter().chain(booleans).collect()
@@ -134,7 +135,9 @@ pub fn notes(detected: &Detected, plan: &Plan) -> Vec<String> {
 
 fn numeric_type(readings: &Readings<'_>, stats: &ColumnProfile, is_tag: bool) -> Result<Option<DataType>> {
     let numbers = &stats.numbers;
-    if !stats.is_majority(numbers.count(readings.args.decimal)) || stats.count(Kind::String) == stats.values {
+    let is_text =
+        stats.count(Kind::String) == stats.values && (is_tag || !readings.has_quoted_numbers(stats));
+    if is_text || !stats.is_majority(numbers.count(readings.args.decimal)) {
         return Ok(None);
     }
     // Home Assistant's history has the states of sensors and switches in one column.

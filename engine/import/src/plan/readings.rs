@@ -13,6 +13,7 @@ use crate::message::{Ambiguity, list};
 use crate::options::Options;
 use crate::parse::calendar::{DateOrder, dotted_fields};
 use crate::parse::number::DecimalMark;
+use crate::read::Format;
 use crate::read::record::Kind;
 
 pub struct Readings<'a> {
@@ -64,6 +65,15 @@ impl<'a> Readings<'a> {
             && profile.column(source).is_ok_and(|stats| stats.values == 0 && !stats.has_infinity)
     }
 
+    /// Whether the strings of a column count as numbers. Parquet declares its strings as text.
+    pub fn has_quoted_numbers(&self, column: &ColumnProfile) -> bool {
+        let input = &self.detected.input;
+        matches!(input.format, Format::JsonLines)
+            && !column.has_text_string
+            && !ingest::names_version(input.name(column.index))
+            && self.mark(column).is_ok_and(|mark| mark == DecimalMark::Point)
+    }
+
     pub fn mark(&self, column: &ColumnProfile) -> Result<DecimalMark> {
         if self.detected.input.exported.is_some() {
             return Ok(DecimalMark::Point);
@@ -111,7 +121,7 @@ impl<'a> Readings<'a> {
         let has_only_numbers = |stats: &ColumnProfile| {
             stats.values > 0
                 && stats.numbers.count(None) == stats.values
-                && stats.count(Kind::String) == 0
+                && (stats.count(Kind::String) == 0 || self.has_quoted_numbers(stats))
                 && self.mark(stats).is_ok_and(|mark| stats.numbers.data_type(mark, false).is_some())
         };
         let texts = fields.iter().filter(|field| {

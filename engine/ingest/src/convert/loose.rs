@@ -79,8 +79,16 @@ pub(crate) fn is_padded(datum: &Datum<'_>) -> bool {
     }
 }
 
+/// Whether a JSON string gives a new column a number type, unless its key [names a version](names_version).
+#[must_use]
+pub fn is_quoted_number(text: &str) -> bool {
+    let is_long_integer = text.len() > DOUBLE_DIGITS && !text.contains('.');
+    !is_long_integer && (is_canonical(text) || is_padded(&Datum::Text(text.into())))
+}
+
 /// Whether a key names a version, in which `1.10` is not `1.1`.
-pub(crate) fn names_version(key: &str) -> bool {
+#[must_use]
+pub fn names_version(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     let is_short_form =
         |word: &str| matches!(word, "ver" | "fw" | "fwver" | "swver" | "hwver" | "revision" | "release");
