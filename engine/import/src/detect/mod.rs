@@ -107,7 +107,12 @@ fn assign_roles(
             );
         } else {
             input.names = names::by_position(input.file(), layout, table)?;
-            notes.push(format!("no header: cells are matched to the columns of {} by position", args.into));
+            // A column that a later file added is last, wherever that file had it.
+            let order = list(input.names.iter().filter(|name| !name.is_empty()), ", ");
+            notes.push(format!(
+                "no header: cells are matched to the columns of {} by position: {order}",
+                args.into
+            ));
         }
     }
     names::check_unique(&input)?;
@@ -138,6 +143,7 @@ fn assign_roles(
     let (ignored, values): (Vec<_>, Vec<_>) = (0..input.names.len())
         .filter(|column| !has_role(column))
         .partition(|column| ignored.contains(column));
+    names::check_positions(&input, &values)?;
     notes.extend(names::ignored_note(&input, &ignored));
     Ok(Detected { input, profile, time, offset: None, tags, values })
 }

@@ -202,6 +202,17 @@ pub fn by_position(file: &str, layout: &CsvLayout, table: Option<&Table>) -> Res
     Ok(names)
 }
 
+/// Refuses `values` beyond the names of [`by_position`]. The table may lack an earlier column, which would shift the others.
+pub fn check_positions(input: &Input, values: &[usize]) -> Result<()> {
+    let Some(layout) = input.csv().filter(|layout| !layout.has_header) else { return Ok(()) };
+    let named = input.names.iter().filter(|name| !name.is_empty()).count();
+    if named == 0 || values.iter().all(|column| *column < named) {
+        return Ok(());
+    }
+    let what = format!("is not a header: cells={} expected={named}", layout.width);
+    Err(bad_line(input.file(), layout.first.line, &what).hint("add a header line"))
+}
+
 /// The columns of an InfluxDB result that describe the query and not the data.
 pub fn influx_metadata(input: &Input) -> Vec<usize> {
     let is_raw =

@@ -77,6 +77,22 @@ fn a_later_file_adds_the_columns_that_have_values() {
 }
 
 #[test]
+fn a_file_without_a_header_is_told_the_order_and_adds_no_named_column() {
+    let detect = |stored: &Table, content: &str| {
+        let mut args = Options::parse(TableName { database: "d".into(), table: "t".into() }, &[]).unwrap();
+        let source = Source::from_pipe("f", Cursor::new(content.as_bytes().to_vec())).unwrap();
+        source.to_file().unwrap();
+        let (input, mut notes) = (detect::open(source, &args, &mut Vec::new()).unwrap(), Vec::new());
+        detect::columns(input, &mut args, Some(stored), &mut notes).map(|_| notes.join("\n"))
+    };
+    let file = "2026-01-01,9.5,\n2026-01-02,9.5,40\n";
+    let stored = table(&[("ts", Timestamp), ("rh", BigInt), ("t", Double)], &[]);
+    has(&detect(&stored, file).unwrap(), "by position: ts, rh, t");
+    let stored = table(&[("ts", Timestamp), ("rh", BigInt)], &[]);
+    has(detect(&stored, file).unwrap_err().message(), "cells=3 expected=2");
+}
+
+#[test]
 fn numbers_for_a_text_column_get_a_note() {
     let stored = table(&[("ts", Timestamp), ("t", Varchar(16)), ("id", Varchar(16))], &[]);
     has(&load(&stored, &[], "ts,t,id\n2026-01-01,9.5,007\n", ""), "numbers are stored as text in t;");

@@ -69,7 +69,7 @@ impl Plan {
         notes.extend(readings.numbers_as_text_note(&values));
         if !untyped.is_empty() {
             notes.push(format!(
-                "no column for {} until a file has a value to choose its type",
+                "no column for {} until a file has a value to choose its type; it then comes last in the table",
                 list(untyped, ", ")
             ));
         }
