@@ -4,6 +4,7 @@ from datetime import date
 
 import adbc_driver_postgresql.dbapi as adbc
 import pandas as pd
+import psycopg
 import pytest
 import sqlalchemy as sa
 
@@ -57,3 +58,13 @@ def test_a_drop_waits_for_its_commit(port, database, connection):
         assert stored(connection) == []
         other.execute("DROP TABLE t")
     assert connection.execute("SHOW TABLES").fetchall() == []
+
+
+def test_a_script_drops_nothing_for_an_invalid_definition(connection):
+    connection.execute("CREATE TABLE t (ts timestamptz, device text, v float8); INSERT INTO t VALUES (now(), 'a', 1)")
+    script = "DROP TABLE t; DROP TABLE IF EXISTS u; CREATE TABLE t (ts timestamptz, device text, v float8 {})"
+    with pytest.raises(psycopg.errors.FeatureNotSupported):
+        connection.execute(script.format("DEFAULT 0"))
+    assert stored(connection) == [("a", 1)]
+    connection.execute(script.format(""))
+    assert stored(connection) == []

@@ -12,6 +12,8 @@ use super::failure::{Failure, Handled};
 use super::frontend::Request;
 use super::reply::Delivery;
 use crate::errors::PgError;
+use crate::statements::State;
+use crate::tokens::Tokens;
 
 /// Runs until the connection must end.
 pub(super) async fn serve(client: &mut Client<'_>) -> Handled<Infallible> {
@@ -102,12 +104,31 @@ async fn simple_query(client: &mut Client<'_>, script: &str) -> Handled {
     if next.is_none() {
         client.socket.output.put(&EmptyQueryResponse::new());
     }
+    let mut unchecked_bytes = script.len();
     while let Some((sql, rest)) = next {
+        if rest.len() < unchecked_bytes && client.state.status() == b'I' && Tokens::new(sql).is("DROP") {
+            unchecked_bytes = Box::pin(check_definitions(&client.state, script, rest)).await?;
+        }
         simple_statement(client, sql).await.map_err(|failure| failure.positioned(script, sql))?;
         // Only now, because the statement may have changed the SQL mode.
         next = client.state.split_first(rest);
     }
     Ok(())
+}
+
+/// Parses the definitions in `rest`, which follows a DROP in `script`, so that nothing is dropped for an invalid one.
+/// Stops at a statement that might change the SQL mode, and returns the length of the text that is left.
+async fn check_definitions(state: &State, script: &str, mut rest: &str) -> Handled<usize> {
+    while let Some((sql, after)) = state.split_first(rest) {
+        let mut words = Tokens::new(sql);
+        if words.take_any(&["CREATE TABLE", "CREATE STABLE", "CREATE DATABASE"]).is_some() {
+            state.validate(sql).await.map_err(|error| Failure::Error(error).positioned(script, sql))?;
+        } else if words.take_any(&["ALTER", "CREATE", "DELETE", "DROP", "INSERT", "USE"]).is_none() {
+            break;
+        }
+        rest = after;
+    }
+    Ok(rest.len())
 }
 
 async fn simple_statement(client: &mut Client<'_>, sql: &str) -> Handled {

@@ -133,6 +133,15 @@ impl State {
         self.perform(&statement, request).await
     }
 
+    /// Checks a statement from [`Self::split_first`] without running it. See [`Engine::validate`].
+    pub async fn validate(&self, sql: &str) -> PgResult<()> {
+        let cx = self.context();
+        if let Route::Engine(sql) = self.route(&cx, sql, &[]).await? {
+            self.engine.validate(&self.session, &cx, &sql).await?;
+        }
+        Ok(())
+    }
+
     /// Prepares a text with at most one statement. `declared` has the OIDs of its first parameters, or 0.
     pub async fn prepare(&mut self, text: &str, declared: &[u32]) -> PgResult<Prepared> {
         let Some((sql, rest)) = self.split_first(text) else {
