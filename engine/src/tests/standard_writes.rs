@@ -1,9 +1,9 @@
-//! INSERT and DELETE in standard mode, outside the PostgreSQL port.
+//! INSERT and DELETE in standard mode.
 
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array};
-use model::{Result, SqlDialect, Zone};
+use model::{Code, Result, SqlDialect, Zone};
 use query::binding::Binding;
 
 use super::Fixture;
@@ -134,4 +134,25 @@ async fn delete_with_a_time_of_the_dialect_compares_tags_as_standard_sql() {
         let sql = format!("DELETE FROM m WHERE ts < now - 1d AND {condition}");
         assert_eq!(fixture.write_in(SqlDialect::Standard, &sql).await.unwrap().0, expected, "{sql}");
     }
+}
+
+#[tokio::test]
+async fn an_appended_frame_does_not_replace_another_device() {
+    let fixture = Fixture::new().await;
+    let mut cx = fixture.engine.context(Some("d".into()), Zone::UTC).with_dialect(SqlDialect::Standard);
+    cx.is_postgres = true;
+    let create = r#"CREATE TABLE t ("index" bigint, ts timestamptz, device text, port_id bigint, v float8)"#;
+    fixture.engine.execute(&fixture.root, &cx, create).await.unwrap();
+    for (row, code) in [
+        ("0, 'a', 1, 1", None),
+        ("0, 'b', 1, 2", Some(Code::RowsCollide)),
+        ("0, 'a', 2, 2", Some(Code::RowsCollide)),
+        ("1, 'b', 1, 3", None),
+        ("0, 'a', 1, 4", None),
+    ] {
+        let sql = format!("INSERT INTO t VALUES ('2024-01-01', {row})");
+        let error = fixture.engine.execute(&fixture.root, &cx, &sql).await.err();
+        assert_eq!(error.map(|error| error.code()), code, "{row}");
+    }
+    assert_eq!(fixture.sql("SELECT device FROM t ORDER BY v").await, ["b", "a"]);
 }

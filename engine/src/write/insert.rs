@@ -77,7 +77,7 @@ impl Engine {
         if let Some(keys) = keys {
             keys.record(self, &mut plan).await?;
         }
-        self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(sql)).await
+        self.write_statement(session, cx, plan, &|| mentions_clock(sql)).await
     }
 
     /// Checks an INSERT without writing anything.

@@ -2,6 +2,7 @@
 
 mod blocks;
 mod file;
+mod frames;
 mod insert;
 mod load_keys;
 mod schemaless;

@@ -34,7 +34,7 @@ impl Engine {
                 match self.bind_insert(session, cx, &quoted, parse_insert).await {
                     Ok(plan) => {
                         return self
-                            .write_plan(session, plan, cx.now_ns, &|| mentions_clock(sql))
+                            .write_statement(session, cx, plan, &|| mentions_clock(sql))
                             .await
                             .map(Some);
                     }
@@ -55,7 +55,7 @@ impl Engine {
             };
             let planned = self.plan_arguments(session, cx, &values, &target, &[&[]], &[]).await;
             let (plan, _memory) = planned.map_err(reported)?;
-            self.write_plan(session, plan, cx.now_ns, &|| is_server_timed(&values)).await.map(Some)
+            self.write_statement(session, cx, plan, &|| is_server_timed(&values)).await.map(Some)
         })
     }
 
@@ -71,7 +71,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Written>> {
         Box::pin(async move {
             let (plan, _memory) = self.plan_arguments(session, cx, values, target, executions, types).await?;
-            self.write_plan(session, plan, cx.now_ns, &|| is_server_timed(values)).await
+            self.write_statement(session, cx, plan, &|| is_server_timed(values)).await
         })
     }
 

@@ -60,7 +60,7 @@ impl Engine {
             if let Some(keys) = keys {
                 keys.record(self, &mut plan).await?;
             }
-            self.write_plan(session, plan, cx.now_ns, &|| mentions_clock(template.sql())).await
+            self.write_statement(session, cx, plan, &|| mentions_clock(template.sql())).await
         })
     }
 
