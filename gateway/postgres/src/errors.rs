@@ -4,6 +4,9 @@ use std::fmt;
 
 use model::{Code, Error, ErrorKind, Place, truncate};
 
+const KEY_NULL_HINT: &str = "give it a value in every row; if the column need not keep rows of one time apart, create \
+    the table with the time alone as PRIMARY KEY";
+
 /// A result with [`PgError`].
 pub(crate) type PgResult<T> = Result<T, PgError>;
 
@@ -106,11 +109,13 @@ impl PgError {
 
 impl From<Error> for PgError {
     fn from(error: Error) -> Self {
+        // A loader's table gets a key that its user has not declared.
+        let hint = if error.code() == Code::KeyNull { KEY_NULL_HINT } else { error.help() };
         Self(Box::new(Fields {
             state: state_of(error.code()),
             message: error.message().to_owned(),
             code: Some(error.code()),
-            hint: error.help().to_owned(),
+            hint: hint.to_owned(),
             place: error.place(),
             ..Fields::default()
         }))

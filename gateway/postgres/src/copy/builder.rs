@@ -131,8 +131,8 @@ impl Builder {
 
     fn push_null(&mut self) -> PgResult<()> {
         if self.target.is_key {
-            let error = Error::with(Code::KeyNull, &self.target.name).hint("give it a value in every row");
-            return Err(PgError::from(error).with_state("23502"));
+            let error = Error::with(Code::KeyNull, &self.target.name);
+            return Err(error.into());
         }
         if self.has_words() {
             self.words.push(0)
