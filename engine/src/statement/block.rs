@@ -249,8 +249,11 @@ impl Engine {
             let mut notes = match self.carry_out(session, &block).await {
                 Ok(notes) => notes,
                 Err(error) => {
-                    self.roll_back_block(session, block).await;
-                    return Err(error);
+                    // They name the tables in which rows are left.
+                    let warnings = self.roll_back_block(session, block).await;
+                    return Err(warnings
+                        .iter()
+                        .fold(error, |error, text| error.about(format_args!("({text})"))));
                 }
             };
             for step in &block.0 {
