@@ -1,0 +1,119 @@
+//! Copies a table that a block drops before its COMMIT, and restores it.
+
+use model::{Code, Error, Result, TableKind, Zone, quote_name};
+use query::ast::ObjectName;
+
+use super::super::describe::definitions;
+use super::{COMMIT_FIRST, Destruction, Kind, Object};
+use crate::engine::Engine;
+use crate::resolve::Found;
+use crate::session::Session;
+
+/// What it takes to create a copied table again.
+pub(super) struct Original {
+    create_table: String,
+    column_names: String,
+}
+
+impl Engine {
+    pub(super) fn name_beside(&self, object: &Object, purpose: &str) -> String {
+        // This fits a table's name even if each character has four bytes.
+        format!("{:.40}_{purpose}_{}", object.name, self.context(None, Zone::UTC).now_ns)
+    }
+
+    /// Copies the rows into the new normal table `copy`. `None` if there is no such table.
+    pub(super) async fn copy_table(
+        &self,
+        session: &Session,
+        object: &Object,
+        copy: &str,
+    ) -> Result<Option<Original>> {
+        let Some(Found::Table(found)) = self.find(&object.database, &object.name).await? else {
+            return Ok(None);
+        };
+        let columns = match &found.table.kind {
+            TableKind::Normal { schema } => schema.columns.clone(),
+            TableKind::Child { stable, .. } => self.stable_of(&found, *stable)?.schema.columns.clone(),
+        };
+        let column_names = Vec::from_iter(columns.iter().map(|column| quote_name(&column.name))).join(", ");
+        let create_table = self.create_table_text(&found, true)?;
+        let (target, table) = (quote_name(copy), quote_name(&object.name));
+        self.run_beside(session, object, &format!("CREATE TABLE {target} ({})", definitions(&columns)))
+            .await?;
+        self.run_beside(session, object, &format!("INSERT INTO {target} SELECT {column_names} FROM {table}"))
+            .await?;
+        let copied = self.count_beside(session, object, copy).await?;
+        if self.count_beside(session, object, &object.name).await? != copied {
+            let what = format!("saving {} for a rollback while its rows change", object.name);
+            return Err(Error::not_supported(what).hint(COMMIT_FIRST));
+        }
+        Ok(Some(Original { create_table, column_names }))
+    }
+
+    async fn count_beside(&self, session: &Session, object: &Object, table: &str) -> Result<u64> {
+        let name = ObjectName::new(Some(object.database.as_str()), table);
+        self.count_rows(session, &self.context(None, Zone::UTC), &name).await
+    }
+
+    /// Does nothing without a complete copy. Fails if another client has taken the name, unless its table is empty and
+    /// has the same definition.
+    pub(super) async fn restore_table(
+        &self,
+        session: &Session,
+        each: &Destruction,
+        warnings: &mut Vec<String>,
+    ) -> Result<()> {
+        let (object, Some(copy), Some(original)) = (&each.object, &each.copy, &each.original) else {
+            return Ok(());
+        };
+        let is_missing = match self.find(&object.database, &object.name).await? {
+            None => true,
+            Some(Found::Stable { .. }) => {
+                return Err(Error::text(Code::TableExists, "a super table has that name"));
+            }
+            Some(Found::Table(found)) => {
+                let has_rows = self.count_beside(session, object, &object.name).await? > 0;
+                let must_go = has_rows || self.create_table_text(&found, true)? != original.create_table;
+                if must_go && !each.is_replaced {
+                    return Err(Error::text(Code::TableExists, "another table has that name"));
+                }
+                if has_rows {
+                    warnings.push(self.set_aside(session, object).await?);
+                }
+                if must_go {
+                    self.destroy(session, object).await?;
+                }
+                must_go
+            }
+        };
+        if is_missing {
+            self.run_beside(session, object, &original.create_table).await?;
+        }
+        let (table, copy, columns) = (quote_name(&object.name), quote_name(copy), &original.column_names);
+        let insert = format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {copy}");
+        self.run_beside(session, object, &insert).await?;
+        warnings.push(format!("table {} was restored from a copy, as a new table", object.name));
+        Ok(())
+    }
+
+    /// Keeps the rows of a successor that is rolled back, since other clients may have written some. Returns a warning.
+    async fn set_aside(&self, session: &Session, object: &Object) -> Result<String> {
+        let aside = self.name_beside(object, "undone");
+        if let Err(error) = self.copy_table(session, object, &aside).await {
+            self.destroy(session, &Object::new(Kind::Table, &object.database, &aside)).await?;
+            return Err(error);
+        }
+        Ok(format!("the rows that were written to the new {} are in {aside}", object.name))
+    }
+
+    /// Returns a warning if it fails.
+    pub(super) async fn discard_copy(&self, session: &Session, each: &Destruction) -> Option<String> {
+        let error = self.drop_copy(session, each).await.err()?;
+        Some(format!("the copy {} was not dropped: {error}", each.copy.as_ref()?))
+    }
+
+    pub(super) async fn drop_copy(&self, session: &Session, each: &Destruction) -> Result<()> {
+        let Some(copy) = &each.copy else { return Ok(()) };
+        self.destroy(session, &Object::new(Kind::Table, &each.object.database, copy)).await.map(drop)
+    }
+}
