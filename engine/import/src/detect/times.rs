@@ -46,6 +46,8 @@ pub struct TimeStats {
     dotted_month_first: Option<Example>,
     /// The least and the greatest [`calendar::year_first_days`].
     year_first_days: Option<(u32, u32)>,
+    /// A bit for each hour of the day that such dates have.
+    year_first_hours: u32,
     numbers: u64,
     by_unit: [(EpochUnit, Extent); 4],
     compact: Extent,
@@ -69,6 +71,7 @@ impl TimeStats {
             has_dotted_day_first: false,
             dotted_month_first: None,
             year_first_days: None,
+            year_first_hours: 0,
             numbers: 0,
             by_unit: EpochUnit::ALL.map(|unit| (unit, empty)),
             compact: empty,
@@ -90,6 +93,7 @@ impl TimeStats {
         by_order.chain(by_unit).chain(single).for_each(|(own, other)| *own = own.merge(other));
         self.unordered += other.unordered;
         self.unordered_hours |= other.unordered_hours;
+        self.year_first_hours |= other.year_first_hours;
         self.numbers += other.numbers;
         self.short_compact += other.short_compact;
         self.clocks += other.clocks;
@@ -112,8 +116,9 @@ impl TimeStats {
         self.year_first_days.is_some_and(|(least, greatest)| {
             let days = u64::from(greatest - least) + 1;
             let day_first_days = self.known.latest_s.abs_diff(self.known.earliest_s) / 86_400;
+            // Many meters that are read once a year share one hour.
             days > 1
-                && self.known.has_time_of_day
+                && self.year_first_hours.count_ones() > 1
                 && self.known.count >= 4 * days
                 && day_first_days > 10 * days
         })
@@ -171,6 +176,8 @@ impl TimeStats {
         }
         if let Some(days) = calendar::year_first_days(text) {
             self.add_year_first(days, days);
+            let hour = text.get(9..).and_then(|clock| clock.split([':', '.']).next()?.parse::<u32>().ok());
+            self.year_first_hours |= hour.and_then(|hour| 1_u32.checked_shl(hour)).unwrap_or(0);
         }
         let Some(calendar) = Calendar::parse(text) else {
             if let Some(month) = calendar::compact(text) {

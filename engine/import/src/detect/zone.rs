@@ -90,13 +90,16 @@ fn by_season(label: &str, time: &ColumnProfile, args: &Options) -> Option<Stated
     }
     let given = args.time_format.clone().map(TimeReading::Format);
     let extent = time.times.extent(&given.or_else(|| time.times.reading(time.first.as_ref()).ok())?);
+    if words.len() > 1 || extent.count == 0 {
+        return None;
+    }
     let (zone, offset) = (Zone::parse(name)?, (hours + i32::from(first == summer)) * 3_600);
     let (from_s, to_s) =
         (extent.earliest_s.saturating_sub(SECONDS_PER_DAY), extent.latest_s.saturating_add(SECONDS_PER_DAY));
     // No season is shorter than a month.
     let is_one_season =
         (from_s..to_s).step_by(30 * 86_400).chain([to_s]).all(|at| zone.offset_at(at) == offset);
-    (words.len() == 1 && extent.count > 0 && is_one_season).then_some(Stated::Offset(offset))
+    is_one_season.then_some(Stated::Offset(offset))
 }
 
 /// The words of a label that name a zone other than UTC.

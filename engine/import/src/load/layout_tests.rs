@@ -63,6 +63,8 @@ fn dotted_dates_that_seem_to_start_with_the_year_need_a_format() {
     for days in [["08.04.21", "09.04.21"], ["31.12.20", "01.01.21"], ["08.04.21", "09.04.25"]] {
         says(file(days), "", "written=12");
     }
+    let yearly = (0..12).map(|row| format!("31.12.2{} 23:59;m{};1\n", row / 6, row % 6));
+    says(format!("ts;id;v\n{}", String::from_iter(yearly)), "--tags id", "written=12");
 }
 
 #[test]
@@ -213,6 +215,8 @@ fn a_short_line_is_a_row_only_if_it_ends_with_its_time_or_lacks_a_note() {
         rows(dated("ts,v,NOTES\n{8},1\n{9},2,guess\n"), "", "skipped=0"),
         ["08:00 1|NULL", "09:00 2|guess"]
     );
+    says(dated("ts,v,NOTES\n{8},1\n{9},2"), "", "written=2");
+    says(dated("ts,v,NOTES\n{8},15,\n{9},2"), "", "line=3 cells=2 expected=3");
     let file = dated(
         "entity_id,state,last_changed,target,mode\ns,5,{8}\nc,6,{9},21,eco\nc,7,2026-01-25 10:00,eco\n",
     );

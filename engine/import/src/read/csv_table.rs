@@ -146,6 +146,8 @@ pub struct CsvTable {
     suspect_until: u64,
     /// Whether no row was read since the header or the last blank line. Remarks stand there.
     is_between_rows: bool,
+    /// Whether a line ended before its column of notes.
+    omits_notes: bool,
     /// The first lines above the header.
     preamble: Vec<String>,
 }
@@ -173,6 +175,7 @@ impl CsvTable {
             previous_time: String::new(),
             suspect_until: 0,
             is_between_rows: true,
+            omits_notes: false,
             preamble,
         })
     }
@@ -268,9 +271,11 @@ impl CsvTable {
             && used <= width
             && self.layout.time_column == Some(record.len() - 1)
             && !(self.reader.lines.line_end().is_empty() && self.previous_time.is_empty());
-        // Utilities that use Opower end a line before its empty `NOTES`.
+        // Utilities that use Opower end a line before its empty `NOTES`. Elsewhere, a last line may be cut off.
         let lacks_note = record.len() + 1 == width
-            && is_one_of(self.layout.first.cell(record.len()).trimmed(), NOTE_WORDS);
+            && is_one_of(self.layout.first.cell(record.len()).trimmed(), NOTE_WORDS)
+            && (self.omits_notes || !self.reader.lines.line_end().is_empty());
+        self.omits_notes |= lacks_note;
         let fits = is_complete || ends_with_time || lacks_note;
         if self.is_ignored(record, is_complete) {
             Ok(Next::Ignored)
@@ -302,7 +307,7 @@ impl CsvTable {
         } else {
             Ok(Next::Bad(
                 bad_line(file, record.line, &format!("cells={} expected={width}", record.len()))
-                    .hint("give one cell per column, and quote cells that contain the delimiter"),
+                    .hint("give one cell per column, and quote cells that contain the delimiter; --on-error skip leaves such lines out"),
             ))
         }
     }
