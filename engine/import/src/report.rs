@@ -9,6 +9,7 @@ use super::load::{Observer, Outcome};
 use super::message::{list, printable};
 use super::options::Options;
 use super::parse::calendar::DateOrder;
+use super::parse::time_format::TimeFormat;
 use super::plan::Plan;
 use super::read::{Format, Input};
 use super::sample::Sample;
@@ -90,6 +91,7 @@ fn format(input: &Input) -> String {
 
 fn notation(reading: &TimeReading) -> String {
     match reading {
+        TimeReading::Format(TimeFormat::Month) => "months, stored at their first day".into(),
         TimeReading::Format(_) => "given by --time-format".into(),
         TimeReading::Calendar(DateOrder::Ymd) => "calendar dates".into(),
         TimeReading::Calendar(DateOrder::Dmy) => "calendar dates, day first".into(),

@@ -8,12 +8,13 @@ use super::names::TimeName;
 use super::{csv_layout, encoding, header_names, json_wrapper};
 use crate::options::Options;
 use crate::parse::number::is_number;
+use crate::parse::time_format::TimeFormat;
 use crate::read::block::Block;
 use crate::read::csv_table::has_values;
 use crate::read::lines::Lines;
 use crate::read::parquet::ParquetReader;
 use crate::read::source::Source;
-use crate::read::{Format, Input, json, json_array, workbook};
+use crate::read::{Format, Input, json, json_array, nem12, workbook};
 
 /// A longer sheet is never taken for a cover.
 const COVER_ROWS_MAX: usize = 100;
@@ -22,7 +23,7 @@ const COVER_ROWS_MAX: usize = 100;
 pub fn open(source: Source, args: &Options, notes: &mut Vec<String>) -> Result<Input> {
     let head = source.head()?;
     if workbook::has_magic(&head) {
-        let args = Options { delimiter: Some(b','), raw_text: true, ..args.clone() };
+        let args = of_sheet(args);
         // A sheet with an error is chosen, so that the error is reported.
         let is_skipped = |sheet: &Source| is_cover(sheet, &args).is_ok_and(|is_cover| is_cover);
         let sheet = workbook::to_csv(&source, args.sheet.as_deref(), &is_skipped, notes)?;
@@ -37,6 +38,13 @@ pub fn open(source: Source, args: &Options, notes: &mut Vec<String>) -> Result<I
     if is_parquet(&head) {
         let (names, types) = ParquetReader::open(&source)?.columns().into_iter().unzip();
         return Ok(Input::new(source, Format::Parquet(types), encoding, names));
+    }
+    if nem12::has_magic(&head) {
+        let offset = if args.zone.is_some() { "" } else { nem12::MARKET_OFFSET };
+        if !offset.is_empty() {
+            notes.push(format!("times are read in the market's zone {offset}; --tz selects another zone"));
+        }
+        return describe(nem12::to_csv(&source, encoding, offset)?, false, encoding_rs::UTF_8, args);
     }
     let start = first_characters(&encoding.decode(&head).0);
     if let Some((what, hint)) = unsupported(&head) {
@@ -82,6 +90,24 @@ pub fn describe(source: Source, is_json: bool, encoding: &'static Encoding, args
     Ok(Input::new(source, Format::Csv(layout), encoding, names))
 }
 
+/// If no line has a date but some have a month such as `March 2026`, the input and the flags that read those.
+pub fn with_months(input: &Input, args: &Options) -> Option<(Input, Options)> {
+    if args.time_format.is_some() || input.exported.is_some() || input.csv()?.time_column.is_some() {
+        return None;
+    }
+    let args = Options { time_format: Some(TimeFormat::Month), ..args.clone() };
+    let Input { is_sheet, is_encoding_assumed, .. } = *input;
+    let layout_args = if is_sheet { of_sheet(&args) } else { args.clone() };
+    let monthly = describe(input.source.clone(), false, input.encoding, &layout_args).ok()?;
+    let has_months = monthly.csv()?.time_column.is_some();
+    has_months.then_some((Input { is_sheet, is_encoding_assumed, ..monthly }, args))
+}
+
+/// The flags that read the CSV of a sheet.
+fn of_sheet(args: &Options) -> Options {
+    Options { delimiter: Some(b','), raw_text: true, ..args.clone() }
+}
+
 /// Whether a sheet is short, has no header that names a time, and has times on few of its rows.
 fn is_cover(sheet: &Source, args: &Options) -> Result<bool> {
     let input = describe(sheet.clone(), false, encoding_rs::UTF_8, args)?;
@@ -113,12 +139,6 @@ fn first_characters(text: &str) -> String {
     lines.flat_map(str::chars).filter(|c| !c.is_whitespace()).take(3).collect()
 }
 
-/// Whether the second line starts like `300,20260125,`.
-fn is_nem12_body(head: &[u8]) -> bool {
-    let second = head.split(|byte| *byte == b'\n').nth(1).unwrap_or_default();
-    second.starts_with(b"300,20") && second.get(12) == Some(&b',')
-}
-
 /// Portals name such files `.xls` too.
 fn is_markup(head: &[u8]) -> bool {
     let text = String::from_utf8_lossy(head).to_ascii_lowercase();
@@ -134,9 +154,9 @@ fn unsupported(head: &[u8]) -> Option<(&'static str, &'static str)> {
         [0xfd, b'7', b'z', b'X', b'Z', ..] => ("compressed with xz", UNPACK),
         [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..] => ("compressed with bzip2", UNPACK),
         [0x1f, 0x8b, ..] => ("compressed with gzip twice", UNPACK),
-        _ if head.starts_with(b"100,NEM12") || (head.starts_with(b"200,") && is_nem12_body(head)) => (
-            "NEM12 meter data, with a day of readings on each line",
-            "convert it to one reading per line, or download the portal's plain CSV",
+        _ if head.starts_with(b"100,NEM13") => (
+            "NEM13 meter data, with several kinds of lines",
+            "import its readings with `grep ^250, FILE | tidemark import - --into DB.TABLE --ts column_15 --tags column_2,column_5 --tz +10:00`",
         ),
         _ if is_markup(head) => {
             ("HTML or XML", "download the data as CSV, or open the file in a spreadsheet and save it as xlsx")

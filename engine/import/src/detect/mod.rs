@@ -8,6 +8,7 @@ mod format;
 mod header;
 mod header_names;
 mod header_shape;
+mod hour_numbers;
 mod json_wrapper;
 pub(super) mod keys;
 pub(super) mod names;
@@ -24,8 +25,9 @@ use model::{Code, Error, Result};
 
 use super::message::{excerpt, list};
 use super::options::Options;
-use super::read::Input;
+use super::parse::calendar::month_start;
 use super::read::influx::ValueColumns;
+use super::read::{Input, nem12};
 use super::table::Table;
 pub(super) use format::open;
 use profile::Profile;
@@ -47,6 +49,36 @@ pub(super) struct Detected {
 /// Reads all rows and assigns each column its role. `table` is the target, if it exists. A zone that the header names
 /// is set in `args`, and so are the table's tags if the file has them.
 pub(super) fn columns(
+    input: Input,
+    args: &mut Options,
+    table: Option<&Table>,
+    notes: &mut Vec<String>,
+) -> Result<Detected> {
+    let Some((monthly, mut monthly_args)) = format::with_months(&input, args) else {
+        return in_layout(input, args, table, notes);
+    };
+    // Months come last, because a title such as `March 2026` may stand above other times.
+    let mut monthly_notes = notes.clone();
+    let detected = in_layout(input, args, table, notes);
+    let has_other_times = |detected: &Detected| {
+        let first = detected.profile.column(detected.time).ok().and_then(|time| time.first.as_ref());
+        first.is_none_or(|first| month_start(&first.text).is_none())
+    };
+    let has_only_months = |detected: &Detected| {
+        detected.profile.column(detected.time).is_ok_and(|time| time.times.formatted.count == time.values)
+    };
+    if !detected.as_ref().is_ok_and(has_other_times)
+        && let Ok(months) = in_layout(monthly, &mut monthly_args, table, &mut monthly_notes)
+        && has_only_months(&months)
+    {
+        *args = monthly_args;
+        *notes = monthly_notes;
+        return Ok(months);
+    }
+    detected
+}
+
+fn in_layout(
     mut input: Input,
     args: &mut Options,
     table: Option<&Table>,
@@ -60,6 +92,9 @@ pub(super) fn columns(
     {
         args.tags = tags.iter().map(|tag| tag.name.clone()).collect();
         notes.push(format!("tags={}, as in {}", list(&args.tags, ","), args.into));
+    }
+    if args.tags.is_empty() && table.is_none() && input.source.original_format() == Some(nem12::FORMAT) {
+        args.tags = nem12::TAGS.map(str::to_owned).into();
     }
     let mut detected = in_valid_encoding(input, args, table, notes)?;
     if args.time_format.is_none()
@@ -132,6 +167,12 @@ fn assign_roles(
         if input.time_parts.len() > 1 {
             profile = Profile::of(&input, args, &tags)?;
         }
+    }
+    if args.time_format.is_none()
+        && let Some(note) = hour_numbers::add_minutes(&mut input, &profile)
+    {
+        notes.push(note);
+        profile = Profile::of(&input, args, &tags)?;
     }
     if let Some(tag) = tags.iter().find(|tag| input.time_parts.contains(tag)) {
         let text = format!("--tags {}: the time column cannot be a tag", excerpt(input.name(*tag)));

@@ -113,10 +113,35 @@ pub fn is_leading_time(name: &str, other: &str) -> bool {
         ("start", "slutt"),
         ("od", "do"),
     ];
-    let (name, other) = (name.to_lowercase(), other.to_lowercase());
-    let has = |name: &str, wanted: &str| name.split(|c: char| !c.is_alphabetic()).any(|word| word == wanted);
-    PAIRS.iter().any(|(first, second)| name.contains(first) && other.contains(second))
-        || WORD_PAIRS.iter().any(|(first, second)| has(&name, first) && has(&other, second))
+    let (lower, other_lower) = (name.to_lowercase(), other.to_lowercase());
+    let (name, other) = (spaced(name), spaced(other));
+    PAIRS.iter().any(|(first, second)| lower.contains(first) && other_lower.contains(second))
+        || WORD_PAIRS.iter().any(|(first, second)| has_word(&name, first) && has_word(&other, second))
+}
+
+/// Whether a name suggests the number of a meter or an account.
+pub fn is_identifier(name: &str) -> bool {
+    const WORDS: &[&str] =
+        &["id", "account", "number", "no", "nr", "serial", "ean", "mpan", "mpr", "mprn", "nmi", "pce", "prm"];
+    let name = spaced(name);
+    name == "meter" || WORDS.iter().any(|word| has_word(&name, word))
+}
+
+/// In lower case, with spaces between the words of `dateDebut`.
+fn spaced(name: &str) -> String {
+    let (mut words, mut is_after_lower) = (String::new(), false);
+    for c in name.chars() {
+        if is_after_lower && c.is_uppercase() {
+            words.push(' ');
+        }
+        words.extend(c.to_lowercase());
+        is_after_lower = c.is_lowercase();
+    }
+    words
+}
+
+fn has_word(name: &str, wanted: &str) -> bool {
+    name.split(|c: char| !c.is_alphabetic()).any(|word| word == wanted)
 }
 
 /// Whether a name such as `Start Time` or `Zeit von` is that of the time at which a period starts.

@@ -26,14 +26,16 @@ pub fn select(input: &mut Input, profile: &Profile) -> Result<Vec<usize>> {
             let dates = profile.columns.get(part.time).filter(|dates| !dates.times.has_time_of_day());
             let clock = profile.columns.get(part.time + 1).filter(|next| dates.is_some() && is_clock(next));
             let columns = [part.time].into_iter().chain(clock.map(|clock| clock.index));
-            format!("--ts {}", shell_word(&list(columns.map(|column| input.name(column)), ",")))
+            let names = shell_word(&list(columns.map(|column| input.name(column)), ","));
+            let rows = profile.columns.get(part.time).map_or(0, |time| time.values);
+            format!("--ts {names} (rows={rows})")
         };
         return Err(bad_line(
             input.file(),
             layout.first.line,
             "has tables side by side, each with its own times",
         )
-        .hint(format!("import one at a time, with {}", list(parts.iter().map(flag), " or "))));
+        .hint(format!("import each into its own table, with {}", list(parts.iter().map(flag), " or "))));
     };
     if let Format::Csv(layout) = &mut input.format {
         (layout.time_column, layout.selected) = (Some(chosen.time), Some(chosen.columns.clone()));

@@ -3,6 +3,7 @@
 use model::{Code, Error, Precision, Result, Zone, parse_timestamp};
 use sql::collisions::Identifier;
 
+use super::hour_numbers::{self, HourNumbers};
 use super::keys::Keys;
 use super::names::{self, TimeName};
 use super::profile::{ColumnProfile, Profile};
@@ -15,6 +16,9 @@ use crate::table::Table;
 
 /// Each takes a pass over the file.
 const COMPARED_COLUMNS_MAX: usize = 4;
+
+const NO_DATES_HINT: &str = "each line needs a date with its year, so add a column of dates such as 2026-01-25 if there is none, \
+    or else give --ts COL and its --time-format";
 
 /// Returns one column, or the columns that hold the time together. The `excluded` columns are not considered.
 pub fn choose(
@@ -100,12 +104,16 @@ impl<'a> Chooser<'a> {
                 self.having(|column| self.is_unreadable_time(column) && self.rank(column) == TimeName::Exact),
             );
         }
+        // A bill is dated after the end of its period.
+        let end = others.iter().copied().find(|end| self.leads(first, end));
+        let is_later =
+            |other: &&ColumnProfile| !is_rival(other) && end.is_some_and(|end| follows(other, end));
+        if !rivals.is_empty() && rivals.iter().all(is_later) && self.loses_no_rows(first)? {
+            rivals.clear();
+        }
         if !rivals.is_empty() && !self.owns_clocks(first) {
             // Each row may repeat the start and the end of the whole export.
-            let ends_export = |end: &&ColumnProfile| {
-                end.times.is_constant()
-                    && names::is_leading_time(self.input.name(first.index), self.input.name(end.index))
-            };
+            let ends_export = |end: &&ColumnProfile| end.times.is_constant() && self.leads(first, end);
             let starts_export = first.times.is_constant() && others.iter().any(ends_export);
             let only = match rivals[..] {
                 [only] if starts_export && only.times.has_time_of_day() && !only.times.is_constant() => only,
@@ -127,6 +135,17 @@ impl<'a> Chooser<'a> {
             ));
         }
         Ok(Some(first))
+    }
+
+    fn leads(&self, start: &ColumnProfile, end: &ColumnProfile) -> bool {
+        names::is_leading_time(self.input.name(start.index), self.input.name(end.index))
+    }
+
+    /// Whether the column has no repeats, or so many that a new table needs tags.
+    fn loses_no_rows(&self, column: &ColumnProfile) -> Result<bool> {
+        let sample = Keys::of(self.input, &[column.index])?.sample;
+        let any = vec![Identifier::Text; self.input.names.len()];
+        Ok(sample.is_unique() || (self.table.is_none() && sample.collision(&any).is_some()))
     }
 
     /// Whether all times of day are named after this column of bare dates, as `Usage Start Time` is after `Usage Date`.
@@ -212,7 +231,18 @@ impl<'a> Chooser<'a> {
         let number = match numbers[..] {
             [] => return Err(self.not_found()),
             [only] => only,
-            _ => self.only_named(&numbers)?,
+            _ => match self
+                .having(|column| self.has_numeric_times(column) && self.rank(column) > TimeName::No)[..]
+            {
+                [start, end]
+                    if self.rank(start) == self.rank(end)
+                        && self.leads(start, end)
+                        && self.loses_no_rows(start)? =>
+                {
+                    start
+                }
+                _ => self.only_named(&numbers)?,
+            },
         };
         let rivals = self.having(|other| match self.rank(number) {
             TimeName::Exact => false,
@@ -247,6 +277,17 @@ impl<'a> Chooser<'a> {
         }
         let is_stored = |clock: &&ColumnProfile| self.is_stored(clock);
         if clocks.is_empty() {
+            let numbered =
+                self.having(|column| hour_numbers::may_be(self.input, column) && !is_stored(&column));
+            let mut numbering = HourNumbers::Unclear;
+            if let [hour] = numbered[..]
+                && date.times.formatted.count == 0
+            {
+                numbering = HourNumbers::of(self.input, hour.index)?;
+                if numbering == HourNumbers::WholeDays {
+                    return Ok(Some(hour));
+                }
+            }
             let hours = self
                 .having(|column| column.index != date.index && self.has_hours(column) && !is_stored(&column));
             // `0800`, `180000` and `18.00.00` are times of day; `8` and `08.50` may be hours.
@@ -258,6 +299,7 @@ impl<'a> Chooser<'a> {
             return match hours[..] {
                 [] => Ok(None),
                 [hour] if is_evident(first_value(hour)) && reads_joined(&[date, hour]) => Ok(Some(hour)),
+                [hour] if numbering == HourNumbers::ClockChange => Err(self.ask_to_tag(date, hour)),
                 _ => Err(self.ask_to_join(date, &hours)),
             };
         }
@@ -298,15 +340,26 @@ impl<'a> Chooser<'a> {
 
     fn ask_to_join(&self, date: &ColumnProfile, clocks: &[&ColumnProfile]) -> Error {
         let (name, clock) = (self.list(&[date]), self.list(clocks.get(..1).unwrap_or_default()));
-        let format = if clocks.iter().all(|clock| is_clock(clock)) {
-            ""
-        } else {
-            " and a --time-format such as '%Y-%m-%d %H'"
+        // Numbered hours need no format, and the example fits only ISO dates.
+        let is_readable = |clock: &&ColumnProfile| {
+            is_clock(clock) || (hour_numbers::may_be(self.input, clock) && !is_iso(date))
         };
+        let format =
+            if clocks.iter().all(is_readable) { "" } else { " and a --time-format such as '%Y-%m-%d %H'" };
         let (both, name) = (shell_word(&format!("{name},{clock}")), shell_word(&name));
         self.ambiguous(&[&[date], clocks].concat()).hint(format!(
             "give --ts {both}{format} to join date and time of day, or --ts {name} for the date alone"
         ))
+    }
+
+    fn ask_to_tag(&self, date: &ColumnProfile, hour: &ColumnProfile) -> Error {
+        let (file, name) = (self.input.file(), self.list(&[hour]));
+        let text = format!(
+            "file={file} column={name} counts 23 or 25 hours on some day, so it is not the time of day"
+        );
+        let (date, hour) = (shell_word(&self.list(&[date])), shell_word(&name));
+        Error::text(Code::CsvCell, text)
+            .hint(format!("give --ts {date} --tags {hour} to store each hour under its number"))
     }
 
     /// Whether the column seems to hold a time of day without colons, such as `8` or `0800`.
@@ -345,8 +398,10 @@ impl<'a> Chooser<'a> {
             self.input.file(),
             self.list(columns)
         );
+        let fullest = columns.iter().copied().rev().max_by_key(|column| column.values);
+        let name = shell_word(&self.list(fullest.as_slice()));
         Error::text(Code::CsvCell, text)
-            .hint("choose one with --ts COL, and give --time-format if its notation is unusual")
+            .hint(format!("choose one, as in --ts {name}, and give --time-format if its notation is unusual"))
     }
 
     fn not_found(&self) -> Error {
@@ -357,9 +412,11 @@ impl<'a> Chooser<'a> {
         );
         let likely =
             self.having(|column| self.rank(column) > TimeName::No || self.is_unreadable_time(column));
-        let likely = likely.into_iter().rev().max_by_key(|column| self.rank(column));
+        // A weekday or a month alone is no date in any format.
+        let has_digits = |column: &&ColumnProfile| first_value(column).contains(|c: char| c.is_ascii_digit());
+        let likely = likely.into_iter().filter(has_digits).rev().max_by_key(|column| self.rank(column));
         let hint = if self.input.is_sheet && likely.is_none() {
-            "select the sheet with --sheet NAME, or the time column with --ts COL".to_owned()
+            format!("select the sheet with --sheet NAME; {NO_DATES_HINT}")
         } else if self.input.names.len() == 1 && !self.input.is_sheet && self.input.csv().is_some() {
             "the header has one column; name the separator with --delimiter".to_owned()
         } else if self.columns.iter().all(|column| column.bytes_max == 0) {
@@ -379,7 +436,7 @@ impl<'a> Chooser<'a> {
                     .to_owned(),
             }
         } else {
-            "select the time column with --ts COL".to_owned()
+            NO_DATES_HINT.to_owned()
         };
         Error::text(Code::CsvCell, text).hint(hint)
     }
@@ -399,6 +456,17 @@ impl<'a> Chooser<'a> {
 
 fn first_value(column: &ColumnProfile) -> &str {
     column.first.as_ref().map_or("", |first| &first.text)
+}
+
+/// Whether the dates of `column` start and end no earlier than those of `other`.
+fn follows(column: &ColumnProfile, other: &ColumnProfile) -> bool {
+    let extent = |column: &ColumnProfile| {
+        let reading = column.times.reading(column.first.as_ref()).ok()?;
+        Some(column.times.extent(&reading)).filter(|extent| extent.count > 0)
+    };
+    extent(column)
+        .zip(extent(other))
+        .is_some_and(|(own, other)| own.earliest_s >= other.earliest_s && own.latest_s >= other.latest_s)
 }
 
 /// Whether the first values make a time together, and `--time-format` does not describe one of them alone.

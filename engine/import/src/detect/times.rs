@@ -46,7 +46,7 @@ pub struct TimeStats {
     dotted_month_first: Option<Example>,
     /// The least and the greatest [`calendar::year_first_days`].
     year_first_days: Option<(u32, u32)>,
-    /// A bit for each hour of the day that such dates have.
+    /// Bits for up to two hours of the day that such dates have.
     year_first_hours: u32,
     numbers: u64,
     by_unit: [(EpochUnit, Extent); 4],
@@ -176,8 +176,11 @@ impl TimeStats {
         }
         if let Some(days) = calendar::year_first_days(text) {
             self.add_year_first(days, days);
-            let hour = text.get(9..).and_then(|clock| clock.split([':', '.']).next()?.parse::<u32>().ok());
-            self.year_first_hours |= hour.and_then(|hour| 1_u32.checked_shl(hour)).unwrap_or(0);
+            if self.year_first_hours.count_ones() < 2 {
+                let hour =
+                    text.get(9..).and_then(|clock| clock.split([':', '.']).next()?.parse::<u32>().ok());
+                self.year_first_hours |= hour.and_then(|hour| 1_u32.checked_shl(hour)).unwrap_or(0);
+            }
         }
         let Some(calendar) = Calendar::parse(text) else {
             if let Some(month) = calendar::compact(text) {

@@ -107,7 +107,7 @@ fn repeated_and_blank_names_are_completed() {
 #[test]
 fn tables_side_by_side_are_read_one_at_a_time() {
     let file = dated("from,v,from,v\n{8},1,{9},2\n,,2026-01-25 10:00,3\n");
-    assert!(says(&file, "", "with --ts from or --ts from_2").is_empty());
+    assert!(says(&file, "", "with --ts from (rows=1) or --ts from_2 (rows=2)").is_empty());
     assert_eq!(rows(&file, "--ts from", "skipped=0"), ["08:00 1"]);
     assert_eq!(rows(&file, "--ts from_2", "skipped=0"), ["09:00 2", "10:00 3"]);
     says(dated("time,a,time,b\n{8},1,{8},2\n{9},3,{9},4\n"), "", "written=2");
@@ -161,6 +161,10 @@ fn a_period_is_stored_at_its_start() {
         "USAGE_DATE,REVISION_DATE,USAGE_START_TIME,USAGE_END_TIME\n01/25/2026,01/26/2026 06:18,08:00,08:15\n",
         "connectionTime,disconnectTime\n2026-01-25 08:00,2026-01-25 09:00\n",
         "period,v\n2026-01-25 08:00 to 09:00,1\n",
+        "period,v\n2026-01-25 08:00\u{a0}to 2026-01-25 09:00,1\n",
+        "dateDebut,dateFin,v\n2026-01-25 08:00,2026-01-25 09:00,1\n",
+        "IntervalStart,IntervalEnd,v\n2026-01-25-08:00:00,2026-01-25-09:00:00,1\n",
+        "From Date,To Date,v\n202601250800,202601250900,1\n",
         "time,v\n2026-01-25 09:00:00 CET+0100,1\n",
     ] {
         assert!(rows(file, "", "written=1")[0].starts_with("08:00"), "{file}");
@@ -243,4 +247,87 @@ fn rows_are_found_inside_a_json_document() {
     // In JSON Lines, an array is a value.
     let lines = format!("{{\"ts\":\"2026-01-01\",\"a\":{array}}}\n{{\"ts\":\"2026-01-02\",\"a\":{array}}}\n");
     says(lines, "", "`a` VARCHAR");
+}
+
+#[test]
+fn a_bill_is_stored_at_the_start_of_its_period() {
+    let file = |third: [&str; 2]| {
+        format!(
+            "start,end,v,issued\n2026-01-01,2026-01-31,1,{}\n2026-02-01,2026-02-28,2,{}\n",
+            third[0], third[1]
+        )
+    };
+    says(file(["2026-02-05", "2026-03-05"]), "", "time=start, the first");
+    // A date within the period may be that of the reading.
+    says(file(["2026-01-15", "2026-02-15"]), "", "choose one, as in --ts start,");
+}
+
+#[test]
+fn numbered_hours_are_joined_if_they_count_through_whole_days() {
+    let file = |first: u32, lasts: [u32; 2]| {
+        let days = (25..).zip(lasts);
+        let lines =
+            days.flat_map(|(day, last)| (first..=last).map(move |hour| format!("{day}/01/2026;{hour};1\n")));
+        format!("Fecha;Hora;v\n{}", String::from_iter(lines))
+    };
+    let written = says(file(1, [24, 24]), "", "written=48 skipped=0 repeats=0");
+    assert!(
+        written[0].starts_with("2026-01-25T01:00") && written[47].starts_with("2026-01-27T00:00"),
+        "{written:?}"
+    );
+    assert!(says(file(0, [23, 5]), "", "Hora is read as the hour")[0].starts_with("2026-01-25T00:00"));
+    for lasts in [[23, 24], [25, 24]] {
+        assert!(says(file(1, lasts), "", "give --ts Fecha --tags Hora").is_empty());
+        says(file(1, lasts), "--ts Fecha --tags Hora", "skipped=0 repeats=0");
+    }
+    assert!(says(file(1, [3, 3]), "", "give --ts Fecha,Hora to join").is_empty());
+    says(file(1, [3, 3]), "--ts Fecha,Hora", "written=6 skipped=0 repeats=0");
+}
+
+#[test]
+fn months_are_times_if_nothing_else_is() {
+    for [first, second] in
+        [["Décembre 2025", "Janvier 2026"], ["Dec-2025", "Jan-2026"], ["12/2025", "01/2026"]]
+    {
+        let written = says(format!("Gas;report\nPeriod;v\n{first};1\n{second};2\n"), "", "written=2");
+        assert!(written[0].starts_with("2025-12-01") && written[1].starts_with("2026-01-01"), "{written:?}");
+    }
+    assert!(says("Week,v\n11/2026,1\n12/2026,2\n13/2026,3\n", "", "no time column found").is_empty());
+    assert!(
+        says("year,month,day,bill\n2026,1,25,March 2026\n", "", "written=1")[0].starts_with("2026-01-25")
+    );
+    says("Date,v\nTuesday,1\n", "", "add a column of dates");
+}
+
+#[test]
+fn a_meter_number_becomes_a_tag() {
+    let file = |name: &str| {
+        dated(&format!(
+            "{name},ts,v\n1710035,{{8}},1.5\n1710036,{{8}},2.5\n1710035,{{9}},3.5\n1710036,{{9}},4.5\n"
+        ))
+    };
+    assert_eq!(says(file("MPAN"), "", "tags=MPAN, which keeps").len(), 4);
+    assert!(says(file("reading"), "", "pass --tags reading;").is_empty());
+}
+
+#[test]
+fn nem12_gives_a_row_for_each_interval() {
+    let channel = |suffix: &str| format!("200,N1,E1B1,1,{suffix},,7,kWh,720,\n");
+    let (import, export) = (channel("E1"), channel("B1"));
+    let file = format!(
+        "100,NEM12,202601260000,A,B\n{import}300,20260125,1.5,2.5,V,,\n400,1,1,A,,\n400,2,2,S14,,\n{export}300,20260125,3.5,4.5,A,,\n900\n"
+    );
+    let mut written = rows(&file, "", "TAGS (`nmi` VARCHAR(16), `suffix` VARCHAR(16))");
+    written.sort();
+    assert_eq!(written, ["02:00 kWh|2.5|S14", "02:00 kWh|4.5|A", "14:00 kWh|1.5|A", "14:00 kWh|3.5|A"]);
+    assert!(rows(&file, "--tz UTC", "written=4")[0].starts_with("00:00"));
+    for wrong in ["3.5", "3.5,4.5,5.5"] {
+        assert!(says(file.replace("3.5,4.5", wrong), "", "line=7 is not a valid NEM12 record").is_empty());
+    }
+}
+
+#[test]
+fn a_json_document_without_rows_is_named() {
+    says("{\n\"peak\": [{\"total\": 1}]\n}\n", "", "has no array of rows with a time");
+    says(r#"{"Body": {}, "Head": {"SeriesType": "Detail"}}"#, "", "convert this Fronius archive");
 }

@@ -9,7 +9,11 @@ use crate::detect::profile::Profile;
 use crate::detect::{Detected, names};
 use crate::message::{list, shell_word};
 use crate::options::Options;
+use crate::parse::calendar::Calendar;
 use crate::plan::{Plan, new_table};
+
+/// Shorter numbers may be counts or levels.
+const METER_DIGITS_MIN: usize = 6;
 
 /// For a new table that [`check`] would refuse, applies its advice if there is no other choice, and returns a note.
 pub fn choose_tags(detected: &mut Detected, args: &mut Options, now_s: i64) -> Result<Option<String>> {
@@ -29,7 +33,8 @@ pub fn choose_tags(detected: &mut Detected, args: &mut Options, now_s: i64) -> R
         || tags
             .iter()
             .any(|tag| input.name(*tag).is_empty() || input.name(*tag) == names::child_column(input))
-        || !sample.is_only_choice(&tags, &identifiers)
+        || !(sample.is_only_choice(&tags, &identifiers)
+            || sample.is_only_choice(&tags, &with_meter_numbers(&identifiers, detected)))
         || Job::new(input, args, plan).is_ok_and(|job| has_few_repeats(&super::run(&job, None, &Quiet)))
     {
         return Ok(None);
@@ -77,8 +82,14 @@ pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) ->
     };
     let naming = if job.args.name.is_some() { ", and use them in --name" } else { "" };
     let detail = format!("file={} rows={rows} repeats={}", job.input.file(), repeats.count);
+    let is_transposed = job.input.names.iter().filter(|name| Calendar::parse(name).is_some()).count() > 1;
+    let transpose = if is_transposed {
+        "the header has dates, so copy those columns transposed to get a line for each date; to keep them as columns, "
+    } else {
+        ""
+    };
     Err(Error::with(Code::RowsCollide, detail)
-        .hint(format!("{remedy}{naming}; --allow-repeats keeps only the last line of each time")))
+        .hint(format!("{transpose}{remedy}{naming}; --allow-repeats keeps only the last line of each time")))
 }
 
 /// The sample compares text, and equal local times can be different instants.
@@ -98,6 +109,19 @@ fn identifiers(plan: &Plan, width: usize) -> Vec<Identifier> {
         }
     }
     identifiers
+}
+
+/// Counts long whole numbers as text, if their name is that of an identifier.
+fn with_meter_numbers(identifiers: &[Identifier], detected: &Detected) -> Vec<Identifier> {
+    let columns = identifiers.iter().zip(&detected.profile.columns);
+    columns
+        .map(|(identifier, column)| {
+            let is_meter_number = *identifier == Identifier::Integer
+                && column.bytes_max >= METER_DIGITS_MIN
+                && names::is_identifier(detected.input.name(column.index));
+            if is_meter_number { Identifier::Text } else { *identifier }
+        })
+        .collect()
 }
 
 struct Quiet;

@@ -60,6 +60,11 @@ impl Calendar {
                 .or_else(|| scanner.ctime());
         };
         let mut clock = WallTime::default();
+        // Without seconds, `2026-01-25-08:00` has an offset.
+        if let [b'-', _, _, b':', _, _, b':', ..] = scanner.0 {
+            scanner.take(b"-");
+            clock = scanner.clock()?;
+        }
         // A spreadsheet's date column may show midnight, before the time column that was joined to it.
         while clock.seconds == 0
             && let Some(next) = scanner.attempt(|s| s.skip(b" Tt,_:@").then(|| s.clock())?)
@@ -108,8 +113,9 @@ pub fn period_start(text: &str) -> Option<&str> {
     if !(19..=80).contains(&text.len()) || !text.starts_with(|c: char| c.is_ascii_digit()) {
         return None;
     }
-    let (start, end) =
-        [" - ", " \u{2013} ", " to ", " bis "].into_iter().find_map(|word| text.split_once(word))?;
+    let (start, end) = [" - ", " \u{2013} ", " to ", "\u{a0}to ", " bis "]
+        .into_iter()
+        .find_map(|word| text.split_once(word))?;
     // In `25.01.2026 - 08:00`, the dash stands between a date and its time.
     let is_end = if is_time_of_day(end) { start.contains(':') } else { Calendar::instant(end).is_some() };
     // A zone that only the end has would be lost.
@@ -159,6 +165,17 @@ pub fn compact(text: &str) -> Option<WallTime> {
     let (date, mut clock) = (scanner.basic_date()?, scanner.basic_clock()?);
     scanner.fraction(&mut clock);
     Calendar { date, clock }.read(DateOrder::Ymd).filter(|_| scanner.0.is_empty())
+}
+
+/// The first day of `March 2026`, `Mär-2026` or `03/2026`.
+pub fn month_start(text: &str) -> Option<WallTime> {
+    let (name, year) = text.split_once([' ', '-', '/'])?;
+    let name = name.trim_end_matches(['.', ',']);
+    // `1/2026` may be a quarter.
+    let numeric = name.parse::<u32>().ok().filter(|_| name.len() == 2);
+    let english = || name.parse::<Month>().ok().map(|month| month.number_from_month());
+    let number = numeric.or_else(english).or_else(|| month::number(name))?;
+    (year.len() == 4).then(|| compact(&format!("{year}{number:02}01")))?
 }
 
 /// The `--time-format` that reads the numeric date and time `text` in `order`.

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use chrono::{NaiveDate, NaiveTime, TimeDelta};
 use model::TimePattern;
 
-use super::calendar::period_start;
+use super::calendar::{month_start, period_start};
 use super::epoch::EpochUnit;
 use super::local_time::WallTime;
 use super::number::{DecimalMark, normalize};
@@ -19,6 +19,8 @@ pub enum TimeFormat {
     Unix(EpochUnit),
     /// A spreadsheet's serial number: local days since 1899-12-30.
     Excel,
+    /// A month and its year. It is detected, and no flag selects it.
+    Month,
 }
 
 impl FromStr for TimeFormat {
@@ -49,6 +51,7 @@ impl TimeFormat {
                 .map(|(time, offset)| WallTime::of(time, offset)),
             Self::Unix(unit) => WallTime::from_unix_ns(unit.to_ns(&number()?)?),
             Self::Excel => by_serial(number()?.parse().ok()?),
+            Self::Month => month_start(text),
         }
     }
 }

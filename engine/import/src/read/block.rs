@@ -125,8 +125,8 @@ impl Block {
         self.lines.retain(is_kept);
     }
 
-    /// Replaces the cells of the first of `columns` by the cells of all of them, joined by spaces.
-    pub(super) fn join(&mut self, columns: &[usize]) {
+    /// Replaces the cells of the first of `columns` by the cells of all of them, joined by spaces, and `suffix`.
+    pub(super) fn join(&mut self, columns: &[usize], suffix: &str) {
         let [first, _, ..] = *columns else { return };
         let mut joined = String::new();
         for index in 0..self.rows() {
@@ -135,6 +135,9 @@ impl Block {
             joined.extend(columns.iter().flat_map(|column| [row.cell(*column).trimmed(), " "]));
             let start = self.text.len();
             self.text.push_str(joined.trim());
+            if !suffix.is_empty() && self.text.len() > start {
+                self.text.push_str(suffix);
+            }
             if let Some(span) = self.spans.get_mut(index * self.width + first) {
                 *span = Span::new(start, self.text.len(), span.kind);
             }

@@ -9,6 +9,7 @@ pub(super) mod json;
 pub(super) mod json_array;
 mod json_flat;
 pub(super) mod lines;
+pub(super) mod nem12;
 pub(super) mod parallel;
 pub(super) mod parquet;
 pub(super) mod record;
@@ -49,6 +50,8 @@ pub(super) struct Input {
     pub names: Vec<String>,
     /// Columns that hold the time together. Their joined text replaces the cell of the first.
     pub time_parts: Vec<usize>,
+    /// What follows the joined text.
+    pub time_suffix: &'static str,
     /// The lines of rows that are not read, in ascending order.
     pub left_out: Vec<u64>,
     /// The schema that `tidemark export` stored with the file.
@@ -69,6 +72,7 @@ impl Input {
             is_sheet: false,
             names,
             time_parts,
+            time_suffix: "",
             left_out: Vec::new(),
             exported: None,
             value_columns: ValueColumns::default(),
@@ -97,7 +101,7 @@ impl Input {
         }
         self.value_columns.spread(block);
         block.leave_out(&self.left_out);
-        block.join(&self.time_parts);
+        block.join(&self.time_parts, self.time_suffix);
         block.pad();
         Ok(())
     }

@@ -1,0 +1,100 @@
+//! A column that numbers the hours beside one of dates, from 0 to 23 or from 1 to 24.
+
+use model::Result;
+
+use super::names;
+use super::profile::{ColumnProfile, Profile};
+use crate::message::excerpt;
+use crate::parse::calendar::Calendar;
+use crate::parse::is_one_of;
+use crate::read::Input;
+use crate::read::block::Block;
+
+const MINUTES: &str = ":00";
+/// A bit for each of the hours from 0 to 23.
+const DAY: u128 = (1 << 24) - 1;
+
+/// What the order and the range of the numbers show.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum HourNumbers {
+    /// They count through whole days.
+    WholeDays,
+    /// They count through a day of 23 or 25 hours, so they are not what the clock shows.
+    ClockChange,
+    /// They may be durations.
+    Unclear,
+}
+
+impl HourNumbers {
+    /// Reads the whole input.
+    pub fn of(input: &Input, column: usize) -> Result<Self> {
+        let (mut reader, mut block) = (input.reader()?, Block::default());
+        let (mut seen, mut restarts, mut previous) = (0_u128, 0_u128, None);
+        let (mut steps, mut jumps) = (0_u64, 0_u64);
+        while reader.next(&mut block)? {
+            for row in 0..block.rows() {
+                let Ok(hour) = block.row(row).cell(column).trimmed().parse::<u8>() else { continue };
+                let hour = hour.min(99);
+                seen |= 1_u128 << hour;
+                let Some(before) = previous.replace(hour) else { continue };
+                match hour.abs_diff(before) {
+                    0 => {}
+                    1 => steps += 1,
+                    span => {
+                        jumps += 1;
+                        restarts |= 1_u128 << span;
+                    }
+                }
+            }
+        }
+        let is_counted = steps > jumps;
+        // A day of 23 hours starts over after 22 steps.
+        let has_short_day = restarts & (1 << 22) != 0;
+        Ok(match seen {
+            _ if !is_counted => Self::Unclear,
+            _ if seen == DAY || seen == DAY << 1 => {
+                if has_short_day {
+                    Self::ClockChange
+                } else {
+                    Self::WholeDays
+                }
+            }
+            _ if seen.count_ones() == 25 => Self::ClockChange,
+            _ => Self::Unclear,
+        })
+    }
+}
+
+/// Whether the column has the name of an hour, and only numbers of up to two digits.
+pub fn may_be(input: &Input, column: &ColumnProfile) -> bool {
+    const NAMES: &[&str] = &[
+        "time",
+        "hour",
+        "hr",
+        "hour ending",
+        "uhrzeit",
+        "stunde",
+        "heure",
+        "hora",
+        "ora",
+        "uur",
+        "godzina",
+        "hodina",
+    ];
+    is_one_of(input.name(column.index), NAMES)
+        && column.values > 0
+        && column.bytes_max <= 2
+        && column.numbers.count(None) == column.values
+}
+
+/// If the joined time lacks only its minutes, makes the input add them, and returns a note.
+pub fn add_minutes(input: &mut Input, profile: &Profile) -> Option<String> {
+    let [date, hour] = input.time_parts[..] else { return None };
+    let joined = &profile.columns.get(date)?.first.as_ref()?.text;
+    if Calendar::parse(joined).is_some() || Calendar::parse(&format!("{joined}{MINUTES}")).is_none() {
+        return None;
+    }
+    input.time_suffix = MINUTES;
+    let name = excerpt(&names::label(input, hour));
+    Some(format!("{name} is read as the hour of the day, so 1 is 01:00 and 24 is the end of the day"))
+}
