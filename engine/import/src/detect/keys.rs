@@ -3,10 +3,15 @@
 use model::Result;
 use sql::collisions::{KeySample, combine, combine_bytes};
 
-use super::names::TimeName;
+use super::names::{self, TimeName};
 use crate::read::Input;
 use crate::read::block::{Block, RawCell};
 use crate::read::parallel::for_each_block;
+
+/// In a longer file, a column that keeps all rows apart is more likely their number.
+const SEARCHED_ROWS_MAX: u64 = 5_000;
+/// Each takes a pass over the file.
+const SEARCHED_COLUMNS_MAX: usize = 4;
 
 pub struct Keys {
     /// The time column and the tags.
@@ -31,6 +36,16 @@ impl Keys {
             all.sample.merge(part.sample);
         }
         Ok(all)
+    }
+
+    /// For advice: if rows share their `key`, the one of `columns` that is named as an identifier and keeps them apart.
+    pub fn identifier(input: &Input, rows: u64, key: &[usize], columns: &[usize]) -> Option<usize> {
+        let is_unique = |key: &[usize]| Self::of(input, key).is_ok_and(|keys| keys.sample.is_unique());
+        if rows > SEARCHED_ROWS_MAX || is_unique(key) {
+            return None;
+        }
+        let named = columns.iter().copied().filter(|column| names::is_identifier(input.name(*column)));
+        named.take(SEARCHED_COLUMNS_MAX).find(|column| is_unique(&[key, &[*column]].concat()))
     }
 
     fn new(input: &Input, columns: Vec<usize>) -> Self {

@@ -119,7 +119,7 @@ impl<'a> Chooser<'a> {
                 [only] if starts_export && only.times.has_time_of_day() && !only.times.is_constant() => only,
                 _ => {
                     rivals.insert(0, first);
-                    self.only_unique(&rivals)?.ok_or_else(|| self.ambiguous(&rivals))?
+                    self.only_unique(&rivals)?.ok_or_else(|| self.ask_to_choose(&rivals))?
                 }
             };
             let name = self.list(&[only]);
@@ -402,6 +402,21 @@ impl<'a> Chooser<'a> {
         let name = shell_word(&self.list(fullest.as_slice()));
         Error::text(Code::CsvCell, text)
             .hint(format!("choose one, as in --ts {name}, and give --time-format if its notation is unusual"))
+    }
+
+    /// Also names the tag without which the first column would lose rows.
+    fn ask_to_choose(&self, columns: &[&ColumnProfile]) -> Error {
+        let error = self.ambiguous(columns);
+        let is_full = |time: &ColumnProfile| columns.iter().all(|other| other.values <= time.values);
+        let Some(&time) = columns.first().filter(|time| self.table.is_none() && is_full(time)) else {
+            return error;
+        };
+        let others: Vec<_> = self.columns.iter().map(|column| column.index).collect();
+        let Some(tag) = Keys::identifier(self.input, time.values, &[time.index], &others) else {
+            return error;
+        };
+        let (time, tag) = (shell_word(&self.list(&[time])), shell_word(&excerpt(self.input.name(tag))));
+        error.hint(format!("choose one, as in --ts {time} --tags {tag}"))
     }
 
     fn not_found(&self) -> Error {

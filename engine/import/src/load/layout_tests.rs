@@ -331,3 +331,15 @@ fn a_json_document_without_rows_is_named() {
     says("{\n\"peak\": [{\"total\": 1}]\n}\n", "", "has no array of rows with a time");
     says(r#"{"Body": {}, "Head": {"SeriesType": "Detail"}}"#, "", "convert this Fronius archive");
 }
+
+#[test]
+fn advice_names_the_account_that_keeps_bills_apart() {
+    let bills = (1..=9).map(|day| format!("7,2026-01-0{day},2026-02-0{day},2026-03-0{day},1.5\n"));
+    let file = format!(
+        "account,start,end,issued,v\n{}8,2026-01-01,2026-02-01,2026-03-01,2.5\n",
+        String::from_iter(bills)
+    );
+    assert!(says(&file, "", "as in --ts start --tags account").is_empty());
+    says(&file, "--ts start --tags account", "written=10 skipped=0 repeats=0");
+    says(dated("account,ts,v\n1,{8},1.5\n2,{8},2.5\n3,{8},3.5\n"), "", "pass --tags account;");
+}

@@ -60,7 +60,7 @@ pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) ->
     let guessed = &detected.profile.keys;
     let exact = (guessed.columns != key).then(|| Keys::of(job.input, &key)).transpose()?;
     let identifiers = identifiers(&job.plan, job.input.names.len());
-    let Some(collision) = exact.as_ref().unwrap_or(guessed).sample.collision(&identifiers) else {
+    let Some(mut collision) = exact.as_ref().unwrap_or(guessed).sample.collision(&identifiers) else {
         return Ok(());
     };
     let outcome = super::run(job, None, &Quiet);
@@ -68,6 +68,9 @@ pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) ->
         return Ok(());
     }
     let Outcome { rows, repeats, .. } = outcome;
+    if collision.tags.is_empty() {
+        collision.tags.extend(Keys::identifier(job.input, rows, &key, &detected.values));
+    }
     let tags = detected.tags.iter().chain(&collision.tags).map(|tag| names::label(job.input, *tag));
     let tags: Vec<_> = tags.collect();
     if !collision.tags.is_empty() {
