@@ -48,7 +48,9 @@ fn an_export_restores_children_types_and_empty_text() {
 
 #[test]
 fn empty_quotes_are_null_if_every_cell_is_quoted() {
-    Fixture::new().load("\"ts\",\"v\"\n\"2026-01-25\",\"\"\n", &[]).has("COUNT(v)", &["0"]);
+    Fixture::new()
+        .load("\"ts\",\"v\"\n\"2026-01-25\",\"\"\n\"2026-01-26\",\"a\"\n", &[])
+        .has("COUNT(v)", &["1"]);
 }
 
 #[test]

@@ -46,6 +46,8 @@ pub struct ColumnProfile {
     kinds: [u64; Kind::COUNT],
     /// Whether some [`Kind::String`] is neither a number by the rules of `docs/ingest.md`, nor a word for NULL.
     pub has_text_string: bool,
+    /// Whether some cell is `""`. Only known of a column without values.
+    pub has_quoted_empty: bool,
     /// Whether some cell has no quotes.
     has_unquoted: bool,
     pub bytes_max: usize,
@@ -116,6 +118,7 @@ impl ColumnProfile {
             has_infinity: false,
             kinds: [0; Kind::COUNT],
             has_text_string: false,
+            has_quoted_empty: false,
             has_unquoted: false,
             bytes_max: 0,
             first: None,
@@ -140,6 +143,11 @@ impl ColumnProfile {
             if self.first.is_none() || !self.add_usual(cell, || block.line(row), args) {
                 self.add(cell.cell(), block.line(row), args);
             }
+        }
+        if self.values == 0 && !self.has_quoted_empty {
+            let is_quoted_empty =
+                |(_, cell): (_, RawCell<'_>)| cell.kind() == Kind::Quoted && cell.len() == 0;
+            self.has_quoted_empty = block.column(self.index, rows.clone()).any(is_quoted_empty);
         }
         if self.count(Kind::String) > 0 && !self.has_text_string {
             self.has_text_string = block.column(self.index, rows).any(|(_, cell)| is_text_string(cell, args));
@@ -234,6 +242,7 @@ impl ColumnProfile {
         self.has_infinity |= other.has_infinity;
         self.kinds.iter_mut().zip(other.kinds).for_each(|(own, other)| *own += other);
         self.has_text_string |= other.has_text_string;
+        self.has_quoted_empty |= other.has_quoted_empty;
         self.has_unquoted |= other.has_unquoted;
         self.bytes_max = self.bytes_max.max(other.bytes_max);
         let line = |first: &Option<Example>| first.as_ref().map_or(u64::MAX, |first| first.line);

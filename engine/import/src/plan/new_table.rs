@@ -15,6 +15,7 @@ use crate::export_schema::Role;
 use crate::message::{excerpt, list};
 use crate::options::Options;
 use crate::parse::SECONDS_PER_DAY;
+use crate::read::Format;
 use crate::read::record::Kind;
 use crate::table::{Database, Table};
 
@@ -110,10 +111,13 @@ fn is_boolean(stats: &ColumnProfile, is_tag: bool) -> bool {
 
 /// Names the new text columns that a user may take for numbers or booleans.
 pub fn notes(detected: &Detected, plan: &Plan) -> Vec<String> {
+    let input = &detected.input;
+    // Parquet has strings wherever its writer did not know better.
+    let is_foreign_parquet = matches!(input.format, Format::Parquet(_)) && input.exported.is_none();
     let note = |why: &str, applies: fn(&ColumnProfile) -> bool| {
         let texts = plan.values.iter().filter(|field| {
             matches!(field.column.data_type, DataType::Varchar(_))
-                && detected.input.declared_type(field.source).is_none()
+                && (is_foreign_parquet || input.declared_type(field.source).is_none())
                 && detected.profile.column(field.source).is_ok_and(applies)
         });
         let labels: Vec<_> = texts.map(|field| &field.label).collect();

@@ -61,8 +61,12 @@ impl<'a> Readings<'a> {
     /// Whether a column has only empty cells and placeholders, and the file declares no type for it.
     pub fn has_no_type(&self, source: usize) -> bool {
         let Detected { input, profile, .. } = self.detected;
+        // A writer that quotes only where it must tells empty text from NULL.
+        let tells_empty_text = !profile.quotes_everything && !profile.quotes_text;
         input.declared_type(source).is_none()
-            && profile.column(source).is_ok_and(|stats| stats.values == 0 && !stats.has_infinity)
+            && profile.column(source).is_ok_and(|stats| {
+                stats.values == 0 && !stats.has_infinity && !(tells_empty_text && stats.has_quoted_empty)
+            })
     }
 
     /// Whether the strings of a column count as numbers. Parquet declares its strings as text.

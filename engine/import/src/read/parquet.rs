@@ -178,8 +178,8 @@ fn format_column<'a>(
 
 /// `None` for a column whose type is detected from its text. Lengths are filled in from the data later.
 fn data_type(arrow: &Arrow) -> Option<DataType> {
-    let is_typed =
-        arrow.is_primitive() || matches!(arrow, Arrow::Boolean | Arrow::Binary | Arrow::FixedSizeBinary(_));
+    let is_typed = arrow.is_primitive()
+        || matches!(arrow, Arrow::Boolean | Arrow::Utf8 | Arrow::Binary | Arrow::FixedSizeBinary(_));
     DataType::from_arrow(arrow, 0).filter(|data_type| is_typed && !data_type.is_decimal())
 }
 
