@@ -1,6 +1,7 @@
 //! Works out how the input is written. Flags override detection; data with two readings is an error that names the flag.
 
 mod csv_layout;
+mod date_order;
 pub(super) mod encoding;
 pub(super) mod exported;
 mod extent;
@@ -16,6 +17,7 @@ pub(super) mod numbers;
 pub(super) mod profile;
 mod short_numbers;
 mod side_by_side;
+mod thousands;
 mod time_column;
 pub(super) mod times;
 pub(super) mod totals;
@@ -65,7 +67,11 @@ pub(super) fn columns(
         first.is_none_or(|first| month_start(&first.text).is_none())
     };
     let has_only_months = |detected: &Detected| {
-        detected.profile.column(detected.time).is_ok_and(|time| time.times.formatted.count == time.values)
+        !names::is_week(detected.input.name(detected.time))
+            && detected
+                .profile
+                .column(detected.time)
+                .is_ok_and(|time| time.times.formatted.count == time.values)
     };
     if !detected.as_ref().is_ok_and(has_other_times)
         && let Ok(months) = in_layout(monthly, &mut monthly_args, table, &mut monthly_notes)
@@ -97,11 +103,10 @@ fn in_layout(
         args.tags = nem12::TAGS.map(str::to_owned).into();
     }
     let mut detected = in_valid_encoding(input, args, table, notes)?;
-    if args.time_format.is_none()
-        && detected.profile.column(detected.time)?.times.continuous_order().is_some()
-    {
-        notes.push("no date shows the order of day and month, so it is the one that makes the days consecutive; --time-format selects another".into());
+    if args.time_format.is_none() {
+        notes.extend(date_order::settle(&mut detected)?);
     }
+    notes.extend(thousands::settle(&detected, args)?);
     zone::apply(&mut detected, args, notes)?;
     Ok(detected)
 }

@@ -127,6 +127,14 @@ pub fn is_identifier(name: &str) -> bool {
     name == "meter" || WORDS.iter().any(|word| has_word(&name, word))
 }
 
+/// Whether `03/2026` under this name is a week.
+pub fn is_week(name: &str) -> bool {
+    let name = spaced(name);
+    ["week", "wk", "kw", "woche", "kalenderwoche", "semaine", "semana", "settimana"]
+        .iter()
+        .any(|word| has_word(&name, word))
+}
+
 /// In lower case, with spaces between the words of `dateDebut`.
 fn spaced(name: &str) -> String {
     let (mut words, mut is_after_lower) = (String::new(), false);

@@ -208,6 +208,11 @@ impl NumberStats {
         self.unmarked + self.ambiguous + marked
     }
 
+    /// Whether some cell is like `1.200` or like `1,200`.
+    pub(super) fn has_ambiguous(&self, mark: DecimalMark) -> bool {
+        if mark == Point { self.ambiguous_point.is_some() } else { self.ambiguous_comma.is_some() }
+    }
+
     /// Whether some number may be negative.
     pub fn has_negative(&self) -> bool {
         self.exceeds_u64

@@ -96,6 +96,7 @@ impl Profile {
             profile.keys.sample.merge(keys.sample);
             profile.columns.iter_mut().zip(part).for_each(|(column, part)| column.merge(part));
         }
+        profile.columns.iter_mut().for_each(|column| column.times.order_of_file = input.date_order);
         profile.quotes_everything = profile.columns.iter().all(|column| !column.has_unquoted);
         profile.quotes_text |= input.csv().is_some_and(|csv| {
             profile.columns.iter().any(|column| column.is_needlessly_quoted(csv.dialect.delimiter))

@@ -3,14 +3,15 @@
 use model::{Code, Error, Precision, Result, Zone, parse_timestamp};
 use sql::collisions::Identifier;
 
+use super::extent::Extent;
 use super::hour_numbers::{self, HourNumbers};
 use super::keys::Keys;
 use super::names::{self, TimeName};
 use super::profile::{ColumnProfile, Profile};
 use crate::message::{excerpt, list, shell_word};
-use crate::parse::calendar::{self, Calendar};
-use crate::parse::is_one_of;
+use crate::parse::calendar::{self, Calendar, DateOrder};
 use crate::parse::number::is_number;
+use crate::parse::{SECONDS_PER_DAY, is_one_of};
 use crate::read::Input;
 use crate::table::Table;
 
@@ -119,7 +120,10 @@ impl<'a> Chooser<'a> {
                 [only] if starts_export && only.times.has_time_of_day() && !only.times.is_constant() => only,
                 _ => {
                     rivals.insert(0, first);
-                    self.only_unique(&rivals)?.ok_or_else(|| self.ask_to_choose(&rivals))?
+                    match self.only_unique(&rivals)? {
+                        Some(only) => only,
+                        None => return self.preferred(&rivals, notes).map(Some),
+                    }
                 }
             };
             let name = self.list(&[only]);
@@ -135,6 +139,34 @@ impl<'a> Chooser<'a> {
             ));
         }
         Ok(Some(first))
+    }
+
+    /// Of equally likely columns, the one that the others only restate, or else the only one named `time`, `date` or the like.
+    fn preferred(&self, columns: &[&'a ColumnProfile], notes: &mut Vec<String>) -> Result<&'a ColumnProfile> {
+        let is_complete = |column: &&ColumnProfile| {
+            self.has_dates(column)
+                && columns.iter().all(|other| {
+                    other.values <= column.values
+                        && (column.times.has_time_of_day() || !other.times.has_time_of_day())
+                })
+        };
+        let is_restated = |column: &&ColumnProfile| {
+            columns.iter().all(|other| other.index == column.index || restates(other, column))
+        };
+        let named: Vec<_> =
+            columns.iter().copied().filter(|column| self.rank(column) == TimeName::Exact).collect();
+        let (time, reason) = match (columns.iter().copied().filter(is_complete).find(is_restated), &named[..])
+        {
+            (Some(time), _) => (time, "which the other time columns only restate"),
+            (None, &[only])
+                if is_complete(&only) && Keys::of(self.input, &[only.index])?.sample.is_unique() =>
+            {
+                (only, "by its name")
+            }
+            _ => return Err(self.ask_to_choose(columns)),
+        };
+        notes.push(format!("time={}, {reason}; --ts selects another", self.list(&[time])));
+        Ok(time)
     }
 
     fn leads(&self, start: &ColumnProfile, end: &ColumnProfile) -> bool {
@@ -447,6 +479,7 @@ impl<'a> Chooser<'a> {
                     "give --ts {} and --time-format unix, unix_ms or excel (spreadsheet serial days)",
                     shell_word(&name)
                 ),
+                false if is_clock(column) => NO_DATES_HINT.to_owned(),
                 false => "correct the value, or describe it with --time-format; --ts selects another column"
                     .to_owned(),
             }
@@ -473,15 +506,35 @@ fn first_value(column: &ColumnProfile) -> &str {
     column.first.as_ref().map_or("", |first| &first.text)
 }
 
+fn extent(column: &ColumnProfile) -> Option<Extent> {
+    let reading = column.times.reading(column.first.as_ref()).ok()?;
+    Some(column.times.extent(&reading)).filter(|extent| extent.count > 0)
+}
+
 /// Whether the dates of `column` start and end no earlier than those of `other`.
 fn follows(column: &ColumnProfile, other: &ColumnProfile) -> bool {
-    let extent = |column: &ColumnProfile| {
-        let reading = column.times.reading(column.first.as_ref()).ok()?;
-        Some(column.times.extent(&reading)).filter(|extent| extent.count > 0)
-    };
     extent(column)
         .zip(extent(other))
         .is_some_and(|(own, other)| own.earliest_s >= other.earliest_s && own.latest_s >= other.latest_s)
+}
+
+/// Whether `column` has only the days of `time`, or its local times while `time` has an offset.
+fn restates(column: &ColumnProfile, time: &ColumnProfile) -> bool {
+    let Some((own, other)) = extent(column).zip(extent(time)) else { return false };
+    let shifts_s = [own.earliest_s - other.earliest_s, own.latest_s - other.latest_s];
+    if !own.has_time_of_day {
+        let days = (own.latest_s - own.earliest_s) / SECONDS_PER_DAY + 1;
+        return other.has_time_of_day
+            && other.count > 2 * days.unsigned_abs()
+            && shifts_s.iter().all(|shift| shift.abs() <= SECONDS_PER_DAY);
+    }
+    let has_offset = |column: &ColumnProfile| {
+        let first = Calendar::parse(first_value(column)).and_then(|first| first.read(DateOrder::Ymd));
+        first.is_some_and(|first| first.offset.is_some())
+    };
+    // A shorter shift is more likely the length of a period.
+    let is_zone_shift = |shift: &i64| shift % 1_800 == 0 && (3_600..=14 * 3_600).contains(&shift.abs());
+    has_offset(time) && !has_offset(column) && shifts_s.iter().all(is_zone_shift)
 }
 
 /// Whether the first values make a time together, and `--time-format` does not describe one of them alone.

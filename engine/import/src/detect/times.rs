@@ -36,6 +36,8 @@ pub struct TimeStats {
     /// Dates that depend on the order of their fields: how many, and what each order makes of them.
     unordered: u64,
     by_order: [(DateOrder, Extent); 3],
+    /// Decides if several orders read all of them.
+    pub(super) order_of_file: Option<DateOrder>,
     first_unordered: Option<Example>,
     /// A bit for each hour of the day that they have.
     unordered_hours: u32,
@@ -65,6 +67,7 @@ impl TimeStats {
             known: empty,
             unordered: 0,
             by_order: DateOrder::ALL.map(|order| (order, empty)),
+            order_of_file: None,
             first_unordered: None,
             unordered_hours: 0,
             first_ambiguous: None,
@@ -316,10 +319,20 @@ impl TimeStats {
         self.by_order.iter().filter(|(_, extent)| extent.count >= count).map(|(order, _)| *order).collect()
     }
 
+    /// The orders that read all dates.
+    pub(super) fn complete_orders(&self) -> Vec<DateOrder> {
+        self.orders(self.unordered)
+    }
+
+    /// The same, if the column does not decide between them.
+    pub(super) fn open_orders(&self) -> Vec<DateOrder> {
+        if self.order().is_ok() { Vec::new() } else { self.complete_orders() }
+    }
+
     /// If several orders read all dates: the one in which the rows cover consecutive days around the clock, while the
     /// others put those days a month or more apart.
     pub fn continuous_order(&self) -> Option<DateOrder> {
-        let complete = self.orders(self.unordered);
+        let complete = self.complete_orders();
         let hours = |extent: &Extent| extent.latest_s.abs_diff(extent.earliest_s) / 3_600;
         let mut short = self
             .by_order
@@ -334,7 +347,11 @@ impl TimeStats {
         if let Some(order) = self.continuous_order() {
             return Ok(order);
         }
-        let complete = self.orders(self.unordered);
+        let complete = self.complete_orders();
+        if let Some(order) = self.order_of_file.filter(|order| self.unordered > 0 && complete.contains(order))
+        {
+            return Ok(order);
+        }
         let (orders, example, what) = match (&complete[..], &self.first_ambiguous) {
             ([order], _) | ([order, ..], None) => return Ok(*order),
             ([], _) => (

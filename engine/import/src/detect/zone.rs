@@ -11,9 +11,11 @@ use crate::options::Options;
 use crate::parse::calendar::{self, Calendar, DateOrder};
 use crate::parse::{SECONDS_PER_DAY, is_one_of};
 use crate::read::Input;
+use crate::read::lines::Lines;
 
 /// Longer names are not searched for a zone.
 const LABEL_BYTES_MAX: usize = 512;
+const PREAMBLE_LINES_MAX: u64 = 50;
 
 /// The abbreviations for winter and summer, the hours east of UTC in winter, and a zone that has both.
 const SEASONS: &[(&str, &str, i32, &str)] = &[
@@ -116,6 +118,7 @@ fn check_default(input: &Input, profile: &Profile, args: &Options, notes: &mut V
         let owner = args.zone_owner.unwrap_or("server");
         notes.push(format!("times are read in the {owner}'s zone {zone}; --tz selects another zone"));
     }
+    notes.extend(preamble_note(input, args)?);
     let is_zone_column = |column: &&ColumnProfile| {
         is_one_of(
             input.name(column.index),
@@ -137,6 +140,24 @@ fn check_default(input: &Input, profile: &Profile, args: &Options, notes: &mut V
     }
     notes.push(format!("times are read as {} and column {name} is not applied; {hint}", args.zone_name()));
     Ok(())
+}
+
+/// A zone above the header, as in `Time zone;Europe/Berlin`, may be that of the site and not of the times.
+fn preamble_note(input: &Input, args: &Options) -> Result<Option<String>> {
+    let Some(header) = input.csv().map(|layout| layout.first.line).filter(|line| *line > 1) else {
+        return Ok(None);
+    };
+    let mut lines = Lines::open(&input.source, input.encoding);
+    while lines.number() + 1 < header.min(PREAMBLE_LINES_MAX) && lines.advance()? {
+        let name = lines.text().filter(|text| text.len() <= LABEL_BYTES_MAX).and_then(iana_name);
+        if let Some(name) = name.filter(|name| args.server_zone.as_deref() != Some(*name)) {
+            let line = lines.number();
+            return Ok(Some(format!(
+                "line {line} names a zone, which is not applied; give --tz {name} if the times are in it"
+            )));
+        }
+    }
+    Ok(None)
 }
 
 fn is_local(text: &str, args: &Options) -> bool {

@@ -69,7 +69,9 @@ fn dotted_dates_that_seem_to_start_with_the_year_need_a_format() {
 
 #[test]
 fn times_of_day_are_read_with_a_dot_or_without_a_separator() {
-    for file in ["ts;v\n2026-01-25 18.30;1\n", "Date,Time,v\n20260125,183000,1\n"] {
+    for file in
+        ["ts;v\n2026-01-25 18.30;1\n", "ts;v\n01/25/2026 06.30 PM;1\n", "Date,Time,v\n20260125,183000,1\n"]
+    {
         assert_eq!(rows(file, "", "written=1"), ["18:30 1"]);
     }
     says("Date,Hour,v\n2026-01-25,08.50,1\n", "", "to join date and time of day");
@@ -296,7 +298,9 @@ fn months_are_times_if_nothing_else_is() {
     assert!(
         says("year,month,day,bill\n2026,1,25,March 2026\n", "", "written=1")[0].starts_with("2026-01-25")
     );
+    assert!(says("Week,v\n11/2026,1\n12/2026,2\n", "", "no time column found").is_empty());
     says("Date,v\nTuesday,1\n", "", "add a column of dates");
+    says("Date,v\n0:00,1\n0:05,2\n", "", "add a column of dates");
 }
 
 #[test]
@@ -342,4 +346,64 @@ fn advice_names_the_account_that_keeps_bills_apart() {
     assert!(says(&file, "", "as in --ts start --tags account").is_empty());
     says(&file, "--ts start --tags account", "written=10 skipped=0 repeats=0");
     says(dated("account,ts,v\n1,{8},1.5\n2,{8},2.5\n3,{8},3.5\n"), "", "pass --tags account;");
+}
+
+#[test]
+fn the_rest_of_the_file_shows_the_order_of_day_and_month() {
+    let starts = |file: &str, note: &str, day: &str| {
+        let written = says(file, "", note);
+        assert!(written[0].starts_with(day), "{written:?}");
+    };
+    starts("Date (MM/DD/YYYY),v\n01/02/2026,1\n", "the header states", "2026-01-02");
+    starts("start,end,v\n01/02/2026,28/02/2026,1\n", "the other columns of dates", "2026-02-01");
+    let days =
+        |last: u32, rest: &str| String::from_iter((1..=last).map(|day| format!("{day:02}/03/26{rest}\n")));
+    starts(&format!("ts,v\n{}", days(28, ",1")), "days consecutive", "2026-03-01");
+    starts(&format!("ts,v\n{}", days(13, " 08:00,1")), "days consecutive", "2026-03-01");
+    let hours = String::from_iter((0..24).map(|hour| format!(",{hour:02}:00")));
+    starts(&format!("day{hours}\n{}", days(3, &",1".repeat(24))), "days consecutive", "2026-03-01");
+    // These may be months and years.
+    let years = String::from_iter((1..=30).map(|year| format!("01/02/{year:02} 08:00,1\n")));
+    for lines in [days(12, " 08:00,1"), days(27, ",1"), years] {
+        assert!(says(format!("ts,v\n{lines}"), "", "no other line shows the date order").is_empty());
+    }
+}
+
+#[test]
+fn a_column_that_crosses_a_thousand_shows_its_separator() {
+    let file = |cells: &str| {
+        let lines = cells.split(' ').zip(1..).map(|(cell, day)| format!("2026-01-{day:02};{cell}\n"));
+        format!("ts;v\n{}", String::from_iter(lines))
+    };
+    let cells = "1,120 862 753 174 901 333 1,177 2,001 1,999 3,456";
+    for cells in [cells.to_owned(), cells.replace(',', ".")] {
+        assert!(says(file(&cells), "", "200 is read as 1200")[0].ends_with(" 1120"));
+    }
+    for (old, new) in [("1,120", "1,121"), ("862", "86"), ("862", "862 1862")] {
+        assert!(says(file(&cells.replace(old, new)), "", "is ambiguous").is_empty());
+    }
+}
+
+#[test]
+fn of_several_time_columns_one_may_be_restated_or_named() {
+    let file = |header: &str, cells: &str| {
+        let line = |hour: u32| cells.replace("{h}", &format!("0{hour}")).replace("{l}", &format!("1{hour}"));
+        format!("{header},v\n{}", String::from_iter((1..=3).map(|hour| format!("{},{hour}\n", line(hour)))))
+    };
+    for (header, cells, note) in [
+        ("device,measured", "2026-01-25 {l}:00,2026-01-25T{h}:00Z", "time=measured, which"),
+        ("created,timestamp", "2026-01-25 {l}:05,2026-01-25 {h}:00", "time=timestamp, by its name"),
+    ] {
+        assert!(rows(file(header, cells), "", note)[0].starts_with("01:00"));
+    }
+    let with_clock = file("from,date,time", "2026-01-25 {h}:00,2026-01-25,{h}:00");
+    assert!(rows(with_clock, "", "time=from, ")[0].starts_with("01:00"));
+    says(file("received,measured", "2026-01-25T{l}:05Z,2026-01-25 {h}:00"), "", "more than one column");
+}
+
+#[test]
+fn a_zone_above_the_header_is_reported() {
+    let file = dated("Time zone;Europe/Berlin\n\nts;a;b\n{8};1;2\n");
+    assert_eq!(rows(&file, "", "not applied; give --tz Europe/Berlin"), ["08:00 1|2"]);
+    assert_eq!(rows(&file, "--tz Europe/Berlin", "written=1"), ["07:00 1|2"]);
 }

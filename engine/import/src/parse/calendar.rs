@@ -309,7 +309,7 @@ impl<'a> Scanner<'a> {
         Some(WallTime { seconds: second_of_day(pair()?, pair()?, pair()?)?, ..WallTime::default() })
     }
 
-    /// `8:00`, `08:00:00.25`, `8:00 PM`, `08.00.00`, `08-00-00`
+    /// `8:00`, `08:00:00.25`, `8:00 PM`, `8.00 PM`, `08.00.00`, `08-00-00`
     fn clock(&mut self) -> Option<WallTime> {
         let mut hour = self.field(2)?.value;
         let separator = [b":", b".", b"-"].into_iter().find(|separator| self.take(*separator))?;
@@ -321,7 +321,7 @@ impl<'a> Scanner<'a> {
                 self.0 = rest;
                 self.fraction(&mut clock)?;
             }
-        } else if separator != b":" {
+        } else if separator != b":" && (separator != b"." || Scanner(self.0).meridiem().is_none()) {
             // `8.50` may be decimal hours, and `08-09` a range.
             return None;
         }

@@ -20,6 +20,7 @@ use encoding_rs::Encoding;
 use model::{DataType, Error, Result};
 
 use crate::export_schema::ExportSchema;
+use crate::parse::calendar::DateOrder;
 use block::Block;
 use csv_table::{CsvLayout, CsvTable};
 use influx::ValueColumns;
@@ -52,6 +53,8 @@ pub(super) struct Input {
     pub time_parts: Vec<usize>,
     /// What follows the joined text.
     pub time_suffix: &'static str,
+    /// The order of dates that are valid in several, if something else in the file shows it.
+    pub date_order: Option<DateOrder>,
     /// The lines of rows that are not read, in ascending order.
     pub left_out: Vec<u64>,
     /// The schema that `tidemark export` stored with the file.
@@ -73,6 +76,7 @@ impl Input {
             names,
             time_parts,
             time_suffix: "",
+            date_order: None,
             left_out: Vec::new(),
             exported: None,
             value_columns: ValueColumns::default(),

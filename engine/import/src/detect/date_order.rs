@@ -1,0 +1,91 @@
+//! The order of day, month and year, if each date of the time column is valid in several orders.
+
+use model::Result;
+
+use super::Detected;
+use super::profile::ColumnProfile;
+use crate::parse::SECONDS_PER_DAY;
+use crate::parse::calendar::{Calendar, DateOrder, is_time_of_day};
+use crate::read::Input;
+use crate::read::block::Block;
+
+/// Looks for evidence in the rest of the file. If there is some, sets the order and returns a note.
+pub fn settle(detected: &mut Detected) -> Result<Option<String>> {
+    let time = detected.profile.column(detected.time)?;
+    let open = time.times.open_orders();
+    let (order, reason) = if let Some(order) = time.times.continuous_order() {
+        (order, "makes the days consecutive")
+    } else if open.is_empty() {
+        return Ok(None);
+    } else if let Some(order) = of_header(&detected.input, detected.time).filter(|order| open.contains(order))
+    {
+        (order, "the header states")
+    } else if let Some(order) = of_all_columns(&detected.profile.columns, &open) {
+        (order, "the other columns of dates have")
+    } else if let Some(order) = of_consecutive_days(&detected.input, time, &open)? {
+        (order, "makes the days consecutive")
+    } else {
+        return Ok(None);
+    };
+    detected.input.date_order = Some(order);
+    detected.profile.columns.iter_mut().for_each(|column| column.times.order_of_file = Some(order));
+    Ok(Some(format!(
+        "no date shows the order of day and month, so it is the one that {reason}; --time-format selects another"
+    )))
+}
+
+/// As in `Date (DD/MM/YYYY)`.
+fn of_header(input: &Input, column: usize) -> Option<DateOrder> {
+    const PATTERNS: [(&str, DateOrder); 3] =
+        [("yy/mm/dd", DateOrder::Ymd), ("dd/mm/yy", DateOrder::Dmy), ("mm/dd/yy", DateOrder::Mdy)];
+    let unit = input.csv().map_or("", |layout| layout.below.cell(column).trimmed());
+    let label = format!("{} {unit}", input.name(column)).to_lowercase().replace('-', "/");
+    PATTERNS.into_iter().find(|(pattern, _)| label.contains(*pattern)).map(|(_, order)| order)
+}
+
+/// The only order that reads the dates of every column.
+fn of_all_columns(columns: &[ColumnProfile], open: &[DateOrder]) -> Option<DateOrder> {
+    let mut orders = open.to_vec();
+    for column in columns.iter().filter(|column| column.is_majority(column.times.dates())) {
+        let complete = column.times.complete_orders();
+        orders.retain(|order| complete.contains(order));
+    }
+    if let [only] = orders[..] { Some(only) } else { None }
+}
+
+/// The order in which the lines count through more days than another order could explain as months or years.
+fn of_consecutive_days(input: &Input, time: &ColumnProfile, open: &[DateOrder]) -> Result<Option<DateOrder>> {
+    let has_clock =
+        |name: &&String| name.split(|c: char| !c.is_ascii_digit() && c != ':').any(is_time_of_day);
+    let days_min = if input.names.iter().filter(has_clock).count() >= 24 {
+        // Each line has the readings of one day.
+        3
+    } else if time.times.has_time_of_day() {
+        13
+    } else {
+        28
+    };
+    // With the year first, the yearly readings of `01/01/10` to `01/01/25` would be consecutive days.
+    let mut runs: Vec<_> = open
+        .iter()
+        .filter(|order| **order != DateOrder::Ymd)
+        .map(|order| (*order, None::<(i64, i64)>))
+        .collect();
+    let (mut reader, mut block) = (input.reader()?, Block::default());
+    while reader.next(&mut block)? {
+        for row in 0..block.rows() {
+            let date = Calendar::parse(block.row(row).cell(time.index).trimmed());
+            let Some(date) = date.filter(Calendar::needs_order) else { continue };
+            for (order, run) in &mut runs {
+                let Some(read) = date.read(*order) else { continue };
+                let day = read.seconds.div_euclid(SECONDS_PER_DAY);
+                let first = run.filter(|(_, last)| day.abs_diff(*last) <= 1).map_or(day, |(first, _)| first);
+                if day.abs_diff(first) + 1 >= days_min {
+                    return Ok(Some(*order));
+                }
+                *run = Some((first, day));
+            }
+        }
+    }
+    Ok(None)
+}
