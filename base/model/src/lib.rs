@@ -9,7 +9,7 @@
 //!
 //! 1. `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
 //!    `stream`, `backup`: the objects that users create, and what executors exchange with the server.
-//! 2. `extension`, `retype`, `number_text`, `limits`, `placement`, `catalog`, `schema`, `options`, `table_keep`,
+//! 2. `extension`, `number_text`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`, `table_keep`,
 //!    `accepted_times`: databases and tables.
 //! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`, `unread`:
 //!    parts of requests and their results.
