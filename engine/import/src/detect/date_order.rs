@@ -13,13 +13,13 @@ use crate::read::block::Block;
 pub fn settle(detected: &mut Detected) -> Result<Option<String>> {
     let time = detected.profile.column(detected.time)?;
     let open = time.times.open_orders();
-    let (order, reason) = if let Some(order) = time.times.continuous_order() {
-        (order, "makes the days consecutive")
-    } else if open.is_empty() {
+    let (order, reason) = if open.is_empty() {
         return Ok(None);
     } else if let Some(order) = of_header(&detected.input, detected.time).filter(|order| open.contains(order))
     {
         (order, "the header states")
+    } else if let Some(order) = time.times.continuous_order() {
+        (order, "makes the days consecutive")
     } else if let Some(order) = of_all_columns(&detected.profile.columns, &open) {
         (order, "the other columns of dates have")
     } else if let Some(order) = of_consecutive_days(&detected.input, time, &open)? {
@@ -57,30 +57,32 @@ fn of_all_columns(columns: &[ColumnProfile], open: &[DateOrder]) -> Option<DateO
 fn of_consecutive_days(input: &Input, time: &ColumnProfile, open: &[DateOrder]) -> Result<Option<DateOrder>> {
     let has_clock =
         |name: &&String| name.split(|c: char| !c.is_ascii_digit() && c != ':').any(is_time_of_day);
-    let days_min = if input.names.iter().filter(has_clock).count() >= 24 {
-        // Each line has the readings of one day.
-        3
-    } else if time.times.has_time_of_day() {
-        13
-    } else {
-        28
+    let has_day_per_line = input.names.iter().filter(has_clock).count() >= 24;
+    let days_min = |order: DateOrder| -> u64 {
+        if has_day_per_line && !time.times.may_be_months(order) {
+            3
+        } else if has_day_per_line || time.times.has_time_of_day() {
+            13
+        } else {
+            28
+        }
     };
     // With the year first, the yearly readings of `01/01/10` to `01/01/25` would be consecutive days.
     let mut runs: Vec<_> = open
         .iter()
         .filter(|order| **order != DateOrder::Ymd)
-        .map(|order| (*order, None::<(i64, i64)>))
+        .map(|order| (*order, days_min(*order), None::<(i64, i64)>))
         .collect();
     let (mut reader, mut block) = (input.reader()?, Block::default());
     while reader.next(&mut block)? {
         for row in 0..block.rows() {
             let date = Calendar::parse(block.row(row).cell(time.index).trimmed());
             let Some(date) = date.filter(Calendar::needs_order) else { continue };
-            for (order, run) in &mut runs {
+            for (order, needed, run) in &mut runs {
                 let Some(read) = date.read(*order) else { continue };
                 let day = read.seconds.div_euclid(SECONDS_PER_DAY);
                 let first = run.filter(|(_, last)| day.abs_diff(*last) <= 1).map_or(day, |(first, _)| first);
-                if day.abs_diff(first) + 1 >= days_min {
+                if day.abs_diff(first) + 1 >= *needed {
                     return Ok(Some(*order));
                 }
                 *run = Some((first, day));

@@ -63,6 +63,12 @@ impl Extent {
         }
     }
 
+    /// The days from the first to the last. A final `24:00` starts no day.
+    pub(super) fn days(&self) -> u64 {
+        let last_s = self.latest_s.saturating_sub(i64::from(self.has_time_of_day));
+        last_s.div_euclid(SECONDS_PER_DAY).abs_diff(self.earliest_s.div_euclid(SECONDS_PER_DAY)) + 1
+    }
+
     /// The coarsest precision that keeps every digit.
     pub fn precision(&self) -> Precision {
         match self.digits {

@@ -25,7 +25,7 @@ const TOKEN_BYTES_MAX: usize = 256;
 /// The archive of Fronius inverters keys its values by the seconds since `Start`.
 const FRONIUS_KEY: &[u8] = b"SeriesType";
 const FRONIUS_HINT: &str = r#"convert this Fronius archive: `jq -c '.Body.Data | keys[] as $device | .[$device] | .Start as $s | .Data | keys[] as $channel | .[$channel].Values | to_entries[] | {time: ((($s[:19] + "Z" | fromdate) + (.key | tonumber) | todate)[:19] + $s[19:]), $device, $channel, value}' FILE | tidemark import - --into DB.TABLE --tags device,channel`"#;
-const RESHAPE_HINT: &str = r#"each reading needs its own time; rewrite the file as an array such as [{"time": "2026-01-25 08:00", "value": 1}], or download it as CSV"#;
+pub const RESHAPE_HINT: &str = r#"each reading needs its own time; rewrite the file as an array such as [{"time": "2026-01-25 08:00", "value": 1}], or download it as CSV"#;
 
 /// The bytes of the array, in the text as UTF-8. `None` unless the file is a single object that has one.
 pub fn rows(
@@ -71,9 +71,14 @@ pub fn rows(
             let paths = list(scanner.found.iter().map(|(path, _)| path), ", ");
             let text = format!("file={} has several arrays of rows: {paths}", source.name());
             let first = shell_word(&excerpt(first));
-            Err(Error::text(Code::CsvCell, text).hint(format!(
-                "import one at a time, as in `jq {first} FILE | tidemark import - --into DB.TABLE`"
-            )))
+            let hint = if scanner.has_plain_time {
+                format!(
+                    "import each into its own table, as in `jq {first} FILE | tidemark import - --into DB.TABLE`"
+                )
+            } else {
+                RESHAPE_HINT.to_owned()
+            };
+            Err(Error::text(Code::CsvCell, text).hint(hint))
         }
     }
 }
@@ -102,6 +107,8 @@ struct Scanner {
     is_fronius: bool,
     /// Whether the document itself could be a row.
     has_time: bool,
+    /// Whether the time of some row is a string or a number, unlike `{"month": 5, "year": 2026}`.
+    has_plain_time: bool,
 }
 
 impl Scanner {
@@ -164,7 +171,9 @@ impl Scanner {
         if let [.., Frame::Array { index: 0, has_rows, .. }, Frame::Object(Some(key))] =
             self.open.as_mut_slice()
         {
-            *has_rows |= is_time(key, &String::from_utf8_lossy(&self.token), args);
+            let is_row = is_time(key, &String::from_utf8_lossy(&self.token), args);
+            *has_rows |= is_row;
+            self.has_plain_time |= is_row && !self.token.is_empty();
         }
         if let [Frame::Object(Some(key))] = self.open.as_slice() {
             self.has_time |= is_time(key, &String::from_utf8_lossy(&self.token), args);

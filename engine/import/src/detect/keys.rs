@@ -1,9 +1,12 @@
 //! Samples the rows by their time and tags, to find those that would overwrite each other.
 
+use std::collections::HashSet;
+
 use model::Result;
 use sql::collisions::{KeySample, combine, combine_bytes};
 
 use super::names::{self, TimeName};
+use crate::parse::is_one_of;
 use crate::read::Input;
 use crate::read::block::{Block, RawCell};
 use crate::read::parallel::for_each_block;
@@ -38,14 +41,35 @@ impl Keys {
         Ok(all)
     }
 
-    /// For advice: if rows share their `key`, the one of `columns` that is named as an identifier and keeps them apart.
+    /// For advice: if rows share their `key`, the one of `columns` that is named as an identifier or a device, and keeps them apart.
     pub fn identifier(input: &Input, rows: u64, key: &[usize], columns: &[usize]) -> Option<usize> {
         let is_unique = |key: &[usize]| Self::of(input, key).is_ok_and(|keys| keys.sample.is_unique());
         if rows > SEARCHED_ROWS_MAX || is_unique(key) {
             return None;
         }
         let named = columns.iter().copied().filter(|column| names::is_identifier(input.name(*column)));
+        let is_device =
+            |column: &usize| is_one_of(input.name(*column), &["name", "device", "sensor", "channel"]);
+        let named = named.chain(columns.iter().copied().filter(is_device));
         named.take(SEARCHED_COLUMNS_MAX).find(|column| is_unique(&[key, &[*column]].concat()))
+    }
+
+    /// For advice: whether some of the first rows share their `key`, and never fill the same one of `readings`.
+    pub fn are_split(input: &Input, key: &[usize], readings: &[usize]) -> Result<bool> {
+        let (mut reader, mut block) = (input.reader()?, Block::default());
+        let (mut keys, mut filled, mut rows) = (HashSet::new(), HashSet::new(), 0_u64);
+        while rows < SEARCHED_ROWS_MAX && reader.next(&mut block)? {
+            for row in (0..block.rows()).map(|row| block.row(row)) {
+                let hash = key.iter().fold(0, |hash, column| combine_cell(hash, row.raw(*column)));
+                let mut values = readings.iter().filter(|column| !row.cell(**column).is_blank());
+                if !values.all(|column| filled.insert((hash, *column))) {
+                    return Ok(false);
+                }
+                keys.insert(hash);
+                rows += 1;
+            }
+        }
+        Ok(!filled.is_empty() && (keys.len() as u64) < rows)
     }
 
     fn new(input: &Input, columns: Vec<usize>) -> Self {

@@ -1,5 +1,7 @@
 //! Tells thousands separators from decimal marks if each number with a mark has two readings, as `1,120` has.
 
+use std::collections::BTreeSet;
+
 use model::Result;
 
 use super::Detected;
@@ -9,7 +11,7 @@ use crate::parse::number::DecimalMark;
 use crate::read::block::Block;
 
 /// Numbers that a column needs on each side of 1,000.
-const NUMBERS_MIN: u64 = 5;
+const NUMBERS_MIN: usize = 5;
 
 /// If some column shows that the mark separates thousands, sets the decimal mark in `args` and returns a note.
 pub fn settle(detected: &Detected, args: &mut Options) -> Result<Option<String>> {
@@ -49,9 +51,10 @@ pub fn settle(detected: &Detected, args: &mut Options) -> Result<Option<String>>
 
 #[derive(Default)]
 struct Shapes {
-    /// Like `862`, and like `1,123`.
-    hundreds: u64,
-    thousands: u64,
+    /// Like `862`. Each counts once, because `-999` may stand for many missing values.
+    hundreds: BTreeSet<u16>,
+    /// Like `1,123`.
+    thousands: usize,
     /// Like `1,120`. A writer that keeps this zero of a fraction would have written `862,000`.
     has_trailing_zero: bool,
     /// Like `1123`.
@@ -64,11 +67,11 @@ impl Shapes {
         let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         match text.split_once(separator) {
             Some((before, after)) if is_digits(before) && is_digits(after) => {
-                self.thousands += u64::from(before.len() == 1);
+                self.thousands += usize::from(before.len() == 1);
                 self.has_trailing_zero |= after.ends_with('0');
             }
             None if is_digits(text) => {
-                self.hundreds += u64::from(text.len() == 3);
+                self.hundreds.extend(text.parse::<u16>().ok().filter(|_| text.len() == 3));
                 self.has_ungrouped |= text.len() > 3;
             }
             _ => {}
@@ -76,6 +79,8 @@ impl Shapes {
     }
 
     fn is_grouped(&self) -> bool {
-        self.hundreds.min(self.thousands) >= NUMBERS_MIN && self.has_trailing_zero && !self.has_ungrouped
+        self.hundreds.len().min(self.thousands) >= NUMBERS_MIN
+            && self.has_trailing_zero
+            && !self.has_ungrouped
     }
 }

@@ -5,6 +5,7 @@ use sql::collisions::Identifier;
 
 use super::extent::Extent;
 use super::hour_numbers::{self, HourNumbers};
+use super::json_wrapper::RESHAPE_HINT;
 use super::keys::Keys;
 use super::names::{self, TimeName};
 use super::profile::{ColumnProfile, Profile};
@@ -12,7 +13,7 @@ use crate::message::{excerpt, list, shell_word};
 use crate::parse::calendar::{self, Calendar, DateOrder};
 use crate::parse::number::is_number;
 use crate::parse::{SECONDS_PER_DAY, is_one_of};
-use crate::read::Input;
+use crate::read::{Format, Input};
 use crate::table::Table;
 
 /// Each takes a pass over the file.
@@ -315,7 +316,7 @@ impl<'a> Chooser<'a> {
             if let [hour] = numbered[..]
                 && date.times.formatted.count == 0
             {
-                numbering = HourNumbers::of(self.input, hour.index)?;
+                numbering = HourNumbers::of(self.input, date.index, hour.index)?;
                 if numbering == HourNumbers::WholeDays {
                     return Ok(Some(hour));
                 }
@@ -462,7 +463,14 @@ impl<'a> Chooser<'a> {
         // A weekday or a month alone is no date in any format.
         let has_digits = |column: &&ColumnProfile| first_value(column).contains(|c: char| c.is_ascii_digit());
         let likely = likely.into_iter().filter(has_digits).rev().max_by_key(|column| self.rank(column));
-        let hint = if self.input.is_sheet && likely.is_none() {
+        let is_nested = |column: &ColumnProfile| first_value(column).starts_with(['{', '[']);
+        let is_document =
+            || self.columns.iter().all(|column| column.values <= 1) && !self.having(is_nested).is_empty();
+        let hint = if matches!(self.input.format, Format::JsonLines)
+            && likely.map_or_else(is_document, is_nested)
+        {
+            RESHAPE_HINT.to_owned()
+        } else if self.input.is_sheet && likely.is_none() {
             format!("select the sheet with --sheet NAME; {NO_DATES_HINT}")
         } else if self.input.names.len() == 1 && !self.input.is_sheet && self.input.csv().is_some() {
             "the header has one column; name the separator with --delimiter".to_owned()

@@ -1,5 +1,6 @@
 //! The times of one column: which notation reads all of them.
 
+use chrono::{DateTime, Datelike as _};
 use model::Zone;
 
 use super::extent::Extent;
@@ -324,9 +325,13 @@ impl TimeStats {
         self.orders(self.unordered)
     }
 
-    /// The same, if the column does not decide between them.
+    /// The same, if no date decides between them.
     pub(super) fn open_orders(&self) -> Vec<DateOrder> {
-        if self.order().is_ok() { Vec::new() } else { self.complete_orders() }
+        if self.order().is_ok() && self.continuous_order().is_none() {
+            Vec::new()
+        } else {
+            self.complete_orders()
+        }
     }
 
     /// If several orders read all dates: the one in which the rows cover consecutive days around the clock, while the
@@ -340,16 +345,23 @@ impl TimeStats {
             .filter(|(order, extent)| complete.contains(order) && hours(extent) < 27 * 24);
         let (order, extent) = short.next().filter(|_| short.next().is_none())?;
         let is_dense = self.unordered_hours.count_ones() == 24 && extent.count * 10 >= hours(extent) * 9;
-        (complete.len() > 1 && is_dense).then_some(*order)
+        (complete.len() > 1 && is_dense && !self.may_be_months(*order)).then_some(*order)
+    }
+
+    /// Whether the days in `order` may be the months of a year, as `01/01/2026` to `01/12/2026` are, or of its start.
+    pub(super) fn may_be_months(&self, order: DateOrder) -> bool {
+        let (complete, extent) = (self.complete_orders(), self.extent(&TimeReading::Calendar(order)));
+        let starts_year =
+            DateTime::from_timestamp(extent.earliest_s, 0).is_some_and(|day| day.ordinal() == 1);
+        complete.contains(&DateOrder::Dmy)
+            && complete.contains(&DateOrder::Mdy)
+            && (starts_year || extent.days() >= 12)
     }
 
     fn order(&self) -> Result<DateOrder, Ambiguity> {
-        if let Some(order) = self.continuous_order() {
-            return Ok(order);
-        }
         let complete = self.complete_orders();
-        if let Some(order) = self.order_of_file.filter(|order| self.unordered > 0 && complete.contains(order))
-        {
+        let of_file = self.order_of_file.filter(|order| self.unordered > 0 && complete.contains(order));
+        if let Some(order) = of_file.or_else(|| self.continuous_order()) {
             return Ok(order);
         }
         let (orders, example, what) = match (&complete[..], &self.first_ambiguous) {

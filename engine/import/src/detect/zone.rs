@@ -3,10 +3,10 @@
 use model::{Result, Zone};
 
 use super::Detected;
-use super::names::TimeName;
+use super::names::{self, TimeName};
 use super::profile::{ColumnProfile, Profile};
 use super::times::TimeReading;
-use crate::message::{Ambiguity, excerpt};
+use crate::message::{Ambiguity, excerpt, list, shell_word};
 use crate::options::Options;
 use crate::parse::calendar::{self, Calendar, DateOrder};
 use crate::parse::{SECONDS_PER_DAY, is_one_of};
@@ -71,10 +71,11 @@ pub fn apply(detected: &mut Detected, args: &mut Options, notes: &mut Vec<String
             detected.profile = Profile::of(input, args, &detected.tags)?;
         }
         Stated::Unclear => {
-            let hint =
-                "give --tz with a zone such as Europe/Berlin, or with an offset if the clock never changes"
-                    .into();
-            let why = Ambiguity { example: first.clone(), what: "is a local time".into(), hint };
+            let why = Ambiguity {
+                example: first.clone(),
+                what: "is a local time".into(),
+                hint: season_hint(label),
+            };
             return Err(why.into_error(input.file(), label));
         }
     }
@@ -104,6 +105,16 @@ fn by_season(label: &str, time: &ColumnProfile, args: &Options) -> Option<Stated
     is_one_season.then_some(Stated::Offset(offset))
 }
 
+fn season_hint(label: &str) -> String {
+    let word = abbreviations(label).next().unwrap_or_default();
+    let Some(&(_, summer, hours, name)) = SEASONS.iter().find(|zone| word == zone.0 || word == zone.1) else {
+        return "give --tz with a zone such as Europe/Berlin, or with an offset if the clock never changes"
+            .into();
+    };
+    let hours = hours + i32::from(word == summer);
+    format!("give --tz {hours:+03}:00 if the clock never changes, or else a zone, as in --tz {name}")
+}
+
 /// The words of a label that name a zone other than UTC.
 fn abbreviations(label: &str) -> impl Iterator<Item = &str> {
     label.split(|c: char| !c.is_alphabetic()).filter(|word| {
@@ -127,7 +138,9 @@ fn check_default(input: &Input, profile: &Profile, args: &Options, notes: &mut V
     };
     let Some(zones) = profile.columns.iter().find(is_zone_column) else { return Ok(()) };
     let name = input.name(zones.index);
-    let hint = format!("give --tz (UTC too), or add {name} to --ts if it holds offsets or abbreviations");
+    let parts = input.time_parts.iter().chain([&zones.index]).map(|column| names::label(input, *column));
+    let joined = shell_word(&list(parts, ","));
+    let hint = format!("give --tz (UTC too), or --ts {joined} if {name} holds offsets or abbreviations");
     let is_other_zone = |text: &str| {
         let is_zone =
             text.starts_with(char::is_alphabetic) || text.contains(':') || !is_one_of(name, &["tz"]);

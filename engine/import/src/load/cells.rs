@@ -145,7 +145,7 @@ impl<'a> Cells<'a> {
             None => epoch_ns(text, field).map(Instant::Unique).ok_or_else(|| {
                 Misfit::new(
                     "is not a valid TIMESTAMP",
-                    "correct the cell, or describe the column with --time-format",
+                    "correct the cell, describe the column with --time-format, or skip such lines with --on-error skip",
                 )
             }),
         }

@@ -407,3 +407,75 @@ fn a_zone_above_the_header_is_reported() {
     assert_eq!(rows(&file, "", "not applied; give --tz Europe/Berlin"), ["08:00 1|2"]);
     assert_eq!(rows(&file, "--tz Europe/Berlin", "written=1"), ["07:00 1|2"]);
 }
+
+#[test]
+fn numbered_hours_that_end_with_a_short_day_are_refused() {
+    let file = |days: &[(u32, u32)], is_reversed: bool| {
+        let hours =
+            |&(day, last): &(u32, u32)| (1..=last).map(move |hour| format!("{day}/03/2026;{hour};1\n"));
+        let mut lines = Vec::from_iter(days.iter().flat_map(hours));
+        if is_reversed {
+            lines.reverse();
+        }
+        format!("Fecha;Hora;v\n{}", lines.concat())
+    };
+    for is_reversed in [false, true] {
+        assert!(says(file(&[(28, 24), (29, 23)], is_reversed), "", "--tags Hora").is_empty());
+        assert!(says(file(&[(29, 23)], is_reversed), "", "--tags Hora").is_empty());
+        // No clock changes on this Wednesday.
+        says(file(&[(24, 24), (25, 23)], is_reversed), "", "written=47");
+    }
+}
+
+#[test]
+fn a_profile_for_each_month_is_not_read_as_consecutive_days() {
+    let long = |name: &str, day: u32, months: u32| {
+        let hours = |month: u32| (0..24).map(move |hour| format!("{day:02}/{month:02}/2025 {hour}:00,1\n"));
+        format!("{name},v\n{}", String::from_iter((1..=months).flat_map(hours)))
+    };
+    let wide = |years: &[u32]| {
+        let cells = ",1".repeat(24);
+        let months =
+            |year: &u32| String::from_iter((1..=12).map(|month| format!("01/{month:02}/{year}{cells}\n")));
+        let hours = String::from_iter((0..24).map(|hour| format!(",{hour:02}:00")));
+        format!("day{hours}\n{}", String::from_iter(years.iter().map(months)))
+    };
+    for file in [long("ts", 1, 12), long("ts", 5, 12), long("ts", 1, 6), wide(&[2025]), wide(&[2024, 2025])] {
+        assert!(says(file, "", "no other line shows the date order").is_empty());
+    }
+    let written = says(long("Date (DD/MM/YYYY)", 5, 6), "", "the header states");
+    assert!(written[0].starts_with("2025-01-05"), "{written:?}");
+}
+
+#[test]
+fn a_code_for_missing_values_does_not_show_a_thousands_separator() {
+    let cells = "1.120 -999 -999 -999 -999 -999 1.177 2.001 1.999 3.456".split(' ');
+    let lines = cells.zip(1..).map(|(cell, day)| format!("2026-01-{day:02};{cell}\n"));
+    assert!(says(format!("ts;v\n{}", String::from_iter(lines)), "", "is ambiguous").is_empty());
+}
+
+#[test]
+fn an_account_is_preferred_to_its_address() {
+    let file =
+        "account,address,ts,v\nA,Elm St,{8},1.5\nB,Oak St,{8},2.5\nA,Elm St,{9},3.5\nB,Oak St,{9},4.5\n";
+    assert_eq!(says(dated(file), "", "tags=account, which").len(), 4);
+}
+
+#[test]
+fn advice_names_the_flags_or_the_shape_that_a_file_needs() {
+    says("Time (MST),v\n2026-07-01 08:00,1\n", "", "give --tz -07:00 if the clock never changes");
+    says(dated("ts,Time Zone,v\n{8},UTC+01:00,1\n"), "", "or --ts 'ts,Time Zone' if");
+    says(
+        dated("name,ts,v\na,{8},1.5\nb,{8},2.5\nc,{8},3.5\nd,{8},4.5\ne,{9},5.5\n"),
+        "",
+        "pass --tags name;",
+    );
+    let lines = ["a,{8},1.5,,", "b,{8},2.5,,", "a,{8},,3.5,", "b,{8},,4.5,", "a,{8},,,5.5", "b,{8},,,6.5"];
+    let split = dated(&format!("meter,ts,x,y,z\n{}\n", lines.join("\n")));
+    says(split, "", "one line for each time and meter, then pass --tags meter;");
+    let array = r#"[{"date":{"month":5,"year":2026},"v":1}]"#;
+    for file in [array.to_owned(), format!("{{\"in\":{array},\"out\":{array}}}"), r#"{"y":[1,2]}"#.to_owned()]
+    {
+        says(file, "", "rewrite the file as an array");
+    }
+}

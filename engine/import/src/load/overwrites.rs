@@ -14,6 +14,8 @@ use crate::plan::{Plan, new_table};
 
 /// Shorter numbers may be counts or levels.
 const METER_DIGITS_MIN: usize = 6;
+/// Each takes a pass over the first rows.
+const SPLIT_COLUMNS_MAX: usize = 4;
 
 /// For a new table that [`check`] would refuse, applies its advice if there is no other choice, and returns a note.
 pub fn choose_tags(detected: &mut Detected, args: &mut Options, now_s: i64) -> Result<Option<String>> {
@@ -29,12 +31,17 @@ pub fn choose_tags(detected: &mut Detected, args: &mut Options, now_s: i64) -> R
     let identifiers = identifiers(&plan, input.names.len());
     let tags = sample.collision(&identifiers).map(|collision| collision.tags).unwrap_or_default();
     let labels: Vec<_> = tags.iter().map(|tag| names::label(input, *tag)).collect();
+    let meters = with_meter_numbers(&identifiers, detected);
+    // An account or a meter is preferred to the address that goes with it.
+    let keep_named = |(column, identifier): (usize, &Identifier)| {
+        if names::is_identifier(input.name(column)) { *identifier } else { Identifier::No }
+    };
+    let named: Vec<_> = meters.iter().enumerate().map(keep_named).collect();
     if !(1..plan.values.len()).contains(&tags.len())
         || tags
             .iter()
             .any(|tag| input.name(*tag).is_empty() || input.name(*tag) == names::child_column(input))
-        || !(sample.is_only_choice(&tags, &identifiers)
-            || sample.is_only_choice(&tags, &with_meter_numbers(&identifiers, detected)))
+        || ![&identifiers, &meters, &named].into_iter().any(|columns| sample.is_only_choice(&tags, columns))
         || Job::new(input, args, plan).is_ok_and(|job| has_few_repeats(&super::run(&job, None, &Quiet)))
     {
         return Ok(None);
@@ -77,10 +84,7 @@ pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) ->
         suggest(&tags);
     }
     let remedy = match list(&tags, ",") {
-        _ if collision.tags.is_empty() => {
-            "name the columns that identify a device with --tags, or all parts of the time with --ts"
-                .to_owned()
-        }
+        _ if collision.tags.is_empty() => remedy_without_tags(job, detected, &key),
         tags => format!("pass --tags {}", shell_word(&tags)),
     };
     let naming = if job.args.name.is_some() { ", and use them in --name" } else { "" };
@@ -93,6 +97,29 @@ pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) ->
     };
     Err(Error::with(Code::RowsCollide, detail)
         .hint(format!("{transpose}{remedy}{naming}; --allow-repeats keeps only the last line of each time")))
+}
+
+/// The advice if no tags keep the rows apart.
+fn remedy_without_tags(job: &Job<'_>, detected: &Detected, key: &[usize]) -> String {
+    let sources = |is_numeric: bool| {
+        let fields = job.plan.values.iter().filter(|field| field.column.data_type.is_numeric() == is_numeric);
+        Vec::from_iter(fields.map(|field| field.source))
+    };
+    let (readings, texts) = (sources(true), sources(false));
+    let mut choices = [None].into_iter().chain(texts.into_iter().take(SPLIT_COLUMNS_MAX).map(Some));
+    let is_split = |tag: &Option<usize>| {
+        Keys::are_split(job.input, &[key, tag.as_slice()].concat(), &readings).is_ok_and(|is_split| is_split)
+    };
+    let Some(tag) = choices.find(is_split) else {
+        return "name the columns that identify a device with --tags, or all parts of the time with --ts"
+            .to_owned();
+    };
+    let start = "lines with the same time fill different columns, and no flag merges them: \
+        rewrite the file with one line for each time";
+    match list(detected.tags.iter().copied().chain(tag).map(|tag| names::label(job.input, tag)), ",") {
+        tags if tags.is_empty() => start.to_owned(),
+        tags => format!("{start} and {tags}, then pass --tags {}", shell_word(&tags)),
+    }
 }
 
 /// The sample compares text, and equal local times can be different instants.

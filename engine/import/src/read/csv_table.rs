@@ -33,6 +33,9 @@ const TOTAL_WORDS: &[&str] = &[
 const PREAMBLE_LINES_MAX: usize = 50;
 const PREAMBLE_LINE_BYTES_MAX: usize = 1 << 10;
 
+const SPLIT_HINT: &str = "save each header line of the file with its rows as a separate file, and import those; \
+    files that have the same times need separate tables";
+
 const NOTE_WORDS: &[&str] = &["note", "notes", "comment", "comments", "remark", "remarks"];
 
 /// Where the table is in a CSV file.
@@ -285,11 +288,11 @@ impl CsvTable {
         } else if self.layout.is_other_header(record) {
             let names = list(record.cells().map(Cell::trimmed), ",");
             Err(bad_line(file, record.line, &format!("is a new header with other columns: {names}"))
-                .hint("split the file at this line, and import each part"))
+                .hint(SPLIT_HINT))
         } else if self.repeats_preamble(record) {
             Ok(Next::Bad(
                 bad_line(file, record.line, "repeats a line above the header, so another table starts here")
-                    .hint("split the file at this line, and import each part"),
+                    .hint(SPLIT_HINT),
             ))
         } else if fits {
             self.is_between_rows = false;
