@@ -460,6 +460,11 @@ impl<'a> Chooser<'a> {
         );
         let likely =
             self.having(|column| self.rank(column) > TimeName::No || self.is_unreadable_time(column));
+        let named = likely.iter().copied().rev().max_by_key(|column| self.rank(column));
+        let place = |column: &ColumnProfile| {
+            let (name, first) = (excerpt(self.input.name(column.index)), column.first.as_ref()?);
+            Some(format!(" line={} column={name} value={}", first.line, first.text))
+        };
         // A weekday or a month alone is no date in any format.
         let has_digits = |column: &&ColumnProfile| first_value(column).contains(|c: char| c.is_ascii_digit());
         let likely = likely.into_iter().filter(has_digits).rev().max_by_key(|column| self.rank(column));
@@ -478,11 +483,10 @@ impl<'a> Chooser<'a> {
             "the file needs lines below the header".to_owned()
         } else if self.named(&["year"]).is_some() {
             "list the time columns in order, as in --ts year,month --time-format '%Y %m'".to_owned()
-        } else if let Some((column, first)) = likely.and_then(|column| Some((column, column.first.as_ref()?)))
-        {
+        } else if let Some(column) = likely {
             let name = excerpt(self.input.name(column.index));
-            text += &format!(" line={} column={name} value={}", first.line, first.text);
-            match is_number(&first.text) {
+            text.extend(place(column));
+            match is_number(first_value(column)) {
                 true => format!(
                     "give --ts {} and --time-format unix, unix_ms or excel (spreadsheet serial days)",
                     shell_word(&name)
@@ -492,6 +496,7 @@ impl<'a> Chooser<'a> {
                     .to_owned(),
             }
         } else {
+            text.extend(named.and_then(place));
             NO_DATES_HINT.to_owned()
         };
         Error::text(Code::CsvCell, text).hint(hint)

@@ -74,6 +74,7 @@ fn a_later_file_adds_the_columns_that_have_values() {
     let stored = table(&[("ts", Timestamp), ("rh", BigInt)], &[]);
     let said = load(&stored, &[], "ts,t,note,RH,dead\n2026-01-01,9.5,new sensor,40,NAN\n", "");
     has(&said, "(`ts` TIMESTAMP, `rh` BIGINT, `t` DOUBLE, `note` VARCHAR(16))");
+    has(&said, "no column for dead until");
 }
 
 #[test]
