@@ -88,7 +88,7 @@ async fn a_bad_line_writes_nothing() {
     let error = write(&connection, "new x=1 1700000000000\nnew x=1 no").await.expect_err("a word for a time");
     assert_eq!((error.code(), error.place().map(|p| (p.line, p.column))), (Code::LineFormat, Some((2, 9))));
     assert_eq!(code("new x=1 1700000000000\nnew x=t 1700000000001").await, Code::LineType);
-    assert_eq!(code("st,t1=01 c1=5i32 1700000000000").await, Code::LineFormat);
+    assert_eq!(code("st,t1=1 c1=5i32 1700000000000").await, Code::LineFormat);
     assert_eq!(code("n v=1 1700000000000").await, Code::TableExists);
     assert_eq!(texts(&connection, "SHOW STABLES").await, ["st"]);
     query(&connection, "USE information_schema").await;

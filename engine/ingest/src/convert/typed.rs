@@ -24,24 +24,6 @@ pub(crate) fn convert<'a>(value: &Scalar<'a>, column: DataType) -> Result<(DataT
     Ok((at_least(column, converted.data_type.length().into()), converted))
 }
 
-/// Reads a text tag for a number or BOOL `tag`. Only a value's own spelling counts, because `007` and `7` are two series.
-pub(crate) fn read_tag(value: &Scalar<'_>, tag: DataType) -> Option<Scalar<'static>> {
-    let Data::Text(text) = &value.data else { return None };
-    let read = match tag {
-        DataType::Bool => Scalar::bits(tag, u64::from(text.parse::<bool>().ok()?)),
-        DataType::Float | DataType::Double => {
-            Scalar::double(text.parse::<f64>().ok().filter(|float| float.is_finite())?)
-        }
-        _ if !tag.is_integer() => return None,
-        _ => match text.parse::<i64>() {
-            Ok(integer) => Scalar::bits(DataType::BigInt, integer.cast_unsigned()),
-            Err(_) => Scalar::bits(DataType::UBigInt, text.parse::<u64>().ok()?),
-        },
-    };
-    let is_own_spelling = read.text() == *text;
-    is_own_spelling.then_some(read)
-}
-
 fn convert_number(value: &Scalar<'_>, column: DataType) -> Result<Scalar<'static>, Misfit> {
     let other_kind = Misfit::Kind(value.data_type.name());
     let number = match value.to_value() {

@@ -121,12 +121,6 @@ impl NeededSchema {
         guess: usize,
     ) -> Result<Option<usize>> {
         let place = self.locate(role, name, guess)?;
-        // Points have only text tags, but an import or CREATE STABLE may have chosen another type.
-        if let (Role::Tag, Place::At(position)) = (role, &place)
-            && let Some(read) = typed::read_tag(value, self.schema.tags[*position].data_type)
-        {
-            *value = read;
-        }
         // A tag names its series, whatever it says.
         let is_placeholder = role == Role::Field && value.is_placeholder();
         let is_null = match place {

@@ -125,16 +125,7 @@ fn other_writers_can_name_a_series_as_points_do() {
 }
 
 #[test]
-fn a_number_or_bool_tag_takes_only_its_own_spelling() {
-    let mut database = Database::new();
-    let columns = vec![("time".to_owned(), DataType::Timestamp), ("v".to_owned(), DataType::Double)];
-    let tags = [("id", DataType::BigInt), ("depth", DataType::Double), ("on", DataType::Bool)];
-    database.put("m", TableSchema::new(columns, tags.map(|(name, of)| (name.to_owned(), of)).into()));
-    database.table_name_key = Some("name".into());
-    database.write("m,name=m_-7_1_5_true,id=-7,depth=1.5,on=true v=1 1");
-    database.table_name_key = None;
-    assert_eq!(database.write("m,on=true,id=-7,depth=1.5 v=2 2").tables(), ["m_-7_1_5_true"]);
-    for tag in ["id=007", "id=7.5", "id=x", "depth=1.50", "depth=NaN", "on=1"] {
-        assert_eq!(database.write(format!("m,{tag} v=3 3")).refusals()[0].0, Code::LineFormat, "{tag}");
-    }
+fn a_float_tag_is_spelled_as_points_spell_it() {
+    let name = series_table_name("m", &[("depth", &Value::Double(1.5))]);
+    assert_eq!(write("m,depth=1.5 v=1 1").tables(), [name.as_str()]);
 }
