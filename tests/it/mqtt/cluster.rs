@@ -276,6 +276,15 @@ async fn subscribers_get_the_messages_of_a_short_partition_and_are_closed_after_
     }
     cluster.resume(3);
     assert!(matches!(behind.next(), Reply::Disconnect(_)));
-    assert_eq!(publisher.publish("last", "goes on"), Some(0));
-    assert_eq!(lossy.receive().text(), "goes on");
+    // A message can grow too old for the relay while it waits behind the rest.
+    wait_for("messages arrive again", || {
+        assert_eq!(publisher.publish("last", "goes on"), Some(0));
+        lossy.send(&[0xC0, 0]);
+        std::future::ready(match lossy.next() {
+            Reply::Publish(received) => received.text() == "goes on",
+            Reply::Pingresp => false,
+            other => panic!("the subscriber with QoS 0 got {other:?}"),
+        })
+    })
+    .await;
 }
