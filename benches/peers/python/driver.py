@@ -9,11 +9,14 @@ import json
 import socket
 import sys
 import time
+from pathlib import Path
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
 import csv_data
+import history_data
+import remote_write
 from sql import Columns, Params, Rows
 
 Answer = dict[str, object]
@@ -102,6 +105,35 @@ class Calls:
         started = time.perf_counter()
         self.database.load_csv(file)
         return {"seconds": time.perf_counter() - started}
+
+    def write_history(self, folder: str, steps: int, later_steps: int) -> Answer:
+        history_data.write(Path(folder), steps, later_steps)
+        return {}
+
+    def load_history(self, file: str) -> Answer:
+        self.table = "readings"
+        self.database.drop(self.table)
+        started = time.perf_counter()
+        self.database.load_history(file)
+        return {"seconds": time.perf_counter() - started}
+
+    def append_csv(self, file: str) -> Answer:
+        started = time.perf_counter()
+        self.database.append_csv(file)
+        return {"seconds": time.perf_counter() - started}
+
+    def load_lookup(self, table: str, file: str) -> Answer:
+        self.database.drop(table)
+        self.database.load_lookup(table, file)
+        return {}
+
+    def remote_write(self, url: str | None, steps: int) -> Answer:
+        samples, seconds = remote_write.send(url or self.database.write_url, steps)
+        return {"rows": samples, "seconds": seconds}
+
+    def snapshot(self) -> Answer:
+        sizes = self.database.snapshot()
+        return {"bytes": sum(sizes), "files": len(sizes)}
 
     def fleet_parquet(self, file: str) -> Answer:
         return {"bytes": self.database.fleet_parquet(file)}

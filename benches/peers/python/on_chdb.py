@@ -43,6 +43,10 @@ FLEET_COLUMNS = """ts DateTime64(3, 'UTC'), name LowCardinality(String), fleet L
     fuel_consumption Nullable(Float64), fuel_state Float64, temperature Nullable(Float64), current_load Int64,
     status LowCardinality(Nullable(String))"""
 
+HISTORY_COLUMNS = """ts DateTime64(3, 'UTC'), device LowCardinality(String), site LowCardinality(String),
+    model LowCardinality(String), energy Int64, packets Int64, temperature Float64, voltage Float64, power Float64,
+    status LowCardinality(String), error_code Nullable(Int64), note Nullable(String)"""
+
 
 class Database:
     def __init__(self, folder: str) -> None:
@@ -61,7 +65,18 @@ class Database:
 
     def load_csv(self, file: str) -> None:
         self.session.query(f"CREATE TABLE readings ({FLEET_COLUMNS}) ENGINE = MergeTree ORDER BY (name, ts)")
+        self.append_csv(file)
+
+    def load_history(self, file: str) -> None:
+        self.session.query(f"CREATE TABLE readings ({HISTORY_COLUMNS}) ENGINE = MergeTree ORDER BY (device, ts)")
+        self.session.query(f"INSERT INTO readings SELECT * FROM file('{file}', Parquet)")
+
+    def append_csv(self, file: str) -> None:
         self.session.query(f"INSERT INTO readings FROM INFILE '{file}' FORMAT CSVWithNames")
+
+    def load_lookup(self, table: str, file: str) -> None:
+        rows = f"SELECT * FROM file('{file}', CSVWithNames) SETTINGS schema_inference_make_columns_nullable = 0"
+        self.session.query(f"CREATE TABLE {table} ENGINE = MergeTree ORDER BY () AS {rows}")
 
     def create(self, table: str, columns: Columns) -> None:
         self.drop(table)

@@ -49,6 +49,16 @@ class Database:
     def load_csv(self, file: str) -> None:
         self.connection.execute("CREATE TABLE readings AS FROM read_csv(?)", [file])
 
+    def load_history(self, file: str) -> None:
+        self.connection.execute("CREATE TABLE readings AS FROM read_parquet(?)", [file])
+        self.connection.execute("CHECKPOINT")
+
+    def append_csv(self, file: str) -> None:
+        self.connection.execute(f"COPY readings FROM '{file}' (HEADER)")
+
+    def load_lookup(self, table: str, file: str) -> None:
+        self.connection.execute(f"CREATE TABLE {table} AS FROM read_csv(?)", [file])
+
     def fleet_parquet(self, file: str) -> int:
         rows = "SELECT * EXCLUDE (fleet, model, load_capacity) FROM readings ORDER BY name, ts"
         self.connection.execute(f"COPY ({rows}) TO '{file}' (FORMAT parquet, COMPRESSION zstd)")

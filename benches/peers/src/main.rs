@@ -23,8 +23,8 @@ use crate::data::Kind;
 use crate::error::{Error, Result};
 use crate::figures::{note, print_head, print_line};
 use crate::workload::{
-    Bench, acked, backup, cluster, filter, hanging_sink, idle, imported, join, latency, mqtt, publish, rules,
-    series, sinks, storage, stream, streams,
+    Bench, acked, backup, cluster, filter, hanging_sink, idle, imported, join, latency, metrics, mqtt,
+    publish, rules, series, sinks, storage, stream, streams,
 };
 
 /// That of `tidemark` itself. The clients of all peers are in this process, and allocate from it.
@@ -92,6 +92,12 @@ enum Row {
     Machines,
     /// Import and grouping of 200,000 short series, against DuckDB.
     ManySeries,
+    /// Import and 20 queries over two years of 500 devices, against the faster of DuckDB and chDB.
+    History,
+    /// A billion rows into a server with little memory, beside a consumer and a dashboard, against 10 M rows.
+    Billion,
+    /// 5,000 metrics by remote write, against Prometheus.
+    Metrics,
     /// Dashboards, time-ordered writes and a consumer at once, each against its figure without the others.
     Dashboards,
     /// Windows, DIFF, INTERP and ASOF JOIN, against DuckDB.
@@ -120,7 +126,7 @@ enum Row {
     StreamHistory,
     /// A backup against `cp -r`, and writes during it.
     Backup,
-    /// Every row.
+    /// Every row but `billion`.
     All,
     /// The bare gRPC server, as a process of its own.
     #[command(hide = true, name = peer::reference::SERVE)]
@@ -161,6 +167,8 @@ async fn run(args: Args) -> Result<()> {
                 Row::Fleet,
                 Row::Machines,
                 Row::ManySeries,
+                Row::History,
+                Row::Metrics,
                 Row::Dashboards,
                 Row::Series,
                 Row::Counters,
@@ -199,6 +207,9 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::Fleet => imported::run(bench, &imported::FLEET).await?,
         Row::Machines => imported::run(bench, &imported::MACHINES).await?,
         Row::ManySeries => imported::run(bench, &imported::MANY_SERIES).await?,
+        Row::History => imported::history(bench).await?,
+        Row::Billion => storage::billion(bench).await?,
+        Row::Metrics => metrics::run(bench).await?,
         Row::Dashboards => storage::dashboards(bench).await?,
         Row::ClusterIdle => vec![cluster::idle(bench).await?],
         Row::Series => series::run(bench).await?,

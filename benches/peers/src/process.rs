@@ -8,9 +8,12 @@ use std::time::Duration;
 use crate::error::{Error, Result};
 
 /// How long a server may take until it is ready.
-pub const START: Duration = Duration::from_secs(20);
+pub const START: Duration = Duration::from_secs(60);
 /// Clock ticks of `/proc/PID/stat` in a second: USER_HZ, 100 on every architecture that Rust's tier-1 Linux targets have.
 const TICKS_PER_SECOND: f64 = 100.0;
+/// A process is idle once it has used less than a tenth of a core for so long.
+const IDLE_PERIOD: Duration = Duration::from_millis(500);
+const IDLE_PERIODS_MAX: u32 = 600;
 
 /// A process that is killed when dropped, by its id; so a harness that fails, or is interrupted, leaves none behind.
 #[derive(Debug)]
@@ -56,6 +59,18 @@ impl Process {
         // One that has ended meanwhile has no file any more, and is among those waited for the next time.
         let living = children.split_whitespace().filter_map(|id| Times::of(id.parse().ok()?).ok());
         Ok(own.own_s + own.ended_s + living.map(|times| times.own_s + times.ended_s).sum::<f64>())
+    }
+
+    /// Waits until its background work has ended, but for five minutes at most.
+    pub async fn wait_until_idle(&self) -> Result<()> {
+        for _ in 0..IDLE_PERIODS_MAX {
+            let before = self.cpu_seconds()?;
+            tokio::time::sleep(IDLE_PERIOD).await;
+            if self.cpu_seconds()? - before < IDLE_PERIOD.as_secs_f64() / 10.0 {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Bytes of memory that are its own: `RssAnon`, without the page cache that it maps.

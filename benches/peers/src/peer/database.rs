@@ -33,6 +33,9 @@ pub enum Kind {
     Postgres,
     /// A server.
     Influxdb,
+    /// A server, only for remote write.
+    #[value(skip)]
+    Prometheus,
 }
 
 impl Kind {
@@ -43,6 +46,7 @@ impl Kind {
             Self::Chdb => "chDB",
             Self::Postgres => "PostgreSQL",
             Self::Influxdb => "InfluxDB",
+            Self::Prometheus => "Prometheus",
         }
     }
 
@@ -53,6 +57,7 @@ impl Kind {
             Self::Chdb => "chdb",
             Self::Postgres => "postgres",
             Self::Influxdb => "influxdb",
+            Self::Prometheus => "prometheus",
         }
     }
 }
@@ -76,6 +81,7 @@ impl Database {
             Kind::Duckdb | Kind::Chdb => None,
             Kind::Postgres => Some(postgres(folder.path()).await?),
             Kind::Influxdb => Some(influxdb(folder.path()).await?),
+            Kind::Prometheus => Some(prometheus(folder.path()).await?),
         };
         let mut place = vec![folder.path().display().to_string()];
         place.extend(server.as_ref().map(|(_, port)| port.to_string()));
@@ -96,6 +102,11 @@ impl Database {
             Some((after, before)) => Cost { seconds, cpu_s: after - before, client_cpu_s: cpu_s },
             None => Cost { seconds, cpu_s, client_cpu_s: 0.0 },
         })
+    }
+
+    /// Waits until its background work has ended.
+    pub async fn wait_until_idle(&self) -> Result<()> {
+        self.server.as_ref().unwrap_or(&self.driver.process).wait_until_idle().await
     }
 
     fn server_cpu_seconds(&self) -> Result<Option<f64>> {
@@ -199,6 +210,20 @@ async fn influxdb(folder: &Path) -> Result<(Process, u16)> {
     command.arg("-config").arg(file).stdout(Stdio::null()).stderr(log(folder)?);
     let process = Process::spawn(&mut command)?;
     listening("InfluxDB", port).await?;
+    Ok((process, port))
+}
+
+/// Prometheus, which scrapes nothing and receives remote write.
+async fn prometheus(folder: &Path) -> Result<(Process, u16)> {
+    let mut command = Command::new(program("prometheus", "usr/bin/prometheus")?);
+    let port = free_port()?;
+    std::fs::write(folder.join("prometheus.yml"), "")
+        .map_err(Error::io("cannot write Prometheus's settings"))?;
+    command.args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"]);
+    command.args(["--web.enable-remote-write-receiver", "--web.enable-admin-api"]);
+    command.arg(format!("--web.listen-address=127.0.0.1:{port}")).current_dir(folder);
+    let process = Process::spawn(command.stdout(Stdio::null()).stderr(log(folder)?))?;
+    listening("Prometheus", port).await?;
     Ok((process, port))
 }
 

@@ -58,6 +58,41 @@ pub enum Call<'a> {
         /// Where it is.
         file: &'a Path,
     },
+    /// Generates the files of `python/history_data.py`, unless they are there.
+    WriteHistory {
+        /// Where to.
+        folder: &'a Path,
+        /// Rows per series in the Parquet file.
+        steps: u64,
+        /// Rows per series in the CSV file that follows it.
+        later_steps: u64,
+    },
+    /// Replaces the table `readings` with the rows of that Parquet file, and flushes them.
+    LoadHistory {
+        /// Where it is.
+        file: &'a Path,
+    },
+    /// Adds the rows of a CSV file to `readings`.
+    AppendCsv {
+        /// Where it is.
+        file: &'a Path,
+    },
+    /// Replaces a small table with the rows of a CSV file.
+    LoadLookup {
+        /// Its name.
+        table: &'a str,
+        /// Where it is.
+        file: &'a Path,
+    },
+    /// Sends the samples of `python/remote_write.py`.
+    RemoteWrite {
+        /// The receiver, if it is not the driver's own Prometheus.
+        url: Option<&'a str>,
+        /// Samples per series.
+        steps: u64,
+    },
+    /// Lets Prometheus write all samples into blocks, and measures them.
+    Snapshot {},
     /// Writes `readings` into a sorted Parquet file, with the truck's name but no other tag.
     FleetParquet {
         /// Where to.
@@ -121,9 +156,11 @@ pub struct Answer {
     pub cpu_s: f64,
     /// Bytes on disk.
     pub bytes: u64,
+    /// The number of files that hold them.
+    pub files: u64,
     /// How long each query took.
     pub ms: Vec<f64>,
-    /// Rows of all answers.
+    /// Rows of all answers, or the samples that were sent.
     pub rows: u64,
     /// The sum of their numbers.
     pub sum: f64,
@@ -136,8 +173,8 @@ pub struct Answer {
 pub struct Driver {
     name: &'static str,
     lines: BufReader<TcpStream>,
-    // Ends with this; some databases run in it.
-    _process: Process,
+    /// Ends with this; some databases run in it.
+    pub(super) process: Process,
 }
 
 impl Driver {
@@ -155,7 +192,7 @@ impl Driver {
         let port: u16 = port.parse().map_err(Error::peer(name))?;
         let stream = TcpStream::connect(("127.0.0.1", port)).await.map_err(Error::peer(name))?;
         stream.set_nodelay(true).map_err(Error::peer(name))?;
-        Ok(Self { name, lines: BufReader::new(stream), _process: process })
+        Ok(Self { name, lines: BufReader::new(stream), process })
     }
 
     /// Asks, and waits for the answer.

@@ -3,7 +3,7 @@
 
 pub mod cluster;
 pub mod database;
-mod debian;
+pub mod debian;
 pub mod driver;
 pub mod mosquitto;
 pub mod mqtt_client;

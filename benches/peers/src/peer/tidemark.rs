@@ -22,6 +22,7 @@ pub struct Tidemark {
     /// Its process.
     pub process: Process,
     pub(super) address: String,
+    http_address: Option<String>,
     mqtt_address: Option<String>,
     // Behind the process: removed when that is gone.
     folder: TempDir,
@@ -43,14 +44,19 @@ impl Tidemark {
     }
 
     /// Like [`Self::start`], with further arguments or variables.
-    pub(super) fn start_with(binary: &Path, configure: impl FnOnce(&mut Command)) -> Result<Self> {
+    pub fn start_with(binary: &Path, configure: impl FnOnce(&mut Command)) -> Result<Self> {
         Self::start_in(folder("tidemark")?, binary, configure)
     }
 
     /// Kills it, and starts it again on the same data.
     pub fn restart(self, binary: &Path) -> Result<Self> {
+        self.restart_with(binary, |_| {})
+    }
+
+    /// Like [`Self::restart`], with further arguments or variables.
+    pub fn restart_with(self, binary: &Path, configure: impl FnOnce(&mut Command)) -> Result<Self> {
         drop(self.process);
-        Self::start_in(self.folder, binary, |_| {})
+        Self::start_in(self.folder, binary, configure)
     }
 
     fn start_in(folder: TempDir, binary: &Path, configure: impl FnOnce(&mut Command)) -> Result<Self> {
@@ -63,13 +69,19 @@ impl Tidemark {
         let (process, line) = Process::spawn_until_line(command.stderr(log))?;
         let address = line.strip_prefix("ready grpc=").and_then(|rest| rest.split(' ').next());
         let address = address.ok_or_else(|| Error::Odd(format!("no ready line of tidemark: {line}")))?;
-        let mqtt_address = line.split(' ').find_map(|word| word.strip_prefix("mqtt=")).map(str::to_owned);
-        Ok(Self { address: address.to_owned(), mqtt_address, process, folder })
+        let [http_address, mqtt_address] = ["http=", "mqtt="]
+            .map(|name| line.split(' ').find_map(|word| word.strip_prefix(name)).map(str::to_owned));
+        Ok(Self { address: address.to_owned(), http_address, mqtt_address, process, folder })
     }
 
     /// Its gRPC address.
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Its HTTP address.
+    pub fn http_address(&self) -> Result<&str> {
+        self.http_address.as_deref().ok_or_else(|| Error::Odd("the ready line has no http=".into()))
     }
 
     /// Its data directory.
@@ -82,6 +94,13 @@ impl Tidemark {
         let mut bytes = DiskBytes::default();
         bytes.add(&self.data_dir().join("vnode"))?;
         Ok(bytes)
+    }
+
+    /// Bytes that its metadata takes on disk, with the schemas of all super tables.
+    pub fn mnode_bytes(&self) -> Result<u64> {
+        let mut bytes = DiskBytes::default();
+        bytes.add(&self.data_dir().join("mnode"))?;
+        Ok(bytes.log + bytes.files)
     }
 
     /// A connection of its own.
@@ -111,6 +130,8 @@ pub struct DiskBytes {
     pub log: u64,
     /// All else: data files, and the checkpoint with the tables.
     pub files: u64,
+    /// The number of those files.
+    pub file_count: u64,
 }
 
 impl DiskBytes {
@@ -122,7 +143,10 @@ impl DiskBytes {
             match path.extension().and_then(|extension| extension.to_str()) {
                 _ if metadata.is_dir() => self.add(&path)?,
                 Some("log" | "idx") => self.log += metadata.len(),
-                _ => self.files += metadata.len(),
+                _ => {
+                    self.files += metadata.len();
+                    self.file_count += 1;
+                }
             }
         }
         Ok(())
@@ -133,6 +157,12 @@ impl DiskBytes {
 pub async fn run(connection: &Connection, sql: &str) -> Result<()> {
     connection.sql(sql).await?.rows().await?;
     Ok(())
+}
+
+/// Counts the rows of a table in [`DATABASE`].
+pub async fn count_rows(connection: &Connection, table: &str) -> Result<u64> {
+    let rows = connection.sql(&format!("SELECT COUNT(*) FROM {DATABASE}.{table}")).await?.rows().await?;
+    Ok(rows.iter().next().ok_or_else(|| Error::Odd(format!("no count of {table}")))?.get(0)?)
 }
 
 /// Kinds of topics.

@@ -11,6 +11,7 @@ pub mod idle;
 pub mod imported;
 pub mod join;
 pub mod latency;
+pub mod metrics;
 pub mod mqtt;
 pub mod publish;
 pub mod rules;

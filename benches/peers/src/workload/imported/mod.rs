@@ -1,9 +1,11 @@
 //! A CSV file in time order is imported and queried, against DuckDB and chDB in process.
 //!
-//! Each round imports the file anew, and takes the data through the states of its [`Dataset`].
+//! Each round imports the file anew, and takes the data through the states of its [`Dataset`]. `history.rs` has its
+//! own files and states.
 
 mod answer;
 mod dataset;
+mod history;
 mod queries;
 mod report;
 mod systems;
@@ -15,9 +17,11 @@ use self::systems::Systems;
 use super::Bench;
 use crate::error::Result;
 use crate::figures::{Line, median, note};
+use crate::peer::driver::Call;
 use crate::peer::folder;
 
 pub use self::dataset::{FLEET, MACHINES, MANY_SERIES};
+pub use self::history::run as history;
 
 /// A short query runs up to this often in a round, until its runs have taken [`REPEAT_MS`].
 const RUNS_MAX: usize = 5;
@@ -28,9 +32,9 @@ pub async fn run(bench: &Bench, dataset: &Dataset) -> Result<Vec<Line>> {
     let queries = queries::parse(dataset.queries)?;
     let (folder, steps) = (folder("csv")?, bench.amount(dataset.steps));
     let (file, rows) = (folder.path().join("readings.csv"), dataset.series * steps);
-    let mut systems = Systems::start(bench, dataset).await?;
+    let mut systems = Systems::start(bench, dataset.is_fleet()).await?;
     note(&format!("making {rows} rows"));
-    systems.write_csv(dataset, &file, steps).await?;
+    systems.duckdb()?.call(&Call::WriteCsv { data: dataset.name, file: &file, steps }).await?;
 
     let mut report = Report::new(systems.peer_names(), dataset.states.len(), queries.len());
     for round in 0..bench.rounds {

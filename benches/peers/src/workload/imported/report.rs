@@ -37,15 +37,22 @@ impl Report {
         let (rows, series) = (thousands(float(rows)), thousands(float(dataset.series)));
         let mut lines =
             vec![self.line(format!("CSV import of {rows} rows of {series} series, s"), &[&self.import])];
-        let states = Vec::from_iter(dataset.states.iter().map(|state| state.name())).join(" / ");
+        let states = Vec::from_iter(dataset.states.iter().map(|state| state.name()));
+        lines.extend(self.query_lines(&states, queries));
+        lines
+    }
+
+    /// Each query in all of the named states, and each state's summary.
+    pub(super) fn query_lines(&self, names: &[&str], queries: &[Query]) -> Vec<Line> {
+        let (mut lines, states) = (Vec::new(), names.join(" / "));
         for (number, query) in queries.iter().enumerate() {
             let samples = Vec::from_iter(self.states.iter().filter_map(|queries| queries.get(number)));
             let legend = if number == 0 { format!(", ms {states}") } else { String::new() };
             lines.push(self.line(format!("{}{legend}", query.name), &samples));
         }
-        for (state, samples) in dataset.states.iter().zip(&self.states) {
+        for (state, samples) in names.iter().zip(&self.states) {
             lines.push(Line {
-                work: format!("{} queries, {}", queries.len(), state.name()),
+                work: format!("{} queries, {state}", queries.len()),
                 ours: format!(
                     "{:.1} ms in the geometric mean",
                     geometric_mean(samples, &|times| times.median(0))
@@ -58,7 +65,7 @@ impl Report {
         lines
     }
 
-    fn line(&self, work: String, samples: &[&Samples]) -> Line {
+    pub(super) fn line(&self, work: String, samples: &[&Samples]) -> Line {
         let joined = |text: &dyn Fn(&Samples) -> String| {
             Vec::from_iter(samples.iter().map(|times| text(times))).join(" / ")
         };

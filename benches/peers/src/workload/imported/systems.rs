@@ -26,9 +26,9 @@ pub(super) struct Systems {
 }
 
 impl Systems {
-    pub(super) async fn start(bench: &Bench, dataset: &Dataset) -> Result<Self> {
+    pub(super) async fn start(bench: &Bench, has_chdb_schema: bool) -> Result<Self> {
         let mut peers = vec![Database::start(Kind::Duckdb).await?];
-        if dataset.is_fleet() && bench.databases.contains(&Kind::Chdb) {
+        if has_chdb_schema && bench.databases.contains(&Kind::Chdb) {
             peers.push(Database::start(Kind::Chdb).await?);
         }
         Ok(Self { ours: None, peers })
@@ -38,39 +38,66 @@ impl Systems {
         self.peers.iter().map(|peer| peer.kind.name()).collect()
     }
 
-    pub(super) async fn write_csv(&mut self, dataset: &Dataset, file: &Path, steps: u64) -> Result<()> {
-        self.duckdb()?.call(&Call::WriteCsv { data: dataset.name, file, steps }).await.map(drop)
-    }
-
     /// Replaces all rows, and returns the seconds. Tidemark is last, so that its background work delays no peer's import
     /// and has had no time to finish when the queries begin.
     pub(super) async fn import(&mut self, bench: &Bench, dataset: &Dataset, file: &Path) -> Result<Vec<f64>> {
+        self.start_empty(bench).await?;
+        let mut seconds = self.load_peers(&Call::LoadCsv { file }).await?;
+        seconds.insert(0, self.load_ours(bench, file, "readings", Some(dataset.tags))?);
+        Ok(seconds)
+    }
+
+    /// Replaces the server with one whose database is empty.
+    pub(super) async fn start_empty(&mut self, bench: &Bench) -> Result<()> {
         self.ours = None;
-        let mut seconds = Vec::new();
-        for peer in &mut self.peers {
-            seconds.push(peer.call(&Call::LoadCsv { file }).await?.seconds);
-        }
         let (server, vgroups) = (Tidemark::start(&bench.tidemark)?, bench.vgroups.max(VGROUPS_MIN));
         let create = format!("CREATE DATABASE {DATABASE} KEEP 36500 VGROUPS {vgroups}");
         tidemark::run(&server.connect().await?, &create).await?;
+        self.connect(server).await
+    }
+
+    /// Returns each peer's seconds for `call`. The wait for its background work is not counted.
+    pub(super) async fn load_peers(&mut self, call: &Call<'_>) -> Result<Vec<f64>> {
+        let mut seconds = Vec::new();
+        for peer in &mut self.peers {
+            seconds.push(peer.call(call).await?.seconds);
+            peer.wait_until_idle().await?;
+        }
+        Ok(seconds)
+    }
+
+    /// Runs `tidemark import`, and returns the seconds.
+    pub(super) fn load_ours(
+        &self,
+        bench: &Bench,
+        file: &Path,
+        table: &str,
+        tags: Option<&str>,
+    ) -> Result<f64> {
         let mut command = Command::new(&bench.tidemark);
-        command.arg("import").arg(file).args([
-            "--into",
-            &format!("{DATABASE}.readings"),
-            "--tags",
-            dataset.tags,
-        ]);
-        command.args(["--tz", "UTC", "--host", server.address()]).stdin(Stdio::null());
+        command.arg("import").arg(file).arg("--into").arg(format!("{DATABASE}.{table}"));
+        command.args(tags.into_iter().flat_map(|tags| ["--tags", tags]));
+        command.args(["--tz", "UTC", "--host", self.ours()?.0.address()]).stdin(Stdio::null());
         let started = now();
         let output = command.output().map_err(Error::io("cannot run tidemark import"))?;
-        seconds.insert(0, started.elapsed().as_secs_f64());
-        if !output.status.success() {
-            return Err(Error::Odd(format!(
-                "the import failed: {}",
-                String::from_utf8_lossy(&output.stderr)
-            )));
+        match output.status.success() {
+            true => Ok(started.elapsed().as_secs_f64()),
+            false => {
+                Err(Error::Odd(format!("the import failed: {}", String::from_utf8_lossy(&output.stderr))))
+            }
         }
-        self.connect(server).await.map(|()| seconds)
+    }
+
+    /// Flushes Tidemark's database, and returns the seconds.
+    pub(super) async fn flush(&self) -> Result<f64> {
+        let started = now();
+        tidemark::run(&self.ours()?.1, &format!("FLUSH DATABASE {DATABASE}")).await?;
+        Ok(started.elapsed().as_secs_f64())
+    }
+
+    /// Waits until Tidemark's background work has ended.
+    pub(super) async fn wait_until_idle(&self) -> Result<()> {
+        self.ours()?.0.process.wait_until_idle().await
     }
 
     /// Leaves each system's files as they stay.
@@ -145,7 +172,7 @@ impl Systems {
         self.ours.as_ref().ok_or_else(not_imported)
     }
 
-    fn duckdb(&mut self) -> Result<&mut Database> {
+    pub(super) fn duckdb(&mut self) -> Result<&mut Database> {
         self.peers.first_mut().ok_or_else(|| Error::Odd("no peer".into()))
     }
 }

@@ -37,7 +37,7 @@ const PANELS: [&str; 5] = [
     "SELECT ts, current, voltage, phase FROM d7 WHERE ts >= $begin",
 ];
 /// A consumer that gets nothing for so long has lost rows.
-const STALL: Duration = Duration::from_secs(20);
+pub(super) const STALL: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Writing {
@@ -130,7 +130,7 @@ impl Phase {
         let consuming = consumer.map(|consumer| tokio::spawn(consume(consumer, writes.len())));
         let (newest, shown) = watch::channel(HISTORY.rows);
         let connection = ours.connection()?.clone();
-        let querying = self.has_dashboards.then(|| tokio::spawn(query(connection, shown)));
+        let querying = self.has_dashboards.then(|| tokio::spawn(query(connection, shown, QUERY_PERIOD)));
 
         let (started, mut ticks, mut sent) = (now(), interval(WRITE_PERIOD), Vec::new());
         if self.writing == Writing::Off {
@@ -164,8 +164,12 @@ impl Phase {
 }
 
 /// Queries the panels in turn until the sender of the newest second is dropped, and returns their times.
-async fn query(connection: Connection, newest: watch::Receiver<u64>) -> Result<Vec<Duration>> {
-    let (mut ticks, mut times) = (interval(QUERY_PERIOD), Vec::new());
+pub(super) async fn query(
+    connection: Connection,
+    newest: watch::Receiver<u64>,
+    period: Duration,
+) -> Result<Vec<Duration>> {
+    let (mut ticks, mut times) = (interval(period), Vec::new());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for panel in PANELS.into_iter().cycle() {
         ticks.tick().await;
@@ -183,7 +187,7 @@ async fn query(connection: Connection, newest: watch::Receiver<u64>) -> Result<V
     Ok(times)
 }
 
-async fn subscribe(ours: &Ours) -> Result<Consumer> {
+pub(super) async fn subscribe(ours: &Ours) -> Result<Consumer> {
     let connection = ours.server.connect().await?;
     Topic::Query.create(&connection).await?;
     let consumer = connection.consumer(ConsumerConfig { min_poll_rows: 1, ..ConsumerConfig::new("live") })?;

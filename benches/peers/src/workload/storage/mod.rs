@@ -1,6 +1,7 @@
 //! Rows stored: written, left on disk, queried, by Tidemark and by databases beside it, all of the same data.
 
 mod asked;
+mod billion;
 mod children;
 mod dashboards;
 mod ingest;
@@ -18,6 +19,7 @@ use crate::figures::{Cost, Line, note};
 use crate::peer::database::{self, Database};
 use crate::peer::driver::Call;
 
+pub use billion::run as billion;
 pub use children::run as create_children;
 pub use dashboards::run as dashboards;
 pub use ours::{number, settle};

@@ -38,7 +38,11 @@ pub struct Ours {
 impl Ours {
     /// Starts it; there is no database yet.
     pub async fn start(binary: &Path, amount: Amount) -> Result<Self> {
-        let server = Tidemark::start(binary)?;
+        Self::connect(Tidemark::start(binary)?, amount).await
+    }
+
+    /// Takes a server that has no database yet.
+    pub async fn connect(server: Tidemark, amount: Amount) -> Result<Self> {
         let mut connections = Vec::new();
         for _ in 0..CONNECTIONS {
             connections.push(server.connect().await?);

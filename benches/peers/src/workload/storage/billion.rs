@@ -1,0 +1,240 @@
+//! A billion rows in time order are written to a server with the memory of a 2 GiB container, while a consumer reads and
+//! a dashboard queries. The reference is the same run with 10 M rows.
+
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow_array::TimestampMillisecondArray;
+use client::{Connection, Consumer};
+use tokio::sync::watch;
+
+use super::dashboards::{STALL, query, subscribe};
+use super::ours::Ours;
+use crate::data::{Amount, Kind, Order, WRITE_ROWS, Write};
+use crate::error::{Error, Result};
+use crate::figures::{Latency, Line, Ratio, count, float, median, note, now, thousands};
+use crate::peer::tidemark::{self, DATABASE, Tidemark};
+use crate::workload::Bench;
+
+/// These values are generated once, and written again in each lap with later times.
+const LAP: Amount = Amount { kind: Kind::Meters, devices: 1_000, first: 0, rows: 10_000 };
+const LAPS: u64 = 100;
+/// A meter reports every ten seconds, so that one lap is longer than a day.
+const STEP_SECONDS: u64 = 10;
+const DAY_SECONDS: u64 = 86_400;
+const CAP_BYTES: u64 = 2 << 30;
+const MIB: f64 = 1_048_576.0;
+/// The writer waits for its acknowledgements after so many writes, and the dashboard moves on. Divides a tenth of a lap.
+const BURST_WRITES: usize = 20;
+const DASHBOARD_PERIOD: Duration = Duration::from_millis(200);
+const MEMORY_PERIOD: Duration = Duration::from_millis(50);
+/// Runs of a query after its first.
+const LATER_RUNS: u64 = 10;
+
+/// What one run has measured.
+struct Figures {
+    load: Load,
+    peak_bytes: f64,
+    restart_s: f64,
+    recent: Times,
+    day: Times,
+}
+
+struct Load {
+    /// Rows per second in each tenth of the rows.
+    rates: Vec<f64>,
+    dashboard: Latency,
+    /// From the last acknowledgement until the consumer had every row.
+    consumer_lag_s: f64,
+}
+
+#[derive(Clone, Copy)]
+struct Times {
+    first_ms: f64,
+    /// The median of the later runs.
+    later_ms: f64,
+}
+
+/// Measures once, whatever the number of rounds.
+pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
+    let (laps, mut writes) = (bench.amount(LAPS), LAP.writes(Order::Time));
+    let small = measure(&bench.tidemark, &mut writes, 1).await?;
+    let large = measure(&bench.tidemark, &mut writes, laps).await?;
+    let rates = &large.load.rates;
+    let (first, last) = rates.first().zip(rates.last()).ok_or_else(|| Error::Odd("no writes".into()))?;
+    let against_small = |work: &str, unit: &str, figure: &dyn Fn(&Figures) -> f64| Line {
+        work: work.into(),
+        ours: format!("{:.2} {unit}", figure(&large)),
+        reference: format!("at 10 M rows: {:.2} {unit}", figure(&small)),
+        ratio: Ratio::LowerIsBetter(format!("{:.2}", figure(&large) / figure(&small))),
+    };
+    Ok(vec![
+        Line {
+            work: format!(
+                "The last tenth of {} rows, beside a consumer and a dashboard",
+                thousands(float(laps * LAP.total()))
+            ),
+            ours: format!(
+                "{} rows/s; the consumer ends {:.1} s later",
+                thousands(*last),
+                large.load.consumer_lag_s
+            ),
+            reference: format!("the first tenth: {} rows/s", thousands(*first)),
+            ratio: Ratio::HigherIsBetter(format!("{:.2}", last / first)),
+        },
+        Line {
+            work: "Peak memory during the load".into(),
+            ours: format!("{:.0} MiB", large.peak_bytes / MIB),
+            reference: format!("the cap: {:.0} MiB", float(CAP_BYTES) / MIB),
+            ratio: Ratio::LowerIsBetter(format!("{:.2}", large.peak_bytes / float(CAP_BYTES))),
+        },
+        against_small("The dashboard's queries, p50", "ms", &|run| run.load.dashboard.p50_ms),
+        against_small("The dashboard's queries, p99", "ms", &|run| run.load.dashboard.p99_ms),
+        against_small("Restart after SIGKILL, until a query has answered", "s", &|run| run.restart_s),
+        against_small("The newest quarter of an hour, first run", "ms", &|run| run.recent.first_ms),
+        against_small("The newest quarter of an hour, later runs", "ms", &|run| run.recent.later_ms),
+        against_small("One device's day, first run", "ms", &|run| run.day.first_ms),
+        against_small("One device's day, other devices", "ms", &|run| run.day.later_ms),
+    ])
+}
+
+/// The budget that the server chooses in a container of [`CAP_BYTES`].
+fn cap_memory(command: &mut Command) {
+    command.arg("--memory-bytes").arg((CAP_BYTES / 2).to_string());
+}
+
+/// Loads, restarts and queries a new server.
+async fn measure(binary: &Path, writes: &mut [Write], laps: u64) -> Result<Figures> {
+    let ours = Ours::connect(Tidemark::start_with(binary, cap_memory)?, LAP).await?;
+    ours.create().await?;
+    ours.create_children().await?;
+    // By default the whole WAL would stay on disk. What the consumer has not read still does.
+    let retention = format!("ALTER DATABASE {DATABASE} WAL_RETENTION_PERIOD 30 WAL_UNREAD_PERIOD 604800");
+    tidemark::run(ours.connection()?, &retention).await?;
+    let mut loaded = None;
+    let work = async {
+        loaded = Some(load(&ours, writes, laps).await?);
+        Ok::<(), Error>(())
+    };
+    let peak_bytes = ours.server.process.peak_anon_bytes(MEMORY_PERIOD, work).await?;
+    let load = loaded.ok_or_else(|| Error::Odd("the load did not end".into()))?;
+
+    let started = now();
+    let server = ours.server.restart_with(binary, cap_memory)?;
+    let connection = server.connect().await?;
+    tidemark::run(&connection, &format!("SELECT LAST_ROW(ts) FROM {DATABASE}.meters")).await?;
+    let restart_s = started.elapsed().as_secs_f64();
+    note(&format!("peak {:.0} MiB, restart {restart_s:.2} s", peak_bytes / MIB));
+
+    // Both sizes are queried from files and with empty caches, wherever their last flush happened to be.
+    tidemark::run(&connection, &format!("FLUSH DATABASE {DATABASE}")).await?;
+    server.process.wait_until_idle().await?;
+    let server = server.restart_with(binary, cap_memory)?;
+    let connection = server.connect().await?;
+    let seconds = laps * LAP.rows * STEP_SECONDS;
+    let recent = times(&connection, &|_| recent_sql(seconds)).await?;
+    let day = times(&connection, &|run| day_sql(seconds, run)).await?;
+    match tidemark::count_rows(&connection, LAP.kind.table()).await? {
+        rows if rows == laps * LAP.total() => Ok(Figures { load, peak_bytes, restart_s, recent, day }),
+        rows => Err(Error::Odd(format!("{rows} of {} rows are stored", laps * LAP.total()))),
+    }
+}
+
+/// Writes beside the consumer and the dashboard. The first failure of any of them ends it.
+async fn load(ours: &Ours, writes: &mut [Write], laps: u64) -> Result<Load> {
+    let consuming = tokio::spawn(consume(subscribe(ours).await?, laps * LAP.total()));
+    let (newest, mut shown) = watch::channel(0);
+    let connection = ours.connection()?.clone();
+    let querying = tokio::spawn(async move {
+        shown.changed().await.map_err(|_| Error::Odd("nothing was written".into()))?;
+        query(connection, shown, DASHBOARD_PERIOD).await
+    });
+    let ((rates, written), consumed, queries) = tokio::try_join!(
+        async { write_laps(ours, writes, laps, newest).await.map(|rates| (rates, now())) },
+        async { consuming.await.map_err(Error::from)?.map(|()| now()) },
+        async { querying.await.map_err(Error::from)? },
+    )?;
+    let consumer_lag_s = consumed.saturating_duration_since(written).as_secs_f64();
+    Ok(Load { rates, dashboard: Latency::of(queries)?, consumer_lag_s })
+}
+
+/// Returns the rate of each tenth. `newest` is told the seconds of data that have been acknowledged.
+async fn write_laps(
+    ours: &Ours,
+    writes: &mut [Write],
+    laps: u64,
+    newest: watch::Sender<u64>,
+) -> Result<Vec<f64>> {
+    let writer = ours.server.writer(BURST_WRITES).await?;
+    let tenth = laps * LAP.total() / 10;
+    let (mut rows, mut rates, mut started) = (0_u64, Vec::new(), now());
+    for _ in 0..laps {
+        for burst in writes.chunks_mut(BURST_WRITES) {
+            for write in burst {
+                set_times(write, rows);
+                ours.send(&writer, write).await?;
+                rows += WRITE_ROWS;
+            }
+            writer.flush().await?;
+            newest.send_replace(rows / LAP.devices * STEP_SECONDS);
+            if rows.is_multiple_of(tenth) {
+                let rate = float(tenth) / started.elapsed().as_secs_f64();
+                note(&format!("{rows} rows: {} rows/s", thousands(rate)));
+                rates.push(rate);
+                started = now();
+            }
+        }
+    }
+    Ok(rates)
+}
+
+/// Gives a write the times of the rows from number `first` on.
+fn set_times(write: &mut Write, first: u64) {
+    let times = (first..first + WRITE_ROWS).map(|row| LAP.kind.instant(row / LAP.devices * STEP_SECONDS));
+    if let Some(column) = write.columns.first_mut() {
+        *column = Arc::new(TimestampMillisecondArray::from_iter_values(times));
+    }
+}
+
+async fn consume(consumer: Consumer, mut missing: u64) -> Result<()> {
+    while missing > 0 {
+        let message = consumer.poll(STALL).await?;
+        let message = message.ok_or_else(|| Error::Odd(format!("{missing} rows were not delivered")))?;
+        missing = missing.saturating_sub(count(message.rows_len()));
+    }
+    Ok(())
+}
+
+/// The last quarter of an hour of `seconds` of data.
+fn recent_sql(seconds: u64) -> String {
+    let begin = LAP.kind.instant(seconds - 900);
+    format!("SELECT groupid, AVG(current) FROM {DATABASE}.meters WHERE ts >= {begin} GROUP BY groupid")
+}
+
+/// The day in the middle of `seconds` of data. Each run has another device.
+fn day_sql(seconds: u64, run: u64) -> String {
+    let first = (seconds - DAY_SECONDS) / 2;
+    let (begin, end) = (LAP.kind.instant(first), LAP.kind.instant(first + DAY_SECONDS));
+    let device = LAP.kind.device(run * 97 % LAP.devices);
+    format!(
+        "SELECT _wstart, AVG(current), MAX(voltage) FROM {DATABASE}.{device} \
+         WHERE ts >= {begin} AND ts < {end} INTERVAL(10m)"
+    )
+}
+
+/// Times the query that `sql` gives for the number of each run.
+async fn times(connection: &Connection, sql: &dyn Fn(u64) -> String) -> Result<Times> {
+    let mut ms = Vec::new();
+    for run in 0..=LATER_RUNS {
+        let (sql, started) = (sql(run), now());
+        let rows = connection.sql(&sql).await?.rows().await?;
+        ms.push(started.elapsed().as_secs_f64() * 1e3);
+        if rows.is_empty() {
+            return Err(Error::Odd(format!("no rows: {sql}")));
+        }
+    }
+    let mut ms = ms.into_iter();
+    Ok(Times { first_ms: ms.next().unwrap_or(f64::NAN), later_ms: median(ms) })
+}
