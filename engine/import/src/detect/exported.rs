@@ -11,7 +11,7 @@ use crate::options::Options;
 use crate::read::csv::CsvReader;
 use crate::read::csv_table::CsvLayout;
 use crate::read::lines::Lines;
-use crate::read::parquet::ParquetReader;
+use crate::read::parquet::ParquetFile;
 use crate::read::record::{Next, Record};
 use crate::read::source::Source;
 use crate::read::{Format, Input};
@@ -54,9 +54,9 @@ pub fn open(
 }
 
 fn of_parquet(source: &Source) -> Result<Option<(Format, ExportSchema)>> {
-    let reader = ParquetReader::open(source)?;
-    let types = reader.columns().into_iter().map(|(_, data_type)| data_type).collect();
-    Ok(reader.exported.map(|schema| (Format::Parquet(types), schema)))
+    let file = ParquetFile::open(source)?;
+    let types = file.columns().into_iter().map(|(_, data_type)| data_type).collect();
+    Ok(file.exported.map(|schema| (Format::Parquet(types), schema)))
 }
 
 fn of_csv(

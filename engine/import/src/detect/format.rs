@@ -12,7 +12,7 @@ use crate::parse::time_format::TimeFormat;
 use crate::read::block::Block;
 use crate::read::csv_table::has_values;
 use crate::read::lines::Lines;
-use crate::read::parquet::ParquetReader;
+use crate::read::parquet::ParquetFile;
 use crate::read::source::Source;
 use crate::read::{Format, Input, json, json_array, nem12, workbook};
 
@@ -36,7 +36,7 @@ pub fn open(source: Source, args: &Options, notes: &mut Vec<String>) -> Result<I
     let declared = encoding::of_head(&head, args.encoding);
     let encoding = declared.unwrap_or(encoding_rs::UTF_8);
     if is_parquet(&head) {
-        let (names, types) = ParquetReader::open(&source)?.columns().into_iter().unzip();
+        let (names, types) = ParquetFile::open(&source)?.columns().into_iter().unzip();
         return Ok(Input::new(source, Format::Parquet(types), encoding, names));
     }
     if nem12::has_magic(&head) {

@@ -77,12 +77,24 @@ impl Keys {
         Self { columns, sample: KeySample::new(width), width }
     }
 
-    pub fn add(&mut self, block: &Block) {
-        for row in (0..block.rows()).map(|row| block.row(row)) {
-            let hash = |before, column: usize| combine_cell(before, row.raw(column));
-            let key = self.columns.iter().fold(0, |key, column| hash(key, *column));
+    pub fn add(&mut self, block: &mut Block) {
+        block.format(&self.columns);
+        // Column by column, the CPU works on the hashes of several rows at once.
+        let mut keys = vec![0; block.rows()];
+        for rows in block.tiles() {
+            for column in &self.columns {
+                let keys = keys.get_mut(rows.clone()).unwrap_or_default();
+                for (key, (_, cell)) in keys.iter_mut().zip(block.column(*column, rows.clone())) {
+                    *key = combine_cell(*key, cell);
+                }
+            }
+        }
+        for (row, key) in keys.into_iter().enumerate() {
             if self.sample.wants(key) {
-                self.sample.add(key, (0..self.width).map(|column| hash(0, column)).collect());
+                (0..self.width).for_each(|column| block.format_cells(column, std::iter::once(row)));
+                let row = block.row(row);
+                self.sample
+                    .add(key, (0..self.width).map(|column| combine_cell(0, row.raw(column))).collect());
             }
         }
     }

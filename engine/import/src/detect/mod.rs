@@ -21,6 +21,7 @@ mod thousands;
 mod time_column;
 pub(super) mod times;
 pub(super) mod totals;
+mod typed_numbers;
 mod zone;
 
 use model::{Code, Error, Result};

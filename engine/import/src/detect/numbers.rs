@@ -7,6 +7,7 @@ use hashbrown::{HashMap, HashSet};
 use model::DataType;
 
 use super::short_numbers::ShortNumbers;
+use super::typed_numbers::TypedNumbers;
 use crate::message::{Ambiguity, Example};
 use crate::parse::digits::Digits;
 use crate::parse::number::DecimalMark::{self, Comma, Point};
@@ -15,7 +16,7 @@ use crate::read::block::RawCell;
 use crate::read::record::{Cell, Kind};
 
 /// A DOUBLE holds every whole number of this many digits.
-const DOUBLE_DIGITS: usize = 15;
+pub(super) const DOUBLE_DIGITS: usize = 15;
 
 #[derive(Debug, Default)]
 pub struct NumberStats {
@@ -105,6 +106,18 @@ impl NumberStats {
         self.point_only += numbers.with_point - numbers.ambiguous;
         self.point_has_fractions |= numbers.with_point > 0;
         self.has_leading_zeros |= numbers.has_leading_zeros;
+        self.exceeds_u64 |= numbers.has_negative;
+        true
+    }
+
+    /// The same for typed numbers. An integer has only one spelling, so it cannot merge tags.
+    pub(super) fn add_typed(&mut self, numbers: TypedNumbers) -> bool {
+        if numbers.has_fractions && self.spellings.is_some() {
+            return false;
+        }
+        self.unmarked += numbers.count;
+        self.point_has_fractions |= numbers.has_fractions;
+        self.comma_has_fractions |= numbers.has_fractions;
         self.exceeds_u64 |= numbers.has_negative;
         true
     }

@@ -9,6 +9,7 @@ use super::keys::Keys;
 use super::numbers::NumberStats;
 use super::short_numbers::ShortNumbers;
 use super::times::TimeStats;
+use super::typed_numbers::TypedNumbers;
 use crate::message::Example;
 use crate::options::Options;
 use crate::parse::iso::IsoParser;
@@ -18,6 +19,7 @@ use crate::read::Input;
 use crate::read::block::{Block, LineCount, RawCell};
 use crate::read::parallel::for_each_block;
 use crate::read::record::{Cell, Kind};
+use crate::read::typed::{Times, Typed};
 
 pub struct Profile {
     pub columns: Vec<ColumnProfile>,
@@ -50,6 +52,7 @@ pub struct ColumnProfile {
     pub has_quoted_empty: bool,
     /// Whether some cell has no quotes.
     has_unquoted: bool,
+    /// The longest cell. For floats of Parquet it may be an upper bound.
     pub bytes_max: usize,
     pub first: Option<Example>,
     /// Whether white space was trimmed from `first`. It may be the reason for its quotes.
@@ -69,10 +72,18 @@ impl Profile {
         });
         let columns = || (0..input.names.len()).map(column).collect::<Vec<_>>();
         let add = |(columns, keys): &mut (Vec<ColumnProfile>, Keys), block: &mut Block| {
-            keys.add(block);
-            for rows in block.tiles() {
-                columns.iter_mut().for_each(|column| column.add_rows(block, rows.clone(), args));
+            for column in columns.iter_mut() {
+                if !column.add_typed(block, args) {
+                    block.format(&[column.index]);
+                }
             }
+            for rows in block.tiles() {
+                for column in columns.iter_mut().filter(|column| block.typed(column.index).is_none()) {
+                    column.add_rows(block, rows.clone(), args);
+                }
+            }
+            // This comes last, because it formats the columns of the key.
+            keys.add(block);
             (block.rows(), block.ignored, block.multiline, block.faults.drain(..).next())
         };
         let mut profile = Self {
@@ -130,6 +141,54 @@ impl ColumnProfile {
         }
     }
 
+    /// Does what [`Self::add_rows`] does for all rows of a typed column. Returns `false` if it needs their text.
+    fn add_typed(&mut self, block: &Block, args: &Options) -> bool {
+        let Some(typed) = block.typed(self.index) else { return false };
+        self.has_unquoted |= block.rows() > 0;
+        if typed.is_all_null() {
+            return true;
+        }
+        if self.first.is_none() || !args.null.is_empty() || args.time_format.is_some() {
+            return false;
+        }
+        let numbers = match typed {
+            Typed::Integers(array) => TypedNumbers::of_integers(array),
+            Typed::Floats(array) => TypedNumbers::of_floats(array.iter().flatten().map(f64::from), false),
+            Typed::Doubles(array) => TypedNumbers::of_floats(array.iter().flatten(), true),
+            Typed::Booleans(array) => {
+                let (trues, falses) = (array.true_count() as u64, array.false_count() as u64);
+                self.booleans += trues + falses;
+                self.count_values(
+                    Kind::Bool,
+                    trues + falses,
+                    if falses > 0 { "false" } else { "true" }.len(),
+                );
+                return true;
+            }
+            Typed::Times(times) => {
+                self.add_times(times, block);
+                return true;
+            }
+        };
+        let Some(numbers) = numbers.filter(|numbers| self.numbers.add_typed(*numbers)) else { return false };
+        self.times.add_other_numbers(numbers.count);
+        self.null_words += numbers.nans;
+        self.has_infinity |= numbers.has_infinity;
+        self.count_values(Kind::Number, numbers.count, numbers.bytes_max);
+        true
+    }
+
+    fn add_times(&mut self, times: &Times, block: &Block) {
+        let (mut count, mut digits) = (0, 0);
+        for (row, ns) in times.ns.iter().enumerate() {
+            let Some(time) = ns.map(|ns| times.wall_time(ns)) else { continue };
+            self.times.add_iso(time, block.line(row));
+            count += 1;
+            digits = time.digits.max(digits);
+        }
+        self.count_values(Kind::String, count, times.text_bytes(digits));
+    }
+
     fn add_rows(&mut self, block: &Block, mut rows: Range<usize>, args: &Options) {
         let is_unquoted = |(_, cell): (_, RawCell<'_>)| cell.kind() != Kind::Quoted;
         self.has_unquoted = self.has_unquoted || block.column(self.index, rows.clone()).any(is_unquoted);
@@ -160,19 +219,20 @@ impl ColumnProfile {
         let mut rest = rows.clone();
         let numbers = ShortNumbers::take(block, self.index, &mut rest);
         if self.numbers.add_short(numbers) {
-            self.times.add_short_numbers(numbers.count);
-            self.count_bare(numbers.count, numbers.bytes_max);
+            self.times.add_other_numbers(numbers.count);
+            self.count_values(Kind::Bare, numbers.count, numbers.bytes_max);
             *rows = rest;
         }
     }
 
-    /// The same for unquoted text.
+    /// The same for unquoted text, or for strings once they are known to be text.
     #[inline(never)]
     fn take_words(&mut self, block: &Block, rows: &mut Range<usize>) {
+        let kind = if self.has_text_string { Kind::String } else { Kind::Bare };
         let (mut count, mut booleans, mut bytes_max) = (0, 0, 0);
         for (_, cell) in block.column(self.index, rows.clone()) {
             let text = cell.bytes();
-            if cell.kind() != Kind::Bare || !is_surely_text(text) {
+            if cell.kind() != kind || !is_surely_text(text) {
                 break;
             }
             count += 1;
@@ -181,12 +241,12 @@ impl ColumnProfile {
         }
         rows.start += count;
         self.booleans += booleans;
-        self.count_bare(count as u64, bytes_max);
+        self.count_values(kind, count as u64, bytes_max);
     }
 
-    fn count_bare(&mut self, count: u64, bytes_max: usize) {
+    fn count_values(&mut self, kind: Kind, count: u64, bytes_max: usize) {
         self.values += count;
-        self.kinds[Kind::Bare as usize] += count;
+        self.kinds[kind as usize] += count;
         self.bytes_max = self.bytes_max.max(bytes_max);
     }
 

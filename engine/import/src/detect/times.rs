@@ -159,8 +159,8 @@ impl TimeStats {
         }
     }
 
-    /// Adds numbers that have too few digits for a time.
-    pub fn add_short_numbers(&mut self, count: u64) {
+    /// Adds numbers that cannot be times.
+    pub fn add_other_numbers(&mut self, count: u64) {
         self.numbers += count;
     }
 

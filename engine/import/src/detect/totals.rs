@@ -137,6 +137,7 @@ fn find(detected: &Detected, args: &Options) -> Result<Vec<u64>> {
         (start_ns < end_ns).then_some(Period { series, start_ns, end_ns, line: row.line })
     };
     let of_block = |end: &mut String, block: &mut Block| -> Vec<Period> {
+        block.format(&[[start_column].as_slice(), ends.as_slice(), series.as_slice()].concat());
         (0..block.rows()).filter_map(|row| period(block.row(row), end)).collect()
     };
     let (mut window, mut kept, mut lines) = (Vec::<Period>::new(), 0, Vec::new());

@@ -84,6 +84,11 @@ impl ChildCache {
         }
     }
 
+    /// The columns that decide a row's table. They must be text.
+    pub fn columns(&self) -> &[usize] {
+        &self.columns
+    }
+
     /// Adds the next rows. `convert` gives a row's child and whether its tags have NULL words, or `None` for a bad row.
     pub fn add(
         &mut self,

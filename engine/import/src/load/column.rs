@@ -1,8 +1,9 @@
 //! Converts the cells of one column to an Arrow array.
 //!
-//! The usual spellings of each type are read here. Any other cell goes to [`Cells`](super::cells::Cells), which has
+//! The usual spellings of each type, and the usual typed values, are read here. Any other cell goes to [`Cells`](super::cells::Cells), which has
 //! all the rules and gives the same value for the usual ones.
 
+use std::collections::VecDeque;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -17,10 +18,12 @@ use arrow::error::ArrowError;
 use model::{DataType, DecimalText, Value, Zone};
 
 use super::usual_times::UsualTimes;
+use crate::detect::times::TimeReading;
 use crate::parse::number::DecimalMark;
 use crate::plan::field::Field;
 use crate::read::block::{Block, RawCell};
 use crate::read::record::Kind;
+use crate::read::typed::Typed;
 
 /// Converts the cell of a row by the general rules. It returns NULL for a bad cell.
 pub type General<'a> = &'a mut dyn FnMut(usize) -> Value;
@@ -34,6 +37,8 @@ pub struct Column<'a> {
     accepted: Option<RangeInclusive<i64>>,
     times: UsualTimes<'a>,
     values: Values,
+    /// If `values` has all rows of a typed column, those that still wait for the general rules.
+    unusual_rows: Option<VecDeque<usize>>,
 }
 
 /// Only the buffers for the column's type are used.
@@ -57,7 +62,14 @@ impl<'a> Column<'a> {
         } else {
             values.numbers.reserve(rows);
         }
-        Self { field, null_texts, accepted: None, times: UsualTimes::new(field, zone), values }
+        Self {
+            field,
+            null_texts,
+            accepted: None,
+            times: UsualTimes::new(field, zone),
+            values,
+            unusual_rows: None,
+        }
     }
 
     /// Makes this the primary timestamp, which cannot be NULL or outside `accepted`.
@@ -65,9 +77,64 @@ impl<'a> Column<'a> {
         Self { accepted: Some(accepted), ..self }
     }
 
+    /// Converts a typed column of `block` at once, and formats the cells that are left for [`Self::add`].
+    pub fn take_typed(&mut self, block: &mut Block) {
+        let source = self.field.source;
+        let typed = block.typed(source).filter(|_| self.null_texts.is_empty());
+        self.unusual_rows = typed.and_then(|typed| self.add_typed(typed));
+        match &self.unusual_rows {
+            Some(rows) => block.format_cells(source, rows.iter().copied()),
+            None => block.format(&[source]),
+        }
+    }
+
+    /// Returns the unusual rows, or `None` if only the text gives the values of this type.
+    fn add_typed(&mut self, typed: &Typed) -> Option<VecDeque<usize>> {
+        let Self { field, accepted, times, values, .. } = self;
+        let is_nullable = accepted.is_none();
+        let finite = |value: f64| value.is_finite().then_some(bits(value));
+        Some(match (typed, field.column.data_type) {
+            (Typed::Times(own), DataType::Timestamp) if matches!(field.times, TimeReading::Calendar(_)) => {
+                let accepted = accepted.clone().unwrap_or(i64::MIN..=i64::MAX);
+                let mut last = (-1, None);
+                values.add_all(own.ns.iter(), is_nullable, |ns: i64| {
+                    if ns != last.0 {
+                        last = (ns, times.of_date(own.wall_time(ns)).filter(|at| accepted.contains(at)));
+                    }
+                    last.1
+                })
+            }
+            (Typed::Doubles(array), DataType::Double) => values.add_all(array.iter(), is_nullable, finite),
+            (Typed::Floats(array), DataType::Float) => {
+                values.add_all(array.iter(), is_nullable, |value: f32| finite(f64::from(value)))
+            }
+            (Typed::Booleans(array), DataType::Bool) => {
+                values.add_all(array.iter(), is_nullable, |value: bool| Some(i64::from(value)))
+            }
+            (Typed::Integers(array), DataType::Double) => {
+                values.add_all(array.iter(), is_nullable, |value: i64| Some(bits(value as f64)))
+            }
+            (Typed::Integers(array), other) => {
+                let range = integer_range(other)?;
+                values
+                    .add_all(array.iter(), is_nullable, |value: i64| range.contains(&value).then_some(value))
+            }
+            _ => return None,
+        })
+    }
+
     /// Adds the next rows of `block`.
     pub fn add(&mut self, block: &Block, rows: Range<usize>, general: General<'_>) {
-        let Self { field, null_texts, accepted, times, values } = self;
+        let Self { field, null_texts, accepted, times, values, unusual_rows } = self;
+        if let Some(unusual_rows) = unusual_rows {
+            let count = unusual_rows.partition_point(|row| *row < rows.end);
+            for row in unusual_rows.drain(..count) {
+                // The new last number takes the place of the row.
+                values.push(row, field.column.data_type, general(row));
+                values.numbers.swap_remove(row);
+            }
+            return;
+        }
         let source = Source { block, field, rows, null_texts, is_nullable: accepted.is_none() };
         let mark = if field.mark == DecimalMark::Comma { b',' } else { b'.' };
         match field.column.data_type {
@@ -165,6 +232,27 @@ struct Source<'a> {
 }
 
 impl Values {
+    /// Adds a number for each of `cells`. Returns the rows that only have a placeholder.
+    #[inline(never)]
+    fn add_all<T: Copy>(
+        &mut self,
+        cells: impl Iterator<Item = Option<T>>,
+        is_nullable: bool,
+        mut usual: impl FnMut(T) -> Option<i64>,
+    ) -> VecDeque<usize> {
+        let (mut unusual_rows, null_rows) = (VecDeque::new(), &mut self.null_rows);
+        self.numbers.extend(cells.enumerate().map(|(row, cell)| {
+            let number = cell.and_then(&mut usual);
+            match number {
+                Some(_) => {}
+                None if is_nullable && cell.is_none() => null_rows.push(row),
+                None => unusual_rows.push_back(row),
+            }
+            number.unwrap_or(0)
+        }));
+        unusual_rows
+    }
+
     #[inline(never)]
     fn add_numbers(
         &mut self,

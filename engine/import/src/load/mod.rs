@@ -20,6 +20,8 @@ mod spellings;
 mod stored;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod typed_tests;
 mod usual_times;
 pub(super) mod widening;
 

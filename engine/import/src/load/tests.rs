@@ -13,6 +13,7 @@ use super::*;
 use crate::detect;
 use crate::options::{Options, TableName};
 use crate::plan::{Plan, new_table};
+use crate::read::Input;
 use crate::read::parallel::Parallelism;
 use crate::read::source::Source;
 
@@ -70,6 +71,16 @@ pub(super) fn import(
     data_type: Option<DataType>,
     parallelism: Parallelism,
 ) -> Report {
+    import_with(content, flags, data_type, &|input| input.parallelism = parallelism)
+}
+
+/// The same, with `adjust` applied to the input before its rows are read.
+pub(super) fn import_with(
+    content: &[u8],
+    flags: &str,
+    data_type: Option<DataType>,
+    adjust: &dyn Fn(&mut Input),
+) -> Report {
     let into = TableName { database: "d".into(), table: "t".into() };
     let mut args =
         Options::parse(into, &Vec::from_iter(flags.split_whitespace().map(str::to_owned))).unwrap();
@@ -80,8 +91,11 @@ pub(super) fn import(
     source.to_file().unwrap();
     let mut report = Report::default();
     let mut load = || -> Result<String> {
-        let mut input = detect::open(source.clone(), &args, report.messages.get_mut())?;
-        input.parallelism = parallelism;
+        let mut input = match detect::exported::open(&source, None, &mut args, report.messages.get_mut())? {
+            Some(input) => input,
+            None => detect::open(source.clone(), &args, report.messages.get_mut())?,
+        };
+        adjust(&mut input);
         let mut detected = detect::columns(input, &mut args, None, report.messages.get_mut())?;
         report.messages.get_mut().extend(overwrites::choose_tags(&mut detected, &mut args, NOW_S)?);
         report.messages.get_mut().extend(detect::totals::leave_out(&mut detected, &args, None)?);

@@ -25,13 +25,9 @@ impl<'a> UsualTimes<'a> {
     #[inline]
     pub fn ticks(&mut self, cell: RawCell<'_>) -> Option<i64> {
         let field = self.field;
-        let ns = match &field.times {
+        let ns: i64 = match &field.times {
             TimeReading::Calendar(_) => {
-                let time = self.iso.parse(cell.bytes())?;
-                match self.resolver.resolve(WallTime { offset: time.offset.or(field.offset), ..time }) {
-                    Instant::Unique(ns) => ns.try_into().ok()?,
-                    Instant::Skipped(_) | Instant::Repeated { .. } => return None,
-                }
+                return self.iso.parse(cell.bytes()).and_then(|time| self.of_date(time));
             }
             // An export has its own unit for numbers.
             _ if field.exported.is_some() => return None,
@@ -44,8 +40,22 @@ impl<'a> UsualTimes<'a> {
             }
             TimeReading::Format(_) | TimeReading::Compact => return None,
         };
+        self.of_ns(ns)
+    }
+
+    /// The same for a time that is written as a date.
+    #[inline]
+    pub fn of_date(&mut self, time: WallTime) -> Option<i64> {
+        match self.resolver.resolve(WallTime { offset: time.offset.or(self.field.offset), ..time }) {
+            Instant::Unique(ns) => self.of_ns(ns.try_into().ok()?),
+            Instant::Skipped(_) | Instant::Repeated { .. } => None,
+        }
+    }
+
+    #[inline]
+    fn of_ns(&self, ns: i64) -> Option<i64> {
         // Constant divisors compile to multiplications.
-        match field.column.precision {
+        match self.field.column.precision {
             Precision::Ms => (ns % 1_000_000 == 0).then_some(ns / 1_000_000),
             Precision::Us => (ns % 1_000 == 0).then_some(ns / 1_000),
             Precision::Ns => Some(ns),

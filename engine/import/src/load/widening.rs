@@ -79,7 +79,8 @@ impl<'a> Candidate<'a> {
     }
 
     /// Lines without a valid time ask for nothing, because they are not loaded.
-    fn need(&self, cells: &mut Cells<'_>, block: &Block, time: &Field) -> Need {
+    fn need(&self, cells: &mut Cells<'_>, block: &mut Block, time: &Field) -> Need {
+        block.format(&[self.field.source, time.source]);
         let own = self.field.column.data_type;
         let (range, mut need) = (integer_range(own), Need::Nothing);
         for (row, raw) in block.column(self.field.source, 0..block.rows()) {

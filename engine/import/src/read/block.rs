@@ -5,6 +5,7 @@ use std::ops::Range;
 use model::Error;
 
 use super::record::{Cell, Kind, Record};
+use super::typed::Typed;
 use crate::parse::digits::{Digits, WINDOW_BYTES};
 
 /// Rows whose cells and text stay in the CPU's cache while their columns are read one after the other.
@@ -20,6 +21,8 @@ pub struct Block {
     pub(super) text: String,
     /// Row by row.
     pub(super) spans: Vec<Span>,
+    /// By column. The cells of such a column read as NULL until they are [formatted](Self::format).
+    pub(super) typed: Vec<Option<Typed>>,
     /// The line on which each row starts, from 1; for Parquet, the row number.
     pub(super) lines: Vec<u64>,
     /// Malformed lines, each with the number of rows before it. Reading can continue after them.
@@ -80,10 +83,39 @@ impl Block {
         })
     }
 
+    /// The values of a column that is not text yet.
+    #[inline]
+    pub fn typed(&self, column: usize) -> Option<&Typed> {
+        self.typed.get(column)?.as_ref()
+    }
+
+    /// Turns those of `columns` that are typed into text.
+    pub fn format(&mut self, columns: &[usize]) {
+        for &column in columns {
+            self.format_cells(column, 0..self.rows());
+            if let Some(typed) = self.typed.get_mut(column) {
+                *typed = None;
+            }
+        }
+    }
+
+    /// Gives some cells their text. The column stays typed.
+    pub fn format_cells(&mut self, column: usize, rows: impl Iterator<Item = usize>) {
+        let Self { width, text, spans, typed, .. } = self;
+        let Some(Some(typed)) = typed.get(column) else { return };
+        typed.format(rows, text, |row, span| {
+            if let Some(own) = spans.get_mut(row * *width + column) {
+                *own = span;
+            }
+        });
+        self.pad();
+    }
+
     pub(super) fn clear(&mut self, width: usize) {
         (self.width, self.ignored, self.multiline) = (width, LineCount::default(), LineCount::default());
         self.text.clear();
         self.spans.clear();
+        self.typed.clear();
         self.lines.clear();
         self.faults.clear();
     }

@@ -1,4 +1,5 @@
 //! Bytes to blocks of rows. Every format yields cells of text, so detection and loading are the same for all of them.
+//! The numbers and times of Parquet become text only where a rule needs it: see [`typed`].
 
 pub(super) mod block;
 pub(super) mod csv;
@@ -14,6 +15,7 @@ pub(super) mod parallel;
 pub(super) mod parquet;
 pub(super) mod record;
 pub(super) mod source;
+pub(super) mod typed;
 pub(super) mod workbook;
 
 use encoding_rs::Encoding;
@@ -27,7 +29,7 @@ use influx::ValueColumns;
 use json::JsonChunk;
 use lines::Lines;
 use parallel::Parallelism;
-use parquet::{ParquetChunk, ParquetReader};
+use parquet::{ParquetChunk, ParquetFile, ParquetReader};
 use source::Source;
 
 /// A file format with the settings needed to read it.
@@ -62,6 +64,8 @@ pub(super) struct Input {
     /// For a result of InfluxDB, the columns that `_value` is split into.
     pub value_columns: ValueColumns,
     pub parallelism: Parallelism,
+    /// Whether [`parallel::for_each_block`] may leave columns typed. No result depends on it.
+    pub keeps_types: bool,
 }
 
 impl Input {
@@ -81,6 +85,7 @@ impl Input {
             exported: None,
             value_columns: ValueColumns::default(),
             parallelism,
+            keeps_types: true,
         }
     }
 
@@ -90,18 +95,26 @@ impl Input {
         let format = match &self.format {
             Format::Csv(layout) => FormatReader::Csv(Box::new(CsvTable::new(lines(), layout.clone())?)),
             Format::JsonLines => FormatReader::Json(Box::new(lines())),
-            Format::Parquet(_) => FormatReader::Parquet(Box::new(ParquetReader::open(&self.source)?)),
+            Format::Parquet(_) => {
+                let reader = ParquetFile::open(&self.source)?.reader(self.parallelism.block_bytes)?;
+                FormatReader::Parquet(Box::new(reader))
+            }
         };
         Ok(Reader { input: self, format, has_more: Ok(true) })
     }
 
     /// Completes the block that [`Reader::read`] began. Blocks can be decoded in any order.
-    fn decode(&self, chunk: Chunk, block: &mut Block) -> Result<()> {
+    fn decode(&self, chunk: Chunk, block: &mut Block, keeps_types: bool) -> Result<()> {
         match chunk {
             Chunk::Csv if self.is_sheet => block.mark_bare_cells_as_numbers(),
             Chunk::Csv => {}
             Chunk::Json(chunk) => chunk.decode(self, block),
-            Chunk::Parquet(chunk) => chunk.decode(self.file(), block)?,
+            Chunk::Parquet(chunk) => {
+                // Only text can be joined or left out.
+                let keeps_types = keeps_types && self.left_out.is_empty();
+                let joined: &[usize] = if self.time_parts.len() > 1 { &self.time_parts } else { &[] };
+                chunk.decode(self.file(), block, &|column| keeps_types && !joined.contains(&column))?;
+            }
         }
         self.value_columns.spread(block);
         block.leave_out(&self.left_out);
@@ -160,11 +173,11 @@ enum Chunk {
 }
 
 impl Reader<'_> {
-    /// Reads the next block, which may be empty. Returns `false` at the end. An error ends the import, even with
+    /// Reads the next block, which may be empty and has only text. Returns `false` at the end. An error ends the import, even with
     /// `--on-error skip`.
     pub fn next(&mut self, block: &mut Block) -> Result<bool> {
         let Some(chunk) = self.read(block)? else { return Ok(false) };
-        self.input.decode(chunk, block).map(|()| true)
+        self.input.decode(chunk, block, false).map(|()| true)
     }
 
     /// The part of [`Self::next`] that must be done in file order.

@@ -35,6 +35,8 @@ impl Default for Parallelism {
 
 /// Gives each block to `work` on some thread, and the results to `apply` in file order on this one.
 ///
+/// A block may have [typed](Block::typed) columns, so `work` must [format](Block::format) those that it reads as text.
+///
 /// Each thread has the state that `new_state` returns for its number. The states are returned at the end.
 pub fn for_each_block<S: Send, T: Send>(
     input: &Input,
@@ -79,7 +81,7 @@ fn run<S, T>(
             return state;
         }
         drop(reader);
-        let decoded = chunk.and_then(|chunk| input.decode(chunk, &mut block));
+        let decoded = chunk.and_then(|chunk| input.decode(chunk, &mut block, input.keeps_types));
         // If nobody waits for it, the next turn ends the thread.
         let _ = result.send(decoded.map(|()| work(&mut state, &mut block)));
     }
