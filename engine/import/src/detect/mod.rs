@@ -12,6 +12,7 @@ mod header_shape;
 mod hour_numbers;
 mod json_wrapper;
 pub(super) mod keys;
+mod known_words;
 pub(super) mod names;
 pub(super) mod numbers;
 pub(super) mod profile;

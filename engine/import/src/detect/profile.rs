@@ -6,6 +6,7 @@ use model::{Error, Result};
 
 use super::header::is_all_quoted;
 use super::keys::Keys;
+use super::known_words::KnownWords;
 use super::numbers::NumberStats;
 use super::short_numbers::ShortNumbers;
 use super::times::TimeStats;
@@ -13,7 +14,7 @@ use super::typed_numbers::TypedNumbers;
 use crate::message::Example;
 use crate::options::Options;
 use crate::parse::iso::IsoParser;
-use crate::parse::number::{Plain, is_infinity};
+use crate::parse::number::{Plain, is_infinity, is_number};
 use crate::parse::{boolean_word, is_null_word, is_surely_text};
 use crate::read::Input;
 use crate::read::block::{Block, LineCount, RawCell};
@@ -60,6 +61,7 @@ pub struct ColumnProfile {
     pub numbers: NumberStats,
     pub times: TimeStats,
     iso: IsoParser,
+    words: KnownWords,
 }
 
 impl Profile {
@@ -138,6 +140,7 @@ impl ColumnProfile {
             numbers: NumberStats::new(is_tag),
             times: TimeStats::new(args.zone()),
             iso: IsoParser::default(),
+            words: KnownWords::new(is_tag),
         }
     }
 
@@ -317,6 +320,10 @@ impl ColumnProfile {
     #[inline(never)]
     fn add(&mut self, cell: Cell<'_>, line: u64, args: &Options) {
         self.bytes_max = self.bytes_max.max(cell.text.len());
+        if self.words.contains(cell.text.as_bytes()) {
+            self.count_value(cell.kind);
+            return;
+        }
         let text = cell.trimmed();
         let plain = Plain::of(text);
         if plain.is_none() && (text.is_empty() || is_null_word(text) || is_infinity(text)) {
@@ -338,11 +345,15 @@ impl ColumnProfile {
                 self.times.add_number(text, line);
             }
             None if !is_formatted && self.times.add_text(text, line) => {}
-            None => {
-                if let Some(plain) = self.numbers.add_formatted(text, line) {
-                    self.times.add_number(&plain, line);
-                }
-            }
+            None => match self.numbers.add_formatted(text, line) {
+                Some(plain) => self.times.add_number(&plain, line),
+                None => self.words.offer(cell.text.as_bytes(), || {
+                    !is_formatted
+                        && !is_number(text)
+                        && boolean_word(text.as_bytes()).is_none()
+                        && TimeStats::ignores(text)
+                }),
+            },
         }
     }
 
@@ -359,4 +370,25 @@ fn is_text_string(cell: RawCell<'_>, args: &Options) -> bool {
             || ingest::is_quoted_number(text)
             || is_null_word(text)
             || cell.is_in(&args.null))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::TableName;
+
+    #[test]
+    fn a_known_word_is_counted_like_a_new_one() {
+        let args = Options::parse(TableName { database: "d".into(), table: "t".into() }, &[]).unwrap();
+        let cells = ["info", "7f-c3", " true", "08:00", "2026-01", "13.13.2026", "1,5", "Mar 3 2026", "NA"];
+        let [mut known, mut new] = [(); 2].map(|()| ColumnProfile::new(0, &args, false));
+        for (line, text) in (1..40).zip(cells.into_iter().cycle()) {
+            known.add(Cell { text, kind: Kind::Bare }, line, &args);
+            new.add(Cell { text, kind: Kind::Bare }, line, &args);
+            new.words = KnownWords::new(false);
+        }
+        assert!(known.words.contains(b"info") && known.words.contains(b"7f-c3"));
+        known.words = KnownWords::new(false);
+        assert_eq!(format!("{known:?}"), format!("{new:?}"));
+    }
 }

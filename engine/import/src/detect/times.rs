@@ -169,6 +169,15 @@ impl TimeStats {
         format.parse(text).map(|time| self.formatted.add(time, line)).is_some()
     }
 
+    /// Whether [`Self::add_text`] would change nothing.
+    pub fn ignores(text: &str) -> bool {
+        calendar::dotted_fields(text).is_none()
+            && calendar::year_first_days(text).is_none()
+            && Calendar::parse(text).is_none()
+            && calendar::compact(text).is_none()
+            && !calendar::is_time_of_day(text)
+    }
+
     /// Returns whether the cell is a date.
     pub fn add_text(&mut self, text: &str, line: u64) -> bool {
         match calendar::dotted_fields(text) {
