@@ -9,7 +9,6 @@ mod accumulator;
 mod best_rows;
 mod calls;
 mod codes;
-mod correlation;
 mod dictionary_expr;
 mod distinct_counts;
 mod distinct_rows;
@@ -24,6 +23,7 @@ mod local_groups;
 mod moments;
 mod operands;
 mod over_partitions;
+mod pairs;
 mod quantiles;
 mod rank_limit;
 mod runs;
@@ -94,7 +94,7 @@ fn has_guard(aggregate: &AggregateExec) -> bool {
 }
 
 /// False only for constants, columns, their keys and casts that widen them.
-fn can_fail(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
+pub(super) fn can_fail(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
     if let Some(call) =
         expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.fun().inner().is::<Unify>())
     {

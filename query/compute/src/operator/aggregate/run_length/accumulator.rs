@@ -9,9 +9,9 @@ use datafusion::logical_expr::{self, EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::GroupsAccumulatorAdapter;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 
-use super::correlation::Correlations;
 use super::distinct_counts::DistinctCounts;
 use super::moments::{Dispersion, Moments};
+use super::pairs::{PairFunction, Pairs};
 use super::quantiles::{Quantile, Quantiles};
 
 /// What an aggregation emits for each group.
@@ -102,8 +102,8 @@ fn own_accumulator(call: &AggregateFunctionExpr, has_keys: bool) -> Option<Box<d
     if let Some(function) = Dispersion::of(call) {
         return Some(Box::new(Moments::new(function, has_keys)));
     }
-    if let Some(correlations) = Correlations::of(call, has_keys) {
-        return Some(Box::new(correlations));
+    if let Some(function) = PairFunction::of(call) {
+        return Some(Box::new(Pairs::new(function, has_keys)));
     }
     if has_keys && let Some(counts) = DistinctCounts::of(call) {
         return Some(Box::new(counts));

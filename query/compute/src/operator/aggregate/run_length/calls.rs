@@ -1,7 +1,8 @@
 //! Updates the accumulators of an aggregation, with as few states or rows as each call allows.
 
 use std::cell::OnceCell;
-use std::collections::VecDeque;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray as _, BooleanArray, Decimal128Array, UInt32Array};
@@ -10,7 +11,7 @@ use arrow::compute::{cast, take};
 use arrow::datatypes::Int64Type;
 use arrow_schema::{DataType, SortOptions};
 use datafusion::common::Result as DfResult;
-use datafusion::common::cast::as_boolean_array;
+use datafusion::common::cast::{as_boolean_array, as_float64_array};
 use datafusion::logical_expr::EmitTo;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{CastExpr, Literal};
@@ -26,9 +27,11 @@ use super::group_table::Assignment;
 use super::leaders::{Leaders, Leading};
 use super::local_groups::LocalGroups;
 use super::operands::{OperandsBuilder, Rows, Sampled};
+use super::pairs::{self, PairFunction};
 use super::quantiles::Quantile;
 use super::runs::bit_width;
 use super::selection::{Selection, mask_of};
+use crate::function::comoments::Comoments;
 use crate::function::multi_row::best_rows;
 
 /// Batches with fewer rows go to the accumulators as they are.
@@ -65,6 +68,11 @@ enum Reduction {
         /// The decimal type that the accumulator takes, if the operand is a 64-bit integer instead.
         widened: Option<DataType>,
     },
+    /// To the moments of two operands in each local group.
+    Pairs {
+        function: PairFunction,
+        x_and_y: [usize; 2],
+    },
     /// To the best row of each local group.
     Best(BestRows),
     /// To the rows that TOP or BOTTOM can still choose.
@@ -99,6 +107,8 @@ impl Calls {
         let local = assignment.local.as_ref();
         let local = local.filter(|local| rows.len() >= ROWS_MIN.max(GROUP_ROWS_MIN * local.len()));
         let (mut selections, mut picks, row_groups) = (VecDeque::new(), VecDeque::new(), OnceCell::new());
+        // Statistics of the same pairs share their moments.
+        let mut moments = BTreeMap::<_, Option<Vec<Comoments>>>::new();
         for call in &mut self.calls {
             if let Reduction::Leading { key, order, leaders } = &mut call.reduction {
                 let Leading { rows: sample, groups, .. } =
@@ -111,6 +121,19 @@ impl Calls {
                 continue;
             }
             let filter = call.filter.map(|filter| as_boolean_array(rows.operand(filter))).transpose()?;
+            if let (Some(local), &Reduction::Pairs { function, x_and_y }) = (local, &call.reduction) {
+                let folded = match moments.entry((x_and_y, call.filter)) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(new) => {
+                        let [x, y] = x_and_y.map(|operand| as_float64_array(rows.operand(operand)));
+                        new.insert(pairs::fold(x?, y?, filter, local))
+                    }
+                };
+                if let Some(states) = folded.as_deref() {
+                    call.accumulator.merge(&function.columns(states), assignment.groups, assignment.total)?;
+                    continue;
+                }
+            }
             if let Some(local) = local
                 && call.update_reduced(rows, filter, assignment, local, &mut selections, &mut picks)?
             {
@@ -169,6 +192,10 @@ impl Call {
         exprs.extend(function.order_bys().iter().map(|order| Arc::clone(&order.expr)));
         let (reduction, args) = match (Fold::of(function), exprs.as_slice()) {
             (Some(fold), [arg]) => Reduction::of_fold(fold, arg, operands)?,
+            (_, [first, second]) if let Some(pairs) = PairFunction::of(function) => {
+                let x_and_y = pairs.x_and_y(operands.add(first)?, operands.add(second)?);
+                (Reduction::Pairs { function: pairs, x_and_y }, operands.eager(&exprs)?)
+            }
             _ if ignores_duplicates(function) => {
                 (Reduction::Distinct(Box::default()), operands.keys(&exprs)?)
             }
@@ -209,7 +236,7 @@ impl Call {
         picks: &mut VecDeque<Pick>,
     ) -> DfResult<bool> {
         match &mut self.reduction {
-            Reduction::None | Reduction::Leading { .. } => return Ok(false),
+            Reduction::None | Reduction::Pairs { .. } | Reduction::Leading { .. } => return Ok(false),
             Reduction::Fold { fold, values, .. } => {
                 let values = values.map(|values| rows.operand(values).as_ref());
                 let selection = shared_selection(selections, local, mask_of(values, filter));
