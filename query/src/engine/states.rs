@@ -167,6 +167,7 @@ fn physical_rules(
         Arc::new(OutputRequirements::new_add_mode()),
         Arc::new(JoinSelection::new()),
         Arc::new(aggregate::FINALIZE_PER_VNODE),
+        Arc::new(aggregate::PUSH_BELOW_JOIN),
         Arc::new(ScanInTableOrder),
         Arc::new(EnsureRequirements::new()),
         Arc::new(CombinePartialFinalAggregate::new()),

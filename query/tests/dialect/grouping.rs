@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::acceptance::answer;
 use crate::oracle::rows;
-use crate::store::{Store, UNUSUAL_FLOATS};
+use crate::store::{Layout, Store, UNUSUAL_FLOATS};
 
 const RULES: [&str; 3] = ["RunLengthAggregate", "PushAggregateIntoScan", "FinalizePerVnode"];
 
@@ -148,6 +148,96 @@ fn standard_sql_agrees_with_datafusion() {
             .to_owned(),
     );
     compare(&mut store().standard(), &statements);
+}
+
+#[test]
+fn statistics_of_pairs_agree_with_datafusion() {
+    let calls = "corr(d, i), covar_pop(d, i), covar_samp(i, u), regr_count(d, rare), regr_slope(d, i), \
+        regr_intercept(d, i), regr_r2(d, i), regr_avgx(d, i), regr_avgy(d, i), regr_sxx(d, u), regr_syy(d, u), \
+        regr_sxy(d, i), regr_slope(d, i) FILTER (WHERE b)";
+    let mut statements =
+        vec![format!("SELECT {calls} FROM s"), format!("SELECT {calls} FROM t1 WHERE i > 1000")];
+    for key in ["g", "tbname", "w", "b", "big"] {
+        statements.push(format!("SELECT {key}, {calls} FROM s GROUP BY 1 ORDER BY 1"));
+    }
+    // Both rules would bring in our accumulators.
+    let mut store = store().standard();
+    let settings = EngineSettings { parallelism: 1, memory_bytes: 1 << 28 };
+    for sql in statements {
+        let [expected, found] = [&[RULES[0], "UseSpilling"][..], &[]].map(|disabled| {
+            store.engine = Engine::without_rules(&settings, disabled).unwrap();
+            json!(rows(&store.query_anew(&sql).unwrap()))
+        });
+        assert!(is_close(&found, &expected), "{sql}\n{found}\n{expected}");
+    }
+    let constant = "SELECT regr_slope(d, i * 0 + 0.1::double), covar_pop(d, i * 0 + 0.1::double) = 0 FROM t0";
+    answer(&store, constant, json!([[null, true]]));
+}
+
+/// A store with a small table to join. Its keys repeat, are NULL, and lack some values of `s`.
+fn store_with_lookup(layout: Layout) -> Store {
+    let mut store = store();
+    store.run("CREATE TABLE l (ts TIMESTAMP, n INT, name VARCHAR(9), label VARCHAR(9))").unwrap();
+    let values =
+        "(1, 1, 'x', 'a') (2, 1, 'ok', 'b') (3, NULL, NULL, 'a') (4, 7, 'x', NULL) (5, 251, '17', 'c')";
+    store.run(&format!("INSERT INTO l VALUES {values}")).unwrap();
+    store.distribute(layout);
+    store.standard()
+}
+
+/// Whether an aggregation is among the inputs of a join.
+fn aggregates_below_join(store: &Store, sql: &str) -> bool {
+    let plan = store.explain(sql).join("\n");
+    plan.split_once("HashJoinExec")
+        .is_some_and(|(_, below)| below.contains("AggregateExec") && below.contains("as __key_0"))
+}
+
+#[test]
+fn aggregates_below_joins_agree_with_those_above() {
+    let calls =
+        "count(*), count(w), sum(i), sum(big), avg(d), min(w), max(f), sum(d * d), count(*) FILTER (WHERE b)";
+    let mut pushed = vec![
+        format!("SELECT {calls} FROM s JOIN l ON p = name"),
+        format!("SELECT {calls} FROM s JOIN l ON p = name WHERE label = 'none'"),
+        "SELECT label, stddev(d), corr(d, i) FROM s JOIN l ON g = n GROUP BY 1 ORDER BY 1".to_owned(),
+    ];
+    for join in
+        ["JOIN l ON p = name", "JOIN l ON w = name", "LEFT JOIN l ON g = n", "JOIN l ON p = name AND i > n"]
+    {
+        for keys in ["label, b", "concat(label, w), g", "label, date_trunc('minute', s.ts)"] {
+            pushed.push(format!("SELECT {keys}, {calls} FROM s {join} GROUP BY 1, 2 ORDER BY 1, 2"));
+        }
+    }
+    let others = [
+        format!(
+            "SELECT l.label, k.label, {calls} FROM s JOIN l ON p = l.name JOIN l k ON g = k.n GROUP BY 1, 2 ORDER BY 1, 2"
+        ),
+        format!("SELECT g, {calls} FROM s WHERE w IN (SELECT name FROM l) GROUP BY 1 ORDER BY 1"),
+        format!(
+            "SELECT g, {calls} FROM s WHERE NOT EXISTS (SELECT 1 FROM l WHERE name = w) GROUP BY 1 ORDER BY 1"
+        ),
+        format!("SELECT label, {calls} FROM l LEFT JOIN s ON p = name GROUP BY 1 ORDER BY 1"),
+        "SELECT label, sum(i * n), count(DISTINCT i) FROM s JOIN l ON p = name GROUP BY 1 ORDER BY 1"
+            .to_owned(),
+        // The cast fails for rows that have no match.
+        "SELECT sum(CAST(w AS INT)) FROM s JOIN l ON w = name WHERE label = 'c'".to_owned(),
+    ];
+    let mut reference = store_with_lookup(Layout::Local);
+    let settings = EngineSettings { parallelism: 2, memory_bytes: 1 << 28 };
+    reference.engine = Engine::without_rules(&settings, &["PushAggregateBelowJoin"]).unwrap();
+    let stores = [Layout::Local, Layout::Mixed].map(store_with_lookup);
+    for sql in &pushed {
+        assert!(aggregates_below_join(&stores[0], sql) && !aggregates_below_join(&reference, sql), "{sql}");
+    }
+    for sql in pushed.iter().chain(&others) {
+        let run = |store: &Store| {
+            json!(rows(&store.query_anew(sql).unwrap_or_else(|error| panic!("{sql}: {error}"))))
+        };
+        let expected = run(&reference);
+        for found in stores.iter().map(run) {
+            assert!(is_close(&found, &expected), "{sql}\n{found}\n{expected}");
+        }
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod block_sums;
 mod exec;
+mod join_pushdown;
 mod latest_rows;
 mod lineage;
 mod per_vnode;
@@ -11,6 +12,7 @@ mod scan_pushdown;
 mod strategy_kind;
 mod union_pushdown;
 
+pub use join_pushdown::PUSH_BELOW_JOIN;
 pub(crate) use lineage::non_null_operand;
 pub use per_vnode::FINALIZE_PER_VNODE;
 pub(crate) use rewrite::reads_unordered_rows;
