@@ -133,7 +133,7 @@ fn data_columns_are_not_sorted_by_runs() {
 
 #[test]
 fn runs_beyond_query_memory_are_spilled() {
-    // With their notes, the rows take 70 MB.
+    // With their notes, the rows take 70 MB, and those of one key 30 MB.
     let mut store = fixture(10_000);
     store.set_batch_rows(500);
     let dir;
@@ -142,6 +142,26 @@ fn runs_beyond_query_memory_are_spilled() {
         "SELECT COUNT(note), MIN(step), MAX(step) FROM (SELECT note, DIFF(ts) step FROM m PARTITION BY g)";
     answer(&store, sql, json!([[69_995, 2, 10]]));
     assert_eq!(files(&dir), Some(0));
+}
+
+#[test]
+fn keys_that_fit_query_memory_are_sorted_in_passes() {
+    let (mut store, mut reference) = (fixture(10_000), fixture(10_000));
+    let settings = EngineSettings { parallelism: 2, memory_bytes: 1 << 30 };
+    reference.engine = Engine::without_rules(&settings, &["ScanInTableOrder"]).unwrap();
+    reference.set_batch_rows(500);
+    store.set_batch_rows(500);
+    let dir;
+    (store.engine, dir) = spilling(100 << 20, 1 << 30);
+    for keys in ["note", "g, note"] {
+        let sql = format!(
+            "SELECT ts, step FROM (SELECT ts, DIFF(ts) step FROM m WHERE v + 9 > g OR g IS NULL \
+             PARTITION BY {keys}) WHERE step <> 10 OR ts < 30 OR ts > 99980"
+        );
+        assert!(store.explain(&sql).join("\n").contains("SortByRuns"), "{sql}");
+        assert_same_rows(&store, &reference, &sql);
+    }
+    assert_eq!(files(&dir), None);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The plan node that reads vnodes. It sends the same [`ScanRequest`] to each.
 
 mod estimate;
+mod listing;
 mod table;
 mod tag_values;
 
