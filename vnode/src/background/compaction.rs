@@ -17,6 +17,10 @@ use crate::store::{
     BucketKey, Charge, CompactionPermit, CompactionProgress, CompactionScope, Holder, VnodeMemory,
 };
 
+/// Jobs share one save of the manifest until their inputs take this much. A save costs more with each file and table of
+/// the vnode, and soon more than a small job.
+const UNSAVED_INPUT_BYTES_MAX: u64 = 16 << 20;
+
 /// Runs the compactions of one vnode.
 pub(crate) struct Compactor {
     replica: Arc<Replica>,
@@ -76,7 +80,13 @@ impl Compactor {
     ) -> Result<()> {
         let _guard = self.exclusive.lock().await;
         *self.current.lock() = Some(Arc::clone(progress));
-        let done = self.run_jobs(scope, progress).await;
+        let mut has_merged = false;
+        let mut done = self.run_jobs(scope, progress, &mut has_merged).await;
+        if has_merged {
+            // Also after a failure, which may be a full disk.
+            let saved = self.checkpoints.remove_obsolete(&self.replica).await;
+            done = done.and(saved);
+        }
         *self.current.lock() = None;
         done
     }
@@ -90,7 +100,13 @@ impl Compactor {
         done
     }
 
-    async fn run_jobs(&self, scope: CompactionScope, progress: &Arc<CompactionProgress>) -> Result<()> {
+    /// Sets `has_merged` once a job is installed. The caller must then save the manifest.
+    async fn run_jobs(
+        &self,
+        scope: CompactionScope,
+        progress: &Arc<CompactionProgress>,
+        has_merged: &mut bool,
+    ) -> Result<()> {
         // All jobs use one checkpoint. Files flushed later are left for the next run, so this one terminates.
         let Some(checkpoint) = self.checkpoints.last() else { return Ok(()) };
         progress.begin(self.replica.state.read().store.compaction_size(checkpoint, scope));
@@ -101,6 +117,7 @@ impl Compactor {
                 progress.bucket_done();
             }
             let Some(done) = done else { break };
+            *has_merged |= done.merged;
             let (owner, bucket) = done.bucket_key;
             from = Some(if done.merged { done.bucket_key } else { (owner, bucket.saturating_add(1)) });
         }
@@ -143,7 +160,9 @@ impl Compactor {
             outcome => outcome?,
         };
         let Some(outcome) = outcome else { return Ok(Some(Compacted { bucket_key, merged: false })) };
-        let merged = self.checkpoints.install_compaction(replica, outcome).await?;
+        // On a full disk, the next job needs the space.
+        let freed_bytes_min = if scope == CompactionScope::Deleted { 0 } else { UNSAVED_INPUT_BYTES_MAX };
+        let merged = self.checkpoints.install_compaction(replica, outcome, freed_bytes_min).await?;
         if merged {
             let (owner, bucket) = bucket_key;
             tracing::info!(vgroup = %replica.vgroup, %owner, bucket, files, rows, "data files compacted");
@@ -202,11 +221,49 @@ impl Throttle {
 
 #[cfg(test)]
 mod tests {
+    use query::source::TimeRange;
+
     use super::*;
     use crate::DropTable;
-    use crate::tests::{on_a_small_disk, rows};
+    use crate::tests::{clock, crash, on_a_small_disk, open, rows, scan, with_meter};
 
     const OLD_MS: i64 = -100 * 86_400_000;
+
+    #[tokio::test]
+    async fn small_jobs_share_a_save_of_the_manifest_and_a_crash_only_undoes_them() {
+        let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+        let on_disk = || std::fs::read_dir(dir.path().join("data")).unwrap().count();
+        let all = CompactionScope::All(TimeRange::ALL);
+        let vnode = open(dir.path(), &time).await;
+        with_meter(&vnode).await;
+        // Too few files for an automatic compaction.
+        for tick in 0..2 {
+            vnode.write(rows(&[("a", tick, 1)], Some(1))).await.unwrap();
+            vnode.flush().await.unwrap();
+        }
+        // The timer would save the manifest.
+        vnode.replica.closing.send_replace(true);
+        vnode.maintenance.stop().await;
+        let checkpoint = vnode.compactor.checkpoints.last().unwrap();
+        let job = vnode.replica.state.write().store.compaction(checkpoint, all, None).unwrap();
+        let outcome =
+            job.run(&vnode.replica.schemas(), &CompactionProgress::default(), |_| {}).unwrap().unwrap();
+        drop(job);
+        let installed = vnode
+            .compactor
+            .checkpoints
+            .install_compaction(&vnode.replica, outcome, UNSAVED_INPUT_BYTES_MAX)
+            .await;
+        assert!(installed.unwrap());
+        assert_eq!((vnode.counts().files, on_disk()), (1, 3));
+        crash(vnode).await;
+
+        let vnode = open(dir.path(), &time).await;
+        assert_eq!((vnode.counts().files, scan(&vnode).await.len()), (2, 2));
+        vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap();
+        assert_eq!((vnode.counts().files, on_disk()), (1, 1));
+        vnode.close().await.unwrap();
+    }
 
     #[tokio::test]
     async fn a_dropped_child_table_makes_room_on_a_full_disk() {

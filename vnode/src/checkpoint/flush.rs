@@ -9,7 +9,7 @@ use super::{Checkpoints, Header, Snapshot, holds_unread};
 use crate::blocking::{blocking, blocking_and_release};
 use crate::replica::{Replica, Schemas};
 use crate::state::Dirty;
-use crate::store::{CompactionOutcome, FlushJob, FlushOutcome};
+use crate::store::{CompactionOutcome, FlushJob, FlushOutcome, Manifest};
 
 /// The state captured at one version.
 struct Captured {
@@ -94,7 +94,7 @@ impl Checkpoints {
         replica.group.sync().await?;
         keep_discarded(replica).await;
         let header = self.save(header, snapshot).await?;
-        replica.state.write().store.manifest_saved(&header.manifest);
+        delete_unlisted(replica, &header.manifest).await?;
         replica.group.compacted(&header.raft).await
     }
 
@@ -139,24 +139,28 @@ impl Checkpoints {
                 && replica.group.awaits_checkpoint(self.wal_retention(replica)))
     }
 
-    /// Deletes the data files that expiry or a drop has removed from the store.
+    /// Deletes the data files that expiry, compaction or a drop has removed from the store.
     pub(crate) async fn remove_obsolete(&self, replica: &Replica) -> Result<()> {
         let _jobs = self.lock().await?;
         self.swap_manifest(replica).await
     }
 
-    /// Replaces the inputs of a compaction by its output and saves the manifest. Returns false if an input was removed
-    /// in the meantime.
+    /// Replaces the inputs of a compaction by its output. Returns false if an input was removed in the meantime.
+    ///
+    /// The manifest is saved if that frees at least `freed_bytes_min`. Otherwise the inputs stay on disk and in the durable
+    /// manifest until [`remove_obsolete`](Self::remove_obsolete), and a crash only undoes the compaction.
     pub(crate) async fn install_compaction(
         &self,
         replica: &Replica,
         outcome: CompactionOutcome,
+        freed_bytes_min: u64,
     ) -> Result<bool> {
         let _jobs = self.lock().await?;
         // The output lacks the rows of a table that could not be read.
         replica.state.read().tables.check()?;
         let installed = replica.state.write().store.install_compaction(outcome);
-        if installed {
+        let obsolete_bytes = replica.state.read().store.obsolete_bytes();
+        if installed && obsolete_bytes >= freed_bytes_min {
             self.swap_manifest(replica).await?;
         }
         Ok(installed)
@@ -196,9 +200,19 @@ impl Checkpoints {
         }
         keep_discarded(replica).await;
         let header = self.save(header, snapshot).await?;
-        replica.state.write().store.manifest_saved(&header.manifest);
-        Ok(())
+        delete_unlisted(replica, &header.manifest).await
     }
+}
+
+/// Deletes the obsolete files that the durable `manifest` does not list. There can be thousands, so writes do not wait.
+async fn delete_unlisted(replica: &Replica, manifest: &Manifest) -> Result<()> {
+    let released = replica.state.write().store.manifest_saved(manifest);
+    let Some(files) = released else { return Ok(()) };
+    blocking(move || {
+        drop(files);
+        Ok(())
+    })
+    .await
 }
 
 /// Call it before a manifest is saved. A failure must not stop flushes, because the rows were given up anyway.

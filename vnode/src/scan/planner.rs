@@ -75,7 +75,7 @@ impl ScanPlanner {
         let state = self.replica.state.read();
         let (tables, snapshot) = (state.tables.child_count(stable) as u64, state.store.snapshot());
         drop(state);
-        let files = snapshot.files.iter().filter(|file| file.meta.owner == stable);
+        let files = snapshot.files_of(stable).iter();
         let memtables = snapshot.memtables.iter().filter_map(|memtable| memtable.summary(stable));
         let memtable_rows = memtables.map(|summary| summary.rows as u64).sum();
         StableSize {

@@ -23,13 +23,15 @@ pub(crate) struct Deletions {
 
 impl Deletions {
     /// Removes deletions that no longer affect any file or memtable. All memtable rows are newer than `since`.
-    pub(crate) fn prune<'a>(&mut self, since: Version, files: impl Iterator<Item = &'a FileMeta> + Clone) {
-        let metas = || files.clone();
-        self.tombstones.retain(|t| t.version > since || metas().any(|meta| t.affects(meta)));
+    pub(crate) fn prune<'a, I>(&mut self, since: Version, files_of: impl Fn(TableUid) -> I)
+    where
+        I: Iterator<Item = &'a FileMeta>,
+    {
+        self.tombstones.retain(|t| t.version > since || files_of(t.owner).any(|meta| t.affects(meta)));
         self.dropped_owners.retain(|_, version| *version > since);
         for (owner, tables) in &mut self.dropped {
             let needed = |table: TableUid, version: Version| {
-                version > since || metas().any(|meta| may_hold(meta, *owner, table, version))
+                version > since || files_of(*owner).any(|meta| may_hold(meta, *owner, table, version))
             };
             if tables.iter().any(|(table, version)| !needed(*table, *version)) {
                 Arc::make_mut(tables).retain(|table, version| needed(*table, *version));

@@ -11,7 +11,9 @@ use super::compaction::{
     BucketKey, CompactionJob, CompactionOutcome, CompactionScope, CompactionSize, Picker,
 };
 use super::deletions::Deletions;
-use super::file::{DataFile, Links, data_files, io_error};
+use super::file::{
+    DataFile, Links, data_files, io_error, manifest_entries, owner_files, owner_range, sort_files,
+};
 use super::manifest::Manifest;
 use super::scan::LastCacheLoad;
 
@@ -62,17 +64,22 @@ impl Store {
         let made = output.map(|meta| {
             DataFile::new(Arc::clone(&self.disk), &self.options.dir, meta, self.options.memory.pages())
         });
-        let held = |file: &Arc<DataFile>| inputs.iter().any(|input| Arc::ptr_eq(input, file));
-        if self.files.iter().filter(|file| held(file)).count() != inputs.len() {
+        let Some(owner) = inputs.first().map(|input| input.meta.owner) else { return false };
+        let (replaced, mut kept): (Vec<Arc<DataFile>>, Vec<Arc<DataFile>>) = owner_files(&self.files, owner)
+            .iter()
+            .cloned()
+            .partition(|file| inputs.iter().any(|input| Arc::ptr_eq(input, file)));
+        if replaced.len() != inputs.len() {
             if let Some(file) = made {
                 file.mark_obsolete();
             }
             return false;
         }
-        let files = Arc::make_mut(&mut self.files);
-        self.obsolete.extend(files.extract_if(.., |file| held(file)));
-        files.extend(made.map(Arc::new));
-        files.sort_by_key(|file| file.meta.generation);
+        kept.extend(made.map(Arc::new));
+        sort_files(&mut kept);
+        let range = owner_range(&self.files, owner);
+        drop(Arc::make_mut(&mut self.files).splice(range, kept));
+        self.obsolete.extend(replaced);
         self.prune_deletions();
         true
     }
@@ -85,9 +92,12 @@ impl Store {
             self.files.iter().filter(|file| file.meta.last_version <= checkpoint).cloned().collect();
         let mut deletions =
             Deletions { tombstones: durable.tombstones, dropped: durable.dropped, ..Deletions::default() };
-        deletions.prune(self.prunable_through(checkpoint), held.iter().map(|file| &file.meta));
+        let files = held.as_slice();
+        deletions.prune(self.prunable_through(checkpoint), |owner| {
+            owner_files(files, owner).iter().map(|file| &file.meta)
+        });
         Manifest {
-            files: held.iter().map(|file| file.meta.clone()).collect(),
+            files: manifest_entries(files),
             tombstones: deletions.tombstones,
             dropped: deletions.dropped,
             next_generation: self.next_generation,
@@ -98,6 +108,11 @@ impl Store {
     #[must_use]
     pub fn has_obsolete(&self) -> bool {
         !self.obsolete.is_empty()
+    }
+
+    /// The disk space that saving the manifest would free.
+    pub(crate) fn obsolete_bytes(&self) -> u64 {
+        self.obsolete.iter().map(|file| file.meta.bytes).sum()
     }
 
     /// The first corruption that was detected in a data file.

@@ -56,7 +56,7 @@ use wal::disk::Disk;
 
 use self::cache::LastCache;
 use self::deletions::Deletions;
-use self::file::DataFile;
+use self::file::{DataFile, manifest_entries, owner_files, sort_files};
 use self::flush::WriteOptions;
 use self::memtable::{Added, Memtable};
 use crate::block::RowBlock;
@@ -110,6 +110,7 @@ pub struct Store {
     active: TrackedMemtable,
     /// Immutable memtables that are waiting to be flushed, oldest first.
     frozen: Vec<TrackedMemtable>,
+    /// By owner, then by generation.
     files: Arc<Vec<Arc<DataFile>>>,
     /// Files that new scans ignore but the durable manifest still lists.
     obsolete: Vec<Arc<DataFile>>,
@@ -161,13 +162,14 @@ impl Store {
     pub fn new(options: StoreOptions, disk: Arc<dyn Disk>, manifest: Manifest) -> Result<Self> {
         let dir = &options.dir;
         disk.create_dir_all(dir).map_err(|e| io_error("create data directory", dir, e))?;
-        let files: Vec<_> = manifest
+        let mut files: Vec<_> = manifest
             .files
             .into_iter()
             .map(|meta| {
                 Arc::new(DataFile::new(Arc::clone(&disk), &options.dir, meta, options.memory.pages()))
             })
             .collect();
+        sort_files(&mut files);
         for file in &files {
             file.check_at_start()?;
         }
@@ -292,11 +294,9 @@ impl Store {
         for memtable in self.memtables() {
             in_memory |= memtable.has_table(owner, table)?;
         }
-        let in_files = self
-            .files
+        let in_files = owner_files(&self.files, owner)
             .iter()
-            .map(|file| &file.meta)
-            .any(|meta| meta.owner == owner && meta.first_table <= table && table <= meta.last_table);
+            .any(|file| (file.meta.first_table..=file.meta.last_table).contains(&table));
         if in_memory || in_files {
             let deletions = Arc::make_mut(&mut self.deletions);
             Arc::make_mut(deletions.dropped.entry(owner).or_default()).insert(table, version);
@@ -375,7 +375,7 @@ impl Store {
                 files.push(file);
             }
         }
-        files.sort_by_key(|file| file.meta.generation);
+        sort_files(files);
         self.prune_deletions();
     }
 
@@ -383,19 +383,28 @@ impl Store {
     #[must_use]
     pub fn manifest(&self) -> Manifest {
         Manifest {
-            files: self.files.iter().map(|file| file.meta.clone()).collect(),
+            files: manifest_entries(&self.files),
             tombstones: self.deletions.tombstones.clone(),
             dropped: self.deletions.dropped.clone(),
             next_generation: self.next_generation,
         }
     }
 
-    /// Call once `manifest` is durable. Files that it no longer lists are deleted when their last reader is done.
-    pub fn manifest_saved(&mut self, manifest: &Manifest) {
+    /// The installed files.
+    pub(crate) fn file_metas(&self) -> impl ExactSizeIterator<Item = &FileMeta> {
+        self.files.iter().map(|file| &file.meta)
+    }
+
+    /// Call once `manifest` is durable. Files that it no longer lists are deleted when their last reader is done. The
+    /// result counts as a reader, so that the caller can release its lock first.
+    pub fn manifest_saved(&mut self, manifest: &Manifest) -> Option<impl Send + use<>> {
         let named: BTreeSet<&str> = manifest.files.iter().map(|file| file.name.as_str()).collect();
-        for file in self.obsolete.extract_if(.., |file| !named.contains(file.meta.name.as_str())) {
+        let released: Vec<Arc<DataFile>> =
+            self.obsolete.extract_if(.., |file| !named.contains(file.meta.name.as_str())).collect();
+        for file in &released {
             file.mark_obsolete();
         }
+        (!released.is_empty()).then_some(released)
     }
 
     /// Announces that the directory will be deleted, even if its files are being read.
@@ -423,7 +432,9 @@ impl Store {
 
     fn prune_deletions(&mut self) {
         let since = self.prunable_through(self.frozen.first().unwrap_or(&self.active).since);
-        Arc::make_mut(&mut self.deletions).prune(since, self.files.iter().map(|file| &file.meta));
+        let files = self.files.as_slice();
+        Arc::make_mut(&mut self.deletions)
+            .prune(since, |owner| owner_files(files, owner).iter().map(|file| &file.meta));
     }
 
     /// Lowers `version` to the start of a running repair, whose copy the later deletions may affect.

@@ -10,7 +10,7 @@ use query::source::TimeRange;
 use super::Store;
 use super::cut_offs::CutOffs;
 use super::deletions::Deletions;
-use super::file::DataFile;
+use super::file::{DataFile, owner_files};
 use super::manifest::FileMeta;
 use super::memtable::Memtable;
 use crate::expired::{before, covering};
@@ -160,7 +160,7 @@ impl Store {
 
     /// For each file with an owner's rows before `tick`: the tables that it may hold, and its earliest time.
     pub(crate) fn starts_before(&self, owner: TableUid, tick: i64) -> Vec<(RangeInclusive<TableUid>, i64)> {
-        let files = self.files.iter().map(|file| &file.meta).filter(|meta| meta.owner == owner);
+        let files = owner_files(&self.files, owner).iter().map(|file| &file.meta);
         files.filter(|meta| meta.first_tick < tick).map(|meta| (uids(meta), meta.first_tick)).collect()
     }
 
@@ -179,8 +179,8 @@ impl Store {
                 all = Some(covering(all, old));
             }
         };
-        let files = self.files.iter().map(|file| &file.meta);
-        for meta in files.filter(|meta| meta.owner == owner && meta.first_tick < latest) {
+        let files = owner_files(&self.files, owner).iter().map(|file| &file.meta);
+        for meta in files.filter(|meta| meta.first_tick < latest) {
             for table in tables.iter().filter(|table| uids(meta).contains(*table)) {
                 add(*table, meta.time());
             }

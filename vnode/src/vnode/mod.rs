@@ -401,16 +401,15 @@ impl Vnode {
     pub fn counts(&self) -> VnodeCounts {
         let wal_bytes = self.replica.group.log_bytes();
         let state = self.replica.state.read();
-        let manifest = state.store.manifest();
         let (cache_bytes, cached_tables) = state.store.last_cache_size();
         VnodeCounts {
             stables: state.stables.iter().count(),
             tables: state.tables.len(),
             normal_tables: state.tables.normal_count(),
             memtable_bytes: state.store.memtable_bytes() + state.store.frozen_bytes(),
-            files: manifest.files.len(),
-            file_bytes: manifest.files.iter().map(|file| file.bytes).sum(),
-            file_rows: manifest.files.iter().map(|file| file.rows).sum(),
+            files: state.store.file_metas().len(),
+            file_bytes: state.store.file_metas().map(|file| file.bytes).sum(),
+            file_rows: state.store.file_metas().map(|file| file.rows).sum(),
             cache_bytes,
             cached_tables,
             wal_bytes,

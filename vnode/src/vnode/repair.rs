@@ -179,7 +179,7 @@ impl BucketRepair {
                 vnode.replica.state.write().store.repair_job((owner, bucket), copy.version, copy.file)?;
             let Some(job) = job else { return Ok(()) };
             let outcome = blocking(move || job.run(&from)).await?;
-            vnode.checkpoints.install_compaction(&vnode.replica, outcome).await?;
+            vnode.checkpoints.install_compaction(&vnode.replica, outcome, 0).await?;
             vnode.compactor.request();
             Ok(())
         }))

@@ -13,7 +13,7 @@ use query::source::TimeRange;
 
 use super::progress::CompactionSize;
 use crate::store::deletions::Deletions;
-use crate::store::file::DataFile;
+use crate::store::file::{DataFile, owner_range};
 
 /// Maximum input files per job, since each input buffers a few batches.
 const FILES_MAX: usize = 32;
@@ -46,39 +46,41 @@ pub(crate) struct Pick {
 /// An owner and one of its time buckets.
 pub type BucketKey = (TableUid, i64);
 
-/// Picks from files grouped by bucket and sorted by generation.
+/// Picks from a store's files. It looks at one owner at a time, and stops at the first job.
 pub(crate) struct Picker<'a> {
-    buckets: BTreeMap<BucketKey, Vec<&'a Arc<DataFile>>>,
-    /// The newest bucket of each owner.
-    newest: BTreeMap<TableUid, i64>,
+    files: &'a [Arc<DataFile>],
     deletions: &'a Deletions,
     checkpoint: Version,
 }
 
 impl<'a> Picker<'a> {
-    /// `files` must be sorted by generation, and `deletions` limited to the checkpoint.
+    /// `files` must be sorted by owner and generation, and `deletions` limited to the checkpoint.
     pub(crate) fn new(files: &'a [Arc<DataFile>], deletions: &'a Deletions, checkpoint: Version) -> Self {
-        let mut buckets: BTreeMap<BucketKey, Vec<&Arc<DataFile>>> = BTreeMap::new();
-        for file in files {
-            buckets.entry((file.meta.owner, file.meta.bucket)).or_default().push(file);
-        }
-        // Keys are sorted, so each owner's last bucket wins.
-        let newest = buckets.keys().copied().collect();
-        Self { buckets, newest, deletions, checkpoint }
+        Self { files, deletions, checkpoint }
     }
 
     /// The next job at or after bucket `from`.
     pub(crate) fn pick(&self, scope: CompactionScope, from: Option<BucketKey>) -> Option<Pick> {
-        let first = from.unwrap_or((TableUid(0), i64::MIN));
-        self.buckets.range(first..).find_map(|(bucket_key, files)| self.pick_at(scope, *bucket_key, files))
+        self.picks(scope, from).next()
     }
 
-    fn pick_at(
-        &self,
-        scope: CompactionScope,
-        bucket_key: BucketKey,
-        files: &[&'a Arc<DataFile>],
-    ) -> Option<Pick> {
+    /// The first job of each bucket at or after `from`.
+    fn picks(&self, scope: CompactionScope, from: Option<BucketKey>) -> impl Iterator<Item = Pick> {
+        let first = from.unwrap_or((TableUid(0), i64::MIN));
+        let (_, files) = self.files.split_at(owner_range(self.files, first.0).start);
+        files.chunk_by(|one, next| one.meta.owner == next.meta.owner).flat_map(move |files| {
+            let mut buckets: BTreeMap<BucketKey, Vec<&Arc<DataFile>>> = BTreeMap::new();
+            for file in files {
+                buckets.entry((file.meta.owner, file.meta.bucket)).or_default().push(file);
+            }
+            let newest = buckets.keys().next_back().copied();
+            let later = buckets.split_off(&first).into_iter();
+            later.filter_map(move |(key, files)| self.pick_at(scope, Some(key) == newest, &files))
+        })
+    }
+
+    /// `is_newest` says whether `files` are of their owner's newest bucket.
+    fn pick_at(&self, scope: CompactionScope, is_newest: bool, files: &[&Arc<DataFile>]) -> Option<Pick> {
         // Files that the checkpoint does not cover yet are always the newest.
         let usable = files.iter().take_while(|file| file.meta.last_version <= self.checkpoint).count();
         let (files, _) = files.split_at(usable);
@@ -87,7 +89,6 @@ impl<'a> Picker<'a> {
         if files.iter().any(|file| file.damage().is_some()) {
             return None;
         }
-        let is_newest = self.newest.get(&bucket_key.0) == Some(&bucket_key.1);
         let (start, end) = match scope {
             CompactionScope::Automatic => pick_automatic(files, self.deletions, is_newest),
             CompactionScope::Deleted => pick_deleted(files, self.deletions),
@@ -99,9 +100,7 @@ impl<'a> Picker<'a> {
 
     /// The total size of the first job in each bucket.
     pub(crate) fn size(&self, scope: CompactionScope) -> CompactionSize {
-        let picks =
-            self.buckets.iter().filter_map(|(bucket_key, files)| self.pick_at(scope, *bucket_key, files));
-        picks.fold(CompactionSize::default(), |size, pick| CompactionSize {
+        self.picks(scope, None).fold(CompactionSize::default(), |size, pick| CompactionSize {
             buckets: size.buckets + 1,
             rows: size.rows + pick.files.iter().map(|file| file.meta.rows).sum::<u64>(),
         })

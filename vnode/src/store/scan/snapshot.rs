@@ -14,9 +14,8 @@ use super::scanner::Scan;
 use super::stream::{Polling, stream};
 use crate::store::cache::LastRows;
 use crate::store::deletions::Deletions;
-use crate::store::file::DataFile;
+use crate::store::file::{DataFile, owner_files};
 use crate::store::foreground::ForegroundLoad;
-use crate::store::manifest::FileMeta;
 use crate::store::memtable::Memtable;
 use crate::store::rows::Selection;
 
@@ -99,10 +98,14 @@ impl StoreSnapshot {
         Ok(scan)
     }
 
+    /// An owner's files, oldest generation first.
+    pub(crate) fn files_of(&self, owner: TableUid) -> &[Arc<DataFile>] {
+        owner_files(&self.files, owner)
+    }
+
     /// Bounds on the timestamps of an owner's rows; empty if it has none.
     pub(crate) fn time(&self, owner: TableUid) -> TimeRange {
-        let files = self.files.iter().map(|file| &file.meta);
-        let in_files = files.filter(|meta| meta.owner == owner).map(FileMeta::time);
+        let in_files = self.files_of(owner).iter().map(|file| file.meta.time());
         let in_memory = self.memtables.iter().filter_map(|memtable| memtable.summary(owner));
         let times = in_files.chain(in_memory.map(|summary| summary.time));
         times.fold(TimeRange { first: i64::MAX, last_inclusive: i64::MIN }, |all, time| TimeRange {
@@ -129,7 +132,7 @@ impl StoreSnapshot {
         let (files, memtables) = if dropped {
             (Vec::new(), Vec::new())
         } else {
-            let files = self.files.iter().filter(|file| file.meta.owner == plan.owner).cloned().collect();
+            let files = self.files_of(plan.owner).to_vec();
             (files, self.memtables.iter().map(|memtable| (Arc::clone(memtable), self.seq_end)).collect())
         };
         Inputs {

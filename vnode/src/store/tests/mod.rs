@@ -7,6 +7,7 @@ mod crash;
 mod descriptors;
 mod direct;
 mod files;
+mod growth;
 mod pages;
 mod property;
 mod pruning;
