@@ -58,7 +58,7 @@ use self::cache::LastCache;
 use self::deletions::Deletions;
 use self::file::{DataFile, manifest_entries, owner_files, sort_files};
 use self::flush::WriteOptions;
-use self::memtable::{Added, Memtable};
+use self::memtable::{Added, Memtable, Packed, Packer};
 use crate::block::RowBlock;
 
 pub(crate) use budget::{Charge, Holder};
@@ -87,6 +87,8 @@ pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
 
 /// Writes stall once memtables take this multiple of BUFFER: one memtable fills while another is flushed.
 const BUFFERS_MAX: usize = 2;
+/// A memtable is flushed once it would take this multiple of BUFFER without packing, because a crash replays each block.
+const UNPACKED_BUFFERS_MAX: usize = 4;
 
 /// Settings of a store, fixed for the life of the database.
 #[derive(Clone, Debug)]
@@ -130,6 +132,9 @@ struct TrackedMemtable {
     memtable: Arc<Memtable>,
     rows: usize,
     bytes: Charge,
+    /// What it would take without packing.
+    unpacked_bytes: usize,
+    packer: Packer,
     /// All its rows are newer than this version.
     since: Version,
 }
@@ -138,7 +143,19 @@ impl TrackedMemtable {
     fn new(generation: u64, since: Version, memory: &VnodeMemory) -> Self {
         let bytes = memory.budget.charge(Holder::Memtables);
         let memtable = Arc::new(Memtable::new(generation, Arc::clone(memory.pages())));
-        Self { memtable, rows: 0, bytes, since }
+        Self { memtable, rows: 0, bytes, unpacked_bytes: 0, packer: Packer::default(), since }
+    }
+
+    /// Packs an owner's small blocks, unless a snapshot has the memtable.
+    fn pack(&mut self, owner: TableUid, deletions: &Deletions) -> Result<()> {
+        let Some(memtable) = Arc::get_mut(&mut self.memtable) else { return Ok(()) };
+        let last_delete =
+            || deletions.tombstones.iter().filter(|t| t.owner == owner).map(|t| t.version).max();
+        let Packed { added_bytes, freed_bytes } = self.packer.pack(memtable, owner, last_delete)?;
+        if added_bytes != freed_bytes {
+            self.bytes.set((self.bytes.bytes() + added_bytes).saturating_sub(freed_bytes));
+        }
+        Ok(())
     }
 }
 
@@ -209,7 +226,9 @@ impl Store {
     /// Whether the memtable exceeds BUFFER, or should be flushed because the server is short of memory.
     pub(crate) fn needs_flush(&self) -> bool {
         let used = self.memtable_bytes();
-        used > self.buffer_bytes || self.options.memory.should_flush(used)
+        used > self.buffer_bytes
+            || self.active.unpacked_bytes > self.buffer_bytes.saturating_mul(UNPACKED_BUFFERS_MAX)
+            || self.options.memory.should_flush(used)
     }
 
     /// Registers a new table. Must be called before its first write.
@@ -241,9 +260,12 @@ impl Store {
     pub fn apply(&mut self, version: Version, block: RowBlock) -> Result<()> {
         self.advance_version(version);
         self.last.write(&block);
+        self.active.pack(block.owner, &self.deletions)?;
         let duration = self.options.duration_ticks;
         let Added { rows, bytes } = self.active.memtable.insert(self.next_seq, version, block, duration)?;
+        self.active.packer.note_block(&self.active.memtable, version);
         self.next_seq += 1;
+        self.active.unpacked_bytes += bytes;
         self.active.rows += rows;
         self.active.bytes.set(self.active.bytes.bytes() + bytes);
         Ok(())

@@ -3,13 +3,24 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow_array::ArrayRef;
+use arrow_array::{Array as _, ArrayRef};
 use arrow_buffer::ScalarBuffer;
 use model::invariant::{self, Invariant as _};
 use model::{ColumnId, Result, Version};
 use query::source::TimeRange;
 
-/// An applied block.
+/// Measured memory of a block beside its values: the headers and padding of the record, and its allocations.
+const BLOCK_OVERHEAD_BYTES: usize = 384;
+/// The same for each column, mostly Arrow's array and buffer objects. In a write of a few rows they outweigh the values.
+const COLUMN_OVERHEAD_BYTES: usize = 280;
+/// An estimate of the part of each of those that lies in the record.
+const RECORD_OVERHEAD_BYTES: usize = 64;
+/// The memory of a run: its table number and its entry in the owner's index.
+pub(super) const RUN_BYTES: usize = 16;
+/// A block with more values than this is not worth packing.
+const SMALL_BYTES_MAX: usize = 8 << 10;
+
+/// An applied block, or several that were packed.
 #[derive(Debug)]
 pub(crate) struct MemBlock {
     /// Position in the vnode's apply order.
@@ -18,10 +29,14 @@ pub(crate) struct MemBlock {
     pub(crate) version: Version,
     /// Values of the primary timestamp.
     pub(crate) ticks: ScalarBuffer<i64>,
-    /// Supplied columns, views of the log record's body.
+    /// Supplied columns, views of the log record's body unless the block is packed.
     pub(crate) columns: Vec<(ColumnId, ArrayRef)>,
     /// Whether these were all columns of the table's schema.
     pub(crate) complete: bool,
+    /// Whether it is a copy of several blocks. It has the sequence number and version of the last.
+    pub(super) is_packed: bool,
+    /// The size of the columns' values.
+    pub(super) value_bytes: usize,
     /// From the earliest to the latest timestamp.
     pub(super) time: TimeRange,
     /// The memtable's table number for each run of rows.
@@ -31,6 +46,39 @@ pub(crate) struct MemBlock {
 }
 
 impl MemBlock {
+    pub(super) fn time_of(ticks: &[i64]) -> TimeRange {
+        TimeRange {
+            first: ticks.iter().copied().min().unwrap_or(i64::MAX),
+            last_inclusive: ticks.iter().copied().max().unwrap_or(i64::MIN),
+        }
+    }
+
+    pub(super) fn value_bytes_of(columns: &[(ColumnId, ArrayRef)]) -> usize {
+        columns.iter().map(|(_, column)| column.to_data().get_slice_memory_size().unwrap_or_default()).sum()
+    }
+
+    /// The memory that it is charged with.
+    pub(super) fn bytes(&self) -> usize {
+        let overhead_bytes = BLOCK_OVERHEAD_BYTES + self.columns.len() * COLUMN_OVERHEAD_BYTES;
+        self.value_bytes + overhead_bytes + self.tables.len() * RUN_BYTES + self.ends.len() * size_of::<u32>()
+    }
+
+    /// The part of [`bytes`](Self::bytes) that an unpacked block has in its record.
+    pub(super) fn record_bytes(&self) -> usize {
+        self.value_bytes + (1 + self.columns.len()) * RECORD_OVERHEAD_BYTES
+    }
+
+    pub(super) const fn is_small(&self) -> bool {
+        self.value_bytes <= SMALL_BYTES_MAX
+    }
+
+    /// Whether both supply the same columns with the same types, and mean the same by the others.
+    pub(super) fn has_columns_of(&self, other: &Self) -> bool {
+        let own = self.columns.iter().map(|(id, array)| (id, array.data_type()));
+        self.complete == other.complete
+            && own.eq(other.columns.iter().map(|(id, array)| (id, array.data_type())))
+    }
+
     /// Appends the table number of each row in `rows`.
     pub(crate) fn add_tables(&self, rows: Range<usize>, tables: &mut Vec<i32>) -> Result<()> {
         if self.ends.is_empty() {

@@ -57,6 +57,17 @@ impl Units {
         }
     }
 
+    /// The number of blocks that are in no unit yet.
+    pub(super) fn open_blocks(&self) -> usize {
+        self.open.len()
+    }
+
+    /// Replaces the newest `count` open blocks by one with the same rows.
+    pub(super) fn replace_newest(&mut self, count: usize, block: Arc<MemBlock>) {
+        self.open.truncate(self.open.len().saturating_sub(count));
+        self.open.push(block);
+    }
+
     /// Chunks, in apply order, that have all rows in `time` of the blocks before `seq_end`.
     pub(super) fn chunks(&self, seq_end: u64, time: TimeRange) -> Vec<Chunk> {
         let is_visible = |unit: &Arc<Unit>| unit.blocks.last().is_some_and(|block| block.seq < seq_end);

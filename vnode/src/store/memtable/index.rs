@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray as _;
 use model::invariant::Invariant as _;
-use model::{ColumnId, Result, TableUid};
+use model::{ColumnId, Result, TableUid, Version};
 use query::source::TimeRange;
 
-use super::block::{BlockSlice, MemBlock};
+use super::block::{BlockSlice, MemBlock, RUN_BYTES};
 use super::chunk::Units;
 use crate::store::rows::{bucket_of, bucket_range};
 
@@ -27,12 +27,14 @@ fn slot_in_page(table: TableUid) -> usize {
 /// The index entry of a slice, linked to the previous slice of the same table. A slice ends where the block's next
 /// entry starts. There can be one entry per row, so it must stay small.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Entry {
+struct Entry {
     block: u32,
     start: u32,
     /// One-based index of the previous entry; 0 if there is none.
     previous: u32,
 }
+
+const _: () = assert!(size_of::<Entry>() + size_of::<i32>() == RUN_BYTES);
 
 /// A chunked vector of entries. A single vector would be copied at each doubling and briefly need both allocations.
 #[derive(Debug, Default)]
@@ -47,6 +49,13 @@ impl Entries {
 
     fn get(&self, number: usize) -> Option<&Entry> {
         self.0.get(number / Self::PIECE)?.get(number % Self::PIECE)
+    }
+
+    fn pop(&mut self) -> Option<Entry> {
+        if self.0.last()?.is_empty() {
+            self.0.pop();
+        }
+        self.0.last_mut()?.pop()
     }
 
     fn push(&mut self, entry: Entry) {
@@ -66,6 +75,10 @@ impl Entries {
 #[derive(Debug)]
 pub(super) struct OwnerRows {
     pub(super) blocks: Vec<Arc<MemBlock>>,
+    /// The version of the first write.
+    pub(super) first_version: Version,
+    /// The blocks from this index on are small and have the same columns, and each table's timestamps ascend in them.
+    packable_from: usize,
     pub(super) units: Units,
     entries: Entries,
     pages: Vec<TablePage>,
@@ -134,6 +147,8 @@ impl Default for OwnerRows {
         let nothing = TimeRange { first: i64::MAX, last_inclusive: i64::MIN };
         Self {
             blocks: Vec::new(),
+            first_version: Version::default(),
+            packable_from: 0,
             units: Units::default(),
             entries: Entries::default(),
             pages: Vec::new(),
@@ -154,6 +169,11 @@ impl Default for OwnerRows {
 impl OwnerRows {
     pub(super) fn insert(&mut self, block: Arc<MemBlock>, duration_ticks: i64) -> Result<()> {
         let number = u32::try_from(self.blocks.len()).unwrap_or(u32::MAX);
+        match self.blocks.last() {
+            None => self.first_version = block.version,
+            Some(last) if !last.has_columns_of(&block) => self.packable_from = self.blocks.len(),
+            Some(_) => {}
+        }
         self.rows += block.ticks.len();
         self.partial |= !block.complete;
         let mut start = 0;
@@ -169,6 +189,7 @@ impl OwnerRows {
             page.heads[slot] = narrow(self.entries.len());
             if *first <= page.latest[slot] {
                 self.is_sorted = false;
+                self.packable_from = self.blocks.len();
                 page.unsorted |= 1 << slot;
             }
             page.latest[slot] = page.latest[slot].max(*last);
@@ -177,8 +198,54 @@ impl OwnerRows {
         }
         self.note_lengths(&block);
         self.units.push(Arc::clone(&block));
-        self.blocks.push(block);
+        self.push_block(block);
         Ok(())
+    }
+
+    fn push_block(&mut self, block: Arc<MemBlock>) {
+        if !block.is_small() {
+            self.packable_from = self.blocks.len() + 1;
+        }
+        self.blocks.push(block);
+    }
+
+    /// The newest blocks that could be one. Those of a sealed unit never change, because queries cache their rows.
+    pub(super) fn packable(&self) -> &[Arc<MemBlock>] {
+        let open_from = self.blocks.len().saturating_sub(self.units.open_blocks());
+        self.blocks.get(open_from.max(self.packable_from)..).unwrap_or_default()
+    }
+
+    /// Keeps the blocks up to `version` as they are.
+    pub(super) fn pack_only_after(&mut self, version: Version) {
+        let newer_from = self.blocks.partition_point(|block| block.version <= version);
+        self.packable_from = self.packable_from.max(newer_from);
+    }
+
+    /// Replaces the newest `count` blocks, which must be packable, by one with the same rows.
+    pub(super) fn replace_newest(&mut self, count: usize, block: Arc<MemBlock>) -> Result<()> {
+        let number = self.blocks.len().checked_sub(count).invariant("the packed blocks exist")?;
+        let parts = self.blocks.split_off(number);
+        for table in parts.iter().flat_map(|part| &part.tables).rev() {
+            let entry = self.entries.pop().invariant("a run has an entry")?;
+            *self.head_mut(*table)? = entry.previous;
+        }
+        let narrow = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+        let mut start = 0;
+        for (table, end) in block.runs() {
+            let head = narrow(self.entries.len() + 1);
+            let previous = std::mem::replace(self.head_mut(table)?, head);
+            self.entries.push(Entry { block: narrow(number), start: narrow(start), previous });
+            start = end;
+        }
+        self.units.replace_newest(count, Arc::clone(&block));
+        self.push_block(block);
+        Ok(())
+    }
+
+    fn head_mut(&mut self, number: i32) -> Result<&mut u32> {
+        let number = number.cast_unsigned() as usize;
+        let page = self.pages.get_mut(number / PAGE_SLOTS).invariant("a numbered table has a page")?;
+        Ok(&mut page.heads[number % PAGE_SLOTS])
     }
 
     fn note_lengths(&mut self, block: &MemBlock) {

@@ -1,11 +1,13 @@
 //! Rows that are not flushed yet: blocks in apply order, and an index of the slices that belong to each table.
 //!
 //! Writes sort nothing. A block costs one reference, and each table's slice of it a 12-byte index entry. Readers
-//! merge the slices, each of which is already sorted, or regroup whole chunks of blocks.
+//! merge the slices, each of which is already sorted, or regroup whole chunks of blocks. Only the small blocks of a
+//! memtable with many owners are copied, by `pack`.
 
 mod block;
 mod chunk;
 mod index;
+mod pack;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -16,7 +18,7 @@ use model::{ColumnId, Result, TableUid, Version};
 use parking_lot::RwLock;
 use query::source::TimeRange;
 
-use self::index::{Entry, OwnerRows, PAGE_BITS};
+use self::index::{OwnerRows, PAGE_BITS};
 use super::cache::{FileNumber, PageCache};
 use super::cut_offs::CutOffs;
 use super::rows::ticks_of;
@@ -25,11 +27,7 @@ use crate::block::RowBlock;
 pub(crate) use block::{BlockSlice, MemBlock};
 pub(crate) use chunk::Chunk;
 pub(crate) use index::TableNumbers;
-
-/// Measured memory of a block beside its values: the headers and padding of the record, and its allocations.
-const BLOCK_OVERHEAD_BYTES: usize = 384;
-/// The same for each column, mostly Arrow's array and buffer objects. In a write of a few rows they outweigh the values.
-const COLUMN_OVERHEAD_BYTES: usize = 280;
+pub(crate) use pack::{Packed, Packer};
 
 /// Blocks without duplicate keys, which need no merge, in apply order.
 #[derive(Debug)]
@@ -102,12 +100,7 @@ impl Memtable {
             block.columns.iter().all(|(_, column)| column.len() == rows),
             "the columns of a block are equally long",
         )?;
-        let data_bytes: usize = block
-            .columns
-            .iter()
-            .map(|(_, column)| column.to_data().get_slice_memory_size().unwrap_or_default())
-            .sum();
-        let overhead_bytes = BLOCK_OVERHEAD_BYTES + block.columns.len() * COLUMN_OVERHEAD_BYTES;
+        let value_bytes = MemBlock::value_bytes_of(&block.columns);
         let (columns, complete) = (block.columns, block.complete);
         let mut owners = self.owners.write();
         let owner = owners.entry(block.owner).or_default();
@@ -125,17 +118,22 @@ impl Memtable {
         if ends.len() == rows {
             ends = Vec::new();
         }
-        let time = TimeRange {
-            first: ticks.iter().copied().min().unwrap_or(i64::MAX),
-            last_inclusive: ticks.iter().copied().max().unwrap_or(i64::MIN),
+        let time = MemBlock::time_of(&ticks);
+        let block = MemBlock {
+            seq,
+            version,
+            ticks,
+            columns,
+            complete,
+            is_packed: false,
+            value_bytes,
+            time,
+            tables,
+            ends,
         };
-        let runs_bytes =
-            tables.len() * (size_of::<Entry>() + size_of::<i32>()) + ends.len() * size_of::<u32>();
-        owner.insert(
-            Arc::new(MemBlock { seq, version, ticks, columns, complete, time, tables, ends }),
-            duration_ticks,
-        )?;
-        Ok(Added { rows, bytes: data_bytes + runs_bytes + overhead_bytes })
+        let bytes = block.bytes();
+        owner.insert(Arc::new(block), duration_ticks)?;
+        Ok(Added { rows, bytes })
     }
 
     /// Owners with rows, ascending.
@@ -150,7 +148,7 @@ impl Memtable {
         rows.blocks.iter().step_by((rows.blocks.len() / count.max(1)) | 1).cloned().collect()
     }
 
-    /// Whether a write after `version` has a row before the cut-off of its table.
+    /// Whether a write after `version` may have a row before the cut-off of its table.
     pub(crate) fn has_expired_row_after(
         &self,
         owner: TableUid,
@@ -182,7 +180,7 @@ impl Memtable {
             slices: rows.slice_count(),
             buckets: rows.buckets.iter().copied().collect(),
             partial: rows.partial,
-            first_version: rows.blocks.first().map(|b| b.version).unwrap_or_default(),
+            first_version: rows.first_version,
         })
     }
 

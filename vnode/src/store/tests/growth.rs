@@ -1,5 +1,8 @@
 //! A store with many owners.
 
+use rand::prelude::*;
+use rand_chacha::ChaCha8Rng;
+
 use super::*;
 
 fn write_to(fixture: &mut Fixture, owner: u64, ticks: &[i64]) {
@@ -43,4 +46,133 @@ fn owners_keep_their_own_files_through_compaction_and_restart() {
         assert_eq!(ticks_of_owner(&fixture, owner), [0, 1, 2, DURATION, DURATION + 1, DURATION + 2]);
     }
     assert!(ticks_of_owner(&fixture, 4).is_empty());
+}
+
+/// A store whose memtable has enough owners to be packed.
+fn with_many_owners() -> Fixture {
+    let mut fixture = Fixture::new();
+    for owner in 1_000..1_064 {
+        write_to(&mut fixture, owner, &[0]);
+    }
+    fixture
+}
+
+/// One record with a row for each of `owners`.
+fn scrape(fixture: &mut Fixture, owners: impl IntoIterator<Item = u64>, tick: i64) {
+    let version = fixture.next_version();
+    for owner in owners {
+        let block = Write::one(100 + owner, &[], &[(tick, &[])]).block(&fixture.catalogue.schema);
+        fixture.store.apply(version, RowBlock { owner: TableUid(owner), ..block }).unwrap();
+    }
+}
+
+/// A write of a row or two to some of three tables, mostly later than all before.
+fn small_write(rng: &mut ChaCha8Rng, columns: &[ColumnId], step: i64) -> Write {
+    let mut tables = Vec::new();
+    for table in [70, 1, 2] {
+        if table == 1 || rng.random_bool(0.6) {
+            let first = if rng.random_bool(0.01) { rng.random_range(0..=step * 4) } else { step * 4 };
+            let mut rows = Vec::new();
+            for tick in first..first + rng.random_range(1..=2_i64) {
+                let value: i32 = rng.random_range(0..100);
+                let text = if value < 20 { Cell::Null } else { Cell::Text(format!("v{value}")) };
+                let cells = [Cell::Float(value as f32), Cell::Int(value), text, Cell::Bool(value < 50)];
+                rows.push((tick, cells[..columns.len()].to_vec()));
+            }
+            tables.push((TableUid(table), rows));
+        }
+    }
+    Write { columns: columns.to_vec(), tables }
+}
+
+fn expected(model: &Model, columns: &[ColumnId], time: TimeRange) -> Vec<Row> {
+    let rows = model.rows.iter().filter(|((_, tick, _), _)| time.contains(*tick));
+    rows.map(|((table, tick, _), row)| {
+        let cells = columns.iter().map(|id| row.get(id).cloned().unwrap_or(Cell::Null)).collect();
+        (name_of(*table), *tick, cells)
+    })
+    .collect()
+}
+
+#[test]
+fn packed_blocks_read_like_the_model() {
+    let by_name = |mut rows: Vec<Row>| {
+        rows.sort_by(|one, other| (&one.0, one.1).cmp(&(&other.0, other.1)));
+        rows
+    };
+    for seed in 0..12 {
+        let (mut fixture, mut rng) = (with_many_owners(), ChaCha8Rng::seed_from_u64(seed));
+        let all = ["f", "i", "s", "b"].map(|name| fixture.catalogue.id(name));
+        let (mut model, mut width) = (Model::default(), all.len());
+        let mut held: Option<(StoreSnapshot, Vec<Row>)> = None;
+        let first_version = Version(fixture.version + 1);
+        for step in 0..300_i64 {
+            let write = small_write(&mut rng, &all[..width], step);
+            model.write(&write);
+            fixture.write(&write);
+            match rng.random_range(0..100) {
+                0..2 if seed >= 4 => {
+                    let range = TimeRange { first: step * 4 - 10, last_inclusive: step * 4 + 10 };
+                    model.delete(Some(&[TableUid(1)]), range);
+                    fixture.delete(&[1], range.first, range.last_inclusive);
+                }
+                2..4 if seed >= 8 => width = rng.random_range(2..=4),
+                4..6 => held = Some((fixture.store.snapshot(), expected(&model, &all, TimeRange::ALL))),
+                6..20 => {
+                    if let Some((snapshot, then)) = held.take() {
+                        assert_eq!(rows(&batches(&snapshot, fixture.plan(&all))), then, "seed {seed}");
+                    }
+                }
+                20..26 => {
+                    let first = rng.random_range(-200..=step * 4).max(0);
+                    let time = TimeRange { first, last_inclusive: i64::MAX };
+                    for order in [ScanOrder::TableTime, ScanOrder::Any] {
+                        let found = fixture.scan(ScanPlan { time, order, ..fixture.plan(&all) });
+                        assert_eq!(by_name(found), by_name(expected(&model, &all, time)), "seed {seed}");
+                    }
+                }
+                _ => {}
+            }
+        }
+        assert!(fixture.store.memtable_bytes() < fixture.store.active.unpacked_bytes, "seed {seed}");
+        assert_eq!(fixture.store.active.memtable.summary(OWNER).unwrap().first_version, first_version);
+        assert_eq!(fixture.all(&all), expected(&model, &all, TimeRange::ALL), "seed {seed}");
+        // Flushing the other owners would only take time.
+        for owner in 1_000..1_064 {
+            let version = fixture.next_version();
+            fixture.store.drop_owner(TableUid(owner), version);
+        }
+        fixture.flush();
+        assert_eq!(fixture.all(&all), expected(&model, &all, TimeRange::ALL), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_row_for_each_of_many_owners_takes_little_memory_but_bounds_the_replay() {
+    let mut fixture = Fixture::new();
+    for tick in 0..60 {
+        scrape(&mut fixture, 1..=100, tick);
+    }
+    let (bytes, unpacked_bytes) = (fixture.store.memtable_bytes(), fixture.store.active.unpacked_bytes);
+    assert!(bytes * 6 < unpacked_bytes, "{bytes} of {unpacked_bytes}");
+    assert_eq!(ticks_of_owner(&fixture, 50), Vec::from_iter(0..60));
+    fixture.store.buffer_bytes = unpacked_bytes / 3;
+    assert!(!fixture.store.needs_flush());
+    fixture.store.buffer_bytes = unpacked_bytes / 5;
+    assert!(fixture.store.needs_flush());
+}
+
+#[test]
+fn a_record_stays_charged_while_one_of_its_blocks_is_not_packed() {
+    let bytes = |is_shared: bool| {
+        let mut fixture = with_many_owners();
+        for tick in 0..30 {
+            // This owner has one block, which is never packed.
+            let rare = 2_000 + u64::try_from(tick).unwrap();
+            scrape(&mut fixture, (1..=10).chain(is_shared.then_some(rare)), tick);
+            scrape(&mut fixture, (!is_shared).then_some(rare), tick);
+        }
+        fixture.store.memtable_bytes()
+    };
+    assert!(bytes(true) > bytes(false));
 }
