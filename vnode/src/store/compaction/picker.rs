@@ -21,6 +21,9 @@ const FILES_MAX: usize = 32;
 const FILES_MIN: usize = 4;
 /// Maximum input bytes of an automatic compaction. Larger files are left to COMPACT.
 const BYTES_MAX: u64 = 4 << 30;
+/// A file up to this size joins the newer ones however few rows they have. It is quickly rewritten, and its footer and its
+/// last block on the disk are a large part of it. Lower in tests, so that small data sets have large files too.
+const SMALL_BYTES_MAX: u64 = if cfg!(test) { 100 } else { 64 << 10 };
 /// A file is rewritten once 1/n of its rows are deleted.
 const DELETED_RATIO: u64 = 4;
 
@@ -107,7 +110,7 @@ impl<'a> Picker<'a> {
     }
 }
 
-/// Picks the newest files of similar size, or else one file with many deleted rows.
+/// Picks the newest files that are small or of similar size, or else one file with many deleted rows.
 fn pick_automatic(
     files: &[&Arc<DataFile>],
     deletions: &Deletions,
@@ -118,9 +121,9 @@ fn pick_automatic(
     let (mut start, mut bytes, mut rows) = (files.len(), 0u64, 0u64);
     for (at, file) in files.iter().enumerate().rev() {
         bytes = bytes.saturating_add(file.meta.bytes);
-        // Add a file only if it has no more rows than those already picked. A row is then rewritten once per
+        // Add a large file only if it has no more rows than those already picked. A row is then rewritten once per
         // doubling of its bucket. Byte sizes would mislead, because small files have more overhead per row.
-        let is_similar = rows == 0 || file.meta.rows <= rows;
+        let is_similar = rows == 0 || file.meta.rows <= rows || file.meta.bytes <= SMALL_BYTES_MAX;
         if !is_similar || bytes > BYTES_MAX || files.len() - at > FILES_MAX {
             break;
         }
@@ -172,4 +175,47 @@ fn deleted_rows(file: &DataFile, deletions: &Deletions) -> u64 {
     }
     let dropped = deletions.dropped_within(meta).min(meta.tables);
     rows.saturating_add(share(meta.rows, u128::from(dropped), u128::from(meta.tables)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use wal::disk::StdDisk;
+
+    use super::*;
+    use crate::store::cache::PageCache;
+    use crate::store::manifest::FileMeta;
+
+    fn file(rows: u64, bytes: u64) -> Arc<DataFile> {
+        let meta = FileMeta {
+            name: String::new(),
+            owner: TableUid(1),
+            bucket: 0,
+            generation: 0,
+            rows,
+            tables: 1,
+            first_table: TableUid(1),
+            last_table: TableUid(1),
+            first_version: Version(1),
+            last_version: Version(1),
+            first_tick: 0,
+            last_tick_inclusive: 0,
+            partial: false,
+            bytes,
+            checksum: 0,
+            footer_bytes: 0,
+            footer_checksum: 0,
+        };
+        Arc::new(DataFile::new(Arc::new(StdDisk), Path::new("data"), meta, &Arc::new(PageCache::new(0))))
+    }
+
+    #[test]
+    fn a_small_file_joins_newer_ones_with_fewer_rows() {
+        let small = SMALL_BYTES_MAX;
+        let files = [file(9_000, small + 1), file(900, small), file(90, small), file(9, small)];
+        let (files, deletions) = (Vec::from_iter(&files), Deletions::default());
+        assert_eq!(pick_automatic(&files, &deletions, false), Some((1, 4)));
+        assert_eq!(pick_automatic(&files, &deletions, true), None, "the newest bucket waits for a fourth");
+    }
 }
