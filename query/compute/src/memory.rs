@@ -29,8 +29,8 @@ pub(crate) use spillable::Spillable;
 pub use spilled::SpilledBatches;
 pub(crate) use spilled::{plain_schema, with_schema};
 
-/// Bytes that the server holds, by `holder`: here `queries`, of vnodes `memtables`, `last_caches` and `merges`. Through the `metrics`
-/// facade, for whatever recorder the process has when the server starts.
+/// Bytes that the server holds, by `holder`: here `queries`, of vnodes `memtables`, `last_caches`, `merges` and `open_files`.
+/// Through the `metrics` facade, for whatever recorder the process has when the server starts.
 pub const MEMORY_BYTES: &str = "tidemark_memory_bytes";
 
 /// A query's way to the shared budget. Without one (see [`Default`]) nothing is refused: for reads that no query makes.

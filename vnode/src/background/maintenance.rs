@@ -13,6 +13,7 @@ use super::compression::WalCompressor;
 use super::expiry::Expiry;
 use super::keep_version::PendingKeepVersion;
 use super::task::Task;
+use crate::blocking::blocking;
 use crate::checkpoint::Checkpoints;
 use crate::flush_trigger::FlushTrigger;
 use crate::replica::Replica;
@@ -125,6 +126,17 @@ impl Maintenance {
         if self.checkpoints.is_due(&self.replica) { self.flush().await } else { ticked }
     }
 
+    /// Closes data files if the open ones take too much memory.
+    async fn close_idle_files(&self) -> Result<()> {
+        let idle = self.replica.state.read().store.idle_files();
+        let Some(files) = idle else { return Ok(()) };
+        blocking(move || {
+            files.close();
+            Ok(())
+        })
+        .await
+    }
+
     /// Compresses the WAL segments that are due, as the timer does.
     #[cfg(test)]
     pub(crate) async fn compress_log(&self) -> Result<()> {
@@ -205,6 +217,8 @@ async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_kee
         } else {
             Box::pin(service.tick()).await
         };
+        let closed = Box::pin(service.close_idle_files()).await;
+        let done = done.and(closed);
         service.expiry.start();
         if !disk_was_full {
             service.compressor.start();

@@ -1,4 +1,4 @@
-//! Accounts for the memory that the memtables, last caches and compactions of all vnodes use.
+//! Accounts for the memory that the memtables, last caches, compactions and open files of all vnodes use.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,6 +8,8 @@ use query::memory::MEMORY_BYTES;
 
 /// Last caches may use 1/n of the limit, which leaves room for memtables.
 const LAST_CACHE_DIVISOR: usize = 2;
+/// Open files may take 1/n of the limit in addition to it.
+const OPEN_FILES_DIVISOR: usize = 4;
 
 /// The server-wide memory limit of vnodes and the current usage.
 #[derive(Debug)]
@@ -16,6 +18,7 @@ pub(crate) struct MemoryBudget {
     memtables: Usage,
     last_caches: Usage,
     compactions: Usage,
+    open_files: Usage,
 }
 
 impl MemoryBudget {
@@ -29,6 +32,7 @@ impl MemoryBudget {
             memtables: usage("memtables"),
             last_caches: usage("last_caches"),
             compactions: usage("merges"),
+            open_files: usage("open_files"),
         }
     }
 
@@ -43,6 +47,16 @@ impl MemoryBudget {
     /// By how much last caches may still grow.
     pub(crate) fn last_cache_available(&self) -> usize {
         (self.bytes_max / LAST_CACHE_DIVISOR).saturating_sub(self.last_cache_bytes())
+    }
+
+    /// How much a store may keep of the `own_bytes` that its open files are charged with.
+    pub(crate) fn open_files_share(&self, own_bytes: usize) -> usize {
+        let (all, allowed) =
+            (self.open_files.bytes.load(Ordering::Relaxed), self.bytes_max / OPEN_FILES_DIVISOR);
+        if all <= allowed {
+            return own_bytes;
+        }
+        usize::try_from(own_bytes as u128 * allowed as u128 / all as u128).unwrap_or(own_bytes)
     }
 
     pub(crate) fn charge(self: &Arc<Self>, holder: Holder) -> Charge {
@@ -62,6 +76,7 @@ pub(crate) enum Holder {
     Memtables,
     LastCaches,
     Compactions,
+    OpenFiles,
 }
 
 /// Bytes charged to the budget, released on drop.
@@ -82,6 +97,7 @@ impl Charge {
             Holder::Memtables => &self.budget.memtables,
             Holder::LastCaches => &self.budget.last_caches,
             Holder::Compactions => &self.budget.compactions,
+            Holder::OpenFiles => &self.budget.open_files,
         };
         // A negative change wraps around, which gives the right total in any order.
         usage.bytes.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);

@@ -9,8 +9,8 @@
 //!
 //! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
-//! 1. `repair`, `maintenance`, `discard`, `expiry`, `old_rows`, `integrity`: the methods of [`Store`] for background jobs,
-//!    for KEEP, and for damaged files.
+//! 1. `repair`, `maintenance`, `discard`, `expiry`, `old_rows`, `integrity`, `open_files`: the methods of [`Store`] for
+//!    background jobs, for KEEP, and for damaged files.
 //! 2. `memory`: the budget, page cache and scheduler that all vnodes share.
 //! 3. `compaction`: picking, scheduling and merging files.
 //! 4. `flush`: writing merged rows to files.
@@ -39,6 +39,7 @@ mod manifest;
 mod memory;
 mod memtable;
 mod old_rows;
+mod open_files;
 mod repair;
 mod rows;
 mod scan;
@@ -51,6 +52,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use model::{DatabaseOptions, Precision, Result, TableSchema, TableUid, Version};
+use parking_lot::Mutex;
 use query::source::TimeRange;
 use wal::disk::Disk;
 
@@ -116,6 +118,8 @@ pub struct Store {
     files: Arc<Vec<Arc<DataFile>>>,
     /// Files that new scans ignore but the durable manifest still lists.
     obsolete: Vec<Arc<DataFile>>,
+    /// The memory of the open files, as last counted.
+    open_files: Mutex<Charge>,
     deletions: Arc<Deletions>,
     /// The owner whose bucket is being repaired, and the version after which no deletion is pruned meanwhile.
     repairing: Option<(TableUid, Version)>,
@@ -197,6 +201,7 @@ impl Store {
             last: LastCache::new(options.precision, &options.memory.budget),
             // Replay may start at any version, so the files give no lower bound.
             active: TrackedMemtable::new(manifest.next_generation, Version(0), &options.memory),
+            open_files: Mutex::new(options.memory.budget.charge(Holder::OpenFiles)),
             options,
             disk,
             buffer_bytes: usize::MAX,

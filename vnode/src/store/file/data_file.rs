@@ -1,11 +1,11 @@
-//! A data file handle. The file is opened on first use and, once obsolete, deleted when its last reader is done.
+//! A data file handle. The file is opened on demand and, once obsolete, deleted when its last reader is done.
 
 use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use arrow_schema::DataType;
 use bytes::{Bytes, BytesMut};
@@ -25,6 +25,7 @@ use crate::conversion::are_related;
 use crate::store::cache::{FileNumber, PageCache};
 use crate::store::format::block_sums_reader::BlockSumsReader;
 use crate::store::format::page_statistics::ColumnStatistics;
+use crate::store::format::piece_checksums::PIECE_BYTES;
 use crate::store::format::scaled::{ScaledColumn, is_exceptions_field};
 use crate::store::format::schema::{FIELD_PRESENCE, FIELD_TBNAME};
 use crate::store::format::table_index::{self, TableIndex};
@@ -47,6 +48,10 @@ pub(crate) struct DataFile {
     disk: Arc<dyn Disk>,
     cache: Arc<PageCache>,
     open: Mutex<Option<Arc<OpenFile>>>,
+    /// The memory that `open` holds. Changed under its lock.
+    open_bytes: AtomicUsize,
+    /// Calls of [`count_idle`](Self::count_idle) since the last use.
+    idle: AtomicU64,
     /// Corruption is permanent, so the file is not opened again.
     damage: Arc<Damage>,
     obsolete: AtomicBool,
@@ -66,6 +71,8 @@ impl DataFile {
             disk,
             cache: Arc::clone(cache),
             open: Mutex::new(None),
+            open_bytes: AtomicUsize::new(0),
+            idle: AtomicU64::new(0),
             obsolete: AtomicBool::new(false),
             is_kept_aside: AtomicBool::new(false),
             discarded: AtomicBool::new(false),
@@ -162,8 +169,9 @@ impl DataFile {
         stored.map_err(|e| io_error("read data file", &self.path, e))?.map_or_else(|| self.verified(file), Ok)
     }
 
-    /// Returns the file with its footer, page index and table index loaded. The first call blocks.
+    /// Returns the file with its footer, page index and table index loaded. Blocks unless it is open.
     pub(crate) fn open(&self) -> Result<Arc<OpenFile>> {
+        self.idle.store(0, Ordering::Relaxed);
         let mut open = self.open.lock();
         if let Some(file) = &*open {
             return Ok(Arc::clone(file));
@@ -174,10 +182,30 @@ impl DataFile {
         let read = self.reader().and_then(|chunks| OpenFile::read(chunks, self));
         let file = Arc::new(self.damage.record(read)?);
         *open = Some(Arc::clone(&file));
+        self.open_bytes.store(file.held_bytes(), Ordering::Relaxed);
         Ok(file)
     }
 
-    /// Whether it was read before, so that [`open`](Self::open) does not block.
+    /// Frees what [`open`](Self::open) has loaded, and the cached pages, once their readers are done. Blocks.
+    pub(crate) fn close(&self) {
+        let mut open = self.open.lock();
+        let file = open.take();
+        self.open_bytes.store(0, Ordering::Relaxed);
+        drop(open);
+        drop(file);
+    }
+
+    /// About the memory that [`close`](Self::close) would free, without cached pages.
+    pub(crate) fn open_bytes(&self) -> usize {
+        self.open_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns how often it was called since the file was last used.
+    pub(crate) fn count_idle(&self) -> u64 {
+        self.idle.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Whether it is open, so that [`open`](Self::open) is unlikely to block.
     pub(crate) fn is_open(&self) -> bool {
         self.open.try_lock().is_some_and(|open| open.is_some())
     }
@@ -320,6 +348,15 @@ impl OpenFile {
             scaled,
             group_ends,
         })
+    }
+
+    /// About the memory of its metadata, table index and checksums.
+    fn held_bytes(&self) -> usize {
+        let pieces = usize::try_from(self.chunks.len()).unwrap_or(usize::MAX) / PIECE_BYTES;
+        size_of::<Self>()
+            + self.metadata.metadata().memory_size()
+            + self.tables.len() * size_of::<[u64; 4]>()
+            + pieces * size_of::<u32>()
     }
 
     /// Reads and verifies the whole pieces that contain `bytes`, into `buffer`. Also returns their offset.

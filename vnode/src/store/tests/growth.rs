@@ -176,3 +176,32 @@ fn a_record_stays_charged_while_one_of_its_blocks_is_not_packed() {
     };
     assert!(bytes(true) > bytes(false));
 }
+
+#[test]
+fn the_files_that_were_unused_longest_are_closed_and_open_again() {
+    let mut fixture = Fixture::new();
+    write_to(&mut fixture, OWNER.0, &[0, DURATION, 2 * DURATION, 3 * DURATION]);
+    fixture.flush();
+    let all = fixture.all(&[]);
+    assert!(fixture.store.idle_files().is_none(), "there is no limit");
+    let bytes: usize = fixture.store.files.iter().map(|file| file.open_bytes()).sum();
+
+    // Open files may take a quarter of this, which is room for two and a half.
+    let options =
+        StoreOptions { memory: Arc::new(VnodeMemory::new(bytes * 5 / 2)), ..fixture.store.options.clone() };
+    fixture.store = Store::new(options, Arc::new(StdDisk), fixture.store.manifest()).unwrap();
+    let open = |fixture: &Fixture| Vec::from_iter(fixture.store.files.iter().map(|file| file.is_open()));
+    assert_eq!(fixture.all(&[]), all);
+    fixture.store.idle_files().unwrap().close();
+    assert_eq!(open(&fixture), [false, false, true, true]);
+    assert!(fixture.store.idle_files().is_none());
+
+    let reader = fixture.store.files[2].open().unwrap();
+    assert!(fixture.store.idle_files().is_none());
+    fixture.store.files[0].open().unwrap();
+    fixture.store.files[1].open().unwrap();
+    fixture.store.idle_files().unwrap().close();
+    assert_eq!(open(&fixture), [true, true, false, false]);
+    assert_eq!(reader.tables.rows(), 1);
+    assert_eq!(fixture.all(&[]), all);
+}
