@@ -3,12 +3,14 @@
 //! `quick_cache` handles eviction: among entries that were used only once, the oldest go first.
 
 use std::any::Any;
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use arrow_array::{Array as _, ArrayRef};
 use metrics::Gauge;
 use model::ColumnId;
+use parking_lot::Mutex;
 use query::memory::MEMORY_BYTES;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
@@ -41,6 +43,8 @@ pub(crate) struct PageCache {
     entries: Cache<Key, Entry, Bytes>,
     bytes_max: usize,
     bytes: Arc<AtomicUsize>,
+    /// The files that have had entries since they were opened.
+    filled: Mutex<HashSet<FileNumber>>,
     gauge: Gauge,
     next_file: AtomicU64,
     /// A large read has repeated, so others probably will.
@@ -116,6 +120,7 @@ impl PageCache {
             entries: Cache::with_weighter(entries, bytes_max as u64, Bytes),
             bytes_max,
             bytes: Arc::default(),
+            filled: Mutex::default(),
             gauge: metrics::gauge!(MEMORY_BYTES, "holder" => "page_cache"),
             next_file: AtomicU64::new(0),
             expects_repeats: AtomicBool::new(false),
@@ -199,6 +204,7 @@ impl PageCache {
     }
 
     fn insert(&self, key: Key, bytes: usize, value: Value) {
+        self.filled.lock().insert(key.0);
         let bytes = bytes + OVERHEAD_BYTES;
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.entries.insert(key, Entry { value, bytes, total: Some(Arc::clone(&self.bytes)) });
@@ -206,6 +212,10 @@ impl PageCache {
 
     /// Removes all entries of a closed file.
     pub(crate) fn evict_file(&self, file: FileNumber) {
+        // This visits every entry, which would outweigh the compaction of a small file.
+        if !self.filled.lock().remove(&file) {
+            return;
+        }
         self.entries.retain(|(other, _), _| *other != file);
         self.update_gauge();
     }
