@@ -99,14 +99,7 @@ pub(crate) fn decode_selected<T: Physical>(
             }
             T::split(&selected, count, values)
         }
-        Encoding::Delta => {
-            let mut first = Vec::new();
-            delta::decode_first(bytes, *stored, ranges.last()?.end, &mut first)?;
-            for range in ranges {
-                values.extend_from_slice(first.get(range.clone())?);
-            }
-            Some(())
-        }
+        Encoding::Delta => delta::decode_ranges(bytes, *stored, ranges, values),
         _ => None,
     }
 }
