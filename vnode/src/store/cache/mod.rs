@@ -2,7 +2,9 @@
 
 mod last;
 mod page_cache;
+mod read_clock;
 
 pub(crate) use last::{CacheHits, LastCache, LoadRequest};
 pub use last::{LastRows, LoadedRows};
 pub(crate) use page_cache::{CachedValue, Caching, FileNumber, PageCache, Part};
+pub(crate) use read_clock::PERIODS_PER_CACHE;

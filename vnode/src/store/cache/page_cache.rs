@@ -12,13 +12,17 @@ use metrics::Gauge;
 use model::ColumnId;
 use parking_lot::Mutex;
 use query::memory::MEMORY_BYTES;
-use quick_cache::Weighter;
-use quick_cache::sync::Cache;
+use quick_cache::sync::{Cache, DefaultLifecycle};
+use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
 
+use super::read_clock::ReadClock;
 use crate::store::format::block_sums_reader::BlockSumsReader;
 
 /// One query may fill at most 1/n of the cache.
 const FILL_DIVISOR: usize = 2;
+/// The share of the cache for entries that were used again. The rest must hold what one query adds until its next run,
+/// or the end of a large read would evict its beginning.
+const HOT_SHARE: f64 = 0.5;
 /// The block sums of one file may take at most 1/n of the cache.
 const SUMS_DIVISOR: usize = 16;
 /// Typical entry size: a block of 32-bit numbers.
@@ -31,7 +35,7 @@ const OVERHEAD_BYTES: usize = 256;
 pub(crate) enum Caching {
     /// Ignores it, as compaction does.
     Bypass,
-    /// Uses what is cached, and adds nothing.
+    /// Uses what is cached, and adds only sparse blocks, which are small.
     Read,
     /// Also adds what it decodes.
     Fill,
@@ -47,6 +51,7 @@ pub(crate) struct PageCache {
     filled: Mutex<HashSet<FileNumber>>,
     gauge: Gauge,
     next_file: AtomicU64,
+    clock: ReadClock,
     /// A large read has repeated, so others probably will.
     expects_repeats: AtomicBool,
 }
@@ -116,8 +121,24 @@ impl PageCache {
     pub(crate) fn new(bytes_max: usize) -> Self {
         // The estimate only limits the number of shards.
         let entries = (bytes_max / ENTRY_BYTES).min(1 << 10);
+        let options = OptionsBuilder::new()
+            .estimated_items_capacity(entries)
+            .weight_capacity(bytes_max as u64)
+            .hot_allocation(HOT_SHARE)
+            .build();
+        let entries = match options {
+            Ok(options) => Cache::with_options(
+                options,
+                Bytes,
+                DefaultHashBuilder::default(),
+                DefaultLifecycle::default(),
+            ),
+            // Only options without a capacity are refused.
+            Err(_) => Cache::with_weighter(entries, bytes_max as u64, Bytes),
+        };
         Self {
-            entries: Cache::with_weighter(entries, bytes_max as u64, Bytes),
+            entries,
+            clock: ReadClock::new(bytes_max as u64),
             bytes_max,
             bytes: Arc::default(),
             filled: Mutex::default(),
@@ -135,6 +156,11 @@ impl PageCache {
     /// The most that one query may add.
     pub(crate) fn fill_bytes_max(&self) -> u64 {
         (self.bytes_max / FILL_DIVISOR) as u64
+    }
+
+    /// Records that a query needs `bytes` that are not cached. Returns the period in which it does.
+    pub(crate) fn record_miss(&self, bytes: u64) -> u64 {
+        self.clock.record_miss(bytes)
     }
 
     /// Records that a large read has repeated.
@@ -163,7 +189,9 @@ impl PageCache {
         if caching == Caching::Bypass {
             return None;
         }
-        match &self.entries.get(&(file, part))?.value {
+        let entry = self.entries.get(&(file, part))?;
+        self.clock.record_hit(entry.bytes as u64);
+        match &entry.value {
             Value::Array(array) => Some(Arc::clone(array)),
             Value::Sums(_) | Value::Other(_) => None,
         }
@@ -189,17 +217,17 @@ impl PageCache {
         }
     }
 
-    /// A part of a chunk, if it is cached.
-    pub(crate) fn value(&self, memtable: FileNumber, part: Part) -> Option<CachedValue> {
-        match &self.entries.get(&(memtable, part))?.value {
+    /// A part of a chunk or a sparse block, if it is cached.
+    pub(crate) fn value(&self, file: FileNumber, part: Part) -> Option<CachedValue> {
+        match &self.entries.get(&(file, part))?.value {
             Value::Other(value) => Some(Arc::clone(value)),
             Value::Array(_) | Value::Sums(_) => None,
         }
     }
 
-    /// Adds a part of a chunk.
-    pub(crate) fn insert_value(&self, memtable: FileNumber, part: Part, value: CachedValue, bytes: usize) {
-        self.insert((memtable, part), bytes, Value::Other(value));
+    /// Adds a part of a chunk or a sparse block.
+    pub(crate) fn insert_value(&self, file: FileNumber, part: Part, value: CachedValue, bytes: usize) {
+        self.insert((file, part), bytes, Value::Other(value));
         self.update_gauge();
     }
 
@@ -269,6 +297,15 @@ mod tests {
         assert!(cache.welcomes_first_read(1 << 19));
         cache.insert_array(cache.file(), block(0), array(1_000));
         assert!(cache.welcomes_first_read(1 << 18) && !cache.welcomes_first_read(1 << 19));
+    }
+
+    #[test]
+    fn a_full_cache_keeps_what_one_query_adds() {
+        let cache = PageCache::new(1 << 20);
+        let (old, new) = (cache.file(), cache.file());
+        (0..500).for_each(|number| cache.insert_array(old, block(number), array(1_000)));
+        (0..50).for_each(|number| cache.insert_array(new, block(number), array(1_000)));
+        assert!((0..50).all(|number| cache.contains(new, block(number))));
     }
 
     #[test]

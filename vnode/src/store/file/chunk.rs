@@ -105,6 +105,13 @@ impl<'a> Chunk<'a> {
         }
     }
 
+    /// The number of NULLs in `pages`, if the statistics have it.
+    pub(super) fn null_count(&self, pages: Range<usize>) -> Option<usize> {
+        let index = self.file.metadata.metadata().column_index()?.get(self.group)?.get(self.leaf)?;
+        let counts = index.null_counts()?.get(pages)?;
+        counts.iter().try_fold(0_usize, |all, count| all.checked_add(usize::try_from(*count).ok()?))
+    }
+
     /// An upper bound on the decoded size of text values.
     pub(super) fn text_bytes_max(&self) -> usize {
         let bytes = self.metadata.unencoded_byte_array_data_bytes();

@@ -14,6 +14,7 @@ use super::chunk::{Chunk, len};
 use super::data_file::OpenFile;
 use super::dictionary::{copy_runs, copy_together};
 use super::leaf_decoder::{LeafDecoder, Rows};
+use super::sparse_block::{Block, SparseBlock};
 use crate::store::cache::{Caching, Part};
 
 /// Narrow columns are decoded and cached in blocks of this many rows, counted from the start of their row group.
@@ -42,7 +43,26 @@ pub(crate) struct ColumnReader {
     held: Option<Rows>,
     /// The last pages that were decoded to fill a block, if they extend beyond it.
     surplus: Option<Rows>,
+    /// The last sparse block with its first row, [`without_dictionary`].
+    sparse: Option<(u64, SparseBlock)>,
     has_filled: bool,
+}
+
+/// Some rows of a sparse block.
+#[derive(Debug)]
+pub(crate) struct SparseRows {
+    pub(crate) block: SparseBlock,
+    pub(crate) rows: Range<usize>,
+}
+
+/// How [`ColumnReader::gather`] gets the rows of its current block.
+#[derive(Clone, Copy)]
+enum Gathering {
+    /// From the last array.
+    Copy,
+    Decode,
+    /// The block is sparse, and all its rows were expanded at once.
+    Done,
 }
 
 /// The rows that [`ColumnReader::gather`] has found so far.
@@ -68,6 +88,7 @@ impl ColumnReader {
             decoder,
             held: None,
             surplus: None,
+            sparse: None,
             has_filled: false,
         })
     }
@@ -135,6 +156,29 @@ impl ColumnReader {
         }
     }
 
+    /// `rows` in their compact form, if they lie in one sparse block. Otherwise it may decode their block for the next read.
+    pub(crate) fn read_sparse(&mut self, rows: &Range<u64>) -> Result<Option<SparseRows>> {
+        let range = block_of(&self.file, self.leaf, rows.start)?;
+        if rows.is_empty() || rows.end > range.end {
+            return Ok(None);
+        }
+        let is_known = self.sparse.as_ref().is_some_and(|(start, _)| *start == range.start);
+        if !is_known && self.held.as_ref().is_some_and(|held| held.range.contains(&rows.start)) {
+            return Ok(None);
+        }
+        match self.whole_block(&range, Some(rows))? {
+            Some(Block::Sparse(block)) => {
+                let values = self.with_dictionary(Arc::clone(block.values()), range.start)?;
+                Ok(Some(SparseRows { block: block.with_values(values), rows: within(&range, rows) }))
+            }
+            Some(Block::Dense(array)) => {
+                self.held = Some(Rows { array: self.with_dictionary(array, range.start)?, range });
+                Ok(None)
+            }
+            None => Ok(None),
+        }
+    }
+
     /// Whether the reader is known to decode rows without caching them.
     pub(crate) fn is_uncached(&self) -> bool {
         self.admission.is_none() && self.caching != Caching::Fill
@@ -157,26 +201,17 @@ impl ColumnReader {
         if self.file.row_group(first.start)?.1.end < last.end {
             return self.read_ranges(ranges);
         }
-        let (mut gathered, mut block, mut is_decoded) = (Gathered::default(), 0..0, false);
-        for mut rows in ranges.iter().cloned() {
+        let (mut gathered, mut block, mut gathering) = (Gathered::default(), 0..0, Gathering::Decode);
+        for (at, mut rows) in ranges.iter().cloned().enumerate() {
             while !rows.is_empty() {
                 if !block.contains(&rows.start) {
-                    block = block_of(&self.file, self.leaf, rows.start)?;
-                    let held = self.held.as_ref().filter(|held| held.range.contains(&rows.start)).cloned();
-                    let decoded = if held.is_some() { held } else { self.cached_block(&block)? };
-                    is_decoded = decoded.is_some();
-                    if let Some(Rows { array, range }) = decoded {
-                        self.decode_pending(&mut gathered)?;
-                        gathered.arrays.push(array);
-                        block = range;
-                    }
+                    (block, gathering) =
+                        self.enter_block(rows.start, ranges.split_at(at).1, &mut gathered)?;
                 }
-                let part = rows.start..rows.end.min(block.end);
-                if is_decoded {
-                    let within = len(&(block.start..part.start))..len(&(block.start..part.end));
-                    gathered.runs.push((gathered.arrays.len() - 1, within));
-                } else {
-                    gathered.pending.push(part);
+                match gathering {
+                    Gathering::Copy => gathered.runs.push((gathered.arrays.len() - 1, within(&block, &rows))),
+                    Gathering::Decode => gathered.pending.push(rows.start..rows.end.min(block.end)),
+                    Gathering::Done => {}
                 }
                 rows.start = block.end;
             }
@@ -185,6 +220,41 @@ impl ColumnReader {
         match copy_runs(&gathered.arrays, &gathered.runs)? {
             Some(array) => self.with_dictionary(array, first.start),
             None => self.read_ranges(ranges),
+        }
+    }
+
+    /// Begins to gather from the block of `row`, which is the next row of the remaining `ranges`. Returns the block's rows.
+    fn enter_block(
+        &mut self,
+        row: u64,
+        ranges: &[Range<u64>],
+        gathered: &mut Gathered,
+    ) -> Result<(Range<u64>, Gathering)> {
+        let mut block = block_of(&self.file, self.leaf, row)?;
+        let found = match self.held.as_ref().filter(|held| held.range.contains(&row)) {
+            Some(held) => {
+                block = held.range.clone();
+                Some(Block::Dense(Arc::clone(&held.array)))
+            }
+            None => self.whole_block(&block, None)?,
+        };
+        let Some(found) = found else { return Ok((block, Gathering::Decode)) };
+        self.decode_pending(gathered)?;
+        match found {
+            Block::Dense(array) => {
+                gathered.arrays.push(array);
+                Ok((block, Gathering::Copy))
+            }
+            Block::Sparse(sparse) => {
+                let parts =
+                    ranges.iter().take_while(|rows| rows.start < block.end).filter(|rows| !rows.is_empty());
+                let parts: Vec<_> =
+                    parts.map(|rows| within(&block, &(rows.start.max(row)..rows.end))).collect();
+                let array = sparse.expand(&parts)?;
+                gathered.runs.push((gathered.arrays.len(), 0..array.len()));
+                gathered.arrays.push(array);
+                Ok((block, Gathering::Done))
+            }
         }
     }
 
@@ -202,31 +272,77 @@ impl ColumnReader {
     /// Returns rows that include the first of `rows`.
     fn load(&mut self, rows: &Range<u64>) -> Result<Rows> {
         let block = block_of(&self.file, self.leaf, rows.start)?;
-        let Rows { array, range } = match self.cached_block(&block)? {
-            Some(cached) => cached,
-            None => self.decoder.decode(&self.file, rows.start..rows.end.min(block.end))?,
+        let wanted = rows.start..rows.end.min(block.end);
+        let Rows { array, range } = match self.whole_block(&block, Some(&wanted))? {
+            Some(Block::Dense(array)) => Rows { array, range: block },
+            Some(Block::Sparse(sparse)) => {
+                Rows { array: sparse.expand(&[within(&block, &wanted)])?, range: wanted }
+            }
+            None => self.decoder.decode(&self.file, wanted)?,
         };
         Ok(Rows { array: self.with_dictionary(array, range.start)?, range })
     }
 
-    /// The block, if it is cached or may be added to the cache. Dictionary keys may come [`without_dictionary`].
-    fn cached_block(&mut self, block: &Range<u64>) -> Result<Option<Rows>> {
-        let (part, range) = (Part::Block { leaf: self.leaf, first_row: block.start }, block.clone());
-        if let Some(array) = self.file.cache.array(self.file.number, part, self.caching) {
-            return Ok(Some(Rows { array, range }));
-        }
-        self.decide_caching();
-        if self.caching != Caching::Fill {
+    /// The block, if it is cached, may be added to the cache, or costs no more to decode than the rows `wanted`. Dictionary
+    /// keys may come [`without_dictionary`].
+    fn whole_block(&mut self, block: &Range<u64>, wanted: Option<&Range<u64>>) -> Result<Option<Block>> {
+        if self.caching == Caching::Bypass {
             return Ok(None);
         }
-        let array = self.decode_block(block)?;
-        self.file.cache.insert_array(self.file.number, part, without_dictionary(&array));
-        self.has_filled = true;
-        Ok(Some(Rows { array, range }))
+        if let Some((_, sparse)) = self.sparse.as_ref().filter(|(start, _)| *start == block.start) {
+            return Ok(Some(Block::Sparse(sparse.clone())));
+        }
+        let (number, part) = (self.file.number, Part::Block { leaf: self.leaf, first_row: block.start });
+        if let Some(array) = self.file.cache.array(number, part, self.caching) {
+            return Ok(Some(Block::Dense(array)));
+        }
+        let cached =
+            self.file.cache.value(number, part).and_then(|value| value.downcast::<SparseBlock>().ok());
+        let found = match cached {
+            Some(sparse) => Some(Block::Sparse(SparseBlock::clone(&sparse))),
+            None => self.decode_block(block, wanted, part)?,
+        };
+        if let Some(Block::Sparse(sparse)) = &found {
+            self.sparse = Some((block.start, sparse.clone()));
+        }
+        Ok(found)
+    }
+
+    /// As [`Self::whole_block`], after a cache miss. A sparse block is always cached, because that costs next to nothing.
+    fn decode_block(
+        &mut self,
+        block: &Range<u64>,
+        wanted: Option<&Range<u64>>,
+        part: Part,
+    ) -> Result<Option<Block>> {
+        self.decide_caching();
+        let fills = self.caching == Caching::Fill;
+        let Some(wanted) = (if fills { Some(block) } else { wanted }) else { return Ok(None) };
+        let array = match self.decoder.decode_block(&self.file, block, wanted)? {
+            Some(Block::Sparse(sparse)) => {
+                let values = without_dictionary(sparse.values());
+                let sparse = sparse.with_values(values);
+                self.file.cache.insert_value(
+                    self.file.number,
+                    part,
+                    Arc::new(sparse.clone()),
+                    sparse.held_bytes(),
+                );
+                return Ok(Some(Block::Sparse(sparse)));
+            }
+            Some(Block::Dense(array)) => array,
+            None if fills => self.copy_block(block)?,
+            None => return Ok(None),
+        };
+        if fills {
+            self.file.cache.insert_array(self.file.number, part, without_dictionary(&array));
+            self.has_filled = true;
+        }
+        Ok(Some(Block::Dense(array)))
     }
 
     /// Decodes a block into buffers that hold nothing else.
-    fn decode_block(&mut self, block: &Range<u64>) -> Result<ArrayRef> {
+    fn copy_block(&mut self, block: &Range<u64>) -> Result<ArrayRef> {
         let (mut slices, mut rest) = (Vec::new(), block.clone());
         while !rest.is_empty() {
             let rows = match self.surplus.take().filter(|rows| rows.range.contains(&rest.start)) {
@@ -267,6 +383,12 @@ impl Drop for ColumnReader {
             self.file.cache.update_gauge();
         }
     }
+}
+
+/// The positions in `block` of those of `rows` that lie there.
+fn within(block: &Range<u64>, rows: &Range<u64>) -> Range<usize> {
+    let position = |row: u64| len(&(block.start..row.min(block.end)));
+    position(rows.start)..position(rows.end)
 }
 
 /// The form in which a block is cached. A dictionary is an entry of its own, and blocks must not keep it alive after

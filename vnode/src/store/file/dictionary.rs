@@ -14,7 +14,7 @@ use arrow_select::interleave::interleave;
 use arrow_select::take::take;
 use model::{Error, Result};
 
-use super::leaf_decoder::{nulls, primitive};
+use super::array_builder::{nulls, primitive};
 
 /// Values up to this size are copied as a whole slot, which takes two instructions instead of a call.
 const SLOT_BYTES: usize = 32;

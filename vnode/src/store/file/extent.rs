@@ -12,6 +12,8 @@ use super::decode::page::Page;
 pub(super) enum Extent<'a> {
     /// Whole pages, by their numbers.
     Pages(Range<usize>),
+    /// The pages of one block, which is decoded to its compact form if it is sparse.
+    Block(Range<usize>),
     /// Sorted, disjoint ranges of rows, of which none is empty. The rows before `next` are done.
     Ranges { ranges: &'a [Range<u64>], next: u64 },
 }
@@ -20,7 +22,7 @@ impl Extent<'_> {
     /// The number of rows, before the first page is read.
     pub(super) fn rows(&self, chunk: &Chunk<'_>) -> Result<usize> {
         match self {
-            Self::Pages(pages) => Ok(len(&chunk.rows_of(pages)?)),
+            Self::Pages(pages) | Self::Block(pages) => Ok(len(&chunk.rows_of(pages)?)),
             Self::Ranges { ranges, .. } => Ok(ranges.iter().map(len).sum()),
         }
     }
@@ -28,7 +30,7 @@ impl Extent<'_> {
     /// Reads the next page, narrowed to the rows of the extent.
     pub(super) fn next_page(&mut self, chunk: &Chunk<'_>, buffer: &mut ReadBuffer) -> Result<Option<Page>> {
         let (ranges, next) = match self {
-            Self::Pages(pages) => {
+            Self::Pages(pages) | Self::Block(pages) => {
                 return pages.next().map(|number| chunk.page(number..pages.end, buffer)).transpose();
             }
             Self::Ranges { ranges, next } => (ranges, next),

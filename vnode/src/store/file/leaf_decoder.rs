@@ -4,22 +4,26 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::ArrayData;
-use arrow_array::{Array as _, ArrayRef, BooleanArray, DictionaryArray, Int32Array, make_array};
+use arrow_array::{Array, ArrayRef, BooleanArray, DictionaryArray, Int32Array, new_empty_array};
 use arrow_buffer::{ArrowNativeType, BooleanBufferBuilder, Buffer, NullBuffer};
 use arrow_schema::DataType;
+use arrow_select::concat::concat;
 use model::Result;
 use parquet::basic::Type;
 
+use super::array_builder::{nulls, primitive};
 use super::chunk::{Chunk, ReadBuffer, len};
 use super::data_file::OpenFile;
 use super::decode::booleans;
 use super::decode::header::Encoding;
 use super::decode::nulls::{Validity, spread};
 use super::decode::numbers::{self, Physical};
+use super::decode::outliers::{Outliers, outliers_max};
 use super::decode::page::Page;
 use super::decode::text::TextPage;
 use super::error::damaged;
 use super::extent::Extent;
+use super::sparse_block::{Block, SparseBlock};
 use crate::store::cache::{Caching, Part};
 use crate::store::rows::borrow_ticks;
 
@@ -69,10 +73,81 @@ impl LeafDecoder {
         let decoded = match self.data_type {
             DataType::Utf8 | DataType::Binary => self.text(&chunk, pages, &rows)?,
             DataType::Boolean => self.booleans(&chunk, pages)?,
-            _ => Rows { range: chunk.rows_of(&pages)?, array: self.numbers(&chunk, Extent::Pages(pages))? },
+            _ => Rows {
+                range: chunk.rows_of(&pages)?,
+                array: self.numbers(&chunk, Extent::Pages(pages))?.into_array()?,
+            },
         };
         let is_valid = decoded.range.contains(&rows.start) && decoded.array.len() == len(&decoded.range);
         is_valid.then_some(decoded).ok_or_else(|| chunk.invalid("page index"))
+    }
+
+    /// Decodes a whole block, to its compact form if it is sparse. `None` if that would decode pages that are not needed
+    /// for `wanted`, or if [`Self::decode`] does as well.
+    pub(super) fn decode_block(
+        &mut self,
+        file: &OpenFile,
+        block: &Range<u64>,
+        wanted: &Range<u64>,
+    ) -> Result<Option<Block>> {
+        if self.data_type == DataType::Boolean {
+            return Ok(None);
+        }
+        let chunk = Chunk::at(file, self.leaf, block.start)?;
+        let has_exceptions = match file.scaled(self.leaf) {
+            Some(scaled) => !Chunk::at(file, scaled.exceptions_leaf, block.start)?.is_null(block),
+            None => false,
+        };
+        let (pages, rows) = (chunk.pages_of(block), len(block));
+        if chunk.rows_of(&pages)? != *block {
+            // A chunk of only NULLs has a single page.
+            return Ok((!has_exceptions && !pages.is_empty() && chunk.is_null(block)).then(|| {
+                let (values, nulls) = (new_empty_array(&self.data_type), NullBuffer::new_null(rows));
+                Block::Sparse(SparseBlock::new(values, Vec::new(), Some(nulls), rows))
+            }));
+        }
+        if has_exceptions || chunk.pages_of(wanted) != pages {
+            return Ok(None);
+        }
+        match self.data_type {
+            DataType::Utf8 | DataType::Binary if chunk.has_only_keys() => {
+                self.keys(&chunk, Extent::Block(pages), None).map(Some)
+            }
+            DataType::Utf8 | DataType::Binary => Ok(self.rare_text(&chunk, pages, rows)?.map(Block::Sparse)),
+            _ => self.numbers(&chunk, Extent::Block(pages)).map(Some),
+        }
+    }
+
+    /// Decodes the `pages` of a block of `rows` rows, if they have no dictionary and nearly all rows are NULL.
+    fn rare_text(
+        &mut self,
+        chunk: &Chunk<'_>,
+        pages: Range<usize>,
+        rows: usize,
+    ) -> Result<Option<SparseBlock>> {
+        let counts = chunk.null_count(pages.clone()).zip(outliers_max(rows));
+        if counts.is_none_or(|(null_count, count_max)| rows.saturating_sub(null_count) > count_max) {
+            return Ok(None);
+        }
+        let (mut arrays, mut validity) = (Vec::new(), Validity::new(rows));
+        for number in pages.clone() {
+            let page = chunk.page(number..pages.end, &mut self.buffer)?;
+            if page.encoding == Encoding::Dictionary {
+                return Ok(None);
+            }
+            validity.push(page.rows, page.nulls.as_ref());
+            let count = page.count();
+            let text = TextPage::new(Page { rows: count, nulls: None, ..page }, chunk.text_bytes_max());
+            let array = text.and_then(|mut text| text.array(0..count, &self.data_type));
+            arrays.push(array.ok_or_else(|| chunk.invalid("values"))?);
+        }
+        let Some(validity) = nulls(validity.finish()) else { return Ok(None) };
+        let arrays: Vec<&dyn Array> = arrays.iter().map(AsRef::as_ref).collect();
+        let values = concat(&arrays).map_err(|e| chunk.invalid("values").caused_by(e))?;
+        // The first value serves as the common one.
+        let outliers: Option<Vec<u16>> =
+            validity.valid_indices().skip(1).map(|row| u16::try_from(row).ok()).collect();
+        Ok(outliers.map(|outliers| SparseBlock::new(values, outliers, Some(validity), rows)))
     }
 
     /// Decodes only `ranges`, which must be sorted, disjoint, not empty and in one row group. `None` if pages of the
@@ -85,15 +160,19 @@ impl LeafDecoder {
         let Some(first) = ranges.first() else { return Ok(None) };
         let (chunk, extent) = (Chunk::at(file, self.leaf, first.start)?, Extent::Ranges { ranges, next: 0 });
         match file.metadata.parquet_schema().column(self.leaf).physical_type() {
-            Type::INT32 | Type::INT64 | Type::FLOAT | Type::DOUBLE => self.numbers(&chunk, extent).map(Some),
-            Type::BYTE_ARRAY if chunk.has_only_keys() => self.keys(&chunk, extent, None).map(Some),
+            Type::INT32 | Type::INT64 | Type::FLOAT | Type::DOUBLE => {
+                self.numbers(&chunk, extent)?.into_array().map(Some)
+            }
+            Type::BYTE_ARRAY if chunk.has_only_keys() => {
+                self.keys(&chunk, extent, None)?.into_array().map(Some)
+            }
             _ => Ok(None),
         }
     }
 
     /// Chooses the conversion from the physical type to the logical one.
     #[expect(clippy::cast_possible_truncation, reason = "small integers are stored as INT32")]
-    fn numbers(&mut self, chunk: &Chunk<'_>, extent: Extent<'_>) -> Result<ArrayRef> {
+    fn numbers(&mut self, chunk: &Chunk<'_>, extent: Extent<'_>) -> Result<Block> {
         let column = chunk.file.metadata.parquet_schema().column(self.leaf);
         let is_long = matches!(column.physical_type(), Type::INT64 | Type::DOUBLE);
         if let Some(scaled) = chunk.file.scaled(self.leaf) {
@@ -126,7 +205,7 @@ impl LeafDecoder {
         chunk: &Chunk<'_>,
         extent: Extent<'_>,
         decode: PageDecoder<'_, T>,
-    ) -> Result<ArrayRef> {
+    ) -> Result<Block> {
         let (rows, mut rest) = (extent.rows(chunk)?, extent.clone());
         let (mut values, mut validity) = (Vec::with_capacity(rows.next_multiple_of(8)), Validity::new(rows));
         while let Some(page) = rest.next_page(chunk, &mut self.buffer)? {
@@ -148,6 +227,14 @@ impl LeafDecoder {
             outcome.ok_or_else(|| chunk.invalid("values"))?;
         }
         let mut validity = validity.finish();
+        // Floats are compared only if they are scaled integers, so none is NaN or -0.0.
+        if matches!(extent, Extent::Block(_))
+            && let Some(found) = Outliers::find(&values, rows, validity.as_ref())
+        {
+            let values = primitive(&self.data_type, found.values.len(), Buffer::from_vec(found.values), None);
+            let values = values.ok_or_else(|| chunk.invalid("values"))?;
+            return Ok(Block::Sparse(SparseBlock::new(values, found.rows, nulls(validity), rows)));
+        }
         if let Some(validity) = &mut validity {
             spread(&mut values, validity).ok_or_else(|| chunk.invalid("values"))?;
             self.visit_exceptions(chunk, &extent, &mut |start, exceptions| {
@@ -156,7 +243,7 @@ impl LeafDecoder {
             })?;
         }
         let array = primitive(&self.data_type, values.len(), Buffer::from_vec(values), nulls(validity));
-        array.filter(|array| array.len() == rows).ok_or_else(|| chunk.invalid("values"))
+        array.filter(|array| array.len() == rows).map(Block::Dense).ok_or_else(|| chunk.invalid("values"))
     }
 
     /// Visits the values of a scaled column that are not stored as integers, as arrays and their start in `extent`.
@@ -170,10 +257,10 @@ impl LeafDecoder {
         let Some(leaf) = file.scaled(self.leaf).map(|scaled| scaled.exceptions_leaf) else { return Ok(()) };
         let chunk = Chunk::at(file, leaf, integers.rows.start)?;
         let rows = match extent {
-            Extent::Pages(pages) => integers.rows_of(pages)?,
+            Extent::Pages(pages) | Extent::Block(pages) => integers.rows_of(pages)?,
             Extent::Ranges { ranges, .. } => {
                 if !ranges.iter().all(|rows| chunk.is_null(rows)) {
-                    visit(0, self.exceptions(file, leaf)?.numbers(&chunk, extent.clone())?)?;
+                    visit(0, self.exceptions(file, leaf)?.numbers(&chunk, extent.clone())?.into_array()?)?;
                 }
                 return Ok(());
             }
@@ -219,7 +306,7 @@ impl LeafDecoder {
                 if page.encoding == Encoding::Dictionary {
                     let range = chunk.rows_of(&pages)?;
                     let array = self.keys(chunk, Extent::Pages(pages.start + 1..pages.end), Some(page))?;
-                    return Ok(Rows { range, array });
+                    return Ok(Rows { range, array: array.into_array()? });
                 }
                 let text = TextPage::new(page, chunk.text_bytes_max());
                 let range = chunk.rows_of(&(pages.start..pages.start + 1))?;
@@ -231,13 +318,8 @@ impl LeafDecoder {
         Ok(Rows { range: rows.start..end, array: array.ok_or_else(|| chunk.invalid("values"))? })
     }
 
-    /// Decodes `first`, if any, and then `extent` to a dictionary array.
-    fn keys(
-        &mut self,
-        chunk: &Chunk<'_>,
-        mut extent: Extent<'_>,
-        mut first: Option<Page>,
-    ) -> Result<ArrayRef> {
+    /// Decodes `first`, if any, and then `extent` to dictionary keys.
+    fn keys(&mut self, chunk: &Chunk<'_>, mut extent: Extent<'_>, mut first: Option<Page>) -> Result<Block> {
         let rows = first.as_ref().map_or(0, |page| page.rows) + extent.rows(chunk)?;
         let (mut keys, mut validity) = (Vec::with_capacity(rows.next_multiple_of(8)), Validity::new(rows));
         while let Some(page) =
@@ -251,10 +333,25 @@ impl LeafDecoder {
             }
         }
         let validity = validity.finish();
+        if matches!(extent, Extent::Block(_))
+            && let Some(found) = Outliers::find(&keys, rows, validity.as_ref())
+        {
+            let values = self.dictionary_array(chunk, found.values, None)?;
+            return Ok(Block::Sparse(SparseBlock::new(values, found.rows, nulls(validity), rows)));
+        }
         if let Some(validity) = &validity {
             spread(&mut keys, validity).ok_or_else(|| chunk.invalid("dictionary keys"))?;
         }
-        let keys = Int32Array::try_new(keys.into(), nulls(validity));
+        self.dictionary_array(chunk, keys, nulls(validity)).map(Block::Dense)
+    }
+
+    fn dictionary_array(
+        &mut self,
+        chunk: &Chunk<'_>,
+        keys: Vec<i32>,
+        nulls: Option<NullBuffer>,
+    ) -> Result<ArrayRef> {
+        let keys = Int32Array::try_new(keys.into(), nulls);
         let values = self.text_dictionary(chunk)?;
         let array = keys.and_then(|keys| DictionaryArray::try_new(keys, values));
         Ok(Arc::new(array.map_err(|e| chunk.invalid("dictionary keys").caused_by(e))?))
@@ -349,18 +446,4 @@ fn via<P: Physical, T>(extend: impl Fn(&[P], &mut Vec<T>)) -> impl Fn(&Page, &mu
 
 fn mapped<P: Physical, T>(convert: impl Fn(P) -> T) -> impl Fn(&Page, &mut Vec<T>) -> Option<()> {
     via(move |stored: &[P], values: &mut Vec<T>| values.extend(stored.iter().map(|value| convert(*value))))
-}
-
-pub(crate) fn nulls(validity: Option<BooleanBufferBuilder>) -> Option<NullBuffer> {
-    validity.map(|bits| NullBuffer::new(bits.build())).filter(|nulls| nulls.null_count() > 0)
-}
-
-pub(crate) fn primitive(
-    data_type: &DataType,
-    len: usize,
-    values: Buffer,
-    nulls: Option<NullBuffer>,
-) -> Option<ArrayRef> {
-    let data = ArrayData::builder(data_type.clone()).len(len).add_buffer(values).nulls(nulls).build();
-    data.ok().map(make_array)
 }

@@ -1,5 +1,6 @@
 //! Reads, writes and verifies data files.
 
+mod array_builder;
 mod checksum_reader;
 mod chunk;
 mod column_reader;
@@ -15,19 +16,22 @@ mod list;
 mod orphans;
 mod read_history;
 mod reader;
+mod sparse_block;
 #[cfg(test)]
 mod tests;
 mod writer;
 
 pub(crate) use super::cache::Caching;
-pub(crate) use column_reader::{Admission, BLOCK_ROWS, ColumnReader, uncached_bytes};
+pub(crate) use array_builder::{nulls, primitive};
+pub(crate) use column_reader::{Admission, BLOCK_ROWS, ColumnReader, SparseRows, uncached_bytes};
 pub use data_file::verify_file;
 pub(crate) use data_file::{DataFile, OpenFile};
 pub(crate) use dictionary::{copy_runs, materialize};
 pub(crate) use error::{damaged, io_error};
-pub(crate) use leaf_decoder::{Rows, nulls, primitive};
+pub(crate) use leaf_decoder::Rows;
 pub(crate) use links::Links;
 pub(crate) use list::{manifest_entries, owner_files, owner_range, sort_files};
 pub(crate) use orphans::{check_manifest_is_current, data_files};
+pub(crate) use read_history::LastRead;
 pub(crate) use reader::{Decoded, ReadOptions, RowRange, RowReader, trim_to_time};
 pub(crate) use writer::{FileSpec, FileWriter};

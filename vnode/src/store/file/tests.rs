@@ -282,6 +282,35 @@ fn every_type_and_encoding_reads_like_the_parquet_crate() {
 }
 
 #[test]
+fn sparse_blocks_of_every_type_read_like_their_values() {
+    let rows = 2 * usize::try_from(BLOCK_ROWS).unwrap() + 700;
+    for (seed, (of, encoding)) in (0..).zip(cases().iter().cycle().take(2 * cases().len())) {
+        let (rng, case) = (&mut ChaCha8Rng::seed_from_u64(seed), format!("seed={seed} {of} {encoding:?}"));
+        let (outliers, nulls) =
+            *[(0.0, 0.0), (0.01, 0.0), (0.02, 0.5), (1.0, 0.99), (0.0, 1.0)].choose(rng).unwrap();
+        let mut index = |_: usize| {
+            let index: u32 = if rng.random_bool(outliers) { rng.random_range(0..900) } else { 0 };
+            (!rng.random_bool(nulls)).then_some(index)
+        };
+        let indices: UInt32Array = (0..rows).map(&mut index).collect();
+        let values = arrow_select::take::take(&column(rng, of, 900), &indices, None).unwrap();
+        let properties = properties(rng, *encoding)
+            .set_max_row_group_row_count(Some(1 << 20))
+            .set_dictionary_page_size_limit(1 << 20)
+            .set_write_batch_size(1_024)
+            .set_data_page_row_count_limit(4_096);
+        let file = open(&write(std::slice::from_ref(&values), true, properties), rows);
+        if of.is_primitive() {
+            let mut reader = ColumnReader::new(&file, 0, Caching::Read).unwrap();
+            assert!(reader.read_sparse(&(0..BLOCK_ROWS)).unwrap().is_some(), "{case}");
+            assert!((1..BLOCK_ROWS).contains(&(file.cache.bytes() as u64)), "{case}");
+        }
+        assert_reads(rng, &file, &values, &case);
+        assert_gathers(rng, &file, &values, &case);
+    }
+}
+
+#[test]
 fn scaled_columns_combine_integers_and_exceptions() {
     for seed in 0..40 {
         let (rng, rows) = (&mut ChaCha8Rng::seed_from_u64(seed), 12_000);

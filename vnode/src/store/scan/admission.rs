@@ -5,11 +5,15 @@ use std::ops::Range;
 use query::memory::QueryMemory;
 use query::source::TimeRange;
 
-use crate::store::file::{Admission, Caching, OpenFile, RowRange, uncached_bytes};
+use crate::store::file::{Admission, Caching, LastRead, OpenFile, RowRange, uncached_bytes};
 
 /// What a query may add to the cache of rows that are read for the first time, unless the cache welcomes more. Touching
 /// new memory costs more than decoding, and many rows are never read again.
 const FIRST_READ_BYTES_MAX: u64 = 1 << 20;
+/// While the cache has room, a query may use 1/n of its allowance for rows that are not known to stay until their next read.
+const SPECULATIVE_DIVISOR: u64 = 4;
+/// Otherwise it may use 1/n for rows that were read long ago, so that large scans do not keep small ones out of the cache.
+const DISTANT_DIVISOR: u64 = 32;
 /// A read of less than 1/n of a file's time may need only a few rows of each block.
 const SPARSE_DIVISOR: u64 = 4;
 
@@ -34,7 +38,8 @@ pub(super) fn is_sparse(wanted: TimeRange, all: TimeRange) -> bool {
 }
 
 /// How a query reads `rows` of `leaves`. It fills the cache until it has used its allowance, and then only uses hits.
-/// Filling costs a sparse read many times what its rows do, so a large one must repeat first.
+/// Filling costs a sparse read many times what its rows do, so a large one must repeat first. The whole allowance is only
+/// for rows that repeat so soon that the cache can keep them. A scan that is larger than the cache never gets it.
 pub(super) fn caching(
     file: &OpenFile,
     leaves: &[usize],
@@ -46,13 +51,18 @@ pub(super) fn caching(
     if bytes == 0 {
         return Caching::Fill;
     }
-    let is_repeated = file.history.record(leaves, rows);
-    if is_repeated && bytes > FIRST_READ_BYTES_MAX {
+    let last_read = file.history.record(leaves, rows, file.cache.record_miss(bytes));
+    if last_read != LastRead::Never && bytes > FIRST_READ_BYTES_MAX {
         file.cache.expect_repeats();
     }
-    let is_wanted = is_repeated || (!is_sparse && file.cache.welcomes_first_read(bytes));
-    let allowance = if is_wanted { u64::MAX } else { FIRST_READ_BYTES_MAX };
-    match memory.admit_to_cache(bytes, allowance.min(file.cache.fill_bytes_max())) {
+    let whole = file.cache.fill_bytes_max();
+    let allowance = match last_read {
+        LastRead::Recent => whole,
+        _ if !is_sparse && file.cache.welcomes_first_read(bytes) => whole / SPECULATIVE_DIVISOR,
+        LastRead::Distant => whole / DISTANT_DIVISOR,
+        LastRead::Never => 0,
+    };
+    match memory.admit_to_cache(bytes, allowance.max(FIRST_READ_BYTES_MAX).min(whole)) {
         true => Caching::Fill,
         false => Caching::Read,
     }

@@ -16,13 +16,13 @@ use super::admission::{ScanAdmission, is_sparse, joined};
 use super::error::ScanError;
 use super::output::Output;
 use super::plan::{BATCH_BYTES, BATCH_ROWS, SPARSE_ROWS_MAX, SourceRange};
-use super::row_filter::RowFilters;
+use super::row_filter::{FilterInput, RowFilters};
 use super::row_ranges::FileRows;
 use super::row_selection::{select_rows, selected_runs};
 use super::tail::{TailSearch, Tails};
 use super::visibility::{Visibility, span};
 use crate::conversion::Conversion;
-use crate::store::file::{ColumnReader, OpenFile, RowRange, damaged, materialize, primitive};
+use crate::store::file::{ColumnReader, OpenFile, RowRange, SparseRows, damaged, materialize, primitive};
 use crate::store::rows::{MergedBatch, Run};
 
 /// One step reads up to this many blocks if each has few visible rows, as with a short time range of many tables.
@@ -73,6 +73,25 @@ impl Column {
             (Some(reader), Some(convert)) => convert(&materialize(&read(reader)?)?, &self.data_type),
             (Some(reader), None) => read(reader),
             (None, _) => Ok(new_null_array(&self.data_type, rows)),
+        }
+    }
+}
+
+/// Rows that lie in one block of every column.
+struct BlockRows<'a> {
+    scan: &'a mut DirectScan,
+    rows: Range<u64>,
+}
+
+impl FilterInput for BlockRows<'_> {
+    fn column(&mut self, at: usize) -> Result<ArrayRef> {
+        self.scan.read(at, self.rows.clone())
+    }
+
+    fn sparse(&mut self, at: usize) -> Result<Option<SparseRows>> {
+        match self.scan.column(at)? {
+            Column { reader: Some(reader), conversion: None, .. } => reader.read_sparse(&self.rows),
+            _ => Ok(None),
         }
     }
 }
@@ -222,7 +241,7 @@ impl DirectScan {
         let Some(Range { start, end }) = span(pieces) else { return Ok(None) };
         let rows = narrow(end - start);
         let visible = mask(pieces, start, rows);
-        let mask = filters.mask(rows, visible, &mut |at| self.read(at, start..end))?;
+        let mask = filters.mask_of(rows, visible, &mut BlockRows { scan: self, rows: start..end })?;
         // The rows of a gap count toward the next run, and the mask removes them.
         let runs = pieces.iter().map(|piece| Run { table: piece.table, end: narrow(piece.rows.end - start) });
         let runs = if output.needs_tables() { runs.collect() } else { Vec::new() };

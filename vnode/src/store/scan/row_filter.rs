@@ -3,6 +3,8 @@
 //! Cheap and selective filters run first, and a column is read only when a filter needs it. A filter may also see
 //! rows that are already rejected, which is faster than removing them. If that fails, the filters run again in the
 //! order of the query, each on the rows that are left. Only an error of that run is reported.
+//!
+//! A filter on one column of a sparse block sees its common value, its outliers and NULL once each.
 
 use std::sync::Arc;
 
@@ -19,7 +21,7 @@ use query::source::RowFilter;
 use super::dictionary_filter::DictionaryFilter;
 use super::error::ScanError;
 use super::row_selection::RowSelection;
-use crate::store::file::materialize;
+use crate::store::file::{SparseRows, materialize};
 use crate::store::rows::Projection;
 
 /// Estimated cost per row of one operation on text, relative to one on numbers.
@@ -31,6 +33,28 @@ const ROWS_REMEMBERED: u64 = 1 << 20;
 
 /// Returns all rows of the column at an index of the projection.
 type ReadColumn<'a> = &'a mut dyn FnMut(usize) -> Result<ArrayRef>;
+
+/// The rows that are filtered. Columns are given by their index into the projection.
+pub(super) trait FilterInput {
+    /// All rows of a column.
+    fn column(&mut self, at: usize) -> Result<ArrayRef>;
+
+    /// The same in compact form, if they have one.
+    fn sparse(&mut self, at: usize) -> Result<Option<SparseRows>>;
+}
+
+/// Rows that exist only as arrays.
+struct Arrays<'a>(ReadColumn<'a>);
+
+impl FilterInput for Arrays<'_> {
+    fn column(&mut self, at: usize) -> Result<ArrayRef> {
+        (self.0)(at)
+    }
+
+    fn sparse(&mut self, _: usize) -> Result<Option<SparseRows>> {
+        Ok(None)
+    }
+}
 
 /// Filters that must all be true.
 #[derive(Debug, Default)]
@@ -50,8 +74,10 @@ struct Conjunct {
     dictionary: DictionaryFilter,
     /// Estimated cost per row of evaluating the expression.
     cost: u64,
-    /// The last rows were answered from the dictionary.
-    uses_dictionary: bool,
+    /// The last rows were answered from a dictionary or a sparse block.
+    is_cheap: bool,
+    /// The result for NULL, once a sparse block has needed it.
+    null_passes: Option<bool>,
     tested: u64,
     passed: u64,
 }
@@ -77,7 +103,8 @@ impl RowFilters {
                 columns: filter.columns.iter().copied().map(index).collect(),
                 dictionary: DictionaryFilter::default(),
                 cost: operations(&filter.predicate).max(1) * if has_text { TEXT_COST } else { 1 },
-                uses_dictionary: false,
+                is_cheap: false,
+                null_passes: None,
                 tested: 0,
                 passed: 0,
             }
@@ -96,23 +123,33 @@ impl RowFilters {
         visible: Option<BooleanBuffer>,
         read: ReadColumn<'_>,
     ) -> Result<Option<BooleanBuffer>, ScanError> {
+        self.mask_of(rows, visible, &mut Arrays(read))
+    }
+
+    /// As [`Self::mask`], for any input.
+    pub(super) fn mask_of(
+        &mut self,
+        rows: usize,
+        visible: Option<BooleanBuffer>,
+        input: &mut dyn FilterInput,
+    ) -> Result<Option<BooleanBuffer>, ScanError> {
         if !self.is_strict {
             self.conjuncts.sort_by_key(Conjunct::rank);
-            match self.evaluate(rows, visible.clone(), read) {
+            match self.evaluate(rows, visible.clone(), input) {
                 Err(ScanError::Filter(_)) => {}
                 outcome => return outcome,
             }
             self.is_strict = true;
             self.conjuncts.sort_by_key(|conjunct| conjunct.position);
         }
-        self.evaluate(rows, visible, read)
+        self.evaluate(rows, visible, input)
     }
 
     fn evaluate(
         &mut self,
         rows: usize,
         mut mask: Option<BooleanBuffer>,
-        read: ReadColumn<'_>,
+        input: &mut dyn FilterInput,
     ) -> Result<Option<BooleanBuffer>, ScanError> {
         let mut left = mask.as_ref().map_or(rows, BooleanBuffer::count_set_bits);
         for conjunct in &mut self.conjuncts {
@@ -121,7 +158,14 @@ impl RowFilters {
             }
             let is_sparse = left as u64 * (conjunct.cost + SELECT_COST) < rows as u64 * conjunct.cost;
             let only = mask.as_ref().filter(|_| left < rows && (self.is_strict || is_sparse));
-            let passing = conjunct.evaluate(rows, only, read)?;
+            let compact = match conjunct.columns.as_slice() {
+                [Some(at)] if !self.is_strict => input.sparse(*at)?,
+                _ => None,
+            };
+            let passing = match compact {
+                Some(compact) => conjunct.evaluate_sparse(&compact)?,
+                None => conjunct.evaluate(rows, only, input)?,
+            };
             let passing = mask.map_or_else(|| passing.clone(), |mask| &mask & &passing);
             let passed = passing.count_set_bits();
             conjunct.record(left, passed);
@@ -134,7 +178,7 @@ impl RowFilters {
 impl Conjunct {
     /// The cost per rejected row. A filter that has not run yet is assumed to reject half of the rows.
     fn rank(&self) -> u64 {
-        let cost = if self.uses_dictionary { 1 } else { self.cost };
+        let cost = if self.is_cheap { 1 } else { self.cost };
         (cost << 10).saturating_mul(self.tested + 2) / (self.tested - self.passed + 1)
     }
 
@@ -151,21 +195,50 @@ impl Conjunct {
         &mut self,
         rows: usize,
         only: Option<&BooleanBuffer>,
-        read: ReadColumn<'_>,
+        input: &mut dyn FilterInput,
     ) -> Result<BooleanBuffer, ScanError> {
         let columns = self.columns.iter().zip(self.predicate.schema.fields()).map(|(at, field)| match at {
-            Some(at) => read(*at),
+            Some(at) => input.column(*at),
             None => Ok(new_null_array(field.data_type(), rows)),
         });
         let columns: Vec<ArrayRef> = columns.collect::<Result<_>>()?;
-        self.uses_dictionary = false;
-        if let [column] = columns.as_slice()
+        self.evaluate_arrays(rows, only, &columns)
+    }
+
+    /// One bit for each row. Any row of the block may cause an error.
+    fn evaluate_sparse(
+        &mut self,
+        SparseRows { block, rows }: &SparseRows,
+    ) -> Result<BooleanBuffer, ScanError> {
+        let passing = match block.values().len() {
+            0 => BooleanBuffer::new_unset(0),
+            count => self.evaluate_arrays(count, None, std::slice::from_ref(block.values()))?,
+        };
+        if block.has_nulls() && self.null_passes.is_none() {
+            let null =
+                self.predicate.schema.fields().iter().map(|field| new_null_array(field.data_type(), 1));
+            let passing = self.predicate.passing(1, null.collect()).map_err(ScanError::Filter)?;
+            self.null_passes = Some(passing.has_true());
+        }
+        self.is_cheap = true;
+        Ok(block.mask(&passing, self.null_passes == Some(true)).slice(rows.start, rows.len()))
+    }
+
+    /// As [`Self::evaluate`], for the filter's own `columns`.
+    fn evaluate_arrays(
+        &mut self,
+        rows: usize,
+        only: Option<&BooleanBuffer>,
+        columns: &[ArrayRef],
+    ) -> Result<BooleanBuffer, ScanError> {
+        self.is_cheap = false;
+        if let [column] = columns
             && let Some(column) = column.as_dictionary_opt()
             && let Some(mask) = self
                 .dictionary
                 .mask(column, |values| self.predicate.passing(values.len(), vec![values]).ok())?
         {
-            self.uses_dictionary = true;
+            self.is_cheap = true;
             return Ok(mask);
         }
         let selection = only.map(RowSelection::new);

@@ -87,6 +87,68 @@ fn compare(fixture: &Fixture, model: &Model, rng: &mut ChaCha8Rng) {
     );
 }
 
+/// One file in which a share of each column's rows is NULL, and a share of the others is not the common value.
+fn sparse_file(null_share: f64, outlier_share: f64) -> (Fixture, Model) {
+    let (mut fixture, mut model) = (Fixture::new(), Model::default());
+    let columns = ["f", "i", "s", "b"].map(|name| fixture.catalogue.id(name)).to_vec();
+    let rng = &mut ChaCha8Rng::seed_from_u64(0);
+    let mut row = |ts: i64| {
+        let number: i16 = if rng.random_bool(outlier_share) { rng.random_range(-1_000..1_000) } else { 1 };
+        let text = format!("t{number}");
+        let cells =
+            [Cell::Float(number.into()), Cell::Int(number.into()), Cell::Text(text), Cell::Bool(number > 0)];
+        (ts, cells.map(|cell| if rng.random_bool(null_share) { Cell::Null } else { cell }).to_vec())
+    };
+    let tables = (1..=20).map(|table| (TableUid(table), (0..DURATION).map(&mut row).collect()));
+    let write = Write { columns, tables: tables.collect() };
+    model.write(&write);
+    fixture.write(&write);
+    fixture.flush();
+    (fixture, model)
+}
+
+#[test]
+fn scans_of_sparse_blocks_equal_the_model() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    for (null_share, outlier_share) in [(0.0, 0.01), (0.3, 0.03), (0.98, 1.0), (1.0, 0.0)] {
+        let (fixture, model) = sparse_file(null_share, outlier_share);
+        (0..25).for_each(|_| compare(&fixture, &model, rng));
+    }
+}
+
+#[test]
+fn sparse_blocks_take_little_of_the_cache() {
+    for (null_share, outlier_share) in [(0.0, 0.002), (0.998, 1.0), (1.0, 0.0)] {
+        let (fixture, _) = sparse_file(null_share, outlier_share);
+        let mut plan = fixture.plan(&[]);
+        plan.columns = ["i", "s"].map(|name| ScanColumn::Column(fixture.catalogue.id(name))).to_vec();
+        plan.output = output_schema(&plan.schema, &plan.columns);
+        batches(&fixture.store.snapshot(), plan);
+        let bytes = fixture.store.options.memory.page_cache_bytes();
+        assert!((1..20_000).contains(&bytes), "{null_share} {bytes}");
+    }
+}
+
+#[test]
+fn a_filter_does_not_fail_on_an_outlier_that_it_must_not_see() {
+    let (fixture, model) = sparse_file(0.0, 0.01);
+    let i = fixture.catalogue.id("i");
+    let schema = &fixture.catalogue.schema;
+    let outlier = model.rows.values().find_map(|row| match row[&i] {
+        Cell::Int(value) if value != 1 => Some(value),
+        _ => None,
+    });
+    let outlier = outlier.unwrap();
+    let guard = filter(schema, i, |v| binary(v, Operator::NotEq, lit(outlier)));
+    let divides = filter(schema, i, |v| {
+        let quotient = binary(lit(0), Operator::Divide, binary(v, Operator::Minus, lit(outlier)));
+        binary(quotient, Operator::Eq, lit(0))
+    });
+    let expected = model.rows.values().filter(|row| row[&i] != Cell::Int(outlier)).count();
+    let plan = ScanPlan { filters: vec![guard, divides], ..fixture.plan(&[]) };
+    assert_eq!(fixture.scan(plan).len(), expected);
+}
+
 #[test]
 fn scans_of_many_blocks_equal_the_model() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);

@@ -122,6 +122,31 @@ fn after_one_read_has_repeated_others_are_cached_at_once_unless_they_are_sparse(
 }
 
 #[test]
+fn a_scan_that_is_larger_than_the_cache_leaves_it_alone() {
+    let mut fixture = fixture();
+    // The cache has 12 MiB. Each column has more than 4 MiB, so a query could add any one of them.
+    let memory = Arc::new(VnodeMemory::new(96 << 20));
+    let options = StoreOptions {
+        dir: fixture.dir.path().to_owned(),
+        precision: Precision::Ms,
+        duration_ticks: DURATION,
+        levels: CompressionLevels::default(),
+        memory: Arc::clone(&memory),
+    };
+    fixture.store = Store::new(options, Arc::new(StdDisk), fixture.store.manifest()).unwrap();
+    let cached_after = |names: &[&str]| {
+        let mut plan = fixture.plan(&[]);
+        plan.columns = names.iter().map(|name| ScanColumn::Column(fixture.catalogue.id(name))).collect();
+        plan.output = output_schema(&plan.schema, &plan.columns);
+        batches(&fixture.store.snapshot(), plan);
+        memory.page_cache_bytes()
+    };
+    assert_eq!([(); 3].map(|()| cached_after(&["ts", "f", "i", "s"])), [0; 3]);
+    cached_after(&["i"]);
+    assert!(cached_after(&["i"]) > 4_000_000, "a smaller one is cached when it repeats");
+}
+
+#[test]
 fn the_tails_of_two_row_groups_hold_the_rows_of_their_blocks() {
     let fixture = fixture();
     let columns = ["f", "i", "s", "b"].map(|name| fixture.catalogue.id(name));

@@ -10,6 +10,7 @@ pub(super) mod header;
 mod hybrid;
 pub(super) mod nulls;
 pub(super) mod numbers;
+pub(super) mod outliers;
 pub(super) mod page;
 pub(super) mod text;
 mod varint;

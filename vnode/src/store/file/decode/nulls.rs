@@ -6,6 +6,8 @@ use super::bit_pack::{mask, word_at};
 
 /// With at least this many rows for each NULL, the values between two NULLs are moved at once.
 const ROWS_PER_NULL_MIN: usize = 24;
+/// With at least this many rows for each value, the values are moved one by one.
+const ROWS_PER_VALUE_MIN: usize = 8;
 
 /// For each byte of a validity bitmap and each of its bits, the number of set bits below that one. The last entry
 /// counts all of them.
@@ -58,6 +60,9 @@ pub(crate) fn spread<T: Copy + Default>(values: &mut Vec<T>, validity: &BooleanB
     if validity.len().checked_sub(next).is_some_and(|nulls| nulls <= validity.len() / ROWS_PER_NULL_MIN) {
         return spread_runs(values, bytes, validity.len());
     }
+    if next <= validity.len() / ROWS_PER_VALUE_MIN {
+        return scatter(values, bytes, validity.len());
+    }
     values.resize(bytes.len() * 8, T::default());
     // Going backwards overwrites only values that have already moved. The loop has no branch that depends on the
     // data, because scattered NULLs would make it unpredictable.
@@ -72,6 +77,22 @@ pub(crate) fn spread<T: Copy + Default>(values: &mut Vec<T>, validity: &BooleanB
         *values.get_mut(group * 8..)?.first_chunk_mut::<8>()? = moved;
     }
     values.truncate(validity.len());
+    Some(())
+}
+
+/// As [`spread`], for `rows` rows of which most are NULL.
+fn scatter<T: Copy + Default>(values: &mut Vec<T>, validity: &[u8], rows: usize) -> Option<()> {
+    let mut left = values.len();
+    values.resize(rows, T::default());
+    for start in (0..rows).step_by(64).rev() {
+        let mut valid = word_at(validity, start) & mask((rows - start).min(64));
+        while let Some(bit) = valid.checked_ilog2() {
+            valid ^= 1 << bit;
+            left = left.checked_sub(1)?;
+            let value = *values.get(left)?;
+            *values.get_mut(start + bit as usize)? = value;
+        }
+    }
     Some(())
 }
 
