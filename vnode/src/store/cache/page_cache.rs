@@ -23,6 +23,8 @@ const FILL_DIVISOR: usize = 2;
 /// The share of the cache for entries that were used again. The rest must hold what one query adds until its next run,
 /// or the end of a large read would evict its beginning.
 const HOT_SHARE: f64 = 0.5;
+/// An entry must fit in the hot share of one shard, so more shards would refuse the largest block sums and chunks.
+const SHARDS_MAX: usize = 8;
 /// The block sums of one file may take at most 1/n of the cache.
 const SUMS_DIVISOR: usize = 16;
 /// Typical entry size: a block of 32-bit numbers.
@@ -35,7 +37,7 @@ const OVERHEAD_BYTES: usize = 256;
 pub(crate) enum Caching {
     /// Ignores it, as compaction does.
     Bypass,
-    /// Uses what is cached, and adds only sparse blocks, which are small.
+    /// Uses what is cached, and adds only small sparse blocks.
     Read,
     /// Also adds what it decodes.
     Fill,
@@ -122,6 +124,7 @@ impl PageCache {
         // The estimate only limits the number of shards.
         let entries = (bytes_max / ENTRY_BYTES).min(1 << 10);
         let options = OptionsBuilder::new()
+            .shards(SHARDS_MAX)
             .estimated_items_capacity(entries)
             .weight_capacity(bytes_max as u64)
             .hot_allocation(HOT_SHARE)
@@ -297,6 +300,14 @@ mod tests {
         assert!(cache.welcomes_first_read(1 << 19));
         cache.insert_array(cache.file(), block(0), array(1_000));
         assert!(cache.welcomes_first_read(1 << 18) && !cache.welcomes_first_read(1 << 19));
+    }
+
+    #[test]
+    fn a_large_entry_fits_whatever_the_number_of_cores() {
+        let cache = PageCache::new(64 << 20);
+        let file = cache.file();
+        cache.insert_value(file, block(0), Arc::new(()), (64 << 20) / SUMS_DIVISOR - OVERHEAD_BYTES);
+        assert!(cache.contains(file, block(0)));
     }
 
     #[test]
