@@ -23,6 +23,8 @@ pub(crate) const BLOCK_ROWS: u64 = 8_192;
 const BLOCK_BYTES: u64 = 1 << 20;
 /// A read keeps slices of at most this many blocks before it copies them, because a slice pins its whole block.
 const PINNED_BLOCKS_MAX: usize = 8;
+/// A sparse block up to this size is cached without admission. Only one with wide texts is larger.
+const SMALL_SPARSE_BYTES_MAX: usize = 16 << 10;
 
 /// Decides whether a reader may fill the cache.
 pub(crate) trait Admission: fmt::Debug + Send + Sync {
@@ -308,7 +310,7 @@ impl ColumnReader {
         Ok(found)
     }
 
-    /// As [`Self::whole_block`], after a cache miss. A sparse block is always cached, because that costs next to nothing.
+    /// As [`Self::whole_block`], after a cache miss. A small sparse block is always cached.
     fn decode_block(
         &mut self,
         block: &Range<u64>,
@@ -322,12 +324,10 @@ impl ColumnReader {
             Some(Block::Sparse(sparse)) => {
                 let values = without_dictionary(sparse.values());
                 let sparse = sparse.with_values(values);
-                self.file.cache.insert_value(
-                    self.file.number,
-                    part,
-                    Arc::new(sparse.clone()),
-                    sparse.held_bytes(),
-                );
+                let bytes = sparse.held_bytes();
+                if fills || bytes <= SMALL_SPARSE_BYTES_MAX {
+                    self.file.cache.insert_value(self.file.number, part, Arc::new(sparse.clone()), bytes);
+                }
                 return Ok(Some(Block::Sparse(sparse)));
             }
             Some(Block::Dense(array)) => array,

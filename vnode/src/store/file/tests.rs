@@ -311,6 +311,39 @@ fn sparse_blocks_of_every_type_read_like_their_values() {
 }
 
 #[test]
+fn a_sparse_block_of_wide_texts_is_cached_only_if_it_is_admitted() {
+    let texts: StringArray =
+        (0..BLOCK_ROWS).map(|row| row.is_multiple_of(32).then(|| format!("{row:0200}"))).collect();
+    let properties = WriterProperties::builder().set_dictionary_enabled(false);
+    let file = open(&write(&[Arc::new(texts)], true, properties), usize::try_from(BLOCK_ROWS).unwrap());
+    for caching in [Caching::Read, Caching::Fill] {
+        let mut reader = ColumnReader::new(&file, 0, caching).unwrap();
+        assert!(reader.read_sparse(&(0..BLOCK_ROWS)).unwrap().is_some());
+        assert_eq!(file.cache.bytes() > 0, caching == Caching::Fill);
+    }
+}
+
+#[test]
+fn evenly_spaced_values_are_skipped_in_delta_pages() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    // The large steps overflow.
+    for step in [1_000, -7, i64::MAX / 3, i64::from(i32::MAX / 3)] {
+        let number = |row: i64| (row % 2_500).wrapping_mul(step).wrapping_add(row / 900);
+        let low = |row: i64| i32::try_from((number(row) << 32) >> 32).unwrap();
+        let columns: [ArrayRef; 2] = [
+            Arc::new(Int64Array::from_iter_values((0..20_000).map(number))),
+            Arc::new(Int32Array::from_iter_values((0..20_000).map(low))),
+        ];
+        for values in columns {
+            let properties = properties(rng, Some(Encoding::DELTA_BINARY_PACKED));
+            let properties = properties.set_data_page_row_count_limit(4_096);
+            let file = open(&write(std::slice::from_ref(&values), false, properties), values.len());
+            assert_gathers(rng, &file, &values, &format!("step={step} {}", values.data_type()));
+        }
+    }
+}
+
+#[test]
 fn scaled_columns_combine_integers_and_exceptions() {
     for seed in 0..40 {
         let (rng, rows) = (&mut ChaCha8Rng::seed_from_u64(seed), 12_000);
