@@ -7,7 +7,7 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType as Arrow, TimeUnit};
 use model::{DataType, Precision};
 use parquet::arrow::ArrowWriter;
-use parquet::file::metadata::KeyValue;
+use parquet::file::metadata::{KeyValue, ParquetMetaDataWriter};
 use rand::prelude::*;
 
 use super::tests::{ONE_BLOCK, Report, import_with};
@@ -228,6 +228,32 @@ fn typed_cells_count_toward_the_length_of_a_row() {
         let error = for_each_block(&input, |_| (), |_, _| (), Ok).err();
         assert_eq!(error.is_none(), fits);
         assert!(error.is_none_or(|error| error.message().contains("line is too long: file=f line=2 ")));
+    }
+}
+
+#[test]
+fn the_pages_decide_the_number_of_rows() {
+    let counts: ArrayRef = Arc::new(Int64Array::from_iter_values(0..200));
+    let texts = cast(&counts, &Arrow::Utf8).unwrap();
+    for (array, stated) in [(&counts, 100), (&counts, 300), (&texts, 100), (&texts, 300)] {
+        let batch = RecordBatch::try_from_iter([("v", Arc::clone(array))]).unwrap();
+        let mut content = Vec::new();
+        let mut writer = ArrowWriter::try_new(&mut content, batch.schema(), None).unwrap();
+        writer.write(&batch).unwrap();
+        let mut footer = writer.close().unwrap().into_builder();
+        for group in footer.take_row_groups() {
+            footer = footer.add_row_group(group.into_builder().set_num_rows(stated).build().unwrap());
+        }
+        // The last footer counts.
+        let footer = footer.set_column_index(None).set_offset_index(None).build();
+        ParquetMetaDataWriter::new(&mut content, &footer).finish().unwrap();
+        let (input, mut rows) = (open(&content, true, ONE_BLOCK).0, 0);
+        let count = |more: usize| {
+            rows += more;
+            Ok(())
+        };
+        for_each_block(&input, |_| (), |_, block| block.rows(), count).unwrap();
+        assert_eq!(rows, 200, "{stated}");
     }
 }
 

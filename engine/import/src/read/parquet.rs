@@ -6,8 +6,8 @@ use std::fs::File;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Arc, Once};
 
-use arrow::array::{Array, ArrayRef, AsArray as _, RecordBatch, StringArray};
-use arrow::datatypes::{DataType as Arrow, Int64Type};
+use arrow::array::{Array, ArrayRef, AsArray as _, RecordBatch, RecordBatchOptions, StringArray};
+use arrow::datatypes::{DataType as Arrow, Int64Type, Schema};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use model::{BLOB_BYTES_MAX, Code, DataType, Error, Precision, Result, Zone, format_timestamp};
@@ -60,7 +60,10 @@ struct Layout {
 
 /// The rows of some columns.
 struct Batches {
-    reader: ParquetRecordBatchReader,
+    /// `None` if there are no such columns. The rows then never end, so the pages of the other columns decide their
+    /// number. A reader would take it from the footer, which some writers get wrong.
+    reader: Option<ParquetRecordBatchReader>,
+    batch_rows: usize,
     /// Rows that were read and not used.
     rest: Option<RecordBatch>,
 }
@@ -108,13 +111,16 @@ impl ParquetFile {
         let is_fixed: Vec<_> =
             fields.iter().map(|field| roots == fields.len() && Typed::supports(field.data_type())).collect();
         let batches = |of_fixed: bool, rows: usize| -> Result<Batches> {
+            if !is_fixed.is_empty() && !is_fixed.contains(&of_fixed) {
+                return Ok(Batches { reader: None, batch_rows: rows, rest: None });
+            }
             let columns = (0..roots).filter(|root| (is_fixed.get(*root) == Some(&true)) == of_fixed);
             let file = decode(&self.name, || self.file.try_clone())?;
             let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(file, self.metadata.clone());
             let reader = decode(&self.name, || {
                 builder.with_projection(ProjectionMask::roots(schema, columns)).with_batch_size(rows).build()
             })?;
-            Ok(Batches { reader, rest: None })
+            Ok(Batches { reader: Some(reader), batch_rows: rows, rest: None })
         };
         let row_bytes = (fields.len() + 1) * (size_of::<Span>() + size_of::<i64>());
         let block_rows = (block_bytes / row_bytes).max(1).next_multiple_of(batch_rows);
@@ -138,11 +144,18 @@ impl ParquetReader {
         let file = file.as_str();
         let uneven = || unreadable(file, "the columns have different numbers of rows");
         let Some(block) = fixed.read(file)? else {
-            return if others.read(file)?.is_none() { Ok(false) } else { Err(uneven()) };
+            let has_ended = others.reader.is_none() || others.read(file)?.is_none();
+            return if has_ended { Ok(false) } else { Err(uneven()) };
         };
-        let (mut batches, mut rows, mut bytes) = (Vec::new(), 0, 0);
+        let (mut batches, mut rows, mut bytes, mut has_more) = (Vec::new(), 0, 0, true);
         while rows < block.num_rows() && (rows == 0 || bytes < bytes_max) {
-            let batch = others.read(file)?.ok_or_else(uneven)?;
+            let Some(batch) = others.read(file)? else {
+                if fixed.reader.is_some() {
+                    return Err(uneven());
+                }
+                has_more = false;
+                break;
+            };
             let batch = others.use_first(batch, block.num_rows() - rows);
             bytes += batch.get_array_memory_size();
             rows += batch.num_rows();
@@ -150,15 +163,22 @@ impl ParquetReader {
         }
         (chunk.fixed, chunk.others) = (fixed.use_first(block, rows).columns().to_vec(), batches);
         *rows_read += rows as u64;
-        Ok(true)
+        Ok(has_more)
     }
 }
 
 impl Batches {
     fn read(&mut self, file: &str) -> Result<Option<RecordBatch>> {
-        match self.rest.take() {
-            None => decode(file, || self.reader.next().transpose()),
-            rest => Ok(rest),
+        match (self.rest.take(), &mut self.reader) {
+            (Some(rest), _) => Ok(Some(rest)),
+            (None, Some(reader)) => decode(file, || reader.next().transpose()),
+            (None, None) => {
+                let options = RecordBatchOptions::new().with_row_count(Some(self.batch_rows));
+                decode(file, || {
+                    RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &options)
+                })
+                .map(Some)
+            }
         }
     }
 
