@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use arrow_array::TimestampMillisecondArray;
 use client::{Connection, Consumer};
+use model::Code;
 use tokio::sync::watch;
 
 use super::dashboards::{STALL, query, subscribe};
@@ -32,6 +33,32 @@ const DASHBOARD_PERIOD: Duration = Duration::from_millis(200);
 const MEMORY_PERIOD: Duration = Duration::from_millis(50);
 /// Runs of a query after its first.
 const LATER_RUNS: u64 = 10;
+/// Queries of all rows, whose work or memory grows with them. Each has a small result.
+const WHOLE_QUERIES: [(&str, &str); 7] = [
+    (
+        "Each device's days",
+        "SELECT COUNT(*) FROM (SELECT AVG(current) a FROM $meters PARTITION BY tbname INTERVAL(1d)) WHERE a > 0",
+    ),
+    ("The ten largest values", "SELECT ts, current FROM $meters ORDER BY current DESC LIMIT 10"),
+    (
+        "DIFF by a tag and name",
+        "SELECT MAX(d) FROM (SELECT DIFF(voltage) d FROM $meters PARTITION BY groupid, tbname)",
+    ),
+    ("A median", "SELECT APERCENTILE(current, 50) FROM $meters"),
+    (
+        "A group for each row",
+        "SELECT MAX(n) FROM (SELECT COUNT(*) n FROM $meters GROUP BY ts, current, phase)",
+    ),
+    ("A sort of all rows", "SELECT ts, current FROM $meters ORDER BY current LIMIT 1 OFFSET 900000000"),
+    (
+        "A join of all rows",
+        "SELECT COUNT(*) FROM $meters a JOIN $meters b ON a.ts = b.ts AND a.tbname = b.tbname",
+    ),
+];
+/// Such a query that takes longer has neither answered nor named a limit.
+const WHOLE_QUERY_TIME_MAX: Duration = Duration::from_secs(900);
+/// Far below the default, which a small disk could not hold.
+const SPILL_BYTES: u64 = 2 << 30;
 
 /// What one run has measured.
 struct Figures {
@@ -40,6 +67,8 @@ struct Figures {
     restart_s: f64,
     recent: Times,
     day: Times,
+    /// One line for each of [`WHOLE_QUERIES`].
+    whole: Vec<Line>,
 }
 
 struct Load {
@@ -70,7 +99,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
         reference: format!("at 10 M rows: {:.2} {unit}", figure(&small)),
         ratio: Ratio::LowerIsBetter(format!("{:.2}", figure(&large) / figure(&small))),
     };
-    Ok(vec![
+    let mut lines = vec![
         Line {
             work: format!(
                 "The last tenth of {} rows, beside a consumer and a dashboard",
@@ -88,7 +117,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
             work: "Peak memory during the load".into(),
             ours: format!("{:.0} MiB", large.peak_bytes / MIB),
             reference: format!("the cap: {:.0} MiB", float(CAP_BYTES) / MIB),
-            ratio: Ratio::LowerIsBetter(format!("{:.2}", large.peak_bytes / float(CAP_BYTES))),
+            ratio: against_cap(large.peak_bytes),
         },
         against_small("The dashboard's queries, p50", "ms", &|run| run.load.dashboard.p50_ms),
         against_small("The dashboard's queries, p99", "ms", &|run| run.load.dashboard.p99_ms),
@@ -97,12 +126,22 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
         against_small("The newest quarter of an hour, later runs", "ms", &|run| run.recent.later_ms),
         against_small("One device's day, first run", "ms", &|run| run.day.first_ms),
         against_small("One device's day, other devices", "ms", &|run| run.day.later_ms),
-    ])
+    ];
+    lines.extend(large.whole);
+    Ok(lines)
+}
+
+/// Nothing enforces the cap, so a peak above it is marked.
+fn against_cap(peak_bytes: f64) -> Ratio {
+    let verdict =
+        if peak_bytes > float(CAP_BYTES) { ", FAILED: a container would have killed it" } else { "" };
+    Ratio::LowerIsBetter(format!("{:.2}{verdict}", peak_bytes / float(CAP_BYTES)))
 }
 
 /// The budget that the server chooses in a container of [`CAP_BYTES`].
 fn cap_memory(command: &mut Command) {
     command.arg("--memory-bytes").arg((CAP_BYTES / 2).to_string());
+    command.arg("--query-spill-bytes").arg(SPILL_BYTES.to_string());
 }
 
 /// Loads, restarts and queries a new server.
@@ -136,10 +175,41 @@ async fn measure(binary: &Path, writes: &mut [Write], laps: u64) -> Result<Figur
     let seconds = laps * LAP.rows * STEP_SECONDS;
     let recent = times(&connection, &|_| recent_sql(seconds)).await?;
     let day = times(&connection, &|run| day_sql(seconds, run)).await?;
-    match tidemark::count_rows(&connection, LAP.kind.table()).await? {
-        rows if rows == laps * LAP.total() => Ok(Figures { load, peak_bytes, restart_s, recent, day }),
-        rows => Err(Error::Odd(format!("{rows} of {} rows are stored", laps * LAP.total()))),
+    let rows = tidemark::count_rows(&connection, LAP.kind.table()).await?;
+    if rows != laps * LAP.total() {
+        return Err(Error::Odd(format!("{rows} of {} rows are stored", laps * LAP.total())));
     }
+    let (mut server, mut whole) = (server, Vec::new());
+    for (name, sql) in WHOLE_QUERIES.into_iter().filter(|_| laps > 1) {
+        // The memory of one query must not count for the next.
+        server = server.restart_with(binary, cap_memory)?;
+        whole.push(whole_query(&server, name, sql).await?);
+    }
+    Ok(Figures { load, peak_bytes, restart_s, recent, day, whole })
+}
+
+/// Shows whether a query answers or names its limit, and the server's peak memory meanwhile.
+async fn whole_query(server: &Tidemark, name: &str, sql: &str) -> Result<Line> {
+    let sql = sql.replace("$meters", &format!("{DATABASE}.meters"));
+    let (connection, started, mut outcome) = (server.connect().await?, now(), String::new());
+    let work = async {
+        let ask = async { Ok::<_, model::Error>(connection.sql(&sql).await?.rows().await?.len()) };
+        outcome = match tokio::time::timeout(WHOLE_QUERY_TIME_MAX, ask).await {
+            Ok(Ok(_)) => "answers".to_owned(),
+            Ok(Err(error)) if matches!(error.code(), Code::OutOfMemory | Code::NoDiskSpace) => {
+                format!("names its limit ({})", error.message())
+            }
+            Ok(Err(error)) => format!("FAILED ({})", error.message()),
+            Err(_) => "FAILED (no answer)".to_owned(),
+        };
+        Ok::<(), Error>(())
+    };
+    let peak_bytes = server.process.peak_anon_bytes(MEMORY_PERIOD, work).await?;
+    let ours =
+        format!("{outcome} after {:.1} s, at {:.0} MiB", started.elapsed().as_secs_f64(), peak_bytes / MIB);
+    note(&format!("{name}: {ours}"));
+    let reference = format!("the cap: {:.0} MiB", float(CAP_BYTES) / MIB);
+    Ok(Line { work: format!("{name}, over all rows"), ours, reference, ratio: against_cap(peak_bytes) })
 }
 
 /// Writes beside the consumer and the dashboard. The first failure of any of them ends it.
