@@ -305,6 +305,14 @@ pub trait VnodeSource: Send + Sync + fmt::Debug {
         None
     }
 
+    /// Fixes the rows, tables and tags of `request`, a scan of a super table without a limit, so that it can be read a few
+    /// tables at a time. The new source lists those tables. Its scans differ from `request` only in [`TableFilter::names`].
+    ///
+    /// `None` if this source cannot do so, the list is too large, or the super table's tags are no longer `tag_ids`.
+    fn frozen(&self, _request: ScanRequest, _tag_ids: &[ColumnId]) -> Result<Option<Arc<dyn VnodeSource>>> {
+        Ok(None)
+    }
+
     /// Where the vgroup is led, if that is another node.
     fn remote(&self) -> Option<RemoteVnode> {
         None

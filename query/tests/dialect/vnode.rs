@@ -9,7 +9,7 @@ use arrow_schema::DataType as Arrow;
 use datafusion::common::ScalarValue;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{PhysicalExpr, SendableRecordBatchStream};
-use model::{Result, TableInfo, TableKind, TableSchema, Value};
+use model::{ColumnId, Result, TableInfo, TableKind, TableSchema, Value};
 use query::source::{ScanColumn, ScanRequest, SelectedTable, TableChunks, TableListRequest, VnodeSource};
 
 /// A table with its rows.
@@ -83,6 +83,11 @@ impl VnodeSource for MemoryVnode {
         drop(tables);
         let schema = Arc::clone(&request.schema);
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, futures::stream::iter(batches))))
+    }
+
+    fn frozen(&self, _request: ScanRequest, _tag_ids: &[ColumnId]) -> Result<Option<Arc<dyn VnodeSource>>> {
+        let tables = Arc::new(Mutex::new(self.tables.lock().unwrap().clone()));
+        Ok(Some(Arc::new(Self { tables, batch_rows: self.batch_rows })))
     }
 
     fn tables(&self, request: TableListRequest) -> Result<TableChunks> {

@@ -1,5 +1,6 @@
 //! Turns the scan requests of queries into scans of the store.
 
+mod frozen;
 mod misfits;
 mod parts;
 mod pinned;
@@ -7,6 +8,7 @@ mod planned_types;
 mod planner;
 mod table_filter;
 
+pub(crate) use frozen::freeze;
 pub(crate) use misfits::{misfits, unparsed_text};
 pub(crate) use parts::split;
 pub(crate) use pinned::PinnedVnode;

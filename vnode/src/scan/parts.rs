@@ -4,12 +4,13 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use datafusion::physical_plan::SendableRecordBatchStream;
-use model::{Error, Result, TableUid};
+use model::{ColumnId, Error, Result, TableUid};
 use query::source::{
     RelationSize, ScanRequest, Summary, SummedScan, TableBatches, TableChunks, TableFilter, TableListRequest,
     VnodeSource,
 };
 
+use super::frozen::FrozenScan;
 use super::planner::{ScanPlanner, StableSize};
 use crate::store::{ScanPlan, Selection, StoreSnapshot};
 
@@ -55,6 +56,12 @@ struct Division {
     starts: Vec<TableUid>,
 }
 
+impl Division {
+    fn part_of(&self, table: TableUid) -> usize {
+        self.starts.partition_point(|start| *start <= table)
+    }
+}
+
 struct Part {
     planner: ScanPlanner,
     index: usize,
@@ -64,7 +71,7 @@ struct Part {
 
 impl Part {
     /// Plans this part's share of `request`.
-    fn plan(&self, mut request: ScanRequest) -> Result<(&StoreSnapshot, ScanPlan)> {
+    fn plan(&self, mut request: ScanRequest) -> Result<(&Division, ScanPlan)> {
         // Any filter makes the planner list the tables.
         request.table_filter.get_or_insert_with(TableFilter::all);
         let mut retry = self.division.get().is_none().then(|| request.clone());
@@ -81,9 +88,9 @@ impl Part {
             // Another part fixed the snapshot meanwhile, so it may have tables that are newer than this list.
             return self.plan(request);
         }
-        let is_own = |table: &TableUid| division.starts.partition_point(|start| start <= table) == self.index;
+        let is_own = |table: &TableUid| division.part_of(*table) == self.index;
         plan.tables = Selection::listed(tables.iter().copied().filter(is_own).collect(), directory);
-        Ok((&division.snapshot, plan))
+        Ok((division, plan))
     }
 
     /// The first part takes a request that is not divided, and the others get it with a limit of no rows.
@@ -103,8 +110,8 @@ impl VnodeSource for Part {
         if !is_divided(&request) {
             return self.planner.scan(self.undivided(request));
         }
-        let (snapshot, plan) = self.plan(request)?;
-        Ok(snapshot.scan(plan))
+        let (division, plan) = self.plan(request)?;
+        Ok(division.snapshot.scan(plan))
     }
 
     fn scan_summed(&self, request: ScanRequest, summary: &Summary) -> Result<SummedScan> {
@@ -113,12 +120,18 @@ impl VnodeSource for Part {
             let summary = if self.index == 0 { summary } else { &Summary::default() };
             return self.planner.scan_summed(self.undivided(request), summary);
         }
-        let (snapshot, plan) = self.plan(request)?;
-        snapshot.scan_summed(plan, summary, None)
+        let (division, plan) = self.plan(request)?;
+        division.snapshot.scan_summed(plan, summary, None)
     }
 
     fn size(&self, relation: TableUid) -> Option<RelationSize> {
         Some(self.planner.size(relation).share(self.count))
+    }
+
+    fn frozen(&self, request: ScanRequest, tag_ids: &[ColumnId]) -> Result<Option<Arc<dyn VnodeSource>>> {
+        let (division, plan) = self.plan(request.clone())?;
+        let is_own = |table: TableUid| division.part_of(table) == self.index;
+        FrozenScan::source(&self.planner, request, tag_ids, division.snapshot.clone(), plan, &is_own)
     }
 
     fn tables(&self, request: TableListRequest) -> Result<TableChunks> {

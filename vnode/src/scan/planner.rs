@@ -64,7 +64,7 @@ impl ScanPlanner {
         Ok(self.candidates(request.relation, filter)?.batches(filter, &request.columns, &request.schema))
     }
 
-    fn candidates(&self, stable: TableUid, filter: Option<&TableFilter>) -> Result<Candidates> {
+    pub(super) fn candidates(&self, stable: TableUid, filter: Option<&TableFilter>) -> Result<Candidates> {
         Candidates::prepare(&self.replica.state, stable, filter);
         let state = self.replica.state.read();
         self.check_not_retired(&state)?;

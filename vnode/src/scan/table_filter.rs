@@ -182,6 +182,11 @@ impl Candidates {
         Ok(Self { directory, tables: Tables::Named(vec![table]), tags })
     }
 
+    /// The order of the tags of each table.
+    pub(super) fn tag_ids(&self) -> &[ColumnId] {
+        &self.tags
+    }
+
     /// Yields the matching tables in chunks, in uid order. `filter` must be the one that the candidates were built
     /// with.
     pub(crate) fn passing(

@@ -273,6 +273,46 @@ async fn tags_that_zones_keep_do_not_change_an_earlier_scan() {
 }
 
 #[tokio::test]
+async fn a_frozen_scan_keeps_its_rows_and_tags() {
+    let dir = tempfile::tempdir().unwrap();
+    let vnode = open(dir.path(), &clock()).await;
+    with_children(&vnode).await;
+    send(&vnode, 1, &rows(&[("d1", 1, 1), ("d2", 1, 2), ("d5", 1, 5), ("d37", 1, 37)], None)).await.unwrap();
+    let ids: Vec<_> = meter().schema.tags.iter().map(|tag| tag.id).collect();
+    let in_zone = filter(&meter().into(), "zone = 1");
+    // The zone takes the place of the value.
+    let mut request = ScanRequest { table_filter: Some(in_zone.clone()), ..request_all() };
+    request.columns[2] = ScanColumn::Tag(ids[0]);
+    let mut frozen = Vec::new();
+    for sources in
+        [vec![Arc::<Vnode>::clone(&vnode) as Arc<dyn VnodeSource>], crate::scan::split(&vnode.planner, 2)]
+    {
+        assert!(sources[0].frozen(request.clone(), &ids[1..]).unwrap().is_none());
+        frozen.push(Vec::from_iter(
+            sources.iter().map(|source| source.frozen(request.clone(), &ids).unwrap().unwrap()),
+        ));
+    }
+
+    vnode.alter_table("d1", TableChange::SetTags(vec![("zone".into(), Value::Int(9))])).await.unwrap();
+    vnode.drop_tables(vec![DropTable { name: "d37".into(), if_exists: false }]).await.unwrap();
+    send(&vnode, 2, &rows(&[("d1", 2, 1)], None)).await.unwrap();
+    let names = Some(vec!["d1".to_owned(), "d2".to_owned(), "d37".to_owned()]);
+    request.table_filter = Some(TableFilter { names, ..in_zone });
+    for sources in frozen {
+        let (mut batches, mut tables) = (Vec::<RecordBatch>::new(), 0);
+        for source in sources {
+            batches.extend(source.scan(request.clone()).unwrap().try_collect::<Vec<_>>().await.unwrap());
+            let chunks = source.tables(TableListRequest { stable: METER, filter: None }).unwrap();
+            tables += chunks.flat_map(Result::unwrap).count();
+        }
+        let mut read = named_rows(&batches);
+        read.sort();
+        assert_eq!((read, tables), (vec![row("d1", 1, 1), row("d37", 1, 1)], 10));
+    }
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_checkpoint_stores_the_tables_that_changed() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;

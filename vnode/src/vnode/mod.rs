@@ -26,7 +26,7 @@ use std::sync::Arc;
 use datafusion::physical_plan::SendableRecordBatchStream;
 use futures::future::BoxFuture;
 use model::{
-    Clock, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, TopicId, Version, VgroupId,
+    Clock, ColumnId, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, TopicId, Version, VgroupId,
 };
 use parking_lot::{Mutex, RwLock};
 use query::opaque::Opaque;
@@ -710,6 +710,10 @@ impl VnodeSource for Vnode {
     fn split(&self, stable: TableUid, parts_max: usize) -> Option<Vec<Arc<dyn VnodeSource>>> {
         let count = self.planner.size(stable).parts(parts_max);
         (count > 1).then(|| crate::scan::split(&self.planner, count))
+    }
+
+    fn frozen(&self, request: ScanRequest, tag_ids: &[ColumnId]) -> Result<Option<Arc<dyn VnodeSource>>> {
+        crate::scan::freeze(&self.planner, request, tag_ids)
     }
 
     fn pinned(&self) -> Option<Arc<dyn VnodeSource>> {

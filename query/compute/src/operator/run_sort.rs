@@ -61,9 +61,9 @@ impl RunSortExec {
         let mut sorting = Sorting::start(&self.order, Arc::clone(&self.input), Arc::clone(&context))?;
         // No estimate knows how many rows pass the conditions, so the input has to show that it is large.
         let is_large = sorting.fill(ONE_PASS_BYTES_MAX).await?.is_none();
-        if is_large && let Some(passes) = Passes::of(&self.order, &self.input)? {
+        if is_large && let Some(passes) = Passes::of(&self.order, &self.input, &context)? {
             drop(sorting);
-            return passes.sorted(context);
+            return Ok(passes.sorted());
         }
         sorting.finish().await
     }

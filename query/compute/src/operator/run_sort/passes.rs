@@ -4,13 +4,9 @@
 //! another, and only a key that alone exceeds query memory is spilled.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, UInt64Array};
-use arrow::compute::take_record_batch;
-use arrow::record_batch::RecordBatch;
-use arrow::row::{RowConverter, Rows, SortField};
+use arrow::row::{RowConverter, SortField};
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{DataFusionError, Result as DfResult};
 use datafusion::execution::TaskContext;
@@ -20,10 +16,9 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use model::{Code, Error};
 
 use super::sorting::{Order, Sorting};
-use crate::error::{Invariant as _, to_datafusion};
+use crate::error::Invariant as _;
 use crate::function::Compiled;
 use crate::memory::QueryMemory;
 use crate::operator::cooperative::YieldExec;
@@ -33,75 +28,75 @@ use crate::source::SelectedTable;
 use crate::tree::Tree as _;
 
 type Expr = Arc<dyn PhysicalExpr>;
-/// The values of all keys in Arrow's row format, whose bytes compare in the sort order.
-type Key = Vec<u8>;
 
 /// A pass aims at this many bytes, or at this part of a small memory budget.
 const PASS_BYTES: usize = 16 << 20;
 const PASS_BUDGET_PART: usize = 8;
 /// A pass has at most this many times the tables of the previous one, which may have had few rows.
 const GROWTH_MAX: usize = 4;
-/// The list of tables is not reserved in query memory.
+/// More tables take too long to list and order.
 const TABLES_MAX: u64 = 1 << 18;
 
-/// The input of a sort that can be read in passes.
+/// A sort in passes.
 pub(super) struct Passes {
     order: Order,
     input: Arc<dyn ExecutionPlan>,
-    /// The scan of `input`, pinned.
+    context: Arc<TaskContext>,
+    /// The scan of `input`, frozen, so that a changed tag cannot move a table to another pass.
     scan: VnodeScan,
-    /// The keys over the columns of `scan`.
-    scan_keys: Vec<Expr>,
-    encoder: Arc<Encoder>,
+    /// The names of the tables that no pass has read, by key.
+    groups: VecDeque<Vec<String>>,
+    /// The next pass takes keys until it has this many tables.
+    tables: usize,
 }
 
 impl Passes {
     /// `None` unless `input` only filters and projects a scan of several local tables.
-    pub(super) fn of(order: &Order, input: &Arc<dyn ExecutionPlan>) -> DfResult<Option<Self>> {
+    pub(super) fn of(
+        order: &Order,
+        input: &Arc<dyn ExecutionPlan>,
+        context: &Arc<TaskContext>,
+    ) -> DfResult<Option<Self>> {
         let (mut keys, mut fields) = (Vec::new(), Vec::new());
         for key in order.keys() {
             fields.push(SortField::new_with_options(key.expr.data_type(&input.schema())?, key.options));
             keys.push(key.expr);
         }
-        let Some((scan, scan_keys)) = traced(input, keys.clone())? else { return Ok(None) };
+        let Some((scan, keys)) = traced(input, keys)? else { return Ok(None) };
         if !scan.listable_tables().is_some_and(|tables| (2..=TABLES_MAX).contains(&tables)) {
             return Ok(None);
         }
-        let scan = (1..scan.vnodes().len()).fold(scan.pinned(0), |scan, partition| scan.pinned(partition));
-        let encoder = Arc::new(Encoder { keys, converter: RowConverter::new(fields)? });
-        Ok(Some(Self { order: order.clone(), input: Arc::clone(input), scan, scan_keys, encoder }))
+        let Some(scan) = scan.frozen(context)? else { return Ok(None) };
+        // A key may fail for a table that has no rows, so the rows decide.
+        let Ok(groups) = grouped(&scan, &scan.tables()?, &keys, fields) else { return Ok(None) };
+        let (order, input, context) = (order.clone(), Arc::clone(input), Arc::clone(context));
+        Ok(Some(Self { order, input, context, scan, groups, tables: 1 }))
     }
 
     /// All rows in order. Each pass starts when the rows of the previous one have been taken.
-    pub(super) fn sorted(self, context: Arc<TaskContext>) -> DfResult<Batches> {
-        // This fixes the snapshots before the tables are listed, so that the list has every table with rows.
-        for partition in 0..self.scan.vnodes().len() {
-            drop(self.scan.execute(partition, Arc::clone(&context))?);
-        }
-        let tables = self.scan.tables()?;
-        let Ok(groups) = self.grouped(&tables) else {
-            // A key may fail for a table that has no rows, so the rows decide.
-            let sorting = Sorting::start(&self.order, self.input, context)?;
-            return Ok(stream::once(sorting.finish()).try_flatten().boxed());
-        };
-        let bytes = PASS_BYTES.min(QueryMemory::of(&context).budget_bytes() / PASS_BUDGET_PART);
-        let run = Run { passes: self, context, groups, bytes, tables: 1 };
-        let passes = stream::try_unfold(run, |mut run| async move {
-            let rows = run.next_pass().await?;
-            Ok::<_, DataFusionError>(rows.map(|rows| (rows, run)))
+    pub(super) fn sorted(self) -> Batches {
+        let passes = stream::try_unfold(self, |mut passes| async move {
+            let rows = passes.next_pass().await?;
+            Ok::<_, DataFusionError>(rows.map(|rows| (rows, passes)))
         });
-        Ok(passes.try_flatten().boxed())
+        passes.try_flatten().boxed()
     }
 
-    /// The keys in order, each with the names of its tables.
-    fn grouped(&self, tables: &[SelectedTable]) -> DfResult<VecDeque<(Key, Vec<String>)>> {
-        let read: Vec<usize> = self.scan_keys.iter().flat_map(collect_columns).map(|c| c.index()).collect();
-        let keys = self.encoder.encode(&self.scan_keys, &self.scan.labels(tables, &read)?)?;
-        let mut groups = BTreeMap::<Key, Vec<String>>::new();
-        for (table, key) in tables.iter().zip(&keys) {
-            groups.entry(key.data().to_vec()).or_default().push(table.name.to_string());
+    async fn next_pass(&mut self) -> DfResult<Option<Batches>> {
+        let Some(mut names) = self.groups.pop_front() else { return Ok(None) };
+        while names.len() < self.tables
+            && let Some(more) = self.groups.pop_front()
+        {
+            names.extend(more);
         }
-        Ok(groups.into_iter().collect())
+        let aim_bytes = PASS_BYTES.min(QueryMemory::of(&self.context).budget_bytes() / PASS_BUDGET_PART);
+        let mut sorting = Sorting::start(&self.order, self.input_of(&names)?, Arc::clone(&self.context))?;
+        let fitting = match sorting.fill(usize::MAX).await? {
+            Some(bytes) => names.len().saturating_mul(aim_bytes) / bytes.max(1),
+            None => names.len() / GROWTH_MAX,
+        };
+        self.tables = fitting.min(names.len() * GROWTH_MAX);
+        sorting.finish().await.map(Some)
     }
 
     /// The input with only the tables called `names`.
@@ -117,64 +112,22 @@ impl Passes {
     }
 }
 
-struct Run {
-    passes: Passes,
-    context: Arc<TaskContext>,
-    /// Those that no pass has read.
-    groups: VecDeque<(Key, Vec<String>)>,
-    /// The aim for the rows of a pass.
-    bytes: usize,
-    /// The next pass takes keys until it has this many tables.
-    tables: usize,
-}
-
-impl Run {
-    async fn next_pass(&mut self) -> DfResult<Option<Batches>> {
-        let Some((first, mut names)) = self.groups.pop_front() else { return Ok(None) };
-        let mut last = first.clone();
-        while names.len() < self.tables
-            && let Some((key, more)) = self.groups.pop_front()
-        {
-            last = key;
-            names.extend(more);
-        }
-        let input = self.passes.input_of(&names)?;
-        let mut sorting = Sorting::start(&self.passes.order, input, Arc::clone(&self.context))?;
-        let fitting = match sorting.fill(usize::MAX).await? {
-            Some(bytes) => names.len().saturating_mul(self.bytes) / bytes.max(1),
-            None => names.len() / GROWTH_MAX,
-        };
-        self.tables = fitting.min(names.len() * GROWTH_MAX);
-        let (encoder, keys) = (Arc::clone(&self.passes.encoder), first..=last);
-        let rows = sorting.finish().await?;
-        Ok(Some(rows.map(move |batch| encoder.checked(batch?, &keys)).boxed()))
+/// The names of `tables` by key, in the sort order that `fields` give. `keys` are over the columns of `scan`.
+fn grouped(
+    scan: &VnodeScan,
+    tables: &[SelectedTable],
+    keys: &[Expr],
+    fields: Vec<SortField>,
+) -> DfResult<VecDeque<Vec<String>>> {
+    let read: Vec<usize> = keys.iter().flat_map(collect_columns).map(|column| column.index()).collect();
+    let labels = scan.labels(tables, &read)?;
+    let columns = keys.iter().map(|key| key.evaluate(&labels)?.into_array(tables.len()));
+    let rows = RowConverter::new(fields)?.convert_columns(&columns.collect::<DfResult<Vec<_>>>()?)?;
+    let mut groups = BTreeMap::<&[u8], Vec<String>>::new();
+    for (table, key) in tables.iter().zip(&rows) {
+        groups.entry(key.data()).or_default().push(table.name.to_string());
     }
-}
-
-struct Encoder {
-    /// Over the input of the sort.
-    keys: Vec<Expr>,
-    converter: RowConverter,
-}
-
-impl Encoder {
-    fn encode(&self, keys: &[Expr], batch: &RecordBatch) -> DfResult<Rows> {
-        let columns = keys.iter().map(|key| key.evaluate(batch)?.into_array(batch.num_rows()));
-        Ok(self.converter.convert_columns(&columns.collect::<DfResult<Vec<ArrayRef>>>()?)?)
-    }
-
-    /// Fails unless the rows of `sorted` have `expected` keys. Tags are not part of a snapshot, so one can change after
-    /// its table was listed. Its rows would then be out of order.
-    fn checked(&self, sorted: RecordBatch, expected: &RangeInclusive<Key>) -> DfResult<RecordBatch> {
-        let Some(last) = sorted.num_rows().checked_sub(1) else { return Ok(sorted) };
-        let ends = take_record_batch(&sorted, &UInt64Array::from(vec![0, last as u64]))?;
-        let keys = self.encode(&self.keys, &ends)?;
-        if keys.iter().all(|key| expected.contains(&key.data().to_vec())) {
-            return Ok(sorted);
-        }
-        let error = Error::text(Code::Conflict, "a tag was changed while the query sorted by it");
-        Err(to_datafusion(error.hint("run the query again")))
-    }
+    Ok(groups.into_values().collect())
 }
 
 /// The scan of `plan`, and `keys` over its columns. `None` if `plan` does more than filter and project it.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, NullArray};
 use arrow::record_batch::RecordBatch;
 use datafusion::common::Result as DfResult;
+use datafusion::execution::TaskContext;
 use datafusion::physical_plan::ExecutionPlan as _;
 
 use super::{VnodeScan, table_batch};
@@ -30,7 +31,18 @@ impl VnodeScan {
         self.vnodes.iter().map(|vnode| vnode.size(request.relation).map(|size| size.tables)).sum()
     }
 
-    /// The children that pass its filter, as they are now.
+    /// The same scan of [frozen](crate::source::VnodeSource::frozen) vnodes. It shares the metrics of this one.
+    pub(crate) fn frozen(&self, context: &TaskContext) -> DfResult<Option<Self>> {
+        let mut vnodes = Vec::new();
+        for vnode in &self.vnodes {
+            let frozen = vnode.frozen(self.request(context), &self.tag_ids).map_err(to_datafusion)?;
+            let Some(frozen) = frozen else { return Ok(None) };
+            vnodes.push(frozen);
+        }
+        Ok(Some(Self { metrics: self.metrics.clone(), ..self.with_vnodes(vnodes) }))
+    }
+
+    /// The children that pass its filter.
     pub(crate) fn tables(&self) -> DfResult<Vec<SelectedTable>> {
         let mut tables = Vec::new();
         for vnode in &self.vnodes {
