@@ -128,8 +128,8 @@ class Calls:
         return {}
 
     def remote_write(self, url: str | None, steps: int) -> Answer:
-        samples, seconds = remote_write.send(url or self.database.write_url, steps)
-        return {"rows": samples, "seconds": seconds}
+        samples, ms = remote_write.send(url or self.database.write_url, steps)
+        return {"rows": samples, "seconds": sum(ms) / 1e3, "ms": ms}
 
     def snapshot(self) -> Answer:
         sizes = self.database.snapshot()

@@ -61,15 +61,15 @@ class Request:
         return bytes(pa.compress(self.bytes, "snappy", asbytes=True))
 
 
-def send(url: str, steps: int) -> tuple[int, float]:
-    """Sends `steps` scrapes of all series. Returns the samples, and the seconds spent waiting for the receiver."""
+def send(url: str, steps: int) -> tuple[int, list[float]]:
+    """Sends `steps` scrapes of all series. Returns the samples, and for each scrape the milliseconds spent waiting."""
     requests = [Request(range(first, first + METRICS_PER_REQUEST)) for first in range(0, METRICS, METRICS_PER_REQUEST)]
     bounds = np.cumsum([request.series for request in requests])
     random, series = np.random.default_rng(41), int(bounds[-1])
     kind = np.repeat(random.choice(3, METRICS, p=KIND_SHARES), [series_of(metric) for metric in range(METRICS)])
     level = (10 ** random.uniform(0, 6, series)).round()
     rate, total = 10 ** random.uniform(-2, 3, series), level.copy()
-    target, seconds = urlsplit(url), 0.0
+    target, ms = urlsplit(url), [0.0] * steps
     connection = HTTPConnection(target.netloc)
     for step in range(steps):
         total += random.poisson(rate)
@@ -81,8 +81,8 @@ def send(url: str, steps: int) -> tuple[int, float]:
             connection.request("POST", target.path, body, HEADERS)
             response = connection.getresponse()
             text = response.read()
-            seconds += time.perf_counter() - started
+            ms[step] += (time.perf_counter() - started) * 1e3
             if response.status not in (200, 204):
                 raise RuntimeError(f"remote write failed: status={response.status} {text!r}")
     connection.close()
-    return series * steps, seconds
+    return series * steps, ms

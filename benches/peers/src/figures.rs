@@ -178,6 +178,8 @@ pub enum Ratio {
     LowerIsBetter(String),
     /// There is no reference.
     None,
+    /// The work failed. The remaining rows are measured, and the run ends with a failure status.
+    Failed,
 }
 
 /// A whole number for people: thousands apart.
@@ -205,6 +207,7 @@ pub fn print_line(line: &Line) -> Result<()> {
         Ratio::HigherIsBetter(ratio) => (ratio.as_str(), "higher"),
         Ratio::LowerIsBetter(ratio) => (ratio.as_str(), "lower"),
         Ratio::None => ("", ""),
+        Ratio::Failed => ("FAILED", ""),
     };
     print(&format!("| {work} | {ours} | {reference} | {ratio} | {better} |"))
 }

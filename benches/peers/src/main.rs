@@ -21,7 +21,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::data::Kind;
 use crate::error::{Error, Result};
-use crate::figures::{note, print_head, print_line};
+use crate::figures::{Line, Ratio, note, print_head, print_line};
 use crate::workload::{
     Bench, acked, backup, cluster, filter, hanging_sink, idle, imported, join, latency, metrics, mqtt,
     publish, rules, series, sinks, storage, stream, streams,
@@ -184,13 +184,19 @@ async fn run(args: Args) -> Result<()> {
         row => vec![row],
     };
     print_head()?;
+    let mut failed = Vec::new();
     for row in rows {
-        measure(row, &bench).await?;
+        for line in measure(row, &bench).await? {
+            print_line(&line)?;
+            if matches!(line.ratio, Ratio::Failed) {
+                failed.push(line.work);
+            }
+        }
     }
-    Ok(())
+    if failed.is_empty() { Ok(()) } else { Err(Error::Odd(failed.join("; "))) }
 }
 
-async fn measure(row: Row, bench: &Bench) -> Result<()> {
+async fn measure(row: Row, bench: &Bench) -> Result<Vec<Line>> {
     note(&format!("{row:?}"));
     let lines = match row {
         Row::Stream => vec![stream::run(bench).await?],
@@ -225,7 +231,7 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::Backup => backup::run(bench).await?,
         Row::All | Row::Storage | Row::Integrations | Row::ServeReference => Vec::new(),
     };
-    lines.iter().try_for_each(print_line)
+    Ok(lines)
 }
 
 /// Answers when somebody wants it to stop.

@@ -158,7 +158,7 @@ pub struct Answer {
     pub bytes: u64,
     /// The number of files that hold them.
     pub files: u64,
-    /// How long each query took.
+    /// How long each query or scrape took.
     pub ms: Vec<f64>,
     /// Rows of all answers, or the samples that were sent.
     pub rows: u64,

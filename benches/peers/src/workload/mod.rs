@@ -14,6 +14,7 @@ pub mod latency;
 pub mod metrics;
 pub mod mqtt;
 pub mod publish;
+pub mod query_times;
 pub mod rules;
 pub mod series;
 pub mod sinks;

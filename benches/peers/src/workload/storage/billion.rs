@@ -7,17 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow_array::TimestampMillisecondArray;
-use client::{Connection, Consumer};
+use client::Consumer;
 use model::Code;
 use tokio::sync::watch;
+use tokio::time::interval;
 
 use super::dashboards::{STALL, query, subscribe};
 use super::ours::Ours;
 use crate::data::{Amount, Kind, Order, WRITE_ROWS, Write};
 use crate::error::{Error, Result};
-use crate::figures::{Latency, Line, Ratio, count, float, median, note, now, thousands};
+use crate::figures::{Latency, Line, Ratio, count, float, note, now, thousands};
 use crate::peer::tidemark::{self, DATABASE, Tidemark};
 use crate::workload::Bench;
+use crate::workload::query_times::QueryTimes;
 
 /// These values are generated once, and written again in each lap with later times.
 const LAP: Amount = Amount { kind: Kind::Meters, devices: 1_000, first: 0, rows: 10_000 };
@@ -31,8 +33,6 @@ const MIB: f64 = 1_048_576.0;
 const BURST_WRITES: usize = 20;
 const DASHBOARD_PERIOD: Duration = Duration::from_millis(200);
 const MEMORY_PERIOD: Duration = Duration::from_millis(50);
-/// Runs of a query after its first.
-const LATER_RUNS: u64 = 10;
 /// Queries of all rows, whose work or memory grows with them. Each has a small result.
 const WHOLE_QUERIES: [(&str, &str); 7] = [
     (
@@ -65,8 +65,8 @@ struct Figures {
     load: Load,
     peak_bytes: f64,
     restart_s: f64,
-    recent: Times,
-    day: Times,
+    recent: QueryTimes,
+    day: QueryTimes,
     /// One line for each of [`WHOLE_QUERIES`].
     whole: Vec<Line>,
 }
@@ -77,13 +77,6 @@ struct Load {
     dashboard: Latency,
     /// From the last acknowledgement until the consumer had every row.
     consumer_lag_s: f64,
-}
-
-#[derive(Clone, Copy)]
-struct Times {
-    first_ms: f64,
-    /// The median of the later runs.
-    later_ms: f64,
 }
 
 /// Measures once, whatever the number of rounds.
@@ -131,11 +124,33 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
     Ok(lines)
 }
 
-/// Nothing enforces the cap, so a peak above it is marked.
 fn against_cap(peak_bytes: f64) -> Ratio {
-    let verdict =
-        if peak_bytes > float(CAP_BYTES) { ", FAILED: a container would have killed it" } else { "" };
-    Ratio::LowerIsBetter(format!("{:.2}{verdict}", peak_bytes / float(CAP_BYTES)))
+    Ratio::LowerIsBetter(format!("{:.2}", peak_bytes / float(CAP_BYTES)))
+}
+
+/// Runs `work` and returns the server's peak memory. Above [`CAP_BYTES`], it abandons the work and fails, and the caller
+/// kills the server as a container would. `RLIMIT_DATA` cannot do that: it counts the address space that the allocator
+/// reserves, which is over 1 GiB in an idle server.
+async fn capped(server: &Tidemark, work: impl Future<Output = Result<()>>) -> Result<f64> {
+    let watched = async {
+        let mut ticks = interval(MEMORY_PERIOD);
+        tokio::pin!(work);
+        loop {
+            tokio::select! {
+                done = &mut work => return done,
+                _ = ticks.tick() => check_cap(server.process.anon_bytes()?)?,
+            }
+        }
+    };
+    let peak_bytes = server.process.peak_anon_bytes(MEMORY_PERIOD, watched).await?;
+    check_cap(peak_bytes).map(|()| peak_bytes)
+}
+
+fn check_cap(bytes: f64) -> Result<()> {
+    if bytes > float(CAP_BYTES) {
+        return Err(Error::Odd(format!("the server exceeded the cap with {:.0} MiB", bytes / MIB)));
+    }
+    Ok(())
 }
 
 /// The budget that the server chooses in a container of [`CAP_BYTES`].
@@ -157,7 +172,7 @@ async fn measure(binary: &Path, writes: &mut [Write], laps: u64) -> Result<Figur
         loaded = Some(load(&ours, writes, laps).await?);
         Ok::<(), Error>(())
     };
-    let peak_bytes = ours.server.process.peak_anon_bytes(MEMORY_PERIOD, work).await?;
+    let peak_bytes = capped(&ours.server, work).await?;
     let load = loaded.ok_or_else(|| Error::Odd("the load did not end".into()))?;
 
     let started = now();
@@ -173,8 +188,8 @@ async fn measure(binary: &Path, writes: &mut [Write], laps: u64) -> Result<Figur
     let server = server.restart_with(binary, cap_memory)?;
     let connection = server.connect().await?;
     let seconds = laps * LAP.rows * STEP_SECONDS;
-    let recent = times(&connection, &|_| recent_sql(seconds)).await?;
-    let day = times(&connection, &|run| day_sql(seconds, run)).await?;
+    let recent = QueryTimes::measure(&connection, &|_| recent_sql(seconds)).await?;
+    let day = QueryTimes::measure(&connection, &|run| day_sql(seconds, run)).await?;
     let rows = tidemark::count_rows(&connection, LAP.kind.table()).await?;
     if rows != laps * LAP.total() {
         return Err(Error::Odd(format!("{rows} of {} rows are stored", laps * LAP.total())));
@@ -199,17 +214,22 @@ async fn whole_query(server: &Tidemark, name: &str, sql: &str) -> Result<Line> {
             Ok(Err(error)) if matches!(error.code(), Code::OutOfMemory | Code::NoDiskSpace) => {
                 format!("names its limit ({})", error.message())
             }
-            Ok(Err(error)) => format!("FAILED ({})", error.message()),
-            Err(_) => "FAILED (no answer)".to_owned(),
+            Ok(Err(error)) => return Err(Error::from(error)),
+            Err(_) => return Err(Error::Odd("no answer".into())),
         };
         Ok::<(), Error>(())
     };
-    let peak_bytes = server.process.peak_anon_bytes(MEMORY_PERIOD, work).await?;
-    let ours =
-        format!("{outcome} after {:.1} s, at {:.0} MiB", started.elapsed().as_secs_f64(), peak_bytes / MIB);
+    let peak_bytes = capped(server, work).await;
+    let seconds = started.elapsed().as_secs_f64();
+    let (ours, ratio) = match peak_bytes {
+        Ok(bytes) => {
+            (format!("{outcome} after {seconds:.1} s, at {:.0} MiB", bytes / MIB), against_cap(bytes))
+        }
+        Err(error) => (format!("{error}, after {seconds:.1} s"), Ratio::Failed),
+    };
     note(&format!("{name}: {ours}"));
     let reference = format!("the cap: {:.0} MiB", float(CAP_BYTES) / MIB);
-    Ok(Line { work: format!("{name}, over all rows"), ours, reference, ratio: against_cap(peak_bytes) })
+    Ok(Line { work: format!("{name}, over all rows"), ours, reference, ratio })
 }
 
 /// Writes beside the consumer and the dashboard. The first failure of any of them ends it.
@@ -292,19 +312,4 @@ fn day_sql(seconds: u64, run: u64) -> String {
         "SELECT _wstart, AVG(current), MAX(voltage) FROM {DATABASE}.{device} \
          WHERE ts >= {begin} AND ts < {end} INTERVAL(10m)"
     )
-}
-
-/// Times the query that `sql` gives for the number of each run.
-async fn times(connection: &Connection, sql: &dyn Fn(u64) -> String) -> Result<Times> {
-    let mut ms = Vec::new();
-    for run in 0..=LATER_RUNS {
-        let (sql, started) = (sql(run), now());
-        let rows = connection.sql(&sql).await?.rows().await?;
-        ms.push(started.elapsed().as_secs_f64() * 1e3);
-        if rows.is_empty() {
-            return Err(Error::Odd(format!("no rows: {sql}")));
-        }
-    }
-    let mut ms = ms.into_iter();
-    Ok(Times { first_ms: ms.next().unwrap_or(f64::NAN), later_ms: median(ms) })
 }
