@@ -63,9 +63,9 @@ pub use expired::{ExpiredChildren, ExpiredOwner, LostRanges, LostRun};
 pub use held_space::{DiskSize, HeldSpace, MeasureDisk};
 pub use options::{OptionsSource, ReaderSource, VnodeOptions, WalHold};
 pub use propose::{
-    ChildTags, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget,
-    DropTable, NewChildren, Order, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit, SnapshotCommit, StableDdl,
-    TableChange, TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
+    ChildTags, ClaimMode, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest,
+    DeleteTarget, DropTable, NewChildren, Order, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit,
+    SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
 };
 pub use record::{ChangeAttempt, Fence, WriteId};
 pub use retention::{Retention, RetentionRequest, TablePage, TableRetention, Unrecorded};

@@ -130,6 +130,9 @@ pub enum Feature {
 
     /// A dashboard has a time zone, a calendar range, bars, thresholds or an alarm panel.
     DashboardOptions,
+
+    /// A transaction block claims a table at its vgroup's leader while it copies or restores it.
+    TableClaims,
 }
 
 impl Feature {
@@ -211,6 +214,8 @@ impl Feature {
             Self::AlarmHistory => (11, "summarizing the alarms of old readings"),
 
             Self::DashboardOptions => (11, "this option of a dashboard"),
+
+            Self::TableClaims => (11, "claiming a table for a transaction block"),
         }
     }
 }

@@ -32,15 +32,16 @@ pub(crate) fn tables(
     context.check_not_sealed(state)?;
     let not_moved = |name: &str| context.check_not_moved(state, name);
     match ddl {
-        TableDdl::Create(tables) => {
+        TableDdl::Create(tables) | TableDdl::CreateClaimed(tables, _) => {
             tables.iter().try_for_each(|table| not_moved(&table.name))?;
             create_tables(state, context, overlay, tables)
         }
-        TableDdl::Drop(tables) => {
+        TableDdl::Drop(tables) | TableDdl::DropClaimed(tables, _) => {
             tables.iter().try_for_each(|table| not_moved(&table.name))?;
             drop_tables(state, tables)
         }
         TableDdl::Alter { name, change } => not_moved(&name).and_then(|()| alter_table(state, &name, change)),
+        TableDdl::Claim { name, .. } => not_moved(&name).map(|()| Vec::new()),
         TableDdl::SetTags { children, using } => {
             children.iter().try_for_each(|child| not_moved(&child.name))?;
             meta(set_tags::of_many(state, children, using)?.as_slice())

@@ -63,6 +63,14 @@ fn scope(state: &VnodeState, target: DeleteTarget) -> Result<DeletePlan> {
 }
 
 impl DeletePlan {
+    /// Whether it deletes from the table that has this name now.
+    pub(crate) fn covers(&self, state: &VnodeState, name: &str) -> bool {
+        state.tables.find(name).is_some_and(|table| {
+            table.stable.unwrap_or(table.uid) == self.owner
+                && self.tables.as_ref().is_none_or(|tables| tables.contains(&table.uid))
+        })
+    }
+
     /// Builds the Delete record. `None` if no table matched.
     pub(crate) fn checked(self, range: TimeRange, origin: Origin) -> Result<Option<Checked>> {
         if matches!(&self.scope, DeleteScope::Tables(tables) if tables.is_empty()) {

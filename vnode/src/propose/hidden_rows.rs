@@ -23,7 +23,7 @@ pub(crate) fn before_drop(
     ddl: &TableDdl,
     now_ns: i64,
 ) -> Result<Option<Checked>> {
-    let TableDdl::Drop(tables) = ddl else { return Ok(None) };
+    let (TableDdl::Drop(tables) | TableDdl::DropClaimed(tables, _)) = ddl else { return Ok(None) };
     let mut children: BTreeMap<TableUid, Vec<TableUid>> = BTreeMap::new();
     for table in tables {
         if let Some(TableKey { uid, stable: Some(stable) }) = state.tables.find(&table.name) {

@@ -13,9 +13,10 @@
 //!
 //! A write with an id is appended at most once, and never after a later write of its producer (`resend`). A DELETE or
 //! table DDL with an id is appended at most once too (`once`). A late order of the mnode is refused (`order`).
-//! Generated timestamps get their final values in `times`.
+//! Generated timestamps get their final values in `times`. A client can claim a table name against other clients (`claims`).
 
 mod check;
+mod claims;
 pub(crate) mod control;
 pub(crate) mod ddl;
 pub(crate) mod delete;
@@ -46,9 +47,9 @@ pub(crate) use overlay::Overlay;
 pub(crate) use proposer::{AcceptedWrite, Proposer};
 pub(crate) use record_builder::RecordBuilder;
 pub use request::{
-    ChildTags, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget,
-    DropTable, NewChildren, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit, SnapshotCommit, StableDdl,
-    TableChange, TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
+    ChildTags, ClaimMode, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest,
+    DeleteTarget, DropTable, NewChildren, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit, SnapshotCommit,
+    StableDdl, TableChange, TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
 };
 pub(crate) use rows::ticks;
 pub(crate) use schema_blocks::SchemaBlocks;

@@ -37,6 +37,11 @@ impl Once {
         self.attempt.is_some_and(|attempt| attempt.number > 0)
     }
 
+    /// False if the change is applied, or this attempt has been superseded.
+    pub(crate) fn is_new(&self, state: &VnodeState) -> bool {
+        self.attempt.is_none_or(|attempt| state.change_ids.status(attempt) == ChangeStatus::New)
+    }
+
     /// The record to propose for a change whose validation has given `validated`.
     pub(crate) fn record(
         &mut self,

@@ -15,6 +15,7 @@ use parking_lot::RwLock;
 use raft::{Group, Pending};
 use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 
+use super::claims::Claims;
 use super::resend::{self, IdsInFlight};
 use super::times::Assigner;
 use super::write::{self, ValidatedWrite};
@@ -57,6 +58,8 @@ pub(crate) struct Proposer {
     pipeline: Arc<Mutex<Pipeline>>,
     recovery: Arc<RecoveryState>,
     flush_trigger: Arc<FlushTrigger>,
+    /// Only for the validation of a request, while `pipeline` is locked.
+    pub(crate) claims: parking_lot::Mutex<Claims>,
     /// The vnode is being removed.
     is_dropped: AtomicBool,
 }
@@ -217,6 +220,7 @@ impl Proposer {
             pipeline: Arc::new(Mutex::new(pipeline)),
             recovery: Arc::default(),
             flush_trigger,
+            claims: parking_lot::Mutex::default(),
             is_dropped: AtomicBool::new(false),
         }
     }
@@ -306,7 +310,9 @@ impl Proposer {
             let state = self.state.read();
             pipeline.overlay.remove_applied(&state);
             let Pipeline { overlay, schemas, .. } = &mut *pipeline;
-            let allowed = context.check_fence(&state, request.fence);
+            let allowed = context
+                .check_fence(&state, request.fence)
+                .and_then(|()| self.claims.lock().admit_write(&context, request));
             let resolved =
                 allowed.and_then(|()| write::resolve(&state, overlay, schemas, &context, validated));
             (state.tables.check().and(resolved), state.own_records())

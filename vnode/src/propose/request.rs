@@ -28,7 +28,7 @@ pub struct WriteRequest {
     pub as_of_ns: Option<i64>,
     /// How missing child tables are created.
     pub new_children: NewChildren,
-    /// Set if a stream writes.
+    /// Set if a stream or the holder of a claim writes.
     pub fence: Option<Fence>,
     /// The ascending indexes of the blocks whose timestamps the server has generated. The leader moves each behind the
     /// last generated timestamp of its table.
@@ -194,6 +194,32 @@ pub enum TableDdl {
         /// Set if the statement named the super table. Children that no longer exist are then skipped.
         using: Option<crate::record::TagsUsing>,
     },
+    /// Makes or releases a claim on a table name, which need not exist. Writes no record. Once the claim has ended, the
+    /// holder's requests fail with [`Code::StreamFenced`](model::Code::StreamFenced) and change nothing. This and the
+    /// following variants need [`model::Feature::TableClaims`].
+    Claim {
+        /// The table.
+        name: String,
+        /// A random number.
+        holder: u64,
+        /// What happens to the changes of other clients.
+        mode: ClaimMode,
+    },
+    /// [`Self::Create`] by the holder of claims on these names.
+    CreateClaimed(Vec<CreateTable>, u64),
+    /// [`Self::Drop`] by the holder of claims on these names.
+    DropClaimed(Vec<DropTable>, u64),
+}
+
+/// What a claim does with other clients' changes of its table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClaimMode {
+    /// They succeed, and end the claim.
+    Watch,
+    /// They are refused with an error that allows a retry. If the holder is idle for long, as [`Self::Watch`].
+    Hold,
+    /// Ends the holder's claim, if it still has one.
+    Release,
 }
 
 /// New values for some tags of a child.
@@ -208,10 +234,20 @@ pub struct ChildTags {
 }
 
 impl TableDdl {
+    /// Makes a CREATE or DROP depend on the claim that `fence` stands for, if any.
+    #[must_use]
+    pub fn under(self, fence: Option<Fence>) -> Self {
+        match (self, fence.and_then(Fence::holder)) {
+            (Self::Create(tables), Some(holder)) => Self::CreateClaimed(tables, holder),
+            (Self::Drop(tables), Some(holder)) => Self::DropClaimed(tables, holder),
+            (other, _) => other,
+        }
+    }
+
     /// Whether it sets the ids or types of columns. Writers cache those, so a power loss must not take them back.
     pub(crate) fn defines_columns(&self) -> bool {
         match self {
-            Self::Create(tables) => {
+            Self::Create(tables) | Self::CreateClaimed(tables, _) => {
                 tables.iter().any(|table| matches!(table.kind, CreateTableKind::Normal(_)))
             }
             Self::Alter { change, .. } => {
@@ -220,7 +256,7 @@ impl TableDdl {
                     TableChange::AddColumn { .. } | TableChange::ModifyColumn { .. } | TableChange::Extend(_)
                 )
             }
-            Self::Drop(_) | Self::SetTags { .. } => false,
+            Self::Drop(_) | Self::DropClaimed(..) | Self::SetTags { .. } | Self::Claim { .. } => false,
         }
     }
 }

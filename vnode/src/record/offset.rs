@@ -187,6 +187,20 @@ impl Fence {
     /// Belongs to no stream and refuses nothing. Setting it only makes the applied records durable.
     pub const SYNC: Self = Self { stream: u64::MAX - 1, epoch: 0 };
 
+    /// Takes the place of a stream's id in the requests of a claim's holder. No record has it.
+    const CLAIMS: u64 = u64::MAX - 2;
+
+    /// Marks a request as that of the `holder` of a claim on its tables.
+    #[must_use]
+    pub const fn of_claim(holder: u64) -> Self {
+        Self { stream: Self::CLAIMS, epoch: holder }
+    }
+
+    /// The argument of [`Self::of_claim`], if it was made by that.
+    pub(crate) fn holder(self) -> Option<u64> {
+        (self.stream == Self::CLAIMS).then_some(self.epoch)
+    }
+
     /// Refuses the orders that the mnode issued before it had applied `version`.
     pub(crate) const fn of_orders(version: Version) -> Self {
         Self { stream: Self::ORDERS, epoch: version.0 }

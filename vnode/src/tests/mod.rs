@@ -4,6 +4,7 @@
 mod aggregates;
 mod changes;
 mod checkpoint_damage;
+mod claims;
 mod cluster;
 mod compaction;
 mod compression;

@@ -1,10 +1,12 @@
 //! The methods of a [`Vnode`] for the changes that a node of a cluster may resend in any order.
 
 use futures::future::BoxFuture;
-use model::{Feature, Origin, Result, Version};
+use model::{Code, Error, Feature, Origin, Result, Version};
 
 use super::Vnode;
-use crate::propose::{self, Answer, Checked, Context, DeleteOutcome, DeleteRequest, Once, Overlay, TableDdl};
+use crate::propose::{
+    self, Answer, Checked, Context, DeleteOutcome, DeleteRequest, DeleteTarget, Once, Overlay, TableDdl,
+};
 use crate::record::{ChangeAttempt, OffsetRecord};
 use crate::state::VnodeState;
 
@@ -22,8 +24,8 @@ impl Vnode {
     /// from a sealed vnode. Once a resend is answered, no earlier attempt is applied any more.
     ///
     /// # Errors
-    /// Also [`Code::OutcomeUnknown`](model::Code::OutcomeUnknown) if the id is too old to be recognized. Any error of a
-    /// resend but that and [`Code::NotLeader`](model::Code::NotLeader) means that no attempt was applied.
+    /// Also [`Code::OutcomeUnknown`] if the id is too old to be recognized. Any error of a
+    /// resend but that and [`Code::NotLeader`] means that no attempt was applied.
     #[inline(never)]
     pub fn define_once(
         &self,
@@ -60,7 +62,7 @@ impl Vnode {
     /// of the producer's applied writes from there on. Earlier attempts are refused once this has returned.
     ///
     /// # Errors
-    /// [`Code::OutcomeUnknown`](model::Code::OutcomeUnknown) after a later attempt, or if the ids are too old to be
+    /// [`Code::OutcomeUnknown`] after a later attempt, or if the ids are too old to be
     /// recognized. For a resend, also those of a write.
     #[inline(never)]
     pub fn admit_writes(&self, attempt: ChangeAttempt) -> BoxFuture<'_, Result<Vec<u64>>> {
@@ -84,9 +86,14 @@ impl Vnode {
         let types = self.check_table(&ddl).await;
         let records_expiry = self.replica.level().has(Feature::ExpiredRanges);
         let hiding_ns = records_expiry.then(|| self.replica.clock.hiding_now_ns());
+        let proposer = &self.replica.proposer;
         let check = |state: &VnodeState, context: &Context, overlay: &mut Overlay| {
             let confirmed = types.and_then(|types| types.confirm_for(state, &ddl));
             let records = confirmed.and_then(|()| -> Result<Vec<Checked>> {
+                // A late attempt must not renew a claim that has ended.
+                if once.is_new(state) {
+                    proposer.claims.lock().admit_ddl(context, &ddl)?;
+                }
                 let hidden = match hiding_ns {
                     Some(now_ns) => propose::hidden_rows::before_drop(state, context, &ddl, now_ns)?,
                     None => None,
@@ -97,7 +104,6 @@ impl Vnode {
             let records = state.tables.check().and(records);
             once.records(state, context, records)
         };
-        let proposer = &self.replica.proposer;
         let mut proposed = proposer.exclusive_all(check).await;
         if must_sync && let Ok(version) = proposed {
             proposed = proposer.sync().await.map(|()| version);
@@ -116,6 +122,10 @@ impl Vnode {
         let (DeleteRequest { target, range, origin, fence }, proposer) = (request, &self.replica.proposer);
         self.read_barrier().await?;
         let context = proposer.context(self.serving_term()?);
+        let named = match &target {
+            DeleteTarget::Table(name) => Some(name.clone()),
+            DeleteTarget::Stable(_) | DeleteTarget::Children { .. } => None,
+        };
         let plan = propose::delete::plan(&self.replica.state.read(), &context, target);
         // An error waits for the check of the id: the table may have been dropped since the first attempt.
         let counted = match plan {
@@ -127,6 +137,11 @@ impl Vnode {
             let checked = counted.and_then(|(plan, found)| {
                 context.check_not_sealed(state)?;
                 context.check_fence(state, fence)?;
+                // It was dropped while its rows were counted. A copy may still have them.
+                if let Some(name) = named.filter(|name| !plan.covers(state, name)) {
+                    return Err(Error::with(Code::TableNotExist, name));
+                }
+                proposer.claims.lock().admit_delete(context, |name| plan.covers(state, name))?;
                 plan.checked(found.range.unwrap_or(range), origin)
             });
             once.record(state, context, checked, rows)

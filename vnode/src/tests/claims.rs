@@ -1,0 +1,72 @@
+//! Claims on table names.
+
+use model::Code;
+
+use super::*;
+use crate::ClaimMode;
+
+const HOLDER: u64 = 7;
+
+async fn claim(vnode: &Vnode, mode: ClaimMode) {
+    let ddl = TableDdl::Claim { name: "a".into(), holder: HOLDER, mode };
+    vnode.define(ddl, Origin::Client).await.unwrap();
+}
+
+async fn drop_claimed(vnode: &Vnode) -> Option<Code> {
+    let ddl = TableDdl::Drop(vec![DropTable { name: "a".into(), if_exists: false }]);
+    let dropped = vnode.define(ddl.under(Some(Fence::of_claim(HOLDER))), Origin::Client).await;
+    dropped.err().map(|error| error.code())
+}
+
+async fn refusal(vnode: &Arc<Vnode>, table: &str, fence: Option<Fence>) -> Option<Code> {
+    let written = vnode.write(WriteRequest { fence, ..rows(&[(table, 1, 1)], Some(1)) }).await;
+    written.err().map(|error| error.code())
+}
+
+#[tokio::test]
+async fn a_watched_table_is_dropped_only_if_nobody_has_changed_it() {
+    let (dir, clock) = (tempfile::tempdir().unwrap(), clock());
+    let vnode = open(dir.path(), &clock).await;
+    with_meter(&vnode).await;
+    claim(&vnode, ClaimMode::Watch).await;
+    assert_eq!(refusal(&vnode, "a", None).await, None);
+    assert_eq!(drop_claimed(&vnode).await, Some(Code::StreamFenced));
+
+    claim(&vnode, ClaimMode::Watch).await;
+    let range = TimeRange { first: START_MS, last_inclusive: START_MS + 9 };
+    let target = DeleteTarget::Stable(METER);
+    vnode.delete(DeleteRequest { target, range, origin: Origin::Client, fence: None }).await.unwrap();
+    assert_eq!(drop_claimed(&vnode).await, Some(Code::StreamFenced));
+
+    claim(&vnode, ClaimMode::Watch).await;
+    crash(vnode).await;
+    let vnode = open(dir.path(), &clock).await;
+    assert_eq!(drop_claimed(&vnode).await, Some(Code::StreamFenced));
+
+    claim(&vnode, ClaimMode::Watch).await;
+    assert_eq!(refusal(&vnode, "b", None).await, None);
+    assert_eq!(drop_claimed(&vnode).await, None);
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_held_table_refuses_others_until_it_is_released_or_abandoned() {
+    let (dir, clock, fence) = (tempfile::tempdir().unwrap(), clock(), Some(Fence::of_claim(HOLDER)));
+    let vnode = open(dir.path(), &clock).await;
+    with_meter(&vnode).await;
+    claim(&vnode, ClaimMode::Hold).await;
+    assert_eq!(refusal(&vnode, "b", None).await, None);
+    for _ in 0..2 {
+        clock.advance_ns(20_000_000_000);
+        assert_eq!(refusal(&vnode, "a", None).await, Some(Code::Overloaded));
+        assert_eq!(refusal(&vnode, "a", fence).await, None);
+    }
+    claim(&vnode, ClaimMode::Release).await;
+    assert_eq!(refusal(&vnode, "a", None).await, None);
+
+    claim(&vnode, ClaimMode::Hold).await;
+    clock.advance_ns(31_000_000_000);
+    assert_eq!(refusal(&vnode, "a", None).await, None);
+    assert_eq!(refusal(&vnode, "a", fence).await, Some(Code::StreamFenced));
+    vnode.close().await.unwrap();
+}
