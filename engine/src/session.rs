@@ -21,7 +21,7 @@ pub struct Session {
     pub user: Arc<str>,
     /// How the session's changes are marked in the WAL.
     pub origin: Origin,
-    /// Set in a stream's session. All its writes and deletes carry it.
+    /// Set in the session of a stream, or of the holder of a claim on a table. All its writes and deletes carry it.
     pub(crate) fence: Option<vnode::Fence>,
     /// Set if the server has generated the timestamps that the session inserts. Each vgroup's leader then moves them
     /// behind the last generated timestamp of their table.

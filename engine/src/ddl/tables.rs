@@ -55,6 +55,7 @@ impl Engine {
         ddl: TableDdl,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
+            let ddl = ddl.under(session.fence);
             loop {
                 let vgroup = vgroup_for(&database, name)?;
                 match async { self.vnode(vgroup)?.define(ddl.clone(), session.origin).await }.await {
@@ -133,7 +134,8 @@ impl Engine {
             }
             let mut running = Vec::with_capacity(parts.len());
             for (&vgroup, (layout, part)) in &parts {
-                let (vnode, ddl) = (self.route_part(layout, vgroup)?, to_ddl(part.clone()));
+                let (vnode, ddl) =
+                    (self.route_part(layout, vgroup)?, to_ddl(part.clone()).under(session.fence));
                 running.push(async move { vnode?.define(ddl, session.origin).await });
             }
             for (outcome, (vgroup, (layout, part))) in join_all(running).await.into_iter().zip(parts) {

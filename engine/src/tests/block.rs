@@ -1,8 +1,13 @@
 //! What a transaction block destroys.
 
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
 use model::{Code, Result, SqlDialect, Zone};
+use parking_lot::Mutex;
 
 use super::Fixture;
+use super::recording::Script;
 use crate::{Destructions, Outcome};
 
 /// Has one row in the normal table `t`, and one in the child `c`.
@@ -96,6 +101,77 @@ async fn a_rollback_leaves_the_table_of_another_client() {
     let copy = named(&fixture, "t_saved_").await;
     assert_eq!(fixture.sql(&format!("SELECT v FROM {copy}")).await, ["1"]);
     assert!(warnings.concat().contains(copy.as_str()), "{warnings:?}");
+}
+
+/// Runs `action` before a request of `method`, once `skipped` of them have passed.
+fn interrupt(
+    script: &Arc<Mutex<Script>>,
+    method: &'static str,
+    skipped: usize,
+    action: BoxFuture<'static, ()>,
+) {
+    let shared = Arc::clone(script);
+    let next: BoxFuture<'static, ()> = match skipped.checked_sub(1) {
+        Some(left) => Box::pin(async move { interrupt(&shared, method, left, action) }),
+        None => action,
+    };
+    script.lock().interruption = Some((method, next));
+}
+
+/// Replaces `t` and rolls that back, while another client runs `change` before one of the block's requests. Returns
+/// whether the client was told that it has changed a row, or `None` if there were too few requests.
+async fn race(fixture: &Fixture, change: &'static str, method: &'static str, skipped: usize) -> Option<bool> {
+    for table in fixture.sql("SHOW TABLES").await {
+        fixture.sql(&format!("DROP TABLE {table}")).await;
+    }
+    fixture.sql("CREATE TABLE t (ts TIMESTAMP, v INT) COMMENT 'old'").await;
+    fixture.sql("INSERT INTO t VALUES ('2024-01-01', 1)").await;
+    let (engine, session) = (Arc::clone(&fixture.engine), fixture.root.clone());
+    let (answer, mut answered) = tokio::sync::oneshot::channel();
+    let other = async move {
+        let cx = engine.context(Some("d".into()), Zone::UTC);
+        let outcome = engine.execute(&session, &cx, change).await;
+        let has_changed = matches!(outcome, Ok(Outcome::Affected(1) | Outcome::Warned { affected: 1, .. }));
+        answer.send(has_changed).unwrap();
+    };
+    interrupt(&fixture.router.script, method, skipped, Box::pin(other));
+
+    let mut block = Destructions::default();
+    if let Err(error) = run(fixture, &mut block, "DROP TABLE t; CREATE TABLE t (ts timestamptz, v int)").await
+    {
+        assert!(error.to_string().contains("while its rows change"), "{error}");
+    }
+    fixture.engine.roll_back_block(&fixture.root, block).await;
+    fixture.router.script.lock().interruption = None;
+    answered.try_recv().ok()
+}
+
+#[tokio::test]
+async fn a_rollback_loses_no_change_of_another_client_at_any_step() {
+    let fixture = Fixture::new().await;
+    for (change, changed) in [
+        ("INSERT INTO t VALUES ('2024-01-01', 2)", vec!["2"]),
+        ("INSERT INTO t VALUES ('2024-01-02', 2)", vec!["1", "2"]),
+        ("DELETE FROM t", vec![]),
+    ] {
+        for method in ["define", "begin_write"] {
+            let mut skipped = 0;
+            while let Some(has_changed) = race(&fixture, change, method, skipped).await {
+                let case = format!("{change} before {method} {skipped}");
+                let mut others = fixture.sql("SHOW TABLES").await;
+                others.retain(|name| name != "t");
+                if let Some(aside) = others.first() {
+                    // The row went to the block's new table.
+                    assert!(has_changed && aside.starts_with("t_undone_"), "{case}: {others:?}");
+                    assert_eq!(fixture.sql(&format!("SELECT v FROM {aside}")).await, ["2"], "{case}");
+                }
+                let expected = if has_changed && others.is_empty() { changed.clone() } else { vec!["1"] };
+                assert_eq!(fixture.sql("SELECT v FROM t ORDER BY ts").await, expected, "{case}");
+                skipped += 1;
+            }
+            assert!(skipped >= 2, "{method}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -1,9 +1,11 @@
 //! Copies a table that a block drops before its COMMIT, and restores it.
 
-use model::{Code, Error, Result, TableKind, Zone, quote_name};
+use model::{Code, Error, Result, TableKind, TableUid, Zone, quote_name};
 use query::ast::ObjectName;
+use vnode::ClaimMode;
 
 use super::super::describe::definitions;
+use super::claim::Claim;
 use super::{COMMIT_FIRST, Destruction, Kind, Object};
 use crate::engine::Engine;
 use crate::resolve::Found;
@@ -11,23 +13,64 @@ use crate::session::Session;
 
 /// What it takes to create a copied table again.
 pub(super) struct Original {
+    uid: TableUid,
     create_table: String,
     column_names: String,
 }
 
 impl Engine {
-    pub(super) fn name_beside(&self, object: &Object, purpose: &str) -> String {
+    /// Copies the table and drops it. If another client changes it meanwhile, this fails and the table stays. Returns the
+    /// note of the DROP.
+    pub(super) async fn save_and_drop(
+        &self,
+        session: &Session,
+        each: &mut Destruction,
+    ) -> Result<Option<String>> {
+        let claim = self.claim_table(session, &each.object, ClaimMode::Watch).await?;
+        let dropped = self.save_and_drop_claimed(session, &claim, each).await;
+        self.release_table(&claim, &each.object).await;
+        dropped
+    }
+
+    /// Each step is recorded before it is taken, because the future may be dropped.
+    async fn save_and_drop_claimed(
+        &self,
+        session: &Session,
+        claim: &Claim,
+        each: &mut Destruction,
+    ) -> Result<Option<String>> {
+        if let Some(original) = &each.original {
+            let found = self.find(&each.object.database, &each.object.name).await?;
+            if !matches!(found, Some(Found::Table(found)) if found.table.uid == original.uid) {
+                // An earlier attempt has dropped it.
+                return Ok(None);
+            }
+        }
+        each.original = None;
+        self.drop_copy(session, each).await?;
+        let copy = self.name_beside(&each.object, "saved");
+        each.copy = Some(copy.clone());
+        each.original = self.copy_table(session, &each.object, &copy).await?;
+        if each.original.is_none() {
+            return Ok(None);
+        }
+        match self.destroy(&claim.session, &each.object).await {
+            // Only after this error is it certain that the table was not dropped.
+            Err(error) if error.code() == Code::StreamFenced => {
+                each.original = None;
+                Err(changed_while_saved(&each.object))
+            }
+            dropped => dropped,
+        }
+    }
+
+    fn name_beside(&self, object: &Object, purpose: &str) -> String {
         // This fits a table's name even if each character has four bytes.
         format!("{:.40}_{purpose}_{}", object.name, self.context(None, Zone::UTC).now_ns)
     }
 
     /// Copies the rows into the new normal table `copy`. `None` if there is no such table.
-    pub(super) async fn copy_table(
-        &self,
-        session: &Session,
-        object: &Object,
-        copy: &str,
-    ) -> Result<Option<Original>> {
+    async fn copy_table(&self, session: &Session, object: &Object, copy: &str) -> Result<Option<Original>> {
         let Some(Found::Table(found)) = self.find(&object.database, &object.name).await? else {
             return Ok(None);
         };
@@ -44,10 +87,9 @@ impl Engine {
             .await?;
         let copied = self.count_beside(session, object, copy).await?;
         if self.count_beside(session, object, &object.name).await? != copied {
-            let what = format!("saving {} for a rollback while its rows change", object.name);
-            return Err(Error::not_supported(what).hint(COMMIT_FIRST));
+            return Err(changed_while_saved(object));
         }
-        Ok(Some(Original { create_table, column_names }))
+        Ok(Some(Original { uid: found.table.uid, create_table, column_names }))
     }
 
     async fn count_beside(&self, session: &Session, object: &Object, table: &str) -> Result<u64> {
@@ -56,7 +98,7 @@ impl Engine {
     }
 
     /// Does nothing without a complete copy. Fails if another client has taken the name, unless its table is empty and
-    /// has the same definition.
+    /// has the same definition. Meanwhile the changes of other clients are refused.
     pub(super) async fn restore_table(
         &self,
         session: &Session,
@@ -66,8 +108,35 @@ impl Engine {
         let (object, Some(copy), Some(original)) = (&each.object, &each.copy, &each.original) else {
             return Ok(());
         };
+        let claim = self.claim_table(session, object, ClaimMode::Hold).await?;
+        let restored = async {
+            if !self.prepare_restore(session, &claim, each, original, warnings).await? {
+                return Ok(());
+            }
+            let (table, copy, columns) = (quote_name(&object.name), quote_name(copy), &original.column_names);
+            let insert = format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {copy}");
+            self.run_beside(&claim.session, object, &insert).await?;
+            warnings.push(format!("table {} was restored from a copy, as a new table", object.name));
+            Ok::<(), Error>(())
+        }
+        .await;
+        self.release_table(&claim, object).await;
+        restored
+    }
+
+    /// Leaves an empty table with the original's definition. False if the original was never dropped.
+    async fn prepare_restore(
+        &self,
+        session: &Session,
+        claim: &Claim,
+        each: &Destruction,
+        original: &Original,
+        warnings: &mut Vec<String>,
+    ) -> Result<bool> {
+        let object = &each.object;
         let is_missing = match self.find(&object.database, &object.name).await? {
             None => true,
+            Some(Found::Table(found)) if found.table.uid == original.uid => return Ok(false),
             Some(Found::Stable { .. }) => {
                 return Err(Error::text(Code::TableExists, "a super table has that name"));
             }
@@ -81,19 +150,15 @@ impl Engine {
                     warnings.push(self.set_aside(session, object).await?);
                 }
                 if must_go {
-                    self.destroy(session, object).await?;
+                    self.destroy(&claim.session, object).await?;
                 }
                 must_go
             }
         };
         if is_missing {
-            self.run_beside(session, object, &original.create_table).await?;
+            self.run_beside(&claim.session, object, &original.create_table).await?;
         }
-        let (table, copy, columns) = (quote_name(&object.name), quote_name(copy), &original.column_names);
-        let insert = format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {copy}");
-        self.run_beside(session, object, &insert).await?;
-        warnings.push(format!("table {} was restored from a copy, as a new table", object.name));
-        Ok(())
+        Ok(true)
     }
 
     /// Keeps the rows of a successor that is rolled back, since other clients may have written some. Returns a warning.
@@ -112,8 +177,13 @@ impl Engine {
         Some(format!("the copy {} was not dropped: {error}", each.copy.as_ref()?))
     }
 
-    pub(super) async fn drop_copy(&self, session: &Session, each: &Destruction) -> Result<()> {
+    async fn drop_copy(&self, session: &Session, each: &Destruction) -> Result<()> {
         let Some(copy) = &each.copy else { return Ok(()) };
         self.destroy(session, &Object::new(Kind::Table, &each.object.database, copy)).await.map(drop)
     }
+}
+
+fn changed_while_saved(table: &Object) -> Error {
+    Error::not_supported(format!("saving {} for a rollback while its rows change", table.name))
+        .hint(COMMIT_FIRST)
 }

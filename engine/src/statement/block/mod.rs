@@ -6,8 +6,9 @@
 //! are refused.
 //!
 //! A rollback removes no row, because other clients may have written since. DELETE never waits, because at COMMIT it
-//! would take their rows too.
+//! would take their rows too. A `claim` keeps the copy from missing their changes, and the restore from overwriting them.
 
+mod claim;
 mod copies;
 
 use futures::future::BoxFuture;
@@ -465,14 +466,7 @@ impl Engine {
         for step in &mut block.0 {
             let Step::Drop(each) = step else { continue };
             if each.is_pending && self.can_copy(session, &each.object) {
-                if each.original.is_none() {
-                    // Each step is recorded before it is taken, because the future may be dropped.
-                    self.drop_copy(session, each).await?;
-                    let copy = self.name_beside(&each.object, "saved");
-                    each.copy = Some(copy.clone());
-                    each.original = self.copy_table(session, &each.object, &copy).await?;
-                }
-                warnings.extend(self.destroy(session, &each.object).await?);
+                warnings.extend(self.save_and_drop(session, each).await?);
                 each.is_pending = false;
                 if let (Some(copy), Some(_)) = (&each.copy, &each.original) {
                     let name = &each.object.name;
