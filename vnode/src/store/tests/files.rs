@@ -35,7 +35,10 @@ fn the_plain_parquet_reader_sees_names_columns_and_presence() {
     assert_eq!(names, ["tbname", "ts", "f", "i", "s", "b", "_set", "_exceptions_2"]);
     let metadata = builder.metadata();
     assert_eq!(metadata.num_row_groups(), 1);
-    for column in metadata.row_group(0).columns() {
+    let (tbname, others) = metadata.row_group(0).columns().split_first().unwrap();
+    assert!(tbname.column_index_offset().is_none() && tbname.offset_index_offset().is_some());
+    assert!(tbname.statistics().unwrap().min_bytes_opt().is_none());
+    for column in others {
         assert!(column.column_index_offset().is_some() && column.statistics().is_some());
     }
     let batches: Vec<RecordBatch> = builder.build().unwrap().map(|batch| batch.unwrap()).collect();

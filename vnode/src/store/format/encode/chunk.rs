@@ -33,7 +33,7 @@ pub(super) struct PageRows {
 /// What a page's entry in the page index says about its values.
 #[derive(Default)]
 pub(super) struct PageSummary {
-    /// Minimum and maximum in the plain encoding. `None` if all values are NULL or NaN.
+    /// Minimum and maximum in the plain encoding. `None` if all values are NULL or NaN, or bounds are not kept.
     pub(super) bounds: Option<(Vec<u8>, Vec<u8>)>,
     /// Total length of the values, if they are text or binary.
     pub(super) text_bytes: Option<usize>,
@@ -214,7 +214,7 @@ impl PageIndex {
         match summary.bounds {
             Some((min, max)) => self.bounds.append(false, min, max, nulls),
             None if values == 0 => self.bounds.append(true, Vec::new(), Vec::new(), nulls),
-            // The column index cannot describe a page of only NaN.
+            // The column index cannot describe a page of values without bounds, such as NaN.
             None => self.bounds.to_invalid(),
         }
         Ok(())

@@ -20,6 +20,7 @@ use super::chunk::{Chunk, ClosedChunk, DICTIONARY_BYTES_MAX, PAGE_ROWS, PageRows
 use super::compression::{Body, Compressor};
 use super::error::internal;
 use super::selector::{Encoded, Selector};
+use crate::store::format::schema::FIELD_TBNAME;
 
 /// A page without a dictionary ends early once its values are longer than this.
 const PAGE_BYTES_MAX: usize = 1 << 20;
@@ -50,11 +51,15 @@ pub(super) struct TextEncoder {
     /// The finished dictionary page and its number of entries.
     dictionary: Option<(Body, usize)>,
     selector: Selector,
+    /// False for `tbname`. Scans find tables by the table index, and its bounds would be a large part of a small file.
+    keeps_bounds: bool,
     bounds: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl TextEncoder {
     pub(super) fn new(column: ColumnDescPtr, sample_values: usize) -> Self {
+        let info = column.self_type().get_basic_info();
+        let is_tbname = info.has_id() && info.id() == FIELD_TBNAME;
         Self {
             chunk: Chunk::new(column),
             mode: Mode::Sampling,
@@ -65,6 +70,7 @@ impl TextEncoder {
             lookup: HashMap::default(),
             dictionary: None,
             selector: Selector::default(),
+            keeps_bounds: !is_tbname,
             bounds: None,
         }
     }
@@ -203,7 +209,7 @@ impl TextEncoder {
         for key in keys {
             text_bytes += self.entries.ranges.get(*key as usize)?.len();
             let seen = seen.get_mut(*key as usize)?;
-            if !*seen {
+            if self.keeps_bounds && !*seen {
                 *seen = true;
                 let value = self.entries.get(*key)?;
                 bounds = Some(bounds.map_or((value, value), |(min, max)| (min.min(value), max.max(value))));
