@@ -60,7 +60,8 @@ impl Chunk {
         let mut parts: Vec<_> =
             database.vgroups.iter().map(|&vgroup| VgroupPart { vgroup, ..VgroupPart::default() }).collect();
         // By vgroup, round and layout. The rows of round 0 have their final timestamps.
-        let mut blocks: HashMap<(usize, u32, usize), BlockRows> = HashMap::new();
+        let mut blocks: HashMap<(usize, u32, usize), BlockRows> =
+            HashMap::with_capacity(self.measurements.len());
         let mut generated = Vec::new();
         for rows in self.rows.chunk_by(|a, b| (a.owner, a.tick) == (b.owner, b.tick)) {
             let [earlier @ .., last] = rows else { continue };
@@ -262,8 +263,10 @@ impl BlockRows {
     ) -> Result<WriteBlock> {
         self.ticks.shrink_to_fit();
         let ticks = fixed_array(DataType::Timestamp, precision, Buffer::from_vec(self.ticks), None)?;
-        let mut columns = vec![(ColumnId::TIMESTAMP, ticks)];
-        for (position, &column) in cells.layout(layout).columns.iter().enumerate() {
+        let supplied = &cells.layout(layout).columns;
+        let mut columns = Vec::with_capacity(1 + supplied.len());
+        columns.push((ColumnId::TIMESTAMP, ticks));
+        for (position, &column) in supplied.iter().enumerate() {
             let column = &stable.schema.columns[column];
             columns.push((column.id, cells.array(&self.values, position, column.data_type, precision)?));
         }

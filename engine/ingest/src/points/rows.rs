@@ -8,9 +8,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array as _, ArrayData, ArrayRef, BinaryArray, BooleanArray, StringArray, make_array, new_null_array,
+    Array as _, ArrayData, ArrayRef, BinaryArray, BooleanArray, PrimitiveArray, StringArray, make_array,
+    new_null_array,
 };
 use arrow::buffer::{Buffer, NullBuffer};
+use arrow::datatypes::{
+    ArrowPrimitiveType, DataType as Arrow, Float64Type, Int64Type, TimeUnit, TimestampMicrosecondType,
+    TimestampMillisecondType, TimestampNanosecondType,
+};
 use hashbrown::HashMap;
 use model::limits::ROW_BYTES_MAX;
 use model::{ColumnDef, DataType, Error, Precision, Result};
@@ -226,9 +231,24 @@ pub(super) fn fixed_array(
     values: Buffer,
     nulls: Option<NullBuffer>,
 ) -> Result<ArrayRef> {
-    let rows = values.len() / usize::from(data_type.length());
-    let data = ArrayData::builder(data_type.arrow(precision)).len(rows).nulls(nulls).add_buffer(values);
-    data.build().map(make_array).map_err(Error::internal)
+    // `ArrayData` costs more than a few rows do, so the usual types of metrics bypass it.
+    match data_type.arrow(precision) {
+        Arrow::Timestamp(TimeUnit::Millisecond, None) => primitive::<TimestampMillisecondType>(values, nulls),
+        Arrow::Timestamp(TimeUnit::Microsecond, None) => primitive::<TimestampMicrosecondType>(values, nulls),
+        Arrow::Timestamp(TimeUnit::Nanosecond, None) => primitive::<TimestampNanosecondType>(values, nulls),
+        Arrow::Float64 => primitive::<Float64Type>(values, nulls),
+        Arrow::Int64 => primitive::<Int64Type>(values, nulls),
+        other => {
+            let rows = values.len() / usize::from(data_type.length());
+            let data = ArrayData::builder(other).len(rows).nulls(nulls).add_buffer(values);
+            data.build().map(make_array).map_err(Error::internal)
+        }
+    }
+}
+
+/// `values` must come from a vector whose elements have the width of `T`.
+fn primitive<T: ArrowPrimitiveType>(values: Buffer, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
+    Ok(Arc::new(PrimitiveArray::<T>::try_new(values.into(), nulls).map_err(Error::internal)?))
 }
 
 fn variable_array<'a>(

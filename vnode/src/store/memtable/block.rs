@@ -54,7 +54,12 @@ impl MemBlock {
     }
 
     pub(super) fn value_bytes_of(columns: &[(ColumnId, ArrayRef)]) -> usize {
-        columns.iter().map(|(_, column)| column.to_data().get_slice_memory_size().unwrap_or_default()).sum()
+        let bytes = |column: &ArrayRef| match column.data_type().primitive_width() {
+            // `to_data` allocates, which a block of a few rows would notice.
+            Some(width) => width * column.len() + column.nulls().map_or(0, |nulls| nulls.len().div_ceil(8)),
+            None => column.to_data().get_slice_memory_size().unwrap_or_default(),
+        };
+        columns.iter().map(|(_, column)| bytes(column)).sum()
     }
 
     /// The memory that it is charged with.
