@@ -7,7 +7,9 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType as Arrow, TimeUnit};
 use model::{DataType, Precision};
 use parquet::arrow::ArrowWriter;
+use parquet::basic::Encoding;
 use parquet::file::metadata::{KeyValue, ParquetMetaDataWriter};
+use parquet::file::properties::WriterProperties;
 use rand::prelude::*;
 
 use super::tests::{ONE_BLOCK, Report, import_with};
@@ -15,7 +17,7 @@ use crate::detect::profile::Profile;
 use crate::export_schema::{ExportColumn, ExportSchema, PARQUET_KEY, Role};
 use crate::read::Input;
 use crate::read::parallel::{Parallelism, for_each_block};
-use crate::read::record::LINE_BYTES_MAX;
+use crate::read::record::{Kind, LINE_BYTES_MAX};
 use crate::read::source::Source;
 use crate::{Options, TableName};
 
@@ -217,6 +219,51 @@ fn typed_columns_are_imported_like_their_text() {
         imports_with_rows += usize::from(!typed.rows.is_empty());
     }
     assert!(imports_with_rows > 20, "{imports_with_rows}");
+}
+
+#[test]
+fn text_is_read_alike_from_dictionaries_and_pages() {
+    for seed in 0..24 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let chars_max: usize = *[3, 20, 20, 2_000].choose(&mut random).unwrap();
+        let text = |row: i32| {
+            let (letter, count) =
+                (["a", "é", "7"].choose(&mut random).unwrap(), random.random_range(0..chars_max));
+            (row % 7 != 3).then(|| letter.repeat(count))
+        };
+        let texts = Vec::from_iter((0..ROWS).map(text));
+        let array: ArrayRef = Arc::new(StringArray::from(texts.clone()));
+        let batch = RecordBatch::try_from_iter([("note", array)]).unwrap();
+        let builder = WriterProperties::builder().set_write_batch_size(20).set_data_page_row_count_limit(40);
+        let encodings = [Encoding::PLAIN, Encoding::DELTA_LENGTH_BYTE_ARRAY, Encoding::DELTA_BYTE_ARRAY];
+        let builder = match seed % 3 {
+            0 => builder,
+            // The writer changes to plain pages within a row group.
+            1 => builder.set_dictionary_page_size_limit(300),
+            _ => builder.set_dictionary_enabled(false).set_encoding(*encodings.choose(&mut random).unwrap()),
+        };
+        let mut writer = ArrowWriter::try_new(Vec::new(), batch.schema(), Some(builder.build())).unwrap();
+        for first in [0, 200, 400] {
+            writer.write(&batch.slice(first, 200)).unwrap();
+            writer.flush().unwrap();
+        }
+        let (input, _) = open(&writer.into_inner().unwrap(), true, small_blocks(&mut random));
+        let mut found = Vec::<Option<String>>::new();
+        for_each_block(
+            &input,
+            |_| (),
+            |_, block| {
+                let cells = (0..block.rows()).map(|row| block.row(row).cell(0));
+                Vec::from_iter(cells.map(|cell| (cell.kind == Kind::String).then(|| cell.text.to_owned())))
+            },
+            |cells| {
+                found.extend(cells);
+                Ok(())
+            },
+        )
+        .unwrap();
+        assert_eq!(found, texts, "seed={seed}");
+    }
 }
 
 #[test]

@@ -15,6 +15,7 @@ pub(super) mod parallel;
 pub(super) mod parquet;
 pub(super) mod record;
 pub(super) mod source;
+mod text_views;
 pub(super) mod typed;
 pub(super) mod workbook;
 

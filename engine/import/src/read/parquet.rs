@@ -19,6 +19,7 @@ use parquet::arrow::arrow_reader::{
 use super::block::{Block, Span};
 use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, line_too_long, too_many_cells};
 use super::source::Source;
+use super::text_views;
 use super::typed::{TEXT_BYTES_MAX, Typed};
 use crate::export_schema::{ExportSchema, PARQUET_KEY};
 use crate::message::excerpt;
@@ -40,7 +41,8 @@ pub struct ParquetFile {
     metadata: ArrowReaderMetadata,
 }
 
-/// One pass over a file. Columns of a fixed size are read a block at a time, and the others in small batches.
+/// One pass over a file. Columns of a fixed size, which include [views](text_views), are read a block
+/// at a time, and the others in small batches.
 pub struct ParquetReader {
     file: String,
     layout: Arc<Layout>,
@@ -104,19 +106,26 @@ impl ParquetFile {
             self.exported.iter().flat_map(|schema| &schema.columns).any(|column| column.data_type.is_blob());
         let (batch_rows, line_bytes_max) =
             if has_blob { (BLOB_BATCH_ROWS, BLOB_LINE_BYTES_MAX) } else { (BATCH_ROWS, LINE_BYTES_MAX) };
-        let (fields, schema) = (self.metadata.schema().fields(), self.metadata.parquet_schema());
+        let schema = self.metadata.parquet_schema();
         // This panics if the root is not a group.
         let roots = decode(&self.name, || Ok::<_, ArrowError>(schema.root_schema().get_fields().len()))?;
         // A group without columns has no field, so the positions differ after it.
+        let has_all_fields = roots == self.metadata.schema().fields().len();
+        let viewed =
+            has_all_fields.then(|| catch_silently(|| text_views::with_views(&self.metadata)).ok()?);
+        let viewed = viewed.flatten().unwrap_or_else(|| self.metadata.clone());
+        let fields = viewed.schema().fields();
+        let has_fixed_size = |arrow: &Arrow| *arrow == Arrow::Utf8View || Typed::supports(arrow);
         let is_fixed: Vec<_> =
-            fields.iter().map(|field| roots == fields.len() && Typed::supports(field.data_type())).collect();
+            fields.iter().map(|field| has_all_fields && has_fixed_size(field.data_type())).collect();
         let batches = |of_fixed: bool, rows: usize| -> Result<Batches> {
             if !is_fixed.is_empty() && !is_fixed.contains(&of_fixed) {
                 return Ok(Batches { reader: None, batch_rows: rows, rest: None });
             }
             let columns = (0..roots).filter(|root| (is_fixed.get(*root) == Some(&true)) == of_fixed);
             let file = decode(&self.name, || self.file.try_clone())?;
-            let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(file, self.metadata.clone());
+            let metadata = if of_fixed { &viewed } else { &self.metadata };
+            let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(file, metadata.clone());
             let reader = decode(&self.name, || {
                 builder.with_projection(ProjectionMask::roots(schema, columns)).with_batch_size(rows).build()
             })?;
@@ -158,6 +167,7 @@ impl ParquetReader {
             };
             let batch = others.use_first(batch, block.num_rows() - rows);
             bytes += batch.get_array_memory_size();
+            bytes += text_views::text_bytes(block.columns(), &(rows..rows + batch.num_rows()));
             rows += batch.num_rows();
             batches.push(batch);
         }
@@ -282,6 +292,9 @@ fn format_column<'a>(
 ) -> Result<Option<usize>, ArrowError> {
     if let Some(strings) = array.as_string_opt::<i32>() {
         return copy_strings(strings, cells, text, bytes_max);
+    }
+    if let Some(views) = array.as_string_view_opt() {
+        return text_views::copy(views, cells, text, bytes_max);
     }
     let formatter = ArrayFormatter::try_new(array, &FormatOptions::new())?;
     let nulls = array.logical_nulls();

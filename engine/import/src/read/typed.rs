@@ -39,7 +39,7 @@ impl Typed {
             || matches!(data_type, Arrow::Boolean | Arrow::Float32 | Arrow::Float64 | Arrow::Timestamp(..))
     }
 
-    /// `None` if some value is outside the range of its variant. The type must be [supported](Self::supports).
+    /// `None` if the type is not [supported](Self::supports), or some value is outside the range of its variant.
     pub(super) fn of(array: &dyn Array, is_exported: bool) -> Option<Self> {
         Some(match array.data_type() {
             Arrow::Boolean => Self::Booleans(array.as_boolean_opt()?.clone()),
@@ -59,7 +59,8 @@ impl Typed {
                     digits_min: if is_exported { digits } else { 0 },
                 })
             }
-            _ => Self::Integers(integers(array)?),
+            other if other.is_integer() => Self::Integers(integers(array)?),
+            _ => return None,
         })
     }
 
