@@ -155,7 +155,8 @@ impl ColumnProfile {
             return false;
         }
         let numbers = match typed {
-            Typed::Integers(array) => TypedNumbers::of_integers(array),
+            Typed::Integers(array) => TypedNumbers::of_digits(array, 0),
+            Typed::Decimals(array, scale) => TypedNumbers::of_digits(array, *scale),
             Typed::Floats(array) => TypedNumbers::of_floats(array.iter().flatten().map(f64::from), false),
             Typed::Doubles(array) => TypedNumbers::of_floats(array.iter().flatten(), true),
             Typed::Booleans(array) => {

@@ -26,14 +26,20 @@ pub struct TypedNumbers {
 }
 
 impl TypedNumbers {
-    /// `None` if some number needs a closer look.
-    pub fn of_integers(array: &Int64Array) -> Option<Self> {
+    /// For numbers whose last `scale` digits follow a point. `None` if some number needs a closer look.
+    pub fn of_digits(array: &Int64Array, scale: usize) -> Option<Self> {
         let Some((least, greatest)) = min(array).zip(max(array)) else { return Some(Self::default()) };
-        let is_short = least.unsigned_abs().max(greatest.unsigned_abs()) < u64::from(SHORT_END);
-        let is_usual = is_short || array.iter().flatten().all(|number| is_quantity(number.unsigned_abs()));
-        let bytes = |number: i64| digit_count(number.unsigned_abs()) + usize::from(number < 0);
+        let power = *POWERS_OF_TEN.get(scale)?;
+        let whole =
+            |number: i64| if scale == 0 { number.unsigned_abs() } else { number.unsigned_abs() / power };
+        let is_short = whole(least).max(whole(greatest)) < u64::from(SHORT_END);
+        let is_usual = is_short || array.iter().flatten().all(|number| is_quantity(whole(number)));
+        let bytes = |number: i64| {
+            usize::from(number < 0) + digit_count(whole(number)) + usize::from(scale > 0) + scale
+        };
         is_usual.then(|| Self {
             count: (array.len() - array.null_count()) as u64,
+            has_fractions: scale > 0,
             has_negative: least < 0,
             bytes_max: bytes(least).max(bytes(greatest)),
             ..Self::default()

@@ -19,6 +19,7 @@ use model::{DataType, DecimalText, Value, Zone};
 
 use super::usual_times::UsualTimes;
 use crate::detect::times::TimeReading;
+use crate::parse::digits::POWERS_OF_TEN;
 use crate::parse::number::DecimalMark;
 use crate::plan::field::Field;
 use crate::read::block::{Block, RawCell};
@@ -113,6 +114,13 @@ impl<'a> Column<'a> {
             }
             (Typed::Integers(array), DataType::Double) => {
                 values.add_all(array.iter(), is_nullable, |value: i64| Some(bits(value as f64)))
+            }
+            (Typed::Decimals(array, scale), DataType::Double) => {
+                let power = *POWERS_OF_TEN.get(*scale)? as f64;
+                // Both operands are exact, so the quotient is rounded once, as the text would be.
+                values.add_all(array.iter(), is_nullable, |digits: i64| {
+                    (digits.unsigned_abs() <= 1 << 53).then_some(bits(digits as f64 / power))
+                })
             }
             (Typed::Integers(array), other) => {
                 let range = integer_range(other)?;

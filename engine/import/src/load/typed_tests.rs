@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, BooleanArray, Float64Array, Int64Array, RecordBatch, StringArray, UInt64Array};
+use arrow::array::{
+    ArrayRef, BooleanArray, Decimal128Array, Float64Array, Int64Array, RecordBatch, StringArray, UInt64Array,
+};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType as Arrow, TimeUnit};
 use model::{DataType, Precision};
@@ -57,6 +59,19 @@ fn numbers(random: &mut StdRng, data_type: &Arrow) -> ArrayRef {
     let array: ArrayRef = match data_type {
         Arrow::Boolean => Arc::new(BooleanArray::from(values(random, &[false], |row| row != 500))),
         Arrow::UInt64 => Arc::new(UInt64Array::from(values(random, &[u64::MAX, 1 << 60], |_| 7))),
+        Arrow::Decimal128(..) => {
+            let odd = [
+                5,
+                -5,
+                2_026_010_150,
+                5_500_000_025,
+                177_474_240_000,
+                (1 << 53) + 1,
+                -999_999_999_999_999_999,
+            ];
+            let digits: Vec<Option<i128>> = values(random, &odd, |row| i128::from(row * 7 - 140));
+            return Arc::new(Decimal128Array::from(digits).with_data_type(data_type.clone()));
+        }
         Arrow::Float32 | Arrow::Float64 => {
             Arc::new(Float64Array::from(values(random, &ODD_FLOATS, |row| f64::from(row) / 10.0)))
         }
@@ -116,6 +131,11 @@ fn messy_file(random: &mut StdRng) -> Vec<u8> {
     if time_type != Arrow::Int64 && random.random() {
         columns.push(("seen", times(random, &time_type)));
     }
+    if !is_exported {
+        let (precision, scale) =
+            *[(18, 0), (18, 2), (18, 3), (18, 18), (38, 2), (38, 20)].choose(random).unwrap();
+        columns.push(("price", numbers(random, &Arrow::Decimal128(precision, scale))));
+    }
     let describe = |(name, array): &(&str, ArrayRef)| ExportColumn {
         name: (*name).to_owned(),
         data_type: DataType::from_arrow(array.data_type(), 300).unwrap(),
@@ -125,7 +145,7 @@ fn messy_file(random: &mut StdRng) -> Vec<u8> {
             _ => Role::Value,
         },
     };
-    let described = columns.iter().map(describe).collect();
+    let described = columns.iter().filter(|_| is_exported).map(describe).collect();
     let schema = ExportSchema { columns: described, precision, keep_days: None, raw_text: false };
     file(columns, is_exported.then_some(schema))
 }

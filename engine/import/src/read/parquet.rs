@@ -15,6 +15,8 @@ use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
 };
+use parquet::basic::Type as Physical;
+use parquet::schema::types::Type;
 
 use super::block::{Block, Span};
 use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, line_too_long, too_many_cells};
@@ -108,21 +110,21 @@ impl ParquetFile {
             if has_blob { (BLOB_BATCH_ROWS, BLOB_LINE_BYTES_MAX) } else { (BATCH_ROWS, LINE_BYTES_MAX) };
         let schema = self.metadata.parquet_schema();
         // This panics if the root is not a group.
-        let roots = decode(&self.name, || Ok::<_, ArrowError>(schema.root_schema().get_fields().len()))?;
+        let roots = decode(&self.name, || Ok::<_, ArrowError>(schema.root_schema().get_fields()))?;
         // A group without columns has no field, so the positions differ after it.
-        let has_all_fields = roots == self.metadata.schema().fields().len();
+        let has_all_fields = roots.len() == self.metadata.schema().fields().len();
         let viewed =
             has_all_fields.then(|| catch_silently(|| text_views::with_views(&self.metadata)).ok()?);
         let viewed = viewed.flatten().unwrap_or_else(|| self.metadata.clone());
         let fields = viewed.schema().fields();
-        let has_fixed_size = |arrow: &Arrow| *arrow == Arrow::Utf8View || Typed::supports(arrow);
-        let is_fixed: Vec<_> =
-            fields.iter().map(|field| has_all_fields && has_fixed_size(field.data_type())).collect();
+        let is_fixed = Vec::from_iter(fields.iter().enumerate().map(|(at, field)| {
+            has_all_fields && roots.get(at).is_some_and(|root| has_fixed_size(field.data_type(), root))
+        }));
         let batches = |of_fixed: bool, rows: usize| -> Result<Batches> {
             if !is_fixed.is_empty() && !is_fixed.contains(&of_fixed) {
                 return Ok(Batches { reader: None, batch_rows: rows, rest: None });
             }
-            let columns = (0..roots).filter(|root| (is_fixed.get(*root) == Some(&true)) == of_fixed);
+            let columns = (0..roots.len()).filter(|root| (is_fixed.get(*root) == Some(&true)) == of_fixed);
             let file = decode(&self.name, || self.file.try_clone())?;
             let metadata = if of_fixed { &viewed } else { &self.metadata };
             let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(file, metadata.clone());
@@ -258,6 +260,14 @@ impl ParquetChunk {
         }
         Ok(None)
     }
+}
+
+fn has_fixed_size(arrow: &Arrow, stored: &Type) -> bool {
+    // A decimal may be stored as bytes of any length.
+    *arrow == Arrow::Utf8View
+        || (Typed::supports(arrow)
+            && stored.is_primitive()
+            && stored.get_physical_type() != Physical::BYTE_ARRAY)
 }
 
 fn exported_schema(metadata: &ArrowReaderMetadata) -> Option<ExportSchema> {

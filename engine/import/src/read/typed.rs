@@ -3,20 +3,27 @@
 //! Each value still stands for its text, to which all rules apply. [`Typed::format`] writes it where a rule needs it.
 
 use arrow::array::{Array, AsArray as _, BooleanArray, Float32Array, Float64Array, Int64Array};
-use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type, Int64Type, TimeUnit};
+use arrow::datatypes::{DataType as Arrow, Decimal128Type, Float32Type, Float64Type, Int64Type, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use chrono::{DateTime, Datelike as _, Timelike as _};
+use chrono::{DateTime, Datelike as _};
 
 use super::block::Span;
 use super::record::Kind;
+use crate::parse::SECONDS_PER_DAY;
+use crate::parse::digits::POWERS_OF_TEN;
 use crate::parse::local_time::WallTime;
 
 /// No typed value has a longer text.
 pub const TEXT_BYTES_MAX: usize = 30;
+const DATE_BYTES: usize = "1970-01-01".len();
+/// An `i64` holds every number of this many digits.
+const DECIMAL_DIGITS_MAX: u8 = 18;
 
 /// One column of a block.
 pub enum Typed {
     Integers(Int64Array),
+    /// The digits without the point, and how many of them follow it: 1 to [`DECIMAL_DIGITS_MAX`].
+    Decimals(Int64Array, usize),
     Floats(Float32Array),
     Doubles(Float64Array),
     Booleans(BooleanArray),
@@ -33,10 +40,11 @@ pub struct Times {
 }
 
 impl Typed {
-    /// Whether a column of this type can be typed. Its values have a fixed size.
+    /// Whether a column of this type can be typed.
     pub(super) fn supports(data_type: &Arrow) -> bool {
         data_type.is_integer()
             || matches!(data_type, Arrow::Boolean | Arrow::Float32 | Arrow::Float64 | Arrow::Timestamp(..))
+            || matches!(data_type, Arrow::Decimal128(..))
     }
 
     /// `None` if the type is not [supported](Self::supports), or some value is outside the range of its variant.
@@ -59,6 +67,15 @@ impl Typed {
                     digits_min: if is_exported { digits } else { 0 },
                 })
             }
+            Arrow::Decimal128(precision, scale) => {
+                let scale = u8::try_from(*scale).ok().filter(|scale| *scale <= DECIMAL_DIGITS_MAX)?;
+                let end = *POWERS_OF_TEN.get(usize::from(DECIMAL_DIGITS_MAX.min(*precision)))?;
+                let narrow =
+                    |wide: i128| i64::try_from(wide).ok().filter(|own| own.unsigned_abs() < end).ok_or(());
+                let digits =
+                    array.as_primitive_opt::<Decimal128Type>()?.try_unary::<_, Int64Type, ()>(narrow).ok()?;
+                if scale == 0 { Self::Integers(digits) } else { Self::Decimals(digits, usize::from(scale)) }
+            }
             other if other.is_integer() => Self::Integers(integers(array)?),
             _ => return None,
         })
@@ -66,7 +83,7 @@ impl Typed {
 
     fn array(&self) -> &dyn Array {
         match self {
-            Self::Integers(array) => array,
+            Self::Integers(array) | Self::Decimals(array, _) => array,
             Self::Floats(array) => array,
             Self::Doubles(array) => array,
             Self::Booleans(array) => array,
@@ -89,9 +106,21 @@ impl Typed {
         let nulls = array.nulls();
         let rows = rows.filter(|row| nulls.is_none_or(|nulls| nulls.is_valid(*row)));
         let kind = match self {
-            Self::Times(times) => return times.format(rows, text, set),
+            Self::Times(times) => {
+                let mut date = (-1, [0; DATE_BYTES]);
+                let write = |ns: i64, out: &mut Vec<u8>| times.write(ns, &mut date, out);
+                return format_with(&times.ns, rows, Kind::String, text, set, write);
+            }
+            Self::Integers(numbers) => {
+                let write = |number: i64, out: &mut Vec<u8>| write_number(number, 0, out);
+                return format_with(numbers, rows, Kind::Number, text, set, write);
+            }
+            Self::Decimals(numbers, scale) => {
+                let write = |number: i64, out: &mut Vec<u8>| write_number(number, *scale, out);
+                return format_with(numbers, rows, Kind::Number, text, set, write);
+            }
             Self::Booleans(_) => Kind::Bool,
-            _ => Kind::Number,
+            Self::Floats(_) | Self::Doubles(_) => Kind::Number,
         };
         // Formatting a number or a boolean cannot fail.
         let Ok(formatter) = ArrayFormatter::try_new(array, &options) else { return };
@@ -118,36 +147,80 @@ impl Times {
         "1970-01-01T00:00:00".len() + usize::from(digits > 0) + usize::from(digits) + usize::from(self.is_utc)
     }
 
-    fn format(&self, rows: impl Iterator<Item = usize>, text: &mut String, mut set: impl FnMut(usize, Span)) {
-        // In time order, the rows of all devices share a time.
-        let (mut last_ns, mut span) = (-1, Span::default());
-        for row in rows {
-            let ns = self.ns.value(row);
-            if ns != last_ns {
-                let start = text.len();
-                self.write(ns, text);
-                (last_ns, span) = (ns, Span::new(start, text.len(), Kind::String));
-            }
-            set(row, span);
+    /// `date` is the last day that was written, with its text.
+    #[inline]
+    fn write(&self, ns: i64, date: &mut (i64, [u8; DATE_BYTES]), out: &mut Vec<u8>) {
+        let time = self.wall_time(ns);
+        let day = time.seconds / SECONDS_PER_DAY;
+        let second = u32::try_from(time.seconds % SECONDS_PER_DAY).unwrap_or_default();
+        if day != date.0 {
+            *date = (day, date_text(ns));
         }
-    }
-
-    fn write(&self, ns: i64, text: &mut String) {
-        let time = DateTime::from_timestamp_nanos(ns).naive_utc();
         let mut bytes = *b"0000-00-00T00:00:00.000000000Z";
-        write_digits(&mut bytes[..4], time.year().cast_unsigned());
-        write_digits(&mut bytes[5..7], time.month());
-        write_digits(&mut bytes[8..10], time.day());
-        write_digits(&mut bytes[11..13], time.hour());
-        write_digits(&mut bytes[14..16], time.minute());
-        write_digits(&mut bytes[17..19], time.second());
-        write_digits(&mut bytes[20..29], time.nanosecond());
-        let len = self.text_bytes(self.wall_time(ns).digits);
+        bytes[..DATE_BYTES].copy_from_slice(&date.1);
+        write_digits(&mut bytes[11..13], second / 3_600);
+        write_digits(&mut bytes[14..16], second / 60 % 60);
+        write_digits(&mut bytes[17..19], second % 60);
+        if time.fraction_ns != 0 {
+            write_digits(&mut bytes[20..29], time.fraction_ns);
+        }
+        let (start, len) = (out.len(), self.text_bytes(time.digits));
         if self.is_utc {
             bytes[len - 1] = b'Z';
         }
-        text.push_str(std::str::from_utf8(&bytes[..len]).unwrap_or_default());
+        out.extend_from_slice(&bytes);
+        out.truncate(start + len);
     }
+}
+
+/// [`Typed::format`] for values that `write` appends as ASCII.
+#[inline]
+fn format_with(
+    values: &Int64Array,
+    rows: impl Iterator<Item = usize>,
+    kind: Kind,
+    text: &mut String,
+    mut set: impl FnMut(usize, Span),
+    mut write: impl FnMut(i64, &mut Vec<u8>),
+) {
+    let (base, mut bytes) = (text.len(), Vec::<u8>::new());
+    // Consecutive rows often share their time or their device.
+    let (mut last, mut span) = (None, Span::default());
+    for row in rows {
+        let value = values.value(row);
+        if last != Some(value) {
+            let start = base + bytes.len();
+            write(value, &mut bytes);
+            (last, span) = (Some(value), Span::new(start, base + bytes.len(), kind));
+        }
+        set(row, span);
+    }
+    text.push_str(std::str::from_utf8(&bytes).unwrap_or_default());
+}
+
+fn date_text(ns: i64) -> [u8; DATE_BYTES] {
+    let (date, mut bytes) = (DateTime::from_timestamp_nanos(ns).date_naive(), *b"0000-00-00");
+    write_digits(&mut bytes[..4], date.year().cast_unsigned());
+    write_digits(&mut bytes[5..7], date.month());
+    write_digits(&mut bytes[8..], date.day());
+    bytes
+}
+
+/// Appends `number` with a point before its last `scale` digits.
+#[inline]
+fn write_number(number: i64, scale: usize, out: &mut Vec<u8>) {
+    if number < 0 {
+        out.push(b'-');
+    }
+    let (start, mut rest, mut digits) = (out.len(), number.unsigned_abs(), 0);
+    while rest > 0 || digits <= scale {
+        if digits == scale && scale > 0 {
+            out.push(b'.');
+        }
+        out.push(b'0' + (rest % 10) as u8);
+        (rest, digits) = (rest / 10, digits + 1);
+    }
+    out.split_at_mut(start).1.reverse();
 }
 
 #[inline(always)]
