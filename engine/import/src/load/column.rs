@@ -40,6 +40,8 @@ pub struct Column<'a> {
     values: Values,
     /// If `values` has all rows of a typed column, those that still wait for the general rules.
     unusual_rows: Option<VecDeque<usize>>,
+    /// A typed column that takes the place of `values`.
+    unchanged: Option<ArrayRef>,
 }
 
 /// Only the buffers for the column's type are used.
@@ -70,12 +72,41 @@ impl<'a> Column<'a> {
             times: UsualTimes::new(field, zone),
             values,
             unusual_rows: None,
+            unchanged: None,
         }
     }
 
     /// Makes this the primary timestamp, which cannot be NULL or outside `accepted`.
     pub fn primary(self, accepted: RangeInclusive<i64>) -> Self {
         Self { accepted: Some(accepted), ..self }
+    }
+
+    /// Takes a typed column of `block` without a copy, if no value needs a rule. Only [`Self::finish`] has the values then.
+    pub fn take_unchanged(&mut self, block: &Block) -> bool {
+        let Some(typed) = block.typed(self.field.source).filter(|_| self.null_texts.is_empty()) else {
+            return false;
+        };
+        let array: ArrayRef = match (typed, self.field.column.data_type) {
+            (Typed::Doubles(array), DataType::Double)
+                if array.values().iter().all(|value| value.is_finite()) =>
+            {
+                Arc::new(array.clone())
+            }
+            (Typed::Floats(array), DataType::Float)
+                if array.values().iter().all(|value| value.is_finite()) =>
+            {
+                Arc::new(array.clone())
+            }
+            (Typed::Integers(array), own)
+                if integer_range(own)
+                    .is_some_and(|range| array.values().iter().all(|value| range.contains(value))) =>
+            {
+                Arc::new(array.clone())
+            }
+            _ => return false,
+        };
+        (self.unchanged, self.unusual_rows) = (Some(array), Some(VecDeque::new()));
+        true
     }
 
     /// Converts a typed column of `block` at once, and formats the cells that are left for [`Self::add`].
@@ -133,7 +164,7 @@ impl<'a> Column<'a> {
 
     /// Adds the next rows of `block`.
     pub fn add(&mut self, block: &Block, rows: Range<usize>, general: General<'_>) {
-        let Self { field, null_texts, accepted, times, values, unusual_rows } = self;
+        let Self { field, null_texts, accepted, times, values, unusual_rows, .. } = self;
         if let Some(unusual_rows) = unusual_rows {
             let count = unusual_rows.partition_point(|row| *row < rows.end);
             for row in unusual_rows.drain(..count) {
@@ -205,6 +236,9 @@ impl<'a> Column<'a> {
         let Values { numbers, decimals, bytes, offsets, null_rows } = self.values;
         let (data_type, numbers) = (self.field.column.data_type, Buffer::from_vec(numbers));
         let arrow_type = data_type.arrow(self.field.column.precision);
+        if let Some(array) = self.unchanged {
+            return cast(&array, &arrow_type);
+        }
         let nulls = (!null_rows.is_empty()).then(|| {
             let mut valid = BooleanBufferBuilder::new(rows);
             valid.append_n(rows, true);
@@ -272,7 +306,10 @@ impl Values {
         for (row, cell) in block.column(field.source, rows) {
             match if cell.is_in(null_texts) { None } else { usual(cell) } {
                 Some(value) => self.numbers.push(value),
-                None if is_nullable && cell.len() == 0 => self.push(row, field.column.data_type, Value::Null),
+                None if is_nullable && cell.len() == 0 => {
+                    self.null_rows.push(row);
+                    self.numbers.push(0);
+                }
                 None => self.push(row, field.column.data_type, general(row)),
             }
         }
@@ -290,9 +327,11 @@ impl Values {
             if is_usual {
                 cell.append_to(&mut self.bytes);
                 self.end_bytes();
+            } else if is_bare && cell.len() == 0 {
+                self.null_rows.push(row);
+                self.end_bytes();
             } else {
-                let value = if is_bare && cell.len() == 0 { Value::Null } else { general(row) };
-                self.push(row, field.column.data_type, value);
+                self.push(row, field.column.data_type, general(row));
             }
         }
     }

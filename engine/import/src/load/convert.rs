@@ -79,7 +79,11 @@ impl<'a> Converter<'a> {
         let mut time = column(&plan.time).primary(plan.times.of_all());
         let mut values: Vec<_> = plan.values.iter().map(column).collect();
         time.take_typed(block);
-        values.iter_mut().for_each(|column| column.take_typed(block));
+        for (at, column) in values.iter_mut().enumerate() {
+            if plan.key == Some(at) || !column.take_unchanged(block) {
+                column.take_typed(block);
+            }
+        }
         block.format(cache.columns());
         let mut children = cache.start_block(tables);
         // The order of the columns decides which error a row with several bad cells reports.
