@@ -6,6 +6,7 @@ use model::Result;
 use sql::collisions::{KeySample, combine, combine_bytes};
 
 use super::names::{self, TimeName};
+use super::totals::SUMMED_ROWS_MAX;
 use crate::parse::is_one_of;
 use crate::read::Input;
 use crate::read::block::{Block, RawCell};
@@ -21,6 +22,9 @@ pub struct Keys {
     pub columns: Vec<usize>,
     pub sample: KeySample,
     width: usize,
+    rows: u64,
+    /// Nothing needs the sample of a file with more rows.
+    rows_max: u64,
 }
 
 impl Keys {
@@ -28,7 +32,8 @@ impl Keys {
     pub fn guess(input: &Input, tags: &[usize]) -> Self {
         let by_name = || (0..input.names.len()).rev().max_by_key(|column| TimeName::of(input.name(*column)));
         let time = input.time_parts.first().copied().or_else(|| input.csv()?.time_column).or_else(by_name);
-        Self::new(input, time.into_iter().chain(tags.iter().copied()).collect())
+        let rows_max = if input.refuses_overwrites { u64::MAX } else { SUMMED_ROWS_MAX };
+        Self { rows_max, ..Self::new(input, time.into_iter().chain(tags.iter().copied()).collect()) }
     }
 
     /// Reads the whole input.
@@ -74,10 +79,14 @@ impl Keys {
 
     fn new(input: &Input, columns: Vec<usize>) -> Self {
         let width = input.names.len();
-        Self { columns, sample: KeySample::new(width), width }
+        Self { columns, sample: KeySample::new(width), width, rows: 0, rows_max: u64::MAX }
     }
 
     pub fn add(&mut self, block: &mut Block) {
+        self.rows += block.rows() as u64;
+        if self.rows > self.rows_max {
+            return;
+        }
         block.format(&self.columns);
         // Column by column, the CPU works on the hashes of several rows at once.
         let mut keys = vec![0; block.rows()];
@@ -115,6 +124,26 @@ mod tests {
     use super::*;
     use crate::read::source::Source;
     use crate::{Options, TableName};
+
+    #[test]
+    fn only_a_long_file_that_may_overwrite_rows_is_not_sampled() {
+        let source =
+            Source::from_pipe("f", std::io::Cursor::new("ts,v\n2026-01-01,1\n2026-01-01,2\n")).unwrap();
+        let args = Options::parse(TableName { database: "d".into(), table: "t".into() }, &[]).unwrap();
+        let (mut input, mut block) =
+            (crate::detect::open(source, &args, &mut Vec::new()).unwrap(), Block::default());
+        assert!(input.reader().unwrap().next(&mut block).unwrap());
+        for (refuses_overwrites, rows, is_sampled) in [
+            (true, SUMMED_ROWS_MAX, true),
+            (false, SUMMED_ROWS_MAX - 2, true),
+            (false, SUMMED_ROWS_MAX - 1, false),
+        ] {
+            input.refuses_overwrites = refuses_overwrites;
+            let mut keys = Keys { rows, ..Keys::guess(&input, &[]) };
+            keys.add(&mut block);
+            assert_eq!(keys.sample.is_unique(), !is_sampled, "rows={rows}");
+        }
+    }
 
     #[test]
     fn a_cell_of_any_length_has_the_hash_of_its_bytes() {

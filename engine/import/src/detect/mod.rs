@@ -158,6 +158,7 @@ fn assign_roles(
         }
     }
     names::check_unique(&input)?;
+    input.refuses_overwrites = table.is_none() && !args.allow_repeats;
     ValueColumns::add_to(&mut input, table)?;
     input.time_parts = names::of_flag(&input, "--ts", &args.ts)?;
     let tags = names::of_flag(&input, "--tags", &args.tags)?;

@@ -24,7 +24,7 @@ use crate::table::Table;
 /// Rows that are compared at once. Of earlier rows, only the first period of each series is kept.
 const WINDOW_ROWS: usize = 500_000;
 /// Longer files are not added up, which takes a pass. A year of quarter hours fits.
-const SUMMED_ROWS_MAX: u64 = 50_000;
+pub(super) const SUMMED_ROWS_MAX: u64 = 50_000;
 /// With fewer readings, a sum could be chance.
 const SUMMANDS_MIN: u64 = 3;
 

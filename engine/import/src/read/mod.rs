@@ -67,6 +67,8 @@ pub(super) struct Input {
     pub parallelism: Parallelism,
     /// Whether [`parallel::for_each_block`] may leave columns typed. No result depends on it.
     pub keeps_types: bool,
+    /// Whether the import is refused if most rows overwrite each other.
+    pub refuses_overwrites: bool,
 }
 
 impl Input {
@@ -87,6 +89,7 @@ impl Input {
             value_columns: ValueColumns::default(),
             parallelism,
             keeps_types: true,
+            refuses_overwrites: true,
         }
     }
 
