@@ -18,6 +18,7 @@ use crate::store::rows::{Selection, bucket_range};
 pub(crate) struct Inputs {
     pub(crate) precision: Precision,
     pub(crate) duration_ticks: i64,
+    /// Those in the time range of the scan.
     pub(crate) files: Vec<Arc<DataFile>>,
     /// Each memtable with the first sequence number that the snapshot excludes.
     pub(crate) memtables: Vec<(Arc<Memtable>, u64)>,

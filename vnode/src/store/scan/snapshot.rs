@@ -132,7 +132,9 @@ impl StoreSnapshot {
         let (files, memtables) = if dropped {
             (Vec::new(), Vec::new())
         } else {
-            let files = self.files_of(plan.owner).to_vec();
+            let files = self.files_of(plan.owner).iter();
+            let files =
+                files.filter(|file| !file.meta.time().intersect(plan.time).is_empty()).cloned().collect();
             (files, self.memtables.iter().map(|memtable| (Arc::clone(memtable), self.seq_end)).collect())
         };
         Inputs {

@@ -178,6 +178,17 @@ fn a_record_stays_charged_while_one_of_its_blocks_is_not_packed() {
 }
 
 #[test]
+fn a_scan_holds_and_opens_only_the_files_of_its_time_range() {
+    let mut fixture = Fixture::new();
+    write_to(&mut fixture, OWNER.0, &[0, DURATION, 2 * DURATION, 3 * DURATION]);
+    fixture.flush();
+    let plan = ScanPlan { time: TimeRange { first: 3 * DURATION, ..TimeRange::ALL }, ..fixture.plan(&[]) };
+    assert_eq!(fixture.store.snapshot().inputs(&plan).files.len(), 1);
+    assert_eq!(fixture.scan(plan).len(), 1);
+    assert_eq!(fixture.store.files.iter().filter(|file| file.is_open()).count(), 1);
+}
+
+#[test]
 fn the_files_that_were_unused_longest_are_closed_and_open_again() {
     let mut fixture = Fixture::new();
     write_to(&mut fixture, OWNER.0, &[0, DURATION, 2 * DURATION, 3 * DURATION]);
