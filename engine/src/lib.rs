@@ -9,7 +9,7 @@
 //! A module imports, and calls the methods of, only those that are listed after it:
 //!
 //! 1. [`service`], `backfill`, `system_stable`, `system_query`: the interface for services.
-//! 2. `prepared`, `bulk_load`, `statement`, `subscription`, `statistics`, [`backup`]: the requests.
+//! 2. `prepared`, `bulk_load`, `statement`, `subscription`, `statistics`, [`backup`], `warm_up`: the requests.
 //! 3. `write`, `ddl`, `select`: writes, schema changes and queries.
 //! 4. `managed_groups`, `system`, `topic_status`: the state of groups, vgroups and topics, and the system tables.
 //! 5. `resolve`, `privileges`: name resolution and authorization.
@@ -50,6 +50,7 @@ mod system_query;
 mod system_stable;
 mod text_samples;
 mod topic_status;
+mod warm_up;
 mod write;
 
 pub use auth::Credentials;

@@ -141,6 +141,7 @@ impl Server {
         let cleaner = Arc::clone(&services);
         let cleanup = tokio::spawn(async move {
             tokio::join!(
+                cleaner.engine.warm_up(),
                 cleaner.clean_up(),
                 cleaner.rejected.keep_writing(),
                 allocator::keep_releasing(),

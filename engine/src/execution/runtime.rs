@@ -20,7 +20,7 @@ use query::memory::{QueryMemory, SpillSettings};
 use query::plan::{DeletePlan, OutputColumn, Plan};
 use query::source::Relation;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{JoinHandle, yield_now};
 
 use crate::execution::outcome::ResultStream;
@@ -41,6 +41,8 @@ pub(crate) struct QueryRuntime {
     /// The cores that one query may use.
     pub(crate) parallelism: usize,
     metrics: Arc<QueryMetrics>,
+    /// Notified by each query that a statement starts.
+    started: Notify,
     /// Taken on drop, to shut it down without blocking.
     runtime: Option<Runtime>,
 }
@@ -76,6 +78,7 @@ impl QueryRuntime {
             engine,
             parallelism: threads.div_ceil(THREADS_PER_CORE),
             metrics: QueryMetrics::register(),
+            started: Notify::new(),
             runtime: Some(runtime),
         })
     }
@@ -109,7 +112,26 @@ impl QueryRuntime {
     /// Plans and starts a query. Dropping the future or the stream cancels it, also between planning steps.
     /// A transient failure before the first batch is returned here, so that the caller can retry.
     pub(crate) async fn start(&self, request: QueryRequest) -> Result<ResultStream> {
+        self.started.notify_one();
         self.run(|engine| async move { engine.answer(request).await }).await
+    }
+
+    /// Returns once [`Self::start`] has been called, also if that was earlier. Only one task may call this, and only once.
+    pub(crate) async fn query_started(&self) {
+        self.started.notified().await;
+    }
+
+    /// Runs a query to its end and drops its rows. The metrics do not count it. Dropping the future cancels it.
+    pub(crate) async fn discard(&self, request: QueryRequest) -> Result<()> {
+        let engine = self.engine.clone();
+        self.complete(async move {
+            let mut rows = engine.answer(request).await?;
+            while let Some(batch) = rows.next().await {
+                batch?;
+            }
+            Ok(())
+        })
+        .await
     }
 
     async fn run<S: Future<Output = Result<QueryStream>> + Send>(

@@ -28,6 +28,7 @@ mod tokens;
 mod typed;
 mod unread_period;
 mod user_options;
+mod warm_up;
 
 use std::sync::Arc;
 use std::time::Duration;

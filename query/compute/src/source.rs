@@ -293,6 +293,11 @@ pub trait VnodeSource: Send + Sync + fmt::Debug {
         None
     }
 
+    /// The newest rows in files, for each relation that has enough to be worth reading ahead. Does no I/O.
+    fn newest_rows(&self) -> Vec<NewestRows> {
+        Vec::new()
+    }
+
     /// Up to `parts_max` sources for one statement, with disjoint sets of the children of `stable`. They show the rows
     /// of one log version. `None` if scanning them in parallel would not pay off.
     fn split(&self, _stable: TableUid, _parts_max: usize) -> Option<Vec<Arc<dyn VnodeSource>>> {
@@ -326,6 +331,17 @@ pub struct RelationSize {
     pub tables: u64,
     /// Stored rows, including overwritten and deleted ones.
     pub rows: u64,
+}
+
+/// A few rows of each table, at the end of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NewestRows {
+    /// The super table, or the normal table.
+    pub relation: TableUid,
+    /// Their timestamps.
+    pub time: TimeRange,
+    /// All rows of that file.
+    pub file_rows: u64,
 }
 
 /// A vgroup that another node leads. Its scans run there, see `query::distributed`.

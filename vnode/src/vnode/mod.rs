@@ -707,6 +707,11 @@ impl VnodeSource for Vnode {
         Some(self.planner.size(relation).share(1))
     }
 
+    fn newest_rows(&self) -> Vec<query::source::NewestRows> {
+        let snapshot = self.replica.state.read().store.snapshot();
+        snapshot.newest_rows()
+    }
+
     fn split(&self, stable: TableUid, parts_max: usize) -> Option<Vec<Arc<dyn VnodeSource>>> {
         let count = self.planner.size(stable).parts(parts_max);
         (count > 1).then(|| crate::scan::split(&self.planner, count))

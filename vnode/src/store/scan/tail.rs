@@ -5,7 +5,8 @@
 //! array for each column. They depend only on the file and on n, so they serve every time range that they cover.
 
 use std::collections::VecDeque;
-use std::ops::Range;
+use std::iter::successors;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use arrow_array::{Array as _, ArrayRef};
@@ -112,6 +113,7 @@ impl TailSearch {
         }
         // A tail must begin before the time range, and timestamps are not quite evenly spaced.
         let length = (predicted + predicted / 8 + 2).next_power_of_two().max(ROWS_MIN);
+        let length = cached_length(file, group, length..=rows_max).unwrap_or(length);
         for length in [length, length * RETRY_FACTOR].into_iter().filter(|length| *length <= rows_max) {
             let mut tails = Tails::new(file, group, indexes.clone(), length, &self.memory)?;
             if let Some(visible) = tails.search(&selected, self.time)? {
@@ -223,6 +225,14 @@ impl Tail {
         let position = |row: u64| self.position + usize::try_from(row - self.rows.start).unwrap_or_default();
         position(rows.start)..position(rows.end)
     }
+}
+
+/// The least of `lengths` for which a row group's tails are cached. They are powers of two.
+fn cached_length(file: &OpenFile, group: usize, lengths: RangeInclusive<u64>) -> Option<u64> {
+    let leaf = file.leaf(ColumnId::TIMESTAMP)?;
+    successors(Some(*lengths.start()), |rows| rows.checked_mul(2))
+        .take_while(|rows| lengths.contains(rows))
+        .find(|&rows| file.cache.contains(file.number, Part::Tails { leaf, group, rows }))
 }
 
 fn outside() -> Error {

@@ -1,5 +1,6 @@
 //! Scans of the newest rows of many tables, which read their tails.
 
+use query::source::NewestRows;
 use rand::prelude::*;
 use rand_chacha::ChaCha8Rng;
 
@@ -86,7 +87,17 @@ fn the_first_read_caches_only_tails_and_they_serve_later_ranges() {
     };
     let (cached, values) = (cached_after(975), TABLES * 32 * (8 + 4));
     assert!(values < cached && cached < 2 * values, "{cached}");
-    assert_eq!([975, 978, 982].map(cached_after), [cached; 3]);
+    assert_eq!([975, 978, 982, 997].map(cached_after), [cached; 4]);
+}
+
+#[test]
+fn the_rows_to_read_ahead_are_the_end_of_the_newest_large_file() {
+    let (mut fixture, _) = file(|_, _| true);
+    fixture.write(&Write::one(1, &[], &[(DURATION, &[])]));
+    fixture.flush();
+    let time = TimeRange { first: 937, last_inclusive: 999 };
+    let expected = NewestRows { relation: OWNER, time, file_rows: TABLES * 1_000 };
+    assert_eq!(fixture.store.snapshot().newest_rows(), [expected]);
 }
 
 #[test]
