@@ -61,9 +61,10 @@ fn tumbling_starts(grid: &Grid, args: &Args<'_>) -> Output {
         rest = &rest[rows..];
         if let Some(periodic) = periodic.as_ref().filter(|_| rows < SHORT_RUN_ROWS) {
             let (ticks, later) = rest.split_at(rest.len().min(ROWS_AFTER_SHORT_RUN));
-            starts.extend(
-                ticks.iter().map(|tick| periodic.start(*tick).unwrap_or_else(|| grid.holding(*tick).0)),
-            );
+            if !periodic.append_near(ticks, &mut starts) {
+                let start = |tick: &i64| periodic.start(*tick).unwrap_or_else(|| grid.holding(*tick).0);
+                starts.extend(ticks.iter().map(start));
+            }
             rest = later;
         }
     }
