@@ -11,6 +11,8 @@ const CODES_MAX: usize = 1 << 14;
 /// The hash table is at most half full, because there are at most a quarter as many groups as rows.
 const HASH_BITS: u32 = 13;
 const UNUSED: u16 = u16::MAX;
+/// Rows from which the step between the values of a column is guessed.
+const STEP_PROBE_ROWS: usize = 32;
 
 /// The groups of a batch, numbered in the order of their first rows.
 pub(super) struct Numbered {
@@ -84,7 +86,10 @@ impl Codes {
         let are_near =
             |values: &[u64]| values.iter().fold(0, |all, v| all | v.wrapping_sub(base)) < 1 << HASH_BITS;
         if !values.chunks(256).all(are_near) {
-            return Self::hashed(values.iter().copied(), groups_max);
+            return match steps(values) {
+                Some(steps) => Self::of_integers(&steps, groups_max),
+                None => Self::hashed(values.iter().copied(), groups_max),
+            };
         }
         Self::of_integers(&Vec::from_iter(values.iter().map(|v| v.wrapping_sub(base) as i32)), groups_max)
     }
@@ -152,6 +157,35 @@ impl Codes {
     }
 }
 
+/// Maps different values to different integers, which are small if the values are a few equal steps apart, as the starts
+/// of windows are. `None` if there seems to be no such step.
+///
+/// A distance is multiplied by the inverse of the step modulo 2^32. That divides a multiple of the step exactly, and is
+/// one-to-one for all distances, so a wrong guess costs only time.
+#[expect(clippy::cast_possible_truncation, reason = "the distances differ only in the 32 bits that are kept")]
+fn steps(values: &[u64]) -> Option<Vec<i32>> {
+    let first = *values.first()?;
+    let distances =
+        values.iter().take(STEP_PROBE_ROWS).map(|v| v.wrapping_sub(first).cast_signed().unsigned_abs());
+    let step = distances.fold(0, common_divisor);
+    let shift = step.trailing_zeros();
+    if step < 2 || shift >= u32::BITS {
+        return None;
+    }
+    let odd = i32::try_from(step >> shift).ok()?;
+    let (base, kept) = (first.wrapping_sub(1_u64 << (31 + shift)), u64::from(u32::MAX) << shift);
+    let fit = |values: &[u64]| values.iter().fold(0_u64, |all, v| all | v.wrapping_sub(base)) & !kept == 0;
+    // Newton's method doubles the number of correct bits, of which there are three at first.
+    let inverse = (0..4).fold(odd, |x: i32, _| x.wrapping_mul(2_i32.wrapping_sub(odd.wrapping_mul(x))));
+    let count = move |v: &u64| ((v.wrapping_sub(first) >> shift) as i32).wrapping_mul(inverse);
+    values.chunks(256).all(fit).then(|| values.iter().map(count).collect())
+}
+
+/// The greatest one, by Euclid's algorithm.
+fn common_divisor(one: u64, other: u64) -> u64 {
+    if one == 0 { other } else { common_divisor(other % one, one) }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -168,6 +202,13 @@ mod tests {
             [5, 5 + (1 << 32), 6],
             [0, -(1 << 12), (1 << 12) - 1],
             [0, 1 << 12, -(1 << 12)],
+            [60_000, -180_000, 120_000],
+            [60_000, 60_001, 120_000],
+            [60_000, 60_032, 120_000],
+            [60_000, 60_000 + (1 << 37), 120_000],
+            [0, 1 << 36, -60_000],
+            [0, -(1 << 36), 60_000],
+            [i64::MAX, i64::MIN + 59_999, i64::MAX - 60_000],
         ] {
             // The second value comes late, after a whole chunk of near ones.
             let values = [a, c].repeat(200).into_iter().chain([b, a, b]);
@@ -176,5 +217,16 @@ mod tests {
             assert_eq!(numbered.firsts, [0, 1, 400]);
             assert_eq!(numbered.groups[398..], [0, 1, 2, 0, 2]);
         }
+    }
+
+    #[test]
+    fn the_starts_of_windows_are_counted_in_steps() {
+        for step in [7_i64, 1_024, 60_000, 86_400_000, 60_000_000_000] {
+            let counts = [0, 2, 5, -1, 0, -9, 24];
+            let starts =
+                counts.map(|count: i32| (1_767_225_600_123 + i64::from(count) * step).cast_unsigned());
+            assert_eq!(steps(&starts).unwrap(), counts, "{step}");
+        }
+        assert!(steps(&[5, 5]).is_none() && steps(&[0, 9_000, 9_001]).is_none());
     }
 }

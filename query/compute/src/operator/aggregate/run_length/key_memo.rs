@@ -11,9 +11,13 @@ use datafusion::common::Result as DfResult;
 use hashbrown::HashMap;
 
 use super::runs::{bit_width, natives, row_number};
+use crate::error::Invariant as _;
 
 /// With more combinations, the table would miss the CPU's cache like that of the keys.
 const ENTRIES_MAX: usize = 1 << 14;
+/// Combinations of at most this many bits, such as those of one or two tags, index a table instead of being hashed.
+const INDEXED_BITS_MAX: usize = 14;
+const UNSEEN: u16 = u16::MAX;
 /// The most batches that are left out after the memo has not paid.
 const PAUSE_BATCHES_MAX: usize = 63;
 
@@ -26,6 +30,8 @@ pub(super) struct KeyMemo {
     dictionaries: Vec<ArrayRef>,
     /// The index of each combination in `combinations` and `groups`.
     entries: HashMap<u128, u32>,
+    /// Takes the place of `entries` for short combinations.
+    indexed: Vec<u16>,
     combinations: Vec<u128>,
     groups: Vec<usize>,
     lookups: usize,
@@ -68,19 +74,36 @@ impl KeyMemo {
         };
         self.dictionaries = dictionaries().cloned().collect();
         self.lookups += rows.len();
-        let (mut new_rows, mut entries) = (Vec::new(), Vec::with_capacity(rows.len()));
-        let mut next = 0;
-        for (combination, row) in combinations(columns, &widths, rows).into_iter().zip(rows) {
-            // The windows of one table follow each other as those of an earlier table did.
-            if self.combinations.get(next) != Some(&combination) {
-                next = *self.entries.entry(combination).or_insert_with(|| {
+        let (mut new_rows, mut entries) = (Vec::new(), Vec::<usize>::with_capacity(rows.len()));
+        let (bits, of_rows) = (widths.iter().sum::<usize>(), combinations(columns, &widths, rows));
+        if bits <= INDEXED_BITS_MAX {
+            self.indexed.resize(1 << bits, UNSEEN);
+            for (combination, row) in of_rows.into_iter().zip(rows) {
+                let at = usize::try_from(combination).unwrap_or(usize::MAX);
+                let entry = self.indexed.get_mut(at).invariant("a combination fits its width")?;
+                if *entry == UNSEEN {
+                    *entry = u16::try_from(self.combinations.len())
+                        .ok()
+                        .invariant("short combinations are few")?;
                     new_rows.push(*row);
                     self.combinations.push(combination);
-                    row_number(self.combinations.len() - 1)
-                }) as usize;
+                }
+                entries.push(usize::from(*entry));
             }
-            entries.push(next);
-            next += 1;
+        } else {
+            let mut next = 0;
+            for (combination, row) in of_rows.into_iter().zip(rows) {
+                // The windows of one table follow each other as those of an earlier table did.
+                if self.combinations.get(next) != Some(&combination) {
+                    next = *self.entries.entry(combination).or_insert_with(|| {
+                        new_rows.push(*row);
+                        self.combinations.push(combination);
+                        row_number(self.combinations.len() - 1)
+                    }) as usize;
+                }
+                entries.push(next);
+                next += 1;
+            }
         }
         if !new_rows.is_empty() {
             intern(&new_rows, groups)?;
@@ -102,6 +125,7 @@ impl KeyMemo {
 
     pub(super) fn size(&self) -> usize {
         self.entries.allocation_size()
+            + size_of_val(self.indexed.as_slice())
             + self.combinations.capacity() * size_of::<u128>()
             + self.groups.capacity() * size_of::<usize>()
     }

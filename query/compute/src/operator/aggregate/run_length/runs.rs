@@ -86,12 +86,15 @@ fn are_short(runs: usize, rows: usize, rows_min: usize) -> bool {
 fn of_values<N: ArrowNativeType>(values: &[N], rows_min: usize) -> Option<Vec<u32>> {
     let mut starts = vec![0];
     let (chunks, rest) = values.get(1..)?.as_chunks::<CHUNK>();
+    let mut is_steady = true;
     for (number, (chunk, previous)) in chunks.iter().zip(values.as_chunks::<CHUNK>().0).enumerate() {
-        // This calls `memcmp`, which uses the widest vectors that the CPU has.
-        if chunk.as_slice() == previous.as_slice() {
+        // This calls `memcmp`, which uses the widest vectors that the CPU has. Among short runs it would be wasted.
+        if is_steady && chunk.as_slice() == previous.as_slice() {
             continue;
         }
         let (first, mut changes) = (row_number(number * CHUNK + 1), differences(chunk, previous));
+        // Clearing the lowest bit leaves none if the value changes at most once.
+        is_steady = changes & changes.wrapping_sub(1) == 0;
         while changes != 0 {
             starts.push(first + changes.trailing_zeros());
             changes &= changes - 1;

@@ -129,13 +129,24 @@ impl<'a> Selection<'a> {
         merge: impl Fn(S, S) -> S,
     ) -> Vec<S> {
         let (count, lanes) = (self.groups.len(), usize::from(self.lanes()));
-        let mut states = Vec::with_capacity((count + 1) * lanes);
-        (0..count).chain([0]).for_each(|group| states.resize(states.len() + lanes, empty(group)));
-        for (slot, value) in self.slots.get_or_init(|| self.slots_of(groups)).iter().zip(values) {
+        let mut states = Vec::<S>::with_capacity((count + 1) * lanes);
+        if lanes == 1 {
+            states.extend((0..count).chain([0]).map(&empty));
+        } else {
+            (0..count).chain([0]).for_each(|group| states.resize(states.len() + lanes, empty(group)));
+        }
+        let is_plain = lanes == 1 && self.mask.is_none();
+        let slots =
+            if is_plain { groups } else { self.slots.get_or_init(|| self.slots_of(groups)).as_slice() };
+        for (slot, value) in slots.iter().zip(values) {
             let state = &mut states[usize::from(*slot)];
             *state = add(*state, *value);
         }
-        states.chunks(lanes).take(count).filter_map(|lanes| lanes.iter().copied().reduce(&merge)).collect()
+        states.truncate(count * lanes);
+        if lanes == 1 {
+            return states;
+        }
+        states.chunks(lanes).filter_map(|lanes| lanes.iter().copied().reduce(&merge)).collect()
     }
 
     fn lanes(&self) -> u16 {

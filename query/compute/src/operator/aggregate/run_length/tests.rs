@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::{
     ArrayRef, AsArray as _, DictionaryArray, Float64Array, Int32Array, Int64Array, StringArray,
 };
+use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{Float64Type, Int32Type};
 use arrow::record_batch::RecordBatch;
 use arrow_schema::SortOptions;
@@ -174,6 +175,54 @@ fn the_key_memo_looks_up_each_combination_once_for_each_dictionary() {
         }
     }
     assert_eq!((known.len(), interned), (30, 50));
+}
+
+#[test]
+fn the_key_memo_finds_short_and_long_combinations_of_tags() {
+    let mut random = StdRng::seed_from_u64(75);
+    let (mut memo, mut groups) = (KeyMemo::default(), Vec::<usize>::new());
+    // 127 entries and NULL take seven bits, so the third pair is one bit too long for the indexed table.
+    for sizes in [[1, 3], [127, 127], [127, 128], [3, 1]] {
+        let entries = sizes.map(|size| Arc::new(Int32Array::from_iter_values(0..size)) as ArrayRef);
+        let mut known = Vec::<(Option<i32>, Option<i32>)>::new();
+        for _ in 0..2 {
+            let keys = sizes.map(|size: i32| {
+                let choices = [None, Some(0), Some(size / 2), Some(size - 1)];
+                (0..500).map(|_| choices[random.random_range(0..4_usize)]).collect::<Int32Array>()
+            });
+            let rows: Vec<_> = keys[0].iter().zip(keys[1].iter()).collect();
+            let mut intern = |new: &[u32], groups: &mut Vec<usize>| {
+                *groups = (known.len()..known.len() + new.len()).collect();
+                known.extend(new.iter().map(|row| rows[*row as usize]));
+                Ok(())
+            };
+            let [one, other] = [0_usize, 1].map(|at| {
+                Arc::new(DictionaryArray::new(keys[at].clone(), Arc::clone(&entries[at]))) as ArrayRef
+            });
+            assert!(memo.assign(&[&one, &other], None, &mut groups, &mut intern).unwrap());
+            assert!(groups.iter().map(|group| known[*group]).eq(rows));
+        }
+        assert_eq!(known.iter().collect::<BTreeSet<_>>().len(), known.len());
+    }
+}
+
+#[test]
+fn scattered_groups_are_reduced_with_and_without_lanes() {
+    let mut random = StdRng::seed_from_u64(75);
+    let values: Vec<u64> = (0..4_000).collect();
+    for (count, is_masked) in [(9, false), (9, true), (700, false), (700, true)] {
+        let keys = integers(|_| Some(random.random_range(0..count)));
+        let local = Splitter::default().split(&[&keys], values.len()).unwrap();
+        assert!(matches!(local.layout, Layout::Scattered(_)));
+        let is_selected = |row: usize| !is_masked || !row.is_multiple_of(3);
+        let mut expected = vec![0_u64; local.len()];
+        for row in (0..values.len()).filter(|row| is_selected(*row)) {
+            expected[local.group_of(row)] += values[row];
+        }
+        let mask = is_masked.then(|| BooleanBuffer::collect_bool(values.len(), is_selected));
+        let sums = Selection::new(&local, mask).reduce(&values, 0, u64::wrapping_add, u64::wrapping_add);
+        assert_eq!(sums, expected, "{count} {is_masked}");
+    }
 }
 
 #[test]
