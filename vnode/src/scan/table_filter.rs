@@ -77,6 +77,7 @@ impl Directory {
 impl TableDirectory for Directory {
     fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables) -> Result<()> {
         let places = found.keyed_places();
+        found.reserve(uids.len());
         for mut chunk in uids.chunks(TABLES_PER_LOCK) {
             let state = self.state.read();
             let mut tags = state.tables.raw_tags();
@@ -245,11 +246,14 @@ impl Candidates {
                 None => new_null_array(field.data_type(), uids.len()),
             });
         }
-        let exists = BooleanArray::from(found.widths().iter().map(Option::is_some).collect::<Vec<_>>());
         let options = RecordBatchOptions::new().with_row_count(Some(uids.len()));
-        RecordBatch::try_new_with_options(Arc::clone(schema), arrays, &options)
-            .and_then(|batch| filter_record_batch(&batch, &exists))
-            .map_err(failed)
+        let batch =
+            RecordBatch::try_new_with_options(Arc::clone(schema), arrays, &options).map_err(failed)?;
+        if found.widths().iter().all(Option::is_some) {
+            return Ok(batch);
+        }
+        let exists = BooleanArray::from(found.widths().iter().map(Option::is_some).collect::<Vec<_>>());
+        filter_record_batch(&batch, &exists).map_err(failed)
     }
 
     /// Like [`Self::passing`], but returns only uids.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use arrow_array::builder::StringBuilder;
 use arrow_array::{Array as _, ArrayRef, DictionaryArray, Int32Array};
+use arrow_buffer::{BooleanBuffer, NullBuffer};
 use arrow_schema::{ArrowError, DataType};
 use arrow_select::take::take;
 use hashbrown::{DefaultHashBuilder, HashTable};
@@ -18,6 +19,9 @@ use serde::Deserialize;
 
 use super::ValueRef;
 use crate::arrays::value_array;
+
+/// The key of a NULL tag.
+pub(crate) const NULL_KEY: i32 = -1;
 
 /// The result of a [`TableDirectory`](super::TableDirectory) lookup. Tables are identified by their position.
 #[derive(Debug)]
@@ -41,10 +45,10 @@ pub(crate) struct FoundTag {
     distinct: Vec<Distinct>,
     /// Their postcard encodings.
     encoded: Vec<u8>,
-    /// For each table, the index into `distinct`.
-    pub(crate) keys: Vec<Option<usize>>,
+    /// For each table, the index into `distinct`, or [`NULL_KEY`].
+    keys: Vec<i32>,
     /// The hash and the index of each distinct value.
-    known: HashTable<(u64, usize)>,
+    known: HashTable<(u64, i32)>,
     hasher: DefaultHashBuilder,
 }
 
@@ -76,6 +80,13 @@ impl FoundTables {
         Self { needs_names, ..self }
     }
 
+    /// Makes room for `tables` more.
+    pub(crate) fn reserve(&mut self, tables: usize) {
+        self.name_ends.reserve(tables);
+        self.widths.reserve(tables);
+        self.tags.iter_mut().for_each(|tag| tag.keys.reserve(tables));
+    }
+
     /// The indexes of the collected tags, if there are some and [`Self::push_keyed`] may be used.
     pub(crate) fn keyed_places(&self) -> Option<Vec<usize>> {
         (self.has_tags() && !self.needs_names).then(|| self.tags.iter().map(|tag| tag.place).collect())
@@ -88,19 +99,8 @@ impl FoundTables {
         self.name_ends.resize(start + positions.len(), self.names.len());
         self.widths.resize(start + positions.len(), Some(0));
         for (tag, keyed) in self.tags.iter_mut().zip(tags) {
-            let mut known: Vec<Option<Option<usize>>> = vec![None; keyed.values.len()];
-            tag.keys.reserve(positions.len());
-            for (position, width) in positions.iter().zip(self.widths.iter_mut().skip(start).flatten()) {
-                let at = usize::from(*keyed.keys.get(*position).invariant("a keyed tag has each table")?);
-                let (known, value) =
-                    known.get_mut(at).zip(keyed.values.get(at)).invariant("a key has a value")?;
-                let key = match *known {
-                    Some(key) => key,
-                    None => *known.insert(tag.key_of(value)?),
-                };
-                tag.keys.push(key);
-                *width += tag.width(key);
-            }
+            let widths = self.widths.get_mut(start..).invariant("each table has a width")?;
+            tag.push_keyed(positions, keyed, widths)?;
         }
         Ok(())
     }
@@ -113,7 +113,7 @@ impl FoundTables {
     /// Adds a table whose rows must not be returned. Its name is empty and its tags are NULL.
     pub(crate) fn push_hidden(&mut self) {
         self.name_ends.push(self.names.len());
-        self.tags.iter_mut().for_each(|tag| tag.keys.push(None));
+        self.tags.iter_mut().for_each(|tag| tag.keys.push(NULL_KEY));
         self.widths.push(None);
     }
 
@@ -134,7 +134,7 @@ impl FoundTables {
         for tag in &mut self.tags {
             let key = match encoded(tag.place) {
                 Some(bytes) => tag.key_of(bytes.as_ref())?,
-                None => None,
+                None => NULL_KEY,
             };
             tag.keys.push(key);
             width += tag.width(key);
@@ -165,19 +165,51 @@ impl FoundTables {
 }
 
 impl FoundTag {
+    /// Adds the tables at `positions` of `keyed`, and adds the width of each one's value to `widths`.
+    fn push_keyed(
+        &mut self,
+        positions: &[usize],
+        keyed: &KeyedTag,
+        widths: &mut [Option<usize>],
+    ) -> Result<()> {
+        const UNSEEN: i32 = i32::MIN;
+        // The key and the width of each value. Only values of these tables enter the dictionary.
+        let mut seen = vec![(UNSEEN, 0_usize); keyed.values.len()];
+        let mut keys = vec![NULL_KEY; positions.len()];
+        for ((position, key), width) in positions.iter().zip(&mut keys).zip(widths) {
+            let at = keyed.keys.get(*position).map_or(usize::MAX, |at| usize::from(*at));
+            let value = seen.get_mut(at).invariant("a keyed tag has a value for each table")?;
+            if value.0 == UNSEEN {
+                let new = self.key_of(keyed.values.get(at).invariant("a key has a value")?)?;
+                *value = (new, self.width(new));
+            }
+            *key = value.0;
+            *width = Some(width.unwrap_or(0) + value.1);
+        }
+        self.keys.append(&mut keys);
+        Ok(())
+    }
+
+    /// The key of each table into `values`, which is the [dictionary](Self::dictionary). It is [`NULL_KEY`] also for a
+    /// value that does not fit their type.
+    pub(crate) fn keys(&self, values: &ArrayRef) -> Vec<i32> {
+        let Some(nulls) = values.nulls().filter(|nulls| nulls.null_count() > 0) else {
+            return self.keys.clone();
+        };
+        let is_valid = |key: i32| index(key).is_some_and(|at| nulls.is_valid(at));
+        self.keys.iter().map(|key| if is_valid(*key) { *key } else { NULL_KEY }).collect()
+    }
+
     /// The value of each table.
     pub(crate) fn values(&self, data_type: &DataType) -> Result<ArrayRef> {
-        self.array(self.keys.iter().copied(), data_type)
+        self.array(self.keys.iter().copied().map(index), data_type)
     }
 
     /// As [`Self::values`], but decodes each distinct value once. `data_type` may be a dictionary.
     pub(crate) fn repeated_values(&self, data_type: &DataType) -> Result<ArrayRef> {
         let plain: &DataType = if let DataType::Dictionary(_, plain) = data_type { plain } else { data_type };
         let values = self.dictionary(plain)?;
-        let nulls = values.nulls();
-        let key =
-            |key: usize| i32::try_from(key).ok().filter(|_| nulls.is_none_or(|nulls| nulls.is_valid(key)));
-        let keys: Int32Array = self.keys.iter().map(|found| found.and_then(key)).collect();
+        let keys = key_array(self.keys(&values));
         let failed = |e: ArrowError| Error::internal("cannot build a tag column").caused_by(e);
         if plain == data_type {
             return take(&values, &keys, None).map_err(failed);
@@ -221,34 +253,50 @@ impl FoundTag {
         value.invariant("a key has an encoded value")
     }
 
-    fn width(&self, key: Option<usize>) -> usize {
-        key.and_then(|key| self.distinct.get(key)).map_or(size_of::<i64>(), |value| value.width)
+    fn width(&self, key: i32) -> usize {
+        index(key).and_then(|at| self.distinct.get(at)).map_or(size_of::<i64>(), |value| value.width)
     }
 
     fn encoding(&self, key: usize) -> Option<&[u8]> {
         self.encoded.get(self.distinct.get(key)?.encoded.clone())
     }
 
-    /// `None` for NULL.
-    fn key_of(&mut self, encoded: &[u8]) -> Result<Option<usize>> {
+    fn key_of(&mut self, encoded: &[u8]) -> Result<i32> {
         let hash = self.hasher.hash_one(encoded);
-        if let Some((_, key)) = self.known.find(hash, |(_, key)| self.encoding(*key) == Some(encoded)) {
-            return Ok(Some(*key));
+        let is_equal = |(_, key): &(u64, i32)| index(*key).and_then(|at| self.encoding(at)) == Some(encoded);
+        if let Some((_, key)) = self.known.find(hash, is_equal) {
+            return Ok(*key);
         }
         let width = match postcard::from_bytes::<ValueRef<'_>>(encoded)
             .ok()
             .invariant("a tag is an encoded value")?
         {
-            ValueRef::Null => return Ok(None),
+            ValueRef::Null => return Ok(NULL_KEY),
             ValueRef::Text(bytes) | ValueRef::Bytes(bytes) => bytes.len() + size_of::<i32>(),
             _ => size_of::<i64>(),
         };
-        let (key, start) = (self.distinct.len(), self.encoded.len());
+        let key = i32::try_from(self.distinct.len()).ok().invariant("a lookup has fewer than 2^31 tables")?;
+        let start = self.encoded.len();
         self.encoded.extend_from_slice(encoded);
         self.distinct.push(Distinct { encoded: start..self.encoded.len(), width });
         self.known.insert_unique(hash, (hash, key), |(hash, _)| *hash);
-        Ok(Some(key))
+        Ok(key)
     }
+}
+
+/// The index of a key's value; `None` for [`NULL_KEY`].
+fn index(key: i32) -> Option<usize> {
+    usize::try_from(key).ok()
+}
+
+/// `keys` with NULL in place of [`NULL_KEY`]. A NULL has the key 0.
+pub(crate) fn key_array(mut keys: Vec<i32>) -> Int32Array {
+    if !keys.contains(&NULL_KEY) {
+        return keys.into();
+    }
+    let valid = BooleanBuffer::collect_bool(keys.len(), |row| keys.get(row) != Some(&NULL_KEY));
+    keys.iter_mut().for_each(|key| *key = (*key).max(0));
+    Int32Array::new(keys.into(), Some(NullBuffer::new(valid)))
 }
 
 #[cfg(test)]
@@ -275,5 +323,35 @@ mod tests {
         assert!(texts.as_string::<i32>().iter().eq([Some("née"), None, Some("née"), None]));
         assert!(numbers.as_primitive::<Int64Type>().iter().eq([Some(7), None, None, Some(7)]));
         assert!(found.tag(1).is_none());
+    }
+
+    #[test]
+    fn keyed_tables_equal_those_that_are_added_one_by_one() {
+        let text = |text: &str| Value::Text(text.to_owned());
+        let values = [
+            [text("a"), Value::Null, text("long"), text("unused")],
+            [Value::Int(1_000), Value::Int(7), Value::Null, Value::Int(9)],
+        ];
+        let (keys, positions) = ([2_u16, 3, 0, 1, 2, 0], [0_usize, 2, 3, 4, 5]);
+        let keyed = values.each_ref().map(|values| {
+            let values = values.iter().map(|value| postcard::to_stdvec(value).unwrap().into_boxed_slice());
+            Arc::new(KeyedTag { values: values.collect(), keys: keys.to_vec() })
+        });
+        let [mut found, mut expected] = [(); 2].map(|()| FoundTables::new(&[0, 1]));
+        for _ in 0..2 {
+            found.push_keyed(&positions, &keyed).unwrap();
+            for position in positions {
+                let tags = values.each_ref().map(|values| values[usize::from(keys[position])].clone());
+                expected.push("", &tags).unwrap();
+            }
+            found.push_hidden();
+            expected.push_hidden();
+        }
+        assert_eq!(found.widths(), expected.widths());
+        for (place, data_type) in [(0, DataType::Utf8), (1, DataType::Int8)] {
+            let (found, expected) = (found.tag(place).unwrap(), expected.tag(place).unwrap());
+            assert_eq!((&found.keys, found.distinct.len()), (&expected.keys, 2));
+            assert_eq!(&found.repeated_values(&data_type).unwrap(), &expected.values(&data_type).unwrap());
+        }
     }
 }

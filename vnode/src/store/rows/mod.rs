@@ -12,8 +12,7 @@ mod value_ref;
 pub(crate) use batch::{BatchBuilder, BatchLimit, MergedBatch, Run};
 pub(crate) use bucket::{bucket_of, bucket_range};
 pub use found_tables::FoundTables;
-pub(crate) use found_tables::FoundTag;
-pub(crate) use found_tables::KeyedTag;
+pub(crate) use found_tables::{FoundTag, KeyedTag, NULL_KEY, key_array};
 pub(crate) use key::{RowKey, TextKey};
 pub(crate) use projection::{KeyKind, Projection, ReadColumn};
 pub(crate) use row_set::{

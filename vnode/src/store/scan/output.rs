@@ -178,16 +178,17 @@ impl Output {
     /// The position among the loaded tables and the end row of each run; `None` if a table is not loaded.
     fn positions(&self, runs: &[Run]) -> Option<Vec<(usize, usize)>> {
         let (uids, mut next) = (&self.loaded.1, 0);
-        let position = |run: &Run| {
+        let mut positions = Vec::with_capacity(runs.len());
+        for run in runs {
             let at = if uids.get(next) == Some(&run.table) {
                 next
             } else {
                 uids.binary_search(&run.table).ok()?
             };
             next = at + 1;
-            Some((at, run.end))
-        };
-        runs.iter().map(position).collect()
+            positions.push((at, run.end));
+        }
+        Some(positions)
     }
 
     /// Loads the tables of a memtable by their numbers. Returns `None` if one is hidden, or if the values would take

@@ -12,10 +12,10 @@ use arrow_select::take::take;
 use model::{Error, Result, invariant};
 
 use super::dictionary::{conform, dictionary, value_type};
-use crate::store::rows::{FoundTables, FoundTag};
+use crate::store::rows::{FoundTables, FoundTag, NULL_KEY, key_array};
 
-/// The key of a NULL tag.
-const NULL: i32 = -1;
+/// Keys that are written at once.
+const FILL_ROWS: usize = 16;
 /// A builder's lookup of an entry or a run costs about as much as checking this many keys.
 const LOOKUP_COST_ROWS: usize = 64;
 
@@ -60,8 +60,7 @@ impl TableValues {
     pub(super) fn tags(tag: &FoundTag, data_type: &DataType) -> Result<Self> {
         // A NULL row has the key 0, so there must be an entry.
         let values = tag.dictionary(value_type(data_type))?;
-        let key = |key: Option<usize>| i32::try_from(key.filter(|key| values.is_valid(*key))?).ok();
-        let keys = tag.keys.iter().map(|found| key(*found).unwrap_or(NULL)).collect();
+        let keys = tag.keys(&values);
         Ok(Self::Tags { values, keys })
     }
 
@@ -89,9 +88,7 @@ impl TableValues {
                     return Ok(column);
                 }
                 let keys = match rows {
-                    RowTables::Runs(runs) => {
-                        keys_of_runs(runs.iter().map(|(table, end)| (key(*table), *end)))
-                    }
+                    RowTables::Runs(runs) => keys_of_runs(runs, runs.iter().map(|(table, _)| key(*table))),
                     RowTables::Rows(tables) => keys_of_rows(tables, key),
                 };
                 match data_type {
@@ -110,7 +107,7 @@ impl TableValues {
 fn names_of_runs(names: &ArrayRef, runs: &[(usize, usize)]) -> Result<ArrayRef, ArrowError> {
     let tables =
         Int32Array::from_iter_values(runs.iter().map(|(table, _)| i32::try_from(*table).unwrap_or(i32::MAX)));
-    dictionary(keys_of_runs((0..).zip(runs.iter().map(|(_, end)| *end))), &take(names, &tables, None)?)
+    dictionary(keys_of_runs(runs, 0..), &take(names, &tables, None)?)
 }
 
 /// A dictionary array whose keys need no check row by row, because a builder made them. `None` if that saves nothing.
@@ -131,7 +128,7 @@ fn dictionary_of_long_runs(
     let mut start = 0;
     for (table, end) in runs {
         match key(*table) {
-            NULL => builder.append_nulls(end - start),
+            NULL_KEY => builder.append_nulls(end - start),
             key => _ = builder.append_n(key, end - start).ok()?,
         }
         start = *end;
@@ -141,17 +138,29 @@ fn dictionary_of_long_runs(
 }
 
 /// Repeats the key of each run up to its end row.
-fn keys_of_runs(runs: impl Iterator<Item = (i32, usize)> + Clone) -> Int32Array {
-    let rows = runs.clone().last().map_or(0, |(_, end)| end);
-    let (mut keys, mut nulls) = (Vec::with_capacity(rows), NullBufferBuilder::new(rows));
-    for (key, end) in runs {
-        match key {
-            NULL => nulls.append_n_nulls(end - keys.len()),
-            _ => nulls.append_n_non_nulls(end - keys.len()),
+fn keys_of_runs(runs: &[(usize, usize)], keys: impl Iterator<Item = i32> + Clone) -> Int32Array {
+    let rows = runs.last().map_or(0, |(_, end)| *end);
+    let (mut repeated, mut start, mut has_nulls) = (vec![0_i32; rows + FILL_ROWS], 0_usize, false);
+    for ((_, end), key) in runs.iter().zip(keys.clone()) {
+        has_nulls |= key == NULL_KEY;
+        // A fixed length needs no loop for a remainder. The next run overwrites the excess.
+        while start < *end
+            && let Some(chunk) = repeated.get_mut(start..start + FILL_ROWS)
+        {
+            chunk.fill(key.max(0));
+            start += FILL_ROWS;
         }
-        keys.resize(end, key.max(0));
+        start = *end;
     }
-    Int32Array::new(keys.into(), nulls.finish())
+    repeated.truncate(rows);
+    let mut nulls = NullBufferBuilder::new(rows);
+    if has_nulls {
+        for ((_, end), key) in runs.iter().zip(keys) {
+            let count = end - nulls.len();
+            if key == NULL_KEY { nulls.append_n_nulls(count) } else { nulls.append_n_non_nulls(count) }
+        }
+    }
+    Int32Array::new(repeated.into(), nulls.finish())
 }
 
 /// Repeats the text of each run's key up to its end row. `None` if one is NULL.
@@ -182,11 +191,7 @@ fn text_of_runs(values: &ArrayRef, runs: impl Iterator<Item = (i32, usize)>) -> 
 }
 
 fn keys_of_rows(tables: &Int32Array, key: impl Fn(usize) -> i32) -> Int32Array {
-    let keys: Vec<i32> = tables.values().iter().map(|table| key(table.cast_unsigned() as usize)).collect();
-    match keys.contains(&NULL) {
-        true => keys.into_iter().map(|key| (key != NULL).then_some(key)).collect(),
-        false => keys.into(),
-    }
+    key_array(tables.values().iter().map(|table| key(table.cast_unsigned() as usize)).collect())
 }
 
 #[cfg(test)]
@@ -234,11 +239,24 @@ mod tests {
     #[test]
     fn long_runs_share_the_dictionary_of_their_tag() {
         let values: ArrayRef = Arc::new(StringArray::from(vec!["a", "b", "c", "d"]));
-        let (keys, runs) = ([2, NULL, 0, 2], [(0, 700), (1, 701), (2, 1_500), (3, 2_000)]);
+        let (keys, runs) = ([2, NULL_KEY, 0, 2], [(0, 700), (1, 701), (2, 1_500), (3, 2_000)]);
         let column = dictionary_of_long_runs(&values, &runs, |table| keys[table]).unwrap();
-        let expected = keys_of_runs(runs.iter().map(|(table, end)| (keys[*table], *end)));
+        let expected = keys_of_runs(&runs, keys.into_iter());
         assert_eq!(column.as_dictionary::<Int32Type>().keys(), &expected);
         assert!(Arc::ptr_eq(values_of(&column).unwrap(), &values));
         assert!(dictionary_of_long_runs(&values, &runs, |_| 4).is_none());
+    }
+
+    #[test]
+    fn runs_of_any_length_repeat_their_keys() {
+        for least in [NULL_KEY, 0] {
+            let (mut runs, mut expected) = (Vec::new(), Vec::new());
+            let keys = (least..3).cycle();
+            for (rows, key) in [25_usize, 0, 1, 15, 16, 17, 1, 1, 32, 100, 2].into_iter().zip(keys.clone()) {
+                expected.resize(expected.len() + rows, (key != NULL_KEY).then_some(key));
+                runs.push((0, expected.len()));
+                assert_eq!(keys_of_runs(&runs, keys.clone()), Int32Array::from(expected.clone()));
+            }
+        }
     }
 }

@@ -164,24 +164,35 @@ impl ChunkScan {
         let Some(start) = self.visible.front().map(|(_, rows)| rows.start) else { return Ok(None) };
         let fitting = BATCH_BYTES / self.reader.rows.row_bytes.max(1);
         let end = start + rows_max.min(fitting).clamp(1, BATCH_ROWS);
-        let (mut mask, mut runs, mut has_gaps) = (BooleanBufferBuilder::new(end - start), Vec::new(), false);
+        let runs_max = if output.needs_tables() { self.visible.len().min(end - start) } else { 0 };
+        // The mask is written only up to the latest gap. Most batches have none.
+        let (mut mask, mut runs, mut count) =
+            (BooleanBufferBuilder::new(0), Vec::with_capacity(runs_max), 0_usize);
         while let Some((table, rows)) = self.visible.front_mut().filter(|(_, rows)| rows.start < end) {
             // The rows of a gap count toward the next run, and the mask removes them.
-            let (gap, taken) = (rows.start - start - mask.len(), rows.end.min(end) - rows.start);
-            mask.append_n(gap, false);
-            mask.append_n(taken, true);
-            has_gaps |= gap > 0;
-            runs.extend(output.needs_tables().then_some(Run { table: *table, end: mask.len() }));
+            let (gap, taken) = (rows.start - start - count, rows.end.min(end) - rows.start);
+            if gap > 0 {
+                mask.append_n(count - mask.len(), true);
+                mask.append_n(gap, false);
+            }
+            count += gap + taken;
+            if output.needs_tables() {
+                runs.push(Run { table: *table, end: count });
+            }
             rows.start += taken;
             if rows.start == rows.end {
                 self.visible.pop_front();
             }
         }
-        let (count, page, reader) = (mask.len(), self.page, &mut self.reader);
+        let visible = (!mask.is_empty()).then(|| {
+            mask.append_n(count - mask.len(), true);
+            mask.finish()
+        });
+        let (page, reader) = (self.page, &mut self.reader);
         let mut read = |at: usize, rows: Range<usize>| {
             reader.column(page, at).map(|column| column.slice(start + rows.start, rows.len()))
         };
-        let mask = filters.mask(count, has_gaps.then(|| mask.finish()), &mut |at| read(at, 0..count))?;
+        let mask = filters.mask(count, visible, &mut |at| read(at, 0..count))?;
         let Some(mut batch) = select_rows(mask.as_ref(), (count, output.data_columns()), runs, read)? else {
             return Ok(None);
         };
