@@ -14,6 +14,8 @@ const MEDIUM_RUN_ROWS: usize = 16;
 const SHORT_RUN_ROWS: usize = 3;
 /// Mean size below which scattered groups do not pay.
 const SCATTERED_ROWS_MIN: usize = 4;
+/// Rows that suffice to see that a column changes with nearly every row.
+const PROBE_ROWS: usize = 65;
 /// Batches for which numbering is not tried after it has lost.
 const BACKOFF_BATCHES: usize = 15;
 
@@ -92,6 +94,10 @@ impl Splitter {
             return Some(LocalGroups::of_runs(steady, rows));
         }
         let runs_of = |rows_min: usize| {
+            // Finding the runs of a tag is wasted if a later column, such as a window, has none.
+            for column in varying.iter().skip(1) {
+                runs::starts(&column.slice(0, rows.min(PROBE_ROWS)), rows_min)?;
+            }
             varying.iter().try_fold(steady.clone(), |mut all, column| {
                 runs::merge(&mut all, runs::starts(column, rows_min)?);
                 Some(all)
