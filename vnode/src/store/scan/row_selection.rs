@@ -107,13 +107,23 @@ pub(super) fn select_rows(
 
 /// The runs of the rows that `mask` selects.
 pub(super) fn selected_runs(runs: &[Run], mask: &BooleanBuffer) -> Vec<Run> {
-    let (mut start, mut end) = (0, 0);
-    let selected = runs.iter().filter_map(|run| {
-        let count = mask.inner().count_set_bits_offset(mask.offset() + start, run.end - start);
-        (start, end) = (run.end, end + count);
-        (count > 0).then_some(Run { table: run.table, end })
-    });
-    selected.collect()
+    let words: Vec<u64> = mask.bit_chunks().iter_padded().collect();
+    let word = |at: usize| words.get(at).copied().unwrap_or(0);
+    let mut selected = Vec::with_capacity(runs.len());
+    // `counted` bits are set in the words before `next`. One pass is faster than a count for each short run.
+    let (mut next, mut counted, mut start) = (0_usize, 0_usize, 0_usize);
+    for run in runs {
+        while next < run.end / 64 {
+            counted += word(next).count_ones() as usize;
+            next += 1;
+        }
+        let end = counted + (word(next) & !(u64::MAX << (run.end % 64))).count_ones() as usize;
+        if end > start {
+            selected.push(Run { table: run.table, end });
+        }
+        start = end;
+    }
+    selected
 }
 
 #[cfg(test)]
@@ -156,6 +166,25 @@ mod tests {
             assert!(tables.into_iter().eq(expected.iter().map(|row| u64::from(row / 100))));
         }
         assert!((20..80).contains(&by_slices), "{by_slices}");
+    }
+
+    #[test]
+    fn short_runs_end_after_their_selected_rows() {
+        let mut rng = ChaCha8Rng::seed_from_u64(3);
+        for (count, run_rows) in [(128, 1), (64, 25), (5, 64), (9, 7)] {
+            let rows: usize = count * run_rows;
+            let mask = (0..rows + 3).map(|_| rng.random_bool(0.3)).collect::<BooleanBuffer>().slice(3, rows);
+            let runs: Vec<Run> =
+                (1..=count).map(|n: usize| Run { table: TableUid(n as u64), end: n * run_rows }).collect();
+            let mut expected: Vec<(TableUid, usize)> =
+                runs.iter().map(|run| (run.table, mask.slice(0, run.end).count_set_bits())).collect();
+            expected.dedup_by_key(|(_, end)| *end);
+            expected.retain(|(_, end)| *end > 0);
+            assert!(
+                selected_runs(&runs, &mask).iter().map(|run| (run.table, run.end)).eq(expected),
+                "{run_rows}"
+            );
+        }
     }
 
     #[test]
