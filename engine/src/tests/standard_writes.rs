@@ -156,3 +156,36 @@ async fn an_appended_frame_does_not_replace_another_device() {
     }
     assert_eq!(fixture.sql("SELECT device FROM t ORDER BY v").await, ["b", "a"]);
 }
+
+#[tokio::test]
+async fn a_guessed_key_lets_no_device_replace_another() {
+    let fixture = Fixture::new().await;
+    let mut cx = fixture.engine.context(Some("d".into()), Zone::UTC).with_dialect(SqlDialect::Standard);
+    cx.is_postgres = true;
+    let (fixture, cx) = (&fixture, &cx);
+    let run = |sql: String| async move {
+        fixture.engine.execute(&fixture.root, cx, &sql).await.err().map(|error| error.code())
+    };
+    let row = |device: &str, value: i32| format!("('2024-01-01', {device}, {value})");
+    let refused = Some(Code::RowsCollide);
+    for (table, columns, one, other, expected) in [
+        ("t1", "ts timestamptz, site text, sensor text", "'a''b', 'x'", "'a''b', 'y'", refused),
+        ("t2", "ts timestamptz, site_id int8, sensor int2", "-1, 1", "-1, 2", refused),
+        ("t3", "ts timestamptz, w real, room varchar(9)", "1, 'x'", "1, 'y'", refused),
+        ("t4", "ts timestamptz, site text, status text", "'a', 'x'", "'a', 'y'", None),
+        ("t5", "ts timestamptz PRIMARY KEY, site text", "'a'", "'b'", None),
+        ("t6", "ts timestamp, site varchar(65517)", "'a'", "'b'", None),
+    ] {
+        let insert = |rows: &[String]| run(format!("INSERT INTO {table} VALUES {}", rows.join(", ")));
+        assert_eq!(run(format!("CREATE TABLE {table} ({columns}, v int)")).await, None);
+        assert_eq!(insert(&[row(one, 1), row(other, 2)]).await, expected, "{table}");
+        assert_eq!(insert(&[row(one, 1), row(one, 2)]).await, None, "{table}");
+        assert_eq!(insert(&[row(other, 3)]).await, expected, "{table}");
+        assert_eq!(insert(&[row(one, 4)]).await, None, "{table}");
+        assert_eq!(fixture.sql(&format!("SELECT v FROM {table}")).await, ["4"], "{table}");
+    }
+    let copy = || run("INSERT INTO t1 SELECT ts, site, 'y', v FROM t1".to_owned());
+    assert_eq!(copy().await, refused);
+    fixture.sql("ALTER TABLE t1 COMMENT ''").await;
+    assert_eq!(copy().await, None);
+}

@@ -1,8 +1,9 @@
 //! Writes. INSERT, schemaless and columnar writes all become blocks, which the vnodes validate alike.
 
 mod blocks;
+mod device_columns;
 mod file;
-mod frames;
+mod guessed_key;
 mod insert;
 mod load_keys;
 mod schemaless;

@@ -297,7 +297,7 @@ impl Load<'_> {
             let mut plan = engine.plan_bound(session, cx, template, &[part], self.rows_read, bytes).await?;
             run_planning(bytes, || self.keys.merge(&mut plan))?;
             let is_server_timed = || mentions_clock(template.sql());
-            self.written += engine.write_plan(session, plan, cx.now_ns, &is_server_timed).await?;
+            self.written += engine.write_statement(session, cx, plan, &is_server_timed).await?;
             self.rows_read += rows;
         }
         Ok(())

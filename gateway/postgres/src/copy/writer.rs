@@ -52,7 +52,7 @@ impl Writer {
                     progress.last_line = last;
                 }
                 Err(error) if !is_about_row(error.code()) => {
-                    progress.uncertain_lines = Some([first, last]);
+                    progress.uncertain_lines = (error.code() != Code::RowsCollide).then_some([first, last]);
                     return Written { progress, failure: Some(error.after_partial_write().into()), keys };
                 }
                 Err(_) if lines.len() > 1 => {

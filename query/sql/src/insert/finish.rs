@@ -12,7 +12,7 @@ use proto::write::{TableName, TableRun, WriteBlock};
 
 use super::gather::{Batch, Gather, Relation, Run};
 use super::merge::{self, Assembled};
-use super::{InsertPlan, VgroupWrite};
+use super::{InsertPlan, MergedRows, VgroupWrite};
 use crate::literal::Warnings;
 
 /// A batch whose columns are finished.
@@ -113,6 +113,7 @@ fn finish_relation(mut relation: Relation, now_ns: i64, writes: &mut Writes) -> 
     let precision = relation.database.options.precision;
     let batches: Vec<Finished> =
         std::mem::take(&mut relation.batches).into_iter().map(|b| Finished::new(b, precision)).collect();
+    let affected_before = writes.plan.affected;
     for batch in &batches {
         check_times(&relation, batch, now_ns)?;
         if let Some(slot) = plain_slot(&relation, batch) {
@@ -132,7 +133,23 @@ fn finish_relation(mut relation: Relation, now_ns: i64, writes: &mut Writes) -> 
             writes.push(&relation, part.0, block)?;
         }
     }
+    let rows: usize = batches.iter().map(|batch| batch.ticks().len()).sum();
+    if let (None, Some(table)) = (relation.stable, relation.tables.first())
+        && writes.plan.affected - affected_before < rows as u64
+    {
+        let batches = batches.into_iter().map(|batch| with_ids(&relation, &batch.places, batch.columns));
+        writes.plan.merged.push(MergedRows {
+            database: relation.database.id,
+            table: table.name.clone(),
+            batches: batches.collect(),
+        });
+    }
     Ok(())
+}
+
+fn with_ids(relation: &Relation, places: &[usize], columns: Vec<ArrayRef>) -> Vec<(ColumnId, ArrayRef)> {
+    let id = |place: &usize| relation.schema.columns.get(*place).map_or(ColumnId::TIMESTAMP, |c| c.id);
+    places.iter().map(id).zip(columns).collect()
 }
 
 fn check_times(relation: &Relation, batch: &Finished, now_ns: i64) -> Result<()> {
@@ -178,8 +195,7 @@ fn block(
     columns: Vec<ArrayRef>,
     runs: impl Iterator<Item = (usize, usize)>,
 ) -> Result<WriteBlock> {
-    let id = |place: &usize| relation.schema.columns.get(*place).map_or(ColumnId::TIMESTAMP, |c| c.id);
-    let columns: Vec<_> = places.iter().map(id).zip(columns).collect();
+    let columns = with_ids(relation, places, columns);
     proto::size::check_rows(&relation.schema, &columns)?;
     let runs = runs
         .map(|(table, end)| {

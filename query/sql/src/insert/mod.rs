@@ -20,7 +20,11 @@ mod template;
 
 use std::sync::Arc;
 
-use model::{Code, ColumnId, DatabaseInfo, Error, Result, StableInfo, TableSchema, TableUid, VgroupId, Zone};
+use arrow_array::ArrayRef;
+use model::{
+    Code, ColumnId, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableSchema, TableUid, VgroupId,
+    Zone,
+};
 use proto::write::WriteBlock;
 
 pub use prepare::{Parameter, PreparedInsert, prepare_insert};
@@ -113,6 +117,19 @@ pub struct InsertPlan {
     pub composite_key: Option<ColumnId>,
     /// What to tell the user once it is written.
     pub warnings: Warnings,
+    /// The normal tables in which rows with the same key were merged.
+    pub merged: Vec<MergedRows>,
+}
+
+/// The rows that a statement has for one normal table, before those with the same key were merged.
+#[derive(Clone, Debug)]
+pub struct MergedRows {
+    /// The table's database.
+    pub database: DatabaseId,
+    /// The table's name.
+    pub table: String,
+    /// The supplied columns, for each list of columns in the statement.
+    pub batches: Vec<Vec<(ColumnId, ArrayRef)>>,
 }
 
 /// What one vgroup is to write.

@@ -12,6 +12,10 @@ use super::types::TypePlace;
 use super::{NameKind, Parser, check_name, words};
 use crate::lexer::TokenKind;
 
+/// The comment of a table in PostgreSQL's spelling that has no PRIMARY KEY. Writes recognize such a table by it, so the
+/// text must not change.
+pub const GUESSED_KEY_COMMENT: &str = "no primary key was declared";
+
 /// The types that take no length.
 const ALIASES: &[(&[&str], DataType)] = &[
     (&["BOOLEAN"], DataType::Bool),
@@ -29,7 +33,8 @@ const NO_REFERENCES: &str = "leave it out; what describes a device can be a tag"
 /// The scale of a `numeric` that declares none.
 const NUMERIC_SCALE: u64 = 10;
 /// The columns in which pandas over ADBC, and dlt, identify rows. Both name the columns that they write.
-const ROW_IDS: [&str; 2] = ["__index_level_0__", "_dlt_id"];
+const ROW_IDS: [&str; 2] = ["__index_level_0__", DLT_ID];
+const DLT_ID: &str = "_dlt_id";
 /// The last words of names such as `sensor_id`, whose columns say which series a row belongs to.
 const SERIES_WORDS: &[&str] = &[
     "id", "name", "device", "host", "location", "machine", "meter", "metric", "sensor", "site", "station",
@@ -43,6 +48,8 @@ pub(super) struct Spelling {
     pub is_float: bool,
     pub is_date: bool,
     pub is_not_null: bool,
+    /// Set for the time, if the table's key is a guess that may not keep all rows apart.
+    pub is_guessed_key: bool,
 }
 
 impl Parser<'_> {
@@ -66,7 +73,7 @@ impl Parser<'_> {
         Spelling {
             is_float: self.is_standard() && self.at_word("FLOAT") && !self.at_call("FLOAT"),
             is_date: self.at_word("DATE"),
-            is_not_null: false,
+            ..Spelling::default()
         }
     }
 
@@ -222,6 +229,8 @@ impl Parser<'_> {
             ));
         }
         time.spelling.is_not_null = false;
+        time.spelling.is_guessed_key =
+            needs_key && !columns.iter().any(|column| column.is_key && column.name == DLT_ID);
         columns.insert(0, time);
         Ok(())
     }

@@ -6,7 +6,7 @@ use model::limits::{check_columns, check_tags};
 use model::{Code, ColumnStorage, Compression, DataType, Encoding, Error, Level, Result, check_key_type};
 
 use super::no_effect::NoEffect;
-use super::postgres_table::Spelling;
+use super::postgres_table::{GUESSED_KEY_COMMENT, Spelling};
 use super::types::TypePlace;
 use super::unsupported::{NO_HYPERTABLES, NO_NORMAL_TAGS, NO_VIRTUAL_TABLES};
 use super::{NameKind, Parser, check_name, is_system_database};
@@ -65,8 +65,12 @@ impl Parser<'_> {
             self.refuse_word("WITH", "CREATE TABLE .. WITH", NO_HYPERTABLES)?;
         }
         self.finish_columns(&mut columns);
+        let is_key_guessed = columns.iter().any(|column| column.spelling.is_guessed_key);
         let columns = Self::check_columns(columns, None)?.0;
-        let options = self.table_options(false)?;
+        let mut options = self.table_options(false)?;
+        if is_key_guessed && options.comment.is_none() {
+            options.comment = Some(GUESSED_KEY_COMMENT.to_owned());
+        }
         Ok(Statement::CreateTable { if_not_exists, name, columns, options })
     }
 

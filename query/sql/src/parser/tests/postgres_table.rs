@@ -12,7 +12,10 @@ fn standard(sql: &str) -> Result<Parsed> {
 /// Compares a list of columns with one of the dialect, and returns its notes.
 #[track_caller]
 fn same(columns: &str, in_dialect: &str) -> String {
-    let parsed = standard(&format!("CREATE TABLE t ({columns})")).unwrap();
+    let mut parsed = standard(&format!("CREATE TABLE t ({columns})")).unwrap();
+    if let Statement::CreateTable { options, .. } = &mut parsed.statement {
+        options.comment = None;
+    }
     assert_eq!(parsed.statement, parse(&format!("CREATE TABLE t ({in_dialect})")).unwrap());
     parsed.notes.join("\n")
 }
@@ -89,6 +92,22 @@ fn the_time_moves_to_the_front_and_a_row_id_joins_the_key() {
         "ts TIMESTAMP, state VARCHAR(9)) TAGS (k INT",
     );
     same("ts timestamp, v int, _dlt_id int", "ts TIMESTAMP, v INT, _dlt_id INT");
+}
+
+#[test]
+fn a_guessed_key_is_recorded_in_the_comment() {
+    for (definition, expected) in [
+        ("(ts timestamptz, v int)", Some("no primary key was declared")),
+        ("(site int, ts timestamp)", Some("no primary key was declared")),
+        ("(ts timestamptz, v int) COMMENT 'own'", Some("own")),
+        ("(ts timestamptz PRIMARY KEY, site text)", None),
+        ("(ts timestamptz, _dlt_id text)", None),
+        ("(ts timestamp, site varchar(9))", None),
+    ] {
+        let statement = standard(&format!("CREATE TABLE t {definition}")).unwrap().statement;
+        let Statement::CreateTable { options, .. } = statement else { panic!("{definition}") };
+        assert_eq!(options.comment.as_deref(), expected, "{definition}");
+    }
 }
 
 #[test]

@@ -1,0 +1,283 @@
+//! Keeps devices from overwriting each other in a table that was defined for PostgreSQL, without a primary key.
+//!
+//! PostgreSQL keeps every row of such a table. Here its key is the time and at most one other column, which may not tell
+//! all devices apart. The table's comment records that the key is a guess.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use arrow::array::{Array as _, ArrayRef, AsArray as _};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Int64Type};
+use arrow::util::display::array_value_to_string;
+use futures::future::BoxFuture;
+use model::{
+    Code, ColumnDef, ColumnId, Error, Result, TableInfo, TableKind, TableSchema, Zone, quote_name, quote_text,
+};
+use proto::keys::RowKeys;
+use query::insert::{InsertPlan, MergedRows, VgroupWrite};
+use query::parser::{GUESSED_KEY_COMMENT, parse_query};
+use routing::TableLookup;
+
+use super::device_columns::{Evidence, evidence};
+use super::written::Written;
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::session::{Session, StatementContext};
+
+/// The column of pandas' index, over SQLAlchemy and over ADBC.
+const INDEX_NAMES: [&str; 2] = ["index", "__index_level_0__"];
+/// With more texts in the key column, the stored rows are selected by their time alone.
+const LISTED_KEYS_MAX: usize = 100;
+
+type Columns = [(ColumnId, ArrayRef)];
+
+impl Engine {
+    /// Writes the plan of an INSERT or COPY. On the PostgreSQL port, it is refused if a row would replace that of another
+    /// device, in a table whose key is a guess.
+    pub(super) fn write_statement<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        mut plan: InsertPlan,
+        is_server_timed: &'a (dyn Fn() -> bool + Sync),
+    ) -> BoxFuture<'a, Result<Written>> {
+        Box::pin(async move {
+            let merged = std::mem::take(&mut plan.merged);
+            if cx.is_postgres {
+                for write in &plan.writes {
+                    Box::pin(self.check_devices(session, write, &merged)).await?;
+                }
+            }
+            drop(merged);
+            self.write_plan(session, plan, cx.now_ns, is_server_timed).await
+        })
+    }
+
+    async fn check_devices(
+        &self,
+        session: &Session,
+        write: &VgroupWrite,
+        merged: &[MergedRows],
+    ) -> Result<()> {
+        for block in &write.blocks {
+            let (None, Some(run)) = (block.stable, block.runs.first()) else { continue };
+            let Some(info) = self.written_table(write, &run.table.name).await? else { continue };
+            let Some(table) = Table::of(&info) else { continue };
+            for rows in merged {
+                if rows.database == write.database.id && rows.table == info.name {
+                    table.check_merged(&rows.batches)?;
+                }
+            }
+            if self.require_read(session, &write.database.name).is_ok() {
+                self.check_stored(session, &write.database.name, &table, &block.columns).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Planning has just confirmed the table, so a leader's own answer is enough.
+    async fn written_table(&self, write: &VgroupWrite, name: &str) -> Result<Option<Arc<TableInfo>>> {
+        let lookup =
+            self.vnode(write.vgroup).map_or(TableLookup::Unknown, |vnode| vnode.try_lookup_table(name));
+        match lookup {
+            TableLookup::Known(table) | TableLookup::Unconfirmed(table) => Ok(table),
+            TableLookup::Unknown => {
+                let names = [(write.database.id, name)];
+                Ok(self.lookup_tables(&names).await?.into_iter().next().flatten())
+            }
+        }
+    }
+
+    async fn check_stored(
+        &self,
+        session: &Session,
+        database: &str,
+        table: &Table<'_>,
+        columns: &Columns,
+    ) -> Result<()> {
+        let labels = table.labels(columns, Evidence::Strong);
+        if labels.iter().all(|(_, values)| values.is_empty()) {
+            return Ok(());
+        }
+        let keys = table.keys(columns)?;
+        let cx = self.context(Some(database.to_owned()), Zone::UTC);
+        let query = parse_query(&table.stored_rows_sql(&keys, &labels))?;
+        let Outcome::Rows(mut stored) = self.select(session, &cx, query).await? else {
+            return Err(Error::internal("a query has no result"));
+        };
+        let rows: HashMap<Key<'_>, usize> = keys.iter().zip(0..).collect();
+        while let Some(batch) = stored.query.next().await {
+            table.check_batch(&rows, &labels, batch?.columns())?;
+        }
+        Ok(())
+    }
+}
+
+/// A table whose key is a guess.
+struct Table<'a> {
+    name: &'a str,
+    schema: &'a TableSchema,
+}
+
+/// A column outside the key that may name a device, and the values that are written to it.
+type Label<'a> = (&'a ColumnDef, &'a ArrayRef);
+
+impl<'a> Table<'a> {
+    fn of(info: &'a TableInfo) -> Option<Self> {
+        let TableKind::Normal { schema } = &info.kind else { return None };
+        (info.comment.as_deref() == Some(GUESSED_KEY_COMMENT)).then_some(Self { name: &info.name, schema })
+    }
+
+    fn labels<'b>(&'b self, columns: &'b Columns, least: Evidence) -> Vec<Label<'b>> {
+        let mut labels = Vec::new();
+        let mut rest = self.schema.columns.as_slice();
+        while let [definition, later @ ..] = rest {
+            if !definition.is_key && evidence(definition, later) >= least {
+                labels.extend(column(columns, definition.id).map(|values| (definition, values)));
+            }
+            rest = later;
+        }
+        labels
+    }
+
+    fn keys(&self, columns: &Columns) -> Result<Keys> {
+        let times =
+            column(columns, ColumnId::TIMESTAMP).ok_or_else(|| Error::internal("rows lack their time"))?;
+        Keys::new(times, self.schema.key().and_then(|key| column(columns, key.id)))
+    }
+
+    /// Compares the rows of one statement with each other.
+    fn check_merged(&self, batches: &[Vec<(ColumnId, ArrayRef)>]) -> Result<()> {
+        let keys = batches.iter().map(|columns| self.keys(columns)).collect::<Result<Vec<_>>>()?;
+        let mut first = HashMap::new();
+        for (columns, keys) in batches.iter().zip(&keys) {
+            for (label, values) in self.labels(columns, Evidence::Weak) {
+                for (row, key) in keys.iter().enumerate().filter(|(row, _)| values.is_valid(*row)) {
+                    if let Some(earlier) = first.insert((label.id, key), (values, row)) {
+                        self.compare(label, earlier, (values, row))?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Selects the key and the labels of all rows that those with `keys` may replace.
+    fn stored_rows_sql(&self, keys: &Keys, labels: &[Label<'_>]) -> String {
+        let key = self.schema.key();
+        let names = key.into_iter().chain(labels.iter().map(|(label, _)| *label));
+        let names = Vec::from_iter(names.map(|column| quote_name(&column.name))).join(", ");
+        let (table, times) = (quote_name(self.name), between(keys.times.iter().copied()));
+        let mut sql = format!("SELECT _rowts, {names} FROM {table} WHERE _rowts {times}");
+        if let Some((key, condition)) = key.zip(keys.condition()) {
+            sql.extend([" AND ", &quote_name(&key.name), " ", &condition]);
+        }
+        sql
+    }
+
+    /// Compares a batch of that query with the written rows, whose positions are in `rows`.
+    fn check_batch(
+        &self,
+        rows: &HashMap<Key<'_>, usize>,
+        labels: &[Label<'_>],
+        stored: &[ArrayRef],
+    ) -> Result<()> {
+        let (keys, stored) = match (self.schema.key(), stored) {
+            (Some(_), [times, key, rest @ ..]) => (Keys::new(times, Some(key))?, rest),
+            (None, [times, rest @ ..]) => (Keys::new(times, None)?, rest),
+            _ => return Err(Error::internal("a query lacks its columns")),
+        };
+        for (stored_row, key) in keys.iter().enumerate() {
+            let Some(&row) = rows.get(&key) else { continue };
+            for (&(label, new), old) in labels.iter().zip(stored) {
+                self.compare(label, (old, stored_row), (new, row))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses two values of `label` for one key. NULL names no device.
+    fn compare(&self, label: &ColumnDef, old: (&ArrayRef, usize), new: (&ArrayRef, usize)) -> Result<()> {
+        let text =
+            |(values, row): (&ArrayRef, usize)| array_value_to_string(values, row).map_err(Error::internal);
+        let (old, new) = (text(old)?, text(new)?);
+        if old == new || old.is_empty() || new.is_empty() {
+            return Ok(());
+        }
+        let (table, label, key) = (self.name, &label.name, self.schema.key().map(|key| key.name.as_str()));
+        let remedy = if key.is_some_and(|key| INDEX_NAMES.contains(&key)) {
+            "pandas numbers each frame from 0: load all as one, with pd.concat(frames, ignore_index=True), or give \
+             each frame an index range of its own"
+        } else {
+            "create the table again with a first column that names the whole device, as after df.insert(0, \
+             'device', df.site + '/' + df.sensor), or use a super table"
+        };
+        let key = key.map(|key| format!(" and {key}")).unwrap_or_default();
+        let what = format!("a row of {table} would replace one with the same time{key}, but another {label}");
+        let quoted = quote_name(table);
+        Err(Error::text(Code::RowsCollide, what).hint(format!(
+            "{remedy}; if {label} names no device, allow this with ALTER TABLE {quoted} COMMENT ''"
+        )))
+    }
+}
+
+/// The time, and the composite key as a number or a text.
+type Key<'a> = (i64, i64, &'a str);
+
+/// The primary keys of some rows.
+struct Keys {
+    times: Vec<i64>,
+    composite: RowKeys,
+}
+
+impl Keys {
+    fn new(times: &ArrayRef, composite: Option<&ArrayRef>) -> Result<Self> {
+        let times = cast(times, &DataType::Int64).map_err(Error::internal)?;
+        let composite = match composite {
+            None => RowKeys::None,
+            Some(values) => match RowKeys::of(values) {
+                Some(keys) => keys,
+                // A query may return text in another layout.
+                None => {
+                    RowKeys::of(&cast(values, &DataType::Utf8).map_err(Error::internal)?).unwrap_or_default()
+                }
+            },
+        };
+        Ok(Self { times: times.as_primitive::<Int64Type>().values().to_vec(), composite })
+    }
+
+    fn iter(&self) -> impl Iterator<Item = Key<'_>> {
+        let rows = self.times.iter().enumerate();
+        rows.map(|(row, &time)| (time, self.composite.number(row), self.composite.text(row)))
+    }
+
+    /// A condition that all values of the composite key meet.
+    fn condition(&self) -> Option<String> {
+        match self.composite {
+            RowKeys::Int(_) | RowKeys::BigInt(_) | RowKeys::UInt(_) => {
+                Some(between(self.iter().map(|key| key.1)))
+            }
+            RowKeys::Text(_) => {
+                let mut texts = BTreeSet::new();
+                for (_, _, text) in self.iter() {
+                    texts.insert(text);
+                    if texts.len() > LISTED_KEYS_MAX || text.contains(['\\', '\0']) {
+                        return None;
+                    }
+                }
+                Some(format!("IN ({})", Vec::from_iter(texts.into_iter().map(quote_text)).join(", ")))
+            }
+            RowKeys::None | RowKeys::UBigInt(_) => None,
+        }
+    }
+}
+
+fn between(values: impl Iterator<Item = i64>) -> String {
+    let (min, max) = values.fold((i64::MAX, i64::MIN), |(min, max), value| (min.min(value), max.max(value)));
+    format!("BETWEEN {min} AND {max}")
+}
+
+fn column(columns: &Columns, id: ColumnId) -> Option<&ArrayRef> {
+    columns.iter().find(|(known, _)| *known == id).map(|(_, values)| values)
+}
