@@ -50,6 +50,23 @@ def test_adbc_creates_and_replaces_a_table(port, database, connection):
         assert stored(connection) == ROWS[1:]
 
 
+def test_adbc_is_refused_where_times_would_shift_or_devices_be_lost(port, database, connection):
+    naive = FRAME.assign(timestamp=FRAME.timestamp.dt.tz_localize(None))
+    with adbc.connect(port.url(database)) as loader:
+        FRAME.to_sql("t", loader, schema="public", index=False)
+        for bad, message in [
+            (naive, "without a time zone"),
+            (FRAME.assign(device="a", sensor=[1, 2]), "another sensor"),
+        ]:
+            with loader.cursor() as cursor:
+                cursor.execute("SET TimeZone = 'Europe/Berlin'")
+            with pytest.raises((adbc.Error, pd.errors.DatabaseError)) as refusal:
+                bad.to_sql("t", loader, schema="public", if_exists="replace", index=False)
+            assert message in str(refusal.value.__cause__ or refusal.value)
+            loader.rollback()
+            assert stored(connection) == ROWS
+
+
 def test_a_drop_waits_for_its_commit(port, database, connection):
     connection.execute("CREATE TABLE t (ts timestamptz PRIMARY KEY, device text, v float8)")
     with port.connect(database, autocommit=False) as other:

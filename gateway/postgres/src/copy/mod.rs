@@ -2,7 +2,7 @@
 //!
 //! Each module imports only those after it:
 //!
-//! 1. `load`, `dump`: the two directions.
+//! 1. `load`, `dump`, `new_tables`: the two directions, and the loads whose times would shift.
 //! 2. `writer`, `decoder`: store batches, and make them from the client's bytes.
 //! 3. `report`: what a load has stored and rejected.
 //! 4. `builder`: converts values to the type of their column.
@@ -15,6 +15,7 @@ mod decoder;
 mod dump;
 mod lines;
 mod load;
+mod new_tables;
 mod options;
 mod report;
 mod split;
@@ -27,4 +28,5 @@ mod writer;
 
 pub(crate) use self::dump::CopyOut;
 pub(crate) use self::load::CopyIn;
+pub(crate) use self::new_tables::{NewTable, NewTables};
 pub(crate) use self::statement::CopyStatement;

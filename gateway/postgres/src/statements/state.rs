@@ -15,7 +15,7 @@ use super::reply::Reply;
 use super::reports;
 use super::settings::{Login, zone_name};
 use crate::catalog::{self, CatalogQuery, NamedTables, Route};
-use crate::copy::{CopyIn, CopyOut, CopyStatement};
+use crate::copy::{CopyIn, CopyOut, CopyStatement, NewTable, NewTables};
 use crate::errors::{Notice, PgError, PgResult};
 use crate::tokens::split_first;
 use crate::values::{Column, Parameters, Rows, Style, parameter_type};
@@ -28,6 +28,7 @@ pub(crate) struct State {
     control: Control,
     destructions: Destructions,
     named_tables: NamedTables,
+    new_tables: NewTables,
 }
 
 /// A statement for the engine or the catalog.
@@ -66,6 +67,7 @@ impl State {
             control,
             destructions: Destructions::default(),
             named_tables: NamedTables::default(),
+            new_tables: NewTables::default(),
         }
     }
 
@@ -159,6 +161,9 @@ impl State {
             }
             None => (None, None),
         };
+        if columns.is_some() {
+            self.new_tables.forget();
+        }
         let columns = match &statement {
             Statement::Sql(_) => columns.or_else(|| reports::columns(sql)),
             Statement::Command(command) => {
@@ -273,6 +278,7 @@ impl State {
         }
         match statement {
             CopyStatement::From(from) => {
+                self.new_tables.check(&cx, from)?;
                 self.control.begin_write("COPY FROM")?;
                 self.defer(&cx, "").await?;
                 let copy = CopyIn::start(Arc::clone(&self.engine), self.session.clone(), cx, from).await?;
@@ -300,7 +306,12 @@ impl State {
             Request::Text(sql) => match self.route(&cx, sql, &[]).await? {
                 Route::Engine(sql) => match self.defer(&cx, &sql).await? {
                     Some(outcome) => outcome,
-                    None => self.engine.execute(&self.session, &cx, &sql).await?,
+                    None => {
+                        let table = NewTable::of(&self.engine, &self.session, &cx, &sql).await;
+                        let outcome = self.engine.execute(&self.session, &cx, &sql).await?;
+                        self.new_tables.add(table);
+                        outcome
+                    }
                 },
                 Route::Catalog(query) => return self.read_catalog(&cx, &query, &none).await,
             },
@@ -314,10 +325,13 @@ impl State {
                     return self.accept(outcome);
                 }
                 let rows = executions.iter().map(|row| row.decode(types)).collect::<PgResult<Vec<_>>>()?;
-                match rows.as_slice() {
+                let table = NewTable::of(&self.engine, &self.session, &cx, typed.sql()).await;
+                let outcome = match rows.as_slice() {
                     [arguments] => self.engine.execute_typed(&self.session, &cx, typed, arguments).await?,
                     rows => self.engine.insert_typed(&self.session, &cx, typed, rows).await?.into(),
-                }
+                };
+                self.new_tables.add(table);
+                outcome
             }
         };
         self.accept(outcome)
@@ -328,6 +342,7 @@ impl State {
         let settings = &mut self.control.settings;
         match outcome {
             Outcome::Rows(mut result) => {
+                self.new_tables.forget();
                 self.control.note(std::mem::take(&mut result.note));
                 return Ok(Answer::Rows(Rows::of(result)));
             }
@@ -414,6 +429,7 @@ impl State {
         parameters: &Parameters,
     ) -> PgResult<Answer> {
         self.defer(cx, "").await?;
+        self.new_tables.forget();
         let settings = || self.control.settings.all();
         let answer = query.run(&self.catalog_context(cx, &settings), parameters).await?;
         for (name, value, is_local) in answer.changed_settings {
