@@ -10,6 +10,7 @@ mod identity;
 mod mapped_disk;
 mod mmap;
 mod read_mode;
+mod spare_memory;
 mod std_disk;
 mod uncached_disk;
 mod watched;
