@@ -8,8 +8,8 @@ use bytes::Bytes;
 use crate::content::Content;
 use crate::disk::{ReadBuffer, ReadRange};
 use crate::error::{Fault, ReadError};
-use crate::format::block_bytes;
 use crate::format::record::{self, BadRecord, BlockType, DecodedHeader, RecordHeader, body_crc};
+use crate::format::{ALIGN, block_bytes};
 use crate::{SchemaKey, Version};
 
 /// A start offset, and what is known about the block at that offset.
@@ -48,6 +48,8 @@ impl Block {
 
 /// Size of a cursor's first read.
 const AHEAD_BYTES_FIRST: usize = 16 << 10;
+/// A larger block gets a read of its own.
+const SHARED_READ_BLOCK_BYTES_MAX: usize = 128 << 10;
 
 pub(crate) struct Cursor {
     file: Content,
@@ -221,12 +223,7 @@ impl Cursor {
     #[cold]
     fn read_chunk(&mut self, offset: u64, len: usize, limit: u64) -> Result<(), ReadError> {
         let available = usize::try_from(limit - offset).unwrap_or(usize::MAX);
-        // Round down to whole blocks, assuming equal sizes, because a partial block would be read twice.
-        let ahead = match usize::try_from(self.block_bytes) {
-            Ok(block) if block <= self.ahead => self.ahead - self.ahead.checked_rem(block).unwrap_or(0),
-            _ => self.ahead,
-        };
-        let wanted = available.min(len.max(ahead));
+        let wanted = available.min(self.read_len(len));
         // A mapping costs more than the few small reads that follow a seek.
         let is_sequential = self.ahead == self.read_bytes;
         let sealed_len = (self.may_map && is_sequential).then_some(limit);
@@ -235,6 +232,18 @@ impl Cursor {
         self.chunk = self.file.read(ReadRange { offset, len: wanted, sealed_len }, len, &mut self.buffer)?;
         self.chunk_offset = offset;
         Ok(())
+    }
+
+    /// How much to read for `len` bytes. It avoids ending within a block, which would then be read twice.
+    fn read_len(&self, len: usize) -> usize {
+        let previous = usize::try_from(self.block_bytes).unwrap_or(usize::MAX);
+        if len.max(previous) > SHARED_READ_BLOCK_BYTES_MAX {
+            // The next header gives the exact size of the next read.
+            return len.next_multiple_of(ALIGN) + record::HEADER_BYTES;
+        }
+        // Small blocks are assumed to have equal sizes.
+        let partial = self.ahead.checked_rem(previous).filter(|_| previous <= self.ahead).unwrap_or(0);
+        len.max(self.ahead - partial)
     }
 
     fn in_chunk(&self, offset: u64) -> usize {

@@ -12,7 +12,7 @@ pub struct Options {
     pub roll_period_ns: i64,
     /// Distance of entries in the sparse index.
     pub index_bytes: u64,
-    /// The read size of a sequential reader, after some smaller reads at its start.
+    /// The read size of a sequential reader, after some smaller reads at its start. A large record is read alone.
     pub read_bytes: usize,
     /// The most plain bytes in one piece of a compressed segment. A seek decodes one piece.
     pub piece_bytes: usize,

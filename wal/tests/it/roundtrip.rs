@@ -1,7 +1,7 @@
 //! Appended records are read back unchanged by every way of reading.
 
 use wal::{Kind, LastRecord, NewRecord, SchemaKey, StdDisk, Version, Wal, WalError};
-use wal_sim::SimDisk;
+use wal_sim::{Op, SimDisk};
 
 use crate::common::*;
 
@@ -42,6 +42,22 @@ fn all_fields_round_trip() {
         assert_eq!((read.term, read.time_ns, read.kind), (written.term, written.time_ns, written.kind));
         assert_eq!((read.flags, &read.body), (written.flags, &written.body));
         assert_eq!(read.body.as_ptr().addr() % 64, 0, "bodies start on 64 bytes");
+    }
+}
+
+#[test]
+fn large_records_of_different_sizes_take_one_read_each() {
+    let disk = SimDisk::new();
+    let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
+    let bodies: Vec<_> = (0..12_u8).map(|n| vec![n; 140_000 + usize::from(n) * 20_001]).collect();
+    let records: Vec<_> = bodies.iter().cloned().map(record).collect();
+    wal.append(Version(0), &records, 0).unwrap();
+    let mut reader = wal.reader(Version(0));
+    for (at, body) in bodies.iter().enumerate() {
+        let before = disk.counts().of(Op::Read);
+        assert!(reader.next().unwrap().unwrap().body == *body, "record {at}");
+        // The first ones also read their headers.
+        assert!(at < 2 || disk.counts().of(Op::Read) - before == 1, "record {at}");
     }
 }
 
