@@ -17,6 +17,15 @@ const HOLD_NS: u64 = 30_000_000_000;
 /// Abandoned claims can stay. Above this number, the one that was used longest ago ends.
 const CLAIMS_MAX: usize = 1_024;
 
+const HELD_TEXT: &str = "a rollback is restoring table";
+
+/// Whether a request was refused only because [`ClaimMode::Hold`] covers one of its tables. This has no code of its own,
+/// because released clients would not retry it.
+#[must_use]
+pub fn is_table_held(error: &Error) -> bool {
+    error.code() == Code::Overloaded && error.message().contains(HELD_TEXT)
+}
+
 /// Must be used under the proposer's lock, so that it sees changes in the order in which they are accepted.
 #[derive(Default)]
 pub(crate) struct Claims {
@@ -101,7 +110,7 @@ impl Claims {
                 if claim.refuses_others && claim.used_ns.abs_diff(context.now_ns) < HOLD_NS =>
             {
                 // Not Conflict, after which a node sends all its queued writes again.
-                return Err(Error::text(Code::Overloaded, format!("a rollback is restoring table {name}")));
+                return Err(Error::text(Code::Overloaded, format!("{HELD_TEXT} {name}")));
             }
             (Some(_), None) => {
                 self.by_name.remove(name);

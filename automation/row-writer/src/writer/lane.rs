@@ -124,7 +124,7 @@ fn vgroup_of(layout: &DatabaseInfo, job: &Job) -> VgroupId {
 }
 
 /// Writes jobs in order. A vnode refuses a request as a whole, so a refused one is halved until the cause is alone.
-/// That happens only if DDL ran after the rows were checked.
+/// That happens only if DDL ran after the rows were checked, or a rollback is restoring a table.
 async fn write_isolating(engine: &Engine, layout: &DatabaseInfo, vgroup: VgroupId, jobs: Vec<Job>) {
     let mut batches = vec![jobs];
     while let Some(mut jobs) = batches.pop() {
@@ -163,5 +163,5 @@ fn is_refusal(error: &Error) -> bool {
             | Code::InvalidColumn
             | Code::TypeChanged
             | Code::TimestampOutOfRange
-    )
+    ) || vnode::is_table_held(error)
 }
