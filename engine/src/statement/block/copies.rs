@@ -14,6 +14,7 @@ use crate::session::Session;
 /// What it takes to create a copied table again.
 pub(super) struct Original {
     uid: TableUid,
+    is_child: bool,
     create_table: String,
     column_names: String,
 }
@@ -89,7 +90,8 @@ impl Engine {
         if self.count_beside(session, object, &object.name).await? != copied {
             return Err(changed_while_saved(object));
         }
-        Ok(Some(Original { uid: found.table.uid, create_table, column_names }))
+        let is_child = found.table.stable().is_some();
+        Ok(Some(Original { uid: found.table.uid, is_child, create_table, column_names }))
     }
 
     async fn count_beside(&self, session: &Session, object: &Object, table: &str) -> Result<u64> {
@@ -117,6 +119,12 @@ impl Engine {
             let insert = format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {copy}");
             self.run_beside(&claim.session, object, &insert).await?;
             warnings.push(format!("table {} was restored from a copy, as a new table", object.name));
+            if original.is_child {
+                warnings.push(format!(
+                    "a DELETE from its super table did not reach {} while it was dropped: if one has run, repeat it",
+                    object.name
+                ));
+            }
             Ok::<(), Error>(())
         }
         .await;
