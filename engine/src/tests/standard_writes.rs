@@ -175,6 +175,7 @@ async fn a_guessed_key_lets_no_device_replace_another() {
         ("t4", "ts timestamptz, site text, status text", "'a', 'x'", "'a', 'y'", None),
         ("t5", "ts timestamptz PRIMARY KEY, site text", "'a'", "'b'", None),
         ("t6", "ts timestamp, site varchar(65517)", "'a'", "'b'", None),
+        ("t7", "ts timestamptz, boiler int8", "1", "2", refused),
     ] {
         let insert = |rows: &[String]| run(format!("INSERT INTO {table} VALUES {}", rows.join(", ")));
         assert_eq!(run(format!("CREATE TABLE {table} ({columns}, v int)")).await, None);

@@ -13,33 +13,27 @@ const DEVICE_WORDS: &str = "address area asset building cell channel circuit cus
 const VALUE_WORDS: &str = "alarm comment count data description error flag flags json message mode msg note notes \
     payload quality reading reason remark result status text total val value";
 
-/// How much suggests that a column names a device.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Evidence {
-    None,
-    /// Enough for two rows of one statement, which rarely correct each other.
-    Weak,
-    Strong,
-}
+/// The last words of further names of integers that are reported.
+const MEASUREMENT_WORDS: &str =
+    "battery current energy humidity power pressure rpm rssi speed temp temperature v voltage";
 
-/// `later` are the columns behind `column`. Frames tend to have their identifiers before their measurements.
-pub(super) fn evidence(column: &ColumnDef, later: &[ColumnDef]) -> Evidence {
+/// Whether the column at `position` may name a device. In doubt it does, because a refusal is better than a lost row.
+pub(super) fn may_name_device(columns: &[ColumnDef], position: usize) -> bool {
+    let Some([column, later @ ..]) = columns.get(position..) else { return false };
     let word = last_word(&column.name);
     let is_in = |words: &str, word: &str| words.split(' ').any(|known| known == word);
     let is_id =
         is_in(ID_WORDS, &word) || word.strip_suffix("id").is_some_and(|word| is_in(DEVICE_WORDS, word));
-    let is_float = |column: &ColumnDef| matches!(column.data_type, DataType::Float | DataType::Double);
+    let is_fraction = |other: &ColumnDef| other.data_type.is_numeric() && !other.data_type.is_integer();
     match column.data_type {
-        _ if is_in(VALUE_WORDS, &word) => Evidence::None,
-        // Of a machine, or of a country.
-        DataType::Varchar(_) | DataType::NChar(_) if word == "state" => Evidence::Weak,
-        DataType::Varchar(_) | DataType::NChar(_) => Evidence::Strong,
-        DataType::Timestamp | DataType::Bool => Evidence::None,
-        _ if is_id => Evidence::Strong,
-        other if !other.is_integer() => Evidence::None,
-        _ if is_in(DEVICE_WORDS, &word) => Evidence::Strong,
-        _ if later.iter().any(is_float) => Evidence::Weak,
-        _ => Evidence::None,
+        _ if is_in(VALUE_WORDS, &word) => false,
+        DataType::Varchar(_) | DataType::NChar(_) => true,
+        DataType::Timestamp | DataType::Bool => false,
+        _ if is_id => true,
+        other if !other.is_integer() || is_in(MEASUREMENT_WORDS, &word) => false,
+        _ if is_in(DEVICE_WORDS, &word) => true,
+        // It is surely a measurement only if no other column is more likely to be one.
+        _ => columns.iter().any(is_fraction) || later.iter().any(|other| other.data_type.is_integer()),
     }
 }
 
@@ -62,23 +56,26 @@ mod tests {
     #[test]
     fn names_and_types_tell_devices_from_values() {
         let column = |name: &str, data_type| ColumnDef::column(ColumnId::TIMESTAMP, name, data_type);
-        let later = [column("v", DataType::Double)];
+        let float = column("v", DataType::Double);
         for (name, data_type, expected) in [
-            ("anything", DataType::Varchar(9), Evidence::Strong),
-            ("Status", DataType::Varchar(9), Evidence::None),
-            ("state", DataType::Varchar(9), Evidence::Weak),
-            ("sensor", DataType::SmallInt, Evidence::Strong),
-            ("sensorid", DataType::BigInt, Evidence::Strong),
-            ("boilerID", DataType::Int, Evidence::Strong),
-            ("Boiler No.", DataType::BigInt, Evidence::Strong),
-            ("boiler_id", DataType::Double, Evidence::Strong),
-            ("no2", DataType::Double, Evidence::None),
-            ("sensor", DataType::Double, Evidence::None),
-            ("sensor_value", DataType::BigInt, Evidence::None),
-            ("humid", DataType::BigInt, Evidence::Weak),
+            ("anything", DataType::Varchar(9), true),
+            ("Status", DataType::Varchar(9), false),
+            ("state", DataType::Varchar(9), true),
+            ("sensor", DataType::SmallInt, true),
+            ("sensorid", DataType::BigInt, true),
+            ("boilerID", DataType::Int, true),
+            ("Boiler No.", DataType::BigInt, true),
+            ("boiler_id", DataType::Double, true),
+            ("no2", DataType::Double, false),
+            ("sensor", DataType::Double, false),
+            ("sensor_value", DataType::BigInt, false),
+            ("humid", DataType::BigInt, true),
+            ("voltage", DataType::Int, false),
         ] {
-            assert_eq!(evidence(&column(name, data_type), &later), expected, "{name}");
+            assert_eq!(may_name_device(&[column(name, data_type), float.clone()], 0), expected, "{name}");
         }
-        assert_eq!(evidence(&column("humid", DataType::BigInt), &[]), Evidence::None);
+        let integers = [column("boiler", DataType::BigInt), column("strokes", DataType::BigInt)];
+        assert_eq!([0, 1].map(|position| may_name_device(&integers, position)), [true, false]);
+        assert!(may_name_device(&[float, column("boiler", DataType::BigInt)], 1));
     }
 }

@@ -19,7 +19,7 @@ use query::insert::{InsertPlan, MergedRows, VgroupWrite};
 use query::parser::{GUESSED_KEY_COMMENT, parse_query};
 use routing::TableLookup;
 
-use super::device_columns::{Evidence, evidence};
+use super::device_columns::may_name_device;
 use super::written::Written;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
@@ -96,7 +96,7 @@ impl Engine {
         table: &Table<'_>,
         columns: &Columns,
     ) -> Result<()> {
-        let labels = table.labels(columns, Evidence::Strong);
+        let labels = table.labels(columns);
         if labels.iter().all(|(_, values)| values.is_empty()) {
             return Ok(());
         }
@@ -126,17 +126,15 @@ type Label<'a> = (&'a ColumnDef, &'a ArrayRef);
 impl<'a> Table<'a> {
     fn of(info: &'a TableInfo) -> Option<Self> {
         let TableKind::Normal { schema } = &info.kind else { return None };
-        (info.comment.as_deref() == Some(GUESSED_KEY_COMMENT)).then_some(Self { name: &info.name, schema })
+        info.comment.as_deref()?.ends_with(GUESSED_KEY_COMMENT).then_some(Self { name: &info.name, schema })
     }
 
-    fn labels<'b>(&'b self, columns: &'b Columns, least: Evidence) -> Vec<Label<'b>> {
+    fn labels<'b>(&'b self, columns: &'b Columns) -> Vec<Label<'b>> {
         let mut labels = Vec::new();
-        let mut rest = self.schema.columns.as_slice();
-        while let [definition, later @ ..] = rest {
-            if !definition.is_key && evidence(definition, later) >= least {
+        for (position, definition) in self.schema.columns.iter().enumerate() {
+            if !definition.is_key && may_name_device(&self.schema.columns, position) {
                 labels.extend(column(columns, definition.id).map(|values| (definition, values)));
             }
-            rest = later;
         }
         labels
     }
@@ -152,7 +150,7 @@ impl<'a> Table<'a> {
         let keys = batches.iter().map(|columns| self.keys(columns)).collect::<Result<Vec<_>>>()?;
         let mut first = HashMap::new();
         for (columns, keys) in batches.iter().zip(&keys) {
-            for (label, values) in self.labels(columns, Evidence::Weak) {
+            for (label, values) in self.labels(columns) {
                 for (row, key) in keys.iter().enumerate().filter(|(row, _)| values.is_valid(*row)) {
                     if let Some(earlier) = first.insert((label.id, key), (values, row)) {
                         self.compare(label, earlier, (values, row))?;

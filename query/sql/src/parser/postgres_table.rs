@@ -12,8 +12,8 @@ use super::types::TypePlace;
 use super::{NameKind, Parser, check_name, words};
 use crate::lexer::TokenKind;
 
-/// The comment of a table in PostgreSQL's spelling that has no PRIMARY KEY. Writes recognize such a table by it, so the
-/// text must not change.
+/// Ends the comment of a table in PostgreSQL's spelling that has no PRIMARY KEY. Writes recognize such a table by it, so
+/// the text must not change.
 pub const GUESSED_KEY_COMMENT: &str = "no primary key was declared";
 
 /// The types that take no length.

@@ -68,8 +68,16 @@ impl Parser<'_> {
         let is_key_guessed = columns.iter().any(|column| column.spelling.is_guessed_key);
         let columns = Self::check_columns(columns, None)?.0;
         let mut options = self.table_options(false)?;
-        if is_key_guessed && options.comment.is_none() {
-            options.comment = Some(GUESSED_KEY_COMMENT.to_owned());
+        if is_key_guessed {
+            let comment = match options.comment.take() {
+                Some(own) if own.ends_with(GUESSED_KEY_COMMENT) => own,
+                Some(own) if !own.is_empty() => format!("{own}; {GUESSED_KEY_COMMENT}"),
+                _ => GUESSED_KEY_COMMENT.to_owned(),
+            };
+            if comment.len() > COMMENT_BYTES_MAX {
+                return Err(Error::of(Code::CommentTooLong).hint("shorten it, or declare a primary key"));
+            }
+            options.comment = Some(comment);
         }
         Ok(Statement::CreateTable { if_not_exists, name, columns, options })
     }

@@ -99,7 +99,7 @@ fn a_guessed_key_is_recorded_in_the_comment() {
     for (definition, expected) in [
         ("(ts timestamptz, v int)", Some("no primary key was declared")),
         ("(site int, ts timestamp)", Some("no primary key was declared")),
-        ("(ts timestamptz, v int) COMMENT 'own'", Some("own")),
+        ("(ts timestamptz, v int) COMMENT 'own'", Some("own; no primary key was declared")),
         ("(ts timestamptz PRIMARY KEY, site text)", None),
         ("(ts timestamptz, _dlt_id text)", None),
         ("(ts timestamp, site varchar(9))", None),
