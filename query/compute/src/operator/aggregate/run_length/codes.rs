@@ -2,7 +2,7 @@
 
 use arrow::array::{Array, ArrayRef, AsArray as _};
 
-use super::runs::{bit_width, natives};
+use super::runs::{bit_width, natives, row_number};
 
 /// The most rows in a batch, so that group numbers fit 16 bits.
 pub(super) const ROWS_MAX: usize = 1 << 14;
@@ -24,6 +24,8 @@ pub(super) struct Numbered {
 struct Codes {
     codes: Vec<u16>,
     bound: usize,
+    /// The first row of each code, if all codes are used and they are numbered in that order.
+    firsts: Option<Vec<u32>>,
 }
 
 /// Groups rows by `columns` within the runs that begin at `starts`. `None` for more than `groups_max` groups, or a
@@ -50,11 +52,15 @@ pub(super) fn number(
 }
 
 impl Codes {
+    fn new(codes: Vec<u16>, bound: usize) -> Self {
+        Self { codes, bound, firsts: None }
+    }
+
     fn of_runs(starts: &[u32], rows: usize) -> Self {
         let mut codes = Vec::with_capacity(rows);
         let ends = starts.iter().skip(1).map(|start| *start as usize).chain([rows]);
         ends.zip(0..UNUSED).for_each(|(end, code)| codes.resize(end, code));
-        Self { codes, bound: starts.len() }
+        Self::new(codes, starts.len())
     }
 
     fn of_column(column: &ArrayRef, groups_max: usize) -> Option<Self> {
@@ -62,18 +68,17 @@ impl Codes {
         let plain: &dyn Array = dictionary.map_or(column.as_ref(), |dictionary| dictionary.keys());
         let mut all = match (bit_width(plain.data_type()), dictionary.map(|all| all.values().len())) {
             (Some(32), Some(bound)) if bound < CODES_MAX => Self::offsets(&natives(plain), 0, bound),
-            (Some(8), _) => {
-                Self { codes: natives::<u8>(plain).iter().map(|v| u16::from(*v)).collect(), bound: 256 }
-            }
+            (Some(8), _) => Self::new(natives::<u8>(plain).iter().map(|v| u16::from(*v)).collect(), 256),
             (Some(16), _) => Self::hashed(natives::<u16>(plain).iter().map(|v| u64::from(*v)), groups_max)?,
             (Some(32), _) => Self::of_integers(&natives(plain), groups_max)?,
             (Some(64), _) => Self::of_words(&natives(plain), groups_max)?,
-            _ => Self { codes: plain.as_boolean_opt()?.values().iter().map(u16::from).collect(), bound: 2 },
+            _ => Self::new(plain.as_boolean_opt()?.values().iter().map(u16::from).collect(), 2),
         };
         if let Some(nulls) = plain.nulls().filter(|nulls| nulls.null_count() > 0) {
             let code = u16::try_from(all.bound).ok()?;
             (!nulls.inner()).set_indices().for_each(|row| all.codes[row] = code);
             all.bound += 1;
+            all.firsts = None;
         }
         Some(all)
     }
@@ -104,13 +109,16 @@ impl Codes {
 
     #[expect(clippy::cast_possible_truncation, reason = "offsets are below the bound, except under NULLs")]
     fn offsets(values: &[i32], min: i32, bound: usize) -> Self {
-        Self { codes: values.iter().map(|v| v.wrapping_sub(min) as u16).collect(), bound }
+        Self::new(values.iter().map(|v| v.wrapping_sub(min) as u16).collect(), bound)
     }
 
+    /// Not inlined: the loop would otherwise keep its pointers on the stack.
+    #[inline(never)]
     fn hashed(values: impl ExactSizeIterator<Item = u64>, groups_max: usize) -> Option<Self> {
         let mut table = [UNUSED; 1 << HASH_BITS];
         let (mut distinct, mut codes) = (Vec::<u64>::new(), vec![0; values.len()]);
-        for (value, code) in values.zip(&mut codes) {
+        let mut firsts = Vec::<u32>::new();
+        for (row, (value, code)) in values.zip(&mut codes).enumerate() {
             let hash = (value ^ (value >> 32)).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> (64 - HASH_BITS);
             let mut slot = usize::try_from(hash).ok()?;
             *code = loop {
@@ -122,12 +130,13 @@ impl Codes {
                     None => {
                         *entry = u16::try_from(distinct.len()).ok()?;
                         distinct.push(value);
+                        firsts.push(row_number(row));
                         break *entry;
                     }
                 }
             };
         }
-        Some(Self { codes, bound: distinct.len() })
+        Some(Self { codes, bound: distinct.len(), firsts: Some(firsts) })
     }
 
     fn combined(mut self, other: &Self, groups_max: usize) -> Option<Self> {
@@ -140,10 +149,13 @@ impl Codes {
         for (code, other) in self.codes.iter_mut().zip(&other.codes) {
             *code = code.wrapping_mul(radix).wrapping_add(*other);
         }
-        Some(Self { codes: self.codes, bound })
+        Some(Self::new(self.codes, bound))
     }
 
     fn numbered(mut self, groups_max: usize) -> Option<Numbered> {
+        if let Some(firsts) = self.firsts.take() {
+            return Some(Numbered { groups: self.codes, firsts });
+        }
         let (mut table, mut firsts) = (vec![UNUSED; self.bound], Vec::new());
         for (code, row) in self.codes.iter_mut().zip(0..u32::MAX) {
             let group = table.get_mut(usize::from(*code))?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray as _};
-use arrow::buffer::ScalarBuffer;
+use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::compute::partition;
 use arrow::datatypes::{ArrowNativeType, Int32Type};
 use arrow_schema::DataType;
@@ -19,37 +19,37 @@ const PROBE_ROWS: usize = 128;
 /// equal values.
 pub(super) fn starts(column: &ArrayRef, rows_min: usize) -> Option<Vec<u32>> {
     let plain: &dyn Array = column.as_any_dictionary_opt().map_or(column.as_ref(), |column| column.keys());
-    let mut starts = match bit_width(plain.data_type()) {
-        Some(8) => of_values(&natives::<u8>(plain), rows_min),
-        Some(16) => of_values(&natives::<u16>(plain), rows_min),
-        Some(32) => of_values(&natives::<u32>(plain), rows_min),
-        Some(64) => of_values(&natives::<u64>(plain), rows_min),
+    let nulls = plain.nulls().filter(|nulls| nulls.null_count() > 0);
+    match bit_width(plain.data_type()) {
+        Some(8) => of_values(&natives::<u8>(plain), nulls, rows_min),
+        Some(16) => of_values(&natives::<u16>(plain), nulls, rows_min),
+        Some(32) => of_values(&natives::<u32>(plain), nulls, rows_min),
+        Some(64) => of_values(&natives::<u64>(plain), nulls, rows_min),
         _ => {
             if column.len() > PROBE_ROWS {
                 by_comparison(&column.slice(0, PROBE_ROWS), rows_min)?;
             }
-            return by_comparison(column, rows_min);
+            by_comparison(column, rows_min)
         }
-    }?;
-    if let Some(nulls) = plain.nulls() {
-        let mut edges = Vec::new();
-        for (start, end) in nulls.valid_slices() {
-            edges.extend([start, end].into_iter().filter(|row| *row < plain.len()).map(row_number));
-            if are_short(edges.len(), end, rows_min) {
-                return None;
-            }
-        }
-        merge(&mut starts, edges);
     }
-    Some(starts)
 }
 
-/// Adds the run starts of another column.
+/// Adds the run starts of another column. Both lists ascend from row 0.
 pub(super) fn merge(starts: &mut Vec<u32>, others: Vec<u32>) {
-    starts.extend(others);
-    // The stable sort merges two sorted halves in linear time.
-    starts.sort();
-    starts.dedup();
+    if starts.len() <= 1 {
+        *starts = others;
+    } else if others.len() > 1 {
+        let mut all = Vec::<u32>::with_capacity(starts.len() + others.len());
+        let (mut own_at, mut other_at) = (0_usize, 0_usize);
+        while let (Some(&own), Some(&other)) = (starts.get(own_at), others.get(other_at)) {
+            all.push(own.min(other));
+            own_at += usize::from(own <= other);
+            other_at += usize::from(other <= own);
+        }
+        all.extend_from_slice(&starts[own_at..]);
+        all.extend_from_slice(&others[other_at..]);
+        *starts = all;
+    }
 }
 
 /// Whether two columns are dictionaries with the very same keys, as the tags of a scan are.
@@ -83,8 +83,42 @@ fn are_short(runs: usize, rows: usize, rows_min: usize) -> bool {
     runs.saturating_sub(SPARE_RUNS) * rows_min > rows
 }
 
-fn of_values<N: ArrowNativeType>(values: &[N], rows_min: usize) -> Option<Vec<u32>> {
-    let mut starts = vec![0];
+/// Values under NULLs are not read, so a column that is mostly NULL costs little more than its bitmap.
+fn of_values<N: ArrowNativeType>(
+    values: &[N],
+    nulls: Option<&NullBuffer>,
+    rows_min: usize,
+) -> Option<Vec<u32>> {
+    let mut starts = vec![0_u32];
+    if let Some(nulls) = nulls {
+        for (start, end) in nulls.valid_slices() {
+            if start > 0 {
+                starts.push(row_number(start));
+            }
+            if end - start > 1 {
+                add_changes(&mut starts, &values[start..end], start, rows_min)?;
+            }
+            if end < values.len() {
+                starts.push(row_number(end));
+            }
+            if are_short(starts.len(), end, rows_min) {
+                return None;
+            }
+        }
+    } else {
+        add_changes(&mut starts, values, 0, rows_min)?;
+    }
+    (!are_short(starts.len(), values.len(), rows_min)).then_some(starts)
+}
+
+/// Adds the rows whose value differs from the one before. `values` begin at row `offset`. `None` if there are no
+/// values, or as soon as the runs are too short.
+fn add_changes<N: ArrowNativeType>(
+    starts: &mut Vec<u32>,
+    values: &[N],
+    offset: usize,
+    rows_min: usize,
+) -> Option<()> {
     let (chunks, rest) = values.get(1..)?.as_chunks::<CHUNK>();
     let mut is_steady = true;
     for (number, (chunk, previous)) in chunks.iter().zip(values.as_chunks::<CHUNK>().0).enumerate() {
@@ -92,20 +126,24 @@ fn of_values<N: ArrowNativeType>(values: &[N], rows_min: usize) -> Option<Vec<u3
         if is_steady && chunk.as_slice() == previous.as_slice() {
             continue;
         }
-        let (first, mut changes) = (row_number(number * CHUNK + 1), differences(chunk, previous));
+        let (first, mut changes) = (row_number(offset + number * CHUNK + 1), differences(chunk, previous));
         // Clearing the lowest bit leaves none if the value changes at most once.
         is_steady = changes & changes.wrapping_sub(1) == 0;
         while changes != 0 {
             starts.push(first + changes.trailing_zeros());
             changes &= changes - 1;
         }
-        if are_short(starts.len(), (number + 1) * CHUNK, rows_min) {
+        if are_short(starts.len(), offset + (number + 1) * CHUNK, rows_min) {
             return None;
         }
     }
-    let rest = values.len() - rest.len()..values.len();
-    starts.extend(rest.filter(|row| values[*row] != values[row - 1]).map(row_number));
-    (!are_short(starts.len(), values.len(), rows_min)).then_some(starts)
+    let first = values.len() - rest.len();
+    let previous: &[N] = &values[first - 1..values.len() - 1];
+    if rest != previous {
+        let changed = (first..values.len()).filter(|row| values[*row] != values[row - 1]);
+        starts.extend(changed.map(|row| row_number(offset + row)));
+    }
+    Some(())
 }
 
 /// One bit for each pair of values that differ.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::{
     ArrayRef, AsArray as _, DictionaryArray, Float64Array, Int32Array, Int64Array, StringArray,
 };
-use arrow::buffer::BooleanBuffer;
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::{Float64Type, Int32Type};
 use arrow::record_batch::RecordBatch;
 use arrow_schema::SortOptions;
@@ -24,9 +24,9 @@ use super::key_memo::KeyMemo;
 use super::leaders::Leaders;
 use super::local_groups::{Layout, LocalGroups, Splitter};
 use super::rank_limit::{Candidates, RankLimit};
-use super::runs;
 use super::selection::Selection;
 use super::text_groups::group_values;
+use super::{codes, runs};
 use crate::memory::QueryMemory;
 
 const ROWS: i32 = 4_000;
@@ -89,6 +89,66 @@ fn runs_start_wherever_a_value_changes() {
         for column in [narrow, wide] {
             assert_eq!(runs::starts(&column, 1).as_ref(), Some(&expected), "{rows} {odds}");
         }
+    }
+}
+
+#[test]
+fn runs_ignore_the_values_under_nulls() {
+    let mut random = StdRng::seed_from_u64(75);
+    // The odds that a value changes, that NULLs begin, and that they end.
+    for odds in [[2_u32, 1, 100], [2, 2, 2], [3, 150, 1], [90, 150, 40], [900, 300, 300], [2, 1, 100_000]] {
+        let (mut value, mut is_valid) = (0_i64, true);
+        let (mut values, mut validity) = (Vec::<i64>::new(), Vec::<bool>::new());
+        for _ in 0..3_000 {
+            value += i64::from(random.random_ratio(1, odds[0]));
+            is_valid ^= random.random_ratio(1, if is_valid { odds[1] } else { odds[2] });
+            values.push(value);
+            validity.push(is_valid);
+        }
+        let all = Int64Array::new(values.into(), Some(NullBuffer::from(validity)));
+        for (offset, rows) in [(0_usize, 3_000_usize), (5, 1), (67, 130), (1_001, 1_999)] {
+            let column = all.slice(offset, rows);
+            let values: Vec<Option<i64>> = column.iter().collect();
+            let is_start = |row: &usize| *row == 0 || values[*row] != values[*row - 1];
+            let expected: Vec<u32> = (0..rows).filter(is_start).map(runs::row_number).collect();
+            let column: ArrayRef = Arc::new(column);
+            assert_eq!(runs::starts(&column, 1), Some(expected), "{odds:?} {offset}");
+        }
+    }
+}
+
+#[test]
+fn merged_runs_start_wherever_either_does() {
+    let lists: [&[u32]; 5] = [&[0], &[0, 1], &[0, 4, 9], &[0, 1, 2, 4, 30], &[0, 9, 10, 11]];
+    for one in lists {
+        for other in lists {
+            let mut merged = one.to_vec();
+            runs::merge(&mut merged, other.to_vec());
+            let expected: BTreeSet<u32> = one.iter().chain(other).copied().collect();
+            assert_eq!(merged, Vec::from_iter(expected));
+        }
+    }
+}
+
+#[test]
+fn hashed_values_are_numbered_in_the_order_of_their_first_rows() {
+    let mut random = StdRng::seed_from_u64(75);
+    for (has_nulls, has_tag) in [(false, false), (true, false), (false, true), (true, true)] {
+        let value = |_: i32| Some(random.random_range(0..40_i32) << 20).filter(|v| !has_nulls || *v > 0);
+        let values: Vec<Option<i32>> = (0..ROWS).map(value).collect();
+        let column: ArrayRef = Arc::new(Int32Array::from(values.clone()));
+        let starts: Vec<u32> = if has_tag { vec![0, 1_500] } else { vec![0] };
+        let numbered = codes::number(&starts, &[&column], values.len(), 1_000).unwrap();
+        let (mut known, mut firsts) = (Vec::<(bool, Option<i32>)>::new(), Vec::<u32>::new());
+        for (row, value) in values.iter().enumerate() {
+            let key = (has_tag && row >= 1_500, *value);
+            if !known.contains(&key) {
+                known.push(key);
+                firsts.push(runs::row_number(row));
+            }
+            assert_eq!(known[usize::from(numbered.groups[row])], key);
+        }
+        assert_eq!(numbered.firsts, firsts);
     }
 }
 
