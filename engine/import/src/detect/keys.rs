@@ -87,18 +87,12 @@ impl Keys {
         if self.rows > self.rows_max {
             return;
         }
-        block.format(&self.columns);
-        // Column by column, the CPU works on the hashes of several rows at once.
-        let mut keys = vec![0; block.rows()];
-        for rows in block.tiles() {
-            for column in &self.columns {
-                let keys = keys.get_mut(rows.clone()).unwrap_or_default();
-                for (key, (_, cell)) in keys.iter_mut().zip(block.column(*column, rows.clone())) {
-                    *key = combine_cell(*key, cell);
-                }
+        for &column in &self.columns {
+            if block.words(column).is_none() {
+                block.format(&[column]);
             }
         }
-        for (row, key) in keys.into_iter().enumerate() {
+        for (row, key) in hashes(block, &self.columns).into_iter().enumerate() {
             if self.sample.wants(key) {
                 (0..self.width).for_each(|column| block.format_cells(column, std::iter::once(row)));
                 let row = block.row(row);
@@ -107,6 +101,32 @@ impl Keys {
             }
         }
     }
+}
+
+/// The hash of each row's cells in `columns`, which are text or words.
+fn hashes(block: &Block, columns: &[usize]) -> Vec<u64> {
+    let words = Vec::from_iter(
+        columns.iter().map(|column| block.words(*column).map(|words| (words, block.cells_of(words)))),
+    );
+    // Column by column, the CPU works on the hashes of several rows at once.
+    let mut keys = vec![0_u64; block.rows()];
+    for rows in block.tiles() {
+        for (column, words) in columns.iter().zip(&words) {
+            let keys = keys.get_mut(rows.clone()).unwrap_or_default().iter_mut();
+            if let Some((words, cells)) = words {
+                for (key, code) in keys.zip(words.codes.get(rows.clone()).unwrap_or_default()) {
+                    if let Some(cell) = cells.get(usize::from(*code)) {
+                        *key = combine_cell(*key, *cell);
+                    }
+                }
+            } else {
+                for (key, (_, cell)) in keys.zip(block.column(*column, rows.clone())) {
+                    *key = combine_cell(*key, cell);
+                }
+            }
+        }
+    }
+    keys
 }
 
 /// [`combine_bytes`] without its loop over the last bytes.

@@ -21,6 +21,7 @@ use crate::read::block::{Block, LineCount, RawCell};
 use crate::read::parallel::for_each_block;
 use crate::read::record::{Cell, Kind};
 use crate::read::typed::{Times, Typed};
+use crate::read::words::Words;
 
 pub struct Profile {
     pub columns: Vec<ColumnProfile>,
@@ -157,8 +158,8 @@ impl ColumnProfile {
         let numbers = match typed {
             Typed::Integers(array) => TypedNumbers::of_digits(array, 0),
             Typed::Decimals(array, scale) => TypedNumbers::of_digits(array, *scale),
-            Typed::Floats(array) => TypedNumbers::of_floats(array.iter().flatten().map(f64::from), false),
-            Typed::Doubles(array) => TypedNumbers::of_floats(array.iter().flatten(), true),
+            Typed::Floats(array) => TypedNumbers::of_floats(array, false),
+            Typed::Doubles(array) => TypedNumbers::of_floats(array, true),
             Typed::Booleans(array) => {
                 let (trues, falses) = (array.true_count() as u64, array.false_count() as u64);
                 self.booleans += trues + falses;
@@ -171,6 +172,11 @@ impl ColumnProfile {
             }
             Typed::Times(times) => {
                 self.add_times(times, block);
+                return true;
+            }
+            Typed::Words(_) if !self.has_text_string => return false,
+            Typed::Words(words) => {
+                self.add_words(words, block, args);
                 return true;
             }
         };
@@ -191,6 +197,37 @@ impl ColumnProfile {
             digits = time.digits.max(digits);
         }
         self.count_values(Kind::String, count, times.text_bytes(digits));
+    }
+
+    /// Examines each word once. Only those that may be more than text are added row by row.
+    fn add_words(&mut self, words: &Words, block: &Block, args: &Options) {
+        let cells = block.cells_of(words);
+        let mut counts = vec![0_u64; cells.len()];
+        for code in &words.codes {
+            if let Some(count) = counts.get_mut(usize::from(*code)) {
+                *count += 1;
+            }
+        }
+        let mut others: Vec<Option<RawCell<'_>>> = vec![None; cells.len()];
+        for ((cell, count), other) in cells.into_iter().zip(counts).zip(&mut others) {
+            let text = cell.bytes();
+            if is_surely_text(text) || self.words.contains(text) {
+                self.booleans += count * u64::from(boolean_word(text).is_some());
+                self.count_values(Kind::String, count, text.len());
+            } else if !text.is_empty() {
+                *other = Some(cell);
+            }
+        }
+        if others.iter().all(Option::is_none) {
+            return;
+        }
+        for (row, code) in words.codes.iter().enumerate() {
+            if let Some(&Some(cell)) = others.get(usize::from(*code))
+                && !self.add_usual(cell, || block.line(row), args)
+            {
+                self.add(cell.cell(), block.line(row), args);
+            }
+        }
     }
 
     fn add_rows(&mut self, block: &Block, mut rows: Range<usize>, args: &Options) {

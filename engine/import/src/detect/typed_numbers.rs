@@ -1,6 +1,6 @@
 //! Counts the numbers of a typed column as their text would be counted.
 
-use arrow::array::{Array as _, Int64Array};
+use arrow::array::{Array as _, ArrowPrimitiveType, Int64Array, PrimitiveArray};
 use arrow::compute::{max, min};
 
 use super::numbers::DOUBLE_DIGITS;
@@ -47,8 +47,29 @@ impl TypedNumbers {
     }
 
     /// The same for floats. `is_double` is `false` for a FLOAT, whose text may round the whole digits.
+    pub fn of_floats<T>(array: &PrimitiveArray<T>, is_double: bool) -> Option<Self>
+    where
+        T: ArrowPrimitiveType,
+        T::Native: Into<f64>,
+    {
+        let widen = |value: T::Native| -> f64 { value.into() };
+        if array.null_count() == 0 && !array.is_empty() {
+            // Without branches, the CPU takes several values at once.
+            let (mut is_short, mut has_negative) = (true, false);
+            for value in array.values().iter().copied().map(widen) {
+                is_short &= value.abs() < f64::from(SHORT_END);
+                has_negative |= value.is_sign_negative();
+            }
+            if is_short {
+                let (count, bytes_max) = (array.len() as u64, TEXT_BYTES_MAX);
+                return Some(Self { count, has_fractions: true, has_negative, bytes_max, ..Self::default() });
+            }
+        }
+        Self::of_any_floats(array.iter().flatten().map(widen), is_double)
+    }
+
     #[expect(clippy::cast_possible_truncation, reason = "only the whole part counts, and the cast saturates")]
-    pub fn of_floats(values: impl Iterator<Item = f64>, is_double: bool) -> Option<Self> {
+    fn of_any_floats(values: impl Iterator<Item = f64>, is_double: bool) -> Option<Self> {
         let mut numbers = Self::default();
         for value in values {
             let size = value.abs();

@@ -14,6 +14,7 @@ use super::stored::are_same;
 use crate::message::{excerpt, list};
 use crate::plan::Plan;
 use crate::read::block::Block;
+use crate::read::words::Words;
 
 /// A cache starts again at this size, because bad lines can have any number of spellings.
 const CACHE_BYTES_MAX: usize = 32 << 20;
@@ -60,6 +61,8 @@ pub struct ChildCache {
     /// The spellings of some rows, and where each ends.
     keys: Vec<u8>,
     key_ends: Vec<usize>,
+    /// If all columns of the block are [`Words`]: for each code of one of them, a row that has it, and its spelling.
+    last_rows: Vec<Option<(usize, usize)>>,
 }
 
 impl ChildCache {
@@ -68,7 +71,7 @@ impl ChildCache {
         columns.sort_unstable();
         columns.dedup();
         let (known, has_null_words, keys, key_ends) = Default::default();
-        Self { thread, columns, known, has_null_words, keys, key_ends }
+        Self { thread, columns, known, has_null_words, keys, key_ends, last_rows: Vec::new() }
     }
 
     /// `tables` is the number of tables that have got rows so far.
@@ -76,6 +79,7 @@ impl ChildCache {
         if self.known.memory_bytes() > CACHE_BYTES_MAX + tables * CACHE_BYTES_PER_TABLE {
             (self.known, self.has_null_words) = Default::default();
         }
+        self.last_rows.clear();
         ChildRefs {
             thread: self.thread,
             first_new: self.known.count(),
@@ -84,7 +88,7 @@ impl ChildCache {
         }
     }
 
-    /// The columns that decide a row's table. They must be text.
+    /// The columns that decide a row's table. Their cells must have their text.
     pub fn columns(&self) -> &[usize] {
         &self.columns
     }
@@ -96,6 +100,39 @@ impl ChildCache {
         rows: Range<usize>,
         refs: &mut ChildRefs,
         mut convert: impl FnMut(usize) -> Option<(Child, bool)>,
+    ) {
+        let words: Option<Vec<&Words>> = self.columns.iter().map(|column| block.words(*column)).collect();
+        let mut words = words.unwrap_or_default();
+        // The column with the most words says most about a row's table.
+        words.sort_by_key(|column| column.count());
+        let Some((leader, others)) = words.split_last() else {
+            return self.add_spelled(block, rows, refs, &mut convert);
+        };
+        self.last_rows.resize(leader.count(), None);
+        for (row, code) in rows.clone().zip(leader.codes.get(rows).unwrap_or_default()) {
+            let code = usize::from(*code);
+            if let Some(&Some((earlier, number))) = self.last_rows.get(code)
+                && others.iter().all(|column| column.codes.get(earlier) == column.codes.get(row))
+            {
+                refs.spellings.push(number);
+                continue;
+            }
+            self.add_spelled(block, row..row + 1, refs, &mut convert);
+            let number =
+                refs.spellings.last().filter(|number| self.has_null_words.get(**number) == Some(&false));
+            if let Some(last) = self.last_rows.get_mut(code) {
+                *last = number.map(|number| (row, *number));
+            }
+        }
+    }
+
+    /// [`Self::add`] by the text of the cells.
+    fn add_spelled(
+        &mut self,
+        block: &Block,
+        rows: Range<usize>,
+        refs: &mut ChildRefs,
+        convert: &mut impl FnMut(usize) -> Option<(Child, bool)>,
     ) {
         self.spell(block, rows.clone());
         let mut start = 0;
@@ -233,7 +270,8 @@ mod tests {
     #[test]
     fn a_cache_may_grow_with_the_number_of_tables() {
         let (columns, known, has_null_words, keys, key_ends) = Default::default();
-        let mut cache = ChildCache { thread: 0, columns, known, has_null_words, keys, key_ends };
+        let mut cache =
+            ChildCache { thread: 0, columns, known, has_null_words, keys, key_ends, last_rows: Vec::new() };
         cache.known.add(&vec![0; CACHE_BYTES_MAX]);
         assert_eq!(cache.start_block(1).first_new, 1);
         assert_eq!(cache.start_block(0).first_new, 0);

@@ -9,8 +9,8 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, BinaryArray, BooleanBufferBuilder, Decimal128Array, Float64Array, Int64Array, StringArray,
-    UInt64Array,
+    Array as _, ArrayRef, BinaryArray, BooleanBufferBuilder, Decimal128Array, Float64Array, Int64Array,
+    StringArray, UInt64Array,
 };
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
 use arrow::compute::cast;
@@ -25,6 +25,7 @@ use crate::plan::field::Field;
 use crate::read::block::{Block, RawCell};
 use crate::read::record::Kind;
 use crate::read::typed::Typed;
+use crate::read::words::Words;
 
 /// Converts the cell of a row by the general rules. It returns NULL for a bad cell.
 pub type General<'a> = &'a mut dyn FnMut(usize) -> Value;
@@ -81,7 +82,7 @@ impl<'a> Column<'a> {
         Self { accepted: Some(accepted), ..self }
     }
 
-    /// Takes a typed column of `block` without a copy, if no value needs a rule. Only [`Self::finish`] has the values then.
+    /// Takes a typed column of `block` as it is, if no value needs a rule. Only [`Self::finish`] has the values then.
     pub fn take_unchanged(&mut self, block: &Block) -> bool {
         let Some(typed) = block.typed(self.field.source).filter(|_| self.null_texts.is_empty()) else {
             return false;
@@ -102,6 +103,10 @@ impl<'a> Column<'a> {
                     .is_some_and(|range| array.values().iter().all(|value| range.contains(value))) =>
             {
                 Arc::new(array.clone())
+            }
+            (Typed::Words(words), DataType::Varchar(bytes_max) | DataType::NChar(bytes_max)) => {
+                let Some(array) = text_array(block, words, bytes_max.into()) else { return false };
+                Arc::new(array)
             }
             _ => return false,
         };
@@ -319,9 +324,7 @@ impl Values {
         let Source { block, field, rows, null_texts, .. } = source;
         for (row, cell) in block.column(field.source, rows) {
             let is_bare = cell.kind() == Kind::Bare;
-            // An apostrophe may escape a formula.
-            let is_usual = cell.bytes().first().is_some_and(|first| *first != b'\'')
-                && cell.len() <= bytes_max
+            let is_usual = is_usual_text(cell, bytes_max)
                 && !(field.text.bare_word_is_null && is_bare)
                 && !cell.is_in(null_texts);
             if is_usual {
@@ -365,6 +368,31 @@ impl Values {
     fn end_bytes(&mut self) {
         self.offsets.push(self.bytes.len().try_into().unwrap_or(i32::MAX));
     }
+}
+
+#[inline(always)]
+fn is_usual_text(cell: RawCell<'_>, bytes_max: usize) -> bool {
+    // An apostrophe may escape a formula.
+    cell.bytes().first().is_some_and(|first| *first != b'\'') && cell.len() <= bytes_max
+}
+
+/// `None` if some word needs the general rules.
+fn text_array(block: &Block, words: &Words, bytes_max: usize) -> Option<StringArray> {
+    let cells = block.cells_of(words);
+    // The first is NULL.
+    if !cells.iter().skip(1).all(|cell| is_usual_text(*cell, bytes_max)) {
+        return None;
+    }
+    let (mut bytes, mut offsets) = (Vec::<u8>::new(), Vec::<i32>::with_capacity(words.codes.len() + 1));
+    offsets.push(0);
+    for &code in &words.codes {
+        if code != 0 {
+            cells.get(usize::from(code))?.append_to(&mut bytes);
+        }
+        offsets.push(i32::try_from(bytes.len()).ok()?);
+    }
+    let nulls = words.array.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
+    StringArray::try_new(OffsetBuffer::new(offsets.into()), Buffer::from_vec(bytes), nulls).ok()
 }
 
 fn is_bytes(data_type: DataType) -> bool {

@@ -84,7 +84,9 @@ impl<'a> Converter<'a> {
                 column.take_typed(block);
             }
         }
-        block.format(cache.columns());
+        for &column in cache.columns() {
+            block.format_cells(column, 0..rows);
+        }
         let mut children = cache.start_block(tables);
         // The order of the columns decides which error a row with several bad cells reports.
         for tile in block.tiles() {

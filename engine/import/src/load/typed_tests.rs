@@ -15,6 +15,7 @@ use parquet::file::properties::WriterProperties;
 use rand::prelude::*;
 
 use super::tests::{ONE_BLOCK, Report, import_with};
+use crate::detect::keys::Keys;
 use crate::detect::profile::Profile;
 use crate::export_schema::{ExportColumn, ExportSchema, PARQUET_KEY, Role};
 use crate::read::Input;
@@ -242,6 +243,55 @@ fn typed_columns_are_imported_like_their_text() {
 }
 
 #[test]
+fn repeated_text_is_examined_and_imported_like_single_cells() {
+    const USUAL: [&str; 5] = ["ok", "info", "true", "a text that no view holds", "é"];
+    const ODD: [&str; 9] = ["", " ", "NA", "12", "1,5", "'=1", " ok", "2026-01-01T00:00:00", "Mar 3 2026"];
+    const FLAGS: [&str; 5] = [
+        "--tags site",
+        "--tags site,unit",
+        "--tags site,unit --name t{site}",
+        "--tags unit --name t{unit}{v}",
+        "--tags site --null ok",
+    ];
+    let mut imports_with_rows = 0;
+    for seed in 0..30 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut texts = |odd: &[&'static str], usual: &[&'static str]| -> ArrayRef {
+            let usual = |row: i32| usual[row.cast_unsigned() as usize % usual.len()];
+            Arc::new(StringArray::from(values(&mut random, odd, usual)))
+        };
+        let ticks = Int64Array::from_iter_values((0..ROWS).map(|row| (DAYS_S[0] + i64::from(row)) * 1_000));
+        let columns: Vec<(&str, ArrayRef)> = vec![
+            ("ts", cast(&ticks, &DataType::Timestamp.arrow(Precision::Ms)).unwrap()),
+            ("site", texts(&ODD, &USUAL)),
+            ("unit", texts(&ODD, &["1", "2", if seed % 2 == 0 { "3" } else { "NA" }])),
+            ("v", texts(&ODD, &USUAL)),
+            ("state", texts(&["off"], &["on", "true", "Mar 3 2026", "12", "NA"])),
+        ];
+        let (content, parallelism) = (file(columns, None), small_blocks(&mut random));
+        let (input, _) = open(&content, true, ONE_BLOCK);
+        let has_words = |is_numbered: bool| {
+            assert!(is_numbered, "seed={seed}");
+            Ok(())
+        };
+        for_each_block(&input, |_| (), |_, block| block.rows() == 0 || block.words(1).is_some(), has_words)
+            .unwrap();
+        let profile = |keeps_types: bool| {
+            let (input, args) = open(&content, keeps_types, Parallelism { threads: 1, ..parallelism });
+            let columns = Profile::of(&input, &args, &[]).unwrap().columns;
+            format!("{columns:?} {:?}", Keys::of(&input, &[0, 1, 2]).unwrap().sample)
+        };
+        assert_eq!(profile(true), profile(false), "seed={seed}");
+        let flags = format!("--ts ts {} --on-error skip", FLAGS.choose(&mut random).unwrap());
+        let data_type = (seed % 3 == 0).then_some(DataType::Varchar(4));
+        let typed = import(&content, &flags, data_type, Some(parallelism));
+        assert_eq!(typed, import(&content, &flags, data_type, None), "seed={seed} flags={flags}");
+        imports_with_rows += usize::from(!typed.rows.is_empty());
+    }
+    assert!(imports_with_rows > 5, "{imports_with_rows}");
+}
+
+#[test]
 fn text_is_read_alike_from_dictionaries_and_pages() {
     for seed in 0..24 {
         let mut random = StdRng::seed_from_u64(seed);
@@ -273,6 +323,7 @@ fn text_is_read_alike_from_dictionaries_and_pages() {
             &input,
             |_| (),
             |_, block| {
+                block.format(&[0]);
                 let cells = (0..block.rows()).map(|row| block.row(row).cell(0));
                 Vec::from_iter(cells.map(|cell| (cell.kind == Kind::String).then(|| cell.text.to_owned())))
             },

@@ -85,15 +85,21 @@ impl Resolver {
         Self { zone, cached: None }
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn resolve(&mut self, time: WallTime) -> Instant {
         if let Some(offset) = time.offset {
             return Instant::Unique(time.unix_ns(offset));
         }
         let [before, after] = self.offsets_around(time.seconds.div_euclid(SECONDS_PER_DAY));
         if before == after {
-            return Instant::Unique(time.unix_ns(before));
+            Instant::Unique(time.unix_ns(before))
+        } else {
+            self.near_change(time, before, after)
         }
+    }
+
+    #[inline(never)]
+    fn near_change(&self, time: WallTime, before: i32, after: i32) -> Instant {
         let applies = |offset| self.zone.offset_at(time.seconds - i64::from(offset)) == offset;
         match (applies(before), applies(after)) {
             (true, true) => Instant::Repeated { first: time.unix_ns(before), second: time.unix_ns(after) },
@@ -103,16 +109,19 @@ impl Resolver {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn offsets_around(&mut self, day: i64) -> [i32; 2] {
         match self.cached {
             Some((cached, offsets)) if cached == day => offsets,
-            _ => {
-                let offsets = [day - 1, day + 2].map(|day| self.zone.offset_at(day * SECONDS_PER_DAY));
-                self.cached = Some((day, offsets));
-                offsets
-            }
+            _ => self.look_up(day),
         }
+    }
+
+    #[inline(never)]
+    fn look_up(&mut self, day: i64) -> [i32; 2] {
+        let offsets = [day - 1, day + 2].map(|day| self.zone.offset_at(day * SECONDS_PER_DAY));
+        self.cached = Some((day, offsets));
+        offsets
     }
 }
 

@@ -6,6 +6,7 @@ use model::Error;
 
 use super::record::{Cell, Kind, Record};
 use super::typed::Typed;
+use super::words::Words;
 use crate::parse::digits::{Digits, WINDOW_BYTES};
 
 /// Rows whose cells and text stay in the CPU's cache while their columns are read one after the other.
@@ -87,6 +88,17 @@ impl Block {
     #[inline]
     pub fn typed(&self, column: usize) -> Option<&Typed> {
         self.typed.get(column)?.as_ref()
+    }
+
+    /// The same for a column of numbered text.
+    #[inline]
+    pub fn words(&self, column: usize) -> Option<&Words> {
+        if let Typed::Words(words) = self.typed(column)? { Some(words) } else { None }
+    }
+
+    /// The cell for each code of `words`, which is a column of this block.
+    pub fn cells_of(&self, words: &Words) -> Vec<RawCell<'_>> {
+        words.spans.iter().map(|span| RawCell { text: &self.text, span: *span }).collect()
     }
 
     /// Turns those of `columns` that are typed into text.

@@ -1,5 +1,6 @@
 //! Bytes to blocks of rows. Every format yields cells of text, so detection and loading are the same for all of them.
-//! The numbers and times of Parquet become text only where a rule needs it: see [`typed`].
+//! The numbers and times of Parquet become text only where a rule needs it: see [`typed`]. Its text that repeats is
+//! numbered: see [`words`].
 
 pub(super) mod block;
 pub(super) mod csv;
@@ -17,6 +18,7 @@ pub(super) mod record;
 pub(super) mod source;
 mod text_views;
 pub(super) mod typed;
+pub(super) mod words;
 pub(super) mod workbook;
 
 use encoding_rs::Encoding;

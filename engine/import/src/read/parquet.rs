@@ -22,7 +22,8 @@ use super::block::{Block, Span};
 use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, line_too_long, too_many_cells};
 use super::source::Source;
 use super::text_views;
-use super::typed::{TEXT_BYTES_MAX, Typed};
+use super::typed::Typed;
+use super::words::Words;
 use crate::export_schema::{ExportSchema, PARQUET_KEY};
 use crate::message::excerpt;
 
@@ -213,11 +214,13 @@ impl ParquetChunk {
         let mut fixed = self.fixed.iter();
         for (column, is_fixed) in self.layout.is_fixed.iter().enumerate().take(block.width) {
             let array = if *is_fixed { fixed.next().filter(|_| may_be_typed(column)) } else { None };
-            block
-                .typed
-                .push(array.and_then(|array| Typed::of(array.as_ref(), self.layout.exported.is_some())));
+            let typed = array.and_then(|array| match array.as_string_view_opt() {
+                Some(views) => Words::of(views, &mut block.text).map(Typed::Words),
+                None => Typed::of(array.as_ref(), self.layout.exported.is_some()),
+            });
+            block.typed.push(typed);
         }
-        let typed_bytes_max = block.typed.iter().flatten().count() * TEXT_BYTES_MAX;
+        let typed_bytes_max: usize = block.typed.iter().flatten().map(Typed::text_bytes_max).sum();
         let mut long_row =
             self.format(file, block, self.layout.line_bytes_max.saturating_sub(typed_bytes_max))?;
         // Only the text of all columns tells whether a row near the limit exceeds it.

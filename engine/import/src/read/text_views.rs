@@ -46,7 +46,7 @@ pub(super) fn with_views(metadata: &ArrowReaderMetadata) -> Option<ArrowReaderMe
 /// About the length of the text that the views among `columns` have in `rows`.
 pub(super) fn text_bytes(columns: &[ArrayRef], rows: &Range<usize>) -> usize {
     let views = columns.iter().filter_map(|array| array.as_string_view_opt()?.views().get(rows.clone()));
-    views.map(|views| views.iter().map(|view| word(*view, 0)).sum::<usize>()).sum()
+    views.map(|views| views.iter().map(|view| len(*view)).sum::<usize>()).sum()
 }
 
 /// Sets each span of `cells` and adds to the length of its row. Stops at a row that gets too long and returns it.
@@ -63,24 +63,37 @@ pub(super) fn copy<'a>(
         if nulls.is_some_and(|nulls| nulls.is_null(row)) {
             continue;
         }
-        let (start, len) = (bytes.len(), word(view, 0));
-        *row_bytes += len;
+        let start = bytes.len();
+        *row_bytes += len(view);
         if *row_bytes > bytes_max {
             return Ok(Some(row));
         }
-        if len <= INLINE_BYTES {
-            // Copying a fixed number of bytes is faster than a call of `memcpy`.
-            bytes.extend_from_slice(&(view >> 32).to_le_bytes());
-            bytes.truncate(start + len);
-        } else {
-            let (buffer, offset) = (array.data_buffers().get(word(view, 2)), word(view, 3));
-            let cell = buffer.and_then(|buffer| buffer.as_slice().get(offset..offset + len));
-            bytes.extend_from_slice(cell.ok_or_else(invalid)?);
-        }
-        *span = Span::new(base + start, base + start + len, Kind::String);
+        append(array, view, &mut bytes).ok_or_else(invalid)?;
+        *span = Span::new(base + start, base + bytes.len(), Kind::String);
     }
     text.push_str(std::str::from_utf8(&bytes).map_err(|_| invalid())?);
     Ok(None)
+}
+
+/// Appends the text of a view of `array`. `None` if the view is invalid.
+#[inline(always)]
+pub(super) fn append(array: &StringViewArray, view: u128, bytes: &mut Vec<u8>) -> Option<()> {
+    if len(view) <= INLINE_BYTES {
+        let end = bytes.len() + len(view);
+        // Copying a fixed number of bytes is faster than a call of `memcpy`.
+        bytes.extend_from_slice(&(view >> 32).to_le_bytes());
+        bytes.truncate(end);
+    } else {
+        let (buffer, offset) = (array.data_buffers().get(word(view, 2))?, word(view, 3));
+        bytes.extend_from_slice(buffer.as_slice().get(offset..offset + len(view))?);
+    }
+    Some(())
+}
+
+/// The length of a view's text.
+#[inline(always)]
+pub(super) fn len(view: u128) -> usize {
+    word(view, 0)
 }
 
 /// The words of a view are the length and, for a long text, its first bytes, its buffer and its offset there.

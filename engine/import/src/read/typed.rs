@@ -9,11 +9,12 @@ use chrono::{DateTime, Datelike as _};
 
 use super::block::Span;
 use super::record::Kind;
+use super::words::Words;
 use crate::parse::SECONDS_PER_DAY;
 use crate::parse::digits::POWERS_OF_TEN;
 use crate::parse::local_time::WallTime;
 
-/// No typed value has a longer text.
+/// No number or time has a longer text.
 pub const TEXT_BYTES_MAX: usize = 30;
 const DATE_BYTES: usize = "1970-01-01".len();
 /// An `i64` holds every number of this many digits.
@@ -28,6 +29,7 @@ pub enum Typed {
     Doubles(Float64Array),
     Booleans(BooleanArray),
     Times(Times),
+    Words(Words),
 }
 
 /// Times of the years 1970 to 2262.
@@ -88,7 +90,13 @@ impl Typed {
             Self::Doubles(array) => array,
             Self::Booleans(array) => array,
             Self::Times(times) => &times.ns,
+            Self::Words(words) => &words.array,
         }
+    }
+
+    /// No value has a longer text.
+    pub(super) fn text_bytes_max(&self) -> usize {
+        if let Self::Words(words) = self { words.bytes_max() } else { TEXT_BYTES_MAX }
     }
 
     pub fn is_all_null(&self) -> bool {
@@ -119,6 +127,8 @@ impl Typed {
                 let write = |number: i64, out: &mut Vec<u8>| write_number(number, *scale, out);
                 return format_with(numbers, rows, Kind::Number, text, set, write);
             }
+            // Their text is there already.
+            Self::Words(words) => return rows.for_each(|row| set(row, words.span(row))),
             Self::Booleans(_) => Kind::Bool,
             Self::Floats(_) | Self::Doubles(_) => Kind::Number,
         };
