@@ -22,8 +22,10 @@ use arrow_array::types::{
     TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType, UInt8Type, UInt16Type,
     UInt32Type, UInt64Type,
 };
-use arrow_array::{Array, ArrayRef, BooleanArray, Decimal128Array, PrimitiveArray, make_array};
-use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, Buffer, NullBuffer, ScalarBuffer};
+use arrow_array::{
+    Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, PrimitiveArray, StringArray, make_array,
+};
+use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow_data::ArrayData;
 use arrow_schema::{DataType, TimeUnit};
 use bytes::Bytes;
@@ -501,6 +503,10 @@ impl Reader<'_> {
                 let offset_bytes = rows.saturating_add(1).saturating_mul(size_of::<i32>());
                 let offsets = self.buffer(offset_bytes, align_of::<i32>())?;
                 let data = self.buffer(data_len, 1)?;
+                if let Some(array) = byte_array(&data_type, &offsets, &data, nulls.as_ref()) {
+                    return Ok(array);
+                }
+                // This slower check names the fault. It also accepts any bytes outside of the values.
                 let builder = ArrayData::builder(data_type).len(rows).add_buffer(offsets).add_buffer(data);
                 Ok(make_array(builder.nulls(nulls).build()?))
             }
@@ -552,11 +558,32 @@ impl Reader<'_> {
     }
 }
 
+/// A Utf8 or Binary array, validated a buffer at a time. `None` if a buffer is invalid. `offsets` must be aligned.
+fn byte_array(
+    data_type: &DataType,
+    offsets: &Buffer,
+    data: &Buffer,
+    nulls: Option<&NullBuffer>,
+) -> Option<ArrayRef> {
+    let offsets = ScalarBuffer::<i32>::from(offsets.clone());
+    // `OffsetBuffer::new` panics on these faults. Without an early exit, the loop is vectorized.
+    let descends =
+        offsets.iter().zip(offsets.get(1..)?).fold(false, |found, (start, end)| found | (start > end));
+    if descends || *offsets.first()? < 0 {
+        return None;
+    }
+    let (offsets, nulls) =
+        (OffsetBuffer::new(offsets), nulls.filter(|nulls| nulls.null_count() > 0).cloned());
+    if *data_type == DataType::Utf8 {
+        Some(Arc::new(StringArray::try_new(offsets, data.clone(), nulls).ok()?))
+    } else {
+        Some(Arc::new(BinaryArray::try_new(offsets, data.clone(), nulls).ok()?))
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use arrow_array::{
-        BinaryArray, Float32Array, Int32Array, Int64Array, StringArray, TimestampMillisecondArray,
-    };
+    use arrow_array::{Float32Array, Int32Array, Int64Array, TimestampMillisecondArray};
     use proptest::prelude::*;
 
     use super::*;
@@ -581,6 +608,23 @@ mod tests {
             Arc::new(Int32Array::from(vec![221])),
             Arc::new(Float32Array::from(vec![0.25])),
         ]
+    }
+
+    #[test]
+    fn whole_buffer_checks_are_as_strict_as_those_of_each_value() {
+        let all = || -1..6_i32;
+        let triples = || all().flat_map(move |a| all().flat_map(move |b| all().map(move |c| vec![a, b, c])));
+        for data_type in [DataType::Utf8, DataType::Binary] {
+            for (bytes, is_text) in [("aöb".as_bytes(), true), (b"a\xffbc".as_slice(), false)] {
+                for triple in triples() {
+                    let (offsets, data) = (Buffer::from_vec(triple), Buffer::from(bytes));
+                    let found = byte_array(&data_type, &offsets, &data, None).map(|array| array.to_data());
+                    let builder = ArrayData::builder(data_type.clone()).len(2);
+                    let expected = builder.add_buffer(offsets).add_buffer(data).build().ok();
+                    assert_eq!(found, expected.filter(|_| is_text || data_type == DataType::Binary));
+                }
+            }
+        }
     }
 
     #[test]

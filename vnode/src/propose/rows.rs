@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
-use arrow_array::{Array, ArrayRef};
+use arrow_array::{Array, ArrayRef, StringArray};
 use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableSchema, TableUid};
 use proto::keys::RowKeys;
 use proto::write::{TableRun, check_precision};
@@ -103,9 +103,14 @@ fn check_lengths(data_type: DataType, blob_bytes_max: usize, values: &ArrayRef, 
     let fits_bytes = |bytes: &[u8]| {
         if data_type.is_blob() { bytes.len() <= blob_bytes_max } else { data_type.fits_bytes(bytes) }
     };
-    let fits = values
-        .as_string_opt::<i32>()
-        .is_none_or(|texts| texts.iter().flatten().all(|text| data_type.fits(text)))
+    let fits_texts = |texts: &StringArray| {
+        // The offsets alone usually answer, in a loop that is vectorized.
+        let lengths = texts.value_offsets().array_windows::<2>().map(|[start, end]| end - start);
+        let longest = lengths.fold(0, i32::max);
+        matches!(data_type, DataType::Varchar(n) | DataType::NChar(n) if longest <= i32::from(n))
+            || texts.iter().flatten().all(|text| data_type.fits(text))
+    };
+    let fits = values.as_string_opt::<i32>().is_none_or(fits_texts)
         && values.as_binary_opt::<i32>().is_none_or(|blobs| blobs.iter().flatten().all(fits_bytes));
     if fits { Ok(()) } else { Err(Error::with(Code::ValueTooLong, name)) }
 }
