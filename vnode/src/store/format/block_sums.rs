@@ -176,30 +176,35 @@ where
     T::Native: PartialOrd,
 {
     let Some(array) = array.as_primitive_opt::<T>() else { return BlockSum::UNKNOWN };
-    let mut values = array.iter().flatten();
-    let Some(first) = values.next() else { return BlockSum::EMPTY };
-    let (mut least, mut largest, mut last, mut count) = (first, first, first, 1);
-    let mut total = bits(first);
+    let mut valid: Vec<T::Native> = Vec::new();
+    let all: &[T::Native] = array.values();
+    let values = match array.nulls().filter(|nulls| nulls.null_count() > 0) {
+        None => all,
+        Some(nulls) => {
+            valid.reserve(all.len() - nulls.null_count());
+            for (start, end) in nulls.valid_slices() {
+                let Some(slice) = all.get(start..end) else { return BlockSum::UNKNOWN };
+                valid.extend_from_slice(slice);
+            }
+            valid.as_slice()
+        }
+    };
+    let Some((&first, rest)) = values.split_first() else { return BlockSum::EMPTY };
     // NaN is unordered and poisons the sum.
     #[expect(clippy::eq_op, reason = "NaN is not equal to itself")]
     let is_nan = |v: T::Native| v != v;
-    if is_nan(first) {
-        return BlockSum::UNKNOWN;
-    }
-    for value in values {
-        if is_nan(value) {
-            return BlockSum::UNKNOWN;
-        }
-        if value < least {
-            least = value;
-        }
-        if value > largest {
-            largest = value;
-        }
-        last = value;
-        count += 1;
+    let (mut least, mut largest, mut total, mut has_nan) = (first, first, bits(first), is_nan(first));
+    // The loop has no branch, so it is vectorized for integers. Floats are added in the order of their rows.
+    for &value in rest {
+        has_nan |= is_nan(value);
+        least = if value < least { value } else { least };
+        largest = if value > largest { value } else { largest };
         total = add(total, bits(value));
     }
+    if has_nan {
+        return BlockSum::UNKNOWN;
+    }
+    let (count, last) = (values.len() as u64, rest.last().copied().unwrap_or(first));
     BlockSum { count, sum: total, min: bits(least), max: bits(largest), first: bits(first), last: bits(last) }
 }
 
@@ -339,6 +344,15 @@ mod tests {
         floats[200] = f32::NAN;
         let blocks = written(vec![None; 300], floats);
         assert_eq!(blocks.blocks[0].sums, [BlockSum::EMPTY, BlockSum::UNKNOWN]);
+    }
+
+    #[test]
+    fn values_under_nulls_are_not_summed() {
+        let nulls = arrow_buffer::NullBuffer::from(vec![true, false, true, true, false, true, false]);
+        let values = vec![9.0_f32, f32::NAN, 2.0, -1.0, 50.0, 0.5, -70.0];
+        let found = sum(&Float32Array::new(values.into(), Some(nulls)).slice(1, 6));
+        let [total, min, max, first, last] = [1.5, -1.0, 2.0, 2.0, 0.5].map(f64::to_bits);
+        assert_eq!(found, BlockSum { count: 3, sum: total, min, max, first, last });
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod error;
 mod library;
 mod numbers;
 mod physical;
+mod recent_keys;
 mod row_group;
 mod selector;
 #[cfg(test)]

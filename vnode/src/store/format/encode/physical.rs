@@ -9,7 +9,7 @@ use parquet::basic::{Encoding, SortOrder, Type};
 use parquet::file::statistics::Statistics;
 use parquet::schema::types::ColumnDescriptor;
 
-use super::bit_packing::{low_byte, pack, width_of};
+use super::bit_packing::{low_byte, low_half, pack, width_of};
 use crate::store::rows::ticks_of;
 
 /// A physical type and its sort order.
@@ -81,6 +81,7 @@ impl Physical {
     pub(super) fn bounds(self, values: &[i64]) -> Option<(i64, i64)> {
         let values = values.iter().copied();
         match self {
+            Self::Integer { bytes: 4, is_signed: true } => narrow_extremes(values),
             Self::Boolean | Self::Integer { is_signed: true, .. } => extremes(values),
             Self::Integer { is_signed: false, .. } => extremes(values.map(|value| value ^ i64::MIN))
                 .map(|(min, max)| (min ^ i64::MIN, max ^ i64::MIN)),
@@ -107,9 +108,11 @@ impl Physical {
     }
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "the value is a 32-bit one, extended by its sign")]
-fn low_half(value: i64) -> i32 {
-    value as i32
+/// As [`extremes`] for 32-bit values, whose comparisons vectorize better.
+fn narrow_extremes(values: impl Iterator<Item = i64>) -> Option<(i64, i64)> {
+    let values = values.map(low_half);
+    let (min, max) = values.fold((i32::MAX, i32::MIN), |(min, max), value| (min.min(value), max.max(value)));
+    (min <= max).then_some((i64::from(min), i64::from(max)))
 }
 
 fn extremes(values: impl Iterator<Item = i64>) -> Option<(i64, i64)> {

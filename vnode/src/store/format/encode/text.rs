@@ -8,6 +8,7 @@ use std::ops::Range;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int32Type;
 use arrow_array::{Array, BinaryArray};
+use arrow_buffer::ArrowNativeType as _;
 use datafusion::common::HashMap;
 use model::invariant::{self, Invariant as _};
 use parquet::basic::Encoding;
@@ -19,6 +20,7 @@ use super::bit_packing::{put_deltas, put_length};
 use super::chunk::{Chunk, ClosedChunk, DICTIONARY_BYTES_MAX, PAGE_ROWS, PageRows, PageSummary};
 use super::compression::{Body, Compressor};
 use super::error::internal;
+use super::recent_keys::{RecentKeys, ShortValue};
 use super::selector::{Encoded, Selector};
 use crate::store::format::schema::FIELD_TBNAME;
 
@@ -92,15 +94,31 @@ impl TextEncoder {
             return Ok(());
         }
         let (array, mut done) = (binary(array)?, 0);
-        for (row, value) in array.iter().enumerate() {
-            let Some(value) = value else { continue };
-            let key = self.key(value);
-            self.keys.push(key);
-            if self.is_full() {
-                let nulls = array.nulls().map(|nulls| nulls.slice(done, row + 1 - done));
-                self.chunk.add_rows(row + 1 - done, nulls.as_ref());
-                self.end_page(false, compressor)?;
-                done = row + 1;
+        let (data, offsets, mut recent) = (array.value_data(), array.value_offsets(), RecentKeys::new());
+        let all = array.nulls().is_none().then_some((0, array.len()));
+        for (from, to) in array.nulls().into_iter().flat_map(|nulls| nulls.valid_slices()).chain(all) {
+            let offsets = offsets.get(from..=to).invariant("each row has offsets").map_err(internal)?;
+            for (row, [start, end]) in (from..to).zip(offsets.array_windows::<2>()) {
+                let short = match self.mode {
+                    Mode::Direct => None,
+                    _ => ShortValue::at(data, start.as_usize()..end.as_usize()),
+                };
+                if let Some(key) = short.and_then(|short| recent.get(short)) {
+                    self.keys.push(key);
+                    continue;
+                }
+                let key = self.key(array.value(row));
+                self.keys.push(key);
+                if let Some(short) = short {
+                    recent.insert(short, key);
+                }
+                // After a page that ends here the mode is `Direct`, which does not use `recent`.
+                if self.is_full() {
+                    let nulls = array.nulls().map(|nulls| nulls.slice(done, row + 1 - done));
+                    self.chunk.add_rows(row + 1 - done, nulls.as_ref());
+                    self.end_page(false, compressor)?;
+                    done = row + 1;
+                }
             }
         }
         let nulls = array.nulls().map(|nulls| nulls.slice(done, array.len() - done));
