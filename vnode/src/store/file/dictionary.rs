@@ -4,6 +4,7 @@ use std::hint::black_box;
 use std::ops::Range;
 use std::sync::Arc;
 
+use arrow_array::builder::PrimitiveDictionaryBuilder;
 use arrow_array::cast::AsArray as _;
 use arrow_array::types::{ByteArrayType, Int32Type};
 use arrow_array::{Array, ArrayRef, DictionaryArray, GenericByteArray, Int32Array, downcast_primitive_array};
@@ -20,6 +21,8 @@ use super::array_builder::{nulls, primitive};
 const SLOT_BYTES: usize = 32;
 /// Filling the slots pays off if there are this many rows for each of them.
 const ROWS_PER_SLOT_MIN: usize = 8;
+/// A builder's lookup of an entry or a run costs about as much as checking this many keys.
+const LOOKUP_COST_ROWS: usize = 64;
 
 /// Replaces dictionary keys by their values. Other arrays are returned as they are.
 pub(crate) fn materialize(array: &ArrayRef) -> Result<ArrayRef> {
@@ -72,6 +75,35 @@ fn take_short<T: ByteArrayType<Offset = i32>>(
     data.truncate(end);
     let offsets = OffsetBuffer::new(offsets.into());
     Some(Arc::new(GenericByteArray::<T>::try_new(offsets, data.into(), keys.nulls().cloned()).ok()?))
+}
+
+/// A dictionary array of `rows` rows, given the key and the end row of each run. The keys need no check row by row,
+/// because a builder makes them. `None` if that saves nothing, or a key is not in `values`.
+pub(crate) fn repeat_keys(
+    values: &ArrayRef,
+    rows: usize,
+    runs: impl ExactSizeIterator<Item = (Option<i32>, usize)>,
+) -> Option<ArrayRef> {
+    if values.len() + runs.len() > rows / LOOKUP_COST_ROWS {
+        return None;
+    }
+    let mut builder = PrimitiveDictionaryBuilder::<Int32Type, Int32Type>::with_capacity(rows, values.len());
+    // The builder numbers its entries as they appear, so each of these is its own key.
+    for entry in (0..).take(values.len()) {
+        builder.append_n(entry, 0).ok()?;
+    }
+    let mut start = 0_usize;
+    for (key, end) in runs {
+        let count = end.checked_sub(start)?;
+        match key {
+            Some(key) => _ = builder.append_n(key, count).ok()?,
+            None => builder.append_nulls(count),
+        }
+        start = end;
+    }
+    let built = builder.finish();
+    (built.values().len() == values.len())
+        .then(|| Arc::new(built.with_values(Arc::clone(values))) as ArrayRef)
 }
 
 /// Copies at least one array into new buffers. The result is a dictionary array if all of them share one dictionary.

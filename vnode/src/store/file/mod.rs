@@ -26,7 +26,7 @@ pub(crate) use array_builder::{nulls, primitive};
 pub(crate) use column_reader::{Admission, BLOCK_ROWS, ColumnReader, SparseRows, uncached_bytes};
 pub use data_file::verify_file;
 pub(crate) use data_file::{DataFile, OpenFile};
-pub(crate) use dictionary::{copy_runs, materialize};
+pub(crate) use dictionary::{copy_runs, materialize, repeat_keys};
 pub(crate) use error::{damaged, io_error};
 pub(crate) use leaf_decoder::Rows;
 pub(crate) use links::Links;

@@ -4,6 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::ArrayData;
+use arrow_array::cast::AsArray as _;
+use arrow_array::types::Int32Type;
 use arrow_array::{Array as _, ArrayRef, UInt32Array};
 use arrow_buffer::{ArrowNativeType, BooleanBuffer, BooleanBufferBuilder, Buffer, NullBuffer};
 use arrow_select::take::take;
@@ -11,6 +13,7 @@ use model::Result;
 use model::invariant::Invariant as _;
 
 use super::array_builder::{nulls, primitive};
+use super::dictionary::repeat_keys;
 
 /// Decoded rows of one leaf.
 #[derive(Debug)]
@@ -83,6 +86,11 @@ impl SparseBlock {
 
     /// The rows of `ranges` as one array. They must lie within the block, and must not all be empty.
     pub(super) fn expand(&self, ranges: &[Range<usize>]) -> Result<ArrayRef> {
+        if let [rows] = ranges
+            && let Some(array) = self.repeated_keys(rows)
+        {
+            return Ok(array);
+        }
         let len = ranges.iter().map(Range::len).sum::<usize>();
         let validity = nulls(self.nulls.as_ref().map(|all| {
             let (mut validity, offset) = (BooleanBufferBuilder::new(len), all.offset());
@@ -108,6 +116,22 @@ impl SparseBlock {
         primitive(data_type, len, values, validity).invariant("a sparse block has a value for each row")
     }
 
+    /// Writes the keys of a dictionary run by run. `None` for other types, with NULLs, or if the runs are short.
+    fn repeated_keys(&self, rows: &Range<usize>) -> Option<ArrayRef> {
+        let dictionary = self.values.as_dictionary_opt::<Int32Type>().filter(|_| self.nulls.is_none())?;
+        let keys: &[i32] = dictionary.keys().values();
+        let first = self.rows.partition_point(|row| usize::from(*row) < rows.start);
+        let end = self.rows.partition_point(|row| usize::from(*row) < rows.end);
+        let (common, outliers) = (*keys.first()?, self.rows.get(first..end)?);
+        let keys = keys.get(first + 1..end + 1)?;
+        // Runs of the common key, which may be empty, alternate with the outliers.
+        let runs = (0..2 * outliers.len() + 1).map(|run: usize| {
+            let row = outliers.get(run / 2).map_or(rows.len(), |row| usize::from(*row) - rows.start);
+            if run.is_multiple_of(2) { (Some(common), row) } else { (keys.get(run / 2).copied(), row + 1) }
+        });
+        repeat_keys(dictionary.values(), rows.len(), runs)
+    }
+
     fn fixed<T: ArrowNativeType>(&self, ranges: &[Range<usize>]) -> Buffer {
         let data: ArrayData = self.values.to_data();
         let values = data.buffer::<T>(0);
@@ -129,5 +153,25 @@ impl SparseBlock {
             done += rows.len();
         }
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow_array::{DictionaryArray, Int32Array, StringArray};
+
+    use super::*;
+
+    #[test]
+    fn keys_that_are_written_in_runs_equal_those_that_are_copied() {
+        let texts: ArrayRef = Arc::new(StringArray::from(vec!["a", "b", "c", "d"]));
+        let values = DictionaryArray::new(Int32Array::from(vec![2, 0, 3, 1, 3, 0]), texts);
+        let block = SparseBlock::new(Arc::new(values), vec![0, 1_500, 1_501, 2_700, 3_999], None, 4_000);
+        for rows in [0_usize..4_000, 1..1_500, 1..1_501, 1_500..3_999, 1_501..4_000, 1_502..2_700] {
+            let repeated = block.repeated_keys(&rows).unwrap();
+            let copied = block.expand(&[rows.start..rows.start + 1, rows.start + 1..rows.end]).unwrap();
+            assert_eq!(repeated.to_data(), copied.to_data(), "{rows:?}");
+        }
+        assert!(block.repeated_keys(&(1_490..1_510)).is_none());
     }
 }

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow_array::builder::PrimitiveDictionaryBuilder;
 use arrow_array::cast::AsArray as _;
-use arrow_array::types::Int32Type;
 use arrow_array::{Array as _, ArrayRef, Int32Array, StringArray};
 use arrow_buffer::{NullBufferBuilder, OffsetBuffer};
 use arrow_schema::{ArrowError, DataType};
@@ -12,12 +10,11 @@ use arrow_select::take::take;
 use model::{Error, Result, invariant};
 
 use super::dictionary::{conform, dictionary, value_type};
+use crate::store::file::repeat_keys;
 use crate::store::rows::{FoundTables, FoundTag, NULL_KEY, key_array};
 
 /// Keys that are written at once.
 const FILL_ROWS: usize = 16;
-/// A builder's lookup of an entry or a run costs about as much as checking this many keys.
-const LOOKUP_COST_ROWS: usize = 64;
 
 /// The name or one tag of some tables, which are identified by their position.
 #[derive(Debug)]
@@ -110,31 +107,14 @@ fn names_of_runs(names: &ArrayRef, runs: &[(usize, usize)]) -> Result<ArrayRef, 
     dictionary(keys_of_runs(runs, 0..), &take(names, &tables, None)?)
 }
 
-/// A dictionary array whose keys need no check row by row, because a builder made them. `None` if that saves nothing.
+/// `None` if the runs are too short for a builder.
 fn dictionary_of_long_runs(
     values: &ArrayRef,
     runs: &[(usize, usize)],
     key: impl Fn(usize) -> i32,
 ) -> Option<ArrayRef> {
-    let rows = runs.last()?.1;
-    if values.len() + runs.len() > rows / LOOKUP_COST_ROWS {
-        return None;
-    }
-    let mut builder = PrimitiveDictionaryBuilder::<Int32Type, Int32Type>::with_capacity(rows, values.len());
-    // The builder numbers its entries as they appear, so each of these is its own key.
-    for entry in (0..).take(values.len()) {
-        builder.append_n(entry, 0).ok()?;
-    }
-    let mut start = 0;
-    for (table, end) in runs {
-        match key(*table) {
-            NULL_KEY => builder.append_nulls(end - start),
-            key => _ = builder.append_n(key, end - start).ok()?,
-        }
-        start = *end;
-    }
-    let built = builder.finish();
-    (built.values().len() == values.len()).then(|| Arc::new(built.with_values(Arc::clone(values))) as _)
+    let keys = runs.iter().map(|(table, end)| (Some(key(*table)).filter(|key| *key != NULL_KEY), *end));
+    repeat_keys(values, runs.last()?.1, keys)
 }
 
 /// Repeats the key of each run up to its end row.
@@ -197,6 +177,7 @@ fn keys_of_rows(tables: &Int32Array, key: impl Fn(usize) -> i32) -> Int32Array {
 #[cfg(test)]
 mod tests {
     use arrow::compute::cast;
+    use arrow_array::types::Int32Type;
     use model::Value;
 
     use super::*;
