@@ -208,6 +208,7 @@ impl LeafDecoder {
     ) -> Result<Block> {
         let (rows, mut rest) = (extent.rows(chunk)?, extent.clone());
         let (mut values, mut validity) = (Vec::with_capacity(rows.next_multiple_of(8)), Validity::new(rows));
+        let mut keys = Vec::new();
         while let Some(page) = rest.next_page(chunk, &mut self.buffer)? {
             validity.push(page.rows, page.nulls.as_ref());
             let outcome = match page.encoding {
@@ -218,7 +219,7 @@ impl LeafDecoder {
                         decode(&page, &mut values)?;
                         primitive(data_type, values.len(), Buffer::from_vec(values), None)
                     })?;
-                    let mut keys = Vec::new();
+                    keys.clear();
                     page.keys(&mut keys)
                         .and_then(|()| numbers::gather(dictionary.to_data().buffer(0), &keys, &mut values))
                 }

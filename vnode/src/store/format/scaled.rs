@@ -15,6 +15,8 @@ const POWERS: [f64; 16] =
 /// 1.5 * 2^52. The sum of this and a number below 2^51 has that number, rounded, in its low bits. Unlike `as`, such
 /// a conversion has vector instructions on every x86-64.
 pub(super) const ROUNDER: f64 = 6_755_399_441_055_744.0;
+/// The most digits for which a [`Reciprocal`] is exact.
+const RECIPROCAL_DIGITS_MAX: u8 = 8;
 
 /// How an integer becomes a float. Every rule preserves order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,11 +45,15 @@ pub(crate) fn is_exceptions_field(id: i32) -> bool {
 
 /// The physical type of an integer leaf.
 pub(crate) trait Integer: Copy {
+    const HAS_32_BITS: bool;
+
     /// Exact for every stored integer, since those are below 2^51.
     fn to_f64(self) -> f64;
 }
 
 impl Integer for i32 {
+    const HAS_32_BITS: bool = true;
+
     #[inline]
     fn to_f64(self) -> f64 {
         f64::from(self)
@@ -55,6 +61,8 @@ impl Integer for i32 {
 }
 
 impl Integer for i64 {
+    const HAS_32_BITS: bool = false;
+
     #[inline]
     fn to_f64(self) -> f64 {
         f64::from_bits(ROUNDER.to_bits().wrapping_add_signed(self)) - ROUNDER
@@ -78,26 +86,54 @@ impl Scale {
         POWERS.get(usize::from(self.digits)).copied().unwrap_or(1.0)
     }
 
+    /// Appends what `finish` makes of each `integer / 10^digits`.
+    #[inline]
+    fn extend_quotients<I: Integer, T>(self, integers: &[I], values: &mut Vec<T>, finish: impl Fn(f64) -> T) {
+        let (power, integers) = (self.power(), integers.iter().map(|integer| integer.to_f64()));
+        if self.digits == 0 {
+            values.extend(integers.map(finish));
+        } else if I::HAS_32_BITS && self.digits <= RECIPROCAL_DIGITS_MAX {
+            let Reciprocal { high, low } = Reciprocal::of(power);
+            values.extend(integers.map(move |integer| finish(integer * high + integer * low)));
+        } else {
+            values.extend(integers.map(move |integer| finish(integer / power)));
+        }
+    }
+
     /// Appends the values of a DOUBLE column.
     pub(crate) fn extend_f64<I: Integer>(self, integers: &[I], values: &mut Vec<f64>) {
-        let (power, integers) = (self.power(), integers.iter().map(|integer| integer.to_f64()));
-        let factor = 1.0 / power;
+        let factor = 1.0 / self.power();
         match self.rule {
-            Rule::Divide if self.digits == 0 => values.extend(integers),
-            Rule::Divide => values.extend(integers.map(|integer| integer / power)),
-            Rule::Multiply => values.extend(integers.map(|integer| integer * factor)),
-            Rule::Narrow => values.extend(integers.map(|integer| f64::from(narrow(integer / power)))),
+            Rule::Divide => self.extend_quotients(integers, values, |value| value),
+            Rule::Multiply => values.extend(integers.iter().map(|integer| integer.to_f64() * factor)),
+            Rule::Narrow => self.extend_quotients(integers, values, |value| f64::from(narrow(value))),
         }
     }
 
     /// Appends the values of a FLOAT column. `Multiply` computes in 32 bits here.
     pub(crate) fn extend_f32<I: Integer>(self, integers: &[I], values: &mut Vec<f32>) {
-        let (power, integers) = (self.power(), integers.iter().map(|integer| integer.to_f64()));
-        let factor = narrow(1.0 / power);
+        let factor = narrow(1.0 / self.power());
         match self.rule {
-            Rule::Divide | Rule::Narrow => values.extend(integers.map(|integer| narrow(integer / power))),
-            Rule::Multiply => values.extend(integers.map(|integer| narrow(integer) * factor)),
+            Rule::Divide | Rule::Narrow => self.extend_quotients(integers, values, narrow),
+            Rule::Multiply => values.extend(integers.iter().map(|integer| narrow(integer.to_f64()) * factor)),
         }
+    }
+}
+
+/// `1 / 10^digits` as a sum. Multiplying a 32-bit integer by both parts is faster than dividing it, and gives the same bits.
+///
+/// The product with `high` is exact, and that with `low` is off by about 2^-73 of the quotient at most. The quotient is at
+/// least `2^-54 / 5^digits` of itself away from the middle between two floats, so their sum is rounded as it is.
+struct Reciprocal {
+    /// The first 22 bits.
+    high: f64,
+    low: f64,
+}
+
+impl Reciprocal {
+    fn of(power: f64) -> Self {
+        let high = f64::from_bits((1.0 / power).to_bits() & (u64::MAX << 31));
+        Self { high, low: (1.0 - high * power) / power }
     }
 }
 
@@ -153,6 +189,34 @@ impl ScaledColumn {
             (Rule::Multiply, true) => integer * (1.0 / power),
             (Rule::Multiply, false) => f64::from(narrow(integer) * narrow(1.0 / power)),
             (Rule::Narrow, _) | (Rule::Divide, false) => f64::from(narrow(integer / power)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::prelude::*;
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    #[test]
+    fn short_integers_become_the_same_bits_as_by_division() {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let mut integers: Vec<i32> = (-2_000..2_000).collect();
+        integers.extend([i32::MIN, i32::MAX]);
+        integers.extend((0..8_000_i32).map(|at| rng.random::<i32>() >> (at % 16)));
+        for (digits, rule) in (0..16_u8).flat_map(|digits| Rule::ALL.map(|rule| (digits, rule))) {
+            let (scale, mut doubles, mut floats) =
+                (Scale::new(digits, rule).unwrap(), Vec::new(), Vec::new());
+            scale.extend_f64(&integers, &mut doubles);
+            scale.extend_f32(&integers, &mut floats);
+            let widened: Vec<f64> = floats.into_iter().map(f64::from).collect();
+            for (is_double, values) in [(true, doubles), (false, widened)] {
+                let column = ScaledColumn { scale, exceptions_leaf: 0, is_double };
+                let expected = integers.iter().map(|integer| column.value(i64::from(*integer)).to_bits());
+                assert!(values.into_iter().map(f64::to_bits).eq(expected), "{column:?}");
+            }
         }
     }
 }

@@ -163,12 +163,11 @@ pub(crate) fn wide_decimals(
 
 /// Appends the dictionary entries of `keys`.
 pub(crate) fn gather<T: Copy>(dictionary: &[T], keys: &[i32], values: &mut Vec<T>) -> Option<()> {
-    let last = dictionary.len().checked_sub(1)?;
-    let key_max = u32::try_from(last).ok()?;
+    let key_max = u32::try_from(dictionary.len().checked_sub(1)?).ok()?;
     if keys.iter().fold(false, |is_invalid, key| is_invalid | (key.cast_unsigned() > key_max)) {
         return None;
     }
-    // `min` replaces the bounds check, which is a branch.
-    values.extend(keys.iter().map(|key| dictionary[(key.cast_unsigned() as usize).min(last)]));
+    // The keys were checked above. Clamping them does not remove the bounds check, and only adds to it.
+    values.extend(keys.iter().map(|key| dictionary[key.cast_unsigned() as usize]));
     Some(())
 }
