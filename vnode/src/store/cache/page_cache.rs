@@ -166,6 +166,11 @@ impl PageCache {
         self.clock.record_miss(bytes)
     }
 
+    /// Records that rows take `bytes` less in the cache than their miss was estimated at.
+    pub(crate) fn record_excess(&self, bytes: u64) {
+        self.clock.record_excess(bytes);
+    }
+
     /// Records that a large read has repeated.
     pub(crate) fn expect_repeats(&self) {
         self.expects_repeats.store(true, Ordering::Relaxed);

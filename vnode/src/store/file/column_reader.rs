@@ -327,6 +327,12 @@ impl ColumnReader {
                 let bytes = sparse.held_bytes();
                 if fills || bytes <= SMALL_SPARSE_BYTES_MAX {
                     self.file.cache.insert_value(self.file.number, part, Arc::new(sparse.clone()), bytes);
+                    // `uncached_bytes` has taken the block for a dense one.
+                    let has_keys = sparse.values().as_dictionary_opt::<Int32Type>().is_some();
+                    let row_bytes =
+                        if has_keys { size_of::<i32>() as u64 } else { self.file.row_bytes(self.leaf) };
+                    let estimate = (block.end - block.start).saturating_mul(row_bytes);
+                    self.file.cache.record_excess(estimate.saturating_sub(bytes as u64));
                 }
                 return Ok(Some(Block::Sparse(sparse)));
             }

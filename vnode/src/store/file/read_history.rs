@@ -9,6 +9,8 @@ use crate::store::cache::PERIODS_PER_CACHE;
 
 /// Rows that share an age.
 const STRETCH_ROWS: u64 = 512;
+/// The age of rows after half the cache's size was read, which is what one query may add.
+const RECENT_AGE_MAX: u8 = 1 + PERIODS_PER_CACHE / 2;
 
 /// When most rows of a read were read before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +18,8 @@ pub(crate) enum LastRead {
     Never,
     /// More than the cache holds was read since, so it would have evicted them.
     Distant,
+    /// The cache could have kept them, but more was read since than one query may add.
+    Earlier,
     Recent,
 }
 
@@ -34,7 +38,8 @@ impl ReadHistory {
     /// Records a read of the sorted `ranges` of `leaves` in a `period` of the cache's clock.
     pub(crate) fn record(&self, leaves: &[usize], ranges: &[Range<u64>], period: u64) -> LastRead {
         let stretch = |number: u64| usize::try_from(number).unwrap_or_default();
-        let (mut history, mut total, mut repeated, mut recent) = (self.0.lock(), 0, 0, 0);
+        let mut history = self.0.lock();
+        let (mut total, mut repeated, mut kept, mut recent) = (0, 0, 0, 0);
         for leaf in leaves {
             let (ages, mut done) = (history.entry(*leaf).or_default().at(period), 0);
             for rows in ranges {
@@ -45,14 +50,16 @@ impl ReadHistory {
                     let age = std::mem::replace(age, 1);
                     total += 1;
                     repeated += usize::from(age > 0);
-                    recent += usize::from((1..=PERIODS_PER_CACHE).contains(&age));
+                    kept += usize::from((1..=PERIODS_PER_CACHE).contains(&age));
+                    recent += usize::from((1..=RECENT_AGE_MAX).contains(&age));
                 }
             }
         }
-        match (2 * recent > total, 2 * repeated > total) {
-            (true, _) => LastRead::Recent,
-            (false, true) => LastRead::Distant,
-            (false, false) => LastRead::Never,
+        match (2 * recent > total, 2 * kept > total, 2 * repeated > total) {
+            (true, _, _) => LastRead::Recent,
+            (false, true, _) => LastRead::Earlier,
+            (false, false, true) => LastRead::Distant,
+            (false, false, false) => LastRead::Never,
         }
     }
 }
@@ -88,10 +95,10 @@ mod tests {
 
     #[test]
     fn a_read_is_distant_once_more_than_the_cache_was_read_since() {
-        use LastRead::{Distant, Never, Recent};
+        use LastRead::{Distant, Earlier, Never, Recent};
         let history = ReadHistory::default();
         let read = |period: u64| history.record(&[1], &[0..600, 2_000..3_000], period);
-        let found = [5, 20, 36, 35, 36 + 256, 300].map(read);
-        assert_eq!(found, [Never, Recent, Distant, Recent, Distant, Recent]);
+        let found = [5, 20, 36, 35, 36 + 256, 300, 309].map(read);
+        assert_eq!(found, [Never, Earlier, Distant, Recent, Distant, Recent, Earlier]);
     }
 }

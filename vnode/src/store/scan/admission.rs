@@ -10,9 +10,10 @@ use crate::store::file::{Admission, Caching, LastRead, OpenFile, RowRange, uncac
 /// What a query may add to the cache of rows that are read for the first time, unless the cache welcomes more. Touching
 /// new memory costs more than decoding, and many rows are never read again.
 const FIRST_READ_BYTES_MAX: u64 = 1 << 20;
-/// While the cache has room, a query may use 1/n of its allowance for rows that are not known to stay until their next read.
+/// While the cache has room, a query may use 1/n of its allowance for rows that are read for the first time.
 const SPECULATIVE_DIVISOR: u64 = 4;
-/// Otherwise it may use 1/n for rows that were read long ago, so that large scans do not keep small ones out of the cache.
+/// It may use 1/n for rows whose last read is not recent. That slows no run much, and large scans do not keep small ones
+/// out of the cache.
 const DISTANT_DIVISOR: u64 = 32;
 /// A read of less than 1/n of a file's time may need only a few rows of each block.
 const SPARSE_DIVISOR: u64 = 4;
@@ -39,7 +40,7 @@ pub(super) fn is_sparse(wanted: TimeRange, all: TimeRange) -> bool {
 
 /// How a query reads `rows` of `leaves`. It fills the cache until it has used its allowance, and then only uses hits.
 /// Filling costs a sparse read many times what its rows do, so a large one must repeat first. The whole allowance is only
-/// for rows that repeat so soon that the cache can keep them. A scan that is larger than the cache never gets it.
+/// for rows that repeat so soon that one run can cache all that is read in between.
 pub(super) fn caching(
     file: &OpenFile,
     leaves: &[usize],
@@ -52,20 +53,29 @@ pub(super) fn caching(
         return Caching::Fill;
     }
     let last_read = file.history.record(leaves, rows, file.cache.record_miss(bytes));
-    if last_read != LastRead::Never && bytes > FIRST_READ_BYTES_MAX {
+    if last_read == LastRead::Recent && bytes > FIRST_READ_BYTES_MAX {
         file.cache.expect_repeats();
     }
-    let whole = file.cache.fill_bytes_max();
-    let allowance = match last_read {
-        LastRead::Recent => whole,
-        _ if !is_sparse && file.cache.welcomes_first_read(bytes) => whole / SPECULATIVE_DIVISOR,
-        LastRead::Distant => whole / DISTANT_DIVISOR,
-        LastRead::Never => 0,
-    };
-    match memory.admit_to_cache(bytes, allowance.max(FIRST_READ_BYTES_MAX).min(whole)) {
+    let may_speculate = !is_sparse && file.cache.welcomes_first_read(bytes);
+    match memory
+        .admit_to_cache(bytes, allowance(last_read, bytes, may_speculate, file.cache.fill_bytes_max()))
+    {
         true => Caching::Fill,
         false => Caching::Read,
     }
+}
+
+/// How much of its `whole` allowance a query may have used once it has added a read of `bytes`.
+fn allowance(last_read: LastRead, bytes: u64, may_speculate: bool, whole: u64) -> u64 {
+    let allowance = match last_read {
+        LastRead::Recent => whole,
+        // Each run may add one read, however large, so the scan is cached in the end.
+        LastRead::Earlier => (whole / DISTANT_DIVISOR).max(bytes),
+        LastRead::Distant => whole / DISTANT_DIVISOR,
+        LastRead::Never if may_speculate => whole / SPECULATIVE_DIVISOR,
+        LastRead::Never => 0,
+    };
+    allowance.max(FIRST_READ_BYTES_MAX).min(whole)
 }
 
 /// The rows of sorted `ranges`, with adjacent ranges joined.
@@ -78,4 +88,22 @@ pub(super) fn joined<'a>(ranges: impl IntoIterator<Item = &'a RowRange>) -> Vec<
         }
     }
     joined
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scan_that_one_run_cannot_cache_adds_little() {
+        use LastRead::{Distant, Earlier, Never, Recent};
+        let mebibytes = |read: u64, may_speculate: bool| {
+            [Never, Distant, Earlier, Recent]
+                .map(|last| allowance(last, read << 20, may_speculate, 640 << 20) >> 20)
+        };
+        assert_eq!(mebibytes(5, false), [1, 20, 20, 640]);
+        assert_eq!(mebibytes(5, true), [160, 20, 20, 640]);
+        assert_eq!(mebibytes(50, false), [1, 20, 50, 640]);
+        assert_eq!(mebibytes(700, false), [1, 20, 640, 640]);
+    }
 }
