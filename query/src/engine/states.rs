@@ -178,6 +178,7 @@ fn physical_rules(
         Arc::new(aggregate::PUSH_BELOW_UNION),
         Arc::new(aggregate::PUSH_INTO_SCAN),
         Arc::new(PushTopNIntoScan),
+        Arc::new(aggregate::LOOKUP_JOIN),
         Arc::new(aggregate::RUN_LENGTH),
     ];
     rules.push(Arc::new(LimitConcurrency { budget_bytes }));

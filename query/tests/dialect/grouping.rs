@@ -241,6 +241,54 @@ fn aggregates_below_joins_agree_with_those_above() {
 }
 
 #[test]
+fn lookup_joins_agree_with_hash_joins() {
+    let calls = "count(*), count(label), sum(i * n), avg(d * n), min(name), max(w), count(DISTINCT label)";
+    let mut looked_up = Vec::new();
+    for join in [
+        "JOIN l ON p = name",
+        "JOIN l ON w = name",
+        "JOIN l ON g = n",
+        "LEFT JOIN l ON p = name",
+        "LEFT JOIN l ON w = name",
+        "LEFT JOIN l ON g = n AND w = name",
+        // Unique keys, text that is always NULL, and no rows.
+        "JOIN l ON p = name AND label = 'a'",
+        "LEFT JOIN l ON w = name AND label <> 'a'",
+        "LEFT JOIN l ON p = name AND label IS NULL",
+        "JOIN l ON p = name AND label = 'none'",
+        "LEFT JOIN l ON p = name AND label = 'none'",
+    ] {
+        looked_up.push(format!("SELECT label, p, {calls} FROM s {join} GROUP BY 1, 2 ORDER BY 1, 2"));
+    }
+    let others = [
+        format!("SELECT {calls} FROM s JOIN l ON p IS NOT DISTINCT FROM name"),
+        format!("SELECT {calls} FROM s JOIN l ON upper(w) = upper(name)"),
+        format!("SELECT {calls} FROM s JOIN l ON p = name AND i > n"),
+        format!("SELECT {calls} FROM s LEFT JOIN l ON w = name WHERE label IS NULL OR i > n"),
+        "SELECT l.label, k.label, sum(i * l.n + k.n) FROM s JOIN l ON p = l.name LEFT JOIN l k ON w = k.name \
+         GROUP BY 1, 2 ORDER BY 1, 2"
+            .to_owned(),
+    ];
+    let mut reference = store_with_lookup(Layout::Local);
+    let settings = EngineSettings { parallelism: 2, memory_bytes: 1 << 28 };
+    reference.engine = Engine::without_rules(&settings, &["LookupJoin"]).unwrap();
+    let stores = [Layout::Local, Layout::Mixed].map(store_with_lookup);
+    let looks_up = |store: &Store, sql: &str| store.explain(sql).iter().any(|line| line.contains("Lookup: "));
+    for sql in &looked_up {
+        assert!(looks_up(&stores[0], sql) && !looks_up(&reference, sql), "{sql}");
+    }
+    for sql in looked_up.iter().chain(&others) {
+        let run = |store: &Store| {
+            json!(rows(&store.query_anew(sql).unwrap_or_else(|error| panic!("{sql}: {error}"))))
+        };
+        let expected = run(&reference);
+        for found in stores.iter().map(run) {
+            assert!(is_close(&found, &expected), "{sql}\n{found}\n{expected}");
+        }
+    }
+}
+
+#[test]
 fn grouping_sets_agree_with_datafusion() {
     let mut store = store().standard();
     let settings = EngineSettings { parallelism: 2, memory_bytes: 1 << 28 };

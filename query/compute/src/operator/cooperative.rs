@@ -115,8 +115,13 @@ impl ExecutionPlan for YieldExec {
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
-        Ok(Box::pin(YieldStream::new(self.input.execute(partition, context)?)))
+        Ok(yielding(self.input.execute(partition, context)?))
     }
+}
+
+/// `batches`, with the yields that a [`YieldExec`] would add.
+pub(crate) fn yielding(batches: SendableRecordBatchStream) -> SendableRecordBatchStream {
+    Box::pin(YieldStream::new(batches))
 }
 
 /// The lines of a displayed plan, with the yield nodes removed.

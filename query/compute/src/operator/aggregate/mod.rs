@@ -16,7 +16,7 @@ pub use join_pushdown::PUSH_BELOW_JOIN;
 pub(crate) use lineage::non_null_operand;
 pub use per_vnode::FINALIZE_PER_VNODE;
 pub(crate) use rewrite::reads_unordered_rows;
-pub use run_length::{PartitionAggregates, RUN_LENGTH, RankLimit};
+pub use run_length::{LOOKUP_JOIN, PartitionAggregates, RUN_LENGTH, RankLimit};
 pub(crate) use run_length::{group_values, groups_accumulator, is_large_per_group};
 pub use scan_pushdown::PUSH_INTO_SCAN;
 pub use strategy_kind::StrategyKind;

@@ -1,4 +1,4 @@
-//! Opens the input of an aggregation, with text columns and tags as dictionaries if it is a scan.
+//! Opens the input of an aggregation, with text columns and tags as dictionaries if it is a scan or a lookup join.
 //!
 //! This happens at execution, so the plan, its cache entry and its fragments keep the plain types.
 
@@ -12,6 +12,7 @@ use datafusion::common::Result as DfResult;
 use datafusion::common::cast::as_boolean_array;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::filter::FilterExec;
@@ -21,7 +22,9 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::codes::ROWS_MAX;
 use super::dictionary_expr::InputColumns;
-use crate::function::Evaluator;
+use super::lookup_join::LookupJoinExec;
+use crate::function::conversion::{self, Target};
+use crate::function::{Compiled, Evaluator};
 use crate::operator::cooperative::YieldExec;
 use crate::operator::node::Batches;
 use crate::operator::scan::VnodeScan;
@@ -83,7 +86,7 @@ pub(super) fn of_scan(planned: SchemaRef, batches: SendableRecordBatchStream) ->
     (sliced(batches.boxed(), move |batch| widths.rows_max(batch)), columns)
 }
 
-/// `None` unless `plan` only filters and projects a scan that has text or tags, and appends steps to it.
+/// `None` unless `plan` only filters and projects a scan that has text or tags, or a lookup join, and appends steps to it.
 fn with_dictionaries(
     plan: &Arc<dyn ExecutionPlan>,
     partition: usize,
@@ -93,6 +96,9 @@ fn with_dictionaries(
     if let Some(scan) = plan.downcast_ref::<VnodeScan>().and_then(VnodeScan::with_dictionaries) {
         let batches = YieldExec::over(Arc::new(scan)).execute(partition, Arc::clone(context))?;
         return Ok(Some(of_scan(plan.schema(), batches)));
+    }
+    if let Some(join) = plan.downcast_ref::<LookupJoinExec>() {
+        return join.open(partition, context).map(Some);
     }
     if let Some(filter) = plan.downcast_ref::<FilterExec>().filter(|_| plan.fetch().is_none()) {
         let input = with_dictionaries(filter.input(), partition, context)?;
@@ -127,7 +133,7 @@ fn filtered(filter: &FilterExec, (batches, columns): Input) -> DfResult<Input> {
 fn projected(projection: &ProjectionExec, (batches, columns): Input) -> DfResult<Input> {
     let (planned, mut exprs, mut fields) = (projection.schema(), Vec::new(), Vec::new());
     for (projected, field) in projection.expr().iter().zip(planned.fields()) {
-        let expr = &projected.expr;
+        let expr = hidden_column(&projected.expr).unwrap_or(&projected.expr);
         let is_column = expr.is::<Column>();
         let data_type = if is_column { expr.data_type(&columns.actual)? } else { field.data_type().clone() };
         exprs.push(if is_column { Arc::clone(expr) } else { columns.adapt(expr)? });
@@ -141,6 +147,15 @@ fn projected(projection: &ProjectionExec, (batches, columns): Input) -> DfResult
         Ok(RecordBatch::try_new_with_options(Arc::clone(&schema), evaluator.evaluate(&batch)?, &options)?)
     });
     Ok((batches.boxed(), InputColumns { planned, actual }))
+}
+
+/// The column that `expr` only hides from the optimizer, as the projection above an outer join does.
+fn hidden_column(expr: &Arc<dyn PhysicalExpr>) -> Option<&Arc<dyn PhysicalExpr>> {
+    let call = Compiled::source(expr).unwrap_or(expr).downcast_ref::<ScalarFunctionExpr>()?;
+    let (value, others) = call.args().split_first()?;
+    let is_opaque = conversion::of_udf(call.fun())?.target == Target::Opaque;
+    (is_opaque && value.is::<Column>() && others.iter().all(|other| other.children().is_empty()))
+        .then_some(value)
 }
 
 fn sliced(batches: Batches, mut rows_max: impl FnMut(&RecordBatch) -> usize + Send + 'static) -> Batches {
