@@ -354,8 +354,9 @@ class GroupLimit(Behavior):
         assert groups(self.cluster, "crowded") == self.first
 
     def assert_new(self) -> None:
-        later = self.join_all(range(self.OLD_MAX, self.OLD_MAX + 3))
-        assert groups(self.cluster, "crowded") == self.first | later
+        # The first groups are empty, so they may have been removed since the finalization.
+        joined = self.join_all(range(self.OLD_MAX + 3))
+        assert groups(self.cluster, "crowded") == joined
 
 
 class EmptyGroup(Behavior):
