@@ -1,0 +1,130 @@
+//! The windows of `GROUP BY time(length, offset)`, in a time zone.
+
+use model::Zone;
+
+/// The earliest time of InfluxQL, which stands for a missing lower bound.
+pub(crate) const TIME_MIN: i64 = i64::MIN + 2;
+/// The latest time of InfluxQL, which stands for a missing upper bound.
+pub(crate) const TIME_MAX: i64 = i64::MAX - 1;
+
+const SECOND_NS: i64 = 1_000_000_000;
+
+/// The times `start..end`, in nanoseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Window {
+    pub(crate) start: i64,
+    pub(crate) end: i64,
+}
+
+impl Window {
+    pub(crate) fn contains(self, time: i64) -> bool {
+        self.start <= time && time < self.end
+    }
+}
+
+/// Divides time into windows that are aligned to the zone's clock. A clock change that is shorter than a window makes that window
+/// longer or shorter. Any other leaves the windows as they are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Windows {
+    length: i64,
+    offset: i64,
+    zone: Zone,
+}
+
+impl Windows {
+    /// `None` unless `length` is positive. Both numbers are nanoseconds.
+    pub(crate) fn new(length: i64, offset: i64, zone: Zone) -> Option<Self> {
+        (length > 0).then_some(Self { length, offset, zone })
+    }
+
+    /// The usual length of a window.
+    pub(crate) fn length(self) -> i64 {
+        self.length
+    }
+
+    /// The window that a point at `time` belongs to.
+    pub(crate) fn of(self, time: i64) -> Window {
+        let time = time.saturating_sub(self.offset);
+        let shift = self.shift_at(time);
+        let into = self.remainder(i128::from(time) + i128::from(shift));
+        let start = time.saturating_sub(into).max(TIME_MIN);
+        let start = start.saturating_add(self.absorbed(shift - self.shift_at(start)));
+
+        let end = time.saturating_add(self.length - into).min(TIME_MAX);
+        let end_shift = self.shift_at(end);
+        let change = self.absorbed(shift - end_shift);
+        let moved = end.saturating_add(change);
+        // Time that the clock skips is taken from the window after the change.
+        let end = if change > 0 || self.shift_at(moved) == end_shift { moved } else { end };
+        Window { start: start.saturating_add(self.offset), end: end.saturating_add(self.offset) }
+    }
+
+    /// If all windows that touch `first..=last` start at `phase + k * length` after the epoch, this is `phase`, in `0..length`.
+    /// It is `None` if a clock change moves them.
+    pub(crate) fn phase(self, first: i64, last: i64) -> Option<i64> {
+        let margin = self.length.saturating_add(self.offset.saturating_abs());
+        let (first, last) = (first.saturating_sub(margin), last.saturating_add(margin));
+        let shift = self.shift_at(last);
+        if let Zone::Named(zone) = self.zone {
+            let mut at_s = last.div_euclid(SECOND_NS);
+            while let Some(change_s) = zone.last_transition(at_s)
+                && change_s > first.div_euclid(SECOND_NS)
+            {
+                at_s = change_s.min(at_s) - 1;
+                if (i64::from(zone.offset_at(at_s)) * SECOND_NS - shift) % self.length != 0 {
+                    return None;
+                }
+            }
+        }
+        Some(self.remainder(i128::from(self.offset) - i128::from(shift)))
+    }
+
+    /// The starts of the windows from the one at `start` onwards, or backwards, as `fill` visits them.
+    pub(crate) fn walk(self, start: i64, descending: bool) -> Walk {
+        Walk { windows: self, descending, start: Some(start), shift: self.shift_at(start) }
+    }
+
+    /// Nanoseconds that the zone's clock is ahead of UTC.
+    fn shift_at(self, time: i64) -> i64 {
+        i64::from(self.zone.offset_at(time.div_euclid(SECOND_NS))) * SECOND_NS
+    }
+
+    /// The part of a clock change by which a window grows.
+    fn absorbed(self, change: i64) -> i64 {
+        if change.abs() < self.length { change } else { 0 }
+    }
+
+    fn remainder(self, time: i128) -> i64 {
+        match i64::try_from(time) {
+            Ok(time) => time.rem_euclid(self.length),
+            #[expect(clippy::cast_possible_truncation, reason = "less than the length")]
+            Err(_) => time.rem_euclid(i128::from(self.length)) as i64,
+        }
+    }
+}
+
+/// A position in a sequence of windows.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Walk {
+    windows: Windows,
+    descending: bool,
+    start: Option<i64>,
+    shift: i64,
+}
+
+impl Walk {
+    /// The start of the current window, or `None` past the end of time.
+    pub(crate) fn start(&self) -> Option<i64> {
+        self.start
+    }
+
+    pub(crate) fn advance(&mut self) {
+        let step = if self.descending { -self.windows.length } else { self.windows.length };
+        self.start = self.start.and_then(|start| start.checked_add(step));
+        if let (Some(start), Zone::Named(_)) = (self.start, self.windows.zone) {
+            let shift = self.windows.shift_at(start.saturating_sub(1));
+            self.start = start.checked_add(self.windows.absorbed(self.shift - shift));
+            self.shift = shift;
+        }
+    }
+}
