@@ -93,6 +93,12 @@ pub fn pytest_in_browser(server: &Server, file: &str, variables: &[(&str, &OsStr
     pytest_with(server, file, &[variables, &[("TIDEMARK_TEST_CHROMIUM", chromium.as_os_str())]].concat());
 }
 
+/// As [`pytest_with`], for tests that start Debian's InfluxDB with `tests/clients/influxql/influxd.py`.
+pub fn pytest_with_influxdb(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
+    let influxdb = fetch(&["debian", "influxdb", "influxdb-client", "tzdata"]);
+    pytest_with(server, file, &[variables, &[("TIDEMARK_TEST_INFLUXDB", influxdb.as_os_str())]].concat());
+}
+
 /// Runs the tests of one file in `tests/clients` with Node.js.
 pub fn node_test(file: &str, variables: &[(&str, &OsStr)]) {
     let mut node = Command::new(fetch(&["node"]).join("node"));

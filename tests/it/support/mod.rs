@@ -39,7 +39,10 @@ mod source_files;
 
 pub use binaries::{example_path, repository, tidemark_path};
 pub use by_hand::{ByHand, Held, patient, send};
-pub use clients::{fetch, node_test, pytest, pytest_in, pytest_in_browser, pytest_with, write_certificates};
+pub use clients::{
+    fetch, node_test, pytest, pytest_in, pytest_in_browser, pytest_with, pytest_with_influxdb,
+    write_certificates,
+};
 #[cfg(target_os = "linux")]
 pub use cluster::{Cluster, SECRET, Turn};
 pub use cluster_options::ClusterOptions;
