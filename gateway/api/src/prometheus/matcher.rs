@@ -4,9 +4,9 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use model::{Code, Error, Result};
+use pattern::{Charge, Pattern};
 use prost::Message as _;
 
-use super::pattern::{Charge, Pattern};
 use super::wire::{LabelMatcher, NAME_LABEL, Query, ReadRequest, SAMPLES_RESPONSE, invalid, next_message};
 
 /// Queries and matchers in one request.

@@ -2,7 +2,6 @@
 
 mod matcher;
 mod metric;
-mod pattern;
 mod read;
 mod select;
 mod snappy;

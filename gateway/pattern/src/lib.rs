@@ -19,9 +19,10 @@ const CACHE_BYTES_MAX: usize = 4 << 20;
 const STEP_BYTES: usize = 16;
 
 /// Takes bytes from the request's memory budget, before they are allocated.
-pub(super) type Charge<'a> = &'a mut dyn FnMut(usize) -> Result<()>;
+pub type Charge<'a> = &'a mut dyn FnMut(usize) -> Result<()>;
 
-pub(super) struct Pattern {
+/// A compiled regular expression.
+pub struct Pattern {
     dfa: DFA,
     cache: Mutex<Cache>,
 }
