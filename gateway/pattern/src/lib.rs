@@ -1,8 +1,11 @@
-//! Regular expressions as Prometheus reads them: the RE2 syntax of Go's `regexp/syntax`, matched against a whole value.
+//! Regular expressions in the RE2 syntax of Go's `regexp/syntax`. Prometheus matches them against a whole value
+//! ([`Pattern::compile`]), and InfluxQL against any part of it ([`Expression`]).
 //!
 //! The `regex` crate's parser reads braces, classes and several escapes differently, so only its automata are used.
 
 mod class;
+mod dialect;
+mod expression;
 mod parser;
 mod scanner;
 
@@ -11,6 +14,9 @@ use parking_lot::Mutex;
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson::{Compiler, Config, WhichCaptures};
 use regex_automata::{Anchored, Input, MatchKind};
+use regex_syntax::hir::Hir;
+
+pub use self::expression::Expression;
 
 /// Bounds on the memory for the states of a lazy DFA. A full cache is cleared.
 const CACHE_BYTES_MIN: usize = 64 << 10;
@@ -21,19 +27,31 @@ const STEP_BYTES: usize = 16;
 /// Takes bytes from the request's memory budget, before they are allocated.
 pub type Charge<'a> = &'a mut dyn FnMut(usize) -> Result<()>;
 
+/// How much of a value must match.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    Whole,
+    Part,
+}
+
 /// A compiled regular expression.
 pub struct Pattern {
     dfa: DFA,
     cache: Mutex<Cache>,
+    extent: Extent,
 }
 
 impl Pattern {
-    /// Time and memory are proportional to what is charged.
+    /// A pattern for whole values, in which `.` also matches a line feed. Time and memory are proportional to what is charged.
     pub fn compile(text: &str, charge: Charge<'_>) -> Result<Self> {
-        let tree = parser::parse(text, charge)?;
+        let tree = parser::parse(text, Extent::Whole, charge)?;
+        Self::build(&tree, Extent::Whole, charge)
+    }
+
+    fn build(tree: &Hir, extent: Extent, charge: Charge<'_>) -> Result<Self> {
         let nfa = Compiler::new()
             .configure(Config::new().which_captures(WhichCaptures::None))
-            .build_from_hir(&tree)
+            .build_from_hir(tree)
             .map_err(Error::internal)?;
         let config = DFA::config().match_kind(MatchKind::All);
         let cache_bytes = config.get_minimum_cache_capacity(&nfa).map_err(Error::internal)?
@@ -43,10 +61,10 @@ impl Pattern {
             .configure(config.cache_capacity(cache_bytes))
             .build_from_nfa(nfa)
             .map_err(Error::internal)?;
-        Ok(Self { cache: Mutex::new(dfa.create_cache()), dfa })
+        Ok(Self { cache: Mutex::new(dfa.create_cache()), dfa, extent })
     }
 
-    /// Whether all of `value` matches. Fails once `is_late` returns true.
+    /// Whether `value` matches. Fails once `is_late` returns true.
     pub fn matches(&self, value: &str, is_late: &dyn Fn() -> bool) -> Result<bool> {
         let cache = &mut *self.cache.lock();
         let input = Input::new(value).anchored(Anchored::Yes);
@@ -58,6 +76,9 @@ impl Pattern {
             }
             for &byte in step {
                 state = self.dfa.next_state(cache, state, byte).map_err(Error::internal)?;
+                if state.is_match() && self.extent == Extent::Part {
+                    return Ok(true);
+                }
             }
             if state.is_dead() {
                 return Ok(false);

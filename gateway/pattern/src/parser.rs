@@ -5,9 +5,9 @@ use std::mem::{replace, take};
 use model::Result;
 use regex_syntax::hir::{Class, ClassUnicode, Dot, Hir, Look, Repetition};
 
-use super::Charge;
 use super::class::{self, ClassReader};
 use super::scanner::{Count, Scanner};
+use super::{Charge, Extent};
 
 /// RE2's limit on a count, and on the product of nested counts.
 const COPIES_MAX: u32 = 1_000;
@@ -17,11 +17,12 @@ const HEIGHT_MAX: usize = 250;
 const NODE_BYTES: usize = 256;
 const LITERAL_BYTES: usize = 64;
 
-pub(super) fn parse(pattern: &str, charge: Charge<'_>) -> Result<Hir> {
+pub(super) fn parse(pattern: &str, extent: Extent, charge: Charge<'_>) -> Result<Hir> {
+    let dot_matches_newline = extent == Extent::Whole;
     let mut parser = Parser {
         scanner: Scanner::new(pattern),
         charge,
-        group: Group::new(Flags { ignores_case: false, is_multi_line: false, dot_matches_newline: true }),
+        group: Group::new(Flags { ignores_case: false, is_multi_line: false, dot_matches_newline }),
         outer: Vec::new(),
         may_have_posix_class: true,
     };

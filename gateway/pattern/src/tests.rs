@@ -4,7 +4,7 @@ use model::{Code, Error, Result};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::Pattern;
+use super::{Expression, Pattern};
 
 fn compile(text: &str) -> Result<Pattern> {
     let mut bytes_left: usize = 64 << 20;
@@ -35,6 +35,51 @@ fn the_whole_value_must_match() {
     check("^a$|^*b", &["a", "b"], &["a\n"]);
     check(r"\Aa\z", &["a"], &["aa"]);
     check("(?P<x>a)(?<x>b)", &["ab"], &["a"]);
+}
+
+fn expression(text: &str) -> Expression {
+    Expression::parse(text, &mut |_| Ok(())).unwrap()
+}
+
+fn finds(text: &str, value: &str) -> bool {
+    expression(text).compile(&mut |_| Ok(())).unwrap().matches(value, &|| false).unwrap()
+}
+
+#[test]
+fn an_expression_matches_any_part() {
+    for (text, value) in [("", ""), ("", "a"), ("b", "a\nbc"), ("^a|c$", "bc"), ("(?s)a.b", "a\nb")] {
+        assert!(finds(text, value), "{text} on {value:?}");
+    }
+    for (text, value) in [(".", ""), ("^b", "ab"), ("a$", "a\n"), ("a.b", "a\nb"), (r"\B", "aäa")] {
+        assert!(!finds(text, value), "{text} on {value:?}");
+    }
+}
+
+#[test]
+fn anchored_lists_give_their_literals() {
+    let lists = [("^a$", "a"), ("^$", ""), ("^(c|a|b)$", "a,b,c"), (r"^(h\.2|h\.1||h\.2)$", ",h.1,h.2")];
+    for (text, expected) in lists {
+        assert_eq!(expression(text).literals().unwrap().join(","), expected, "{text}");
+    }
+    for text in ["", "a", "^a", "a$", "^a|b$", "^.$", "^a+$", "^(a.b|c)$", "(?i)^ab$", "(?m)^a$"] {
+        assert_eq!(expression(text).literals(), None, "{text}");
+    }
+}
+
+#[test]
+fn dialect_texts_escape_only_punctuation() {
+    for (text, expected) in [
+        (r"\Acpu\d+\z", "^cpu[0-9]+$"),
+        (r"(?i)cp", "[Cc][Pp]"),
+        (r"a.\.(?s).", "a[^\n]\\.."),
+        (r"x(ab|cd)(ef){2}{id}", r"x(ab|cd)(ef){2,2}\{id\}"),
+        (r"\b\x41", r"(?-u:\b)A"),
+    ] {
+        assert_eq!(expression(text).dialect_text().as_deref(), Some(expected), "{text}");
+    }
+    for text in [r"\B", r"\pL", ".{1000}", "a".repeat(129).as_str()] {
+        assert_eq!(expression(text).dialect_text(), None, "{text}");
+    }
 }
 
 #[test]
@@ -143,6 +188,11 @@ fn fuzz_patterns_match_as_with_the_regex_crate() {
         let source = text(&tokens, 7).replace("(?)", "()");
         let Ok(pattern) = compile(&source) else { continue };
         let expected = regex::Regex::new(&format!("^(?s:{source})$")).unwrap();
+        let search = regex::Regex::new(&source).unwrap();
+        let parsed = expression(&source);
+        let literals = parsed.literals();
+        let dialect = parsed.dialect_text().map(|text| regex::Regex::new(&format!("(?s){text}")).unwrap());
+        let part = parsed.compile(&mut |_| Ok(())).unwrap();
         for _ in 0..10 {
             let value = text(&["a", "b", "A", "ä", "\n"], 3);
             assert_eq!(
@@ -150,6 +200,13 @@ fn fuzz_patterns_match_as_with_the_regex_crate() {
                 expected.is_match(&value),
                 "{source} {value:?}"
             );
+            let answers = [
+                Some(part.matches(&value, &|| false).unwrap()),
+                literals.as_ref().map(|literals| literals.contains(&value)),
+                dialect.as_ref().map(|dialect| dialect.is_match(&value)),
+            ];
+            let is_found = search.is_match(&value);
+            assert!(answers.into_iter().flatten().all(|answer| answer == is_found), "{source} {value:?}");
         }
         compared += 1;
     }
