@@ -110,7 +110,7 @@ impl Listeners {
         let http = async move {
             if let Some(listener) = self.http {
                 let mut mount = console::mount(Arc::clone(&services.engine));
-                mount.routes = mount.routes.merge(devices);
+                mount.routes = mount.routes.merge(devices).merge(gateway_influxql::routes());
                 gateway_api::serve(
                     services,
                     self.settings,

@@ -1,0 +1,150 @@
+//! Encodes the results of a request as they are computed, and sends them with backpressure.
+
+mod csv;
+mod indent;
+mod json;
+mod number;
+mod sink;
+mod time;
+
+use model::{Code, Error, Result, Zone};
+
+use self::csv::Csv;
+use self::json::Json;
+pub(crate) use self::sink::{Sink, Start};
+use crate::scalar::Value;
+
+/// Text is sent, and other tasks get their turn, once there is this much.
+const PART_BYTES: usize = 128 << 10;
+/// A statement can repeat a long string in any number of columns.
+const ROW_BYTES_MAX: usize = 32 << 20;
+
+/// The header of a series.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Series<'a> {
+    /// Omitted if it is empty.
+    pub name: &'a str,
+    /// Sorted by key. An absent tag has the empty value.
+    pub tags: &'a [(String, String)],
+    /// With the name of the time column, if the rows have a time.
+    pub columns: &'a [String],
+}
+
+/// How the client wants its results.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Format {
+    pub is_csv: bool,
+    /// Times are integers in a unit of this many nanoseconds, instead of RFC 3339.
+    pub epoch_ns: Option<i64>,
+    /// JSON is sent as lines with at most this many rows.
+    pub chunk_rows: Option<usize>,
+}
+
+/// A format of results. Its methods append to `out`.
+trait Encoder: Send + Sync {
+    fn begin_statement(&mut self, id: usize);
+    fn set_zone(&mut self, zone: Zone);
+    /// Only remembers the header.
+    fn series(&mut self, series: Series<'_>);
+    /// Writes the remembered header without rows.
+    fn no_rows(&mut self, out: &mut Vec<u8>);
+    fn row(&mut self, time_ns: Option<i64>, values: &[Value], out: &mut Vec<u8>) -> Result<()>;
+    fn end_statement(&mut self, warnings: &[String], out: &mut Vec<u8>);
+    /// Forgets the statement's rows, because their text was discarded.
+    fn restart_statement(&mut self);
+    /// Ends the statement with an error. Returns false if the format cannot do that after the rows written so far.
+    fn fail_statement(&mut self, message: &str, out: &mut Vec<u8>) -> bool;
+    fn finish(&mut self, out: &mut Vec<u8>);
+}
+
+/// The body of a response.
+pub(crate) struct Output {
+    encoder: Box<dyn Encoder>,
+    sink: Sink,
+    text: Vec<u8>,
+    /// Where the current statement begins in `text`. `None` once a part of it is sent.
+    statement_start: Option<usize>,
+}
+
+impl Output {
+    pub fn new(format: Format, sink: Sink) -> Self {
+        let encoder: Box<dyn Encoder> =
+            if format.is_csv { Box::new(Csv::new(format)) } else { Box::new(Json::new(format)) };
+        Self { encoder, sink, text: Vec::new(), statement_start: Some(0) }
+    }
+
+    /// Sets the zone of the statement's RFC 3339 times. Each statement begins with UTC.
+    pub fn set_zone(&mut self, zone: Zone) {
+        self.encoder.set_zone(zone);
+    }
+
+    /// Begins a series. It is left out unless it gets a row.
+    pub fn series(&mut self, series: Series<'_>) {
+        self.encoder.series(series);
+    }
+
+    /// Writes a series that has no rows.
+    pub fn empty_series(&mut self, series: Series<'_>) {
+        self.encoder.series(series);
+        self.encoder.no_rows(&mut self.text);
+    }
+
+    /// Adds a row to the current series, with the time as its first column. It waits while the client is behind, and
+    /// yields to other tasks now and then.
+    pub async fn row(&mut self, time_ns: Option<i64>, values: &[Value]) -> Result<()> {
+        self.encoder.row(time_ns, values, &mut self.text)?;
+        if self.text.len() >= PART_BYTES { self.send().await } else { Ok(()) }
+    }
+
+    async fn send(&mut self) -> Result<()> {
+        self.statement_start = None;
+        let text = std::mem::replace(&mut self.text, Vec::with_capacity(PART_BYTES + PART_BYTES / 8));
+        self.sink.send(text).await
+    }
+
+    pub async fn begin_statement(&mut self, id: usize) -> Result<()> {
+        if self.text.len() >= PART_BYTES {
+            self.send().await?;
+        }
+        self.statement_start = Some(self.text.len());
+        self.encoder.begin_statement(id);
+        Ok(())
+    }
+
+    pub fn end_statement(&mut self, warnings: &[String]) {
+        self.encoder.end_statement(warnings, &mut self.text);
+    }
+
+    /// Ends the statement with an error, which replaces its rows unless some are sent. Returns false if the error cannot be
+    /// reported in the body any more. The response must then be aborted.
+    #[must_use]
+    pub fn fail_statement(&mut self, message: &str) -> bool {
+        if let Some(start) = self.statement_start {
+            self.text.truncate(start);
+            self.encoder.restart_statement();
+        }
+        !self.sink.is_broken() && self.encoder.fail_statement(message, &mut self.text)
+    }
+
+    /// Whether the status of the response is sent.
+    pub fn has_started(&self) -> bool {
+        self.sink.has_started()
+    }
+
+    pub async fn finish(mut self) -> Result<()> {
+        self.encoder.finish(&mut self.text);
+        self.sink.finish(self.text).await
+    }
+}
+
+/// Checks a string before it is appended to the row that begins at `start`.
+fn check_row_size(string: &str, start: usize, out: &[u8]) -> Result<()> {
+    if out.len() - start + string.len() <= ROW_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Error::with(Code::RequestTooLarge, format!("a row of the result exceeds {ROW_BYTES_MAX} bytes"))
+        .hint("select fewer strings"))
+}
+
+#[cfg(test)]
+mod tests;
