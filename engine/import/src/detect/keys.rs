@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use model::Result;
+use model::{Error, Result};
 use sql::collisions::{KeySample, combine, combine_bytes};
 
 use super::names::{self, TimeName};
@@ -40,7 +40,7 @@ impl Keys {
     pub fn of(input: &Input, columns: &[usize]) -> Result<Self> {
         let new = || Self::new(input, columns.to_vec());
         let mut all = new();
-        for part in for_each_block(input, |_| new(), |keys, block| keys.add(block), Ok)? {
+        for part in for_each_block(input, |_| new(), |keys, block| keys.add(block), |added| added)? {
             all.sample.merge(part.sample);
         }
         Ok(all)
@@ -82,42 +82,45 @@ impl Keys {
         Self { columns, sample: KeySample::new(width), width, rows: 0, rows_max: u64::MAX }
     }
 
-    pub fn add(&mut self, block: &mut Block) {
+    pub fn add(&mut self, block: &mut Block) -> Result<()> {
         self.rows += block.rows() as u64;
         if self.rows > self.rows_max {
-            return;
+            return Ok(());
         }
         for &column in &self.columns {
             if block.words(column).is_none() {
-                block.format(&[column]);
+                block.format(&[column])?;
             }
         }
-        for (row, key) in hashes(block, &self.columns).into_iter().enumerate() {
+        for (row, key) in hashes(block, &self.columns)?.into_iter().enumerate() {
             if self.sample.wants(key) {
-                (0..self.width).for_each(|column| block.format_cells(column, std::iter::once(row)));
+                (0..self.width).try_for_each(|column| block.format_cells(column, std::iter::once(row)))?;
                 let row = block.row(row);
                 self.sample
                     .add(key, (0..self.width).map(|column| combine_cell(0, row.raw(column))).collect());
             }
         }
+        Ok(())
     }
 }
 
 /// The hash of each row's cells in `columns`, which are text or words.
-fn hashes(block: &Block, columns: &[usize]) -> Vec<u64> {
+fn hashes(block: &Block, columns: &[usize]) -> Result<Vec<u64>> {
     let words = Vec::from_iter(
         columns.iter().map(|column| block.words(*column).map(|words| (words, block.cells_of(words)))),
     );
     // Column by column, the CPU works on the hashes of several rows at once.
     let mut keys = vec![0_u64; block.rows()];
     for rows in block.tiles() {
+        let tile = keys.get_mut(rows.clone()).ok_or_else(|| Error::internal("a row without a key"))?;
         for (column, words) in columns.iter().zip(&words) {
-            let keys = keys.get_mut(rows.clone()).unwrap_or_default().iter_mut();
+            let keys = tile.iter_mut();
             if let Some((words, cells)) = words {
-                for (key, code) in keys.zip(words.codes.get(rows.clone()).unwrap_or_default()) {
-                    if let Some(cell) = cells.get(usize::from(*code)) {
-                        *key = combine_cell(*key, *cell);
-                    }
+                for (key, code) in keys.zip(words.codes_of(rows.clone())?) {
+                    let cell = cells
+                        .get(usize::from(*code))
+                        .ok_or_else(|| Error::internal("a code without a word"))?;
+                    *key = combine_cell(*key, *cell);
                 }
             } else {
                 for (key, (_, cell)) in keys.zip(block.column(*column, rows.clone())) {
@@ -126,7 +129,7 @@ fn hashes(block: &Block, columns: &[usize]) -> Vec<u64> {
             }
         }
     }
-    keys
+    Ok(keys)
 }
 
 /// [`combine_bytes`] without its loop over the last bytes.
@@ -160,7 +163,7 @@ mod tests {
         ] {
             input.refuses_overwrites = refuses_overwrites;
             let mut keys = Keys { rows, ..Keys::guess(&input, &[]) };
-            keys.add(&mut block);
+            keys.add(&mut block).unwrap();
             assert_eq!(keys.sample.is_unique(), !is_sampled, "rows={rows}");
         }
     }

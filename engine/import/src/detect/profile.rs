@@ -74,10 +74,10 @@ impl Profile {
             csv.dialect.quote == b'\'' || has_quoted_time || is_all_quoted(&csv.first)
         });
         let columns = || (0..input.names.len()).map(column).collect::<Vec<_>>();
-        let add = |(columns, keys): &mut (Vec<ColumnProfile>, Keys), block: &mut Block| {
+        let add = |(columns, keys): &mut (Vec<ColumnProfile>, Keys), block: &mut Block| -> Result<_> {
             for column in columns.iter_mut() {
                 if !column.add_typed(block, args) {
-                    block.format(&[column.index]);
+                    block.format(&[column.index])?;
                 }
             }
             for rows in block.tiles() {
@@ -86,8 +86,8 @@ impl Profile {
                 }
             }
             // This comes last, because it formats the columns of the key.
-            keys.add(block);
-            (block.rows(), block.ignored, block.multiline, block.faults.drain(..).next())
+            keys.add(block)?;
+            Ok((block.rows(), block.ignored, block.multiline, block.faults.drain(..).next()))
         };
         let mut profile = Self {
             columns: columns(),
@@ -99,7 +99,8 @@ impl Profile {
             quotes_everything: false,
             quotes_text,
         };
-        let count = |(rows, ignored, multiline, fault): (usize, _, _, Option<(usize, Error)>)| {
+        let count = |counted: Result<_>| {
+            let (rows, ignored, multiline, fault): (usize, _, _, Option<(usize, Error)>) = counted?;
             profile.rows += rows as u64;
             profile.ignored.append(ignored);
             profile.multiline.append(multiline);

@@ -136,13 +136,13 @@ fn find(detected: &Detected, args: &Options) -> Result<Vec<u64>> {
         let series = series.iter().fold(0, |hash, column| combine_bytes(hash, row.raw(*column).bytes()));
         (start_ns < end_ns).then_some(Period { series, start_ns, end_ns, line: row.line })
     };
-    let of_block = |end: &mut String, block: &mut Block| -> Vec<Period> {
-        block.format(&[[start_column].as_slice(), ends.as_slice(), series.as_slice()].concat());
-        (0..block.rows()).filter_map(|row| period(block.row(row), end)).collect()
+    let of_block = |end: &mut String, block: &mut Block| -> Result<Vec<Period>> {
+        block.format(&[[start_column].as_slice(), ends.as_slice(), series.as_slice()].concat())?;
+        Ok((0..block.rows()).filter_map(|row| period(block.row(row), end)).collect())
     };
     let (mut window, mut kept, mut lines) = (Vec::<Period>::new(), 0, Vec::new());
-    let add = |periods: Vec<Period>| {
-        for period in periods {
+    let add = |periods: Result<Vec<Period>>| {
+        for period in periods? {
             window.push(period);
             if window.len() >= kept + WINDOW_ROWS {
                 lines.extend(totals(&mut window));

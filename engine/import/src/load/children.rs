@@ -100,7 +100,7 @@ impl ChildCache {
         rows: Range<usize>,
         refs: &mut ChildRefs,
         mut convert: impl FnMut(usize) -> Option<(Child, bool)>,
-    ) {
+    ) -> Result<()> {
         let words: Option<Vec<&Words>> = self.columns.iter().map(|column| block.words(*column)).collect();
         let mut words = words.unwrap_or_default();
         // The column with the most words says most about a row's table.
@@ -109,21 +109,25 @@ impl ChildCache {
             return self.add_spelled(block, rows, refs, &mut convert);
         };
         self.last_rows.resize(leader.count(), None);
-        for (row, code) in rows.clone().zip(leader.codes.get(rows).unwrap_or_default()) {
+        for (row, code) in rows.clone().zip(leader.codes_of(rows)?) {
             let code = usize::from(*code);
-            if let Some(&Some((earlier, number))) = self.last_rows.get(code)
+            if let Some((earlier, number)) = *self.last_row(code)?
                 && others.iter().all(|column| column.codes.get(earlier) == column.codes.get(row))
             {
                 refs.spellings.push(number);
                 continue;
             }
-            self.add_spelled(block, row..row + 1, refs, &mut convert);
+            self.add_spelled(block, row..row + 1, refs, &mut convert)?;
             let number =
                 refs.spellings.last().filter(|number| self.has_null_words.get(**number) == Some(&false));
-            if let Some(last) = self.last_rows.get_mut(code) {
-                *last = number.map(|number| (row, *number));
-            }
+            *self.last_row(code)? = number.map(|number| (row, *number));
         }
+        Ok(())
+    }
+
+    #[inline]
+    fn last_row(&mut self, code: usize) -> Result<&mut Option<(usize, usize)>> {
+        self.last_rows.get_mut(code).ok_or_else(|| Error::internal("a code without a word"))
     }
 
     /// [`Self::add`] by the text of the cells.
@@ -133,11 +137,12 @@ impl ChildCache {
         rows: Range<usize>,
         refs: &mut ChildRefs,
         convert: &mut impl FnMut(usize) -> Option<(Child, bool)>,
-    ) {
+    ) -> Result<()> {
         self.spell(block, rows.clone());
         let mut start = 0;
         for (row, &end) in rows.zip(&self.key_ends) {
-            let key = self.keys.get(std::mem::replace(&mut start, end)..end).unwrap_or_default();
+            let key = self.keys.get(std::mem::replace(&mut start, end)..end);
+            let key = key.ok_or_else(|| Error::internal("a row without a spelling"))?;
             let number = match self.known.find(key) {
                 Some(number) => {
                     if self.has_null_words.get(number) == Some(&true) {
@@ -153,6 +158,7 @@ impl ChildCache {
             };
             refs.spellings.push(number);
         }
+        Ok(())
     }
 
     fn spell(&mut self, block: &Block, rows: Range<usize>) {

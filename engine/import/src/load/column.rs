@@ -115,7 +115,7 @@ impl<'a> Column<'a> {
     }
 
     /// Converts a typed column of `block` at once, and formats the cells that are left for [`Self::add`].
-    pub fn take_typed(&mut self, block: &mut Block) {
+    pub fn take_typed(&mut self, block: &mut Block) -> model::Result<()> {
         let source = self.field.source;
         let typed = block.typed(source).filter(|_| self.null_texts.is_empty());
         self.unusual_rows = typed.and_then(|typed| self.add_typed(typed));

@@ -78,14 +78,14 @@ impl<'a> Converter<'a> {
         let (plan, column) = (&job.plan, |field| Column::new(field, rows, &job.args.null, *zone));
         let mut time = column(&plan.time).primary(plan.times.of_all());
         let mut values: Vec<_> = plan.values.iter().map(column).collect();
-        time.take_typed(block);
+        time.take_typed(block)?;
         for (at, column) in values.iter_mut().enumerate() {
             if plan.key == Some(at) || !column.take_unchanged(block) {
-                column.take_typed(block);
+                column.take_typed(block)?;
             }
         }
         for &column in cache.columns() {
-            block.format_cells(column, 0..rows);
+            block.format_cells(column, 0..rows)?;
         }
         let mut children = cache.start_block(tables);
         // The order of the columns decides which error a row with several bad cells reports.
@@ -102,7 +102,7 @@ impl<'a> Converter<'a> {
                 let words = rules.null_words.len();
                 let child = rules.apply(row, |rules| rules.child(block.row(row)))?;
                 Some((child, rules.null_words.len() > words))
-            });
+            })?;
         }
         let key = plan.key.and_then(|key| values.get(key).zip(plan.values.get(key)));
         if let Some((column, field)) = key {

@@ -182,7 +182,7 @@ fn typed_columns_have_the_text_and_the_statistics_of_formatted_ones() {
                 |_| (),
                 |_, block| {
                     assert_eq!(block.typed(5).is_some(), keeps_types && block.rows() > 0);
-                    block.format(&columns);
+                    block.format(&columns).unwrap();
                     let text = |row: usize| {
                         let cells = Vec::from_iter(columns.iter().map(|at| block.row(row).cell(*at)));
                         format!("{} {cells:?}", block.line(row))
@@ -323,7 +323,7 @@ fn text_is_read_alike_from_dictionaries_and_pages() {
             &input,
             |_| (),
             |_, block| {
-                block.format(&[0]);
+                block.format(&[0]).unwrap();
                 let cells = (0..block.rows()).map(|row| block.row(row).cell(0));
                 Vec::from_iter(cells.map(|cell| (cell.kind == Kind::String).then(|| cell.text.to_owned())))
             },
@@ -386,7 +386,7 @@ fn a_block_ends_early_if_a_dictionary_expands_to_long_text() {
         &input,
         |_| (),
         |_, block| {
-            block.format(&[0]);
+            block.format(&[0]).unwrap();
             (block.rows() > 0).then(|| format!("{} from {}", block.rows(), block.row(0).cell(0).text))
         },
         |block| {

@@ -49,9 +49,11 @@ pub fn needed(detected: &Detected, args: &Options, plan: &Plan) -> Result<Vec<Co
     for_each_block(
         &detected.input,
         |_| Cells::new(args),
-        |cells, block| Vec::from_iter(candidates.iter().map(|column| column.need(cells, block, &plan.time))),
+        |cells, block| {
+            candidates.iter().map(|column| column.need(cells, block, &plan.time)).collect::<Result<Vec<_>>>()
+        },
         |found| {
-            needs.iter_mut().zip(found).for_each(|(need, found)| *need = found.max(*need));
+            needs.iter_mut().zip(found?).for_each(|(need, found)| *need = found.max(*need));
             Ok(())
         },
     )?;
@@ -79,8 +81,8 @@ impl<'a> Candidate<'a> {
     }
 
     /// Lines without a valid time ask for nothing, because they are not loaded.
-    fn need(&self, cells: &mut Cells<'_>, block: &mut Block, time: &Field) -> Need {
-        block.format(&[self.field.source, time.source]);
+    fn need(&self, cells: &mut Cells<'_>, block: &mut Block, time: &Field) -> Result<Need> {
+        block.format(&[self.field.source, time.source])?;
         let own = self.field.column.data_type;
         let (range, mut need) = (integer_range(own), Need::Nothing);
         for (row, raw) in block.column(self.field.source, 0..block.rows()) {
@@ -112,7 +114,7 @@ impl<'a> Candidate<'a> {
             }
         }
         cells.null_words.clear();
-        need
+        Ok(need)
     }
 
     fn column(&self, need: Need) -> Option<Column> {

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use model::Error;
+use model::{Error, Result};
 
 use super::record::{Cell, Kind, Record};
 use super::typed::Typed;
@@ -102,25 +102,27 @@ impl Block {
     }
 
     /// Turns those of `columns` that are typed into text.
-    pub fn format(&mut self, columns: &[usize]) {
+    pub fn format(&mut self, columns: &[usize]) -> Result<()> {
         for &column in columns {
-            self.format_cells(column, 0..self.rows());
+            self.format_cells(column, 0..self.rows())?;
             if let Some(typed) = self.typed.get_mut(column) {
                 *typed = None;
             }
         }
+        Ok(())
     }
 
     /// Gives some cells their text. The column stays typed.
-    pub fn format_cells(&mut self, column: usize, rows: impl Iterator<Item = usize>) {
+    pub fn format_cells(&mut self, column: usize, rows: impl Iterator<Item = usize>) -> Result<()> {
         let Self { width, text, spans, typed, .. } = self;
-        let Some(Some(typed)) = typed.get(column) else { return };
+        let Some(Some(typed)) = typed.get(column) else { return Ok(()) };
         typed.format(rows, text, |row, span| {
             if let Some(own) = spans.get_mut(row * *width + column) {
                 *own = span;
             }
-        });
+        })?;
         self.pad();
+        Ok(())
     }
 
     pub(super) fn clear(&mut self, width: usize) {

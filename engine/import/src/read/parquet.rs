@@ -418,7 +418,7 @@ mod tests {
             let (mut chunk, mut block) = (reader.chunk(), Block::default());
             reader.fill(&mut chunk, 1)?;
             block.clear(2);
-            chunk.decode("f", &mut block, &|_| true).map(|()| block.format(&[0, 1]))
+            chunk.decode("f", &mut block, &|_| true).and_then(|()| block.format(&[0, 1]))
         };
         let errors: Vec<_> = (0..file.len()).filter_map(|at| read_flipped(at).err()).collect();
         assert!(

@@ -6,6 +6,7 @@ use arrow::array::{Array, AsArray as _, BooleanArray, Float32Array, Float64Array
 use arrow::datatypes::{DataType as Arrow, Decimal128Type, Float32Type, Float64Type, Int64Type, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use chrono::{DateTime, Datelike as _};
+use model::{Error, Result};
 
 use super::block::Span;
 use super::record::Kind;
@@ -109,10 +110,10 @@ impl Typed {
         rows: impl Iterator<Item = usize>,
         text: &mut String,
         mut set: impl FnMut(usize, Span),
-    ) {
+    ) -> Result<()> {
         let (array, options) = (self.array(), FormatOptions::new());
         let nulls = array.nulls();
-        let rows = rows.filter(|row| nulls.is_none_or(|nulls| nulls.is_valid(*row)));
+        let mut rows = rows.filter(|row| nulls.is_none_or(|nulls| nulls.is_valid(*row)));
         let kind = match self {
             Self::Times(times) => {
                 let mut date = (-1, [0; DATE_BYTES]);
@@ -128,18 +129,17 @@ impl Typed {
                 return format_with(numbers, rows, Kind::Number, text, set, write);
             }
             // Their text is there already.
-            Self::Words(words) => return rows.for_each(|row| set(row, words.span(row))),
+            Self::Words(words) => return rows.try_for_each(|row| words.span(row).map(|span| set(row, span))),
             Self::Booleans(_) => Kind::Bool,
             Self::Floats(_) | Self::Doubles(_) => Kind::Number,
         };
-        // Formatting a number or a boolean cannot fail.
-        let Ok(formatter) = ArrayFormatter::try_new(array, &options) else { return };
+        let formatter = ArrayFormatter::try_new(array, &options).map_err(Error::internal)?;
         for row in rows {
             let start = text.len();
-            if formatter.value(row).write(&mut *text).is_ok() {
-                set(row, Span::new(start, text.len(), kind));
-            }
+            formatter.value(row).write(&mut *text).map_err(Error::internal)?;
+            set(row, Span::new(start, text.len(), kind));
         }
+        Ok(())
     }
 }
 
@@ -161,8 +161,8 @@ impl Times {
     #[inline]
     fn write(&self, ns: i64, date: &mut (i64, [u8; DATE_BYTES]), out: &mut Vec<u8>) {
         let time = self.wall_time(ns);
-        let day = time.seconds / SECONDS_PER_DAY;
-        let second = u32::try_from(time.seconds % SECONDS_PER_DAY).unwrap_or_default();
+        let day = time.seconds.div_euclid(SECONDS_PER_DAY);
+        let second = time.seconds.rem_euclid(SECONDS_PER_DAY).cast_unsigned();
         if day != date.0 {
             *date = (day, date_text(ns));
         }
@@ -172,7 +172,7 @@ impl Times {
         write_digits(&mut bytes[14..16], second / 60 % 60);
         write_digits(&mut bytes[17..19], second % 60);
         if time.fraction_ns != 0 {
-            write_digits(&mut bytes[20..29], time.fraction_ns);
+            write_digits(&mut bytes[20..29], time.fraction_ns.into());
         }
         let (start, len) = (out.len(), self.text_bytes(time.digits));
         if self.is_utc {
@@ -192,7 +192,7 @@ fn format_with(
     text: &mut String,
     mut set: impl FnMut(usize, Span),
     mut write: impl FnMut(i64, &mut Vec<u8>),
-) {
+) -> Result<()> {
     let (base, mut bytes) = (text.len(), Vec::<u8>::new());
     // Consecutive rows often share their time or their device.
     let (mut last, mut span) = (None, Span::default());
@@ -205,14 +205,15 @@ fn format_with(
         }
         set(row, span);
     }
-    text.push_str(std::str::from_utf8(&bytes).unwrap_or_default());
+    text.push_str(std::str::from_utf8(&bytes).map_err(Error::internal)?);
+    Ok(())
 }
 
 fn date_text(ns: i64) -> [u8; DATE_BYTES] {
     let (date, mut bytes) = (DateTime::from_timestamp_nanos(ns).date_naive(), *b"0000-00-00");
-    write_digits(&mut bytes[..4], date.year().cast_unsigned());
-    write_digits(&mut bytes[5..7], date.month());
-    write_digits(&mut bytes[8..], date.day());
+    write_digits(&mut bytes[..4], date.year().cast_unsigned().into());
+    write_digits(&mut bytes[5..7], date.month().into());
+    write_digits(&mut bytes[8..], date.day().into());
     bytes
 }
 
@@ -234,7 +235,7 @@ fn write_number(number: i64, scale: usize, out: &mut Vec<u8>) {
 }
 
 #[inline(always)]
-fn write_digits(digits: &mut [u8], mut number: u32) {
+fn write_digits(digits: &mut [u8], mut number: u64) {
     for digit in digits.iter_mut().rev() {
         *digit = b'0' + (number % 10) as u8;
         number /= 10;

@@ -1,7 +1,10 @@
 //! Numbers the cells of a text column of Parquet, so that text which repeats is copied and examined once in each block.
 
+use std::ops::Range;
+
 use arrow::array::{Array as _, StringViewArray};
 use hashbrown::HashMap;
+use model::{Error, Result};
 
 use super::block::Span;
 use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX};
@@ -41,13 +44,20 @@ impl Words {
         self.spans.len()
     }
 
+    /// The codes of `rows`.
+    #[inline]
+    pub fn codes_of(&self, rows: Range<usize>) -> Result<&[u16]> {
+        self.codes.get(rows).ok_or_else(|| Error::internal("a row without a code"))
+    }
+
     pub(super) fn bytes_max(&self) -> usize {
         self.spans.iter().map(|span| span.range().len()).max().unwrap_or(0)
     }
 
     #[inline]
-    pub(super) fn span(&self, row: usize) -> Span {
-        self.codes.get(row).and_then(|code| self.spans.get(usize::from(*code))).copied().unwrap_or_default()
+    pub(super) fn span(&self, row: usize) -> Result<Span> {
+        let span = self.codes.get(row).and_then(|code| self.spans.get(usize::from(*code)));
+        span.copied().ok_or_else(|| Error::internal("a row without a word"))
     }
 }
 
