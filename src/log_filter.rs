@@ -14,6 +14,7 @@ const CRATES: &[&str] = &[
     "gateway",
     "gateway_api",
     "gateway_http",
+    "gateway_influxql",
     "gateway_mqtt",
     "grpc",
     "ingest",

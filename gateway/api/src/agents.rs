@@ -1,7 +1,4 @@
-//! What the routes of metric agents share: credentials, bodies, write options, and statuses that say whether to resend.
-
-mod database;
-mod failure;
+//! What the routes of metric agents share: bodies, write options and writes.
 
 use std::sync::Arc;
 
@@ -12,13 +9,11 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use bytes::Bytes;
 use engine::{PointOptions, SchemalessOutcome, Session};
-use gateway_http::{Authorization, Gateway, Params, Peer};
+use gateway_http::agent::{self, Failure};
+use gateway_http::{Gateway, Params};
 use ingest::points::{Decoder, Protocol};
-use model::Result;
+use model::{ErrorKind, Result, Zone};
 use parking_lot::Mutex;
-
-pub(crate) use self::database::create_database;
-pub(crate) use self::failure::Failure;
 
 /// The rejected points that a message describes.
 const MESSAGE_ERRORS_MAX: usize = 10;
@@ -43,26 +38,10 @@ pub(crate) struct AgentRequest {
 }
 
 impl AgentRequest {
-    /// Takes credentials from InfluxDB's parameters `u` and `p`, or else from the `Authorization` header.
     pub async fn authenticate(gateway: Gateway, request: Request) -> Result<Self> {
         let (head, body) = request.into_parts();
         let params = Params::of(&head.uri);
-        let authorization = match params.get("u").zip(params.get("p")) {
-            Some((user, password)) => {
-                Authorization::Password { user: user.into(), password: password.into() }
-            }
-            None => match Authorization::of(&head.headers)? {
-                // InfluxDB's clients send the same setting as `Token` or as `Bearer`, depending on their version.
-                Authorization::Token(token) => {
-                    Authorization::password(&token).unwrap_or(Authorization::Token(token))
-                }
-                password => password,
-            },
-        };
-        let peer = head.extensions.get().map(|Peer(address)| *address);
-        // Agents drop a batch after a 401, and the user may be newer than this node's metadata.
-        let session = gateway.engine.authenticate(authorization.credentials(), peer).await;
-        let session = session.map_err(|error| gateway.engine.retry_if_stale(error))?;
+        let session = agent::authenticate(&gateway.engine, &head, &params).await?;
         Ok(Self { gateway, session, params, headers: head.headers, body: Mutex::new(body) })
     }
 
@@ -99,6 +78,23 @@ impl AgentRequest {
             retention_policy: None,
             errors_max: MESSAGE_ERRORS_MAX,
         })
+    }
+
+    /// For protocols whose clients have no request that creates a database. If the user may not create it, the write
+    /// reports that it is missing.
+    pub async fn create_missing_database(&self, name: &str) -> Result<()> {
+        let engine = &self.gateway.engine;
+        if engine.metadata().catalog().database(name).is_ok() {
+            return Ok(());
+        }
+        let statement = agent::create_database(name.to_owned(), engine.default_replicas())?;
+        let created = engine.execute_parsed(&self.session, &engine.context(None, Zone::UTC), statement).await;
+        match created.map_err(|error| engine.retry_if_stale(error)) {
+            Ok(_) => drop(agent::warn_if_unreplicated(engine, name)),
+            Err(error) if error.code().kind() == ErrorKind::Denied => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     /// Writes the valid points of the body, and fails if there are others.

@@ -9,10 +9,11 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, get, post};
 use engine::SchemalessOutcome;
 use gateway_http::Gateway;
+use gateway_http::agent::Failure;
 use ingest::points::Protocol;
 use serde_json::{Value, json};
 
-use crate::agents::{AgentRequest, Failure, LISTED_ERRORS_MAX};
+use crate::agents::{AgentRequest, LISTED_ERRORS_MAX};
 
 /// The version that clients are told.
 const VERSION: &str = "2.4.1";

@@ -1,15 +1,17 @@
 //! What the routes of the HTTP port share: connections, limits, credentials and the origin check.
 //!
-//! This crate has no routes. The APIs, the console and MQTT over WebSocket build on it, so none of them depends on
-//! another.
+//! This crate has no routes. The APIs, InfluxQL, the console and MQTT over WebSocket build on it, so none of them
+//! depends on another.
 //!
 //! Each module imports only those after it:
 //!
-//! 1. `server`, `origin`, `body`: serve connections, check requests and read their bodies.
-//! 2. `socket`, `unread`, `bad_head`, `auth`, `params`, `response`, `batch`, `fragmenter`: the parts of a connection,
+//! 1. [`agent`]: the login and the errors of InfluxDB's clients and other metric agents.
+//! 2. `server`, `origin`, `body`: serve connections, check requests and read their bodies.
+//! 3. `socket`, `unread`, `bad_head`, `auth`, `params`, `response`, `batch`, `fragmenter`: the parts of a connection,
 //!    a request, a result and a WebSocket.
-//! 3. `state`: the settings and services that handlers get.
+//! 4. `state`: the settings and services that handlers get.
 
+pub mod agent;
 mod auth;
 mod bad_head;
 mod batch;
@@ -29,7 +31,9 @@ pub use body::{BodyLimit, is_broken_off, read_body, read_body_within};
 pub use fragmenter::{FRAGMENT_BYTES, Fragmenter};
 pub use origin::{check_origins, foreign_origin};
 pub use params::{Params, parse_zone};
-pub use response::{describe, json, refusal, status_of, with_note, with_retry_after};
+pub use response::{
+    GZIP_BYTES_MIN, accepts_gzip, describe, json, refusal, status_of, with_note, with_retry_after,
+};
 pub use server::{Peer, serve};
 pub use state::{Gateway, Mount, Settings};
 

@@ -1,11 +1,13 @@
 //! JSON responses, and the HTTP form of errors.
 
 use axum::body::Body;
-use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::header::{ACCEPT_ENCODING, CONTENT_TYPE, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use model::{Code, Error, ErrorKind};
 
+/// A shorter result fits one packet anyway, so it is not compressed.
+pub const GZIP_BYTES_MIN: usize = 1_024;
 const NOTE_CHARS_MAX: usize = 2_000;
 
 /// A response whose body is JSON text.
@@ -16,6 +18,16 @@ pub fn json(status: StatusCode, body: impl Into<Body>) -> Response {
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json; charset=utf-8"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     with_retry_after(response)
+}
+
+/// Whether the headers of a request allow a response compressed with gzip.
+pub fn accepts_gzip(request: &HeaderMap) -> bool {
+    let accepted = request.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    accepted.split(',').any(|entry| {
+        let (coding, weight) = entry.split_once(';').unwrap_or((entry, ""));
+        let is_refused = weight.trim().strip_prefix("q=").is_some_and(|weight| weight.parse() == Ok(0.0));
+        coding.trim().eq_ignore_ascii_case("gzip") && !is_refused
+    })
 }
 
 /// Adds `Retry-After` if the status is 503.

@@ -1,27 +1,21 @@
-//! InfluxDB's write API, in versions 1 to 3 and at TDengine's path.
+//! InfluxDB's write API, in versions 1 to 3 and at TDengine's path. `/query` is in the crate `gateway_influxql`.
 
-mod failure;
-mod influxql;
-mod query;
 mod write_lp;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, StatusCode, Uri};
+use axum::http::{StatusCode, Uri};
 use axum::middleware::map_response;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, get, post};
 use engine::PointOptions;
+use gateway_http::agent::{INFLUXDB_PREFIXES, INFLUXDB_VERSION, InfluxFailure, add_influxdb_version};
 use gateway_http::{Gateway, Params};
 use ingest::points::{LinePrecision, Protocol};
 use model::{Code, Error, Result, TimeUnit};
 use serde_json::json;
 
-use self::failure::InfluxFailure;
 use crate::agents::AgentRequest;
-
-/// The version that clients are told. InfluxDB 1.8 has the write APIs 1 and 2.
-const VERSION: &str = "1.8.10";
 
 pub(crate) fn routes() -> Router<Gateway> {
     let mut router = Router::new()
@@ -29,30 +23,23 @@ pub(crate) fn routes() -> Router<Gateway> {
         .route("/influxdb/v1/write", write_v1(Protocol::Line))
         .route("/api/v2/write", post(write_v2))
         .route("/api/v3/write_lp", post(write_lp::answer));
-    for prefix in ["", "/influxdb/v1"] {
+    for prefix in INFLUXDB_PREFIXES {
         router = router
-            .route(&format!("{prefix}/query"), get(query::answer).post(query::answer))
             .route(&format!("{prefix}/ping"), get(ping))
             .route(&format!("{prefix}/health"), get(health));
     }
-    router.route_layer(map_response(add_version))
-}
-
-async fn add_version(mut response: Response) -> Response {
-    response.headers_mut().insert("x-influxdb-version", HeaderValue::from_static(VERSION));
-    response.headers_mut().insert("x-influxdb-build", HeaderValue::from_static("Tidemark"));
-    response
+    router.route_layer(map_response(add_influxdb_version))
 }
 
 async fn ping(uri: Uri) -> Response {
     if Params::of(&uri).flag("verbose").unwrap_or(true) {
-        return gateway_http::json(StatusCode::OK, json!({ "version": VERSION }).to_string());
+        return gateway_http::json(StatusCode::OK, json!({ "version": INFLUXDB_VERSION }).to_string());
     }
     StatusCode::NO_CONTENT.into_response()
 }
 
 async fn health() -> Response {
-    let health = json!({ "name": "tidemark", "message": "ready for writes", "status": "pass", "checks": [], "version": VERSION });
+    let health = json!({ "name": "tidemark", "message": "ready for writes", "status": "pass", "checks": [], "version": INFLUXDB_VERSION });
     gateway_http::json(StatusCode::OK, health.to_string())
 }
 

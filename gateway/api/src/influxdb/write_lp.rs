@@ -6,6 +6,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use engine::{PointOptions, SchemalessOutcome};
+use gateway_http::agent::InfluxFailure;
 use gateway_http::{Gateway, Params};
 use ingest::points::{LinePrecision, Protocol};
 use model::truncate::TEXT_BYTES_MAX;
@@ -13,7 +14,6 @@ use model::{Error, Result, TimeUnit};
 use serde_json::{Value, json};
 
 use super::bucket_options;
-use super::failure::InfluxFailure;
 use crate::agents::{AgentRequest, LISTED_ERRORS_MAX};
 
 // Clients read `data` only if `error` is one of these, and only if there is no `message`.

@@ -14,8 +14,9 @@ use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use gateway_http::Gateway;
+use gateway_http::agent::Failure;
 
-use crate::agents::{AgentRequest, Failure};
+use crate::agents::AgentRequest;
 
 pub(crate) fn routes() -> Router<Gateway> {
     Router::new()

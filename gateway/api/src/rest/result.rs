@@ -7,13 +7,13 @@ use std::sync::Arc;
 use arrow::array::Int32Array;
 use arrow::record_batch::RecordBatch;
 use axum::body::Body;
-use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
+use axum::http::header::CONTENT_ENCODING;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use engine::{MESSAGE_BYTES, Outcome, ResultSender, ResultStream, Session};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use gateway_http::{Gateway, plain_arrays};
+use gateway_http::{GZIP_BYTES_MIN, Gateway, accepts_gzip, plain_arrays};
 use model::{Code, DataType, Error, Precision, Result};
 use query::plan::OutputColumn;
 
@@ -23,8 +23,6 @@ use super::json::{Encoder, Format};
 const SLICE_ROWS: usize = 1_024;
 const SLICE_BYTES: usize = 32 << 10;
 const CHUNK_BYTES: usize = MESSAGE_BYTES / 2;
-/// A shorter result fits one packet anyway.
-const GZIP_BYTES_MIN: usize = 1_024;
 
 pub(super) async fn respond(
     gateway: &Gateway,
@@ -98,15 +96,6 @@ async fn rows(
         response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     }
     Ok(response)
-}
-
-fn accepts_gzip(request: &HeaderMap) -> bool {
-    let accepted = request.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    accepted.split(',').any(|entry| {
-        let (coding, weight) = entry.split_once(';').unwrap_or((entry, ""));
-        let is_refused = weight.trim().strip_prefix("q=").is_some_and(|weight| weight.parse() == Ok(0.0));
-        coding.trim().eq_ignore_ascii_case("gzip") && !is_refused
-    })
 }
 
 /// The response body of a query, a chunk at a time.

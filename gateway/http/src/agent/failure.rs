@@ -9,6 +9,8 @@ use axum::http::StatusCode;
 use engine::SchemalessOutcome;
 use model::{Code, Error, ErrorKind};
 
+use crate::body::is_broken_off;
+
 /// Telegraf's `influxdb` output acts on these phrases, whatever the status is, and a message can quote them from a point.
 /// After the first, it creates the database and resends the batch.
 const RESEND_PHRASE: (&str, &str) = ("database not found", "database not-found");
@@ -23,14 +25,17 @@ const DROP_PHRASES: [(&str, &str); 5] = [
 
 /// An error response, before a protocol gives it its form.
 #[derive(Debug)]
-pub(crate) struct Failure {
+pub struct Failure {
+    /// It tells the agent whether to resend.
     pub status: StatusCode,
+    /// The error with its code and hint.
     pub message: String,
     /// The first rejected line.
     pub line: Option<u32>,
 }
 
 impl Failure {
+    /// A failure that names no line.
     pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
         Self { status, message: message.into(), line: None }
     }
@@ -67,7 +72,7 @@ impl From<Error> for Failure {
 }
 
 fn status(error: &Error) -> StatusCode {
-    if error.may_retry() || gateway_http::is_broken_off(error) {
+    if error.may_retry() || is_broken_off(error) {
         return StatusCode::SERVICE_UNAVAILABLE;
     }
     match error.code() {

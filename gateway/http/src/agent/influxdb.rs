@@ -1,17 +1,28 @@
-//! InfluxDB's error responses.
+//! InfluxDB's version headers and error responses.
 
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use model::Error;
 use serde_json::json;
 
-use crate::agents::Failure;
+use super::Failure;
 
+/// The version that clients are told. InfluxDB 1.8 has the write APIs 1 and 2.
+pub const INFLUXDB_VERSION: &str = "1.8.10";
+/// What the paths of InfluxDB 1 begin with: its own, and TDengine's.
+pub const INFLUXDB_PREFIXES: [&str; 2] = ["", "/influxdb/v1"];
 const HEADER_BYTES_MAX: usize = 1_024;
+
+/// Middleware that adds the headers by which clients recognize InfluxDB.
+pub async fn add_influxdb_version(mut response: Response) -> Response {
+    response.headers_mut().insert("x-influxdb-version", HeaderValue::from_static(INFLUXDB_VERSION));
+    response.headers_mut().insert("x-influxdb-build", HeaderValue::from_static("Tidemark"));
+    response
+}
 
 /// One body serves all clients: those of versions 1 and 3 read `error`, and those of version 2 read `code` and `message`.
 #[derive(Debug)]
-pub(super) struct InfluxFailure {
+pub struct InfluxFailure {
     code: &'static str,
     failure: Failure,
 }
@@ -55,7 +66,7 @@ impl IntoResponse for InfluxFailure {
         if let Some(line) = line {
             body["line"] = line.into();
         }
-        let mut response = gateway_http::json(status, body.to_string());
+        let mut response = crate::response::json(status, body.to_string());
         let ascii =
             message.chars().take(HEADER_BYTES_MAX).map(|c| if c.is_ascii_graphic() { c } else { ' ' });
         if let Ok(header) = HeaderValue::try_from(ascii.collect::<String>()) {

@@ -12,12 +12,13 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use engine::SchemalessOutcome;
 use gateway_http::Gateway;
+use gateway_http::agent::Failure;
 use model::{Code, Error};
 
 use self::decoder::WriteDecoder;
 use self::symbols::Symbols;
 use super::{TextFailure, snappy};
-use crate::agents::{AgentRequest, Failure};
+use crate::agents::AgentRequest;
 
 const MESSAGE_1: &str = "prometheus.WriteRequest";
 const MESSAGE_2: &str = "io.prometheus.write.v2.Request";
