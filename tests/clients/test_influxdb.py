@@ -67,15 +67,13 @@ def test_ping_and_health_need_no_credentials(http):
     assert requests.head(f"http://{http}/ping").status_code == 204
 
 
-def test_create_database_is_idempotent_and_other_influxql_is_refused(http, sql):
+def test_create_database_is_idempotent(http, sql):
     client, name = version_1(http), 'My "db"; --'
     client.create_database(name)
     client.create_database(name)
     client.write_points(["m v=1"], database=name, protocol="line")
     assert {"name": name} in client.get_list_database()
-    for statement in ["SELECT * FROM m", "DROP DATABASE d", "CREATE DATABASE d WITH DURATION 1d"]:
-        with pytest.raises(InfluxDBClientError, match="400.*InfluxQL.*/rest/sql"):
-            client.query(statement)
+    assert [point["v"] for point in client.query("SELECT * FROM m", database=name).get_points()] == [1]
     with pytest.raises(InfluxDBClientError, match="system database"):
         client.create_database("information_schema")
     assert sql(f"SELECT v FROM `{name}`.m") == [[1]]

@@ -52,6 +52,10 @@ class Client:
     def rest(self, statement):
         check(self.post("/rest/sql", statement).json())
 
+    def influxql(self, statement, **params):
+        [result] = self.post("/query", {"q": statement, "db": "plant", **params}).json()["results"]
+        assert "error" not in result, result
+
     def prometheus(self, verb, message):
         self.post(f"/prometheus/v1/remote_{verb}/plant", pyarrow.compress(message, "snappy", asbytes=True))
 
@@ -156,6 +160,9 @@ ROUTES = {
         lambda db: db.execute(f"BEGIN; DECLARE c CURSOR FOR {SELECT}")
     ),
     ("read", "postgres copy"): lambda c, s: c.postgres(copy_out),
+    ("read", "influxql"): lambda c, s: c.influxql("SELECT * FROM m"),
+    ("read", "influxql parameters"): lambda c, s: c.influxql("SELECT * FROM m WHERE k = $k", params='{"k": "a"}'),
+    ("read", "influxql series"): lambda c, s: c.influxql("SHOW SERIES FROM m"),
     ("read", "prometheus"): lambda c, s: c.prometheus("read", field(1, field(3, field(2, "k") + field(3, "a")))),
     **{
         ("write", name): lambda c, s, run=run: run(c, f"INSERT INTO plant.t VALUES ({s}000, 1)")
@@ -186,7 +193,9 @@ ROUTES = {
     ("subscribe", "kafka commit"): lambda c, s: c.kafka("commit", "p"),
     ("subscribe", "grpc"): lambda c, s: c.cli("subscribe", "p", "-g", "grpc", "--timeout", "1ms"),
     ("subscribe", "ws"): lambda c, s: c.tmq(),
-    ("administer", "influxql"): lambda c, s: c.post("/query", {"q": "CREATE DATABASE other"}),
+    ("administer", "influxql"): lambda c, s: c.influxql("CREATE DATABASE other"),
+    ("administer", "influxql drop"): lambda c, s: c.influxql("DROP DATABASE plant"),
+    ("administer", "influxql keep"): lambda c, s: c.influxql("ALTER RETENTION POLICY autogen ON plant DURATION 100d"),
 }
 
 

@@ -2,6 +2,8 @@
 
 mod flight;
 #[cfg(target_os = "linux")]
+mod influxql;
+#[cfg(target_os = "linux")]
 mod kafka;
 pub(crate) mod kafka_wire;
 mod listener;

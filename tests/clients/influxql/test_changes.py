@@ -1,0 +1,122 @@
+"""DELETE and DROP leave what they leave in the judge."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from influxql.dataset import POLICY
+from influxql.endpoint import Endpoint
+from influxql.pair import Pair
+
+POINTS = [
+    f"{series} v={second} {second}"
+    for series in ["cpu,host=a,dc=x", "cpu,host=b,dc=x", "cpu,dc=y", "mem,host=a", "Mem"]
+    for second in (10, 20, 30)
+]
+# Not SHOW SERIES: the judge forgets a series with its last point, and Tidemark only with DROP.
+CONTENTS = f"SELECT v FROM /.*/ GROUP BY host, dc; SELECT v FROM {POLICY}.cpu GROUP BY host, dc"
+
+
+def load(pair: Pair) -> None:
+    pair.write(POINTS, precision="s")
+    pair.write(POINTS[:6], precision="s", rp=POLICY)
+
+
+def test_deletes(pair: Pair) -> None:
+    for text in [
+        "DELETE FROM cpu WHERE time < 20s",
+        "DELETE FROM cpu WHERE time > 10s AND time <= '1970-01-01T00:00:20Z' AND host = 'a'",
+        "DELETE FROM cpu WHERE host != 'a'",
+        "DELETE FROM cpu WHERE host = '' OR host =~ /b/",
+        "DELETE FROM /(?i)mem/ WHERE time = 30s",
+        "DELETE WHERE host = 'a' AND time >= 20s",
+        "DELETE FROM cpu WHERE absent = 'a'",
+        "DELETE FROM absent",
+        "DELETE FROM cpu",
+    ]:
+        load(pair)
+        assert pair.query(text).series == []
+        assert not pair.query(CONTENTS).error, text
+
+
+def test_drops(pair: Pair) -> None:
+    for text in [
+        "DROP SERIES FROM cpu WHERE host = 'a'",
+        "DROP SERIES FROM cpu WHERE host !~ /a|b/",
+        "DROP SERIES WHERE host = 'a'",
+        "DROP SERIES FROM /em$/",
+        "DROP MEASUREMENT absent",
+        "DROP MEASUREMENT mem",
+        "DROP MEASUREMENT cpu",
+    ]:
+        load(pair)
+        assert pair.query(text).series == []
+        assert not pair.query(f"{CONTENTS}; SHOW SERIES; SHOW TAG VALUES WITH KEY = host").error, text
+    assert pair.query("SHOW MEASUREMENTS").rows == [["Mem"], ["mem"]]
+    # The types of its fields are gone too.
+    pair.write(['cpu v="text" 1'])
+    assert pair.query("SELECT * FROM cpu", epoch="ns").rows == [[1, "text"]]
+
+
+def test_a_condition_that_cannot_be_applied_deletes_nothing(pair: Pair) -> None:
+    load(pair)
+    before = pair.query(CONTENTS)
+    for text in [
+        "DELETE FROM cpu WHERE v = 10",
+        "DELETE FROM cpu WHERE host = 'a' AND v > 10",
+        "DELETE FROM cpu WHERE host = 'a' OR time < 20s",
+        "DROP SERIES FROM cpu WHERE time < 20s",
+        "DROP SERIES FROM cpu WHERE v = 10",
+        f"DELETE FROM {POLICY}.cpu",
+        "DELETE",
+    ]:
+        assert pair.tidemark.query(text).error, text
+        assert pair.tidemark.query(CONTENTS) == before, text
+
+
+def test_drop_database(pair: Pair) -> None:
+    load(pair)
+    name = pair.tidemark.database
+    assert not pair.query(f"DROP DATABASE {name}; DROP DATABASE {name}").error
+    assert [name] not in pair.tidemark.query("SHOW DATABASES").rows
+    assert str(pair.query("SELECT v FROM cpu").error).startswith(f"database not found: {name}")
+    assert not pair.query(f"CREATE DATABASE {name}; SELECT v FROM cpu; SHOW MEASUREMENTS").error
+
+
+def test_the_duration_of_the_default_policy_is_keep(http: str, judge: str, sql: Callable[[str], Any]) -> None:
+    pair = Pair(Endpoint(http, "kept"), Endpoint(judge, "kept"))
+    for text, days in [
+        ("CREATE DATABASE kept WITH DURATION 30d", 30),
+        ("ALTER RETENTION POLICY autogen ON kept DURATION 52w", 364),
+    ]:
+        assert not pair.query(text).error
+        [found], [expected] = (server.query("SHOW RETENTION POLICIES").rows for server in (pair.tidemark, pair.judge))
+        assert found[:2] == expected[:2] == ["autogen", f"{days * 24}h0m0s"]
+        [[keep]] = sql("SELECT `keep` FROM information_schema.ins_databases WHERE name = 'kept'")
+        assert keep.startswith((f"{days}d", f"{days * 1440}m")), keep
+
+
+@pytest.mark.parametrize("grant", ["READ", ""])
+def test_a_reader_cannot_delete(pair: Pair, sql: Callable[[str], Any], grant: str) -> None:
+    load(pair)
+    name = pair.tidemark.database
+    sql(f"CREATE USER {name} PASS 'Secret-123'")
+    if grant:
+        sql(f"GRANT {grant} ON {name}.* TO {name}")
+    user, before = Endpoint(pair.tidemark.address, name, (name, "Secret-123")), pair.query(CONTENTS)
+    for text in [
+        "DELETE FROM cpu",
+        "DELETE WHERE time < 20s",
+        "DROP SERIES FROM cpu WHERE host = 'a'",
+        "DROP MEASUREMENT cpu",
+        f"DROP DATABASE {name}",
+        f"ALTER RETENTION POLICY autogen ON {name} DURATION 30d",
+    ]:
+        assert user.query(text).status == 403, text
+    assert pair.query(CONTENTS) == before
+    if grant:
+        assert user.query(CONTENTS) == before
+    else:
+        for text in ["SELECT v FROM /.*/", "SHOW MEASUREMENTS", "SHOW SERIES", "SHOW TAG KEYS", "SHOW FIELD KEYS"]:
+            assert "cpu" not in user.query(text).text, text
