@@ -8,10 +8,13 @@ mod sink;
 mod time;
 
 use model::{Code, Error, Result, Zone};
+use tokio::sync::oneshot;
 
 use self::csv::Csv;
 use self::json::Json;
-pub(crate) use self::sink::{Sink, Start};
+use self::sink::Sink;
+pub(crate) use self::sink::Start;
+use crate::context::Context;
 use crate::scalar::Value;
 
 /// Text is sent, and other tasks get their turn, once there is this much.
@@ -34,6 +37,8 @@ pub(crate) struct Series<'a> {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Format {
     pub is_csv: bool,
+    pub is_pretty: bool,
+    pub accepts_gzip: bool,
     /// Times are integers in a unit of this many nanoseconds, instead of RFC 3339.
     pub epoch_ns: Option<i64>,
     /// JSON is sent as lines with at most this many rows.
@@ -67,10 +72,12 @@ pub(crate) struct Output {
 }
 
 impl Output {
-    pub fn new(format: Format, sink: Sink) -> Self {
+    /// `start` is told when the response can begin.
+    pub async fn new(cx: &Context, format: Format, start: oneshot::Sender<Start>) -> Result<Self> {
+        let sink = Sink::new(cx, format, start).await?;
         let encoder: Box<dyn Encoder> =
             if format.is_csv { Box::new(Csv::new(format)) } else { Box::new(Json::new(format)) };
-        Self { encoder, sink, text: Vec::new(), statement_start: Some(0) }
+        Ok(Self { encoder, sink, text: Vec::new(), statement_start: Some(0) })
     }
 
     /// Sets the zone of the statement's RFC 3339 times. Each statement begins with UTC.
@@ -97,6 +104,7 @@ impl Output {
     }
 
     async fn send(&mut self) -> Result<()> {
+        self.sink.admit(self.text.len())?;
         self.statement_start = None;
         let text = std::mem::replace(&mut self.text, Vec::with_capacity(PART_BYTES + PART_BYTES / 8));
         self.sink.send(text).await
@@ -123,6 +131,7 @@ impl Output {
             self.text.truncate(start);
             self.encoder.restart_statement();
         }
+        self.statement_start = None;
         !self.sink.is_broken() && self.encoder.fail_statement(message, &mut self.text)
     }
 

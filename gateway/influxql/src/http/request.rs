@@ -1,0 +1,153 @@
+//! The parameters of a request, from its URL and its body.
+
+use axum::body::Body;
+use axum::http::header::{ACCEPT, CONTENT_TYPE, ORIGIN, USER_AGENT};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderName, Method};
+use gateway_http::{Gateway, Params};
+use model::{Code, Error, Result};
+
+use super::multipart;
+use crate::context::Memory;
+use crate::output::Format;
+use crate::statement::{Batch, change_keywords};
+use crate::syntax::ast::Statement;
+use crate::syntax::{self, Parameters};
+
+/// Holds the longest text with each byte escaped, and its parameters.
+const FORM_BYTES_MAX: usize = 4 << 20;
+const CHUNK_ROWS_DEFAULT: usize = 10_000;
+/// A longer text is parsed off the I/O threads.
+const INLINE_BYTES_MAX: usize = 2 << 10;
+/// The memory of a syntax tree for each byte of its text.
+const TREE_BYTES_PER_BYTE: usize = 32;
+
+pub(super) struct Fields {
+    form: Vec<(String, String)>,
+    url: Params,
+}
+
+impl Fields {
+    /// Any body but a multipart one is a URL-encoded form, whatever its type and the method are.
+    pub async fn read(gateway: &Gateway, head: &Parts, url: Params, body: Body) -> Result<Self> {
+        let body = gateway_http::read_body(gateway, &head.headers, body).await?;
+        if body.len() > FORM_BYTES_MAX {
+            return Err(Error::with(
+                Code::RequestTooLarge,
+                format!("the form exceeds {FORM_BYTES_MAX} bytes"),
+            )
+            .hint("send the statements in several requests"));
+        }
+        let form = match multipart::boundary(header(&head.headers, &CONTENT_TYPE)) {
+            Some(boundary) => multipart::fields(&body, boundary)?,
+            None => {
+                Params::of_form(&body)?.pairs().map(|(name, value)| (name.into(), value.into())).collect()
+            }
+        };
+        Ok(Self { form, url })
+    }
+
+    /// The body comes before the URL, and an empty value counts as absent.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        let posted = self.form.iter().find(|(key, value)| key == name && !value.is_empty());
+        posted.map(|(_, value)| value.as_str()).or_else(|| self.url.get(name))
+    }
+
+    /// As in InfluxDB, an unknown value is no error. A client that asks for MessagePack gets JSON, which it reads too.
+    pub fn format(&self, headers: &HeaderMap) -> Format {
+        let chunk_rows = self.get("chunk_size").and_then(|rows| rows.parse().ok()).filter(|rows| *rows > 0);
+        Format {
+            is_csv: matches!(header(headers, &ACCEPT), "application/csv" | "text/csv"),
+            is_pretty: self.get("pretty") == Some("true"),
+            accepts_gzip: gateway_http::accepts_gzip(headers),
+            epoch_ns: self.get("epoch").map(str::trim).filter(|unit| !unit.is_empty()).map(unit_ns),
+            chunk_rows: (self.get("chunked") == Some("true"))
+                .then(|| chunk_rows.unwrap_or(CHUNK_ROWS_DEFAULT)),
+        }
+    }
+
+    /// Parses the statements, and reserves `memory` for them.
+    pub async fn batch(self, head: &Parts, format: Format, memory: &mut Memory) -> Result<Batch> {
+        let bytes =
+            ["q", "params"].into_iter().filter_map(|name| self.get(name)).map(str::len).sum::<usize>();
+        memory.grow(bytes * TREE_BYTES_PER_BYTE)?;
+        let statements = if bytes <= INLINE_BYTES_MAX {
+            self.parse()?
+        } else {
+            tokio::task::spawn_blocking(move || self.parse()).await.map_err(Error::internal)??
+        };
+        let is_get = head.method != Method::POST;
+        if is_get {
+            refuse_changes_by_link(&head.headers, &statements)?;
+        }
+        Ok(Batch { statements, is_get, is_chunked: format.chunk_rows.is_some() && !format.is_csv })
+    }
+
+    fn parse(&self) -> Result<Vec<Statement>> {
+        let text = self.get("q").map(str::trim).filter(|text| !text.is_empty()).ok_or_else(|| {
+            Error::text(Code::InvalidParameters, r#"missing required parameter "q""#)
+                .hint("send the statements as q, in the URL or in a form")
+        })?;
+        let parameters = self.get("params").map(Parameters::from_json).transpose()?.unwrap_or_default();
+        syntax::parse(text, &parameters)
+    }
+}
+
+fn header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> &'a str {
+    headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+}
+
+fn unit_ns(epoch: &str) -> i64 {
+    match epoch {
+        "u" => 1_000,
+        "ms" => 1_000_000,
+        "s" => 1_000_000_000,
+        "m" => 60_000_000_000,
+        "h" => 3_600_000_000_000,
+        _ => 1,
+    }
+}
+
+/// Any page or mail can make a browser GET a URL with the default password in it. The port's origin check cannot see that:
+/// such a request has no origin, and over plain HTTP no `Sec-Fetch-Site` either. Client libraries send changes by GET too, so
+/// only browsers are refused. Creating a database loses nothing, and scripts that pass for a browser rely on it.
+fn refuse_changes_by_link(headers: &HeaderMap, statements: &[Statement]) -> Result<()> {
+    let is_browser = header(headers, &USER_AGENT).starts_with("Mozilla/");
+    if !is_browser || headers.contains_key(ORIGIN) {
+        return Ok(());
+    }
+    let mut others =
+        statements.iter().filter(|statement| !matches!(statement, Statement::CreateDatabase { .. }));
+    match others.find_map(change_keywords) {
+        None => Ok(()),
+        Some(keywords) => {
+            Err(Error::text(Code::ForeignOrigin, format!("a browser may not send {keywords} by GET"))
+                .hint("nothing was executed: send the request by POST"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::HeaderValue;
+
+    use super::*;
+
+    #[test]
+    fn only_a_browser_without_an_origin_is_refused_a_change() {
+        let browser = "Mozilla/5.0 (X11; Linux x86_64)";
+        for (agent, origin, text, is_refused) in [
+            (browser, None, "SHOW DATABASES; DROP DATABASE d", true),
+            (browser, None, "DELETE FROM m", true),
+            (browser, None, "CREATE DATABASE d; SELECT v FROM m", false),
+            (browser, Some("http://localhost:6041"), "DROP DATABASE d", false),
+            ("python-requests/2.32", None, "DROP DATABASE d", false),
+        ] {
+            let mut headers = HeaderMap::new();
+            headers.insert(USER_AGENT, HeaderValue::from_static(agent));
+            headers.extend(origin.map(|origin| (ORIGIN, HeaderValue::from_static(origin))));
+            let statements = syntax::parse(text, &Parameters::default()).unwrap();
+            assert_eq!(refuse_changes_by_link(&headers, &statements).is_err(), is_refused, "{text}");
+        }
+    }
+}

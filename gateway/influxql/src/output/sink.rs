@@ -1,0 +1,112 @@
+//! Passes the text of a response to its connection: whole if it is short, or else through the engine's result queue.
+
+use std::io::Write as _;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use engine::{ResultSender, Session};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use gateway_http::GZIP_BYTES_MIN;
+use model::{Code, Error, Result};
+use tokio::sync::oneshot;
+
+use super::Format;
+use super::indent::Indenter;
+use crate::context::{Context, Memory};
+
+/// Three parts in the queue, one in the transport, and one that is being encoded or waits for the queue.
+const PARTS_HELD: usize = 5;
+
+/// How a successful response begins.
+pub(crate) struct Start {
+    pub is_gzip: bool,
+    /// `None` if the body comes through the queue.
+    pub whole_body: Option<Bytes>,
+}
+
+pub(super) struct Sink {
+    /// Taken when the response begins.
+    start: Option<oneshot::Sender<Start>>,
+    queue: Arc<ResultSender<Bytes>>,
+    session: Session,
+    memory: Memory,
+    part_bytes_max: usize,
+    indenter: Option<Indenter>,
+    accepts_gzip: bool,
+    gzip: Option<GzEncoder<Vec<u8>>>,
+    is_broken: bool,
+}
+
+impl Sink {
+    pub async fn new(cx: &Context, format: Format, start: oneshot::Sender<Start>) -> Result<Self> {
+        Ok(Self {
+            start: Some(start),
+            queue: Arc::clone(&cx.queue),
+            session: cx.session.clone(),
+            memory: cx.memory().await?,
+            part_bytes_max: 0,
+            indenter: (format.is_pretty && !format.is_csv).then(Indenter::default),
+            accepts_gzip: format.accepts_gzip,
+            gzip: None,
+            is_broken: false,
+        })
+    }
+
+    pub fn has_started(&self) -> bool {
+        self.start.is_none()
+    }
+
+    /// Whether a part of the text was lost, so that nothing may follow it.
+    pub fn is_broken(&self) -> bool {
+        self.is_broken
+    }
+
+    /// Fails unless a part of this size may be sent. Nothing is lost then, so an error can still take its place.
+    pub fn admit(&mut self, text_bytes: usize) -> Result<()> {
+        self.session.check_open()?;
+        if text_bytes > self.part_bytes_max {
+            // Indenting puts each value on a line of its own.
+            let growth = if self.indenter.is_some() { 8 } else { 1 };
+            self.memory.resize(text_bytes * growth * PARTS_HELD)?;
+            self.part_bytes_max = text_bytes;
+        }
+        Ok(())
+    }
+
+    pub async fn send(&mut self, text: Vec<u8>) -> Result<()> {
+        self.is_broken = true;
+        let part = self.encode(text, false)?;
+        self.begin(None)?;
+        self.queue.send(part).await?;
+        self.is_broken = false;
+        tokio::task::yield_now().await;
+        Ok(())
+    }
+
+    pub async fn finish(mut self, text: Vec<u8>) -> Result<()> {
+        let part = self.encode(text, true)?;
+        if self.has_started() { self.queue.finish(part).await } else { self.begin(Some(part)) }
+    }
+
+    fn begin(&mut self, whole_body: Option<Bytes>) -> Result<()> {
+        let Some(start) = self.start.take() else { return Ok(()) };
+        let sent = start.send(Start { is_gzip: self.gzip.is_some(), whole_body });
+        sent.map_err(|_| Error::of(Code::Terminated))
+    }
+
+    fn encode(&mut self, mut text: Vec<u8>, is_last: bool) -> Result<Bytes> {
+        if let Some(indenter) = &mut self.indenter {
+            text = indenter.indent(&text);
+        }
+        if !self.has_started() && self.accepts_gzip && text.len() >= GZIP_BYTES_MIN {
+            self.gzip = Some(GzEncoder::new(Vec::new(), Compression::fast()));
+        }
+        let Some(gzip) = &mut self.gzip else { return Ok(text.into()) };
+        gzip.write_all(&text).map_err(Error::internal)?;
+        if is_last {
+            gzip.try_finish().map_err(Error::internal)?;
+        }
+        Ok(std::mem::take(gzip.get_mut()).into())
+    }
+}
