@@ -9,6 +9,7 @@ from pathlib import Path
 import alerts
 import consumers
 import holding_groups
+import influxql
 import ingest
 import kafka_port
 import kafka_producers
@@ -37,6 +38,7 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "idle": consumers.idle,
     "idle-vgroups": vgroups.idle,
     "point-query": point_query.latency,
+    "influxql": influxql.latency,
     "scrub": scrub.cost,
     "postgres-prepared": postgres_queries.prepared,
     "postgres-idle": postgres_queries.idle,
@@ -65,7 +67,7 @@ COMPARISONS: dict[str, Callable[[Path, Path, int], Iterator[str]]] = {
 # The ratios of the other workloads are of rates.
 LOWER_IS_BETTER = {"ingest-memory", "schema-changes", "sparse", "widths", "idle", "point-query", "mqtt-sessions"}
 LOWER_IS_BETTER |= {"postgres-prepared", "postgres-idle", "postgres-fetch", "kafka-latency", "kafka-idle"}
-LOWER_IS_BETTER |= {"idle-vgroups", "old-backlog-cost", "holding-groups", "alerts"}
+LOWER_IS_BETTER |= {"idle-vgroups", "old-backlog-cost", "holding-groups", "alerts", "influxql"}
 
 
 def main() -> None:

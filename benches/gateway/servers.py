@@ -217,18 +217,22 @@ def victoria_metrics() -> Iterator[Server]:
 
 
 @contextmanager
-def influxdb() -> Iterator[Server]:
+def influxdb(data_settings: str = "") -> Iterator[Server]:
+    """`data_settings` are further lines of the section `[data]`."""
     program, address = debian_program("influxdb", "influxd"), free_address()
     with TemporaryDirectory() as data:
         config = Path(data) / "influxdb.conf"
         config.write_text(f"""
             reporting-disabled = true
+            reporting-enabled = false
             bind-address = "127.0.0.1:0"
             [meta]
             dir = "{data}/meta"
             [data]
             dir = "{data}/data"
             wal-dir = "{data}/wal"
+            query-log-enabled = false
+            {data_settings}
             [monitor]
             store-enabled = false
             [http]
