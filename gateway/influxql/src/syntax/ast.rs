@@ -1,6 +1,6 @@
 //! The syntax tree of InfluxQL. Names and strings are unquoted, and bound parameters have become literals and names.
 //!
-//! A tree is at most [`LEVELS_MAX`] levels high, subqueries included, so code may recurse over it. A chain of `AND` or of
+//! A tree has at most [`LEVELS_MAX`] levels above its leaves, subqueries included, so code may recurse over it. A chain of `AND` or of
 //! `OR` is one level with a list of any length: loop over the list, and do not fold it into nested pairs.
 //!
 //! Parentheses leave no node. `-x` is `-1 * x`, as in InfluxDB, and the sign of a literal is part of its value.
@@ -20,6 +20,12 @@ pub struct Place {
 impl PartialEq for Place {
     fn eq(&self, _: &Self) -> bool {
         true
+    }
+}
+
+impl From<Place> for model::Place {
+    fn from(Place { line, column }: Place) -> Self {
+        Self { line, column }
     }
 }
 
@@ -80,7 +86,7 @@ pub struct Policy {
     pub default: bool,
 }
 
-/// `[FROM ..] [WHERE ..]`, with at least one of them. No measurement names a database, and only DELETE's name a policy.
+/// `[FROM ..] [WHERE ..]`, with at least one of them. No measurement names a database or a policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Deletion {
     pub from: Vec<Measurement>,
@@ -138,7 +144,7 @@ pub struct Select {
     pub rows: Page,
     /// `SLIMIT` and `SOFFSET`.
     pub series: Page,
-    /// The argument of `tz()`. The parser has checked that the zone exists.
+    /// The argument of `tz()`. The parser has checked that `model::Zone::parse` reads it.
     pub zone: Option<String>,
     pub place: Place,
 }
@@ -151,7 +157,7 @@ pub enum Order {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Page {
-    /// `LIMIT 0` is `None`.
+    /// `LIMIT 0` is `None`. Both numbers are at most `i64::MAX`.
     pub limit: Option<u64>,
     pub offset: u64,
 }
@@ -212,7 +218,7 @@ pub enum Fill {
     Float(f64),
 }
 
-/// A regular expression in Go's syntax, without the slashes, and with `\/` as `/`. The parser has checked its syntax.
+/// A regular expression in Go's syntax, without the slashes, and with `\/` as `/`. Compiling it can still fail.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Regex {
     pub text: String,
