@@ -95,7 +95,7 @@ impl<'a> Parser<'a> {
     /// The error for the next token.
     pub fn unexpected(&self, expected: &str) -> Error {
         let written = self.start.rest.strip_suffix(self.lexer.rest).unwrap_or(self.start.rest);
-        let general = "check the statement at this place; docs/influxql.md describes the language";
+        let general = "check the spelling and the order of the clauses at this place";
         let (found, hint) = match &self.token {
             Token::Invalid { problem, hint } => return error(problem, self.place(), hint),
             Token::Illegal { hint } => (written, *hint),
