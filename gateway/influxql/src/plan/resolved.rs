@@ -22,9 +22,9 @@ pub(crate) struct Plan {
     pub keys: Vec<Key>,
     /// The condition for measurements.
     pub filter: Filter,
-    /// The same condition for the rows of subqueries.
+    /// The same condition for the rows of subqueries, if there are any.
     pub subquery_filter: Filter,
-    /// With `GROUP BY time`, it ends at `now()` by default.
+    /// The statement's own range. With `GROUP BY time`, it ends at `now()` unless this or an outer statement has an upper bound.
     pub time: TimeRange,
     /// The statement's own, or else that of the nearest outer one. `None` in a raw query.
     pub interval: Option<Interval>,

@@ -1,6 +1,6 @@
 //! The mathematical functions.
 
-use super::{Type, Value};
+use super::Value;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Math {
@@ -53,23 +53,14 @@ impl Math {
         if matches!(self, Self::Atan2 | Self::Log | Self::Pow) { 2 } else { 1 }
     }
 
-    /// Whether the result has the type of the argument. Otherwise it is a float.
-    pub fn keeps_type(self) -> bool {
-        matches!(self, Self::Abs | Self::Ceil | Self::Floor | Self::Round)
-    }
-
-    /// Whether the select list may give the function this type.
-    pub fn accepts(self, argument: Type) -> bool {
-        if matches!(self, Self::Acos | Self::Asin) { argument == Type::Float } else { argument.is_numeric() }
-    }
-
     /// `Null` unless the arguments are numbers. A function of one argument ignores `second`.
+    ///
+    /// `ceil`, `floor` and `round` return an integer as it is. So does `abs` in InfluxDB 1.6, even a negative one.
     pub fn apply(self, first: &Value, second: &Value) -> Value {
-        match *first {
-            // InfluxDB 1.6 returns a negative integer unchanged, which later releases correct.
-            Value::Integer(value) if self == Self::Abs => return Value::Integer(value.wrapping_abs()),
-            Value::Integer(_) | Value::Unsigned(_) if self.keeps_type() => return first.clone(),
-            _ => {}
+        if matches!(first, Value::Integer(_) | Value::Unsigned(_))
+            && matches!(self, Self::Abs | Self::Ceil | Self::Floor | Self::Round)
+        {
+            return first.clone();
         }
         first.as_f64().and_then(|x| self.on_floats(x, second.as_f64())).map_or(Value::Null, Value::Float)
     }

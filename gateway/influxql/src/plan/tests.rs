@@ -1,0 +1,1 @@
+//! Plans, with the answers of InfluxDB 1.6.7.
