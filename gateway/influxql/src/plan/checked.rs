@@ -129,7 +129,7 @@ impl Checked {
 
     fn grouping<'a>(&self, names: &Names<'a>, regexes: &dyn Regexes) -> Result<Grouping<'a>> {
         let mut tags = names.tags();
-        let mut grouped = BTreeSet::new();
+        let mut grouped = BTreeSet::<&str>::new();
         let (mut has_all, mut has_regex) = (false, false);
         for dimension in &self.dimensions {
             match dimension {

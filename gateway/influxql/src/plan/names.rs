@@ -24,7 +24,7 @@ struct Exported {
 
 impl<'a> Names<'a> {
     pub fn new(schema: &'a Schema, subqueries: &[&'a Plan]) -> Self {
-        let (mut columns, mut dimensions) = (BTreeMap::new(), BTreeSet::new());
+        let (mut columns, mut dimensions) = (BTreeMap::<&str, Exported>::new(), BTreeSet::<&str>::new());
         for &plan in subqueries {
             dimensions.extend(plan.dimensions.iter().map(String::as_str));
             for (name, origin) in &plan.exports {
