@@ -107,6 +107,12 @@ impl Options {
         })
     }
 
+    /// Whether an invalid line is left out. Otherwise it ends the import.
+    #[must_use]
+    pub fn skips_errors(&self) -> bool {
+        self.on_error == OnError::Skip
+    }
+
     pub(super) fn zone(&self) -> Zone {
         Zone::parse(self.zone_name()).unwrap_or_default()
     }

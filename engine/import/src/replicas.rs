@@ -28,7 +28,8 @@ impl Dnodes {
     }
 
     /// The highest REPLICA option that they allow now.
-    pub(super) const fn replicas(self) -> u8 {
+    #[must_use]
+    pub const fn replicas(self) -> u8 {
         if self.ready >= 3 { 3 } else { 1 }
     }
 

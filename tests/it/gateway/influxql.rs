@@ -45,6 +45,12 @@ fn shell_and_libraries() {
 }
 
 #[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn copy() {
+    run("test_copy.py");
+}
+
+#[test]
 #[ignore = "extended suite: 50,000 queries, each also on InfluxDB"]
 fn extended_generated_queries() {
     let variables = [("INFLUXQL_QUERIES", "50000".as_ref())];

@@ -1,4 +1,4 @@
-//! `tidemark import`, `export` and `replicate`: the commands that move rows in bulk. They reach the server only through
+//! `tidemark import`, `export` and `replicate`: the commands that move rows in bulk. They reach Tidemark only through
 //! the SDK.
 //!
 //! Each layer imports only those below it:

@@ -7,6 +7,8 @@ use import::{Options, TableName};
 use tool_common::SqlName;
 use tool_common::connect::ConnectArgs;
 
+use super::influx::{self, InfluxArgs};
+
 const AFTER_HELP: &str = "\
 Reads the whole input first to detect its format, encoding, delimiter, header, time column, time format,
 decimal mark and NULL words, reports them on stderr, then loads the rows. If a value is ambiguous
@@ -23,6 +25,10 @@ A time with more digits than the database's precision makes its line invalid; it
 InfluxDB line protocol goes into a database, and gets the same tables as live writes. The unit of its
 timestamps is detected, or given by --time-format.
 
+A URL copies a database from a running InfluxDB 1, with all retention policies, and compares the counts
+of each field. The same command resumes an interrupted copy. InfluxDB's login is in the URL, or in
+INFLUX_USERNAME and INFLUX_PASSWORD.
+
 Limits: 4 MiB per line and 5121 columns. See docs/import.md.
 
 Examples:
@@ -30,33 +36,38 @@ tidemark import sensor.csv --into plant.sensor --dry-run
 tidemark import air.csv.gz --into city.air --tags station --name 'air_{station}' --tz +08:00
 tidemark import excel.csv --into plant.m --ts Date,Time --time-format '%d/%m/%Y %H:%M'
 tidemark import export.lp.gz --into sensors
+tidemark import http://localhost:8086/sensors --into sensors
 cat events.jsonl | tidemark import - --into plant.events";
 
 /// `tidemark import`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct ImportArgs {
-    /// CSV, xlsx, JSON, Parquet or line protocol, plain or gzip; `-` is stdin; or an exported directory
+    /// CSV, xlsx, JSON, Parquet or line protocol, plain or gzip; `-` is stdin; an exported directory; or
+    /// http[s]://HOST:PORT/DB of InfluxDB 1
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// Destination table, or super table with --tags; for line protocol or a directory, the database
+    /// Destination table, or super table with --tags; for line protocol, a directory or a URL, the database
     #[arg(long, value_name = "DB[.TABLE]", value_parser = parse_into)]
     pub into: TableName,
     /// How the file is read
     #[command(flatten)]
     pub options: Options,
+    /// How InfluxDB is read
+    #[command(flatten)]
+    pub influx: Box<InfluxArgs>,
     /// Server and user
     #[command(flatten)]
     pub connect: ConnectArgs,
 }
 
 impl ImportArgs {
-    /// A directory goes into a database.
+    /// A directory or a URL goes into a database, and only some flags apply to a URL.
     pub fn check(&self) -> Result<(), String> {
         if self.file.is_dir() && !self.into.table.is_empty() {
             return Err(format!("{} is a directory: give --into only a database", self.file.display()));
         }
-        Ok(())
+        influx::check(&self.file, &self.into, &self.options, &self.influx)
     }
 }
 

@@ -1,7 +1,8 @@
-//! `tidemark import`: loads files with the crate `import`, and reports on stderr.
+//! `tidemark import`: loads files with the crate `import`, or copies from InfluxDB, and reports on stderr.
 
 mod args;
 mod directory;
+mod influx;
 mod report;
 mod schema_files;
 mod sender;
@@ -22,6 +23,11 @@ const USAGE_ERROR_STATUS: u8 = 2;
 
 /// Runs the command.
 pub(super) async fn run(args: ImportArgs) -> Result<ExitCode> {
+    if influx::is_url(&args.file) {
+        let summary = influx::run(&args).await?;
+        report::summary(&summary, false);
+        return summary.error.map_or(Ok(ExitCode::SUCCESS), Err);
+    }
     let imports = if args.file.is_dir() { directory::imports(&args)? } else { vec![args] };
     for args in imports {
         let status = import_file(args).await?;
@@ -32,7 +38,7 @@ pub(super) async fn run(args: ImportArgs) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn import_file(ImportArgs { file, into, options, connect }: ImportArgs) -> Result<ExitCode> {
+async fn import_file(ImportArgs { file, into, options, connect, .. }: ImportArgs) -> Result<ExitCode> {
     let is_dry_run = options.dry_run;
     let (source, options) = (Source::open(&file)?, Options { into, ..options });
     let now_s = || unix_time_ns() / 1_000_000_000;

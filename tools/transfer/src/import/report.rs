@@ -23,10 +23,19 @@ impl Progress {
         let style = ProgressStyle::with_template("{bar:40} {human_pos}/{human_len} rows {eta}");
         Self(ProgressBar::no_length().with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())))
     }
+
+    /// Prints a line above the bar.
+    pub fn line(&self, text: &str) {
+        self.0.suspend(|| note(text));
+    }
 }
 
 impl Observer for Progress {
     fn progress(&self, rows: u64) {
+        // The length can be an estimate.
+        if self.0.length().is_some_and(|length| length < rows) {
+            self.0.set_length(rows);
+        }
         self.0.set_position(rows);
     }
 

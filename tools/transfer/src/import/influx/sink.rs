@@ -1,0 +1,234 @@
+//! Checks the points of one part, and writes them in batches.
+
+use std::collections::BTreeMap;
+
+use client::Connection;
+use import::{Child, excerpt};
+use ingest::points::series_table_name;
+use model::limits::{check_row_bytes, check_table_name, check_tag_bytes, value_bytes};
+use model::{Code, ColumnDef, DataType, Error, ErrorKind, Precision, Result, Value, Zone, format_timestamp};
+
+use super::catalog::Part;
+use super::field::{Field, convert, spelling};
+use super::select::Point;
+use super::table::{Key, Need, Table, statements};
+
+const PENDING_BYTES_MAX: usize = 16 << 20;
+const UNACKNOWLEDGED_BYTES_MAX: usize = 32 << 20;
+/// The server refuses a whole batch if one of its rows leaves KEEP on the way.
+const KEEP_MARGIN_NS: i64 = 600_000_000_000;
+/// No number or boolean has a longer text.
+const NUMBER_BYTES_MAX: usize = 24;
+/// Live writers may change the table at the same time.
+const CHANGE_ATTEMPTS: usize = 3;
+
+/// The values of a row, and the position of its table among the pending ones.
+type Row = (usize, Vec<Value>);
+
+pub(super) struct Sink<'a> {
+    connection: &'a Connection,
+    database: &'a str,
+    part: &'a Part,
+    table: Option<Table>,
+    /// The current series is the last one.
+    children: Vec<Child>,
+    /// The first tick that the current series accepts.
+    first_tick: i64,
+    /// By the positions of their columns. A NULL for a missing field would overwrite a stored value.
+    rows: BTreeMap<Vec<usize>, Vec<Row>>,
+    pending_bytes: usize,
+}
+
+impl<'a> Sink<'a> {
+    pub fn new(connection: &'a Connection, database: &'a str, part: &'a Part) -> Self {
+        let (children, rows) = (Vec::new(), BTreeMap::new());
+        Self { connection, database, part, table: None, children, first_tick: 0, rows, pending_bytes: 0 }
+    }
+
+    /// Prepares for `points` of the series with `tags`. The inner error is why none of them can be stored.
+    pub async fn start_series(
+        &mut self,
+        tags: &BTreeMap<String, String>,
+        points: &[Point],
+    ) -> Result<Result<()>> {
+        if self.pending_bytes >= PENDING_BYTES_MAX {
+            self.send().await?;
+        }
+        let part = self.part;
+        let given = tags.iter().filter(|(_, value)| !value.is_empty());
+        let mut tags = Vec::from_iter(given.map(|(name, value)| (Key::Tag(name), value.as_str())));
+        tags.extend(part.policy.stored_name.as_deref().map(|policy| (Key::Policy, policy)));
+        let needs = needs(&part.fields, &tags, points);
+        if !self.meets(&needs) {
+            self.flush().await?;
+            match self.make_room(&needs).await {
+                Err(error) if is_about_data(&error) => return Ok(Err(error)),
+                made => made?,
+            }
+        }
+        let table = self.table()?;
+        let child = match child(table, &part.measurement, &tags) {
+            Ok(child) => child,
+            Err(error) => return Ok(Err(error)),
+        };
+        self.first_tick = table.first_tick(&child.name, KEEP_MARGIN_NS);
+        self.pending_bytes += child.name.len() + size_of_val(child.tags.as_slice());
+        self.pending_bytes += tags.iter().map(|(_, value)| value.len()).sum::<usize>();
+        self.children.push(child);
+        Ok(Ok(()))
+    }
+
+    /// Queues a point of the current series. An error is about that point.
+    pub fn push(&mut self, point: &Point) -> Result<()> {
+        let table = self.table()?;
+        let target = table.writer.target();
+        let tick = target.precision().ticks_from_ns(point.time_ns);
+        if tick < self.first_tick || tick > *target.times_by_table().common.end() {
+            return Err(outside_keep(self.first_tick, target.precision()));
+        }
+        let (mut layout, mut row, mut bytes) = (vec![0], vec![Value::Timestamp(tick)], size_of::<i64>());
+        for (at, value) in &point.values {
+            let field =
+                self.part.fields.get(*at).ok_or_else(|| Error::internal("a value without a field"))?;
+            let (position, column) = found(table, Key::Field(&field.name))?;
+            let value = convert(value, column.data_type).ok_or_else(|| misfit("field", column, value))?;
+            bytes += value_bytes(column.data_type, &value);
+            layout.push(position);
+            row.push(value);
+        }
+        check_row_bytes(bytes)?;
+        let child =
+            self.children.len().checked_sub(1).ok_or_else(|| Error::internal("a point without a series"))?;
+        self.pending_bytes += bytes + size_of_val(row.as_slice()) + size_of::<Row>();
+        self.rows.entry(layout).or_default().push((child, row));
+        Ok(())
+    }
+
+    /// Waits until all points are acknowledged. It ends the current series.
+    pub async fn flush(&mut self) -> Result<()> {
+        self.send().await?;
+        match &self.table {
+            Some(table) => table.writer.flush().await.map(drop),
+            None => Ok(()),
+        }
+    }
+
+    async fn send(&mut self) -> Result<()> {
+        let (children, layouts) = (std::mem::take(&mut self.children), std::mem::take(&mut self.rows));
+        self.pending_bytes = 0;
+        for (layout, rows) in layouts {
+            let table = self.table()?;
+            let batch = batch(table, &layout, &rows, &children)?;
+            table.writer.wait_for_backlog(UNACKNOWLEDGED_BYTES_MAX).await;
+            if let Err(error) = table.writer.write(batch).await {
+                // If an earlier write has failed, only the flush tells why.
+                return table.writer.flush().await.and(Err(error));
+            }
+        }
+        Ok(())
+    }
+
+    fn table(&self) -> Result<&Table> {
+        self.table.as_ref().ok_or_else(|| Error::internal("points without a table"))
+    }
+
+    fn meets(&self, needs: &[Need<'_>]) -> bool {
+        self.table.as_ref().is_some_and(|table| needs.iter().all(|need| table.columns.meets(need)))
+    }
+
+    async fn make_room(&mut self, needs: &[Need<'_>]) -> Result<()> {
+        let (part, mut attempts, mut failure) = (self.part, 0, None);
+        check_table_name(&part.measurement)?;
+        loop {
+            self.table = Table::open(self.connection, self.database, &part.measurement).await?;
+            if self.meets(needs) {
+                return Ok(());
+            }
+            if attempts == CHANGE_ATTEMPTS {
+                return Err(
+                    failure.unwrap_or_else(|| Error::internal("a table lacks the columns that were added"))
+                );
+            }
+            attempts += 1;
+            let stored = self.table.as_ref().map(|table| &table.columns);
+            for sql in statements(self.database, &part.measurement, stored, needs)? {
+                if let Err(error) = self.connection.sql(&sql).await {
+                    failure = Some(error);
+                    break;
+                }
+            }
+        }
+    }
+}
+
+/// Whether other points could still be stored.
+pub(super) fn is_about_data(error: &Error) -> bool {
+    matches!(error.code().kind(), ErrorKind::Invalid | ErrorKind::Limit) && !error.may_retry()
+}
+
+/// Tags come first, so that they keep a name which a field has too, as in live writes.
+fn needs<'a>(fields: &'a [Field], tags: &[(Key<'a>, &str)], points: &[Point]) -> Vec<Need<'a>> {
+    let mut longest: Vec<Option<usize>> = vec![None; fields.len()];
+    for (at, value) in points.iter().flat_map(|point| &point.values) {
+        let bytes = if let Value::Text(text) = value { text.len() } else { NUMBER_BYTES_MAX };
+        if let Some(longest) = longest.get_mut(*at) {
+            *longest = (*longest).max(Some(bytes));
+        }
+    }
+    let tags =
+        tags.iter().map(|(key, value)| Need { key: *key, data_type: DataType::NChar(1), bytes: value.len() });
+    let fields = fields.iter().zip(longest).filter_map(|(field, bytes)| {
+        Some(Need { key: Key::Field(&field.name), data_type: field.data_type, bytes: bytes? })
+    });
+    tags.chain(fields).collect()
+}
+
+fn found<'a>(table: &'a Table, key: Key<'_>) -> Result<(usize, &'a ColumnDef)> {
+    table.columns.find(key).ok_or_else(|| Error::internal("a value without a column"))
+}
+
+/// The table that live writes give the series.
+fn child(table: &Table, measurement: &str, given: &[(Key<'_>, &str)]) -> Result<Child> {
+    let all = &table.columns.schema.tags;
+    let mut tags = vec![Value::Null; all.len()];
+    for (key, text) in given {
+        let ((position, column), value) = (found(table, *key)?, Value::Text((*text).to_owned()));
+        let tag = tags.get_mut(position).ok_or_else(|| Error::internal("a tag without a position"))?;
+        *tag = convert(&value, column.data_type).ok_or_else(|| misfit("tag", column, &value))?;
+    }
+    check_tag_bytes(given.iter().map(|(_, text)| text.len()).sum())?;
+    let named = Vec::from_iter(all.iter().map(|tag| tag.name.as_str()).zip(&tags));
+    let name = series_table_name(measurement, &named);
+    Ok(Child { name, tags })
+}
+
+fn batch(table: &Table, layout: &[usize], rows: &[Row], children: &[Child]) -> Result<client::Batch> {
+    let columns = &table.columns.schema.columns;
+    let names: Option<Vec<&str>> =
+        layout.iter().map(|at| columns.get(*at).map(|column| column.name.as_str())).collect();
+    let mut batch =
+        table.writer.batch_of(&names.ok_or_else(|| Error::internal("a value without a column"))?)?;
+    for run in rows.chunk_by(|a, b| a.0 == b.0) {
+        let child = run.first().and_then(|(at, _)| children.get(*at));
+        let child = child.ok_or_else(|| Error::internal("a row without a table"))?;
+        let handle = batch.child(&child.name, &child.tags)?;
+        run.iter().try_for_each(|(_, row)| batch.push(handle, row))?;
+    }
+    Ok(batch)
+}
+
+fn misfit(noun: &str, column: &ColumnDef, value: &Value) -> Error {
+    let (name, value) = (excerpt(&column.name), excerpt(&spelling(value)));
+    let error = Error::with(Code::CsvCell, format!("{noun}={name} type={} value={value}", column.data_type));
+    error.hint(if column.data_type.has_length() {
+        "no longer text can be stored; --on-error skip leaves such points out"
+    } else {
+        "give it a type that holds the value, such as VARCHAR, or pass --on-error skip"
+    })
+}
+
+fn outside_keep(first_tick: i64, precision: Precision) -> Error {
+    let first = format_timestamp(first_tick, precision, Zone::UTC);
+    Error::with(Code::TimestampOutOfRange, format!("the copy accepts times from {first}"))
+        .hint("raise KEEP, or pass --on-error skip")
+}
