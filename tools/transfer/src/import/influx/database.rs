@@ -11,7 +11,7 @@ use crate::import::args::ImportArgs;
 use crate::import::report::Progress;
 use crate::query::values;
 
-/// The longest that nanoseconds allow. InfluxDB deletes whole shards, so it has points that are older than their policy.
+/// The longest for nanoseconds. InfluxDB deletes whole shards, so some points are older than their policy.
 const NEW_KEEP_DAYS: u32 = 106_580;
 /// Three times the default DURATION.
 const KEEP_DAYS_MIN: u64 = 30;
