@@ -27,7 +27,7 @@ pub(crate) struct Points<'a> {
     pub keys: &'a [Key],
     /// A point is left out unless it has a value for a field among this many leading keys.
     pub required: usize,
-    /// Only this many rows of each series are needed. It may have more.
+    /// Each series ends after this many rows.
     pub limit: Option<u64>,
 }
 
@@ -57,6 +57,10 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
+    pub(super) fn with_capacity(rows: usize, width: usize) -> Self {
+        Self { times: Vec::with_capacity(rows), values: Vec::with_capacity(rows * width), width }
+    }
+
     pub fn rows(&self) -> impl Iterator<Item = (i64, &[Value])> {
         self.times.iter().copied().zip(self.values.chunks_exact(self.width.max(1)))
     }

@@ -1,0 +1,229 @@
+//! Finds measurements by name or pattern, and the retention policies of their series.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use ingest::FoundStable;
+use model::invariant::Invariant as _;
+use model::{Code, DatabaseInfo, Error, Result, StableInfo};
+use query::ast::Select;
+
+use super::batches::{Batches, compute};
+use super::cells::Cells;
+use super::measurement::{Measurement, Purpose};
+use super::tree;
+use crate::context::Context;
+use crate::scalar::Regexes as _;
+use crate::syntax::ast::{self, MeasurementName};
+
+const MEASUREMENTS_MAX: usize = 1_000;
+/// The most policies that a warning names.
+const NAMED_MAX: usize = 5;
+
+/// The measurements that `from` names, or all if it is empty, ordered by name. `database` is that of `ON`.
+///
+/// A name that does not exist is left out. Only a SELECT finds a measurement once for each source that names it.
+pub(crate) fn measurements<'a>(
+    cx: &'a Context,
+    database: Option<&'a str>,
+    from: &'a [ast::Measurement],
+    purpose: Purpose,
+) -> BoxFuture<'a, Result<Vec<Measurement>>> {
+    Box::pin(async move {
+        cx.engine.await_metadata().await?;
+        if from.is_empty() {
+            return in_catalog(cx, cx.database_or(database)?, None, None, purpose);
+        }
+        let is_select = purpose == Purpose::Select;
+        let (mut all, mut checked) = (BTreeMap::new(), BTreeSet::new());
+        for (index, source) in from.iter().enumerate() {
+            let database = cx.database_or(source.database.as_deref().or(database))?;
+            let unnamed = is_select.then(|| cx.policy.as_deref().unwrap_or(""));
+            let policy = source.policy.as_deref().or(unnamed).map(stored_policy);
+            let found = matching(cx, database, policy, &source.name, purpose).await?;
+            if let Some(policy) = policy.filter(|policy| !policy.is_empty())
+                && purpose != Purpose::Delete
+                && checked.insert((database, policy))
+            {
+                require_policy(cx, database, policy, &found).await?;
+            }
+            let copy = if is_select { index } else { 0 };
+            for measurement in found {
+                all.insert((measurement.name.clone(), copy, database, policy), measurement);
+            }
+            if is_select && all.len() > MEASUREMENTS_MAX {
+                let detail = format!("the statement reads more than {MEASUREMENTS_MAX} measurements");
+                return Err(
+                    Error::with(Code::RequestTooLarge, detail).hint("name fewer measurements in FROM")
+                );
+            }
+        }
+        Ok(all.into_values().collect())
+    })
+}
+
+/// The named policies that the series of a database have.
+pub(crate) async fn policies(cx: &Context, database: &str) -> Result<BTreeSet<String>> {
+    cx.engine.await_metadata().await?;
+    let mut policies = BTreeSet::new();
+    for measurement in in_catalog(cx, database, None, None, Purpose::Show)? {
+        policies.append(&mut policies_of(cx, &measurement, None).await?);
+    }
+    policies.remove("");
+    Ok(policies)
+}
+
+/// Call it when a read has found nothing. The name of a default policy is not stored, so the user may have meant a named one.
+pub(super) async fn warn_of_named_policies(cx: &Context, measurement: &Measurement) -> Result<()> {
+    if measurement.policy.as_deref() != Some("") {
+        return Ok(());
+    }
+    let policies = policies_of(cx, measurement, Some("")).await?;
+    if !policies.is_empty() && !policies.contains("") {
+        let names = Vec::from_iter(policies.into_iter().take(NAMED_MAX)).join(", ");
+        cx.warn(format!(
+            "measurement {} has no series in the default retention policy, only in: {names}; name the policy in \
+             FROM, or with the parameter rp",
+            measurement.name
+        ));
+    }
+    Ok(())
+}
+
+/// Writes store no name for the default policy.
+fn stored_policy(name: &str) -> &str {
+    if matches!(name, "autogen" | "default") { "" } else { name }
+}
+
+async fn matching(
+    cx: &Context,
+    database: &str,
+    policy: Option<&str>,
+    name: &MeasurementName,
+    purpose: Purpose,
+) -> Result<Vec<Measurement>> {
+    let regex = match name {
+        MeasurementName::Exact(name) => {
+            return in_catalog(cx, database, policy, Some(name.as_str()), purpose);
+        }
+        MeasurementName::Regex(regex) => cx.compile(regex)?,
+    };
+    let all = in_catalog(cx, database, policy, None, purpose)?;
+    compute(true, move || {
+        let mut found = Vec::new();
+        for measurement in all {
+            if regex.matches(&measurement.name)? {
+                found.push(measurement);
+            }
+        }
+        Ok(found)
+    })
+    .await
+}
+
+/// The measurement called `name`, or all, if they can have series in `policy`.
+fn in_catalog(
+    cx: &Context,
+    database: &str,
+    policy: Option<&str>,
+    name: Option<&str>,
+    purpose: Purpose,
+) -> Result<Vec<Measurement>> {
+    let found = match purpose {
+        Purpose::Select | Purpose::Show => cx.engine.readable_database(&cx.session, database),
+        Purpose::Delete => cx.engine.require_write(&cx.session, database).and_then(|()| {
+            let mut writable = cx.engine.visible_databases(&cx.session, |access| access.write).into_iter();
+            writable
+                .find(|found| found.info.name == database)
+                .ok_or_else(|| Error::of(Code::DatabaseNotExist))
+        }),
+    };
+    let catalog = found.map_err(|error| cx.engine.retry_if_stale(database_error(error, database)))?;
+    let measurement = |name: &str, stable: FoundStable| in_policy(name, &catalog.info, stable, policy);
+    if let Some(name) = name {
+        return Ok(Vec::from_iter(
+            engine::find_stable(&catalog, name).and_then(|found| measurement(name, found)),
+        ));
+    }
+    let of_stable = |stable: &Arc<StableInfo>| {
+        measurement(
+            &stable.name,
+            FoundStable { info: Arc::clone(stable), folds_names: catalog.folds_names(stable) },
+        )
+    };
+    let mut all: Vec<_> = catalog.stables.values().filter_map(of_stable).collect();
+    all.sort_by(|left, right| left.name.cmp(&right.name));
+    Ok(all)
+}
+
+fn in_policy(
+    name: &str,
+    database: &Arc<DatabaseInfo>,
+    stable: FoundStable,
+    policy: Option<&str>,
+) -> Option<Measurement> {
+    let measurement = Measurement {
+        name: name.to_owned(),
+        database: Arc::clone(database),
+        stable: stable.info,
+        policy: policy.map(str::to_owned),
+    };
+    if measurement.policy_tag().is_some() || policy.is_none_or(str::is_empty) {
+        return Some(measurement);
+    }
+    // A table of an earlier release takes the writes of every policy.
+    stable.folds_names.then_some(Measurement { policy: None, ..measurement })
+}
+
+fn database_error(error: Error, database: &str) -> Error {
+    if error.code() != Code::DatabaseNotExist {
+        return error;
+    }
+    Error::text(Code::DatabaseNotExist, format!("database not found: {database}")).hint(error.help())
+}
+
+/// Fails unless a series of the database has the policy. `likely` are searched first.
+async fn require_policy(cx: &Context, database: &str, policy: &str, likely: &[Measurement]) -> Result<()> {
+    for measurement in likely {
+        if measurement.policy.is_none() || policies_of(cx, measurement, Some(policy)).await?.contains(policy)
+        {
+            return Ok(());
+        }
+    }
+    for measurement in in_catalog(cx, database, None, None, Purpose::Show)? {
+        if policies_of(cx, &measurement, Some(policy)).await?.contains(policy) {
+            return Ok(());
+        }
+    }
+    Err(Error::text(Code::InvalidParameters, format!("retention policy not found: {policy}")).hint(
+        "no series was written to it, and SHOW RETENTION POLICIES lists the others; if it was the default policy, \
+         write autogen or leave it out",
+    ))
+}
+
+/// The policies of a measurement's series, with `''` for the default one. The search ends early if it finds `wanted`.
+async fn policies_of(
+    cx: &Context,
+    measurement: &Measurement,
+    wanted: Option<&str>,
+) -> Result<BTreeSet<String>> {
+    let mut policies = BTreeSet::new();
+    let Some(tag) = measurement.policy_tag() else { return Ok(policies) };
+    let select = Select { tags_only: true, ..tree::select(measurement, vec![tree::column(tag)], Vec::new()) };
+    let mut batches = Batches::start(cx, measurement, tree::query(select, Vec::new(), false, None)).await?;
+    let mut memory = cx.memory().await?;
+    while let Some(batch) = batches.next_batch().await? {
+        let cells = Cells::new(batch.columns().first().invariant("a result has a column")?)?;
+        for policy in (0..batch.num_rows()).map(|row| cells.text(row)) {
+            if !policies.contains(&*policy) {
+                memory.grow(2 * size_of::<String>() + policy.len())?;
+                policies.insert(policy.into_owned());
+            }
+        }
+        if wanted.is_some_and(|wanted| policies.contains(wanted)) {
+            break;
+        }
+    }
+    Ok(policies)
+}
