@@ -1,0 +1,119 @@
+//! DELETE, DROP SERIES and DROP MEASUREMENT. They apply to all retention policies.
+
+use model::{Code, Error, Result, Zone};
+use query::ast::{DropTable, ObjectName, Statement};
+
+use super::execute;
+use crate::context::Context;
+use crate::plan::{TimeRange, Where};
+use crate::source::{self, Measurement, Purpose};
+use crate::syntax::ast::{self, Cast, Comparison, Deletion, Expr, ExprKind, Literal, MeasurementName, Place};
+
+const TABLES_PER_STATEMENT: usize = 1_000;
+
+/// Deletes rows, and leaves their tables: dropping one that seems empty could lose a concurrent write outside the time range.
+pub(super) async fn delete(cx: &Context, deletion: &Deletion) -> Result<()> {
+    let (measurements, condition) = prepare(cx, deletion).await?;
+    for measurement in &measurements {
+        let filter = condition.resolve(&measurement.schema(), cx)?;
+        for statement in source::deletions(cx, measurement, &filter, condition.time).await? {
+            execute(cx, statement).await?;
+        }
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+/// Drops child tables.
+pub(super) async fn drop_series(cx: &Context, deletion: &Deletion) -> Result<()> {
+    let (measurements, condition) = prepare(cx, deletion).await?;
+    if condition.time != TimeRange::ALL {
+        return Err(Error::text(Code::DeleteWhere, "DROP SERIES doesn't support time in WHERE clause")
+            .or_at(deletion.condition.as_ref().map(|condition| condition.place.into()))
+            .hint("use DELETE for a time range"));
+    }
+    for measurement in &measurements {
+        let filter = condition.resolve(&measurement.schema(), cx)?;
+        let tables = source::tables(cx, measurement, &filter, &[]).await?;
+        for chunk in tables.list.chunks(TABLES_PER_STATEMENT) {
+            let drops = chunk.iter().map(|table| DropTable {
+                if_exists: true,
+                name: ObjectName::new(Some(&measurement.database.name), &table.name),
+            });
+            let statement = Statement::DropTables(drops.collect());
+            execute(cx, statement).await?;
+        }
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+/// Drops the super table.
+pub(super) async fn drop_measurement(cx: &Context, name: &str) -> Result<()> {
+    let name = MeasurementName::Exact(name.to_owned());
+    let from = [ast::Measurement { database: None, policy: None, name, place: Place::default() }];
+    for measurement in source::measurements(cx, None, &from, Purpose::Delete).await? {
+        let name = ObjectName::new(Some(&measurement.database.name), &measurement.stable.name);
+        execute(cx, Statement::DropStable { if_exists: true, name }).await?;
+    }
+    Ok(())
+}
+
+/// Checks the condition against every measurement, so that a refusal removes nothing.
+async fn prepare(cx: &Context, deletion: &Deletion) -> Result<(Vec<Measurement>, Where)> {
+    let measurements = source::measurements(cx, None, &deletion.from, Purpose::Delete).await?;
+    let condition = Where::split(deletion.condition.as_ref(), cx.now_ns, Zone::UTC)?;
+    let mut names = Names::new();
+    if let Some(condition) = &deletion.condition
+        && !measurements.is_empty()
+    {
+        collect_names(condition, &mut names)?;
+    }
+    for measurement in &measurements {
+        if let Some(place) = measurement.schema().fields.keys().find_map(|field| names.get(field.as_str())) {
+            return Err(not_a_tag_test(*place));
+        }
+        tokio::task::consume_budget().await;
+    }
+    Ok((measurements, condition))
+}
+
+/// The names in a condition that have no `::tag`, and so may be fields.
+type Names<'a> = std::collections::BTreeMap<&'a str, Place>;
+
+/// Refuses all but conditions on time, on constants, and tests of a name against a string or a regular expression.
+fn collect_names<'a>(condition: &'a Expr, names: &mut Names<'a>) -> Result<()> {
+    let key = match &condition.kind {
+        ExprKind::And(operands) | ExprKind::Or(operands) => {
+            return operands.iter().try_for_each(|operand| collect_names(operand, names));
+        }
+        ExprKind::Literal(_) => return Ok(()),
+        ExprKind::Comparison { left, right, .. } if is_time(left) || is_time(right) => return Ok(()),
+        ExprKind::Comparison { operator, left, right } => match (operator, &left.kind, &right.kind) {
+            (_, ExprKind::Literal(_), ExprKind::Literal(_)) => return Ok(()),
+            (Comparison::Equal | Comparison::NotEqual, key, ExprKind::Literal(Literal::String(_)))
+            | (Comparison::Equal | Comparison::NotEqual, ExprKind::Literal(Literal::String(_)), key) => key,
+            _ => return Err(not_a_tag_test(condition.place)),
+        },
+        ExprKind::Matches { operand, .. } => &operand.kind,
+        _ => return Err(not_a_tag_test(condition.place)),
+    };
+    match key {
+        ExprKind::Name { name, cast: None } => {
+            names.entry(name.as_str()).or_insert(condition.place);
+            Ok(())
+        }
+        ExprKind::Name { cast: Some(Cast::Tag), .. } => Ok(()),
+        _ => Err(not_a_tag_test(condition.place)),
+    }
+}
+
+fn is_time(expr: &Expr) -> bool {
+    matches!(&expr.kind, ExprKind::Name { name, .. } if name.eq_ignore_ascii_case("time"))
+}
+
+fn not_a_tag_test(place: Place) -> Error {
+    Error::text(Code::DeleteWhere, "fields not supported in WHERE clause during deletion")
+        .at(place.into())
+        .hint("select points by time, and by tags with =, !=, =~ or !~, as in host = 'a'")
+}

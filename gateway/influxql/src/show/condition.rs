@@ -1,0 +1,101 @@
+//! The WHERE clause of SHOW, which InfluxDB answers from its index of series.
+
+use model::{Code, Error, Result, Zone};
+
+use crate::context::Context;
+use crate::plan::{Schema, TimeRange, Where};
+use crate::scalar::Filter;
+use crate::syntax::ast::{Cast, Comparison, Expr, ExprKind, Literal, Show};
+
+const DAY_NS: i64 = 86_400_000_000_000;
+const WEEK_NS: i64 = 7 * DAY_NS;
+
+/// Checks the clause, and returns its time range, if it has one.
+///
+/// InfluxDB's index knows only which shards hold a series, so the range is widened to its default shards: whole weeks.
+pub(super) fn time_range(cx: &Context, show: &Show) -> Result<Option<TimeRange>> {
+    let time = split(cx, show.condition.as_ref(), &Schema::default())?.time;
+    Ok((time != TimeRange::ALL).then(|| whole_weeks(time)))
+}
+
+/// The part of the clause that selects series of a measurement with these keys.
+pub(super) fn filter(cx: &Context, condition: Option<&Expr>, schema: &Schema) -> Result<Filter> {
+    // Without fields, every name that is left is a tag.
+    split(cx, condition, schema)?.resolve(&Schema::default(), cx)
+}
+
+fn split(cx: &Context, condition: Option<&Expr>, schema: &Schema) -> Result<Where> {
+    let condition = condition.map(|condition| without_fields(condition, schema)).transpose()?;
+    Where::split(condition.as_ref(), cx.now_ns, Zone::UTC)
+}
+
+/// Replaces each test of a field with `true`, as InfluxDB does. Grafana's editor sends them.
+fn without_fields(expr: &Expr, schema: &Schema) -> Result<Expr> {
+    let all = |operands: &[Expr]| -> Result<Vec<Expr>> {
+        operands.iter().map(|operand| without_fields(operand, schema)).collect()
+    };
+    let kind = match &expr.kind {
+        ExprKind::And(operands) => ExprKind::And(all(operands)?),
+        ExprKind::Or(operands) => ExprKind::Or(all(operands)?),
+        _ if tests_field(expr, schema)? => ExprKind::Literal(Literal::Boolean(true)),
+        kind => kind.clone(),
+    };
+    Ok(Expr { kind, place: expr.place })
+}
+
+fn tests_field(test: &Expr, schema: &Schema) -> Result<bool> {
+    let refusal = |message: &str| {
+        Error::text(Code::InvalidOperation, message)
+            .at(test.place.into())
+            .hint("SHOW compares a tag with a string or a regular expression, as in host = 'a'")
+    };
+    let (key, is_text) = match &test.kind {
+        ExprKind::Comparison { left, right, .. } if is_time(left) || is_time(right) => return Ok(false),
+        ExprKind::Comparison { operator: Comparison::Equal | Comparison::NotEqual, left, right } => {
+            match (&left.kind, &right.kind) {
+                (ExprKind::Literal(_), ExprKind::Literal(_)) => return Ok(false),
+                (key, ExprKind::Literal(value)) | (ExprKind::Literal(value), key) => {
+                    (key, matches!(value, Literal::String(_)))
+                }
+                _ => return Err(refusal("the right side of a comparison must be a tag value string")),
+            }
+        }
+        ExprKind::Comparison { .. } => return Err(refusal("invalid tag comparison operator")),
+        ExprKind::Matches { operand, .. } => (&operand.kind, true),
+        _ => return Ok(false),
+    };
+    let ExprKind::Name { name, cast } = key else {
+        return Err(refusal("the left side of a comparison must be a tag key"));
+    };
+    let is_field = match cast {
+        Some(cast) => *cast != Cast::Tag,
+        None => schema.fields.contains_key(name) && !schema.tags.contains(name),
+    };
+    Ok(is_field || !is_text)
+}
+
+fn is_time(expr: &Expr) -> bool {
+    matches!(&expr.kind, ExprKind::Name { name, .. } if name.eq_ignore_ascii_case("time"))
+}
+
+/// Weeks begin on Monday, in UTC.
+fn whole_weeks(time: TimeRange) -> TimeRange {
+    let into_week = |at: i64| (at.rem_euclid(WEEK_NS) + 3 * DAY_NS) % WEEK_NS;
+    let first = time.first.saturating_sub(into_week(time.first));
+    let last = time.last.saturating_add(WEEK_NS - 1 - into_week(time.last));
+    TimeRange { first, last }.intersect(TimeRange::ALL)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_ranges_are_widened_to_weeks_from_monday() {
+        let week = TimeRange { first: -3 * DAY_NS, last: 4 * DAY_NS - 1 };
+        assert_eq!(whole_weeks(TimeRange { first: 2_500, last: 2_800 }), week);
+        assert_eq!(whole_weeks(week), week);
+        assert_eq!(whole_weeks(TimeRange { first: 4 * DAY_NS, ..TimeRange::ALL }).first, 4 * DAY_NS);
+        assert_eq!(whole_weeks(TimeRange::ALL), TimeRange::ALL);
+    }
+}

@@ -1,0 +1,118 @@
+//! SHOW TAG KEYS, TAG VALUES and FIELD KEYS. Each gives a series for each measurement, to which LIMIT and OFFSET apply.
+
+use model::Result;
+
+use super::stored::{self, Stored};
+use super::{condition, in_one_policy, off_thread, text, unqualified, write};
+use crate::context::Context;
+use crate::output::Output;
+use crate::plan::{Schema, TimeRange};
+use crate::scalar::{Match, Regexes as _, Value};
+use crate::source::{self, Purpose};
+use crate::syntax::ast::{KeyFilter, Show};
+
+/// Lists the values of `keys`, or else all tag keys. InfluxDB ignores SLIMIT and SOFFSET here.
+pub(super) async fn tags(
+    cx: &Context,
+    show: &Show,
+    keys: Option<&KeyFilter>,
+    output: &mut Output,
+) -> Result<()> {
+    let (database, from) = (show.database.as_deref(), unqualified(&show.from));
+    let measurements = source::measurements(cx, database, &from, Purpose::Show).await?;
+    if let Some(time) = condition::time_range(cx, show)?
+        && !database_has_rows(cx, database, time).await?
+    {
+        return Ok(());
+    }
+    let wanted = keys.map(|keys| key_test(cx, keys)).transpose()?;
+    let lists_values = wanted.is_some();
+    for measurement in &measurements {
+        let schema = measurement.schema();
+        let keys = wanted_keys(&schema, wanted.as_ref())?;
+        if keys.is_empty() {
+            tokio::task::consume_budget().await;
+            continue;
+        }
+        let filter = condition::filter(cx, show.condition.as_ref(), &schema)?;
+        let stored = stored::series(cx, measurement, &filter, &keys, TimeRange::ALL).await?;
+        // The rows count against the memory of `stored`.
+        let (rows, _stored) = off_thread(move || {
+            let rows = if lists_values { value_rows(&keys, &stored) } else { key_rows(&keys, &stored) };
+            Ok((rows, stored))
+        })
+        .await?;
+        let columns: &[&str] = if lists_values { &["key", "value"] } else { &["tagKey"] };
+        write(output, &measurement.name, columns, &rows, show.rows).await?;
+    }
+    Ok(())
+}
+
+/// InfluxDB's default index is one for all shards of a database. It lists every tag if any shard lies in the time range.
+async fn database_has_rows(cx: &Context, database: Option<&str>, time: TimeRange) -> Result<bool> {
+    let measurements = source::measurements(cx, database, &[], Purpose::Show).await?;
+    for measurement in &measurements {
+        if stored::has_rows(cx, measurement, time).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn key_test(cx: &Context, keys: &KeyFilter) -> Result<Match> {
+    Ok(match keys {
+        KeyFilter::In(keys) => Match::OneOf { values: keys.iter().cloned().collect(), negated: false },
+        KeyFilter::NotEqual(key) => Match::OneOf { values: [key.clone()].into(), negated: true },
+        KeyFilter::Matches { regex, negated } => {
+            Match::Regex { regex: cx.compile(regex)?, negated: *negated }
+        }
+    })
+}
+
+fn wanted_keys(schema: &Schema, test: Option<&Match>) -> Result<Vec<String>> {
+    let mut keys = Vec::new();
+    for key in &schema.tags {
+        if test.map_or(Ok(true), |test| test.holds(key))? {
+            keys.push(key.clone());
+        }
+    }
+    Ok(keys)
+}
+
+fn key_rows(keys: &[String], stored: &Stored) -> Vec<Value> {
+    let used = keys.iter().enumerate().filter(|(index, _)| stored.column(*index).next().is_some());
+    used.map(|(_, key)| text(key)).collect()
+}
+
+fn value_rows(keys: &[String], stored: &Stored) -> Vec<Value> {
+    let mut rows = Vec::new();
+    for (index, key) in keys.iter().enumerate() {
+        let key = text(key);
+        for value in stored.values(index) {
+            rows.extend([key.clone(), Value::String(value.clone())]);
+        }
+    }
+    rows
+}
+
+/// The policies of a measurement share their fields.
+pub(super) async fn field_keys(cx: &Context, show: &Show, output: &mut Output) -> Result<()> {
+    let from = in_one_policy(cx, show);
+    let mut measurements = source::measurements(cx, show.database.as_deref(), &from, Purpose::Show).await?;
+    measurements.dedup_by(|next, previous| next.stable.uid == previous.stable.uid);
+    for measurement in &measurements {
+        let schema = measurement.schema();
+        let has_rows = if measurement.stable.schema.tag(ingest::RETENTION_POLICY).is_some() {
+            let everything = condition::filter(cx, None, &schema)?;
+            !stored::series(cx, measurement, &everything, &[], TimeRange::ALL).await?.tags.is_empty()
+        } else {
+            stored::has_rows(cx, measurement, TimeRange::ALL).await?
+        };
+        if has_rows {
+            let rows: Vec<Value> =
+                schema.fields.iter().flat_map(|(key, of)| [text(key), text(of.name())]).collect();
+            write(output, &measurement.name, &["fieldKey", "fieldType"], &rows, show.rows).await?;
+        }
+    }
+    Ok(())
+}

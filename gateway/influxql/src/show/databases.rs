@@ -1,0 +1,68 @@
+//! SHOW DATABASES and SHOW RETENTION POLICIES.
+
+use model::{DatabaseOptions, Result};
+
+use super::{DEFAULT_POLICY, text, write};
+use crate::context::Context;
+use crate::output::{Output, Series};
+use crate::scalar::Value;
+use crate::source;
+use crate::syntax::ast::Page;
+
+/// The databases that the user sees, in the order of their creation.
+pub(super) async fn names(cx: &Context, output: &mut Output) -> Result<()> {
+    let mut databases = cx.engine.visible_databases(&cx.session, |_| true);
+    if databases.is_empty() {
+        output.empty_series(Series { name: "databases", tags: &[], columns: &["name".to_owned()] });
+        return Ok(());
+    }
+    databases.sort_by_key(|database| database.info.id);
+    let names: Vec<Value> = databases.iter().map(|database| text(&database.info.name)).collect();
+    write(output, "databases", &["name"], &names, Page::default()).await
+}
+
+/// The default policy, and those that points were written to. All have the options of the database.
+pub(super) async fn policies(cx: &Context, database: Option<&str>, output: &mut Output) -> Result<()> {
+    let database = cx.engine.readable_database(&cx.session, cx.database_or(database)?)?;
+    let named = source::policies(cx, &database.info.name).await?;
+    let mut values = Vec::from(policy(DEFAULT_POLICY, &database.info.options));
+    values.extend(named.iter().flat_map(|name| policy(name, &database.info.options)));
+    let columns = ["name", "duration", "shardGroupDuration", "replicaN", "default"];
+    write(output, "", &columns, &values, Page::default()).await
+}
+
+fn policy(name: &str, options: &DatabaseOptions) -> [Value; 5] {
+    let [.., keep_minutes] = options.keep_minutes;
+    let is_endless = keep_minutes >= options.keep_minutes_max();
+    [
+        text(name),
+        if is_endless { text("0s") } else { duration(keep_minutes) },
+        duration(options.duration_minutes),
+        Value::Integer(options.replica.into()),
+        Value::Boolean(name == DEFAULT_POLICY),
+    ]
+}
+
+/// Go's form of a duration of at least an hour.
+fn duration(minutes: u64) -> Value {
+    text(&format!("{}h{}m0s", minutes / 60, minutes % 60))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keep_is_shown_as_the_duration() {
+        let mut options = DatabaseOptions {
+            keep_minutes: [4_320, 4_320, 43_200],
+            duration_minutes: 1_440,
+            ..DatabaseOptions::default()
+        };
+        let expected =
+            [text("autogen"), text("720h0m0s"), text("24h0m0s"), Value::Integer(1), Value::Boolean(true)];
+        assert_eq!(policy("autogen", &options), expected);
+        options.keep_minutes = [options.keep_minutes_max(); 3];
+        assert_eq!(policy("raw", &options)[1], text("0s"));
+    }
+}

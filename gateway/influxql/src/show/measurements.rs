@@ -1,0 +1,121 @@
+//! SHOW MEASUREMENTS.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::invariant::{self, Invariant as _};
+use model::{Code, Error, Result};
+
+use super::{condition, off_thread, positions, stored, text, unqualified, write};
+use crate::context::Context;
+use crate::output::Output;
+use crate::plan::{Schema, TimeRange};
+use crate::scalar::{Filter, Match, Test};
+use crate::source::{self, Measurement, Purpose};
+use crate::syntax::ast::Show;
+
+pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Result<()> {
+    if condition::time_range(cx, show)?.is_some() {
+        let message = "SHOW MEASUREMENTS doesn't support time in WHERE clause";
+        return Err(Error::text(Code::InvalidOperation, message)
+            .at(show.place.into())
+            .hint("SHOW SERIES takes a time range"));
+    }
+    let filter = Arc::new(condition::filter(cx, show.condition.as_ref(), &Schema::default())?);
+    let (database, from) = (cx.database_or(show.database.as_deref())?, unqualified(&show.from));
+    let measurements = match source::measurements(cx, Some(database), &from, Purpose::Show).await {
+        // Grafana's connection test passes before the first agent has created the database.
+        Err(error) if error.code() == Code::DatabaseNotExist => {
+            cx.warn(format!("database not found: {database}"));
+            return Ok(());
+        }
+        measurements => measurements?,
+    };
+    let mut names = Vec::new();
+    for measurement in &measurements {
+        if names.len() >= positions(show.rows).end {
+            break;
+        }
+        if is_listed(cx, measurement, &filter).await? {
+            names.push(text(&measurement.name));
+        }
+    }
+    write(output, "measurements", &["name"], &names, show.rows).await
+}
+
+async fn is_listed(cx: &Context, measurement: &Measurement, filter: &Arc<Filter>) -> Result<bool> {
+    if !matches!(filter.test, Test::Constant(true)) && !passes(cx, measurement, filter).await? {
+        return Ok(false);
+    }
+    stored::has_rows(cx, measurement, TimeRange::ALL).await
+}
+
+async fn passes(cx: &Context, measurement: &Measurement, filter: &Arc<Filter>) -> Result<bool> {
+    let schema = measurement.schema();
+    let names = filter.keys.iter().map(|key| &key.name);
+    let keys: Vec<String> = names.filter(|name| schema.tags.contains(*name)).cloned().collect();
+    let everything = condition::filter(cx, None, &schema)?;
+    let stored = match keys.is_empty() {
+        true => None,
+        false => Some(stored::series(cx, measurement, &everything, &keys, TimeRange::ALL).await?),
+    };
+    let (filter, name) = (Arc::clone(filter), measurement.name.clone());
+    off_thread(move || {
+        let mut values = Vec::new();
+        for key in &filter.keys {
+            let index = keys.iter().position(|name| *name == key.name);
+            values.push(stored.as_ref().zip(index).map(|(of, index)| of.values(index)).unwrap_or_default());
+        }
+        holds(&filter.test, &name, &values)
+    })
+    .await
+}
+
+/// Each test applies to the measurement as a whole, so different series may pass the operands of AND. A negated test holds
+/// if the measurement has the tag, and none of its values is excluded.
+fn holds(test: &Test, name: &str, values: &[BTreeSet<&Arc<str>>]) -> Result<bool> {
+    match test {
+        Test::Constant(holds) => Ok(*holds),
+        Test::Measurement(test) => test.holds(name),
+        Test::And(tests) | Test::Or(tests) => {
+            let decisive = matches!(test, Test::Or(_));
+            for test in tests {
+                if holds(test, name, values)? == decisive {
+                    return Ok(decisive);
+                }
+            }
+            Ok(!decisive)
+        }
+        Test::Tag(index, test) => {
+            let values = values.get(*index).invariant("each key has its values")?;
+            let (Match::OneOf { negated, .. } | Match::Regex { negated, .. }) = test;
+            for value in values {
+                if test.holds(value)? != *negated {
+                    return Ok(!*negated);
+                }
+            }
+            Ok(*negated && !values.is_empty())
+        }
+        Test::Row(_) => Err(invariant::broken("a condition of SHOW tests only tags")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_applies_to_all_values_of_a_tag() {
+        let test = |index, value: &str, negated| {
+            Test::Tag(index, Match::OneOf { values: [value.to_owned()].into(), negated })
+        };
+        let (x, y): (Arc<str>, Arc<str>) = ("x".into(), "y".into());
+        let values = [BTreeSet::from([&x, &y]), BTreeSet::new()];
+        let passes = |test: Test| holds(&test, "m", &values).unwrap();
+        assert!(passes(Test::And(vec![test(0, "x", false), test(0, "y", false)])));
+        assert!(passes(test(0, "z", true)));
+        assert!(!passes(test(0, "x", true)));
+        assert!(!passes(test(1, "x", true)));
+        assert!(!passes(test(1, "", false)));
+    }
+}

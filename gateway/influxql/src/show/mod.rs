@@ -1,0 +1,93 @@
+//! The SHOW statements.
+//!
+//! InfluxDB forgets a series with its last point, and a measurement with its last series. Tables stay when their rows are
+//! deleted or expire, so the statements list only those that have rows.
+
+mod condition;
+mod contents;
+mod databases;
+mod measurements;
+mod series;
+mod stored;
+
+use futures::future::BoxFuture;
+use model::{Error, Result, invariant};
+
+use crate::context::Context;
+use crate::output::{Output, Series};
+use crate::scalar::Value;
+use crate::syntax::ast::{self, Page, Statement, Subject};
+
+const DEFAULT_POLICY: &str = "autogen";
+
+/// Runs a SHOW statement.
+pub(crate) fn run<'a>(
+    cx: &'a Context,
+    statement: &'a Statement,
+    output: &'a mut Output,
+) -> BoxFuture<'a, Result<()>> {
+    match statement {
+        Statement::ShowDatabases => Box::pin(databases::names(cx, output)),
+        Statement::ShowRetentionPolicies { database } => {
+            Box::pin(databases::policies(cx, database.as_deref(), output))
+        }
+        Statement::Show(show) => match &show.subject {
+            Subject::Measurements => Box::pin(measurements::run(cx, show, output)),
+            Subject::TagKeys => Box::pin(contents::tags(cx, show, None, output)),
+            Subject::TagValues(keys) => Box::pin(contents::tags(cx, show, Some(keys), output)),
+            Subject::FieldKeys => Box::pin(contents::field_keys(cx, show, output)),
+            Subject::Series => Box::pin(series::run(cx, show, output)),
+        },
+        _ => Box::pin(async { Err(invariant::broken("the statement is a SHOW")) }),
+    }
+}
+
+/// The sources without their databases and policies, which InfluxDB ignores when it lists measurements and tags.
+fn unqualified(from: &[ast::Measurement]) -> Vec<ast::Measurement> {
+    from.iter().map(|source| ast::Measurement { database: None, policy: None, ..source.clone() }).collect()
+}
+
+/// The sources, each with a policy: its own, that of the request, or the default one.
+fn in_one_policy(cx: &Context, show: &ast::Show) -> Vec<ast::Measurement> {
+    let mut from = show.from.clone();
+    if from.is_empty() {
+        let name = ast::MeasurementName::Regex(ast::Regex { text: ".".to_owned(), place: show.place });
+        from.push(ast::Measurement { database: None, policy: None, name, place: show.place });
+    }
+    for source in &mut from {
+        source.policy.get_or_insert_with(|| cx.policy.as_deref().unwrap_or(DEFAULT_POLICY).to_owned());
+    }
+    from
+}
+
+/// The positions that LIMIT and OFFSET leave.
+fn positions(page: Page) -> std::ops::Range<usize> {
+    let size = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
+    size(page.offset)..page.limit.map_or(usize::MAX, |limit| size(page.offset.saturating_add(limit)))
+}
+
+fn text(value: &str) -> Value {
+    Value::String(value.into())
+}
+
+/// Writes the `page` of a series. `values` are row by row, and `columns` is not empty.
+async fn write(
+    output: &mut Output,
+    name: &str,
+    columns: &[&str],
+    values: &[Value],
+    page: Page,
+) -> Result<()> {
+    let columns: Vec<String> = columns.iter().map(|&column| column.to_owned()).collect();
+    output.series(Series { name, tags: &[], columns: &columns });
+    let positions = positions(page);
+    for row in values.chunks_exact(columns.len()).take(positions.end).skip(positions.start) {
+        output.row(None, row).await?;
+    }
+    Ok(())
+}
+
+/// Runs work that grows with the number of series off the I/O threads.
+async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(Error::internal)?
+}

@@ -1,0 +1,107 @@
+//! SHOW SERIES.
+
+use std::sync::Arc;
+
+use model::Result;
+
+use super::{condition, in_one_policy, off_thread, positions, stored, write};
+use crate::context::Context;
+use crate::output::Output;
+use crate::plan::TimeRange;
+use crate::scalar::Value;
+use crate::source::{self, Purpose};
+use crate::syntax::ast::{self, Show};
+
+/// What a key takes beside its text.
+const KEY_BYTES: usize = 64;
+
+/// Without a time range, InfluxDB lists the series of all policies, ordered by measurement and tags. With one, it lists those
+/// of one policy, ordered by the text of their keys.
+pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Result<()> {
+    let time = condition::time_range(cx, show)?;
+    let from: Vec<ast::Measurement> = match time {
+        Some(_) => in_one_policy(cx, show),
+        None => show.from.iter().map(|source| ast::Measurement { policy: None, ..source.clone() }).collect(),
+    };
+    let measurements = source::measurements(cx, show.database.as_deref(), &from, Purpose::Show).await?;
+    let (mut all, mut memory) = (Vec::<Arc<str>>::new(), cx.memory().await?);
+    for measurement in &measurements {
+        if time.is_none() && all.len() >= positions(show.rows).end {
+            break;
+        }
+        let (name, schema) = (measurement.name.clone(), measurement.schema());
+        let filter = condition::filter(cx, show.condition.as_ref(), &schema)?;
+        let keys = Vec::from_iter(schema.tags);
+        let stored = stored::series(cx, measurement, &filter, &keys, time.unwrap_or(TimeRange::ALL)).await?;
+        let (listed, grown) = off_thread(move || {
+            let mut listed = Vec::new();
+            for values in in_order(&stored.tags) {
+                let key = series_key(&name, &keys, values);
+                memory.grow(key.len() + KEY_BYTES)?;
+                listed.push(Arc::<str>::from(key));
+            }
+            Ok((listed, memory))
+        })
+        .await?;
+        all.extend(listed);
+        memory = grown;
+    }
+    let rows = off_thread(move || {
+        if time.is_some() {
+            all.sort_unstable();
+            all.dedup();
+        }
+        Ok(Vec::from_iter(all.into_iter().map(Value::String)))
+    })
+    .await?;
+    write(output, "", &["key"], &rows, show.rows).await
+}
+
+/// The distinct series, ordered by the tags that they have: by the first one's key, then by its value, and so on.
+fn in_order(series: &[Vec<Arc<str>>]) -> Vec<&[Arc<str>]> {
+    let mut series: Vec<&[Arc<str>]> = series.iter().map(Vec::as_slice).collect();
+    series.sort_unstable_by(|left, right| present(left).cmp(present(right)));
+    series.dedup();
+    series
+}
+
+fn present(values: &[Arc<str>]) -> impl Iterator<Item = (usize, &Arc<str>)> {
+    values.iter().enumerate().filter(|(_, value)| !value.is_empty())
+}
+
+/// The series as line protocol writes it.
+fn series_key(measurement: &str, keys: &[String], values: &[Arc<str>]) -> String {
+    let mut text = String::new();
+    push_escaped(&mut text, measurement, ", ");
+    for (key, value) in keys.iter().zip(values).filter(|(_, value)| !value.is_empty()) {
+        text.push(',');
+        push_escaped(&mut text, key, ", =");
+        text.push('=');
+        push_escaped(&mut text, value, ", =");
+    }
+    text
+}
+
+fn push_escaped(text: &mut String, name: &str, special: &str) {
+    for character in name.chars() {
+        if special.contains(character) {
+            text.push('\\');
+        }
+        text.push(character);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_ordered_by_tags_and_escaped() {
+        let keys = ["g", "h", "r"].map(str::to_owned);
+        let series = [["", "x!", "2"], ["", "x", "1"], ["a b,c=d", "", "2"], ["", "", ""], ["", "x", "1"]];
+        let series = series.map(|values| Vec::from(values.map(Arc::<str>::from)));
+        let listed = Vec::from_iter(in_order(&series).into_iter().map(|tags| series_key("a", &keys, tags)));
+        assert_eq!(listed, ["a", r"a,g=a\ b\,c\=d,r=2", "a,h=x,r=1", "a,h=x!,r=2"]);
+        assert_eq!(series_key("a b=", &[], &[]), r"a\ b=");
+    }
+}
