@@ -42,8 +42,9 @@ pub(crate) fn measurements<'a>(
             let unnamed = is_select.then(|| cx.policy.as_deref().unwrap_or(""));
             let policy = source.policy.as_deref().or(unnamed).map(stored_policy);
             let found = matching(cx, database, policy, &source.name, purpose).await?;
+            // A user who may only delete cannot list the policies.
             if let Some(policy) = policy.filter(|policy| !policy.is_empty())
-                && purpose != Purpose::Delete
+                && cx.engine.require_read(&cx.session, database).is_ok()
                 && checked.insert((database, policy))
             {
                 require_policy(cx, database, policy, &found).await?;
