@@ -82,16 +82,10 @@ impl Filter {
     pub fn holds(&self, measurement: &str, values: &[Value]) -> Result<bool> {
         self.test.holds(measurement, values, self.rules)
     }
-
-    /// Whether the condition reads a field, so that it selects points rather than whole series.
-    pub fn reads_fields(&self) -> bool {
-        self.keys.iter().any(|key| matches!(key.kind, Kind::Field(_)))
-    }
 }
 
 impl Test {
-    /// As [`Filter::holds`], for a part of the filter.
-    pub fn holds(&self, measurement: &str, values: &[Value], rules: Rules) -> Result<bool> {
+    fn holds(&self, measurement: &str, values: &[Value], rules: Rules) -> Result<bool> {
         match self {
             Self::Constant(holds) => Ok(*holds),
             Self::And(tests) | Self::Or(tests) => {
