@@ -92,15 +92,6 @@ impl Context {
         Memory::new(&self.engine).await
     }
 
-    /// Runs [`PatternBudget::timed`] off the I/O threads.
-    pub async fn matching<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&dyn Fn() -> bool) -> Result<T> + Send + 'static,
-    ) -> Result<T> {
-        let patterns = Arc::clone(&self.patterns);
-        tokio::task::spawn_blocking(move || patterns.timed(work)).await.map_err(Error::internal)?
-    }
-
     /// Adds a warning to the `messages` of the current statement's result.
     pub fn warn(&self, text: String) {
         let mut warnings = self.warnings.lock();

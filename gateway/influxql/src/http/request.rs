@@ -12,7 +12,7 @@ use crate::context::Memory;
 use crate::output::Format;
 use crate::statement::{Batch, change_keywords};
 use crate::syntax::ast::Statement;
-use crate::syntax::{self, Parameters};
+use crate::syntax::{self, Parameters, TEXT_BYTES_MAX};
 
 /// Holds the longest text with each byte escaped, and its parameters.
 const FORM_BYTES_MAX: usize = 4 << 20;
@@ -84,12 +84,13 @@ impl Fields {
     }
 
     fn parse(&self) -> Result<Vec<Statement>> {
-        let text = self.get("q").map(str::trim).filter(|text| !text.is_empty()).ok_or_else(|| {
+        let text = self.get("q").filter(|text| !text.trim().is_empty()).ok_or_else(|| {
             Error::text(Code::InvalidParameters, r#"missing required parameter "q""#)
                 .hint("send the statements as q, in the URL or in a form")
         })?;
         let parameters = self.get("params").map(Parameters::from_json).transpose()?.unwrap_or_default();
-        syntax::parse(text, &parameters)
+        // The limit counts the white space too.
+        syntax::parse(if text.len() > TEXT_BYTES_MAX { text } else { text.trim() }, &parameters)
     }
 }
 
