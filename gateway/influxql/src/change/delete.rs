@@ -1,5 +1,7 @@
 //! DELETE, DROP SERIES and DROP MEASUREMENT. They apply to all retention policies.
 
+use std::collections::BTreeMap;
+
 use model::{Code, Error, Result, Zone};
 use query::ast::{DropTable, ObjectName, Statement};
 
@@ -36,12 +38,12 @@ pub(super) async fn drop_series(cx: &Context, deletion: &Deletion) -> Result<()>
         let filter = condition.resolve(&measurement.schema(), cx)?;
         let tables = source::tables(cx, measurement, &filter, &[]).await?;
         for chunk in tables.list.chunks(TABLES_PER_STATEMENT) {
-            let drops = chunk.iter().map(|table| DropTable {
-                if_exists: true,
-                name: ObjectName::new(Some(&measurement.database.name), &table.name),
-            });
-            let statement = Statement::DropTables(drops.collect());
-            execute(cx, statement).await?;
+            let mut drops = Vec::with_capacity(chunk.len());
+            for table in chunk {
+                let name = ObjectName::new(Some(&measurement.database.name), &table.name);
+                drops.push(DropTable { if_exists: true, name });
+            }
+            execute(cx, Statement::DropTables(drops)).await?;
         }
         tokio::task::yield_now().await;
     }
@@ -73,22 +75,28 @@ async fn prepare(cx: &Context, deletion: &Deletion) -> Result<(Vec<Measurement>,
         if let Some(place) = measurement.schema().fields.keys().find_map(|field| names.get(field.as_str())) {
             return Err(not_a_tag_test(*place));
         }
-        tokio::task::consume_budget().await;
+        tokio::task::coop::consume_budget().await;
     }
     Ok((measurements, condition))
 }
 
 /// The names in a condition that have no `::tag`, and so may be fields.
-type Names<'a> = std::collections::BTreeMap<&'a str, Place>;
+type Names<'a> = BTreeMap<&'a str, Place>;
 
 /// Refuses all but conditions on time, on constants, and tests of a name against a string or a regular expression.
 fn collect_names<'a>(condition: &'a Expr, names: &mut Names<'a>) -> Result<()> {
     let key = match &condition.kind {
+        // InfluxDB reads this OR as AND, and so deletes other points than the statement says.
+        ExprKind::Or(_) if tests_time(condition) => {
+            return Err(Error::text(Code::DeleteWhere, "a condition on time cannot stand under OR")
+                .at(condition.place.into())
+                .hint("send one DELETE for each time range"));
+        }
         ExprKind::And(operands) | ExprKind::Or(operands) => {
             return operands.iter().try_for_each(|operand| collect_names(operand, names));
         }
         ExprKind::Literal(_) => return Ok(()),
-        ExprKind::Comparison { left, right, .. } if is_time(left) || is_time(right) => return Ok(()),
+        ExprKind::Comparison { .. } if tests_time(condition) => return Ok(()),
         ExprKind::Comparison { operator, left, right } => match (operator, &left.kind, &right.kind) {
             (_, ExprKind::Literal(_), ExprKind::Literal(_)) => return Ok(()),
             (Comparison::Equal | Comparison::NotEqual, key, ExprKind::Literal(Literal::String(_)))
@@ -108,6 +116,14 @@ fn collect_names<'a>(condition: &'a Expr, names: &mut Names<'a>) -> Result<()> {
     }
 }
 
+fn tests_time(condition: &Expr) -> bool {
+    match &condition.kind {
+        ExprKind::And(operands) | ExprKind::Or(operands) => operands.iter().any(tests_time),
+        ExprKind::Comparison { left, right, .. } => is_time(left) || is_time(right),
+        _ => false,
+    }
+}
+
 fn is_time(expr: &Expr) -> bool {
     matches!(&expr.kind, ExprKind::Name { name, .. } if name.eq_ignore_ascii_case("time"))
 }
@@ -116,4 +132,31 @@ fn not_a_tag_test(place: Place) -> Error {
     Error::text(Code::DeleteWhere, "fields not supported in WHERE clause during deletion")
         .at(place.into())
         .hint("select points by time, and by tags with =, !=, =~ or !~, as in host = 'a'")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::syntax::{Parameters, parse};
+
+    fn names(condition: &str) -> Result<String> {
+        let statements = parse(&format!("DELETE WHERE {condition}"), &Parameters::default())?;
+        let [ast::Statement::Delete(deletion)] = statements.as_slice() else { panic!("{condition}") };
+        let mut names = Names::new();
+        collect_names(deletion.condition.as_ref().unwrap(), &mut names)?;
+        Ok(Vec::from_iter(names.into_keys()).join(" "))
+    }
+
+    #[test]
+    fn a_condition_may_test_time_and_tags() {
+        assert_eq!(names("(h = 'a' OR r !~ /b/) AND TIME < now() - 1h AND v::tag != ''").unwrap(), "h r");
+        assert_eq!(names("1 = 1").unwrap(), "");
+    }
+
+    #[test]
+    fn any_other_condition_is_refused() {
+        for condition in ["v = 1", "h != 1", "h > 'a'", "h != r", "h::field = 'a'", "h = 'a' OR time < 5"] {
+            assert_eq!(names(condition).unwrap_err().code(), Code::DeleteWhere, "{condition}");
+        }
+    }
 }

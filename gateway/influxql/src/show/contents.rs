@@ -31,7 +31,7 @@ pub(super) async fn tags(
         let schema = measurement.schema();
         let keys = wanted_keys(&schema, wanted.as_ref())?;
         if keys.is_empty() {
-            tokio::task::consume_budget().await;
+            tokio::task::coop::consume_budget().await;
             continue;
         }
         let filter = condition::filter(cx, show.condition.as_ref(), &schema)?;

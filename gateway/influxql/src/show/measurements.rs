@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::invariant::{self, Invariant as _};
+use model::invariant::Invariant as _;
 use model::{Code, Error, Result};
 
 use super::{condition, off_thread, positions, stored, text, unqualified, write};
@@ -52,8 +52,8 @@ async fn is_listed(cx: &Context, measurement: &Measurement, filter: &Arc<Filter>
 
 async fn passes(cx: &Context, measurement: &Measurement, filter: &Arc<Filter>) -> Result<bool> {
     let schema = measurement.schema();
-    let names = filter.keys.iter().map(|key| &key.name);
-    let keys: Vec<String> = names.filter(|name| schema.tags.contains(*name)).cloned().collect();
+    let keys: Vec<String> =
+        filter.keys.iter().filter_map(|key| schema.tags.get(&key.name)).cloned().collect();
     let everything = condition::filter(cx, None, &schema)?;
     let stored = match keys.is_empty() {
         true => None,
@@ -96,7 +96,10 @@ fn holds(test: &Test, name: &str, values: &[BTreeSet<&Arc<str>>]) -> Result<bool
             }
             Ok(*negated && !values.is_empty())
         }
-        Test::Row(_) => Err(invariant::broken("a condition of SHOW tests only tags")),
+        Test::Row(_) => {
+            Err(Error::text(Code::InvalidOperation, "the left side of a comparison must be a tag key")
+                .hint("compare a tag with a string or a regular expression, as in host = 'a'"))
+        }
     }
 }
 

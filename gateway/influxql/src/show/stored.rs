@@ -102,7 +102,7 @@ async fn tables_with_rows(
         let tables = arrays.first().and_then(|array| array.as_string_opt::<i32>());
         let tables = tables.invariant("table names are text")?;
         let times = arrays.get(1).invariant("a table comes with its last time")?;
-        memory.grow(tables.value_data().len() + tables.len() * ITEM_BYTES)?;
+        memory.grow(tables.iter().flatten().map(str::len).sum::<usize>() + tables.len() * ITEM_BYTES)?;
         let with_rows = tables.iter().enumerate().filter(|(row, _)| times.is_valid(*row));
         names.extend(with_rows.filter_map(|(_, name)| name.map(str::to_owned)));
     }
