@@ -2,10 +2,7 @@
 
 use model::Zone;
 
-/// The earliest time of InfluxQL, which stands for a missing lower bound.
-pub(crate) const TIME_MIN: i64 = i64::MIN + 2;
-/// The latest time of InfluxQL, which stands for a missing upper bound.
-pub(crate) const TIME_MAX: i64 = i64::MAX - 1;
+use crate::plan::{Plan, TimeRange};
 
 const SECOND_NS: i64 = 1_000_000_000;
 
@@ -17,6 +14,9 @@ pub(crate) struct Window {
 }
 
 impl Window {
+    /// The only window of a statement without `GROUP BY time`.
+    pub(super) const ALL: Self = Self { start: i64::MIN, end: i64::MAX };
+
     pub(crate) fn contains(self, time: i64) -> bool {
         self.start <= time && time < self.end
     }
@@ -37,6 +37,11 @@ impl Windows {
         (length > 0).then_some(Self { length, offset, zone })
     }
 
+    /// `None` without `GROUP BY time`.
+    pub(crate) fn of_plan(plan: &Plan) -> Option<Self> {
+        plan.interval.and_then(|interval| Self::new(interval.length, interval.offset, plan.zone))
+    }
+
     /// The usual length of a window.
     pub(crate) fn length(self) -> i64 {
         self.length
@@ -47,10 +52,10 @@ impl Windows {
         let time = time.saturating_sub(self.offset);
         let shift = self.shift_at(time);
         let into = self.remainder(i128::from(time) + i128::from(shift));
-        let start = time.saturating_sub(into).max(TIME_MIN);
+        let start = time.saturating_sub(into).max(TimeRange::ALL.first);
         let start = start.saturating_add(self.absorbed(shift - self.shift_at(start)));
 
-        let end = time.saturating_add(self.length - into).min(TIME_MAX);
+        let end = time.saturating_add(self.length - into).min(TimeRange::ALL.last);
         let end_shift = self.shift_at(end);
         let change = self.absorbed(shift - end_shift);
         let moved = end.saturating_add(change);
@@ -125,6 +130,45 @@ impl Walk {
             let shift = self.windows.shift_at(start.saturating_sub(1));
             self.start = start.checked_add(self.windows.absorbed(self.shift - shift));
             self.shift = shift;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_NS: i64 = 3_600 * SECOND_NS;
+    /// Berlin's clocks go from 02:00 to 03:00 on 29 March 2026.
+    const CHANGE_NS: i64 = 1_774_746_000 * SECOND_NS;
+
+    fn berlin(hours: i64) -> Windows {
+        Windows::new(hours * HOUR_NS, 0, Zone::parse("Europe/Berlin").unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_clock_change_shortens_its_day() {
+        let day = Window { start: CHANGE_NS - 2 * HOUR_NS, end: CHANGE_NS + 21 * HOUR_NS };
+        assert_eq!([berlin(24).of(day.start), berlin(24).of(day.end - 1)], [day, day]);
+    }
+
+    #[test]
+    fn windows_have_a_phase_unless_a_clock_change_moves_them() {
+        let (before, after) = (CHANGE_NS - 100 * HOUR_NS, CHANGE_NS + 100 * HOUR_NS);
+        assert_eq!(berlin(1).phase(before, after), Some(0));
+        assert_eq!(berlin(6).phase(before, after), None);
+        assert_eq!(berlin(6).phase(before, before), Some(5 * HOUR_NS));
+        assert_eq!(berlin(6).phase(after, after), Some(4 * HOUR_NS));
+    }
+
+    #[test]
+    fn the_ends_of_time_do_not_overflow() {
+        for (length, offset) in [(1, 0), (i64::MAX, i64::MAX - 1), (i64::MAX, 1 - i64::MAX)] {
+            let windows = Windows::new(length, offset, Zone::Fixed(3_600)).unwrap();
+            for time in [TimeRange::ALL.first, TimeRange::ALL.last] {
+                let window = windows.of(time);
+                assert!(window.start <= window.end);
+            }
         }
     }
 }
