@@ -1,0 +1,216 @@
+//! Where the points of measurements come from.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use model::invariant::Invariant as _;
+use model::{Code, Error, Result};
+
+use super::cursor::{BoxCursor, Cursor, Head};
+use super::job::{Input, Named};
+use crate::context::{Context, Memory};
+use crate::eval::window::Windows;
+use crate::plan::{Call, Plan, Schema};
+use crate::scalar::Regexes;
+use crate::source::{self, Aggregates, Batch, Measurement, Points, Purpose, Read, Stream};
+use crate::syntax::ast::{self, Page};
+
+/// In a statement and all of its subqueries.
+const MEASUREMENTS_MAX: usize = 1_000;
+
+/// The measurements of one statement. Tests replace the engine here.
+pub(super) trait Store: Send + Sync {
+    /// Finds the measurements of a FROM clause, and adds their keys to `schema`.
+    fn find<'a>(
+        &'a mut self,
+        from: &'a [ast::Measurement],
+        schema: &'a mut Schema,
+    ) -> BoxFuture<'a, Result<Vec<Named>>>;
+
+    fn regexes(&self) -> &dyn Regexes;
+
+    /// A row for each point, with the values of [`Input::stored_keys`].
+    fn points<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<BoxCursor<'a>>>;
+
+    /// A row for each window, with the results of [`Input::aggregates`] and the plan's keys. `None` if it cannot compute them.
+    fn aggregates<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<Option<BoxCursor<'a>>>>;
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Request<'a> {
+    pub measurement: &'a Named,
+    pub plan: &'a Plan,
+    pub input: &'a Input,
+    /// The dimensions of the outermost statement, whose series `SLIMIT` and `SOFFSET` count. The plan has them too.
+    pub paged_by: &'a [String],
+}
+
+impl<'a> Request<'a> {
+    fn points(self, limit: Option<u64>) -> Points<'a> {
+        Points { keys: &self.input.stored_keys, required: self.input.required(), limit }
+    }
+
+    /// The number of rows up to the end of the page.
+    fn rows_needed(self) -> Option<u64> {
+        self.plan.rows.limit.map(|limit| limit.saturating_add(self.plan.rows.offset))
+    }
+
+    fn aggregates(self) -> Aggregates<'a> {
+        let (plan, calls) = (self.plan, self.input.aggregates.as_slice());
+        let windows = Windows::of_plan(plan);
+        let needs_point = plan.is_lone_selector() && (windows.is_none() || !plan.keys.is_empty());
+        let extra = calls.iter().map(Call::extra_windows).fold(0, usize::max) as u64;
+        Aggregates {
+            calls,
+            windows,
+            selected: needs_point.then_some(plan.keys.as_slice()),
+            expected_windows: self.rows_needed().map(|rows| rows.saturating_add(extra)),
+        }
+    }
+}
+
+/// The store that reads through the engine.
+pub(super) struct Database<'c> {
+    cx: &'c Context,
+    measurements: Vec<Measurement>,
+}
+
+impl<'c> Database<'c> {
+    pub fn new(cx: &'c Context) -> Self {
+        Self { cx, measurements: Vec::new() }
+    }
+
+    /// The read of a request, and which of its series to keep.
+    async fn prepare<'a>(&'a self, request: Request<'a>) -> Result<(Read<'a>, Option<Kept>)> {
+        let plan = request.plan;
+        let read = Read {
+            measurement: self
+                .measurements
+                .get(request.measurement.id)
+                .invariant("the measurement was found")?,
+            filter: &plan.filter,
+            time: request.input.time,
+            dimensions: &plan.dimensions,
+            descending: plan.descending,
+            series: plan.series,
+        };
+        if plan.series == Page::default() || plan.dimensions.as_slice() == request.paged_by {
+            return Ok((read, None));
+        }
+        let mut kept =
+            Kept { positions: Vec::new(), series: BTreeSet::new(), memory: self.cx.memory().await? };
+        for name in request.paged_by {
+            let position = plan.dimensions.binary_search(name).ok();
+            kept.positions.push(position.invariant("a subquery has the outer dimensions")?);
+        }
+        let outermost = Read { dimensions: request.paged_by, ..read };
+        let mut page = source::points(self.cx, outermost, request.points(Some(1))).await?;
+        while let Some(tags) = page.next_series().await? {
+            kept.add(tags)?;
+        }
+        Ok((Read { series: Page::default(), ..read }, Some(kept)))
+    }
+}
+
+impl Store for Database<'_> {
+    fn find<'a>(
+        &'a mut self,
+        from: &'a [ast::Measurement],
+        schema: &'a mut Schema,
+    ) -> BoxFuture<'a, Result<Vec<Named>>> {
+        Box::pin(async move {
+            let found = source::measurements(self.cx, None, from, Purpose::Select).await?;
+            if self.measurements.len() + found.len() > MEASUREMENTS_MAX {
+                let detail = format!("the statement reads more than {MEASUREMENTS_MAX} measurements");
+                return Err(
+                    Error::with(Code::RequestTooLarge, detail).hint("name fewer measurements in FROM")
+                );
+            }
+            let mut named = Vec::new();
+            for measurement in found {
+                schema.merge(&measurement.schema());
+                named.push(Named { name: measurement.name.as_str().into(), id: self.measurements.len() });
+                self.measurements.push(measurement);
+                if named.len().is_multiple_of(8) {
+                    tokio::task::yield_now().await;
+                }
+            }
+            Ok(named)
+        })
+    }
+
+    fn regexes(&self) -> &dyn Regexes {
+        self.cx
+    }
+
+    fn points<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<BoxCursor<'a>>> {
+        Box::pin(async move {
+            let (read, kept) = self.prepare(request).await?;
+            let limit = request.rows_needed().filter(|_| request.plan.calls.is_empty());
+            let stream = source::points(self.cx, read, request.points(limit)).await?;
+            Ok(Stored::boxed(request, stream, kept))
+        })
+    }
+
+    fn aggregates<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<Option<BoxCursor<'a>>>> {
+        Box::pin(async move {
+            let (read, kept) = self.prepare(request).await?;
+            let stream = source::aggregates(self.cx, read, request.aggregates()).await?;
+            Ok(stream.map(|stream| Stored::boxed(request, stream, kept)))
+        })
+    }
+}
+
+/// The page of series, for a subquery that has more dimensions than the outermost statement.
+struct Kept {
+    /// Those of the outermost dimensions among the subquery's.
+    positions: Vec<usize>,
+    series: BTreeSet<Vec<Arc<str>>>,
+    memory: Memory,
+}
+
+impl Kept {
+    fn add(&mut self, tags: Vec<Arc<str>>) -> Result<()> {
+        let tag_bytes: usize = tags.iter().map(|tag| 2 * size_of_val(tag) + tag.len()).sum();
+        self.memory.grow(2 * size_of_val(&tags) + tag_bytes)?;
+        self.series.insert(tags);
+        Ok(())
+    }
+
+    fn contains(&self, tags: &[Arc<str>]) -> Result<bool> {
+        let outermost: Option<Vec<Arc<str>>> =
+            self.positions.iter().map(|&at| tags.get(at).cloned()).collect();
+        Ok(self.series.contains(&outermost.invariant("a series has its tags")?))
+    }
+}
+
+/// The series of one measurement.
+struct Stored<'a> {
+    name: Arc<str>,
+    stream: Stream<'a>,
+    kept: Option<Kept>,
+}
+
+impl<'a> Stored<'a> {
+    fn boxed(request: Request<'_>, stream: Stream<'a>, kept: Option<Kept>) -> BoxCursor<'a> {
+        Box::new(Self { name: Arc::clone(&request.measurement.name), stream, kept })
+    }
+}
+
+impl Cursor for Stored<'_> {
+    fn next_series(&mut self) -> BoxFuture<'_, Result<Option<Head>>> {
+        Box::pin(async move {
+            while let Some(tags) = self.stream.next_series().await? {
+                if self.kept.as_ref().map_or(Ok(true), |kept| kept.contains(&tags))? {
+                    return Ok(Some(Head { name: Arc::clone(&self.name), tags }));
+                }
+            }
+            Ok(None)
+        })
+    }
+
+    fn next_batch(&mut self) -> BoxFuture<'_, Result<Option<Batch>>> {
+        self.stream.next_batch()
+    }
+}
