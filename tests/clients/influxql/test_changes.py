@@ -14,8 +14,10 @@ POINTS = [
     for series in ["cpu,host=a,dc=x", "cpu,host=b,dc=x", "cpu,dc=y", "mem,host=a", "Mem"]
     for second in (10, 20, 30)
 ]
-# Not SHOW SERIES: the judge forgets a series with its last point, and Tidemark only with DROP.
-CONTENTS = f"SELECT v FROM /.*/ GROUP BY host, dc; SELECT v FROM {POLICY}.cpu GROUP BY host, dc"
+CONTENTS = (
+    f"SELECT v FROM /.*/ GROUP BY host, dc; SELECT v FROM {POLICY}.cpu GROUP BY host, dc;"
+    "SHOW MEASUREMENTS; SHOW SERIES; SHOW TAG VALUES WITH KEY = host"
+)
 
 
 def load(pair: Pair) -> None:
@@ -52,7 +54,7 @@ def test_drops(pair: Pair) -> None:
     ]:
         load(pair)
         assert pair.query(text).series == []
-        assert not pair.query(f"{CONTENTS}; SHOW SERIES; SHOW TAG VALUES WITH KEY = host").error, text
+        assert not pair.query(CONTENTS).error, text
     assert pair.query("SHOW MEASUREMENTS").rows == [["Mem"], ["mem"]]
     # The types of its fields are gone too.
     pair.write(['cpu v="text" 1'])

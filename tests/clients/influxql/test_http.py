@@ -116,7 +116,7 @@ def test_limits(pair: Pair) -> None:
     windows = "SELECT sum(v) FROM m WHERE time >= '2025-01-01' AND time < '2025-01-02' GROUP BY time(1ms)"
     for text in [*nested(60), "SELECT v FROM m".ljust(10**6), f"{windows} fill(none)"]:
         assert pair.tidemark.query(text).rows, text[:100]
-    measurements = ", ".join(f"m{index}" for index in range(1001))
+    measurements = ", ".join(["m"] * 1001)
     for text in [*nested(10_000), "SELECT v FROM m".ljust(2**20 + 1), windows, f"SELECT v FROM {measurements}"]:
         assert pair.tidemark.query(text).error, text[:100]
     # A long chain is answered or refused, but the server survives it.
