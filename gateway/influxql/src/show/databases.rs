@@ -9,14 +9,14 @@ use crate::scalar::Value;
 use crate::source;
 use crate::syntax::ast::Page;
 
-/// The databases that the user sees, in the order of their creation.
+/// The databases that the user sees, by name, as release 0.3.0 lists them.
 pub(super) async fn names(cx: &Context, output: &mut Output) -> Result<()> {
     let mut databases = cx.engine.visible_databases(&cx.session, |_| true);
     if databases.is_empty() {
         output.empty_series(Series { name: "databases", tags: &[], columns: &["name".to_owned()] });
         return Ok(());
     }
-    databases.sort_by_key(|database| database.info.id);
+    databases.sort_by(|left, right| left.info.name.cmp(&right.info.name));
     let names: Vec<Value> = databases.iter().map(|database| text(&database.info.name)).collect();
     write(output, "databases", &["name"], &names, Page::default()).await
 }
