@@ -101,7 +101,8 @@ impl Scan {
     ) -> Result<Select> {
         let mut conditions = self.conditions.clone();
         conditions.extend(tree::time_bounds(read.measurement, time)?);
-        if !list.is_whole || series.len() < list.bounds.len() {
+        // The rows of a table that was created after the listing are dropped, so they must not use up a limit.
+        if !list.is_whole || series.len() < list.bounds.len() || (self.limit.is_some() && series.len() == 1) {
             let tables = list.tables_of(series)?;
             conditions.push(tree::table_names(&mut tables.iter().map(|table| table.name.as_str())));
         }
