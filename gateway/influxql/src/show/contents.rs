@@ -2,13 +2,14 @@
 
 use model::Result;
 
-use super::stored::{self, Stored};
-use super::{condition, in_one_policy, off_thread, text, unqualified, write};
+use super::{
+    condition, has_rows, in_one_policy, off_thread, searched_range, tables, text, unqualified, write,
+};
 use crate::context::Context;
 use crate::output::Output;
 use crate::plan::{Schema, TimeRange};
-use crate::scalar::{Match, Regexes as _, Value};
-use crate::source::{self, Purpose};
+use crate::scalar::{Match, Regexes as _, Test, Value};
+use crate::source::{self, Purpose, Tables};
 use crate::syntax::ast::{KeyFilter, Show};
 
 /// Lists the values of `keys`, or else all tag keys. InfluxDB ignores SLIMIT and SOFFSET here.
@@ -26,16 +27,21 @@ pub(super) async fn tags(
         return Ok(());
     }
     let wanted = keys.map(|keys| key_test(cx, keys)).transpose()?;
-    let lists_values = wanted.is_some();
+    let (lists_values, searched) = (wanted.is_some(), searched_range(&measurements));
     for measurement in &measurements {
         let schema = measurement.schema();
         let keys = wanted_keys(&schema, wanted.as_ref())?;
+        tokio::task::coop::consume_budget().await;
         if keys.is_empty() {
-            tokio::task::coop::consume_budget().await;
             continue;
         }
         let filter = condition::filter(cx, show.condition.as_ref(), &schema)?;
-        let stored = stored::series(cx, measurement, &filter, &keys, TimeRange::ALL).await?;
+        if !lists_values && searched.is_none() && matches!(filter.test, Test::Constant(true)) {
+            let rows = Vec::from_iter(keys.iter().map(|key| text(key)));
+            write(output, &measurement.name, &["tagKey"], &rows, show.rows).await?;
+            continue;
+        }
+        let stored = tables(cx, measurement, &filter, &keys, searched).await?;
         // The rows count against the memory of `stored`.
         let (rows, _stored) = off_thread(move || {
             let rows = if lists_values { value_rows(&keys, &stored) } else { key_rows(&keys, &stored) };
@@ -51,8 +57,9 @@ pub(super) async fn tags(
 /// InfluxDB's default index is one for all shards of a database. It lists every tag if any shard lies in the time range.
 async fn database_has_rows(cx: &Context, database: Option<&str>, time: TimeRange) -> Result<bool> {
     let measurements = source::measurements(cx, database, &[], Purpose::Show).await?;
+    let searched = searched_range(&measurements).map(|_| time);
     for measurement in &measurements {
-        if stored::has_rows(cx, measurement, time).await? {
+        if has_rows(cx, measurement, searched).await? {
             return Ok(true);
         }
     }
@@ -79,12 +86,15 @@ fn wanted_keys(schema: &Schema, test: Option<&Match>) -> Result<Vec<String>> {
     Ok(keys)
 }
 
-fn key_rows(keys: &[String], stored: &Stored) -> Vec<Value> {
-    let used = keys.iter().enumerate().filter(|(index, _)| stored.column(*index).next().is_some());
+fn key_rows(keys: &[String], stored: &Tables) -> Vec<Value> {
+    let is_used = |index: usize| {
+        stored.list.iter().any(|table| table.tags.get(index).is_some_and(|value| !value.is_empty()))
+    };
+    let used = keys.iter().enumerate().filter(|(index, _)| is_used(*index));
     used.map(|(_, key)| text(key)).collect()
 }
 
-fn value_rows(keys: &[String], stored: &Stored) -> Vec<Value> {
+fn value_rows(keys: &[String], stored: &Tables) -> Vec<Value> {
     let mut rows = Vec::new();
     for (index, key) in keys.iter().enumerate() {
         let key = text(key);
@@ -100,15 +110,11 @@ pub(super) async fn field_keys(cx: &Context, show: &Show, output: &mut Output) -
     let from = in_one_policy(cx, show);
     let mut measurements = source::measurements(cx, show.database.as_deref(), &from, Purpose::Show).await?;
     measurements.dedup_by(|next, previous| next.stable.uid == previous.stable.uid);
+    let searched = searched_range(&measurements);
     for measurement in &measurements {
-        let schema = measurement.schema();
-        let has_rows = if measurement.stable.schema.tag(ingest::RETENTION_POLICY).is_some() {
-            let everything = condition::filter(cx, None, &schema)?;
-            !stored::series(cx, measurement, &everything, &[], TimeRange::ALL).await?.tags.is_empty()
-        } else {
-            stored::has_rows(cx, measurement, TimeRange::ALL).await?
-        };
-        if has_rows {
+        tokio::task::coop::consume_budget().await;
+        if has_rows(cx, measurement, searched).await? {
+            let schema = measurement.schema();
             let rows: Vec<Value> =
                 schema.fields.iter().flat_map(|(key, of)| [text(key), text(of.name())]).collect();
             write(output, &measurement.name, &["fieldKey", "fieldType"], &rows, show.rows).await?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::invariant::Invariant as _;
 use model::{Code, Error, Result};
 
-use super::{condition, off_thread, positions, stored, text, unqualified, write};
+use super::{condition, has_rows, off_thread, positions, searched_range, tables, text, unqualified, write};
 use crate::context::Context;
 use crate::output::Output;
 use crate::plan::{Schema, TimeRange};
@@ -31,33 +31,34 @@ pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Resul
         }
         measurements => measurements?,
     };
-    let mut names = Vec::new();
+    let (searched, mut names) = (searched_range(&measurements), Vec::new());
     for measurement in &measurements {
         if names.len() >= positions(show.rows).end {
             break;
         }
-        if is_listed(cx, measurement, &filter).await? {
+        if passes(cx, measurement, &filter, searched).await? && has_rows(cx, measurement, searched).await? {
             names.push(text(&measurement.name));
         }
     }
     write(output, "measurements", &["name"], &names, show.rows).await
 }
 
-async fn is_listed(cx: &Context, measurement: &Measurement, filter: &Arc<Filter>) -> Result<bool> {
-    if !matches!(filter.test, Test::Constant(true)) && !passes(cx, measurement, filter).await? {
-        return Ok(false);
+async fn passes(
+    cx: &Context,
+    measurement: &Measurement,
+    filter: &Arc<Filter>,
+    searched: Option<TimeRange>,
+) -> Result<bool> {
+    if let Test::Constant(holds) = filter.test {
+        return Ok(holds);
     }
-    stored::has_rows(cx, measurement, TimeRange::ALL).await
-}
-
-async fn passes(cx: &Context, measurement: &Measurement, filter: &Arc<Filter>) -> Result<bool> {
     let schema = measurement.schema();
     let keys: Vec<String> =
         filter.keys.iter().filter_map(|key| schema.tags.get(&key.name)).cloned().collect();
     let everything = condition::filter(cx, None, &schema)?;
     let stored = match keys.is_empty() {
         true => None,
-        false => Some(stored::series(cx, measurement, &everything, &keys, TimeRange::ALL).await?),
+        false => Some(tables(cx, measurement, &everything, &keys, searched).await?),
     };
     let (filter, name) = (Arc::clone(filter), measurement.name.clone());
     off_thread(move || {

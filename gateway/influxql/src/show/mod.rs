@@ -1,24 +1,27 @@
 //! The SHOW statements.
 //!
 //! InfluxDB forgets a series with its last point, and a measurement with its last series. Tables stay when their rows are
-//! deleted or expire, so the statements list only those that have rows.
+//! deleted or expire, so the statements list only those that have rows, unless they cover too many measurements.
 
 mod condition;
 mod contents;
 mod databases;
 mod measurements;
 mod series;
-mod stored;
 
 use futures::future::BoxFuture;
 use model::{Error, Result, invariant};
 
 use crate::context::Context;
 use crate::output::{Output, Series};
-use crate::scalar::Value;
+use crate::plan::TimeRange;
+use crate::scalar::{Filter, Value};
+use crate::source::{self, Measurement, Tables};
 use crate::syntax::ast::{self, Page, Statement, Subject};
 
 const DEFAULT_POLICY: &str = "autogen";
+/// The most measurements that a statement searches for rows. Each takes a query of about a millisecond.
+const SEARCHED_MAX: usize = 200;
 
 /// Runs a SHOW statement.
 pub(crate) fn run<'a>(
@@ -40,6 +43,33 @@ pub(crate) fn run<'a>(
         },
         _ => Box::pin(async { Err(invariant::broken("the statement is a SHOW")) }),
     }
+}
+
+/// The time range in which series must have a row to be listed, or `None` if every table is.
+fn searched_range(measurements: &[Measurement]) -> Option<TimeRange> {
+    (measurements.len() <= SEARCHED_MAX).then_some(TimeRange::ALL)
+}
+
+async fn has_rows(cx: &Context, measurement: &Measurement, searched: Option<TimeRange>) -> Result<bool> {
+    match searched {
+        Some(time) => source::has_rows(cx, measurement, time).await,
+        None => Ok(true),
+    }
+}
+
+/// The tables that pass `filter` and have a row in `searched`, with their values of `keys`.
+async fn tables(
+    cx: &Context,
+    measurement: &Measurement,
+    filter: &Filter,
+    keys: &[String],
+    searched: Option<TimeRange>,
+) -> Result<Tables> {
+    let mut listed = source::tables(cx, measurement, filter, keys).await?;
+    if let Some(time) = searched {
+        source::remove_empty(cx, measurement, &mut listed, time).await?;
+    }
+    Ok(listed)
 }
 
 /// The sources without their databases and policies, which InfluxDB ignores when it lists measurements and tags.

@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use model::Result;
 
-use super::{condition, in_one_policy, off_thread, positions, stored, write};
+use super::{condition, in_one_policy, off_thread, positions, searched_range, tables, write};
 use crate::context::Context;
 use crate::output::Output;
-use crate::plan::TimeRange;
 use crate::scalar::Value;
 use crate::source::{self, Purpose};
 use crate::syntax::ast::{self, Show};
@@ -25,6 +24,7 @@ pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Resul
     };
     let measurements = source::measurements(cx, show.database.as_deref(), &from, Purpose::Show).await?;
     let (mut all, mut memory) = (Vec::<Arc<str>>::new(), cx.memory().await?);
+    let searched = time.or(searched_range(&measurements));
     for measurement in &measurements {
         if time.is_none() && all.len() >= positions(show.rows).end {
             break;
@@ -32,10 +32,10 @@ pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Resul
         let (name, schema) = (measurement.name.clone(), measurement.schema());
         let filter = condition::filter(cx, show.condition.as_ref(), &schema)?;
         let keys = Vec::from_iter(schema.tags);
-        let stored = stored::series(cx, measurement, &filter, &keys, time.unwrap_or(TimeRange::ALL)).await?;
+        let stored = tables(cx, measurement, &filter, &keys, searched).await?;
         let (listed, grown) = off_thread(move || {
             let mut listed = Vec::new();
-            for values in in_order(&stored.tags) {
+            for values in in_order(stored.list.iter().map(|table| table.tags.as_slice()).collect()) {
                 let key = series_key(&name, &keys, values);
                 memory.grow(key.len() + KEY_BYTES)?;
                 listed.push(Arc::<str>::from(key));
@@ -58,8 +58,7 @@ pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Resul
 }
 
 /// The distinct series, ordered by the tags that they have: by the first one's key, then by its value, and so on.
-fn in_order(series: &[Vec<Arc<str>>]) -> Vec<&[Arc<str>]> {
-    let mut series: Vec<&[Arc<str>]> = series.iter().map(Vec::as_slice).collect();
+fn in_order(mut series: Vec<&[Arc<str>]>) -> Vec<&[Arc<str>]> {
     series.sort_unstable_by(|left, right| present(left).cmp(present(right)));
     series.dedup();
     series
@@ -100,7 +99,8 @@ mod tests {
         let keys = ["g", "h", "r"].map(str::to_owned);
         let series = [["", "x!", "2"], ["", "x", "1"], ["a b,c=d", "", "2"], ["", "", ""], ["", "x", "1"]];
         let series = series.map(|values| Vec::from(values.map(Arc::<str>::from)));
-        let listed = Vec::from_iter(in_order(&series).into_iter().map(|tags| series_key("a", &keys, tags)));
+        let ordered = in_order(series.iter().map(Vec::as_slice).collect());
+        let listed = Vec::from_iter(ordered.into_iter().map(|tags| series_key("a", &keys, tags)));
         assert_eq!(listed, ["a", r"a,g=a\ b\,c\=d,r=2", "a,h=x,r=1", "a,h=x!,r=2"]);
         assert_eq!(series_key("a b=", &[], &[]), r"a\ b=");
     }

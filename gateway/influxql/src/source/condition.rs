@@ -49,13 +49,12 @@ impl Condition {
                 }
             }
         }
-        let policy = measurement.policy_tag().zip(measurement.policy.as_deref());
         let part = |terms: Vec<Test>| {
             let keys = (!terms.is_empty()).then(|| filter.keys.clone())?;
             Some(Filter { keys, test: Test::And(terms), rules: filter.rules })
         };
         Ok(Self {
-            policy: policy.map(|(tag, policy)| in_policy(tag, policy)),
+            policy: in_policy(measurement),
             is_tables_translated: translated_tables.len() == tables.len(),
             tables: part(tables),
             translated_tables,
@@ -196,9 +195,11 @@ fn or_null(tag: &ColumnDef, test: sql::Expr) -> sql::Expr {
     tree::binary(tree::is_null(tree::column(tag), false), BinaryOp::Or, test)
 }
 
-fn in_policy(tag: &ColumnDef, policy: &str) -> sql::Expr {
+/// Selects the tables of the measurement's retention policy. `None` if those are all.
+pub(super) fn in_policy(measurement: &Measurement) -> Option<sql::Expr> {
+    let (tag, policy) = (measurement.policy_tag()?, measurement.policy.as_deref()?);
     let named = tree::in_list(tree::column(tag), &mut std::iter::once(policy), false);
-    if policy.is_empty() { or_null(tag, named) } else { named }
+    Some(if policy.is_empty() { or_null(tag, named) } else { named })
 }
 
 fn mirrored(operator: Comparison) -> Comparison {

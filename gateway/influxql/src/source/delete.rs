@@ -36,10 +36,8 @@ pub(crate) async fn deletions(
             .map(|chunk| vec![tree::table_names(&mut chunk.iter().map(|table| table.name.as_str()))])
             .collect()
     };
-    let [first, last] = tree::time_bounds(measurement, time)?;
-    let mut common = Vec::from_iter(condition.policy);
-    common.extend((time.first > TimeRange::ALL.first).then_some(first));
-    common.extend((time.last < TimeRange::ALL.last).then_some(last));
+    let mut common = tree::given_time_bounds(measurement, time)?;
+    common.extend(condition.policy);
     let statements = selections.into_iter().map(|mut terms| {
         terms.extend_from_slice(&common);
         Statement::Delete { table: tree::table(measurement), filter: tree::join(BinaryOp::And, terms) }

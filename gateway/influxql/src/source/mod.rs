@@ -20,6 +20,7 @@ mod rows;
 mod scan;
 mod series;
 mod state;
+mod stored;
 mod stream;
 mod tables;
 #[cfg(test)]
@@ -32,5 +33,6 @@ pub(crate) use lookup::{measurements, policies};
 pub(crate) use measurement::{Measurement, Purpose};
 pub(crate) use points::points;
 pub(crate) use request::{Aggregates, Batch, Points, Read};
+pub(crate) use stored::{has_rows, remove_empty};
 pub(crate) use stream::Stream;
-pub(crate) use tables::tables;
+pub(crate) use tables::{Tables, tables};

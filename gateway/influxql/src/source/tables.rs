@@ -1,6 +1,6 @@
 //! Lists the child tables of a measurement that pass a condition on tags.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
@@ -103,6 +103,11 @@ pub(super) fn list<'a>(
 }
 
 impl Tables {
+    /// The values of the tag at `index`, from the tables that have it.
+    pub fn values(&self, index: usize) -> BTreeSet<&Arc<str>> {
+        self.list.iter().filter_map(|table| table.tags.get(index)).filter(|value| !value.is_empty()).collect()
+    }
+
     async fn add(&mut self, listing: &Arc<Listing>, batch: RecordBatch) -> Result<()> {
         // A statement may name far more tags than there are.
         let cells_bytes = batch.num_rows().saturating_mul(listing.shown.len() * size_of::<Arc<str>>());

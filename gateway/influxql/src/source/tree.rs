@@ -72,6 +72,13 @@ pub(super) fn time_bounds(measurement: &Measurement, time: TimeRange) -> Result<
     ])
 }
 
+/// Those of [`time_bounds`] that `time` has.
+pub(super) fn given_time_bounds(measurement: &Measurement, time: TimeRange) -> Result<Vec<Expr>> {
+    let [first, last] = time_bounds(measurement, time)?;
+    let first = (time.first > TimeRange::ALL.first).then_some(first);
+    Ok(first.into_iter().chain((time.last < TimeRange::ALL.last).then_some(last)).collect())
+}
+
 pub(super) fn table(measurement: &Measurement) -> ObjectName {
     ObjectName::new(Some(measurement.database.name.as_str()), measurement.stable.name.as_str())
 }
