@@ -26,13 +26,17 @@ pub(super) async fn delete(cx: &Context, deletion: &Deletion) -> Result<()> {
     Ok(())
 }
 
-/// Drops child tables.
+/// Drops child tables. Listing them needs READ, so without it only their rows are deleted.
 pub(super) async fn drop_series(cx: &Context, deletion: &Deletion) -> Result<()> {
     let (measurements, condition) = prepare(cx, deletion).await?;
     if condition.time != TimeRange::ALL {
         return Err(Error::text(Code::DeleteWhere, "DROP SERIES doesn't support time in WHERE clause")
             .or_at(deletion.condition.as_ref().map(|condition| condition.place.into()))
             .hint("use DELETE for a time range"));
+    }
+    if cx.engine.require_read(&cx.session, cx.database_or(None)?).is_err() {
+        cx.warn("the points are deleted, but dropping their tables also needs READ".to_owned());
+        return delete(cx, deletion).await;
     }
     for measurement in &measurements {
         let filter = condition.resolve(&measurement.schema(), cx)?;
