@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use model::Result;
 use model::invariant::Invariant as _;
-use model::{Code, Error, Result};
 
 use super::cursor::{BoxCursor, Cursor, Head};
 use super::job::{Input, Named};
@@ -15,9 +15,6 @@ use crate::plan::{Call, Plan, Schema};
 use crate::scalar::Regexes;
 use crate::source::{self, Aggregates, Batch, Measurement, Points, Purpose, Read, Stream};
 use crate::syntax::ast::{self, Page};
-
-/// In a statement and all of its subqueries.
-const MEASUREMENTS_MAX: usize = 1_000;
 
 /// The measurements of one statement. Tests replace the engine here.
 pub(super) trait Store: Send + Sync {
@@ -121,12 +118,7 @@ impl Store for Database<'_> {
     ) -> BoxFuture<'a, Result<Vec<Named>>> {
         Box::pin(async move {
             let found = source::measurements(self.cx, None, from, Purpose::Select).await?;
-            if self.measurements.len() + found.len() > MEASUREMENTS_MAX {
-                let detail = format!("the statement reads more than {MEASUREMENTS_MAX} measurements");
-                return Err(
-                    Error::with(Code::RequestTooLarge, detail).hint("name fewer measurements in FROM")
-                );
-            }
+            source::check_count(self.measurements.len() + found.len())?;
             let mut named = Vec::new();
             for measurement in found {
                 schema.merge(&measurement.schema());

@@ -53,15 +53,21 @@ pub(crate) fn measurements<'a>(
             for measurement in found {
                 all.insert((measurement.name.clone(), copy, database, policy), measurement);
             }
-            if is_select && all.len() > MEASUREMENTS_MAX {
-                let detail = format!("the statement reads more than {MEASUREMENTS_MAX} measurements");
-                return Err(
-                    Error::with(Code::RequestTooLarge, detail).hint("name fewer measurements in FROM")
-                );
+            if is_select {
+                check_count(all.len())?;
             }
         }
         Ok(all.into_values().collect())
     })
+}
+
+/// Fails if a SELECT, with its subqueries, reads too many measurements.
+pub(crate) fn check_count(count: usize) -> Result<()> {
+    if count <= MEASUREMENTS_MAX {
+        return Ok(());
+    }
+    let detail = format!("the statement reads more than {MEASUREMENTS_MAX} measurements");
+    Err(Error::with(Code::RequestTooLarge, detail).hint("name fewer measurements in FROM"))
 }
 
 /// The named policies that the series of a database have.
