@@ -7,7 +7,7 @@ use query::ast::{DropTable, ObjectName, Statement};
 
 use super::execute;
 use crate::context::Context;
-use crate::plan::{TimeRange, Where};
+use crate::plan::{TimeRange, Where, is_time};
 use crate::source::{self, Measurement, Purpose};
 use crate::syntax::ast::{self, Cast, Comparison, Deletion, Expr, ExprKind, Literal, MeasurementName, Place};
 
@@ -126,10 +126,6 @@ fn tests_time(condition: &Expr) -> bool {
         ExprKind::Comparison { left, right, .. } => is_time(left) || is_time(right),
         _ => false,
     }
-}
-
-fn is_time(expr: &Expr) -> bool {
-    matches!(&expr.kind, ExprKind::Name { name, .. } if name.eq_ignore_ascii_case("time"))
 }
 
 fn not_a_tag_test(place: Place) -> Error {

@@ -17,5 +17,5 @@ pub(crate) mod window;
 pub(crate) use column::{Layout, Pager};
 pub(crate) use fill::FILLED_WINDOWS_MAX;
 pub(crate) use join::{Join, Step};
-pub(crate) use point::heap_bytes;
+pub(crate) use point::{heap_bytes, order};
 pub(crate) use projection::Projection;

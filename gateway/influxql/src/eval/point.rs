@@ -92,7 +92,7 @@ pub(super) fn compare(left: &Value, right: &Value) -> Option<Ordering> {
 }
 
 /// A total order, for sorting. NaN is the least float.
-pub(super) fn order(left: &Value, right: &Value) -> Ordering {
+pub(crate) fn order(left: &Value, right: &Value) -> Ordering {
     let rank = |value: &Value| (value.data_type(), !is_nan(value));
     compare(left, right).unwrap_or_else(|| rank(left).cmp(&rank(right)))
 }

@@ -77,11 +77,12 @@ fn take_time(expr: &Expr, folder: Folder, time: &mut TimeRange) -> Result<Option
     Ok(None)
 }
 
-fn is_time(expr: &Expr) -> bool {
+pub(crate) fn is_time(expr: &Expr) -> bool {
     matches!(&expr.kind, ExprKind::Name { name, .. } if name.eq_ignore_ascii_case("time"))
 }
 
-fn mirrored(operator: Comparison) -> Comparison {
+/// The operator for swapped operands.
+pub(crate) fn mirrored(operator: Comparison) -> Comparison {
     match operator {
         Comparison::Less => Comparison::Greater,
         Comparison::LessOrEqual => Comparison::GreaterOrEqual,

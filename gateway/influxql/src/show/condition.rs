@@ -3,7 +3,7 @@
 use model::{Code, Error, Result, Zone};
 
 use crate::context::Context;
-use crate::plan::{Schema, TimeRange, Where};
+use crate::plan::{Schema, TimeRange, Where, is_time};
 use crate::scalar::Filter;
 use crate::syntax::ast::{Cast, Comparison, Expr, ExprKind, Literal, Show};
 
@@ -72,10 +72,6 @@ fn tests_field(test: &Expr, schema: &Schema) -> Result<bool> {
         None => schema.fields.contains_key(name) && !schema.tags.contains(name),
     };
     Ok(is_field || !is_text)
-}
-
-fn is_time(expr: &Expr) -> bool {
-    matches!(&expr.kind, ExprKind::Name { name, .. } if name.eq_ignore_ascii_case("time"))
 }
 
 /// Weeks begin on Monday, in UTC.

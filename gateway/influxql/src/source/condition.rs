@@ -7,6 +7,7 @@ use query::ast::{self as sql, BinaryOp};
 use super::cells::as_written;
 use super::measurement::{Measurement, field_type};
 use super::tree;
+use crate::plan::mirrored;
 use crate::scalar::{Expr, Filter, Key, Kind, Match, Regex, Test, Type, Value};
 use crate::syntax::ast::Comparison;
 
@@ -200,16 +201,6 @@ pub(super) fn in_policy(measurement: &Measurement) -> Option<sql::Expr> {
     let (tag, policy) = (measurement.policy_tag()?, measurement.policy.as_deref()?);
     let named = tree::in_list(tree::column(tag), &mut std::iter::once(policy), false);
     Some(if policy.is_empty() { or_null(tag, named) } else { named })
-}
-
-fn mirrored(operator: Comparison) -> Comparison {
-    match operator {
-        Comparison::Less => Comparison::Greater,
-        Comparison::LessOrEqual => Comparison::GreaterOrEqual,
-        Comparison::Greater => Comparison::Less,
-        Comparison::GreaterOrEqual => Comparison::LessOrEqual,
-        Comparison::Equal | Comparison::NotEqual => operator,
-    }
 }
 
 fn op(operator: Comparison) -> BinaryOp {

@@ -7,9 +7,10 @@ use query::ast::Expr;
 
 use super::measurement::field_type;
 use super::tree;
+use crate::eval::order;
 use crate::plan::{Aggregate, Call};
-use crate::scalar::{Kind, Rules, Type, Value, arithmetic, compare};
-use crate::syntax::ast::{Arithmetic, Comparison};
+use crate::scalar::{Kind, Rules, Type, Value, arithmetic};
+use crate::syntax::ast::Arithmetic;
 
 /// An aggregate that the dialect can compute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -163,15 +164,5 @@ impl Function {
             _ => Ordering::Equal,
         };
         preference.is_gt()
-    }
-}
-
-fn order(left: &Value, right: &Value) -> Ordering {
-    match (left, right) {
-        (Value::String(left), Value::String(right)) => left.cmp(right),
-        (Value::Boolean(left), Value::Boolean(right)) => left.cmp(right),
-        _ if compare(Comparison::Less, left, right, Rules::PointFilter) => Ordering::Less,
-        _ if compare(Comparison::Greater, left, right, Rules::PointFilter) => Ordering::Greater,
-        _ => Ordering::Equal,
     }
 }
