@@ -99,6 +99,30 @@ def test_the_duration_of_the_default_policy_is_keep(http: str, judge: str, sql: 
         assert keep.startswith((f"{days}d", f"{days * 1440}m")), keep
 
 
+def test_a_writer_can_drop_series(pair: Pair, sql: Callable[[str], Any]) -> None:
+    load(pair)
+    name, text = pair.tidemark.database, "DROP SERIES FROM cpu WHERE host = 'a'"
+    sql(f"CREATE USER {name} PASS 'Secret-123'")
+    sql(f"GRANT WRITE ON {name}.* TO {name}")
+    assert not Endpoint(pair.tidemark.address, name, (name, "Secret-123")).query(text).error
+    assert not pair.judge.query(text).error
+    assert not pair.query(CONTENTS).error
+
+
+def test_many_measurements_are_listed_without_a_search_for_rows(pair: Pair) -> None:
+    pair.write([f"m{number:03},host=a v=1 1" for number in range(201)])
+    assert not pair.query("SHOW MEASUREMENTS; SHOW TAG KEYS; SHOW FIELD KEYS; SHOW SERIES LIMIT 3").error
+    assert not pair.query("DELETE FROM m000; SHOW MEASUREMENTS WITH MEASUREMENT =~ /m00/").error
+    assert pair.tidemark.query("SHOW MEASUREMENTS LIMIT 1").rows == [["m000"]]
+
+
+def test_databases_are_listed_by_name(pair: Pair) -> None:
+    names = [f"{pair.tidemark.database}_{suffix}" for suffix in "ba"]
+    assert not pair.tidemark.query(";".join(f"CREATE DATABASE {name}" for name in names)).error
+    assert [name for [name] in pair.tidemark.query("SHOW DATABASES").rows if name in names] == sorted(names)
+    assert not pair.tidemark.query(";".join(f"DROP DATABASE {name}" for name in names)).error
+
+
 @pytest.mark.parametrize("grant", ["READ", ""])
 def test_a_reader_cannot_delete(pair: Pair, sql: Callable[[str], Any], grant: str) -> None:
     load(pair)
