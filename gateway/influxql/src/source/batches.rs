@@ -3,7 +3,7 @@
 use arrow::array::{Array as _, ArrayRef};
 use arrow::record_batch::RecordBatch;
 use engine::ResultStream;
-use model::{Error, Result, Zone};
+use model::{Code, Error, Result, Zone};
 use query::ast::Statement;
 
 use super::measurement::Measurement;
@@ -44,6 +44,9 @@ impl<'a> Batches<'a> {
         let Measurement { database, stable, .. } = self.measurement;
         match self.cx.engine.readable_database(&self.cx.session, &database.name) {
             Ok(database) if database.stable_by_uid(stable.uid).is_none() => Ok(()),
+            _ if error.code() == Code::FunctionFailed => {
+                Err(error.hint("if a sum of integers overflows, write sum(field::float)"))
+            }
             _ => Err(error),
         }
     }

@@ -56,6 +56,8 @@ impl Function {
         let keeps_values = [field_type(stored), Type::Float].map(Kind::Field).contains(&call.key.kind);
         let takes_type = match function {
             Self::First | Self::Last => true,
+            // A sum of integers can overflow where that of their floats does not.
+            Self::Sum if stored.is_integer() => call.key.kind != Kind::Field(Type::Float),
             Self::CountDistinct => stored.is_numeric() || stored.is_string(),
             _ => stored.is_numeric(),
         };
