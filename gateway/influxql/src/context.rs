@@ -1,8 +1,7 @@
 //! What the statements of one request share: the session, the defaults and the budgets.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
 use engine::{Engine, Outcome, RequestMemory, ResultSender, ResultStream, Session};
@@ -10,14 +9,15 @@ use futures::future::BoxFuture;
 use model::{Code, Error, Result, Zone};
 use parking_lot::Mutex;
 use query::ast::Statement;
-use tokio::time::Instant;
 
-/// The memory of all regular expressions of a request, and the time that matching them may take.
+use crate::scalar::{MatchTime, Regex, Regexes};
+use crate::syntax::ast;
+
+/// The memory of all regular expressions of a request.
 const PATTERN_BYTES_MAX: usize = 128 << 20;
-const MATCH_TIME_MAX: Duration = Duration::from_secs(30);
 const WARNINGS_MAX: usize = 16;
 
-/// One request. Dropping it stops its regular expressions.
+/// One request.
 pub(crate) struct Context {
     pub engine: Arc<Engine>,
     pub session: Session,
@@ -27,7 +27,10 @@ pub(crate) struct Context {
     pub policy: Option<String>,
     /// The value of `now()` in all statements.
     pub now_ns: i64,
-    pub patterns: Arc<PatternBudget>,
+    pub match_time: Arc<MatchTime>,
+    /// By their text, because a condition is resolved again for each measurement.
+    regexes: Mutex<BTreeMap<String, Regex>>,
+    regex_memory: Mutex<Memory>,
     /// The queue of the response.
     pub queue: Arc<ResultSender<Bytes>>,
     /// What SHOW QUERIES lists for the current statement.
@@ -38,18 +41,16 @@ pub(crate) struct Context {
 impl Context {
     /// A context without a default database or policy.
     pub async fn new(engine: Arc<Engine>, session: Session, queue: ResultSender<Bytes>) -> Result<Self> {
-        let patterns = PatternBudget {
-            memory: Mutex::new(Memory::new(&engine).await?),
-            time_left: Mutex::new(MATCH_TIME_MAX),
-            is_cancelled: AtomicBool::new(false),
-        };
+        let regex_memory = Mutex::new(Memory::new(&engine).await?);
         Ok(Self {
             now_ns: engine.context(None, Zone::UTC).now_ns,
             engine,
             session,
             database: None,
             policy: None,
-            patterns: Arc::new(patterns),
+            match_time: Arc::default(),
+            regexes: Mutex::default(),
+            regex_memory,
             queue: Arc::new(queue),
             description: String::new(),
             warnings: Mutex::default(),
@@ -105,9 +106,23 @@ impl Context {
     }
 }
 
-impl Drop for Context {
-    fn drop(&mut self) {
-        self.patterns.is_cancelled.store(true, Ordering::Relaxed);
+impl Regexes for Context {
+    fn compile(&self, regex: &ast::Regex) -> Result<Regex> {
+        let (mut known, mut memory) = (self.regexes.lock(), self.regex_memory.lock());
+        if let Some(compiled) = known.get(&regex.text) {
+            return Ok(compiled.clone());
+        }
+        let mut charge = |bytes: usize| {
+            if memory.bytes.saturating_add(bytes) > PATTERN_BYTES_MAX {
+                let detail = format!("the regular expressions need more than {PATTERN_BYTES_MAX} bytes");
+                return Err(Error::with(Code::RequestTooLarge, detail).hint("simplify them"));
+            }
+            memory.grow(bytes)
+        };
+        let compiled = Regex::new(&regex.text, &mut charge, Arc::clone(&self.match_time))
+            .map_err(|error| error.located(regex.place.to_string()))?;
+        known.insert(regex.text.clone(), compiled.clone());
+        Ok(compiled)
     }
 }
 
@@ -135,34 +150,5 @@ impl Memory {
         }
         self.bytes = bytes;
         Ok(())
-    }
-}
-
-/// The memory and time that the regular expressions of a request may take.
-pub(crate) struct PatternBudget {
-    memory: Mutex<Memory>,
-    time_left: Mutex<Duration>,
-    is_cancelled: AtomicBool,
-}
-
-impl PatternBudget {
-    /// Takes memory for compiling, until the request ends.
-    pub fn charge(&self, bytes: usize) -> Result<()> {
-        let mut memory = self.memory.lock();
-        if memory.bytes.saturating_add(bytes) > PATTERN_BYTES_MAX {
-            let detail = format!("the regular expressions need more than {PATTERN_BYTES_MAX} bytes");
-            return Err(Error::with(Code::RequestTooLarge, detail).hint("simplify them"));
-        }
-        memory.grow(bytes)
-    }
-
-    /// Runs `work`, and counts its time. Its argument tells whether the time is over, or the client has left.
-    pub fn timed<T>(&self, work: impl FnOnce(&dyn Fn() -> bool) -> T) -> T {
-        let started = Instant::now();
-        let deadline = started + *self.time_left.lock();
-        let result = work(&|| self.is_cancelled.load(Ordering::Relaxed) || Instant::now() > deadline);
-        let mut time_left = self.time_left.lock();
-        *time_left = time_left.saturating_sub(started.elapsed());
-        result
     }
 }

@@ -13,8 +13,8 @@
 //! 5. `eval`: windows, aggregates, fill and transformations, without I/O.
 //! 6. `plan`: checks a SELECT and resolves its names, without I/O.
 //! 7. `output`: encodes results, and sends them with backpressure.
-//! 8. `scalar`: values and operators.
-//! 9. `context`: the session and budgets of a request.
+//! 8. `context`: the session and budgets of a request.
+//! 9. `scalar`: values and operators.
 //! 10. `syntax`: the parser and its syntax tree.
 
 mod change;

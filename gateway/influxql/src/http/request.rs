@@ -1,10 +1,10 @@
 //! The parameters of a request, from its URL and its body.
 
-use axum::body::Body;
 use axum::http::header::{ACCEPT, CONTENT_TYPE, ORIGIN, USER_AGENT};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method};
-use gateway_http::{Gateway, Params};
+use bytes::Bytes;
+use gateway_http::Params;
 use model::{Code, Error, Result};
 
 use super::multipart;
@@ -17,8 +17,6 @@ use crate::syntax::{self, Parameters, TEXT_BYTES_MAX};
 /// Holds the longest text with each byte escaped, and its parameters.
 const FORM_BYTES_MAX: usize = 4 << 20;
 const CHUNK_ROWS_DEFAULT: usize = 10_000;
-/// A longer text is parsed off the I/O threads.
-const INLINE_BYTES_MAX: usize = 2 << 10;
 /// The memory of a syntax tree for each byte of its text.
 const TREE_BYTES_PER_BYTE: usize = 32;
 
@@ -29,8 +27,7 @@ pub(super) struct Fields {
 
 impl Fields {
     /// Any body but a multipart one is a URL-encoded form, whatever its type and the method are.
-    pub async fn read(gateway: &Gateway, head: &Parts, url: Params, body: Body) -> Result<Self> {
-        let body = gateway_http::read_body(gateway, &head.headers, body).await?;
+    pub fn new(headers: &HeaderMap, url: Params, body: Bytes) -> Result<Self> {
         if body.len() > FORM_BYTES_MAX {
             return Err(Error::with(
                 Code::RequestTooLarge,
@@ -38,7 +35,7 @@ impl Fields {
             )
             .hint("send the statements in several requests"));
         }
-        let form = match multipart::boundary(header(&head.headers, &CONTENT_TYPE)) {
+        let form = match multipart::boundary(header(headers, &CONTENT_TYPE)) {
             Some(boundary) => multipart::fields(&body, boundary)?,
             None => {
                 Params::of_form(&body)?.pairs().map(|(name, value)| (name.into(), value.into())).collect()
@@ -67,15 +64,11 @@ impl Fields {
     }
 
     /// Parses the statements, and reserves `memory` for them.
-    pub async fn batch(self, head: &Parts, format: Format, memory: &mut Memory) -> Result<Batch> {
+    pub fn batch(self, head: &Parts, format: Format, memory: &mut Memory) -> Result<Batch> {
         let bytes =
             ["q", "params"].into_iter().filter_map(|name| self.get(name)).map(str::len).sum::<usize>();
         memory.grow(bytes * TREE_BYTES_PER_BYTE)?;
-        let statements = if bytes <= INLINE_BYTES_MAX {
-            self.parse()?
-        } else {
-            tokio::task::spawn_blocking(move || self.parse()).await.map_err(Error::internal)??
-        };
+        let statements = self.parse()?;
         let is_get = head.method != Method::POST;
         if is_get {
             refuse_changes_by_link(&head.headers, &statements)?;

@@ -20,6 +20,7 @@ const PARTS_HELD: usize = 5;
 
 /// How a successful response begins.
 pub(crate) struct Start {
+    pub is_csv: bool,
     pub is_gzip: bool,
     /// `None` if the body comes through the queue.
     pub whole_body: Option<Bytes>,
@@ -33,7 +34,7 @@ pub(super) struct Sink {
     memory: Memory,
     part_bytes_max: usize,
     indenter: Option<Indenter>,
-    accepts_gzip: bool,
+    format: Format,
     gzip: Option<GzEncoder<Vec<u8>>>,
     is_broken: bool,
 }
@@ -47,7 +48,7 @@ impl Sink {
             memory: cx.memory().await?,
             part_bytes_max: 0,
             indenter: (format.is_pretty && !format.is_csv).then(Indenter::default),
-            accepts_gzip: format.accepts_gzip,
+            format,
             gzip: None,
             is_broken: false,
         })
@@ -91,7 +92,7 @@ impl Sink {
 
     fn begin(&mut self, whole_body: Option<Bytes>) -> Result<()> {
         let Some(start) = self.start.take() else { return Ok(()) };
-        let sent = start.send(Start { is_gzip: self.gzip.is_some(), whole_body });
+        let sent = start.send(Start { is_csv: self.format.is_csv, is_gzip: self.gzip.is_some(), whole_body });
         sent.map_err(|_| Error::of(Code::Terminated))
     }
 
@@ -99,7 +100,7 @@ impl Sink {
         if let Some(indenter) = &mut self.indenter {
             text = indenter.indent(&text);
         }
-        if !self.has_started() && self.accepts_gzip && text.len() >= GZIP_BYTES_MIN {
+        if !self.has_started() && self.format.accepts_gzip && text.len() >= GZIP_BYTES_MIN {
             self.gzip = Some(GzEncoder::new(Vec::new(), Compression::fast()));
         }
         let Some(gzip) = &mut self.gzip else { return Ok(text.into()) };

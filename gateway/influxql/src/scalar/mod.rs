@@ -11,5 +11,5 @@ pub(crate) use expr::Expr;
 pub(crate) use filter::{Filter, Key, Kind, Match, Test};
 pub(crate) use math::Math;
 pub(crate) use operators::{Rules, arithmetic, compare};
-pub(crate) use regex::{Regex, Regexes};
+pub(crate) use regex::{MatchTime, Regex, Regexes};
 pub(crate) use value::{Type, Value};

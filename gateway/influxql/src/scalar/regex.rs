@@ -3,36 +3,29 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use model::Result;
+use parking_lot::Mutex;
 use pattern::{Charge, Expression, Pattern};
+use tokio::time::Instant;
 
-use crate::context::{Context, PatternBudget};
 use crate::syntax::ast;
+
+/// How long the regular expressions of a request may match.
+const MATCH_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// Compiles regular expressions within the limits of a request.
 pub(crate) trait Regexes {
     fn compile(&self, regex: &ast::Regex) -> Result<Regex>;
 }
 
-impl Regexes for Context {
-    fn compile(&self, regex: &ast::Regex) -> Result<Regex> {
-        self.patterns.compile(regex)
-    }
-}
-
-impl Regexes for Arc<PatternBudget> {
-    fn compile(&self, regex: &ast::Regex) -> Result<Regex> {
-        Regex::new(&regex.text, &mut |bytes| self.charge(bytes), Some(Arc::clone(self)))
-            .map_err(|error| error.located(regex.place.to_string()))
-    }
-}
-
-/// Compiles without limits.
+/// Compiles without a limit on memory.
 #[cfg(test)]
 impl Regexes for () {
     fn compile(&self, regex: &ast::Regex) -> Result<Regex> {
-        Regex::new(&regex.text, &mut |_| Ok(()), None)
+        Regex::new(&regex.text, &mut |_| Ok(()), Arc::default())
     }
 }
 
@@ -46,16 +39,16 @@ pub(crate) struct Regex {
 #[derive(Clone)]
 enum Matcher {
     Literals(Arc<BTreeSet<String>>),
-    Automaton(Arc<Pattern>, Option<Arc<PatternBudget>>),
+    Automaton(Arc<Pattern>, Arc<MatchTime>),
 }
 
 impl Regex {
-    fn new(text: &str, charge: Charge<'_>, budget: Option<Arc<PatternBudget>>) -> Result<Self> {
+    pub fn new(text: &str, charge: Charge<'_>, time: Arc<MatchTime>) -> Result<Self> {
         let expression = Expression::parse(text, charge)?;
         let dialect_text = expression.dialect_text().map(Arc::from);
         let matcher = match expression.literals() {
             Some(values) if !values.is_empty() => Matcher::Literals(Arc::new(values.into_iter().collect())),
-            _ => Matcher::Automaton(Arc::new(expression.compile(charge)?), budget),
+            _ => Matcher::Automaton(Arc::new(expression.compile(charge)?), time),
         };
         Ok(Self { matcher, dialect_text })
     }
@@ -64,10 +57,7 @@ impl Regex {
     pub fn matches(&self, text: &str) -> Result<bool> {
         match &self.matcher {
             Matcher::Literals(values) => Ok(values.contains(text)),
-            Matcher::Automaton(pattern, Some(budget)) => {
-                budget.timed(|is_late| pattern.matches(text, is_late))
-            }
-            Matcher::Automaton(pattern, None) => pattern.matches(text, &|| false),
+            Matcher::Automaton(pattern, time) => time.matches(pattern, text),
         }
     }
 
@@ -88,5 +78,28 @@ impl Regex {
 impl fmt::Debug for Regex {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Regex").field(&self.dialect_text).finish()
+    }
+}
+
+/// The time that the regular expressions of a request have taken.
+#[derive(Default)]
+pub(crate) struct MatchTime {
+    spent: Mutex<Duration>,
+    is_cancelled: AtomicBool,
+}
+
+impl MatchTime {
+    /// Fails the match that is running, and all later ones.
+    pub fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+
+    fn matches(&self, pattern: &Pattern, text: &str) -> Result<bool> {
+        let started = Instant::now();
+        let deadline = started + MATCH_TIME_MAX.saturating_sub(*self.spent.lock());
+        let is_late = || self.is_cancelled.load(Ordering::Relaxed) || Instant::now() > deadline;
+        let result = pattern.matches(text, &is_late);
+        *self.spent.lock() += started.elapsed();
+        result
     }
 }
