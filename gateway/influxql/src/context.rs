@@ -145,8 +145,13 @@ impl Memory {
         if bytes < self.bytes {
             self.reservation.shrink_to(bytes);
         } else if !self.reservation.grow_if_spare(bytes) {
-            return Err(Error::with(Code::OutOfMemory, format!("the statement needs bytes={bytes}"))
-                .hint("select fewer series or a shorter time range, or raise query_memory_bytes"));
+            let detail = format!(
+                "the statement needs bytes={bytes}, and InfluxQL has a quarter of query_memory_bytes, less what other \
+                 requests hold"
+            );
+            return Err(Error::with(Code::OutOfMemory, detail).hint(
+                "select fewer series or a shorter time range, try again later, or raise query_memory_bytes",
+            ));
         }
         self.bytes = bytes;
         Ok(())

@@ -17,8 +17,6 @@ use crate::syntax::{self, Parameters, TEXT_BYTES_MAX};
 /// Holds the longest text with each byte escaped, and its parameters.
 const FORM_BYTES_MAX: usize = 4 << 20;
 const CHUNK_ROWS_DEFAULT: usize = 10_000;
-/// The memory of a syntax tree for each byte of its text.
-const TREE_BYTES_PER_BYTE: usize = 32;
 
 pub(super) struct Fields {
     form: Vec<(String, String)>,
@@ -65,9 +63,8 @@ impl Fields {
 
     /// Parses the statements, and reserves `memory` for them.
     pub fn batch(self, head: &Parts, format: Format, memory: &mut Memory) -> Result<Batch> {
-        let bytes =
-            ["q", "params"].into_iter().filter_map(|name| self.get(name)).map(str::len).sum::<usize>();
-        memory.grow(bytes * TREE_BYTES_PER_BYTE)?;
+        let texts = ["q", "params"].into_iter().filter_map(|name| self.get(name));
+        memory.grow(texts.map(syntax::tree_bytes).sum())?;
         let statements = self.parse()?;
         let is_get = head.method != Method::POST;
         if is_get {

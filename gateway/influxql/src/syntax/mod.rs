@@ -31,5 +31,16 @@ pub fn parse(text: &str, parameters: &Parameters) -> Result<Vec<ast::Statement>>
     Parser::new(text, parameters).statements()
 }
 
+/// An estimate of the memory that parsing a query or its parameters takes. A text that is too long is never parsed.
+pub fn tree_bytes(text: &str) -> usize {
+    const TOKEN_BYTES: usize = 96;
+    if text.len() > TEXT_BYTES_MAX {
+        return 0;
+    }
+    let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_' || !byte.is_ascii();
+    let tokens = text.as_bytes().chunk_by(|a, b| b.is_ascii_whitespace() || (is_word(a) && is_word(b)));
+    2 * text.len() + TOKEN_BYTES * tokens.count()
+}
+
 #[cfg(test)]
 mod tests;

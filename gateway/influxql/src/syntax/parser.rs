@@ -130,6 +130,7 @@ impl<'a> Parser<'a> {
         loop {
             items.push(item(self)?);
             if !self.take(",") {
+                items.shrink_to_fit();
                 return Ok(items);
             }
         }
