@@ -99,12 +99,14 @@ fn unit_ns(epoch: &str) -> i64 {
     }
 }
 
-/// Any page or mail can make a browser GET a URL with the default password in it. The port's origin check cannot see that:
-/// such a request has no origin, and over plain HTTP no `Sec-Fetch-Site` either. Client libraries send changes by GET too, so
-/// only browsers are refused. Creating a database loses nothing, and scripts that pass for a browser rely on it.
+/// Any page or mail can make a browser GET a URL, with a cached login or the default password. The port's origin check cannot
+/// see that: such a request has no origin, and over plain HTTP no `Sec-Fetch-Site` either. Client libraries send changes by GET
+/// too, so only a browser is refused, and only if it does not say which page asks. Creating a database loses nothing, and
+/// scripts that pass for a browser rely on it.
 fn refuse_changes_by_link(headers: &HeaderMap, statements: &[Statement]) -> Result<()> {
     let is_browser = header(headers, &USER_AGENT).starts_with("Mozilla/");
-    if !is_browser || headers.contains_key(ORIGIN) {
+    let is_own_page = headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin");
+    if !is_browser || is_own_page || headers.contains_key(ORIGIN) {
         return Ok(());
     }
     let mut others =
@@ -125,18 +127,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_browser_without_an_origin_is_refused_a_change() {
+    fn only_a_browser_on_an_unknown_page_is_refused_a_change() {
         let browser = "Mozilla/5.0 (X11; Linux x86_64)";
-        for (agent, origin, text, is_refused) in [
+        for (agent, page, text, is_refused) in [
             (browser, None, "SHOW DATABASES; DROP DATABASE d", true),
             (browser, None, "DELETE FROM m", true),
             (browser, None, "CREATE DATABASE d; SELECT v FROM m", false),
-            (browser, Some("http://localhost:6041"), "DROP DATABASE d", false),
+            (browser, Some(("origin", "http://localhost:6041")), "DROP DATABASE d", false),
+            (browser, Some(("sec-fetch-site", "same-origin")), "DROP DATABASE d", false),
+            (browser, Some(("sec-fetch-site", "none")), "DROP DATABASE d", true),
             ("python-requests/2.32", None, "DROP DATABASE d", false),
         ] {
             let mut headers = HeaderMap::new();
             headers.insert(USER_AGENT, HeaderValue::from_static(agent));
-            headers.extend(origin.map(|origin| (ORIGIN, HeaderValue::from_static(origin))));
+            headers.extend(
+                page.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value))),
+            );
             let statements = syntax::parse(text, &Parameters::default()).unwrap();
             assert_eq!(refuse_changes_by_link(&headers, &statements).is_err(), is_refused, "{text}");
         }
