@@ -127,8 +127,10 @@ def expression(c: Clauses, operand: Callable[[], str]) -> str:
         "{} / 2",
         "2.5 * {}",
     ]
-    functions = ["abs({})", "sqrt(abs({}))", "sin({})", "cos({})", "atan({})", "ln(abs({}) + 1)", "pow({}, 2)"]
-    functions += ["exp({} / 10000)", "log(abs({}) + 1, 3)", "log2(abs({}) + 1)", "log10(abs({}) + 1)", "atan2({}, 2)"]
+    # In InfluxDB 1.6, abs() leaves a negative integer as it is, so it gets a float.
+    size = "abs({} * 1.0)"
+    functions = [size, f"sqrt({size})", "sin({})", "cos({})", "atan({})", f"ln({size} + 1)", "pow({}, 2)"]
+    functions += ["exp({} / 10000)", f"log({size} + 1, 3)", f"log2({size} + 1)", f"log10({size} + 1)", "atan2({}, 2)"]
     return c.pick(forms if c.chance(0.65) else functions).format(operand(), operand())
 
 

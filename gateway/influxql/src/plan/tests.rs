@@ -106,7 +106,8 @@ fn arithmetic_wraps_and_divides_by_zero() {
         ("v + zz", Value::Null),
         ("v + 1s", Value::Null),
         ("b ^ zz", Value::Boolean(true)),
-        ("abs(i)", Value::Integer(-7)),
+        // InfluxDB 1.6 gives -7, and 1.8 gives 7.
+        ("abs(i)", Value::Integer(7)),
         ("round(v + 1.5)", Value::Float(3.0)),
         ("sqrt(s)", Value::Null),
     ] {

@@ -55,14 +55,18 @@ impl Math {
 
     /// `Null` unless the arguments are numbers. A function of one argument ignores `second`.
     ///
-    /// `ceil`, `floor` and `round` return an integer as it is. So does `abs` in InfluxDB 1.6, even a negative one.
+    /// `abs`, `ceil`, `floor` and `round` keep the type of an integer.
     pub fn apply(self, first: &Value, second: &Value) -> Value {
-        if matches!(first, Value::Integer(_) | Value::Unsigned(_))
-            && matches!(self, Self::Abs | Self::Ceil | Self::Floor | Self::Round)
-        {
-            return first.clone();
+        match (self, first) {
+            (Self::Abs, Value::Integer(value)) => Value::Integer(value.wrapping_abs()),
+            (Self::Abs | Self::Ceil | Self::Floor | Self::Round, Value::Integer(_) | Value::Unsigned(_)) => {
+                first.clone()
+            }
+            _ => first
+                .as_f64()
+                .and_then(|x| self.on_floats(x, second.as_f64()))
+                .map_or(Value::Null, Value::Float),
         }
-        first.as_f64().and_then(|x| self.on_floats(x, second.as_f64())).map_or(Value::Null, Value::Float)
     }
 
     fn on_floats(self, x: f64, y: Option<f64>) -> Option<f64> {
