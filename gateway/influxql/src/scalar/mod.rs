@@ -6,6 +6,7 @@ mod math;
 mod operators;
 mod regex;
 mod value;
+mod work;
 
 pub(crate) use expr::Expr;
 pub(crate) use filter::{Filter, Key, Kind, Match, Test};
@@ -13,3 +14,4 @@ pub(crate) use math::Math;
 pub(crate) use operators::{Rules, arithmetic, compare};
 pub(crate) use regex::{MatchTime, Regex, Regexes};
 pub(crate) use value::{Type, Value};
+pub(crate) use work::{expr_work, filter_work};

@@ -4,12 +4,11 @@ use model::Result;
 use parking_lot::Mutex;
 
 use crate::eval::FILLED_WINDOWS_MAX;
-use crate::plan::{Expr, Filter, Match, Plan, Test};
+use crate::plan::Plan;
+use crate::scalar::{expr_work, filter_work};
 
 /// After this much work, other tasks get their turn. A unit is about one value or one operator.
 pub(super) const WORK_PER_TURN: usize = 1 << 15;
-/// The work of matching a regular expression.
-const MATCH_WORK: usize = 64;
 
 /// Sets the size of the statement's reservation.
 type Resize = Box<dyn FnMut(usize) -> Result<()> + Send>;
@@ -102,13 +101,8 @@ impl Drop for Charge<'_> {
 /// The work of computing one row of the result.
 pub(super) fn row_work(plan: &Plan) -> usize {
     let calls: usize = plan.calls.iter().map(|call| 1 + call.transforms.len()).sum();
-    let columns: usize = plan.columns.iter().map(|column| expr_size(&column.expr)).sum();
+    let columns: usize = plan.columns.iter().map(|column| expr_work(&column.expr)).sum();
     1 + calls + plan.keys.len() + columns
-}
-
-/// The work of testing one row.
-pub(super) fn filter_work(filter: &Filter) -> usize {
-    filter.keys.len() + test_size(&filter.test)
 }
 
 /// An estimate of the memory of a plan.
@@ -120,29 +114,4 @@ pub(super) fn plan_bytes(plan: &Plan) -> usize {
     let keys = plan.keys.iter().chain(calls).chain(&plan.filter.keys).map(|key| &key.name);
     let names: usize = columns.chain(keys).chain(&plan.dimensions).map(|name| NODE_BYTES + name.len()).sum();
     size_of::<Plan>() + nodes * NODE_BYTES + 2 * names
-}
-
-fn expr_size(expr: &Expr) -> usize {
-    1 + match expr {
-        Expr::Literal(_) | Expr::Key(_) | Expr::Call(_) => 0,
-        Expr::Arithmetic { left, right, .. } | Expr::Comparison { left, right, .. } => {
-            expr_size(left) + expr_size(right)
-        }
-        Expr::Matches { operand, .. } => MATCH_WORK + expr_size(operand),
-        Expr::Math { arguments: operands, .. } | Expr::And(operands) | Expr::Or(operands) => {
-            operands.iter().map(expr_size).sum::<usize>()
-        }
-    }
-}
-
-fn test_size(test: &Test) -> usize {
-    match test {
-        Test::And(tests) | Test::Or(tests) => tests.iter().map(test_size).sum(),
-        Test::Tag(_, Match::OneOf { values, .. }) | Test::Measurement(Match::OneOf { values, .. }) => {
-            values.iter().map(|value| 1 + value.len() / 128).sum()
-        }
-        Test::Row(expr) => expr_size(expr),
-        Test::Tag(..) | Test::Measurement(_) => MATCH_WORK,
-        Test::Constant(_) => 1,
-    }
 }

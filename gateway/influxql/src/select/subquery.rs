@@ -6,11 +6,11 @@ use futures::future::BoxFuture;
 use model::Result;
 use model::invariant::Invariant as _;
 
-use super::budget::{Budget, filter_work};
+use super::budget::Budget;
 use super::cursor::{BoxCursor, Cursor, Head, Reader, empty_batch};
 use super::job::Input;
 use crate::plan::{Key, Origin, Plan};
-use crate::scalar::{Type, Value};
+use crate::scalar::{Type, Value, filter_work};
 use crate::source::Batch;
 
 /// Applies the outer condition, and picks the outer keys. Its series are the subquery's, with only the outer tags: if the subquery

@@ -2,9 +2,7 @@
 
 use model::Result;
 
-use super::{
-    condition, has_rows, in_one_policy, off_thread, searched_range, tables, text, unqualified, write,
-};
+use super::{condition, has_rows, in_one_policy, searched_range, tables, text, unqualified, write};
 use crate::context::Context;
 use crate::output::Output;
 use crate::plan::{Schema, TimeRange};
@@ -43,11 +41,7 @@ pub(super) async fn tags(
         }
         let stored = tables(cx, measurement, &filter, &keys, searched).await?;
         // The rows count against the memory of `stored`.
-        let (rows, _stored) = off_thread(move || {
-            let rows = if lists_values { value_rows(&keys, &stored) } else { key_rows(&keys, &stored) };
-            Ok((rows, stored))
-        })
-        .await?;
+        let rows = if lists_values { value_rows(&keys, &stored) } else { key_rows(&keys, &stored) };
         let columns: &[&str] = if lists_values { &["key", "value"] } else { &["tagKey"] };
         write(output, &measurement.name, columns, &rows, show.rows).await?;
     }

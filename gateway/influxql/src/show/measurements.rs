@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::invariant::Invariant as _;
 use model::{Code, Error, Result};
 
-use super::{condition, has_rows, off_thread, positions, searched_range, tables, text, unqualified, write};
+use super::{condition, has_rows, positions, searched_range, tables, text, unqualified, write};
 use crate::context::Context;
 use crate::output::Output;
 use crate::plan::{Schema, TimeRange};
@@ -21,7 +21,7 @@ pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Resul
             .at(show.place.into())
             .hint("SHOW SERIES takes a time range"));
     }
-    let filter = Arc::new(condition::filter(cx, show.condition.as_ref(), &Schema::default())?);
+    let filter = condition::filter(cx, show.condition.as_ref(), &Schema::default())?;
     let (database, from) = (cx.database_or(show.database.as_deref())?, unqualified(&show.from));
     let measurements = match source::measurements(cx, Some(database), &from, Purpose::Show).await {
         // Grafana's connection test passes before the first agent has created the database.
@@ -46,7 +46,7 @@ pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Resul
 async fn passes(
     cx: &Context,
     measurement: &Measurement,
-    filter: &Arc<Filter>,
+    filter: &Filter,
     searched: Option<TimeRange>,
 ) -> Result<bool> {
     if let Test::Constant(holds) = filter.test {
@@ -60,16 +60,13 @@ async fn passes(
         true => None,
         false => Some(tables(cx, measurement, &everything, &keys, searched).await?),
     };
-    let (filter, name) = (Arc::clone(filter), measurement.name.clone());
-    off_thread(move || {
-        let mut values = Vec::new();
-        for key in &filter.keys {
-            let index = keys.iter().position(|name| *name == key.name);
-            values.push(stored.as_ref().zip(index).map(|(of, index)| of.values(index)).unwrap_or_default());
-        }
-        holds(&filter.test, &name, &values)
-    })
-    .await
+    tokio::task::coop::consume_budget().await;
+    let mut values = Vec::new();
+    for key in &filter.keys {
+        let index = keys.iter().position(|name| *name == key.name);
+        values.push(stored.as_ref().zip(index).map(|(of, index)| of.values(index)).unwrap_or_default());
+    }
+    holds(&filter.test, &measurement.name, &values)
 }
 
 /// Each test applies to the measurement as a whole, so different series may pass the operands of AND. A negated test holds

@@ -10,7 +10,7 @@ mod measurements;
 mod series;
 
 use futures::future::BoxFuture;
-use model::{Error, Result, invariant};
+use model::{Result, invariant};
 
 use crate::context::Context;
 use crate::output::{Output, Series};
@@ -115,9 +115,4 @@ async fn write(
         output.row(None, row).await?;
     }
     Ok(())
-}
-
-/// Runs work that grows with the number of series off the I/O threads.
-async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    tokio::task::spawn_blocking(work).await.map_err(Error::internal)?
 }

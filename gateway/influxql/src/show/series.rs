@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::Result;
 
-use super::{condition, in_one_policy, off_thread, positions, searched_range, tables, write};
+use super::{condition, in_one_policy, positions, searched_range, tables, write};
 use crate::context::Context;
 use crate::output::Output;
 use crate::scalar::Value;
@@ -29,31 +29,21 @@ pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Resul
         if time.is_none() && all.len() >= positions(show.rows).end {
             break;
         }
-        let (name, schema) = (measurement.name.clone(), measurement.schema());
+        let schema = measurement.schema();
         let filter = condition::filter(cx, show.condition.as_ref(), &schema)?;
         let keys = Vec::from_iter(schema.tags);
         let stored = tables(cx, measurement, &filter, &keys, searched).await?;
-        let (listed, grown) = off_thread(move || {
-            let mut listed = Vec::new();
-            for values in in_order(stored.list.iter().map(|table| table.tags.as_slice()).collect()) {
-                let key = series_key(&name, &keys, values);
-                memory.grow(key.len() + KEY_BYTES)?;
-                listed.push(Arc::<str>::from(key));
-            }
-            Ok((listed, memory))
-        })
-        .await?;
-        all.extend(listed);
-        memory = grown;
-    }
-    let rows = off_thread(move || {
-        if time.is_some() {
-            all.sort_unstable();
-            all.dedup();
+        for values in in_order(stored.list.iter().map(|table| table.tags.as_slice()).collect()) {
+            let key = series_key(&measurement.name, &keys, values);
+            memory.grow(key.len() + KEY_BYTES)?;
+            all.push(key.into());
         }
-        Ok(Vec::from_iter(all.into_iter().map(Value::String)))
-    })
-    .await?;
+    }
+    if time.is_some() {
+        all.sort_unstable();
+        all.dedup();
+    }
+    let rows = Vec::from_iter(all.into_iter().map(Value::String));
     write(output, "", &["key"], &rows, show.rows).await
 }
 

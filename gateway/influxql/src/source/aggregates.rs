@@ -74,9 +74,9 @@ pub(crate) fn aggregates<'a>(
         scan.window = grid.map(|grid| grid.clause(read.measurement.ns_per_tick()));
         scan.time = grid.map(|_| tree::pseudo_column("_wstart"));
         let shape = AggregateRows::new(read, wanted, &calls, &tags, merges, &mut scan)?;
-        let (width, series_rows) = (shape.width(), grid.map(|grid| grid.count(read.time)));
+        let (row_work, series_rows) = (shape.width(), grid.map(|grid| grid.count(read.time)));
         let prepared =
-            Prepared { list, scan, shape: Box::new(shape), width, limit: None, series_rows, parts };
+            Prepared { list, scan, shape: Box::new(shape), row_work, limit: None, series_rows, parts };
         let has_sum = used().any(|function| function == Function::Sum);
         match Stream::start(cx, read, prepared).await {
             // The dialect refuses a sum of integers that overflows, and InfluxDB lets it wrap around.
@@ -264,10 +264,6 @@ impl Shape for AggregateRows {
             }
         }
         Ok(batch)
-    }
-
-    fn is_slow(&self) -> bool {
-        false
     }
 }
 

@@ -59,11 +59,3 @@ pub(super) fn batch_bytes(batch: &RecordBatch) -> usize {
     };
     batch.columns().iter().map(bytes).sum()
 }
-
-/// Runs `work` off the I/O threads if it `is_long`.
-pub(super) async fn compute<T: Send + 'static>(
-    is_long: bool,
-    work: impl FnOnce() -> Result<T> + Send + 'static,
-) -> Result<T> {
-    if is_long { tokio::task::spawn_blocking(work).await.map_err(Error::internal)? } else { work() }
-}

@@ -9,7 +9,7 @@ use model::invariant::Invariant as _;
 use model::{Code, DatabaseInfo, Error, Result, StableInfo};
 use query::ast::Select;
 
-use super::batches::{Batches, compute};
+use super::batches::Batches;
 use super::cells::Cells;
 use super::measurement::{Measurement, Purpose};
 use super::tree;
@@ -41,7 +41,8 @@ pub(crate) fn measurements<'a>(
             let database = cx.database_or(source.database.as_deref().or(database))?;
             let unnamed = is_select.then(|| cx.policy.as_deref().unwrap_or(""));
             let policy = source.policy.as_deref().or(unnamed).map(stored_policy);
-            let found = matching(cx, database, policy, &source.name, purpose).await?;
+            let found = matching(cx, database, policy, &source.name, purpose)?;
+            tokio::task::coop::consume_budget().await;
             // A user who may only delete cannot list the policies.
             if let Some(policy) = policy.filter(|policy| !policy.is_empty())
                 && cx.engine.require_read(&cx.session, database).is_ok()
@@ -103,7 +104,7 @@ fn stored_policy(name: &str) -> &str {
     if matches!(name, "autogen" | "default") { "" } else { name }
 }
 
-async fn matching(
+fn matching(
     cx: &Context,
     database: &str,
     policy: Option<&str>,
@@ -116,17 +117,13 @@ async fn matching(
         }
         MeasurementName::Regex(regex) => cx.compile(regex)?,
     };
-    let all = in_catalog(cx, database, policy, None, purpose)?;
-    compute(true, move || {
-        let mut found = Vec::new();
-        for measurement in all {
-            if regex.matches(&measurement.name)? {
-                found.push(measurement);
-            }
+    let mut found = Vec::new();
+    for measurement in in_catalog(cx, database, policy, None, purpose)? {
+        if regex.matches(&measurement.name)? {
+            found.push(measurement);
         }
-        Ok(found)
-    })
-    .await
+    }
+    Ok(found)
 }
 
 /// The measurement called `name`, or all, if they can have series in `policy`.

@@ -14,7 +14,7 @@ use super::stream::{Prepared, Stream};
 use super::tables::Table;
 use super::tree;
 use crate::context::Context;
-use crate::scalar::{Filter, Key, Kind};
+use crate::scalar::{Filter, Key, Kind, filter_work};
 
 /// With more required fields, the dialect drops the rows without any only if a limit depends on it. Few rows lack them all.
 const TESTED_FIELDS_MAX: usize = 4;
@@ -53,7 +53,7 @@ pub(crate) fn points<'a>(
             scan.conditions.extend(has_field.take());
         }
         let unchecked = has_field.filter(|_| scan.is_grouped && required.len() > 1);
-        let width = keys.len();
+        let row_work = keys.len() + condition.points.as_ref().map_or(0, filter_work);
         let shape = Box::new(PointRows {
             keys,
             required: required.len(),
@@ -61,7 +61,7 @@ pub(crate) fn points<'a>(
             measurement: measurement.name.clone(),
         });
         let prepared =
-            Prepared { list, scan, shape, width, limit: points.limit, series_rows: None, parts: None };
+            Prepared { list, scan, shape, row_work, limit: points.limit, series_rows: None, parts: None };
         let mut stream = Stream::start(cx, read, prepared).await?;
         if let Some(has_field) = unchecked
             && !all_have_values(&stream, required.len())?
@@ -160,9 +160,5 @@ impl Shape for PointRows {
             rows.read(entry, &self.keys, tables, &mut batch.values)?;
         }
         Ok(batch)
-    }
-
-    fn is_slow(&self) -> bool {
-        self.filter.is_some()
     }
 }

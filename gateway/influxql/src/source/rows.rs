@@ -21,9 +21,6 @@ const PART_END: u8 = 0xFF;
 pub(super) trait Shape: Send + Sync {
     /// `entries` belong to one series, and include all of its rows at their times.
     fn batch(&self, rows: &Rows, entries: &[Entry], tables: &[Table]) -> Result<Batch>;
-
-    /// Whether that may take long, even for a few rows.
-    fn is_slow(&self) -> bool;
 }
 
 /// One row of a result.

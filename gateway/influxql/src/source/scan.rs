@@ -12,7 +12,6 @@ use super::tree;
 use crate::plan::TimeRange;
 
 /// How a row of a query tells its series.
-#[derive(Clone)]
 pub(super) enum Label {
     /// By the name of its table.
     Table,

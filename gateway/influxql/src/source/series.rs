@@ -6,15 +6,11 @@ use std::sync::Arc;
 use model::Result;
 use model::invariant::Invariant as _;
 
-use super::batches::compute;
 use super::condition::Condition;
 use super::request::Read;
 use super::tables::{self, Table};
 use crate::context::{Context, Memory};
 use crate::syntax::ast::Page;
-
-/// The most tables that are ordered on an I/O thread.
-pub(super) const INLINE_TABLES_MAX: usize = 1_000;
 
 /// The series of a read, numbered in the order of its result.
 #[derive(Default)]
@@ -41,12 +37,9 @@ impl SeriesList {
     ) -> Result<Self> {
         let tags = [read.dimensions, other_tags].concat();
         let listed = tables::list(cx, read.measurement, condition, &tags).await?;
-        let (list, page, descending) = (listed.list, read.series, read.descending);
-        let dimensions = read.dimensions.to_vec();
-        let is_long = list.len() > INLINE_TABLES_MAX;
-        let series = compute(is_long, move || Ok(Self::group(list, &dimensions, page, descending))).await?;
+        let series = Self::group(listed.list, read.dimensions, read.series, read.descending);
         Ok(Self {
-            is_whole: condition.tables.is_none() && page == Page::default(),
+            is_whole: condition.tables.is_none() && read.series == Page::default(),
             has_aliases: listed.has_aliases,
             _memory: Some(listed.memory),
             ..series

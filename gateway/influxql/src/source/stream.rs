@@ -12,12 +12,12 @@ use model::Result;
 use model::invariant::Invariant as _;
 use query::ast::Expr;
 
-use super::batches::{Batches, batch_bytes, compute};
+use super::batches::{Batches, batch_bytes};
 use super::lookup::warn_of_named_policies;
 use super::request::{Batch, Read};
 use super::rows::{Entry, Rows, Shape, Sorter, Ties};
 use super::scan::Scan;
-use super::series::{INLINE_TABLES_MAX, SeriesList};
+use super::series::SeriesList;
 use crate::context::{Context, Memory};
 use crate::plan::TimeRange;
 
@@ -27,8 +27,6 @@ const PASS_BYTES_MAX: usize = 64 << 20;
 const ENTRY_BYTES: usize = 2 * size_of::<Entry>();
 /// A query for one series takes about as long as reading this many rows.
 const QUERY_ROWS: u64 = 2_048;
-/// The most rows that are sorted on an I/O thread.
-const INLINE_ROWS_MAX: usize = 4_096;
 /// The values of a batch, and those between two yields.
 const BATCH_VALUES: usize = 16_384;
 
@@ -37,8 +35,8 @@ pub(super) struct Prepared {
     pub list: SeriesList,
     pub scan: Scan,
     pub shape: Box<dyn Shape>,
-    /// The number of values in a row of the shape.
-    pub width: usize,
+    /// The work of shaping a row. It is at least the number of its values.
+    pub row_work: usize,
     /// Each series ends after this many rows.
     pub limit: Option<u64>,
     /// The most rows that a series can have in the scan's result, if that is known.
@@ -51,7 +49,9 @@ pub(super) struct Prepared {
 pub(crate) struct Stream<'a> {
     cx: &'a Context,
     read: Read<'a>,
-    shared: Arc<Shared>,
+    list: SeriesList,
+    sorter: Sorter,
+    shape: Box<dyn Shape>,
     scan: Scan,
     parts: Option<[TimeRange; 2]>,
     limit: Option<u64>,
@@ -63,20 +63,13 @@ pub(crate) struct Stream<'a> {
     /// What the latest pass has read.
     pass_bytes: usize,
     single: Option<Single<'a>>,
-    rows: Arc<Rows>,
+    rows: Rows,
     /// The next entry of `rows`.
     position: usize,
     memory: Memory,
     current: Option<Current>,
     rows_since_yield: usize,
     is_empty: bool,
-}
-
-/// What work off the I/O threads needs.
-struct Shared {
-    list: SeriesList,
-    sorter: Sorter,
-    shape: Box<dyn Shape>,
 }
 
 /// The series that is being read.
@@ -99,21 +92,19 @@ impl<'a> Stream<'a> {
     /// Runs the first pass.
     pub(super) fn start(cx: &'a Context, read: Read<'a>, prepared: Prepared) -> BoxFuture<'a, Result<Self>> {
         Box::pin(async move {
-            let Prepared { list, scan, shape, width, limit, series_rows, parts } = prepared;
+            let Prepared { list, scan, shape, row_work, limit, series_rows, parts } = prepared;
             let row_bytes = ENTRY_BYTES + 64 + 8 * scan.values.len();
             let fitting = series_rows.map(|rows| (PASS_BYTES_MAX / row_bytes) as u64 / rows.max(1));
             let pass_len = fitting.and_then(|count| usize::try_from(count).ok()).unwrap_or(usize::MAX).max(1);
-            let (mut sorter, label) =
-                (Sorter::new(&scan, read.time.first, read.descending), scan.label.clone());
-            let shared = compute(list.tables.len() > INLINE_TABLES_MAX, move || {
-                sorter.index(&list, &label)?;
-                Ok(Arc::new(Shared { list, sorter, shape }))
-            });
+            let mut sorter = Sorter::new(&scan, read.time.first, read.descending);
+            sorter.index(&list, &scan.label)?;
             let mut stream = Self {
                 cx,
                 read,
-                shared: shared.await?,
-                batch_rows: BATCH_VALUES.div_ceil(width.max(scan.values.len()).max(1)),
+                list,
+                sorter,
+                shape,
+                batch_rows: BATCH_VALUES.div_ceil(row_work.max(scan.values.len()).max(1)),
                 scan,
                 parts,
                 limit,
@@ -121,7 +112,7 @@ impl<'a> Stream<'a> {
                 pass_len,
                 pass_bytes: 0,
                 single: None,
-                rows: Arc::default(),
+                rows: Rows::default(),
                 position: 0,
                 memory: cx.memory().await?,
                 current: None,
@@ -135,7 +126,7 @@ impl<'a> Stream<'a> {
 
     /// The rows of the first pass, if it has buffered all series.
     pub(super) fn all_rows(&self) -> Option<&Rows> {
-        (self.single.is_none() && self.pass == (0..self.shared.list.bounds.len())).then_some(&*self.rows)
+        (self.single.is_none() && self.pass == (0..self.list.bounds.len())).then_some(&self.rows)
     }
 
     /// Starts again with another condition, before any series was read.
@@ -166,7 +157,7 @@ impl<'a> Stream<'a> {
                 if let Some(batch) = self.next_batch().await? {
                     self.current.as_mut().invariant("a batch belongs to a series")?.first = Some(batch);
                     self.is_empty = false;
-                    return Ok(Some(self.shared.list.tags_of(series)?.to_vec()));
+                    return Ok(Some(self.list.tags_of(series)?.to_vec()));
                 }
             }
         })
@@ -188,7 +179,11 @@ impl<'a> Stream<'a> {
                 if rows_left == 0 || (self.position == self.rows.entries.len() && !self.refill().await?) {
                     return Ok(None);
                 }
-                let span = self.rows.span(self.position, series, count);
+                let mut span = self.rows.span(self.position, series, count);
+                // Only the rows of a window have to stay together.
+                if !self.scan.is_grouped {
+                    span.end = span.end.min(span.start + count);
+                }
                 if span.is_empty() {
                     return Ok(None);
                 }
@@ -210,12 +205,8 @@ impl<'a> Stream<'a> {
             self.rows_since_yield = 0;
             tokio::task::yield_now().await;
         }
-        let (shared, rows) = (Arc::clone(&self.shared), Arc::clone(&self.rows));
-        compute(shared.shape.is_slow() || span.len() > 4 * self.batch_rows, move || {
-            let entries = rows.entries.get(span).invariant("a span lies within its rows")?;
-            shared.shape.batch(&rows, entries, &shared.list.tables)
-        })
-        .await
+        let entries = self.rows.entries.get(span).invariant("a span lies within its rows")?;
+        self.shape.batch(&self.rows, entries, &self.list.tables)
     }
 
     /// Reads the first rows of the next series, or all rows of several. False if no series is left.
@@ -225,9 +216,9 @@ impl<'a> Stream<'a> {
         }
         let first = self.pass.end;
         loop {
-            (self.single, self.rows, self.position, self.pass_bytes) = (None, Arc::default(), 0, 0);
+            (self.single, self.rows, self.position, self.pass_bytes) = (None, Rows::default(), 0, 0);
             self.memory.resize(0)?;
-            self.pass = first..first.saturating_add(self.pass_len).min(self.shared.list.bounds.len());
+            self.pass = first..first.saturating_add(self.pass_len).min(self.list.bounds.len());
             match self.pass.len() {
                 0 => return Ok(false),
                 1 => {
@@ -246,7 +237,7 @@ impl<'a> Stream<'a> {
     }
 
     async fn query(&mut self, time: TimeRange) -> Result<Batches<'a>> {
-        let query = self.scan.query(self.read, &self.shared.list, &self.pass, time)?;
+        let query = self.scan.query(self.read, &self.list, &self.pass, time)?;
         Batches::start(self.cx, self.read.measurement, query).await
     }
 
@@ -267,7 +258,7 @@ impl<'a> Stream<'a> {
             }
             buffered.push(batch);
         }
-        self.sort(buffered).await?;
+        self.sort(&buffered)?;
         Ok(true)
     }
 
@@ -299,7 +290,7 @@ impl<'a> Stream<'a> {
             if !ready.is_empty() {
                 let held = self.single.as_ref().map_or(0, |single| total_bytes(&single.held.batches));
                 self.memory.resize(held + total_bytes(&ready))?;
-                self.sort(ready).await?;
+                self.sort(&ready)?;
                 if !self.rows.entries.is_empty() {
                     return Ok(true);
                 }
@@ -308,10 +299,8 @@ impl<'a> Stream<'a> {
         Ok(false)
     }
 
-    async fn sort(&mut self, batches: Vec<RecordBatch>) -> Result<()> {
-        let is_long = batches.iter().map(RecordBatch::num_rows).sum::<usize>() > INLINE_ROWS_MAX;
-        let (shared, series) = (Arc::clone(&self.shared), self.pass.clone());
-        self.rows = Arc::new(compute(is_long, move || shared.sorter.sort(&batches, &series)).await?);
+    fn sort(&mut self, batches: &[RecordBatch]) -> Result<()> {
+        self.rows = self.sorter.sort(batches, &self.pass)?;
         self.position = 0;
         Ok(())
     }

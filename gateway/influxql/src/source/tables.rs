@@ -9,21 +9,21 @@ use model::invariant::Invariant as _;
 use model::{Code, Error, Result};
 use query::ast::{Expr, Select};
 
-use super::batches::{Batches, compute};
+use super::batches::Batches;
 use super::cells::Cells;
 use super::condition::Condition;
 use super::measurement::Measurement;
 use super::tree;
 use crate::context::{Context, Memory};
-use crate::scalar::{Filter, Kind, Match, Test, Value};
+use crate::scalar::{Filter, Kind, Value, filter_work};
 
 /// Up to this many tables are listed without their condition. That query has a cached plan, and takes less time than planning
 /// one with new tag values.
 const UNFILTERED_MAX: u64 = 2_000;
 /// The memory of a table besides its name and tags, with its share of the indexes of a read.
 const TABLE_BYTES: usize = 256;
-/// The most cells or tests of a batch that are processed on an I/O thread.
-const INLINE_WORK_MAX: usize = 8_192;
+/// The work of a listing between two yields.
+const WORK_PER_TURN: usize = 1 << 20;
 
 /// One series of InfluxDB.
 #[derive(Debug)]
@@ -71,7 +71,7 @@ pub(super) fn list<'a>(
     tags: &'a [String],
 ) -> BoxFuture<'a, Result<Tables>> {
     Box::pin(async move {
-        let listing = Arc::new(Listing::new(measurement, condition, tags));
+        let listing = Listing::new(measurement, condition, tags);
         let query = |extra: &[Expr], limit: Option<u64>| {
             let conditions = condition.policy.iter().chain(extra).cloned().collect();
             let select = tree::select(measurement, listing.items.clone(), conditions);
@@ -108,16 +108,19 @@ impl Tables {
         self.list.iter().filter_map(|table| table.tags.get(index)).filter(|value| !value.is_empty()).collect()
     }
 
-    async fn add(&mut self, listing: &Arc<Listing>, batch: RecordBatch) -> Result<()> {
+    async fn add(&mut self, listing: &Listing, batch: RecordBatch) -> Result<()> {
+        let (rows, turn_rows) = (batch.num_rows(), WORK_PER_TURN.div_ceil(listing.row_work));
         // A statement may name far more tags than there are.
-        let cells_bytes = batch.num_rows().saturating_mul(listing.shown.len() * size_of::<Arc<str>>());
-        self.memory.grow(cells_bytes)?;
-        let is_long = batch.num_rows().saturating_mul(listing.row_work) > INLINE_WORK_MAX;
-        let listing = Arc::clone(listing);
-        let found = compute(is_long, move || listing.passing(&batch)).await?;
-        self.memory.grow(found.bytes)?;
-        self.has_aliases |= found.has_aliases;
-        self.list.extend(found.tables);
+        self.memory.grow(rows.saturating_mul(listing.shown.len() * size_of::<Arc<str>>()))?;
+        for start in (0..rows).step_by(turn_rows) {
+            if start > 0 {
+                tokio::task::yield_now().await;
+            }
+            let found = listing.passing(&batch.slice(start, turn_rows.min(rows - start)))?;
+            self.memory.grow(found.bytes)?;
+            self.has_aliases |= found.has_aliases;
+            self.list.extend(found.tables);
+        }
         Ok(())
     }
 }
@@ -152,7 +155,7 @@ impl Listing {
         let keys = condition.tables.iter().flat_map(|filter| &filter.keys);
         let tested: Vec<_> =
             keys.map(|key| if matches!(key.kind, Kind::Field(_)) { None } else { item(&key.name) }).collect();
-        let test_work = condition.tables.as_ref().map_or(0, |filter| work(&filter.test));
+        let test_work = condition.tables.as_ref().map_or(0, filter_work);
         Self {
             row_work: test_work.saturating_add(1 + shown.len() + tested.len()),
             has_only_text: tags
@@ -212,13 +215,4 @@ impl Found {
 fn pick<'a>(columns: &'a [Cells], indexes: &[Option<usize>]) -> Result<Vec<Option<&'a Cells>>> {
     let column = |index: usize| columns.get(index).invariant("a listing has a column for each item");
     indexes.iter().map(|index| index.map(column).transpose()).collect()
-}
-
-/// The number of simple tests in `test`. Any other may take long.
-fn work(test: &Test) -> usize {
-    match test {
-        Test::And(tests) | Test::Or(tests) => tests.iter().map(work).fold(0, usize::saturating_add),
-        Test::Constant(_) | Test::Tag(_, Match::OneOf { .. }) => 1,
-        Test::Tag(..) | Test::Measurement(_) | Test::Row(_) => usize::MAX,
-    }
 }
