@@ -28,7 +28,6 @@ pub(crate) use resolved::{Column, Origin, Plan};
 pub(crate) use schema::Schema;
 pub(crate) use time::{Interval, TimeRange};
 
-pub(crate) use crate::scalar::{Expr, Filter, Key, Kind, Match, Test};
 use crate::syntax::ast::Place;
 
 /// An error in a statement. `message` has InfluxDB's words.

@@ -8,7 +8,8 @@ use model::{Code, Error, Result};
 
 use super::budget::{Budget, plan_bytes};
 use super::store::Store;
-use crate::plan::{Aggregate, Call, Checked, Key, Kind, Plan, Schema, TimeRange};
+use crate::plan::{Aggregate, Call, Checked, Plan, Schema, TimeRange};
+use crate::scalar::{Key, Kind};
 use crate::syntax::ast::{Select, Source};
 
 /// How often a statement may run subqueries. One runs once for each time range that the outer calls read.

@@ -14,7 +14,8 @@ use super::regroup::Regroup;
 use super::store::{Request, Store};
 use super::subquery::Subquery;
 use crate::eval::Layout;
-use crate::plan::{Kind, Plan};
+use crate::plan::Plan;
+use crate::scalar::Kind;
 use crate::source::Batch;
 
 #[derive(Clone, Copy)]

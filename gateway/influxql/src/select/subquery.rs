@@ -9,8 +9,8 @@ use model::invariant::Invariant as _;
 use super::budget::Budget;
 use super::cursor::{BoxCursor, Cursor, Head, Reader, empty_batch};
 use super::job::Input;
-use crate::plan::{Key, Origin, Plan};
-use crate::scalar::{Type, Value, filter_work};
+use crate::plan::{Origin, Plan};
+use crate::scalar::{Key, Type, Value, filter_work};
 use crate::source::Batch;
 
 /// Applies the outer condition, and picks the outer keys. Its series are the subquery's, with only the outer tags: if the subquery

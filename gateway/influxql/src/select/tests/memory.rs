@@ -7,8 +7,8 @@ use futures::future::{BoxFuture, ready};
 use model::Result;
 
 use crate::eval::window::Windows;
-use crate::plan::{Aggregate, Key, Kind, Schema};
-use crate::scalar::{Regexes, Value};
+use crate::plan::{Aggregate, Schema};
+use crate::scalar::{Key, Kind, Regexes, Value};
 use crate::select::cursor::{BoxCursor, Cursor, Head};
 use crate::select::job::Named;
 use crate::select::store::{Request, Store};
