@@ -3,7 +3,7 @@
 use model::Result;
 
 use super::*;
-use crate::scalar::{Type, Value};
+use crate::scalar::{Filter, Key, Type, Value};
 use crate::syntax::ast::{Fill, Select, Source, Statement};
 use crate::syntax::{self, Parameters};
 
