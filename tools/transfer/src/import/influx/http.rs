@@ -259,7 +259,7 @@ fn rejected(url: &str, status: StatusCode, cause: Option<String>) -> Error {
     let (code, hint) = match status.as_u16() {
         401 => (Code::AuthFailure, "put its login in the URL, or in INFLUX_USERNAME and INFLUX_PASSWORD"),
         403 => (Code::NoPrivilege, "check the database's name, and that InfluxDB's user may read it"),
-        300..400 => (Code::Unreachable, "redirects are not followed: use the final URL"),
+        300..=399 => (Code::Unreachable, "redirects are not followed: use the final URL"),
         _ => (Code::Unreachable, "check the URL, and that InfluxDB is running"),
     };
     let cause = cause.map(|cause| format!(" cause={}", cause.escape_debug())).unwrap_or_default();
