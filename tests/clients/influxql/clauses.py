@@ -14,6 +14,7 @@ from influxql.dataset import CPU, DAY, DISK, GRID, HOUR, MINUTE, POLICY, SECOND,
 T = TypeVar("T")
 
 AGGREGATES = ["count", "sum", "mean", "median", "spread", "stddev", "min", "max"]
+UNITS = {"s": SECOND, "m": MINUTE, "h": HOUR, "d": DAY, "w": 7 * DAY}
 # Their last digits depend on the order of the additions.
 ROUNDED = ["mean", "stddev"]
 TRANSFORMATIONS = [
@@ -46,6 +47,7 @@ class Clauses:
         self.tags: list[str] = self.pick([[], [], [first], [first], [second], [second, first], ["*"]])
         # Whether the order of rows with the same time is undefined.
         self.is_unordered = False
+        self.zone = dataset.zone
         if self.chance(0.5):
             self.start = dataset.change - random.randint(1, 150) * MINUTE
             self.end = dataset.change + random.randint(1, 150) * MINUTE
@@ -96,7 +98,8 @@ class Clauses:
         name = self.pick(names)
         if name in ("mode", "percentile"):
             field = "v" if self.merges else self.pick("vw")
-            return f'{name}("{field}"' + (")" if name == "mode" else f", {self.pick([5, 50, 95, 99.9, 100])})")
+            # A window with too few points for a percentile below 50 makes the judge lose later windows and series.
+            return f'{name}("{field}"' + (")" if name == "mode" else f", {self.pick([50, 75, 95, 99.9, 100])})")
         if name == "count":
             return self.pick(["count({})", "count({})", "count(distinct({}))"]).format(self.field())
         return f'{name}("v")' if is_compared and name in ROUNDED else f"{name}({self.number()})"
@@ -152,7 +155,11 @@ class Clauses:
         return parts and f" WHERE {parts}"
 
     def window(self) -> str:
-        return f"time({self.pick(self.intervals)}{self.maybe(0.15, ', ' + self.pick(['1m', '-15m', '7h']))})"
+        interval = self.pick(self.intervals)
+        # Such windows overlap. The judge then moves points between them, or repeats a window, series by series.
+        if self.dataset.splits_windows(int(interval[:-1]) * UNITS[interval[-1]]):
+            self.zone = "Asia/Kathmandu"
+        return f"time({interval}{self.maybe(0.15, ', ' + self.pick(['1m', '-15m', '7h']))})"
 
     def fill(self) -> str:
         return self.maybe(0.8, f" fill({self.pick(['null', 'none', 'none', '0', '-1.5', 'previous', 'linear'])})")
@@ -169,5 +176,5 @@ class Clauses:
             text += f" LIMIT {self.pick([1, 2, 5, 20])}" + self.maybe(0.4 * offsets, f" OFFSET {self.pick([1, 3])}")
         if self.tags and self.chance(0.1):
             text += f" SLIMIT {self.pick([1, 2, 3])}" + self.maybe(0.4 * offsets, " SOFFSET 1")
-        zone = self.pick([self.dataset.zone] * 4 + ["Asia/Kolkata", "UTC"])
+        zone = self.pick([self.zone] * 4 + ["Asia/Kolkata", "UTC"])
         return text + self.maybe(0.3, f" tz('{zone}')")

@@ -1,7 +1,7 @@
 """The points of a seed: three days around a clock change."""
 
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from random import Random
 
 from influxql.endpoint import Endpoint
@@ -9,13 +9,19 @@ from influxql.endpoint import Endpoint
 SECOND = 10**9
 MINUTE, HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86400 * SECOND
 POLICY = "long"
-# Each is on a Sunday. The points end on that day, so that the judge has them in one shard: it expands wildcards and
-# applies SLIMIT shard by shard.
+# Each has the local times just before and after it. The points end on that Saturday or Sunday, so that the judge has
+# them in one shard: it expands wildcards and applies SLIMIT shard by shard.
 CLOCK_CHANGES = [
-    ("Europe/Berlin", "2025-03-30T01:00Z"),
-    ("America/New_York", "2025-11-02T06:00Z"),
-    ("Europe/Berlin", "2025-10-26T01:00Z"),
-    ("America/New_York", "2025-03-09T07:00Z"),
+    ("Europe/Berlin", "2025-03-30T02:00+01:00", "2025-03-30T03:00+02:00"),
+    ("America/New_York", "2025-11-02T02:00-04:00", "2025-11-02T01:00-05:00"),
+    ("Europe/Berlin", "2025-10-26T03:00+02:00", "2025-10-26T02:00+01:00"),
+    ("America/New_York", "2025-03-09T02:00-05:00", "2025-03-09T03:00-04:00"),
+    ("Australia/Adelaide", "2025-04-06T03:00+10:30", "2025-04-06T02:00+09:30"),
+    ("Australia/Lord_Howe", "2025-10-05T02:00+10:30", "2025-10-05T02:30+11:00"),
+    ("Australia/Lord_Howe", "2025-04-06T02:00+11:00", "2025-04-06T01:30+10:30"),
+    ("America/St_Johns", "2025-03-09T02:00-03:30", "2025-03-09T03:00-02:30"),
+    ("America/Santiago", "2025-04-06T00:00-03:00", "2025-04-05T23:00-04:00"),
+    ("America/Havana", "2025-03-09T00:00-05:00", "2025-03-09T01:00-04:00"),
 ]
 # The judge's sort is stable up to this length. With more equal values, `mode` and `percentile` pick any of them.
 STABLE_SORT_MAX = 12
@@ -46,8 +52,10 @@ def escaped(name: str) -> str:
 class Dataset:
     def __init__(self, seed: int) -> None:
         self._random = Random(f"points {seed}")
-        self.zone, change = CLOCK_CHANGES[seed % len(CLOCK_CHANGES)]
-        self.change = int(datetime.fromisoformat(change).timestamp()) * SECOND
+        self.zone, *texts = CLOCK_CHANGES[seed % len(CLOCK_CHANGES)]
+        clocks = [datetime.fromisoformat(text) for text in texts]
+        self.change = int(clocks[0].timestamp()) * SECOND
+        self._clocks = sorted(int(clock.replace(tzinfo=UTC).timestamp()) * SECOND for clock in clocks)
         self.end = self.change // DAY * DAY + DAY
         self.start = self.end - 3 * DAY
         # Binary fractions have the same sum in any order.
@@ -56,6 +64,11 @@ class Dataset:
             "": [line for measurement in MEASUREMENTS for line in self._measurement(measurement)],
             POLICY: self._measurement(CPU),
         }
+
+    def splits_windows(self, length: int) -> bool:
+        """Whether the clock jumps over the start of a window, other than by whole windows."""
+        early, late = self._clocks
+        return (late - early) % length != 0 and (early // length + 1) * length < late
 
     def load(self, server: Endpoint, *, backwards: bool = False) -> None:
         server.create(POLICY)
