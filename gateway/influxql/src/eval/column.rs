@@ -39,7 +39,7 @@ pub(super) struct Column {
 /// What happens to a point on its way into the queue.
 enum Stage {
     Unchanged,
-    Reduced { reducer: Box<dyn Reducer>, windows: Option<Windows>, current: Option<Window> },
+    Reduced { reducer: Box<dyn Reducer>, windows: Option<Windows>, current: Option<Window>, adds_up: bool },
     Integrated(Integral),
 }
 
@@ -88,10 +88,13 @@ impl Column {
         match &mut self.stage {
             Stage::Unchanged => emit(sample.to_point()),
             Stage::Integrated(integral) => integral.add(sample)?.into_iter().for_each(emit),
-            Stage::Reduced { reducer, windows, current } => {
+            Stage::Reduced { reducer, windows, current, adds_up } => {
                 if !current.is_some_and(|window| window.contains(sample.time)) {
                     let next = windows.map_or(Window::ALL, |windows| windows.of(sample.time));
-                    if let Some(window) = current.replace(next) {
+                    // Windows can overlap at a clock change. Totals then add up those that start in the same one.
+                    if let Some(window) = current.replace(next)
+                        && !(*adds_up && windows.is_some_and(|all| all.of(window.start).contains(next.start)))
+                    {
                         reducer.finish(window.start, &mut emit);
                     }
                 }
@@ -184,7 +187,8 @@ impl Stage {
             Aggregate::Top { count, .. } => Box::new(Extremes::new(Goal::Greatest, count)),
             Aggregate::Bottom { count, .. } => Box::new(Extremes::new(Goal::Least, count)),
         };
-        Self::Reduced { reducer, windows: Windows::of_plan(plan), current: None }
+        let adds_up = matches!(aggregate, Aggregate::Count | Aggregate::Sum | Aggregate::Mean);
+        Self::Reduced { reducer, windows: Windows::of_plan(plan), current: None, adds_up }
     }
 }
 

@@ -14,7 +14,8 @@ use crate::syntax::ast::Arithmetic;
 pub(super) trait Reducer: Send {
     fn add(&mut self, sample: Sample<'_>) -> Result<()>;
 
-    /// Ends a window that got at least one point, and begins the next. A computed result has the time `start`.
+    /// Ends a window that got at least one point, and begins the next. A computed result has the time `start`, but the median
+    /// or mode of a single point is that point. This shows where windows overlap.
     fn finish(&mut self, start: i64, emit: &mut dyn FnMut(Point));
 
     /// The memory that grows with the points, including what `finish` needs.
@@ -129,29 +130,33 @@ impl Reducer for Spread {
 }
 
 #[derive(Default)]
-pub(super) struct Median(Vec<f64>);
+pub(super) struct Median {
+    values: Vec<f64>,
+    time: i64,
+}
 
 impl Reducer for Median {
     fn add(&mut self, sample: Sample<'_>) -> Result<()> {
-        self.0.push(number(sample.value)?);
+        self.values.push(number(sample.value)?);
+        self.time = sample.time;
         Ok(())
     }
 
     fn finish(&mut self, start: i64, emit: &mut dyn FnMut(Point)) {
-        let count = self.0.len();
+        let count = self.values.len();
         if count > 0 {
-            let (below, &mut upper, _) = self.0.select_nth_unstable_by(count / 2, f64::total_cmp);
+            let (below, &mut upper, _) = self.values.select_nth_unstable_by(count / 2, f64::total_cmp);
             let median = match below.iter().copied().max_by(f64::total_cmp) {
                 Some(lower) if count.is_multiple_of(2) => lower + (upper - lower) / 2.0,
                 _ => upper,
             };
-            emit(Point::new(start, Value::Float(median)));
+            emit(Point::new(if count == 1 { self.time } else { start }, Value::Float(median)));
         }
-        self.0.clear();
+        self.values.clear();
     }
 
     fn bytes(&self) -> usize {
-        self.0.capacity() * size_of::<f64>()
+        self.values.capacity() * size_of::<f64>()
     }
 }
 
@@ -210,10 +215,11 @@ impl Reducer for Tally {
                 points.into_iter().for_each(emit);
             }
             Tallied::Mode => {
+                let is_alone = values.len() == 1;
                 let mode =
                     values.into_iter().reduce(|best, next| if wins(&next, &best.1) { next } else { best });
-                if let Some((value, _)) = mode {
-                    emit(Point::new(start, value.0));
+                if let Some((value, seen)) = mode {
+                    emit(Point::new(if is_alone && seen.count == 1 { seen.first } else { start }, value.0));
                 }
             }
         }

@@ -20,7 +20,7 @@ pub(super) const SECOND_NS: i64 = 1_000_000_000;
 const NAMES: [&str; 3] = ["k", "m", "z"];
 
 /// The measurement, the tag `h`, the second and the fields, in the order of time. `z` lies around Berlin's clock changes of 2026.
-const POINTS: [(&str, &str, i64, &str); 12] = [
+const POINTS: [(&str, &str, i64, &str); 14] = [
     ("m", "a", 0, "v=1 n=1 s=x"),
     ("m", "a", 10, "v=3 n=4"),
     ("m", "b", 20, "v=2 w=5"),
@@ -30,6 +30,8 @@ const POINTS: [(&str, &str, i64, &str); 12] = [
     ("m", "b", 140, "w=6"),
     ("m", "a", 190, "v=4 n=9"),
     ("z", "a", 1_774_740_000, "v=1"),
+    ("z", "a", 1_774_745_800, "w=1"),
+    ("z", "a", 1_774_746_030, "w=2"),
     ("z", "a", 1_774_821_000, "v=2"),
     ("z", "a", 1_774_821_600, "v=4"),
     ("z", "a", 1_792_967_000, "v=8"),
