@@ -190,8 +190,7 @@ fn set_retention(options: &mut DatabaseOptions, asked: Option<u64>, shard_durati
         Some(ns) => ns.div_ceil(MINUTE_NS),
         None if keep < 2 * DAY_MINUTES => HOUR_MINUTES,
         None if keep < 180 * DAY_MINUTES => DAY_MINUTES,
-        None if keep < u64::MAX => 7 * DAY_MINUTES,
-        None => options.duration_minutes,
+        None => 7 * DAY_MINUTES,
     };
     options.duration_minutes =
         shard.min(keep / DURATIONS_PER_KEEP_MIN).clamp(HOUR_MINUTES, DURATION_MINUTES_MAX);
@@ -222,7 +221,7 @@ mod tests {
 
     #[test]
     fn a_new_database_keeps_points_at_least_as_long_as_asked() {
-        assert_eq!(created(0, None), ["106580d", "10d"]);
+        assert_eq!(created(0, None), ["106580d", "7d"]);
         assert_eq!(created(HOUR_NS, None), ["1d", "1h"]);
         assert_eq!(created(24 * HOUR_NS + 1, None), ["1441m", "1h"]);
         assert_eq!(created(48 * HOUR_NS, None), ["2d", "16h"]);
