@@ -40,6 +40,9 @@ CASES = {
     f"SELECT max(v) FROM m WHERE {RANGE}": [[T + 70, 9]],
     f"SELECT max(v), min(v) FROM m WHERE {LATER}": [[T + 60, 9, 4]],
     "SELECT other, h FROM m": [[T + 130, 1, "a"]],
+    # SLIMIT counts the series that pass the tests of tags, whatever their fields are.
+    "SELECT * FROM m WHERE v > 5 AND h = 'a' OR h = 'b' GROUP BY h SLIMIT 1": [[T + 70, None, 9, None]],
+    "SELECT * FROM m WHERE absent = true OR h = 'a' GROUP BY h SLIMIT 1": [],
     "SELECT h FROM m": [],
     "SELECT v FROM absent": [],
     "SELECT absent FROM m": [],

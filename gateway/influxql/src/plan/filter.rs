@@ -145,7 +145,7 @@ impl Resolver<'_> {
 }
 
 /// Joins tests with `OR` if `any`, and else with `AND`. Drops constants, and makes one list of each tag's alternatives.
-fn join(tests: Vec<Test>, any: bool) -> Test {
+pub(crate) fn join(tests: Vec<Test>, any: bool) -> Test {
     let mut lists = BTreeMap::<usize, BTreeSet<String>>::new();
     let mut others = Vec::new();
     for test in tests {

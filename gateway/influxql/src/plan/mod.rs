@@ -23,6 +23,7 @@ mod time;
 pub(crate) use call::{Aggregate, Call, Transform};
 pub(crate) use checked::Checked;
 pub(crate) use condition::{Where, is_time, mirrored};
+pub(crate) use filter::join;
 use model::{Code, Error};
 pub(crate) use resolved::{Column, Origin, Plan};
 pub(crate) use schema::Schema;

@@ -38,7 +38,7 @@ pub(crate) fn aggregates<'a>(
     wanted: Aggregates<'a>,
 ) -> BoxFuture<'a, Result<Option<Stream<'a>>>> {
     Box::pin(async move {
-        let condition = Condition::new(read.measurement, read.filter)?;
+        let condition = Condition::of_read(read)?;
         let grid = wanted.windows.map(|windows| Grid::new(read, windows));
         let Some(calls) = functions(read, wanted) else { return Ok(None) };
         if condition.points.is_some() || matches!(grid, Some(None)) {

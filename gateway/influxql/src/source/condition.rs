@@ -6,10 +6,11 @@ use query::ast::{self as sql, BinaryOp};
 
 use super::cells::as_written;
 use super::measurement::{Measurement, field_type};
+use super::request::Read;
 use super::tree;
-use crate::plan::mirrored;
+use crate::plan::{join, mirrored};
 use crate::scalar::{Expr, Filter, Key, Kind, Match, Regex, Test, Type, Value};
-use crate::syntax::ast::Comparison;
+use crate::syntax::ast::{Comparison, Page};
 
 /// The most tests that are translated. The time to plan a condition grows faster than its size.
 const TRANSLATED_MAX: usize = 200;
@@ -31,6 +32,24 @@ pub(super) struct Condition {
 }
 
 impl Condition {
+    /// `SLIMIT` and `SOFFSET` count the series that tests of tags alone do not rule out.
+    pub fn of_read(read: Read<'_>) -> Result<Self> {
+        let Read { measurement, filter, .. } = read;
+        let mut condition = Self::new(measurement, filter)?;
+        if read.series != Page::default() {
+            let counted = Filter { test: of_tags(&filter.test, &filter.keys), ..filter.clone() };
+            let mut translator = Translator { measurement, keys: &filter.keys, left: TRANSLATED_MAX };
+            let translated = translator.test(&counted.test)?;
+            if condition.tables.as_ref().is_some_and(|tables| has_row_test(&tables.test)) {
+                condition.points = Some(filter.clone());
+            }
+            condition.is_tables_translated = translated.is_some();
+            condition.tables = (!matches!(counted.test, Test::Constant(true))).then_some(counted);
+            condition.translated_tables = Vec::from_iter(translated.filter(|_| condition.tables.is_some()));
+        }
+        Ok(condition)
+    }
+
     pub fn new(measurement: &Measurement, filter: &Filter) -> Result<Self> {
         let terms: &[Test] = match &filter.test {
             Test::Constant(true) => &[],
@@ -62,6 +81,26 @@ impl Condition {
             translated_points,
             points: part(points),
         })
+    }
+}
+
+/// The test without the parts that InfluxDB evaluates for each point.
+fn of_tags(test: &Test, keys: &[Key]) -> Test {
+    let all = |tests: &[Test]| tests.iter().map(|test| of_tags(test, keys)).collect();
+    let is_tag = |expr: &Expr| matches!(expr, Expr::Key(_)) && !has_field(expr, keys);
+    match test {
+        Test::And(tests) => join(all(tests), false),
+        Test::Or(tests) => join(all(tests), true),
+        Test::Row(Expr::Comparison { left, right, .. }) if is_tag(left) && is_tag(right) => test.clone(),
+        Test::Row(_) => Test::Constant(true),
+        Test::Constant(_) | Test::Tag(..) | Test::Measurement(_) => test.clone(),
+    }
+}
+
+fn has_row_test(test: &Test) -> bool {
+    match test {
+        Test::And(tests) | Test::Or(tests) => tests.iter().any(has_row_test),
+        _ => matches!(test, Test::Row(_)),
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) fn points<'a>(
 ) -> BoxFuture<'a, Result<Stream<'a>>> {
     Box::pin(async move {
         let measurement = read.measurement;
-        let condition = Condition::new(measurement, read.filter)?;
+        let condition = Condition::of_read(read)?;
         let mut scan = Scan::new(read, &condition)?;
         // All tags are listed, because they order the points of one time.
         let tags = Vec::from_iter(measurement.schema().tags);
