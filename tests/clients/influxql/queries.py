@@ -175,7 +175,8 @@ def subquery_of_windows(c: Clauses) -> str:
     column = c.transformation(column) if c.chance(0.25) else column
     where, fill = c.where(c.maybe(0.3, c.time_range())), c.maybe(0.5, f" fill({c.pick(['none', '0', 'previous'])})")
     inner = f"SELECT {column} AS x FROM {c.source()}{where}{c.group_by(c.window())}{fill}"
-    return outer(c, inner, has_ties=True)
+    # If the outer statement merges filled series, the judge fills each again whenever its turn comes, and repeats rows.
+    return outer(c, inner, has_ties=True, may_merge=fill in ("", " fill(none)"))
 
 
 def subquery_of_totals(c: Clauses) -> str:
@@ -183,9 +184,9 @@ def subquery_of_totals(c: Clauses) -> str:
     return outer(c, inner, has_ties=True)
 
 
-def outer(c: Clauses, inner: str, *, has_ties: bool) -> str:
+def outer(c: Clauses, inner: str, *, has_ties: bool, may_merge: bool = True) -> str:
     """Reads the column `x`. `has_ties` if the series of `inner` have rows at the same times."""
-    if c.tags and c.chance(0.6):
+    if may_merge and c.tags and c.chance(0.6):
         c.tags = []
     else:
         has_ties = False

@@ -68,6 +68,7 @@ impl<'a> Calls<'a> {
     fn end_series(&mut self) {
         if let Some(join) = self.join.take() {
             self.budget.filled(join.filled());
+            join.remove_ended_calls(&mut self.layouts);
         }
     }
 

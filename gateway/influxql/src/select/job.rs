@@ -8,7 +8,7 @@ use model::{Code, Error, Result};
 
 use super::budget::{Budget, plan_bytes};
 use super::store::Store;
-use crate::plan::{Aggregate, Call, Checked, Plan, Schema, TimeRange};
+use crate::plan::{Aggregate, Call, Checked, Plan, Schema, TimeRange, Transform};
 use crate::scalar::{Key, Kind};
 use crate::syntax::ast::{Select, Source};
 
@@ -135,8 +135,10 @@ fn inputs(plan: &Plan) -> Vec<Input> {
     // A call reads further windows for its transformations. That also completes the first window, so other calls cannot share it.
     let mut by_range: BTreeMap<(i64, i64), Vec<(usize, &Call)>> = BTreeMap::new();
     for (index, call) in plan.calls.iter().enumerate().filter(|(_, call)| is_known(&call.key)) {
-        let TimeRange { first, last } = range_of(plan, call);
-        by_range.entry((first, last)).or_default().push((index, call));
+        let TimeRange { first, last } = extended_range(plan, call.extra_windows());
+        if first <= last {
+            by_range.entry((first, last)).or_default().push((index, call));
+        }
     }
     by_range
         .into_iter()
@@ -144,14 +146,22 @@ fn inputs(plan: &Plan) -> Vec<Input> {
         .collect()
 }
 
-fn range_of(plan: &Plan, call: &Call) -> TimeRange {
-    let Some(interval) = plan.interval else { return plan.time };
-    let extra = interval.length.saturating_mul(call.extra_windows() as i64);
+/// The times that measurements are read in, at any depth. Only the outermost statement's transformations extend them.
+pub(super) fn readable_range(outermost: &Plan) -> TimeRange {
+    let transforms = outermost.calls.iter().flat_map(|call| &call.transforms);
+    let windows = transforms.map(|each| if let Transform::MovingAverage(count) = each { *count } else { 1 });
+    extended_range(outermost, windows.fold(0, usize::max))
+}
+
+/// The plan's range with further windows before its first row. As in InfluxDB, it is empty if the bound there is missing.
+fn extended_range(plan: &Plan, windows: usize) -> TimeRange {
+    let Some(interval) = plan.interval.filter(|_| windows > 0) else { return plan.time };
+    let extra = interval.length.saturating_mul(i64::try_from(windows).unwrap_or(i64::MAX));
     let TimeRange { first, last } = plan.time;
-    let extended = if plan.descending {
-        TimeRange { first, last: last.saturating_add(extra) }
-    } else {
-        TimeRange { first: first.saturating_sub(extra), last }
+    let extended = match plan.descending {
+        true => TimeRange { first, last: last.saturating_add(extra) },
+        false if first == TimeRange::ALL.first => TimeRange { first: i64::MAX, last },
+        false => TimeRange { first: first.saturating_sub(extra), last },
     };
     extended.intersect(TimeRange::ALL)
 }

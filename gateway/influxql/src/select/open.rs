@@ -91,7 +91,7 @@ impl<'a> Opener<'a> {
     }
 
     fn request(self, job: &'a Job, input: &'a Input, measurement: &'a Named) -> Request<'a> {
-        Request { measurement, plan: &job.plan, input, paged_by: &self.outermost.dimensions }
+        Request { measurement, plan: &job.plan, input, outermost: self.outermost }
     }
 
     fn evaluate(self, plan: &'a Plan, mut inputs: Vec<(BoxCursor<'a>, Layout)>) -> BoxCursor<'a> {

@@ -8,10 +8,10 @@ use model::Result;
 use model::invariant::Invariant as _;
 
 use super::cursor::{BoxCursor, Cursor, Head};
-use super::job::{Input, Named};
+use super::job::{Input, Named, readable_range};
 use crate::context::{Context, Memory};
 use crate::eval::window::Windows;
-use crate::plan::{Call, Plan, Schema};
+use crate::plan::{Aggregate, Call, Plan, Schema, TimeRange};
 use crate::scalar::Regexes;
 use crate::source::{self, Aggregates, Batch, Measurement, Points, Purpose, Read, Stream};
 use crate::syntax::ast::{self, Page};
@@ -39,11 +39,30 @@ pub(super) struct Request<'a> {
     pub measurement: &'a Named,
     pub plan: &'a Plan,
     pub input: &'a Input,
-    /// The dimensions of the outermost statement, whose series `SLIMIT` and `SOFFSET` count. The plan has them too.
-    pub paged_by: &'a [String],
+    /// `SLIMIT` and `SOFFSET` count its series. The plan has its dimensions too.
+    pub outermost: &'a Plan,
 }
 
 impl<'a> Request<'a> {
+    pub fn time(self) -> TimeRange {
+        self.input.time.intersect(readable_range(self.outermost))
+    }
+
+    /// How many points of each series are read. InfluxDB reads one more than `LIMIT` and `OFFSET` add up to, which shows
+    /// with `OFFSET` alone, and in `top` and `bottom` without tags.
+    pub fn points_max(self) -> Option<u64> {
+        use Aggregate::{Bottom, Top};
+        let Page { limit, offset } = self.plan.rows;
+        let is_limited = match self.plan.calls.first().map(|call| &call.aggregate) {
+            None if limit.is_some() => return self.rows_needed(),
+            None => true,
+            Some(Some(Top { by, .. } | Bottom { by, .. })) => by.is_empty(),
+            Some(_) => false,
+        };
+        (is_limited && self.plan.rows != Page::default())
+            .then(|| limit.unwrap_or(0).saturating_add(offset).saturating_add(1))
+    }
+
     fn points(self, limit: Option<u64>) -> Points<'a> {
         Points { keys: &self.input.stored_keys, required: self.input.required(), limit }
     }
@@ -80,28 +99,28 @@ impl<'c> Database<'c> {
 
     /// The read of a request, and which of its series to keep.
     async fn prepare<'a>(&'a self, request: Request<'a>) -> Result<(Read<'a>, Option<Kept>)> {
-        let plan = request.plan;
+        let (plan, paged_by) = (request.plan, request.outermost.dimensions.as_slice());
         let read = Read {
             measurement: self
                 .measurements
                 .get(request.measurement.id)
                 .invariant("the measurement was found")?,
             filter: &plan.filter,
-            time: request.input.time,
+            time: request.time(),
             dimensions: &plan.dimensions,
             descending: plan.descending,
             series: plan.series,
         };
-        if plan.series == Page::default() || plan.dimensions.as_slice() == request.paged_by {
+        if plan.series == Page::default() || plan.dimensions.as_slice() == paged_by {
             return Ok((read, None));
         }
         let mut kept =
             Kept { positions: Vec::new(), series: BTreeSet::new(), memory: self.cx.memory().await? };
-        for name in request.paged_by {
+        for name in paged_by {
             let position = plan.dimensions.binary_search(name).ok();
             kept.positions.push(position.invariant("a subquery has the outer dimensions")?);
         }
-        let outermost = Read { dimensions: request.paged_by, ..read };
+        let outermost = Read { dimensions: paged_by, ..read };
         let mut page = source::points(self.cx, outermost, request.points(Some(1))).await?;
         while let Some(tags) = page.next_series().await? {
             kept.add(tags)?;
@@ -139,8 +158,7 @@ impl Store for Database<'_> {
     fn points<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<BoxCursor<'a>>> {
         Box::pin(async move {
             let (read, kept) = self.prepare(request).await?;
-            let limit = request.rows_needed().filter(|_| request.plan.calls.is_empty());
-            let stream = source::points(self.cx, read, request.points(limit)).await?;
+            let stream = source::points(self.cx, read, request.points(request.points_max())).await?;
             Ok(Stored::boxed(request, stream, kept))
         })
     }

@@ -72,7 +72,7 @@ fn read(request: Request<'_>) -> BTreeMap<Head, Rows> {
         let tested: Vec<Value> = plan.filter.keys.iter().map(value).collect();
         let has_field = |key: &Key| key.kind != Kind::Tag && !value(key).is_null();
         if name == &*measurement.name
-            && (input.time.first..=input.time.last).contains(&time)
+            && (request.time().first..=request.time().last).contains(&time)
             && input.stored_keys.iter().take(input.required()).any(has_field)
             && plan.filter.holds(name, &tested).unwrap()
         {
@@ -128,7 +128,15 @@ impl Store for InMemory {
     }
 
     fn points<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<BoxCursor<'a>>> {
-        Box::pin(ready(Ok(Listed::boxed(read(request), request.plan.descending))))
+        let mut series = read(request);
+        let limit = request.points_max().map_or(usize::MAX, |limit| usize::try_from(limit).unwrap());
+        for rows in series.values_mut() {
+            if request.plan.descending {
+                rows.drain(..rows.len().saturating_sub(limit));
+            }
+            rows.truncate(limit);
+        }
+        Box::pin(ready(Ok(Listed::boxed(series, request.plan.descending))))
     }
 
     fn aggregates<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<Option<BoxCursor<'a>>>> {
