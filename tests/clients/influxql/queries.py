@@ -167,7 +167,7 @@ def subquery_of_points(c: Clauses) -> str:
     c.avoid_ties()
     column = c.pick([c.number(), f"{c.number()} * 2", "v + n", f"difference({c.number()})", "derivative(v, 1m)"])
     inner = f"SELECT {column} AS x FROM {c.source()}{c.where('')}{c.group_by()}"
-    return outer(c, inner, has_ties=False)
+    return outer(c, inner, has_ties=c.measurement.has_ties)
 
 
 def subquery_of_windows(c: Clauses) -> str:
@@ -195,6 +195,9 @@ def outer(c: Clauses, inner: str, *, has_ties: bool, may_merge: bool = True) -> 
         c.is_unordered = has_ties
         return f"SELECT {c.pick(['x', '*', 'x * 2 AS y'])} FROM ({inner}){where}{c.group_by()}"
     name, window = c.pick(AGGREGATES + ([] if has_ties else ["first", "last"])), c.maybe(0.6, c.window())
+    # The stddev of one point is NaN, which leaves the judge's sort in disorder.
+    if name == "median" and "stddev" in inner:
+        name = "mean"
     groups = c.group_by(window) + (c.fill() if window else "")
     return f"SELECT {name}(x) FROM ({inner}){where}{groups}{c.maybe(0.1, ' LIMIT 3')}"
 

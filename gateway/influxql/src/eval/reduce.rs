@@ -83,6 +83,8 @@ impl Reducer for Mean {
 /// The standard deviation of a sample, by Welford's method. It is NaN for a single point.
 #[derive(Default)]
 pub(super) struct Stddev {
+    points: usize,
+    /// The points that are not NaN. InfluxDB gives -0 if there is none among several.
     count: f64,
     mean: f64,
     squares: f64,
@@ -91,6 +93,7 @@ pub(super) struct Stddev {
 impl Reducer for Stddev {
     fn add(&mut self, sample: Sample<'_>) -> Result<()> {
         let value = number(sample.value)?;
+        self.points += 1;
         if !value.is_nan() {
             let deviation = value - self.mean;
             self.count += 1.0;
@@ -101,8 +104,8 @@ impl Reducer for Stddev {
     }
 
     fn finish(&mut self, start: i64, emit: &mut dyn FnMut(Point)) {
-        let Self { count, squares, .. } = take(self);
-        let deviation = if count < 2.0 { f64::NAN } else { (squares / (count - 1.0)).sqrt() };
+        let Self { points, count, squares, .. } = take(self);
+        let deviation = if points < 2 { f64::NAN } else { (squares / (count - 1.0)).sqrt() };
         emit(Point::new(start, Value::Float(deviation)));
     }
 }
