@@ -52,11 +52,14 @@ def copy(grpc, source, tmp_path):
 
 
 def series(endpoint, measurement):
-    """The tags, columns and values of each point. `max-row-limit` does not apply to chunks."""
+    """The tags and values of each point, without the empty columns of other policies. Chunks avoid `max-row-limit`."""
     answer = endpoint.query(f"SELECT *::field FROM {measurement} GROUP BY *", epoch="ns", chunked="true")
     found = [own for line in answer.text.splitlines() for own in Answer(answer.status, line).series]
     return sorted(
-        (sorted(tag for tag in own.get("tags", {}).items() if tag[1]), own["columns"], row)
+        (
+            sorted(tag for tag in own.get("tags", {}).items() if tag[1]),
+            [cell for cell in zip(own["columns"], row, strict=True) if cell[1] is not None],
+        )
         for own in found
         for row in own["values"]
     )
@@ -129,9 +132,12 @@ def test_points_that_the_target_would_change_are_invalid(source, target, copy, s
 
 def test_the_shell_of_influxdb_imports_an_export(target, tmp_path):
     name, (host, port) = target.database, target.address.split(":")
-    lines = ["# DDL", f"CREATE DATABASE {name} WITH NAME autogen", "# DML", f"# CONTEXT-DATABASE:{name}"]
+    lines = ["# DDL", *(f"CREATE DATABASE {name} WITH NAME {policy}" for policy in ["autogen", "year"])]
+    lines += ["# DML", f"# CONTEXT-DATABASE:{name}"]
     lines += ["# CONTEXT-RETENTION-POLICY:autogen", f"m,h=a v=1i {START + 1}"]
+    lines += ["# CONTEXT-RETENTION-POLICY:year", f"m,h=a v=2i {START + 1}"]
     (tmp_path / "export").write_text("\n".join(lines) + "\n")
     login = ["-host", host, "-port", port, "-username", ROOT[0], "-password", ROOT[1]]
     subprocess.run([program("influx"), *login, "-import", "-path", tmp_path / "export"], check=True)
-    assert series(target, "m") == [([("h", "a")], ["time", "v"], [START + 1, 1])]
+    assert series(target, "m") == [([("h", "a")], [("time", START + 1), ("v", 1)])]
+    assert series(target, '"year".m') == [([("h", "a")], [("time", START + 1), ("v", 2)])]
