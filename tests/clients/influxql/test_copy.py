@@ -40,9 +40,9 @@ def target(http, source):
 def copy(grpc, source, tmp_path):
     """Runs the command, and returns its report."""
 
-    def run(*flags, address=source.address, status=0):
-        url = f"http://user:secret@{address}/{source.database}"
-        command = [BINARY, "import", url, "--into", source.database, "-h", grpc, *flags]
+    def run(*flags, address=source.address, database=source.database, status=0):
+        url = f"http://user:secret@{address}/{database}"
+        command = [BINARY, "import", url, "--into", database, "-h", grpc, *flags]
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
         assert done.returncode == status, done.stderr
         assert "secret" not in done.stderr + "".join(path.read_text() for path in tmp_path.iterdir())
@@ -105,6 +105,14 @@ def test_points_arrive_unchanged(source, target, copy, sql):
     # Live writes find the copied series.
     target.write([f"m,h=a f=3 {START + 1}"], rp="year")
     assert sql(f"SELECT f FROM {source.database}.m WHERE _rp = 'year'") == [[3]]
+
+
+def test_the_name_of_the_database_keeps_its_case(limited, http, copy):
+    source, target = Endpoint(limited, "Home-A"), Endpoint(http, "Home-A")
+    source.create()
+    source.write([f"m v=1 {START}"])
+    copy(database=source.database)
+    assert series(target, "m") == series(source, "m")
 
 
 def test_a_cut_copy_resumes_and_finds_a_late_point(source, target, copy, tmp_path):

@@ -49,7 +49,7 @@ pub struct ImportArgs {
     pub file: PathBuf,
     /// Destination table, or super table with --tags; for line protocol, a directory or a URL, the database
     #[arg(long, value_name = "DB[.TABLE]", value_parser = parse_into)]
-    pub into: TableName,
+    pub into: Destination,
     /// How the file is read
     #[command(flatten)]
     pub options: Options,
@@ -64,16 +64,31 @@ pub struct ImportArgs {
 impl ImportArgs {
     /// A directory or a URL goes into a database, and only some flags apply to a URL.
     pub fn check(&self) -> Result<(), String> {
-        if self.file.is_dir() && !self.into.table.is_empty() {
+        if self.file.is_dir() && !self.into.name.table.is_empty() {
             return Err(format!("{} is a directory: give --into only a database", self.file.display()));
         }
-        influx::check(&self.file, &self.into, &self.options, &self.influx)
+        influx::check(&self.file, &self.into.name, &self.options, &self.influx)
     }
 }
 
-fn parse_into(text: &str) -> Result<TableName, String> {
-    SqlName::parse(text)
-        .map(|name| TableName { database: name.database, table: name.table.unwrap_or_default() })
+/// The value of `--into`.
+#[derive(Clone, Debug)]
+pub struct Destination {
+    /// As SQL reads it.
+    pub name: TableName,
+    text: String,
+}
+
+impl Destination {
+    /// The database for a copy of InfluxDB's database `source`. That name keeps its case, because programs send it.
+    pub(super) fn database_for(&self, source: &str) -> &str {
+        if self.text == source { &self.text } else { &self.name.database }
+    }
+}
+
+fn parse_into(text: &str) -> Result<Destination, String> {
+    let SqlName { database, table } = SqlName::parse(text)?;
+    Ok(Destination { name: TableName { database, table: table.unwrap_or_default() }, text: text.to_owned() })
 }
 
 #[cfg(test)]
@@ -82,9 +97,9 @@ mod tests {
 
     #[test]
     fn into_names_a_database_and_a_table() {
-        let into = parse_into("`Power`.Meters").unwrap();
+        let into = parse_into("`Power`.Meters").unwrap().name;
         assert_eq!((into.database.as_str(), into.table.as_str()), ("Power", "meters"));
-        assert_eq!(parse_into("a.b.c").unwrap().table, "b.c");
+        assert_eq!(parse_into("a.b.c").unwrap().name.table, "b.c");
         for bad in [".t", "db.", ""] {
             assert!(parse_into(bad).is_err(), "{bad}");
         }

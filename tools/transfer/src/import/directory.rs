@@ -2,8 +2,8 @@
 
 use std::path::{Component, Path};
 
+use import::excerpt;
 use import::export_schema::{ExportIndex, INDEX_FILE, IndexEntry};
-use import::{TableName, excerpt};
 use model::{Code, Error, Result};
 
 use super::args::ImportArgs;
@@ -38,7 +38,8 @@ pub(super) fn imports(args: &ImportArgs) -> Result<Vec<ImportArgs>> {
             return Err(Error::with(Code::InvalidParameters, detail)
                 .hint("import each file into DB.TABLE, with --tags for a super table"));
         }
-        let into = TableName { database: args.into.database.clone(), table };
+        let mut into = args.into.clone();
+        into.name.table = table;
         Ok(ImportArgs { file: args.file.join(&file), into, ..args.clone() })
     };
     index.tables.into_iter().map(import).collect()

@@ -40,7 +40,7 @@ pub(super) async fn run(args: ImportArgs) -> Result<ExitCode> {
 
 async fn import_file(ImportArgs { file, into, options, connect, .. }: ImportArgs) -> Result<ExitCode> {
     let is_dry_run = options.dry_run;
-    let (source, options) = (Source::open(&file)?, Options { into, ..options });
+    let (source, options) = (Source::open(&file)?, Options { into: into.name, ..options });
     let now_s = || unix_time_ns() / 1_000_000_000;
     let summary = if options.into.table.is_empty() {
         let file = match PointFile::open(source, options) {

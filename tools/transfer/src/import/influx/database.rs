@@ -7,7 +7,6 @@ use import::{Dnodes, Reporter as _, excerpt};
 use model::{Code, Error, Precision, Result, quote_name, quote_text};
 
 use super::catalog::Policy;
-use crate::import::args::ImportArgs;
 use crate::import::report::Progress;
 use crate::query::values;
 
@@ -24,11 +23,11 @@ pub(super) struct Database {
 
 pub(super) async fn prepare(
     connection: &Connection,
-    args: &ImportArgs,
+    name: &str,
+    wanted: Option<Precision>,
     policies: &[Rc<Policy>],
     progress: &Progress,
 ) -> Result<Database> {
-    let (name, wanted) = (args.into.database.as_str(), args.options.precision);
     if find(connection, name).await?.is_none() {
         let dnodes = Dnodes::of(values(connection, Dnodes::QUERY).await)?;
         let replica =
