@@ -115,6 +115,13 @@ def test_the_name_of_the_database_keeps_its_case(limited, http, copy):
     assert series(target, "m") == series(source, "m")
 
 
+def test_a_table_is_created_with_all_fields(source, copy, sql):
+    source.write([f"m,h=a z=1 {START}", f"m,h=b y=1 {START}"])
+    copy()
+    # A column that was added for the second series would be the last one.
+    assert [row[0] for row in sql(f"DESCRIBE {source.database}.m")] == ["_ts", "y", "z", "h"]
+
+
 def test_a_cut_copy_resumes_and_finds_a_late_point(source, target, copy, tmp_path):
     source.write(f"m,h={host} v={day}i {START + day * DAY}" for day in range(60) for host in "ab")
     with cutting_proxy(source.address, 4) as proxy:

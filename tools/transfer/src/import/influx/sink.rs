@@ -136,9 +136,28 @@ impl<'a> Sink<'a> {
         self.table.as_ref().is_some_and(|table| needs.iter().all(|need| table.columns.meets(need)))
     }
 
+    /// Does nothing if the table exists. Adding the fields one by one takes quadratic time.
+    async fn create_with_all_fields(&self, needs: &[Need<'_>]) -> Result<()> {
+        let tags = needs.iter().filter(|need| !matches!(need.key, Key::Field(_))).copied();
+        let fields = self.part.fields.iter().map(|field| Need {
+            key: Key::Field(&field.name),
+            data_type: field.data_type,
+            bytes: NUMBER_BYTES_MAX,
+        });
+        let all = Vec::from_iter(tags.chain(fields));
+        for sql in statements(self.database, &self.part.measurement, None, &all)? {
+            self.connection.sql(&sql).await?;
+        }
+        Ok(())
+    }
+
     async fn make_room(&mut self, needs: &[Need<'_>]) -> Result<()> {
         let (part, mut attempts, mut failure) = (self.part, 0, None);
         check_table_name(&part.measurement)?;
+        if self.table.is_none() {
+            // If a field cannot be a column, the loop reports it for the series that have it.
+            let _ = self.create_with_all_fields(needs).await;
+        }
         loop {
             self.table = Table::open(self.connection, self.database, &part.measurement).await?;
             if self.meets(needs) {

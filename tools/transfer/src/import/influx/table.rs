@@ -29,6 +29,7 @@ impl Key<'_> {
 }
 
 /// A column or tag that some values need.
+#[derive(Clone, Copy)]
 pub(super) struct Need<'a> {
     pub key: Key<'a>,
     /// Its type if it is new.
