@@ -122,6 +122,13 @@ def test_a_table_is_created_with_all_fields(source, copy, sql):
     assert [row[0] for row in sql(f"DESCRIBE {source.database}.m")] == ["_ts", "y", "z", "h"]
 
 
+def test_numbers_among_placeholders_can_be_computed_with(source, target, copy, sql):
+    source.write(f"m v={value} {START + at * 14 * DAY}" for at, value in enumerate(["1.5", '"unknown"', "2"]))
+    assert "MODIFY COLUMN" in copy()
+    sql(f"ALTER STABLE {source.database}.m MODIFY COLUMN v DOUBLE")
+    assert target.query("SELECT mean(v) FROM m").rows == source.query("SELECT mean(v) FROM m").rows
+
+
 def test_a_cut_copy_resumes_and_finds_a_late_point(source, target, copy, tmp_path):
     source.write(f"m,h={host} v={day}i {START + day * DAY}" for day in range(60) for host in "ab")
     with cutting_proxy(source.address, 4) as proxy:

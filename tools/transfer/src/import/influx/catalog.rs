@@ -204,8 +204,14 @@ fn type_notes(kinds: &Kinds) -> Vec<String> {
     let mut notes = Vec::new();
     for (measurement, fields) in kinds {
         for (name, kinds) in fields.iter().filter(|(_, kinds)| kinds.len() > 1) {
+            let hides_numbers = kinds.iter().any(|kind| kind.is_number()) && column_type(kinds).has_length();
+            let remedy = if hides_numbers {
+                "; for mean() and arithmetic, change it afterwards with ALTER STABLE .. MODIFY COLUMN .. DOUBLE"
+            } else {
+                ""
+            };
             notes.push(format!(
-                "measurement={} field={} has the types {}: a new column for it is {}",
+                "measurement={} field={} has the types {}: a new column for it is {}{remedy}",
                 excerpt(measurement),
                 excerpt(name),
                 Vec::from_iter(kinds.iter().map(|kind| kind.name())).join(", "),

@@ -31,7 +31,7 @@ impl Kind {
         }
     }
 
-    fn is_number(self) -> bool {
+    pub fn is_number(self) -> bool {
         self <= Self::Unsigned
     }
 
