@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use model::{Code, Error, Result, Zone};
 use parking_lot::Mutex;
 use query::ast::Statement;
+use query::memory::Reservation;
 
 use crate::scalar::{MatchTime, Regex, Regexes};
 use crate::syntax::ast;
@@ -16,6 +17,11 @@ use crate::syntax::ast;
 /// The memory of all regular expressions of a request.
 const PATTERN_BYTES_MAX: usize = 128 << 20;
 const WARNINGS_MAX: usize = 16;
+/// The part of a [`Memory`] that does not depend on writes. It holds the parts of a response, or about 6,000 series.
+/// With more, slow clients could fill the budget before their results are evicted.
+const FIRST_BYTES: usize = 2 << 20;
+/// Reservations are rounded down to this.
+const UNIT_BYTES: usize = 4 << 10;
 
 /// One request.
 pub(crate) struct Context {
@@ -126,15 +132,19 @@ impl Regexes for Context {
     }
 }
 
-/// A share of the query memory, released on drop. It never takes the memory that writes need.
+/// A share of the query memory, released on drop.
+///
+/// Its first bytes are reserved like those of any query, so that writes cannot make a small statement fail. The rest takes
+/// only what requests can spare, so that large statements with slow clients block neither writes nor other queries.
 pub(crate) struct Memory {
-    reservation: RequestMemory,
+    first: Reservation,
+    rest: RequestMemory,
     bytes: usize,
 }
 
 impl Memory {
     async fn new(engine: &Engine) -> Result<Self> {
-        Ok(Self { reservation: engine.reserve_request(0).await?, bytes: 0 })
+        Ok(Self { first: engine.catalog_memory(), rest: engine.reserve_request(0).await?, bytes: 0 })
     }
 
     pub fn grow(&mut self, bytes: usize) -> Result<()> {
@@ -142,18 +152,25 @@ impl Memory {
     }
 
     pub fn resize(&mut self, bytes: usize) -> Result<()> {
-        if bytes < self.bytes {
-            self.reservation.shrink_to(bytes);
-        } else if !self.reservation.grow_if_spare(bytes) {
-            let detail = format!(
-                "the statement needs bytes={bytes}, and InfluxQL has a quarter of query_memory_bytes, less what other \
-                 requests hold"
-            );
-            return Err(Error::with(Code::OutOfMemory, detail).hint(
-                "select fewer series or a shorter time range, try again later, or raise query_memory_bytes",
-            ));
+        let rest = bytes.saturating_sub(FIRST_BYTES);
+        if bytes <= self.bytes {
+            self.rest.shrink_to(rest);
+        } else if rest > 0 && !self.rest.grow_if_spare(rest) {
+            let reason = "large statements share a quarter of query_memory_bytes with running writes";
+            return Err(out_of_memory(bytes, reason));
+        }
+        // The budget has a lock, and most calls add only a few bytes.
+        let first = |bytes: usize| bytes.min(FIRST_BYTES) / UNIT_BYTES * UNIT_BYTES;
+        if first(bytes) != first(self.bytes) && self.first.resize(first(bytes)).is_err() {
+            self.rest.shrink_to(0);
+            return Err(out_of_memory(bytes, "query_memory_bytes is used up"));
         }
         self.bytes = bytes;
         Ok(())
     }
+}
+
+fn out_of_memory(bytes: usize, reason: &str) -> Error {
+    Error::with(Code::OutOfMemory, format!("the statement needs bytes={bytes}, and {reason}"))
+        .hint("select fewer series or a shorter time range, try again later, or raise query_memory_bytes")
 }

@@ -2,15 +2,18 @@
 
 import json
 from collections.abc import Callable
+from contextlib import ExitStack, closing
+from http.client import HTTPConnection
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
 import pytest
 import requests
 
-from influxql.endpoint import ROOT
+from influxql.endpoint import ROOT, Endpoint
 from influxql.pair import Pair
-from own_server import eventually
+from own_server import OwnServer, eventually
 
 POINTS = [f"m,h={h} v={second} {1_735_689_600 + second}123456789" for h in "ab" for second in range(3)]
 
@@ -123,6 +126,25 @@ def test_limits(pair: Pair) -> None:
     for text in [f"SELECT v{' + v' * 20_000} FROM m", f"SELECT v FROM m WHERE v = 0{' OR v = 0' * 20_000}"]:
         assert pair.tidemark.query(text).status in (200, 400, 413)
     assert pair.query("SELECT count(v) FROM m").rows[0][1] == 6
+
+
+def test_running_writes_leave_memory_for_a_small_query(tmp_path: Path) -> None:
+    with OwnServer(tmp_path, query_memory_bytes=64 << 20) as server, ExitStack() as writes:
+        own = Endpoint(server.http, "busy")
+        own.create()
+        own.write(f"m,h={h} v=1 1" for h in range(200))
+        # Bodies are reserved before they arrive. These take all that requests may hold.
+        for _ in range(8):
+            write = writes.enter_context(closing(HTTPConnection(server.http)))
+            write.request("POST", "/write?db=busy&u=root&p=taosdata", headers={"Content-Length": str(4 << 20)})
+
+        def reserved_bytes() -> int:
+            statement = "SHOW VARIABLES LIKE 'memory_used_queries'"
+            return int(requests.post(f"http://{server.http}/rest/sql", statement, auth=ROOT).json()["data"][0][1])
+
+        eventually(lambda: reserved_bytes() >= 32 << 20)
+        assert len(own.query("SELECT mean(v) FROM m WHERE h =~ /./ GROUP BY h").series) == 200
+        assert len(own.query("SHOW TAG VALUES WITH KEY = h").rows) == 200
 
 
 def test_a_disconnect_cancels_the_query(pair: Pair, sql: Callable[[str], Any]) -> None:
