@@ -50,12 +50,15 @@ def test_drops(pair: Pair) -> None:
         "DROP SERIES FROM /em$/",
         "DROP MEASUREMENT absent",
         "DROP MEASUREMENT mem",
-        "DROP MEASUREMENT cpu",
     ]:
         load(pair)
         assert pair.query(text).series == []
         assert not pair.query(CONTENTS).error, text
+    load(pair)
+    assert pair.query("DROP MEASUREMENT cpu").series == []
     assert pair.query("SHOW MEASUREMENTS").rows == [["Mem"], ["mem"]]
+    # A named policy ends with its last series.
+    assert str(pair.tidemark.query(f"SELECT v FROM {POLICY}.cpu").error).startswith("retention policy not found")
     # The types of its fields are gone too.
     pair.write(['cpu v="text" 1'])
     assert pair.query("SELECT * FROM cpu", epoch="ns").rows == [[1, "text"]]

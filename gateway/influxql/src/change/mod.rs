@@ -5,7 +5,7 @@ mod retention;
 
 use engine::Outcome;
 use futures::future::BoxFuture;
-use model::{Result, Zone, invariant};
+use model::{Code, Result, Zone, invariant};
 use query::ast::Statement as DialectStatement;
 
 use crate::context::Context;
@@ -21,13 +21,19 @@ pub(crate) fn run<'a>(cx: &'a Context, statement: &'a Statement) -> BoxFuture<'a
         Statement::AlterRetentionPolicy { database, policy } => {
             Box::pin(retention::alter_policy(cx, database, policy))
         }
-        Statement::DropDatabase { name } => {
-            Box::pin(execute(cx, DialectStatement::DropDatabase { if_exists: true, name: name.clone() }))
-        }
+        Statement::DropDatabase { name } => Box::pin(drop_database(cx, name)),
         Statement::DropMeasurement { name } => Box::pin(delete::drop_measurement(cx, name)),
         Statement::DropSeries(deletion) => Box::pin(delete::drop_series(cx, deletion)),
         Statement::Delete(deletion) => Box::pin(delete::delete(cx, deletion)),
         _ => Box::pin(async { Err(invariant::broken("the statement changes something")) }),
+    }
+}
+
+/// IF EXISTS alone would report success for a database that the user does not see, and leave it.
+async fn drop_database(cx: &Context, name: &str) -> Result<()> {
+    match retention::owned(cx, name) {
+        Err(error) if error.code() != Code::DatabaseNotExist => Err(error),
+        _ => execute(cx, DialectStatement::DropDatabase { if_exists: true, name: name.to_owned() }).await,
     }
 }
 

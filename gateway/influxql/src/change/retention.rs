@@ -51,7 +51,7 @@ pub(super) async fn create_database(cx: &Context, name: &str, policy: &Policy) -
 /// Only a new default policy is accepted. InfluxDB leaves the points of the old one, so it may shorten KEEP only while the
 /// database is empty.
 pub(super) async fn create_policy(cx: &Context, database: &str, policy: &Policy) -> Result<()> {
-    let database = find(cx, database)?;
+    let database = owned(cx, database)?;
     let asked = asked_minutes(policy)?.invariant("a new policy has a duration")?;
     if other_name(policy).is_none() {
         if !has_keep(&database.options, asked) {
@@ -67,7 +67,7 @@ pub(super) async fn create_policy(cx: &Context, database: &str, policy: &Policy)
 }
 
 pub(super) async fn alter_policy(cx: &Context, database: &str, policy: &Policy) -> Result<()> {
-    let database = find(cx, database)?;
+    let database = owned(cx, database)?;
     if let Some(name) = other_name(policy) {
         let message = format!("retention policy not found: {name}");
         return Err(Error::text(Code::InvalidDatabaseOption, message).hint(ONE_POLICY));
@@ -87,16 +87,15 @@ pub(super) async fn alter_policy(cx: &Context, database: &str, policy: &Policy) 
     set_keep(cx, &database, policy, asked).await
 }
 
-/// Runs ALTER DATABASE even if it changes nothing, so that it checks the privilege.
 async fn set_keep(cx: &Context, database: &DatabaseInfo, policy: &Policy, asked: Option<u64>) -> Result<()> {
-    let changed = asked.filter(|asked| !has_keep(&database.options, *asked));
-    let change =
-        changed.map(|asked| DatabaseChange::KeepMinutes([keep_minutes(&database.options, asked); 3]));
-    let statement = Statement::AlterDatabase { name: database.name.clone(), changes: Vec::from_iter(change) };
-    match execute(cx, statement).await {
-        Err(error) if error.code() != Code::OptionsNotChanged => return Err(error),
-        _ => warn_of_differences(cx, database, policy, asked),
+    if let Some(asked) = asked.filter(|asked| !has_keep(&database.options, *asked)) {
+        let changes = vec![DatabaseChange::KeepMinutes([keep_minutes(&database.options, asked); 3])];
+        match execute(cx, Statement::AlterDatabase { name: database.name.clone(), changes }).await {
+            Err(error) if error.code() != Code::OptionsNotChanged => return Err(error),
+            _ => {}
+        }
     }
+    warn_of_differences(cx, database, policy, asked);
     Ok(())
 }
 
@@ -126,6 +125,15 @@ fn warn_of_differences(cx: &Context, database: &DatabaseInfo, policy: &Policy, a
 fn find(cx: &Context, database: &str) -> Result<Arc<DatabaseInfo>> {
     let metadata = cx.engine.metadata();
     let database = metadata.privileges(&cx.session.user).database(database)?;
+    Ok(Arc::clone(&database.info))
+}
+
+/// Like [`find`], and fails unless the user may alter and drop the database.
+pub(super) fn owned(cx: &Context, database: &str) -> Result<Arc<DatabaseInfo>> {
+    let metadata = cx.engine.metadata();
+    let privileges = metadata.privileges(&cx.session.user);
+    let database = privileges.database(database)?;
+    privileges.require_owner(&database.creator)?;
     Ok(Arc::clone(&database.info))
 }
 
