@@ -71,6 +71,13 @@ def test_chunks(pair: Pair, size: str) -> None:
     assert found == expected
 
 
+def test_a_long_series_without_chunks_is_marked_as_partial(pair: Pair) -> None:
+    for windows in (10_000, 10_001):
+        span = f"time >= '2025-01-01' AND time < '2025-01-01' + {windows}s"
+        text = f"SELECT sum(v) FROM m WHERE {span} GROUP BY time(1s), h; SHOW MEASUREMENTS"
+        assert pair.tidemark.query(text).body == pair.judge.query(text).body
+
+
 def test_bound_parameters(pair: Pair) -> None:
     values = {"h": "a", "low": 0.5, "high": 2, "since": "2025-01-01T00:00:01Z", "yes": True}
     text = "SELECT v * $high FROM m WHERE h = $h AND v > $low AND v <= $high AND time >= $since AND $yes"

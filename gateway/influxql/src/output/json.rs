@@ -9,6 +9,8 @@ use super::{Encoder, Format, Series, check_row_size};
 use crate::scalar::Value;
 
 const PARTIAL: &[u8] = br#","partial":true"#;
+/// InfluxDB joins chunks of this size into a response without chunks, and a series keeps the `partial` of its first one.
+const JOINED_CHUNK_ROWS: usize = 10_000;
 
 /// Whether a chunk is partial shows only at the next row, so the brackets around rows are closed late.
 pub(super) struct Json {
@@ -20,6 +22,8 @@ pub(super) struct Json {
     /// The current series up to its first row.
     header: Vec<u8>,
     is_new_series: bool,
+    /// Whether the open rows are those of a SELECT.
+    has_times: bool,
     /// The rows in the open `values` array, if there is one.
     open_rows: Option<usize>,
 }
@@ -33,6 +37,7 @@ impl Json {
             has_results: false,
             header: Vec::new(),
             is_new_series: true,
+            has_times: false,
             open_rows: None,
         }
     }
@@ -64,12 +69,21 @@ impl Json {
         self.close_result(out);
     }
 
+    fn close_series(&self, out: &mut Vec<u8>) {
+        out.push(b']');
+        if self.has_times && !self.is_chunked() && self.open_rows > Some(JOINED_CHUNK_ROWS) {
+            out.extend_from_slice(PARTIAL);
+        }
+        out.push(b'}');
+    }
+
     fn open_values(&mut self, out: &mut Vec<u8>) {
         if self.open_rows.is_some() && self.is_chunked() {
             self.close_chunk(out);
         }
         if self.open_rows.is_some() {
-            out.extend_from_slice(b"]},");
+            self.close_series(out);
+            out.push(b',');
         } else {
             self.open_result(out);
             out.extend_from_slice(br#","series":["#);
@@ -147,13 +161,14 @@ impl Encoder for Json {
         // A chunk stays well-formed, so that the error can follow it.
         time.and_then(|()| write_values(values, start, out)).inspect_err(|_| out.truncate(start))?;
         close_list(b']', out);
-        self.open_rows = Some(rows + 1);
+        (self.open_rows, self.has_times) = (Some(rows + 1), time_ns.is_some());
         Ok(())
     }
 
     fn end_statement(&mut self, warnings: &[String], out: &mut Vec<u8>) {
         if self.open_rows.is_some() {
-            out.extend_from_slice(b"]}]");
+            self.close_series(out);
+            out.push(b']');
         } else {
             self.open_result(out);
         }
