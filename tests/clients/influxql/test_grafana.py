@@ -9,6 +9,7 @@ import requests
 from influxql.compare import difference
 from influxql.dataset import HOUR, POLICY, Dataset
 from influxql.endpoint import Answer, Endpoint
+from influxql.pair import Pair
 
 DATABASE = "grafana"
 READER = ("grafana", "Secret-123")
@@ -80,3 +81,19 @@ def test_the_list_of_policies(http: str, judge: str) -> None:
     [found], [expected] = (send(address, "GET", text).series for address in (http, judge))
     assert found["columns"] == expected["columns"]
     assert [(row[0], row[4]) for row in found["values"]] == [(row[0], row[4]) for row in expected["values"]]
+
+
+def test_a_panel_counts_tag_values(pair: Pair) -> None:
+    pair.write(["m,h=a,r=a v=1 1", "m,h=b,r=x v=2 1", "m v=3 1", "n,h=c v=1 1", "o v=1 1"])
+    assert pair.query('show tag values cardinality from "m" with key = "h"').rows == [[2]]
+    for rest in [
+        "WITH KEY = h",
+        "WITH KEY = absent",
+        "FROM m WITH KEY IN (h, r)",
+        "FROM /m|n/ WITH KEY != r LIMIT 1",
+        "FROM m WITH KEY =~ /./ WHERE r = 'x'",
+        "FROM m WITH KEY = h WHERE r = 'absent'",
+        "FROM m WITH KEY = h WHERE time < 1h",
+        "FROM m WITH KEY = h WHERE time > now() - 1h",
+    ]:
+        assert not pair.query(f"SHOW TAG VALUES EXACT CARDINALITY {rest}").error

@@ -1,5 +1,7 @@
 //! SHOW TAG KEYS, TAG VALUES and FIELD KEYS. Each gives a series for each measurement, to which LIMIT and OFFSET apply.
 
+use std::collections::BTreeSet;
+
 use model::Result;
 
 use super::{condition, has_rows, in_one_policy, searched_range, tables, text, unqualified, write};
@@ -10,7 +12,7 @@ use crate::scalar::{Match, Regexes as _, Test, Value};
 use crate::source::{self, Purpose, Tables};
 use crate::syntax::ast::{KeyFilter, Show};
 
-/// Lists the values of `keys`, or else all tag keys. InfluxDB ignores SLIMIT and SOFFSET here.
+/// Lists or counts the values of `keys`, or else all tag keys. InfluxDB ignores SLIMIT and SOFFSET here.
 pub(super) async fn tags(
     cx: &Context,
     show: &Show,
@@ -41,8 +43,11 @@ pub(super) async fn tags(
         }
         let stored = tables(cx, measurement, &filter, &keys, searched).await?;
         // The rows count against the memory of `stored`.
-        let rows = if lists_values { value_rows(&keys, &stored) } else { key_rows(&keys, &stored) };
-        let columns: &[&str] = if lists_values { &["key", "value"] } else { &["tagKey"] };
+        let (columns, rows): (&[&str], _) = match (show.counts, lists_values) {
+            (true, _) => (&["count"], count_row(&keys, &stored)),
+            (false, true) => (&["key", "value"], value_rows(&keys, &stored)),
+            (false, false) => (&["tagKey"], key_rows(&keys, &stored)),
+        };
         write(output, &measurement.name, columns, &rows, show.rows).await?;
     }
     Ok(())
@@ -97,6 +102,12 @@ fn value_rows(keys: &[String], stored: &Tables) -> Vec<Value> {
         }
     }
     rows
+}
+
+/// A value of several keys counts once. Without values there is no row.
+fn count_row(keys: &[String], stored: &Tables) -> Vec<Value> {
+    let values: BTreeSet<_> = (0..keys.len()).flat_map(|index| stored.values(index)).collect();
+    Vec::from_iter(i64::try_from(values.len()).ok().filter(|count| *count > 0).map(Value::Integer))
 }
 
 /// The policies of a measurement share their fields.

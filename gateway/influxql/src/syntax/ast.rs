@@ -97,6 +97,8 @@ pub struct Deletion {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Show {
     pub subject: Subject,
+    /// `CARDINALITY`, which only SHOW TAG VALUES has.
+    pub counts: bool,
     /// `ON database`.
     pub database: Option<String>,
     /// `FROM`, or `WITH MEASUREMENT`. Empty means all measurements.

@@ -65,12 +65,10 @@ const FAMILIES: [Family; 9] = [
             "SHOW MEASUREMENT EXACT",
             "SHOW TAG KEY CARDINALITY",
             "SHOW TAG KEY EXACT",
-            "SHOW TAG VALUES CARDINALITY",
-            "SHOW TAG VALUES EXACT",
             "SHOW FIELD KEY CARDINALITY",
             "SHOW FIELD KEY EXACT",
         ],
-        what: "SHOW .. CARDINALITY",
+        what: "SHOW .. CARDINALITY, except of TAG VALUES",
         hint: "count the rows of the SHOW statement, or those of information_schema.ins_tables in SQL",
     },
 ];

@@ -56,6 +56,7 @@ impl Parser<'_> {
             return Ok(Statement::ShowRetentionPolicies { database: self.on()? });
         }
         let mut subject = self.subject()?;
+        let counts = matches!(subject, Subject::TagValues(_)) && self.cardinality()?;
         let database = self.on()?;
         let from =
             if subject == Subject::Measurements { self.measurement_filter()? } else { self.sources()? };
@@ -70,7 +71,16 @@ impl Parser<'_> {
         let rows = self.page("LIMIT", "OFFSET")?;
         let series =
             if subject == Subject::TagKeys { self.page("SLIMIT", "SOFFSET")? } else { Page::default() };
-        Ok(Statement::Show(Box::new(Show { subject, database, from, condition, rows, series, place })))
+        Ok(Statement::Show(Box::new(Show {
+            subject,
+            counts,
+            database,
+            from,
+            condition,
+            rows,
+            series,
+            place,
+        })))
     }
 
     /// The keys of TAG VALUES come later in the text, and are still empty.
@@ -89,6 +99,15 @@ impl Parser<'_> {
             Ok(Subject::TagValues(KeyFilter::In(Vec::new())))
         } else {
             Err(self.unexpected("KEYS, VALUES"))
+        }
+    }
+
+    /// `[[EXACT] CARDINALITY]`.
+    fn cardinality(&mut self) -> Result<bool> {
+        if self.take("EXACT") {
+            self.expect("CARDINALITY").map(|()| true)
+        } else {
+            Ok(self.take("CARDINALITY"))
         }
     }
 

@@ -175,7 +175,7 @@ fn a_refused_statement_is_no_parse_error() {
         CREATE CONTINUOUS QUERY q ON d BEGIN SELECT max(v) / 2 INTO n FROM /;'/ GROUP BY time(1m) END => continuous
         CREATE USER u WITH PASSWORD ';' => users
         GRANT ALL TO u => users
-        SHOW TAG VALUES EXACT CARDINALITY WITH KEY =~ /;/ => SHOW .. CARDINALITY
+        SHOW SERIES EXACT CARDINALITY WHERE h =~ /;/ => SHOW .. CARDINALITY
         EXPLAIN SELECT v FROM m => EXPLAIN
     "#;
     for (text, what) in cases(table) {
