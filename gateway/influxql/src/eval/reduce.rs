@@ -14,8 +14,8 @@ use crate::syntax::ast::Arithmetic;
 pub(super) trait Reducer: Send {
     fn add(&mut self, sample: Sample<'_>) -> Result<()>;
 
-    /// Ends a window that got at least one point, and begins the next. A computed result has the time `start`, but the median
-    /// or mode of a single point is that point. This shows where windows overlap.
+    /// Ends a window that got at least one point, and begins the next. A computed result has the time `start`, but the mode
+    /// of one point and the median of one float keep its time. This shows where windows overlap.
     fn finish(&mut self, start: i64, emit: &mut dyn FnMut(Point));
 
     /// The memory that grows with the points, including what `finish` needs.
@@ -135,13 +135,14 @@ impl Reducer for Spread {
 #[derive(Default)]
 pub(super) struct Median {
     values: Vec<f64>,
-    time: i64,
+    /// The time of the last point, if it is a float.
+    time: Option<i64>,
 }
 
 impl Reducer for Median {
     fn add(&mut self, sample: Sample<'_>) -> Result<()> {
         self.values.push(number(sample.value)?);
-        self.time = sample.time;
+        self.time = matches!(sample.value, Value::Float(_)).then_some(sample.time);
         Ok(())
     }
 
@@ -153,7 +154,7 @@ impl Reducer for Median {
                 Some(lower) if count.is_multiple_of(2) => lower + (upper - lower) / 2.0,
                 _ => upper,
             };
-            emit(Point::new(if count == 1 { self.time } else { start }, Value::Float(median)));
+            emit(Point::new(self.time.filter(|_| count == 1).unwrap_or(start), Value::Float(median)));
         }
         self.values.clear();
     }
