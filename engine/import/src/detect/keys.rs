@@ -82,50 +82,49 @@ impl Keys {
         Self { columns, sample: KeySample::new(width), width, rows: 0, rows_max: u64::MAX }
     }
 
-    pub fn add(&mut self, block: &mut Block) -> Result<()> {
+    pub fn add(&mut self, block: &Block) -> Result<()> {
         self.rows += block.rows() as u64;
         if self.rows > self.rows_max {
             return Ok(());
         }
-        for &column in &self.columns {
-            if block.words(column).is_none() {
-                block.format(&[column])?;
-            }
-        }
         for (row, key) in hashes(block, &self.columns)?.into_iter().enumerate() {
             if self.sample.wants(key) {
-                (0..self.width).try_for_each(|column| block.format_cells(column, std::iter::once(row)))?;
-                let row = block.row(row);
-                self.sample
-                    .add(key, (0..self.width).map(|column| combine_cell(0, row.raw(column))).collect());
+                let mut cells = vec![0_u64; self.width];
+                for (column, hash) in cells.iter_mut().enumerate() {
+                    block.for_each_cell(column, row..row + 1, |_, cell| *hash = combine_cell(0, cell))?;
+                }
+                self.sample.add(key, cells.into_boxed_slice());
             }
         }
         Ok(())
     }
 }
 
-/// The hash of each row's cells in `columns`, which are text or words.
+/// The hash of each row's cells in `columns`.
 fn hashes(block: &Block, columns: &[usize]) -> Result<Vec<u64>> {
-    let words = Vec::from_iter(
-        columns.iter().map(|column| block.words(*column).map(|words| (words, block.cells_of(words)))),
-    );
+    let words = Vec::from_iter(columns.iter().map(|column| {
+        let words = block.words(*column)?;
+        let cells: Option<Vec<_>> = block.cells_of(words).into_iter().map(ShortCell::of).collect();
+        cells.map(|cells| (words, cells))
+    }));
     // Column by column, the CPU works on the hashes of several rows at once.
     let mut keys = vec![0_u64; block.rows()];
     for rows in block.tiles() {
         let tile = keys.get_mut(rows.clone()).ok_or_else(|| Error::internal("a row without a key"))?;
         for (column, words) in columns.iter().zip(&words) {
-            let keys = tile.iter_mut();
             if let Some((words, cells)) = words {
-                for (key, code) in keys.zip(words.codes_of(rows.clone())?) {
+                for (key, code) in tile.iter_mut().zip(words.codes_of(rows.clone())?) {
                     let cell = cells
                         .get(usize::from(*code))
                         .ok_or_else(|| Error::internal("a code without a word"))?;
-                    *key = combine_cell(*key, *cell);
+                    *key = cell.combine(*key);
                 }
             } else {
-                for (key, (_, cell)) in keys.zip(block.column(*column, rows.clone())) {
-                    *key = combine_cell(*key, cell);
-                }
+                block.for_each_cell(*column, rows.clone(), |row, cell| {
+                    if let Some(key) = tile.get_mut(row - rows.start) {
+                        *key = combine_cell(*key, cell);
+                    }
+                })?;
             }
         }
     }
@@ -135,11 +134,35 @@ fn hashes(block: &Block, columns: &[usize]) -> Result<Vec<u64>> {
 /// [`combine_bytes`] without its loop over the last bytes.
 #[inline(always)]
 fn combine_cell(hash: u64, cell: RawCell<'_>) -> u64 {
-    let words = cell.window().and_then(|window| window.as_chunks::<8>().0.get(..=cell.len() / 8));
-    let Some([words @ .., last]) = words else { return combine_bytes(hash, cell.bytes()) };
-    let bits = 8 * (cell.len() % 8);
-    let last = 1 << bits | u64::from_be_bytes(*last) >> 1 >> (63 - bits);
-    combine(words.iter().fold(hash, |hash, word| combine(hash, u64::from_le_bytes(*word))), last)
+    match ShortCell::of(cell) {
+        Some(short) => short.combine(hash),
+        None => combine_bytes(hash, cell.bytes()),
+    }
+}
+
+/// The numbers into which [`combine_bytes`] splits a cell.
+#[derive(Clone, Copy)]
+struct ShortCell<'a> {
+    whole: &'a [[u8; 8]],
+    last: u64,
+}
+
+impl<'a> ShortCell<'a> {
+    /// `None` if the cell fills its window.
+    #[inline(always)]
+    fn of(cell: RawCell<'a>) -> Option<Self> {
+        let (last, whole) = cell.window()?.as_chunks::<8>().0.get(..=cell.len() / 8)?.split_last()?;
+        let bits = 8 * (cell.len() % 8);
+        Some(Self { whole, last: 1 << bits | u64::from_be_bytes(*last) >> 1 >> (63 - bits) })
+    }
+
+    #[inline(always)]
+    fn combine(self, hash: u64) -> u64 {
+        combine(
+            self.whole.iter().fold(hash, |hash, word| combine(hash, u64::from_le_bytes(*word))),
+            self.last,
+        )
+    }
 }
 
 #[cfg(test)]
@@ -163,7 +186,7 @@ mod tests {
         ] {
             input.refuses_overwrites = refuses_overwrites;
             let mut keys = Keys { rows, ..Keys::guess(&input, &[]) };
-            keys.add(&mut block).unwrap();
+            keys.add(&block).unwrap();
             assert_eq!(keys.sample.is_unique(), !is_sampled, "rows={rows}");
         }
     }

@@ -85,7 +85,6 @@ impl Profile {
                     column.add_rows(block, rows.clone(), args);
                 }
             }
-            // This comes last, because it formats the columns of the key.
             keys.add(block)?;
             Ok((block.rows(), block.ignored, block.multiline, block.faults.drain(..).next()))
         };

@@ -88,7 +88,7 @@ impl ChildCache {
         }
     }
 
-    /// The columns that decide a row's table. Their cells must have their text.
+    /// The columns that decide a row's table. They must be [`Words`], or their cells must have their text.
     pub fn columns(&self) -> &[usize] {
         &self.columns
     }

@@ -85,7 +85,9 @@ impl<'a> Converter<'a> {
             }
         }
         for &column in cache.columns() {
-            block.format_cells(column, 0..rows)?;
+            if block.words(column).is_none() {
+                block.format_cells(column, 0..rows)?;
+            }
         }
         let mut children = cache.start_block(tables);
         // The order of the columns decides which error a row with several bad cells reports.

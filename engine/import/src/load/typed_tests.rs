@@ -208,6 +208,19 @@ fn typed_columns_have_the_text_and_the_statistics_of_formatted_ones() {
 }
 
 #[test]
+fn typed_columns_give_the_key_sample_of_their_text() {
+    for seed in 0..12 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let (content, parallelism) = (messy_file(&mut random), small_blocks(&mut random));
+        let sample = |keeps_types: bool| {
+            let (input, _) = open(&content, keeps_types, Parallelism { threads: 1, ..parallelism });
+            format!("{:?}", Keys::of(&input, &[0, 1, 2, 3]).unwrap().sample)
+        };
+        assert_eq!(sample(true), sample(false), "seed={seed}");
+    }
+}
+
+#[test]
 fn typed_columns_are_imported_like_their_text() {
     const FLAGS: [&str; 8] = [
         "--ts ts --tags site",

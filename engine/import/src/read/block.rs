@@ -5,7 +5,7 @@ use std::ops::Range;
 use model::{Error, Result};
 
 use super::record::{Cell, Kind, Record};
-use super::typed::Typed;
+use super::typed::{TEXT_BYTES_MAX, Typed};
 use super::words::Words;
 use crate::parse::digits::{Digits, WINDOW_BYTES};
 
@@ -13,6 +13,10 @@ use crate::parse::digits::{Digits, WINDOW_BYTES};
 const TILE_ROWS: usize = 128;
 /// What a bad line counts towards the size of a block.
 const FAULT_BYTES: usize = 256;
+const PADDING: &str = match std::str::from_utf8(&[b' '; WINDOW_BYTES]) {
+    Ok(spaces) => spaces,
+    Err(_) => "",
+};
 
 /// Rows with a cell for each column, and the other lines between them. Its buffers are reused.
 #[derive(Default)]
@@ -20,9 +24,10 @@ pub struct Block {
     pub(super) width: usize,
     /// Ends with [`WINDOW_BYTES`] of padding once the block is complete.
     pub(super) text: String,
-    /// Row by row.
+    /// Row by row. Empty while all columns are typed and no cell is formatted.
     pub(super) spans: Vec<Span>,
-    /// By column. The cells of such a column read as NULL until they are [formatted](Self::format).
+    /// By column. The cells of such a column read as NULL until they are [formatted](Self::format). Only a [`Row`]
+    /// has the text of [`Words`] before that.
     pub(super) typed: Vec<Option<Typed>>,
     /// The line on which each row starts, from 1; for Parquet, the row number.
     pub(super) lines: Vec<u64>,
@@ -62,7 +67,7 @@ impl Block {
 
     pub fn row(&self, index: usize) -> Row<'_> {
         let spans = self.spans.get(index * self.width..(index + 1) * self.width).unwrap_or_default();
-        Row { text: &self.text, spans, line: self.line(index) }
+        Row { text: &self.text, spans, typed: &self.typed, index, line: self.line(index) }
     }
 
     #[inline]
@@ -82,6 +87,32 @@ impl Block {
         rows.map(move |row| {
             (row, RawCell { text, span: spans.get(row * width + column).copied().unwrap_or_default() })
         })
+    }
+
+    /// Visits the cells of one column with their text, even if it is typed. The block does not keep that text.
+    #[inline]
+    pub fn for_each_cell(
+        &self,
+        column: usize,
+        rows: Range<usize>,
+        mut visit: impl FnMut(usize, RawCell<'_>),
+    ) -> Result<()> {
+        match self.typed(column) {
+            None => self.column(column, rows).for_each(|(row, cell)| visit(row, cell)),
+            Some(Typed::Words(_)) => rows.for_each(|row| visit(row, self.row(row).raw(column))),
+            Some(typed) => {
+                let mut text = String::with_capacity(rows.len() * TEXT_BYTES_MAX + WINDOW_BYTES);
+                let (first, mut spans) = (rows.start, vec![Span::default(); rows.len()]);
+                typed.format(rows.clone(), &mut text, |row, span| {
+                    if let Some(own) = spans.get_mut(row - first) {
+                        *own = span;
+                    }
+                })?;
+                text.push_str(PADDING);
+                rows.zip(spans).for_each(|(row, span)| visit(row, RawCell { text: &text, span }));
+            }
+        }
+        Ok(())
     }
 
     /// The values of a column that is not text yet.
@@ -114,6 +145,11 @@ impl Block {
 
     /// Gives some cells their text. The column stays typed.
     pub fn format_cells(&mut self, column: usize, rows: impl Iterator<Item = usize>) -> Result<()> {
+        let mut rows = rows.peekable();
+        if self.typed(column).is_none() || rows.peek().is_none() {
+            return Ok(());
+        }
+        self.allocate_spans();
         let Self { width, text, spans, typed, .. } = self;
         let Some(Some(typed)) = typed.get(column) else { return Ok(()) };
         typed.format(rows, text, |row, span| {
@@ -123,6 +159,11 @@ impl Block {
         })?;
         self.pad();
         Ok(())
+    }
+
+    /// Gives each cell a span, unless it has one.
+    pub(super) fn allocate_spans(&mut self) {
+        self.spans.resize(self.rows() * self.width, Span::default());
     }
 
     pub(super) fn clear(&mut self, width: usize) {
@@ -197,7 +238,7 @@ impl Block {
     }
 
     pub(super) fn pad(&mut self) {
-        self.text.extend([' '; WINDOW_BYTES]);
+        self.text.push_str(PADDING);
     }
 }
 
@@ -206,13 +247,19 @@ impl Block {
 pub struct Row<'a> {
     text: &'a str,
     spans: &'a [Span],
+    typed: &'a [Option<Typed>],
+    index: usize,
     pub line: u64,
 }
 
 impl<'a> Row<'a> {
     #[inline(always)]
     pub fn raw(self, column: usize) -> RawCell<'a> {
-        RawCell { text: self.text, span: self.spans.get(column).copied().unwrap_or_default() }
+        let span = match self.typed.get(column) {
+            Some(Some(Typed::Words(words))) => words.span(self.index),
+            _ => self.spans.get(column).copied(),
+        };
+        RawCell { text: self.text, span: span.unwrap_or_default() }
     }
 
     pub fn cell(self, column: usize) -> Cell<'a> {

@@ -210,7 +210,6 @@ impl ParquetChunk {
     pub fn decode(&self, file: &str, block: &mut Block, may_be_typed: &dyn Fn(usize) -> bool) -> Result<()> {
         let rows: usize = self.others.iter().map(RecordBatch::num_rows).sum();
         block.lines.extend((self.first_row..).take(rows));
-        block.spans.resize(rows * block.width, Span::default());
         let mut fixed = self.fixed.iter();
         for (column, is_fixed) in self.layout.is_fixed.iter().enumerate().take(block.width) {
             let array = if *is_fixed { fixed.next().filter(|_| may_be_typed(column)) } else { None };
@@ -234,6 +233,9 @@ impl ParquetChunk {
 
     /// Formats the columns that are not typed. Stops at a row that gets longer than `bytes_max`, and returns it.
     fn format(&self, file: &str, block: &mut Block, bytes_max: usize) -> Result<Option<usize>> {
+        if (0..block.width).any(|column| block.typed(column).is_none()) {
+            block.allocate_spans();
+        }
         let (mut first, mut row_bytes) = (0, Vec::new());
         for batch in &self.others {
             row_bytes.clear();

@@ -129,7 +129,11 @@ impl Typed {
                 return format_with(numbers, rows, Kind::Number, text, set, write);
             }
             // Their text is there already.
-            Self::Words(words) => return rows.try_for_each(|row| words.span(row).map(|span| set(row, span))),
+            Self::Words(words) => {
+                let missing = || Error::internal("a row without a word");
+                return rows
+                    .try_for_each(|row| words.span(row).map(|span| set(row, span)).ok_or_else(missing));
+            }
             Self::Booleans(_) => Kind::Bool,
             Self::Floats(_) | Self::Doubles(_) => Kind::Number,
         };
@@ -193,7 +197,8 @@ fn format_with(
     mut set: impl FnMut(usize, Span),
     mut write: impl FnMut(i64, &mut Vec<u8>),
 ) -> Result<()> {
-    let (base, mut bytes) = (text.len(), Vec::<u8>::new());
+    let rows_max = rows.size_hint().1.unwrap_or(0);
+    let (base, mut bytes) = (text.len(), Vec::<u8>::with_capacity(rows_max * TEXT_BYTES_MAX));
     // Consecutive rows often share their time or their device.
     let (mut last, mut span) = (None, Span::default());
     for row in rows {
