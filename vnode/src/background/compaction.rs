@@ -10,7 +10,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::task::{Task, next_wakeup};
-use crate::blocking::blocking_and_release;
+use crate::blocking::{blocking, blocking_and_release};
 use crate::checkpoint::Checkpoints;
 use crate::replica::Replica;
 use crate::store::{
@@ -20,6 +20,8 @@ use crate::store::{
 /// Jobs share one save of the manifest until their inputs take this much. A save costs more with each file and table of
 /// the vnode, and soon more than a small job.
 const UNSAVED_INPUT_BYTES_MAX: u64 = 16 << 20;
+/// With so many files, the timer leaves that save to a running compaction. Lower in tests.
+const MANY_FILES: usize = if cfg!(test) { 32 } else { 1_000 };
 
 /// Runs the compactions of one vnode.
 pub(crate) struct Compactor {
@@ -61,6 +63,15 @@ impl Compactor {
     /// Asks the task to look for files that are worth compacting.
     pub(crate) fn request(&self) {
         self.wake.notify_one();
+    }
+
+    /// Whether a compaction is running, and a save of the manifest would cost much and free little. The compaction saves it
+    /// when its inputs are large, and at its end.
+    pub(crate) fn defers_manifest(&self) -> bool {
+        let state = self.replica.state.read();
+        state.store.file_metas().len() >= MANY_FILES
+            && state.store.obsolete_bytes() < UNSAVED_INPUT_BYTES_MAX
+            && self.exclusive.try_lock().is_err()
     }
 
     /// Cancels the running compaction and waits for it. The vnode must be closing, so that no other one starts.
@@ -149,11 +160,12 @@ impl Compactor {
         let (files, rows) = (job.files(), job.rows());
         let (schemas, progress) = (replica.schemas(), Arc::clone(progress));
         let started = tokio::time::Instant::now();
-        let outcome = blocking_and_release(move || {
-            job.run(&schemas, &progress, |held_bytes| throttle.pause(held_bytes))
-        })
-        .await
-        .inspect_err(|_| metrics::counter!("tidemark_compaction_failures_total").increment(1));
+        let is_small = job.is_small();
+        let work = move || job.run(&schemas, &progress, |held_bytes| throttle.pause(held_bytes));
+        // After a release, each of thousands of small jobs would have to fault its buffers in again.
+        let outcome = if is_small { blocking(work).await } else { blocking_and_release(work).await };
+        let outcome =
+            outcome.inspect_err(|_| metrics::counter!("tidemark_compaction_failures_total").increment(1));
         let outcome = match outcome {
             // Less may be left of a file in another bucket.
             Err(error) if scope == CompactionScope::Deleted && error.code() == Code::NoDiskSpace => None,
@@ -262,6 +274,36 @@ mod tests {
         assert_eq!((vnode.counts().files, scan(&vnode).await.len()), (2, 2));
         vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap();
         assert_eq!((vnode.counts().files, on_disk()), (1, 1));
+        vnode.close().await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn with_many_files_the_timer_leaves_the_manifest_to_a_running_compaction() {
+        let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+        let vnode = open(dir.path(), &time).await;
+        with_meter(&vnode).await;
+        let running = vnode.compactor.exclusive.lock().await;
+        for tick in 0..2_i64 {
+            let batch: Vec<_> = (0..20_i64).rev().map(|bucket| ("a", bucket * OLD_MS + tick, 1)).collect();
+            vnode.write(rows(&batch, Some(1))).await.unwrap();
+            vnode.flush().await.unwrap();
+        }
+        let (checkpoints, all) = (&vnode.compactor.checkpoints, CompactionScope::All(TimeRange::ALL));
+        let job =
+            vnode.replica.state.write().store.compaction(checkpoints.last().unwrap(), all, None).unwrap();
+        assert!(job.is_small());
+        let outcome =
+            job.run(&vnode.replica.schemas(), &CompactionProgress::default(), |_| {}).unwrap().unwrap();
+        drop(job);
+        assert!(
+            checkpoints.install_compaction(&vnode.replica, outcome, UNSAVED_INPUT_BYTES_MAX).await.unwrap()
+        );
+        vnode.maintenance.tick().await.unwrap();
+        assert!(vnode.replica.state.read().store.has_obsolete());
+
+        drop(running);
+        vnode.compactor.compact_automatically().await.unwrap();
+        assert!(!vnode.replica.state.read().store.has_obsolete());
         vnode.close().await.unwrap();
     }
 

@@ -118,7 +118,11 @@ impl Maintenance {
     pub(crate) async fn tick(&self) -> Result<()> {
         self.pending_keep.persist(&self.replica).await;
         // Retention runs first because it frees disk space for the flush.
-        let ticked = self.checkpoints.tick(&self.replica).await;
+        let ticked = if self.compactor.defers_manifest() {
+            self.checkpoints.tick_wal(&self.replica).await
+        } else {
+            self.checkpoints.tick(&self.replica).await
+        };
         self.replica.keep_served_rows().await;
         if self.is_retired.load(Ordering::Relaxed) && self.replica.state.read().sealed_at().is_some() {
             self.checkpoints.release_rows(&self.replica).await?;

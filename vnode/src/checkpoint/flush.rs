@@ -41,6 +41,9 @@ impl Checkpoints {
     pub(super) async fn store(&self, replica: &Replica) -> Result<()> {
         replica.proposer.recover_log().await;
         let mut jobs = self.lock().await?;
+        // A segment that is closed after a long flush has newer records, so its expiry would need another such flush.
+        let is_long = replica.state.read().store.has_many_owners();
+        let is_rolled = is_long && replica.group.roll().await.is_ok();
         let has_base = self.base().is_some();
         let captured = capture(replica, &mut jobs, has_base)?;
         let applied = captured.header.applied();
@@ -57,7 +60,7 @@ impl Checkpoints {
             *self.last.lock() = applied;
             metrics::histogram!("tidemark_flush_duration_seconds").record(started.elapsed());
         }
-        replica.group.roll().await
+        if is_rolled { Ok(()) } else { replica.group.roll().await }
     }
 
     async fn write(
@@ -118,13 +121,19 @@ impl Checkpoints {
 
     /// Rolls the WAL, applies its size limit and deletes obsolete data files. Deletes nothing by age.
     pub(crate) async fn tick(&self, replica: &Replica) -> Result<()> {
+        let kept = self.tick_wal(replica).await;
+        kept.and(self.remove_obsolete(replica).await)
+    }
+
+    /// Like [`tick`](Self::tick), but leaves the data files.
+    pub(crate) async fn tick_wal(&self, replica: &Replica) -> Result<()> {
         let kept = self.tick_log(replica).await;
         // The option implies the cluster level that allows it.
         if holds_unread(&replica.database().options.wal) {
             self.grace.store_start(&replica.disk).await;
         }
         self.grace.tidy(&replica.disk).await;
-        kept.and(self.remove_obsolete(replica).await)
+        kept
     }
 
     /// Whether a checkpoint is due: the file has to be replaced, or expired rows or log segments wait for a checkpoint.

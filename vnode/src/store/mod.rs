@@ -1,9 +1,9 @@
 //! The storage engine of one vnode: memtables, the Parquet files that they are flushed to, and scans that merge both.
 //!
 //! The store knows nothing of the WAL (a restart replays what the manifest does not cover), of table names and tags
-//! (scans and flushes are given them) or of SQL. It has no clock and no threads; [`FlushJob::run`] and
-//! [`StoreSnapshot::scan`] document where they block. An *owner* is a super table or a normal table: rows are grouped
-//! by owner, both in memory and in files. `docs/internals/data-files.md` describes the files.
+//! (scans and flushes are given them) or of SQL. It has no clock, and no thread outlives a call.
+//! [`FlushJob::run`] and [`StoreSnapshot::scan`] document where they block. An *owner* is a super table or a normal table:
+//! rows are grouped by owner, both in memory and in files. `docs/internals/data-files.md` describes the files.
 //!
 //! # Layers
 //!
@@ -90,7 +90,9 @@ pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
 /// Writes stall once memtables take this multiple of BUFFER: one memtable fills while another is flushed.
 const BUFFERS_MAX: usize = 2;
 /// A memtable is flushed once it would take this multiple of BUFFER without packing, because a crash replays each block.
-const UNPACKED_BUFFERS_MAX: usize = 4;
+const UNPACKED_BUFFERS_MAX: usize = 3;
+/// A memtable with this many owners takes long to flush, however few rows it has.
+const MANY_OWNERS: usize = 64;
 
 /// Settings of a store, fixed for the life of the database.
 #[derive(Clone, Debug)]
@@ -234,6 +236,11 @@ impl Store {
         used > self.buffer_bytes
             || self.active.unpacked_bytes > self.buffer_bytes.saturating_mul(UNPACKED_BUFFERS_MAX)
             || self.options.memory.should_flush(used)
+    }
+
+    /// Whether the next flush writes many files.
+    pub(crate) fn has_many_owners(&self) -> bool {
+        self.active.memtable.owners().len() >= MANY_OWNERS
     }
 
     /// Registers a new table. Must be called before its first write.

@@ -22,6 +22,7 @@ mod keys;
 mod lag;
 mod last;
 mod layers;
+mod many_owners;
 mod memory;
 mod model_based;
 mod numbered;

@@ -32,6 +32,9 @@ const INPUT_ROWS_MIN: usize = 512;
 const INPUT_ROWS_MAX: usize = 8_192;
 /// Places in the inputs from which a float column is sampled.
 const SAMPLE_PLACES: usize = 32;
+/// A job whose inputs have at most these rows and bytes has no large buffers.
+const SMALL_ROWS_MAX: u64 = 16 << 10;
+const SMALL_BYTES_MAX: u64 = 256 << 10;
 
 /// Merges a set of files. It does not borrow the store while it runs.
 pub struct CompactionJob {
@@ -70,6 +73,12 @@ impl CompactionJob {
     #[must_use]
     pub fn rows(&self) -> u64 {
         self.pick.files.iter().map(|file| file.meta.rows).sum()
+    }
+
+    /// Whether it needs little memory.
+    pub(crate) fn is_small(&self) -> bool {
+        let bytes: u64 = self.pick.files.iter().map(|file| file.meta.bytes).sum();
+        self.rows() <= SMALL_ROWS_MAX && bytes <= SMALL_BYTES_MAX
     }
 
     /// The bucket being compacted. The jobs of one compaction run in ascending key order.

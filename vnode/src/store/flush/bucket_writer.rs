@@ -179,7 +179,7 @@ fn tbname(runs: &[Run], names: &BTreeMap<TableUid, Arc<str>>) -> Result<ArrayRef
 }
 
 /// Provides current schemas and table names to flush and compaction.
-pub trait SchemaSource {
+pub trait SchemaSource: Sync {
     /// The schema of a super table or normal table; `None` if it was dropped.
     fn schema(&self, owner: TableUid) -> Option<Arc<TableSchema>>;
     /// The name of a child of `owner`, or of the normal table `owner`; `None` if it was dropped.

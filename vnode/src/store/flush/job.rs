@@ -1,7 +1,8 @@
 //! Turns a frozen memtable into files.
 
-use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{fmt, panic, thread};
 
 use arrow_schema::DataType;
 use model::invariant::Invariant as _;
@@ -20,6 +21,12 @@ use crate::store::scan::{MemtableSource, Source, SourceRange};
 
 /// Blocks of a memtable from which a float column is sampled.
 const SAMPLE_BLOCKS: usize = 512;
+/// The file of an owner with up to this many rows takes longer to sync than to encode.
+const SMALL_ROWS_MAX: usize = 4_096;
+/// From this many small owners on, several threads write their files, so that the syncs overlap.
+const SMALL_OWNERS_MIN: usize = 64;
+/// Those threads, with the job's own. They mostly wait for the disk.
+const WRITERS: usize = 4;
 
 /// Writes a frozen memtable. It does not borrow the store, so reads and writes continue meanwhile. It can be
 /// retried after an error, because it uses the same file names.
@@ -65,25 +72,67 @@ impl FlushJob {
     /// # Errors
     /// I/O errors, which name the file. The store is unchanged.
     pub fn run(&self, schemas: &dyn SchemaSource) -> Result<FlushOutcome> {
-        let mut files = Vec::new();
-        for owner in self.memtable.owners() {
-            let gone = self.deletions.dropped_owners.contains_key(&owner);
-            let Some(schema) = schemas.schema(owner).filter(|_| !gone) else { continue };
-            let summary = self.memtable.summary(owner).invariant("a listed owner has rows")?;
-            let scalings = match summary.rows {
-                ..FILE_ROWS_MIN => Scalings::new(),
-                _ => choose_all(&schema, |column, data_type| self.sample(owner, column, data_type))?,
-            };
-            let owner = OwnerFlush { job: self, schemas, owner, schema, summary, scalings };
-            for bucket in &owner.summary.buckets {
-                files.extend(owner.write_bucket(*bucket)?);
-            }
+        let owners = self.memtable.owners();
+        let is_small = |owner: &TableUid| {
+            self.memtable.summary(*owner).is_some_and(|summary| summary.rows <= SMALL_ROWS_MAX)
+        };
+        let (small, large): (Vec<TableUid>, Vec<TableUid>) = owners.iter().copied().partition(is_small);
+        let (mut files, rest) = if small.len() >= SMALL_OWNERS_MIN {
+            (self.write_concurrently(&small, schemas)?, large)
+        } else {
+            (Vec::new(), owners)
+        };
+        for owner in rest {
+            files.extend(self.write_owner(owner, schemas)?);
         }
         if !files.is_empty() {
             let dir = &self.options.dir;
             self.options.disk.sync_dir(dir).map_err(|e| io_error("sync data directory", dir, e))?;
         }
         Ok(FlushOutcome { generation: self.memtable.generation, files, last_version: self.last_version })
+    }
+
+    /// Returns once every thread has ended, also after an error.
+    fn write_concurrently(&self, owners: &[TableUid], schemas: &dyn SchemaSource) -> Result<Vec<FileMeta>> {
+        let next = AtomicUsize::new(0);
+        let write = || -> Result<Vec<FileMeta>> {
+            let mut files = Vec::new();
+            while let Some(owner) = owners.get(next.fetch_add(1, Ordering::Relaxed)) {
+                let written = self.write_owner(*owner, schemas);
+                files.extend(written.inspect_err(|_| next.store(owners.len(), Ordering::Relaxed))?);
+            }
+            Ok(files)
+        };
+        thread::scope(|scope| -> Result<Vec<FileMeta>> {
+            let mut helpers = Vec::new();
+            for _ in 1..WRITERS {
+                // If a thread cannot be started, the others do its work.
+                helpers
+                    .extend(thread::Builder::new().name("flush".to_owned()).spawn_scoped(scope, write).ok());
+            }
+            let mut files = write()?;
+            for helper in helpers {
+                files.extend(helper.join().unwrap_or_else(|payload| panic::resume_unwind(payload))?);
+            }
+            Ok(files)
+        })
+    }
+
+    /// Writes and syncs the files of one owner, unless it was dropped.
+    fn write_owner(&self, owner: TableUid, schemas: &dyn SchemaSource) -> Result<Vec<FileMeta>> {
+        let gone = self.deletions.dropped_owners.contains_key(&owner);
+        let Some(schema) = schemas.schema(owner).filter(|_| !gone) else { return Ok(Vec::new()) };
+        let summary = self.memtable.summary(owner).invariant("a listed owner has rows")?;
+        let scalings = match summary.rows {
+            ..FILE_ROWS_MIN => Scalings::new(),
+            _ => choose_all(&schema, |column, data_type| self.sample(owner, column, data_type))?,
+        };
+        let owner = OwnerFlush { job: self, schemas, owner, schema, summary, scalings };
+        let mut files = Vec::new();
+        for bucket in &owner.summary.buckets {
+            files.extend(owner.write_bucket(*bucket)?);
+        }
+        Ok(files)
     }
 
     /// Values of a column from all over an owner's rows.

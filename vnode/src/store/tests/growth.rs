@@ -156,9 +156,9 @@ fn a_row_for_each_of_many_owners_takes_little_memory_but_bounds_the_replay() {
     let (bytes, unpacked_bytes) = (fixture.store.memtable_bytes(), fixture.store.active.unpacked_bytes);
     assert!(bytes * 6 < unpacked_bytes, "{bytes} of {unpacked_bytes}");
     assert_eq!(ticks_of_owner(&fixture, 50), Vec::from_iter(0..60));
-    fixture.store.buffer_bytes = unpacked_bytes / 3;
+    fixture.store.buffer_bytes = unpacked_bytes / 2;
     assert!(!fixture.store.needs_flush());
-    fixture.store.buffer_bytes = unpacked_bytes / 5;
+    fixture.store.buffer_bytes = unpacked_bytes / 4;
     assert!(fixture.store.needs_flush());
 }
 
@@ -175,6 +175,24 @@ fn a_record_stays_charged_while_one_of_its_blocks_is_not_packed() {
         fixture.store.memtable_bytes()
     };
     assert!(bytes(true) > bytes(false));
+}
+
+#[test]
+fn a_flush_of_many_owners_fails_if_one_sync_does_and_can_be_retried() {
+    let (mut fixture, disk) = (Fixture::new(), Arc::new(wal_sim::SimDisk::new()));
+    let options = StoreOptions::clone(&fixture.store.options);
+    fixture.store = Store::new(options, disk.clone(), Manifest::default()).unwrap();
+    for owner in 1..=70 {
+        write_to(&mut fixture, owner, &[0, DURATION]);
+    }
+    let job = fixture.store.freeze().unwrap();
+    disk.fail_nth(wal_sim::Op::Sync, 100, wal_sim::SimFault::Errno(5));
+    assert_eq!(job.run(&fixture.catalogue).unwrap_err().code(), model::Code::Io);
+    fixture.store.install(job.run(&fixture.catalogue).unwrap());
+    assert_eq!(fixture.store.manifest().files.len(), 140);
+    for owner in 1..=70 {
+        assert_eq!(ticks_of_owner(&fixture, owner), [0, DURATION]);
+    }
 }
 
 #[test]
