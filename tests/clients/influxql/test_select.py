@@ -20,6 +20,7 @@ POINTS = [
 ]
 RANGE = f"time >= {T}s AND time < {T + 240}s"
 LATER = f"time >= {T + 60}s AND time < {T + 240}s"
+UNALIGNED = f"time >= {T + 5}s AND time < {T + 240}s"
 CASES = {
     "SELECT x FROM m WHERE h != 'a'": [[T + 20, 7]],
     f"SELECT count(v) FROM m WHERE {RANGE} GROUP BY time(1m)": [[T, 2], [T + 60, 1], [T + 120, 0], [T + 180, 1]],
@@ -169,3 +170,22 @@ def test_invalid_statements_fail_in_both(pair: Pair) -> None:
         "SELECT v FROM m WHERE h =~ /(/",
     ]:
         assert pair.query(text).error, text
+
+
+@pytest.mark.parametrize(
+    ("text", "warning"),
+    [
+        (f"SELECT sum(x) FROM (SELECT max(v) AS x FROM m GROUP BY time(1m)) WHERE {UNALIGNED}", "a total"),
+        (f"SELECT difference(max(v)) FROM m WHERE time < {T + 240}s GROUP BY time(1m)", "a transformation"),
+        ("SELECT v FROM m OFFSET 1", "OFFSET"),
+        ("SELECT top(v, 1) FROM m LIMIT 1", "top and bottom"),
+        (f"SELECT sum(x) FROM (SELECT max(v) AS x FROM m GROUP BY time(1m)) WHERE {RANGE}", None),
+        (f"SELECT difference(max(v)) FROM m WHERE {RANGE} GROUP BY time(1m)", None),
+        ("SELECT v FROM m LIMIT 2 OFFSET 1", None),
+    ],
+)
+def test_reproduced_faults_warn(pair: Pair, text: str, warning: str | None) -> None:
+    pair.write(POINTS, precision="s")
+    [result] = pair.query(text).results
+    warnings = [message["text"] for message in result.get("messages", [])]
+    assert [f"1.6, {warning}" in found for found in warnings] == ([True] if warning else [])

@@ -114,6 +114,11 @@ impl<'a> Join<'a> {
         }
     }
 
+    /// Whether a total has left out points.
+    pub fn has_ended_calls(&self) -> bool {
+        self.members.iter().any(|member| member.has_ended)
+    }
+
     /// Removes the calls that have no results in later series.
     pub fn remove_ended_calls(&self, layouts: &mut [Layout]) {
         let mut members = self.members.iter();

@@ -1,8 +1,11 @@
-//! What the cursors of one statement share: memory, filled windows, and turns on the thread.
+//! What the cursors of one statement share: memory, filled windows, faults, and turns on the thread.
+
+use std::collections::BTreeSet;
 
 use model::Result;
 use parking_lot::Mutex;
 
+use super::faults::Fault;
 use crate::eval::FILLED_WINDOWS_MAX;
 use crate::plan::Plan;
 use crate::scalar::{expr_work, filter_work};
@@ -20,11 +23,12 @@ struct Spent {
     bytes: usize,
     filled_windows: u64,
     work: usize,
+    faults: BTreeSet<Fault>,
 }
 
 impl Budget {
     pub fn new(resize: Resize) -> Self {
-        Self(Mutex::new(Spent { resize, bytes: 0, filled_windows: 0, work: 0 }))
+        Self(Mutex::new(Spent { resize, bytes: 0, filled_windows: 0, work: 0, faults: BTreeSet::new() }))
     }
 
     /// Counts work that was done, and yields if the turn is over.
@@ -50,6 +54,14 @@ impl Budget {
 
     pub fn filled(&self, windows: u64) {
         self.0.lock().filled_windows += windows;
+    }
+
+    pub fn met(&self, fault: Option<Fault>) {
+        self.0.lock().faults.extend(fault);
+    }
+
+    pub fn faults(&self) -> BTreeSet<Fault> {
+        self.0.lock().faults.clone()
     }
 
     /// Charges memory until the statement ends.

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use model::{Code, Error, Result};
 
 use super::budget::{Budget, plan_bytes};
+use super::faults::Fault;
 use super::store::Store;
 use crate::plan::{Aggregate, Call, Checked, Plan, Schema, TimeRange, Transform};
 use crate::scalar::{Key, Kind};
@@ -63,6 +64,8 @@ impl Job {
 
     fn of(resolved: &Resolved, plan: Plan, budget: &Budget, runs: &mut usize) -> Result<Self> {
         budget.keep(plan_bytes(&plan))?;
+        budget.met(Fault::of_range(&plan));
+        budget.met(Fault::of_page(&plan).filter(|_| !resolved.measurements.is_empty()));
         let mut inputs = inputs(&plan);
         for input in &mut inputs {
             for subquery in &resolved.subqueries {

@@ -7,6 +7,7 @@
 mod budget;
 mod calls;
 mod cursor;
+mod faults;
 mod job;
 mod open;
 mod raw;
@@ -42,7 +43,9 @@ pub(crate) fn run<'a>(
         let job = Job::new(&mut store, &budget, select, cx.now_ns).await?;
         let opener = Opener { store: &store, budget: &budget, outermost: &job.plan };
         let mut cursor = opener.statement(&job).await?;
-        write(&job.plan, &mut *cursor, output).await
+        write(&job.plan, &mut *cursor, output).await?;
+        budget.faults().into_iter().for_each(|fault| cx.warn(fault.warning()));
+        Ok(())
     })
 }
 

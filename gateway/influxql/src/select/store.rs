@@ -8,10 +8,11 @@ use model::Result;
 use model::invariant::Invariant as _;
 
 use super::cursor::{BoxCursor, Cursor, Head};
+use super::faults::Fault;
 use super::job::{Input, Named, readable_range};
 use crate::context::{Context, Memory};
 use crate::eval::window::Windows;
-use crate::plan::{Aggregate, Call, Plan, Schema, TimeRange};
+use crate::plan::{Call, Plan, Schema, TimeRange};
 use crate::scalar::Regexes;
 use crate::source::{self, Aggregates, Batch, Measurement, Points, Purpose, Read, Stream};
 use crate::syntax::ast::{self, Page};
@@ -51,16 +52,11 @@ impl<'a> Request<'a> {
     /// How many points of each series are read. InfluxDB reads one more than `LIMIT` and `OFFSET` add up to, which shows
     /// with `OFFSET` alone, and in `top` and `bottom` without tags.
     pub fn points_max(self) -> Option<u64> {
-        use Aggregate::{Bottom, Top};
         let Page { limit, offset } = self.plan.rows;
-        let is_limited = match self.plan.calls.first().map(|call| &call.aggregate) {
-            None if limit.is_some() => return self.rows_needed(),
-            None => true,
-            Some(Some(Top { by, .. } | Bottom { by, .. })) => by.is_empty(),
-            Some(_) => false,
-        };
-        (is_limited && self.plan.rows != Page::default())
-            .then(|| limit.unwrap_or(0).saturating_add(offset).saturating_add(1))
+        if self.plan.calls.is_empty() && limit.is_some() {
+            return self.rows_needed();
+        }
+        Fault::of_page(self.plan).map(|_| limit.unwrap_or(0).saturating_add(offset).saturating_add(1))
     }
 
     fn points(self, limit: Option<u64>) -> Points<'a> {
