@@ -186,6 +186,6 @@ def test_invalid_statements_fail_in_both(pair: Pair) -> None:
 )
 def test_reproduced_faults_warn(pair: Pair, text: str, warning: str | None) -> None:
     pair.write(POINTS, precision="s")
-    [result] = pair.query(text).results
+    [result] = pair.query(text).body["results"]
     warnings = [message["text"] for message in result.get("messages", [])]
     assert [f"1.6, {warning}" in found for found in warnings] == ([True] if warning else [])
