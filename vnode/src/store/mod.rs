@@ -90,7 +90,7 @@ pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
 /// Writes stall once memtables take this multiple of BUFFER: one memtable fills while another is flushed.
 const BUFFERS_MAX: usize = 2;
 /// A memtable is flushed once it would take this multiple of BUFFER without packing, because a crash replays each block.
-const UNPACKED_BUFFERS_MAX: usize = 3;
+const UNPACKED_BUFFERS_MAX: usize = 2;
 /// A memtable with this many owners takes long to flush, however few rows it has.
 const MANY_OWNERS: usize = 64;
 

@@ -156,9 +156,9 @@ fn a_row_for_each_of_many_owners_takes_little_memory_but_bounds_the_replay() {
     let (bytes, unpacked_bytes) = (fixture.store.memtable_bytes(), fixture.store.active.unpacked_bytes);
     assert!(bytes * 6 < unpacked_bytes, "{bytes} of {unpacked_bytes}");
     assert_eq!(ticks_of_owner(&fixture, 50), Vec::from_iter(0..60));
-    fixture.store.buffer_bytes = unpacked_bytes / 2;
+    fixture.store.buffer_bytes = unpacked_bytes * 2 / 3;
     assert!(!fixture.store.needs_flush());
-    fixture.store.buffer_bytes = unpacked_bytes / 4;
+    fixture.store.buffer_bytes = unpacked_bytes / 3;
     assert!(fixture.store.needs_flush());
 }
 
