@@ -43,8 +43,7 @@ cat events.jsonl | tidemark import - --into plant.events";
 #[derive(Clone, Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct ImportArgs {
-    /// CSV, xlsx, JSON, Parquet or line protocol, plain or gzip; `-` is stdin; an exported directory; or
-    /// http[s]://HOST:PORT/DB of InfluxDB 1
+    /// CSV, xlsx, JSON, Parquet or line protocol, also gzip; `-` is stdin; an exported directory; an InfluxDB URL
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// Destination table, or super table with --tags; for line protocol, a directory or a URL, the database
