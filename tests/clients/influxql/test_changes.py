@@ -15,14 +15,22 @@ POINTS = [
     for second in (10, 20, 30)
 ]
 CONTENTS = (
-    f"SELECT v FROM /.*/ GROUP BY host, dc; SELECT v FROM {POLICY}.cpu GROUP BY host, dc;"
-    "SHOW MEASUREMENTS; SHOW SERIES; SHOW TAG VALUES WITH KEY = host"
+    f"SELECT v FROM /.*/ GROUP BY host, dc; SELECT v FROM {POLICY}.cpu GROUP BY host, dc;SHOW MEASUREMENTS; SHOW SERIES"
 )
 
 
 def load(pair: Pair) -> None:
     pair.write(POINTS, precision="s")
     pair.write(POINTS[:6], precision="s", rp=POLICY)
+
+
+def check_contents(pair: Pair, text: str) -> None:
+    """The judge sometimes keeps a tag value after its last series, so its series give the expected values."""
+    assert not pair.query(CONTENTS).error, text
+    keys = [key.split(",") for [key] in pair.judge.query("SHOW SERIES").rows]
+    expected = {(name, tag) for name, *tags in keys for tag in tags if tag.startswith("host=")}
+    found = pair.tidemark.query("SHOW TAG VALUES WITH KEY = host").series
+    assert [(one["name"], "=".join(row)) for one in found for row in one["values"]] == sorted(expected), text
 
 
 def test_deletes(pair: Pair) -> None:
@@ -39,7 +47,7 @@ def test_deletes(pair: Pair) -> None:
     ]:
         load(pair)
         assert pair.query(text).series == []
-        assert not pair.query(CONTENTS).error, text
+        check_contents(pair, text)
 
 
 def test_drops(pair: Pair) -> None:
@@ -53,7 +61,7 @@ def test_drops(pair: Pair) -> None:
     ]:
         load(pair)
         assert pair.query(text).series == []
-        assert not pair.query(CONTENTS).error, text
+        check_contents(pair, text)
     load(pair)
     assert pair.query("DROP MEASUREMENT cpu").series == []
     assert pair.query("SHOW MEASUREMENTS").rows == [["Mem"], ["mem"]]
