@@ -9,6 +9,7 @@ use model::{ClockStatus, DnodeId, Error, Release, Result, Version};
 use serde::{Deserialize, Serialize};
 
 use crate::load::{DnodeLoad, MemoryMeter};
+use crate::tier::TierReport;
 
 /// The Raft group of the mnode. Vgroups are 2 and up.
 pub const MNODE_GROUP: u32 = 1;
@@ -37,8 +38,13 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
     /// Ends the grace period that follows a jump of the clock of `dnode`, and returns whether one was running.
     async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool>;
 
-    /// Makes `dnode` read all its files now, at the highest rate that its settings allow.
-    async fn start_scrub(&self, dnode: DnodeId) -> Result<()>;
+    /// Makes `dnode` read all its files now, at the highest rate that its settings allow. It checks the length of each
+    /// object in the cold store, and `with_objects` also their content, which needs [`model::Feature::Tiering`].
+    async fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> Result<()>;
+
+    /// Asks `dnode` about its cold tier. Fails unless it answers within two seconds. Before
+    /// [`model::Feature::Tiering`] nothing is remote, and the report of another node is empty.
+    async fn tier_report(&self, dnode: DnodeId) -> Result<TierReport>;
 
     /// Asks `dnode` how far its scrub is. Fails unless it answers within two seconds.
     async fn scrub_status(&self, dnode: DnodeId) -> Result<ScrubStatus>;

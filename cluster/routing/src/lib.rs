@@ -11,7 +11,7 @@
 //! 2. [`layout`], `router`, `admission`, `session_lease`: divide requests among vgroups, follow splits, and refuse stale answers.
 //! 3. [`relay`]: passes MQTT messages between nodes.
 //! 4. `leaders`, `vnode_client`, `mnode_client`, `snapshots`, `cluster_view`: the traits and their messages.
-//! 5. `catalog_cache`, `load`, `clock`: this node's metadata, resource use and time.
+//! 5. `catalog_cache`, `load`, `tier`, `clock`: this node's metadata, resource use and time.
 
 mod admission;
 mod catalog_cache;
@@ -26,6 +26,7 @@ pub mod relay;
 mod router;
 mod session_lease;
 mod snapshots;
+mod tier;
 mod vnode_client;
 
 pub use admission::Admission;
@@ -40,6 +41,7 @@ pub use router::VnodeRouter;
 pub use snapshots::{
     DATA_FORMAT, FileRange, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots, keep_minutes,
 };
+pub use tier::TierReport;
 pub use vnode_client::{
     GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, RowReader, TableLookup,
     TopicReader, TopicSource, VnodeClient, VnodeStatus,

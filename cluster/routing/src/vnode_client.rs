@@ -117,7 +117,7 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// Refuses a stream's changes of lower epochs from now on, and makes all acknowledged changes durable.
     async fn fence(&self, fence: Fence) -> Result<()>;
 
-    /// Positions, sizes and health.
+    /// Positions, sizes and health. The sizes include the remote ones, wherever the leader is.
     async fn status(&self) -> Result<VnodeStatus>;
 
     /// The data files that queries currently read.
@@ -138,6 +138,13 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// Compacts the files within `time`. Updates `progress`, and ends early when it is stopped.
     async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()>;
+
+    /// Flushes, moves the files of every replica to or from the cold store, and returns the sum. It has no time limit, and
+    /// stops when it is dropped. Needs [`model::Feature::Tiering`].
+    ///
+    /// The error of a replica, also of an offline one, names its dnode. [`vnode::Direction::ToLocal`] succeeds only if no
+    /// replica and no running backup still needs an object of this vgroup.
+    async fn migrate(&self, direction: vnode::Direction) -> Result<vnode::Migrated>;
 }
 
 /// Resolves when a queued write is applied and as durable as `WAL_LEVEL` requires.

@@ -130,6 +130,7 @@ forward! {
     inspect_bucket(key: [vnode::store::BucketKey]) -> Vec<(model::DnodeId, Vec<vnode::InspectedFile>)>;
     discard_files(discard: [vnode::Discard]) -> ();
     status() -> VnodeStatus;
+    migrate(direction: [vnode::Direction]) -> vnode::Migrated;
     maintain(task: [Maintenance]) -> ();
     compact(time: [TimeRange], progress: [&Arc<CompactionProgress>]) -> ();
 }

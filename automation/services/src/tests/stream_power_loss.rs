@@ -63,8 +63,12 @@ impl ClusterView for SecondNode {
         self.inner.confirm_clock(dnode).await
     }
 
-    async fn start_scrub(&self, dnode: DnodeId) -> Result<()> {
-        self.inner.start_scrub(dnode).await
+    async fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> Result<()> {
+        self.inner.start_scrub(dnode, with_objects).await
+    }
+
+    async fn tier_report(&self, dnode: DnodeId) -> Result<routing::TierReport> {
+        self.inner.tier_report(dnode).await
     }
 
     async fn scrub_status(&self, dnode: DnodeId) -> Result<ScrubStatus> {

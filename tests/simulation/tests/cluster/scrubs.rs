@@ -14,7 +14,7 @@ fn a_scrub_that_another_node_starts_gets_the_replica_repaired() {
         let victim = replicas(cluster, vgroup).into_iter().find(|dnode| *dnode != client.dnode()).unwrap();
         flip(cluster, victim, vgroup, 1)?;
         let view = &client.node.components.cluster;
-        view.start_scrub(victim).await?;
+        view.start_scrub(victim, false).await?;
         for _ in 0..600 {
             if !view.scrub_status(victim).await?.is_requested {
                 break;
