@@ -2,41 +2,36 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{Code, Error, Result};
-use url::Url;
+use s3::{Location, S3Options, SettingsError, TimeLimits};
 
-use crate::s3::{self, S3Options};
 use crate::store::Store;
 use crate::store::bucket::Bucket;
 use crate::store::directory::Directory;
 
+const LIMITS: TimeLimits = TimeLimits {
+    // Several objects are in flight at once, so the library's 30 s would fail on a slow link.
+    request: Duration::from_secs(120),
+    // Below the time for which a lock lasts without being renewed.
+    retries: Duration::from_secs(240),
+};
+
 /// The store for a path, a `file://` URL or an `s3://` URL.
 pub(crate) fn open(destination: &Path, options: &S3Options) -> Result<Arc<dyn Store>> {
-    let text = destination.to_string_lossy();
     let invalid = |problem: &str| Error::with(Code::BackupDestination, problem);
-    let url = text.split_once(':').map(|(scheme, rest)| (scheme.to_ascii_lowercase(), rest));
-    match url.as_ref().map(|(scheme, rest)| (scheme.as_str(), rest.strip_prefix("//"))) {
-        Some(("s3", rest)) => {
-            let rest = rest.unwrap_or_default().trim_end_matches('/');
-            let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-            let is_name = bucket.starts_with(|c: char| c.is_ascii_alphanumeric());
-            if !is_name || !bucket.chars().all(s3::is_name_character) {
-                return Err(invalid("missing or malformed bucket name"));
-            }
-            let prefix =
-                object_store::path::Path::parse(prefix).map_err(|cause| invalid(&cause.to_string()))?;
-            Ok(Arc::new(Bucket::new(Arc::new(s3::client(bucket, options)?), prefix, format!("s3://{rest}"))))
+    match Location::parse(destination).map_err(|problem| invalid(&problem))? {
+        Location::Bucket { bucket, prefix, url } => {
+            let client = s3::client(&bucket, options, LIMITS).map_err(|error| match error {
+                SettingsError::NoCredentials => invalid("no S3 credentials").hint(
+                    "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or pass --s3-instance-credentials on AWS",
+                ),
+                SettingsError::Invalid { problem, hint } => invalid(&problem).hint(hint),
+            })?;
+            Ok(Arc::new(Bucket::new(Arc::new(client), prefix, url)))
         }
-        Some(("file", Some(_))) => {
-            let path = Url::parse(&text).ok().and_then(|url| url.to_file_path().ok());
-            Ok(Arc::new(Directory::new(path.ok_or_else(|| invalid("a file URL needs an absolute path"))?)))
-        }
-        Some((scheme, Some(_))) if !scheme.contains('/') => {
-            Err(invalid(&format!("unsupported scheme {scheme}://")))
-        }
-        _ if text.is_empty() => Err(invalid("the path is empty")),
-        _ => Ok(Arc::new(Directory::new(destination.to_owned()))),
+        Location::Directory(path) => Ok(Arc::new(Directory::new(path))),
     }
 }
 

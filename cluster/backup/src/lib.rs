@@ -10,7 +10,7 @@
 //! 3. `verify`, `prune`: maintain them.
 //! 4. `repository`: finds and reads manifests and objects.
 //! 5. `format`: fixes their names and bytes.
-//! 6. `destination`, `s3`: turn the user's DEST into a store.
+//! 6. `destination`: turns the user's DEST into a store.
 //! 7. `store`: a directory or a bucket.
 //! 8. `files`: the local file operations.
 
@@ -22,7 +22,6 @@ mod files;
 mod format;
 mod prune;
 mod repository;
-mod s3;
 mod staging;
 mod store;
 #[cfg(test)]

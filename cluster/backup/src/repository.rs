@@ -8,12 +8,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use model::backup::Listing;
 use model::{Code, Error, Result};
+use s3::S3Options;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::destination;
 use crate::format::{self, BackupId, DOCUMENT_BYTES_MAX, Fault, HEADER, Header, MANIFESTS, Manifest, Object};
-use crate::s3::S3Options;
 use crate::store::Store;
 
 /// The backups of one server in a directory or under an S3 prefix.

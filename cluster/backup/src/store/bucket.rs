@@ -11,7 +11,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use model::{Code, Error, Result};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
+use object_store::{ObjectStoreExt as _, PutPayload};
+use s3::Objects;
 use tokio::task::JoinHandle;
 
 use super::{Entry, Lock, LockMode, Store, random};
@@ -20,18 +21,6 @@ const LOCKS: &str = ".locks";
 const EXCLUSIVE: &str = "exclusive";
 const RENEWAL_PERIOD: Duration = Duration::from_secs(30);
 const LEASE_MS: i64 = 300_000;
-
-/// An object store, with its own ways to write and to delete.
-#[async_trait]
-pub(crate) trait Objects: Send + Sync {
-    /// For reading and listing.
-    fn store(&self) -> &dyn ObjectStore;
-
-    async fn write(&self, path: &Path, payload: PutPayload) -> object_store::Result<()>;
-
-    /// Deletes the objects that exist.
-    async fn remove(&self, paths: Vec<Path>) -> object_store::Result<()>;
-}
 
 #[derive(Clone)]
 pub(crate) struct Bucket {
@@ -54,13 +43,7 @@ impl Bucket {
     }
 
     fn failed(&self, action: &str, name: &str, cause: object_store::Error) -> Error {
-        // The outer messages do not say why a connection failed.
-        let causes = std::iter::successors(Some::<&dyn std::error::Error>(&cause), |&cause| cause.source());
-        let root = causes.last().map(ToString::to_string).unwrap_or_default();
-        let mut text = format!("cannot {action} {}: {cause}", self.locate(name));
-        if !text.contains(&root) {
-            text.extend([": ", &root]);
-        }
+        let text = format!("cannot {action} {}: {}", self.locate(name), s3::explain(&cause));
         Error::text(Code::Io, text)
             .hint("check the endpoint, the region, the credentials, and that the bucket exists")
             .caused_by(cause)

@@ -22,10 +22,11 @@ use model::backup::{File, Listing};
 use model::{Code, Error, Result};
 use object_store::memory::InMemory;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
+use s3::Objects;
 use tempfile::TempDir;
 
 use crate::format::{HEADER, MANIFESTS, OBJECTS};
-use crate::store::bucket::{Bucket, Objects};
+use crate::store::bucket::Bucket;
 use crate::store::directory::Directory;
 use crate::store::{LockMode, Store};
 use crate::{BackupId, Created, Extraction, Mode, Repository, Source, Staging};

@@ -14,8 +14,7 @@ use object_store::signer::Signer as _;
 use object_store::{ClientOptions, ObjectStore, ObjectStoreExt as _, PutPayload, Result};
 use tokio::sync::OnceCell;
 
-use super::transport::Connector;
-use crate::store::bucket::Objects;
+use crate::transport::Connector;
 
 const PARALLEL_DELETES: usize = 16;
 /// It outlasts the retries.
@@ -23,8 +22,21 @@ const SIGNATURE_LIFETIME: Duration = Duration::from_secs(900);
 /// How much of a response an error quotes.
 const QUOTED_CHARS_MAX: usize = 512;
 
-/// It has no `Debug`, because it holds the secret key.
-pub(crate) struct Client {
+/// An object store, with its own ways to write and to delete.
+#[async_trait]
+pub trait Objects: Send + Sync {
+    /// For reading and listing.
+    fn store(&self) -> &dyn ObjectStore;
+
+    /// Creates or replaces an object with one request.
+    async fn write(&self, path: &Path, payload: PutPayload) -> Result<()>;
+
+    /// Deletes the objects that exist.
+    async fn remove(&self, paths: Vec<Path>) -> Result<()>;
+}
+
+/// The client of one bucket. It has no `Debug`, because it holds the secret key.
+pub struct Client {
     /// Sends a checksum with each upload. A bucket with Object Lock requires that.
     checksummed: AmazonS3,
     /// Set by the first upload that succeeds: the client for a store that refuses checksums, or `None`.
@@ -39,7 +51,7 @@ pub(crate) struct Client {
 
 impl Client {
     /// `options` are for the requests that do not go through the `builder`'s client.
-    pub(super) fn new(
+    pub(crate) fn new(
         builder: AmazonS3Builder,
         connector: Connector,
         options: ClientOptions,
@@ -108,6 +120,18 @@ impl Objects for Client {
         self.lacks_bulk_delete.store(true, Ordering::Relaxed);
         Ok(())
     }
+}
+
+/// The text of an error with its root cause. The outer messages do not say why a connection failed.
+#[must_use]
+pub fn explain(error: &object_store::Error) -> String {
+    let causes = std::iter::successors(Some::<&dyn std::error::Error>(error), |&cause| cause.source());
+    let root = causes.last().map(ToString::to_string).unwrap_or_default();
+    let mut text = error.to_string();
+    if !text.contains(&root) {
+        text.extend([": ", &root]);
+    }
+    text
 }
 
 fn failure(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> object_store::Error {

@@ -1,30 +1,22 @@
-//! Builds the S3 client. Nothing else needs `object_store`'s `aws` feature.
-
-mod client;
-#[cfg(test)]
-mod tests;
-mod transport;
+//! Checks the settings and builds the client.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Code, Error, Result};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::client::{HttpConnector, ReqwestConnector};
 use object_store::{ClientOptions, RetryConfig};
 use url::Url;
 
-use self::client::Client;
-use self::transport::{Connector, PATIENCE};
+use crate::client::Client;
+use crate::transport::Connector;
 
-/// Several objects are in flight at once, so the library's 30 s would fail on a slow link.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// The library's retries, which also resume a download. They end once those of `transport` have run out.
-const RETRIES_MAX: usize = 7;
+pub(crate) const RETRIES_MAX: usize = 7;
 
-/// How to reach an `s3://` destination.
+/// How to reach a bucket.
 #[derive(Clone, Default)]
 pub struct S3Options {
     /// The environment. Only the `AWS_*` variables are used.
@@ -42,16 +34,51 @@ impl fmt::Debug for S3Options {
     }
 }
 
-/// Checks the options and returns a client for `bucket`. Makes no request.
-pub(crate) fn client(bucket: &str, options: &S3Options) -> Result<Client> {
-    client_over(Arc::new(ReqwestConnector::default()), bucket, options)
+/// How long the client waits.
+#[derive(Clone, Copy, Debug)]
+pub struct TimeLimits {
+    /// For one request, with its response.
+    pub request: Duration,
+    /// How long a request is repeated while the store is overloaded or the network is down.
+    pub retries: Duration,
 }
 
-fn client_over(connector: Arc<dyn HttpConnector>, bucket: &str, options: &S3Options) -> Result<Client> {
-    let mut client_options = ClientOptions::new().with_timeout(REQUEST_TIMEOUT);
+/// Why there is no client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SettingsError {
+    /// The environment has no key, and [`S3Options::instance_credentials`] is off.
+    NoCredentials,
+    /// A setting is malformed.
+    Invalid {
+        /// What is wrong.
+        problem: String,
+        /// The remedy.
+        hint: &'static str,
+    },
+}
+
+type Result<T> = std::result::Result<T, SettingsError>;
+
+const CHECK_VARIABLES: &str = "check the AWS_* environment variables";
+
+/// Checks the options and returns a client for `bucket`. Makes no request.
+///
+/// # Errors
+/// If credentials are missing or a setting is malformed.
+pub fn client(bucket: &str, options: &S3Options, limits: TimeLimits) -> Result<Client> {
+    client_over(Arc::new(ReqwestConnector::default()), bucket, options, limits)
+}
+
+pub(crate) fn client_over(
+    connector: Arc<dyn HttpConnector>,
+    bucket: &str,
+    options: &S3Options,
+    limits: TimeLimits,
+) -> Result<Client> {
+    let mut client_options = ClientOptions::new().with_timeout(limits.request);
     let mut builder = AmazonS3Builder::new().with_retry(RetryConfig {
         max_retries: RETRIES_MAX,
-        retry_timeout: PATIENCE,
+        retry_timeout: limits.retries,
         ..RetryConfig::default()
     });
     for (key, value) in settings(&options.variables)? {
@@ -64,12 +91,10 @@ fn client_over(connector: Arc<dyn HttpConnector>, bucket: &str, options: &S3Opti
     let has_key = configured(Key::AccessKeyId).is_some() && configured(Key::SecretAccessKey).is_some();
     if !has_key && !options.instance_credentials {
         // The library would ask the instance metadata service, which takes long to fail outside AWS.
-        return Err(invalid("no S3 credentials").hint(
-            "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or pass --s3-instance-credentials on AWS",
-        ));
+        return Err(SettingsError::NoCredentials);
     }
     if configured(Key::Region).is_some_and(|region| !region.chars().all(is_name_character)) {
-        return Err(invalid("malformed S3 region").hint("set AWS_REGION to a name such as eu-central-1"));
+        return Err(invalid("malformed S3 region", "set AWS_REGION to a name such as eu-central-1"));
     }
     let endpoint = options.endpoint.clone().or_else(|| configured(Key::S3Endpoint));
     if let Some(endpoint) = endpoint.or_else(|| configured(Key::Endpoint)) {
@@ -78,8 +103,8 @@ fn client_over(connector: Arc<dyn HttpConnector>, bucket: &str, options: &S3Opti
         builder = builder.with_config(Key::S3Endpoint, url.as_str().trim_end_matches('/'));
     }
     let builder = builder.with_bucket_name(bucket).with_client_options(client_options.clone());
-    Client::new(builder, Connector(connector), client_options)
-        .map_err(|cause| invalid(&cause.to_string()).hint("check the AWS_* environment variables"))
+    Client::new(builder, Connector { inner: connector, patience: limits.retries }, client_options)
+        .map_err(|cause| invalid(&cause.to_string(), CHECK_VARIABLES))
 }
 
 /// The variables that the library knows. An empty one counts as unset.
@@ -92,12 +117,22 @@ fn settings(variables: &BTreeMap<String, String>) -> Result<Vec<(Key, &str)>> {
         // The library panics on a value that cannot be part of a header.
         let is_in_header = matches!(key, Key::AccessKeyId | Key::Token);
         if is_in_header && !value.trim().chars().all(|c| c.is_ascii_graphic()) {
-            return Err(invalid(&format!("{name} contains a space, control or non-ASCII character"))
-                .hint("check the AWS_* environment variables"));
+            return Err(invalid(
+                &format!("{name} contains a space, control or non-ASCII character"),
+                CHECK_VARIABLES,
+            ));
         }
         settings.push((key, value.trim()));
     }
     Ok(settings)
+}
+
+/// Checks a value for [`S3Options::endpoint`].
+///
+/// # Errors
+/// Unless it is a plain HTTP or HTTPS URL. The error does not repeat it.
+pub fn check_endpoint(text: &str) -> Result<()> {
+    parse_endpoint(text).map(drop)
 }
 
 fn parse_endpoint(text: &str) -> Result<Url> {
@@ -111,7 +146,7 @@ fn parse_endpoint(text: &str) -> Result<Url> {
     };
     // The text is not repeated, because it may hold a password.
     Url::parse(text).ok().filter(is_plain).ok_or_else(|| {
-        invalid("malformed S3 endpoint").hint("write it as https://HOST[:PORT] or http://HOST[:PORT]")
+        invalid("malformed S3 endpoint", "write it as https://HOST[:PORT] or http://HOST[:PORT]")
     })
 }
 
@@ -120,6 +155,6 @@ pub(crate) const fn is_name_character(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_')
 }
 
-fn invalid(problem: &str) -> Error {
-    Error::with(Code::BackupDestination, problem)
+fn invalid(problem: &str, hint: &'static str) -> SettingsError {
+    SettingsError::Invalid { problem: problem.to_owned(), hint }
 }

@@ -3,6 +3,7 @@
 //! The library's own retries take about a second. Longer ones would also apply to a mistyped endpoint, and to a request that
 //! the store does not implement.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -13,21 +14,22 @@ use object_store::ClientOptions;
 use object_store::client::{HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService};
 use tokio::time::{Instant, sleep};
 
-use crate::store::random;
-
-/// How long a request is repeated. It is below the time for which a lock lasts without being renewed.
-pub(super) const PATIENCE: Duration = Duration::from_secs(240);
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(15);
 
 /// Adds the retries to the clients of another connector.
 #[derive(Clone, Debug)]
-pub(super) struct Connector(pub(super) Arc<dyn HttpConnector>);
+pub(crate) struct Connector {
+    pub inner: Arc<dyn HttpConnector>,
+    /// How long a request is repeated.
+    pub patience: Duration,
+}
 
-/// Every request of a backup is idempotent.
+/// Every request of the client is idempotent.
 #[derive(Debug)]
 struct Retrying {
     inner: HttpClient,
+    patience: Duration,
     /// Until the first response, a network error more likely means a wrong endpoint.
     has_answered: AtomicBool,
 }
@@ -35,7 +37,8 @@ struct Retrying {
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(Retrying {
-            inner: self.0.connect(options)?,
+            inner: self.inner.connect(options)?,
+            patience: self.patience,
             has_answered: AtomicBool::new(false),
         }))
     }
@@ -44,8 +47,8 @@ impl HttpConnector for Connector {
 #[async_trait]
 impl HttpService for Retrying {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let deadline = Instant::now() + PATIENCE;
-        let mut backoff = Backoff::new(PAUSE_MIN..=PAUSE_MAX, random().unwrap_or_default());
+        let deadline = Instant::now() + self.patience;
+        let mut backoff = Backoff::new(PAUSE_MIN..=PAUSE_MAX, RandomState::new().hash_one(0_u8));
         loop {
             let result = self.inner.execute(request.clone()).await;
             let may_pass = match &result {

@@ -1,13 +1,19 @@
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use async_trait::async_trait;
-use object_store::PutPayload;
-use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService};
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+};
 use object_store::path::Path;
+use object_store::{ClientOptions, PutPayload};
 use tokio::time::Instant;
 
 use super::*;
-use crate::store::bucket::Objects as _;
+use crate::settings::{RETRIES_MAX, client_over};
+
+const LIMITS: TimeLimits =
+    TimeLimits { request: Duration::from_secs(120), retries: Duration::from_secs(240) };
 
 fn options(variables: &[(&str, &str)]) -> S3Options {
     let base = [
@@ -22,24 +28,23 @@ fn options(variables: &[(&str, &str)]) -> S3Options {
 #[test]
 fn bad_settings_are_refused_before_any_request() {
     for (name, value, expected) in [
-        ("AWS_ACCESS_KEY_ID", "", "no S3 credentials"),
-        ("AWS_SECRET_ACCESS_KEY", "", "no S3 credentials"),
+        ("AWS_ACCESS_KEY_ID", "", "NoCredentials"),
+        ("AWS_SECRET_ACCESS_KEY", "", "NoCredentials"),
         ("AWS_SESSION_TOKEN", "a\nb", "AWS_SESSION_TOKEN contains"),
         ("AWS_REGION", "eu central", "malformed S3 region"),
         ("AWS_ENDPOINT_URL", "127.0.0.1:1", "malformed S3 endpoint"),
         ("AWS_ENDPOINT_URL_S3", "http://user:secret@127.0.0.1:1", "malformed S3 endpoint"),
         ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "perhaps", "perhaps"),
     ] {
-        let error = client("b", &options(&[(name, value)])).err().unwrap();
-        assert_eq!(error.code(), Code::BackupDestination);
-        assert!(error.message().contains(expected), "{name}: {error}");
+        let error = client("b", &options(&[(name, value)]), LIMITS).err().unwrap();
+        assert!(format!("{error:?}").contains(expected), "{name}: {error:?}");
     }
 }
 
 #[test]
 fn surrounding_whitespace_and_unknown_variables_are_ignored() {
     let options = options(&[("AWS_ACCESS_KEY_ID", "test\r"), ("AWS_PAGER", "less -R"), ("AWS_REGION", "")]);
-    assert_eq!(client("b", &options).unwrap().store().to_string(), "AmazonS3(b)");
+    assert_eq!(client("b", &options, LIMITS).unwrap().store().to_string(), "AmazonS3(b)");
 }
 
 /// A store without a network. It answers with the status that `script` gives for a request and the time, or not at all.
@@ -54,7 +59,7 @@ struct Scripted {
 impl Scripted {
     fn start(script: fn(&str, Duration) -> Option<u16>) -> (Self, Client) {
         let store = Self { script, began: Instant::now(), requests: Arc::default() };
-        (store.clone(), client_over(Arc::new(store), "b", &options(&[])).unwrap())
+        (store.clone(), client_over(Arc::new(store), "b", &options(&[]), LIMITS).unwrap())
     }
 
     fn take(&self) -> Vec<String> {

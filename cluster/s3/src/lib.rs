@@ -1,0 +1,15 @@
+//! The S3 client of backups and tiering: its settings, its retries, and the fallbacks for stores that lack parts of S3.
+//!
+//! This crate does not know what the objects mean, and gives its errors no code. Nothing else needs `object_store`'s `aws`
+//! feature.
+
+mod client;
+mod location;
+mod settings;
+#[cfg(test)]
+mod tests;
+mod transport;
+
+pub use client::{Client, Objects, explain};
+pub use location::Location;
+pub use settings::{S3Options, SettingsError, TimeLimits, check_endpoint, client};
