@@ -133,6 +133,9 @@ pub enum Feature {
 
     /// A transaction block claims a table at its vgroup's leader while it copies or restores it.
     TableClaims,
+
+    /// A database has a `DEFAULT_POLICY`.
+    DefaultPolicy,
 }
 
 impl Feature {
@@ -216,6 +219,8 @@ impl Feature {
             Self::DashboardOptions => (11, "this option of a dashboard"),
 
             Self::TableClaims => (11, "claiming a table for a transaction block"),
+
+            Self::DefaultPolicy => (11, "DEFAULT_POLICY"),
         }
     }
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AcceptedTimes, Code, Error, Precision, Result, TableKeeps, TableUid, Zone, format_timestamp};
+use crate::{
+    AcceptedTimes, Code, Error, Feature, Precision, Result, TableKeeps, TableUid, Zone, format_timestamp,
+};
 
 /// Everything CREATE DATABASE can say that Tidemark keeps. Options that only tune TDengine's own files are kept to be
 /// shown and have no effect; `docs/sql.md` lists them.
@@ -56,10 +58,14 @@ pub struct DatabaseOptions {
     /// The postcard form of this type is frozen, so a vnode takes this from its node's metadata.
     #[serde(skip)]
     pub table_keeps: Arc<TableKeeps>,
+    /// DEFAULT_POLICY: the name by which InfluxDB clients know the retention policy of the rows without an `_rp` tag.
+    /// `None` is [`Self::AUTOGEN`].
+    #[serde(skip)]
+    pub default_policy: Option<String>,
 }
 
 /// One option of ALTER DATABASE.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "each is the option of the same name in [`DatabaseOptions`]")]
 pub enum DatabaseChange {
     Replica(u8),
@@ -77,14 +83,26 @@ pub enum DatabaseChange {
     WalRetentionSizeKib(i64),
     WalRollPeriodS(u64),
     WalSegmentSizeKib(u64),
-    /// Needs [`Feature::UnreadPeriod`](crate::Feature::UnreadPeriod).
+    /// Needs [`Feature::UnreadPeriod`].
     WalUnreadPeriodS(i64),
+    /// Needs [`Feature::DefaultPolicy`].
+    DefaultPolicy(String),
 }
 
 impl DatabaseChange {
-    /// Puts the change into `options`.
-    pub fn apply(self, options: &mut DatabaseOptions) {
+    /// What the cluster's level must have for this change.
+    #[must_use]
+    pub const fn feature(&self) -> Option<Feature> {
         match self {
+            Self::WalUnreadPeriodS(_) => Some(Feature::UnreadPeriod),
+            Self::DefaultPolicy(_) => Some(Feature::DefaultPolicy),
+            _ => None,
+        }
+    }
+
+    /// Puts the change into `options`.
+    pub fn apply(&self, options: &mut DatabaseOptions) {
+        match *self {
             Self::Replica(n) => options.replica = n,
             Self::BufferMib(n) => options.buffer_mib = n,
             Self::Pages(n) => options.pages = n,
@@ -101,6 +119,9 @@ impl DatabaseChange {
             Self::WalRollPeriodS(n) => options.wal.roll_period_s = n,
             Self::WalSegmentSizeKib(n) => options.wal.segment_size_kib = n,
             Self::WalUnreadPeriodS(n) => options.wal.unread_period_s = n,
+            Self::DefaultPolicy(ref name) => {
+                options.default_policy = (name != DatabaseOptions::AUTOGEN).then(|| name.clone());
+            }
         }
     }
 }
@@ -121,6 +142,49 @@ pub fn minutes_text(minutes: u64) -> String {
 }
 
 impl DatabaseOptions {
+    /// InfluxDB's name for the retention policy of a new database.
+    pub const AUTOGEN: &'static str = "autogen";
+    /// Longest DEFAULT_POLICY.
+    pub const POLICY_BYTES_MAX: usize = 255;
+
+    /// The name of the retention policy of the rows without an `_rp` tag.
+    #[must_use]
+    pub fn default_policy_name(&self) -> &str {
+        self.default_policy.as_deref().unwrap_or(Self::AUTOGEN)
+    }
+
+    /// Checks a name for DEFAULT_POLICY.
+    ///
+    /// # Errors
+    /// [`Code::InvalidDatabaseOption`] if it is empty or too long.
+    pub fn check_policy_name(name: &str) -> Result<()> {
+        let (bytes, max) = (name.len(), Self::POLICY_BYTES_MAX);
+        if (1..=max).contains(&bytes) {
+            return Ok(());
+        }
+        let text = format!("Invalid option default_policy: {bytes} bytes, valid range: [1, {max}]");
+        Err(Error::text(Code::InvalidDatabaseOption, text)
+            .hint("name an InfluxDB retention policy; the default is 'autogen'"))
+    }
+
+    /// The options of CREATE DATABASE that are set, and that the postcard form of this type leaves out.
+    #[must_use]
+    pub fn newer_options(&self) -> Vec<DatabaseChange> {
+        let unread_s = self.wal.unread_period_s;
+        let options = [
+            (unread_s != 0).then_some(DatabaseChange::WalUnreadPeriodS(unread_s)),
+            self.default_policy.clone().map(DatabaseChange::DefaultPolicy),
+        ];
+        options.into_iter().flatten().collect()
+    }
+
+    /// Takes all that the postcard form of this type leaves out from `known`.
+    pub fn copy_newer_from(&mut self, known: &Self) {
+        self.wal.unread_period_s = known.wal.unread_period_s;
+        self.table_keeps = Arc::clone(&known.table_keeps);
+        self.default_policy.clone_from(&known.default_policy);
+    }
+
     /// What is wrong with KEEP beside DURATION, in numbers.
     fn keep_hint(&self) -> String {
         let [keep0, keep1, keep2] = self.keep_minutes;
@@ -252,6 +316,7 @@ impl Default for DatabaseOptions {
             table_suffix: 0,
             wal: WalOptions::default(),
             table_keeps: Arc::default(),
+            default_policy: None,
         }
     }
 }
@@ -392,5 +457,36 @@ impl WalOptions {
     #[must_use]
     pub const fn acknowledges_after_sync(&self) -> bool {
         self.level >= 2 && self.fsync_period_ms == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_postcard_leaves_out_is_restored_by_changes_or_by_a_copy() {
+        let mut options = DatabaseOptions::default();
+        assert!(options.newer_options().is_empty());
+        options.wal.unread_period_s = -1;
+        options.default_policy = Some("Week".into());
+        let sent: DatabaseOptions = postcard::from_bytes(&postcard::to_stdvec(&options).unwrap()).unwrap();
+        assert_eq!(sent, DatabaseOptions::default());
+        let (mut changed, mut copied) = (sent.clone(), sent);
+        for change in options.newer_options() {
+            assert!(change.feature().is_some(), "{change:?}");
+            change.apply(&mut changed);
+        }
+        copied.copy_newer_from(&options);
+        assert_eq!((&changed, &copied), (&options, &options));
+    }
+
+    #[test]
+    fn the_policy_autogen_is_not_stored() {
+        let mut options = DatabaseOptions::default();
+        for (name, is_stored) in [("Autogen", true), ("autogen", false)] {
+            DatabaseChange::DefaultPolicy(name.into()).apply(&mut options);
+            assert_eq!((options.default_policy_name(), options.default_policy.is_some()), (name, is_stored));
+        }
     }
 }

@@ -92,6 +92,7 @@ message!(
         table_suffix,
         wal,
         table_keeps,
+        default_policy,
     }
 );
 message!(model::TableKeeps = pb::TableKeeps { stables, normal } or default);
@@ -115,6 +116,7 @@ oneof!(model::DatabaseChange = pb::DatabaseChange in database_change {
     WalRollPeriodS(value),
     WalSegmentSizeKib(value),
     WalUnreadPeriodS(value),
+    DefaultPolicy(value),
 });
 message!(
     model::WalOptions = pb::WalOptions {

@@ -229,10 +229,10 @@ pub enum MetadataChange {
     },
     Kafka(mnode::KafkaChange),
     Document(mnode::DocumentChange),
-    /// [`Self::CreateDatabase`] as a node sends it, because postcard leaves this option out of `spec`.
-    CreateDatabaseWithUnreadPeriod {
+    /// [`Self::CreateDatabase`] as a node sends it, because postcard leaves these options out of `spec`.
+    CreateDatabaseWithOptions {
         spec: Box<DatabaseSpec>,
-        unread_period_s: i64,
+        options: Vec<DatabaseChange>,
     },
     /// KEEP of super tables and tables. Needs [`Feature::TableKeep`].
     SetTableKeeps {
@@ -247,16 +247,21 @@ impl MetadataChange {
     /// # Errors
     /// [`model::Code::UpgradeNotFinalized`] if it has an option that a node at `level` may not know.
     pub fn for_peer(self, level: ClusterLevel) -> Result<Self> {
-        let is_unread_period =
-            |change: &DatabaseChange| matches!(change, DatabaseChange::WalUnreadPeriodS(_));
+        let require = |changes: &[DatabaseChange]| {
+            changes.iter().filter_map(DatabaseChange::feature).try_for_each(|feature| level.require(feature))
+        };
         match self {
-            Self::CreateDatabase(spec) if spec.options.wal.unread_period_s != 0 => {
-                level.require(Feature::UnreadPeriod)?;
-                let unread_period_s = spec.options.wal.unread_period_s;
-                Ok(Self::CreateDatabaseWithUnreadPeriod { spec, unread_period_s })
+            Self::CreateDatabase(spec) => {
+                let options = spec.options.newer_options();
+                require(&options)?;
+                Ok(if options.is_empty() {
+                    Self::CreateDatabase(spec)
+                } else {
+                    Self::CreateDatabaseWithOptions { spec, options }
+                })
             }
-            Self::AlterDatabase { name, changes } if changes.iter().any(is_unread_period) => {
-                level.require(Feature::UnreadPeriod)?;
+            Self::AlterDatabase { name, changes } => {
+                require(&changes)?;
                 Ok(Self::AlterDatabase { name, changes })
             }
             change @ Self::SetTableKeeps { .. } => level.require(Feature::TableKeep).map(|()| change),

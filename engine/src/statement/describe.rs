@@ -125,6 +125,9 @@ impl Engine {
                 let _ = write!(sql, " {option} {value}");
             }
         }
+        if let Some(name) = &o.default_policy {
+            let _ = write!(sql, " DEFAULT_POLICY {}", model::quote_text(name));
+        }
         // Releases before 0.4.0 and TDengine do not know this option, and skip the comment.
         if o.wal.unread_period_s != 0 {
             let _ = write!(sql, " /*! WAL_UNREAD_PERIOD {} */", o.wal.unread_period_s);

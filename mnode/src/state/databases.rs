@@ -218,6 +218,7 @@ fn check_options(options: &DatabaseOptions) -> Result<()> {
         ));
     }
     options.check_keep()?;
+    DatabaseOptions::check_policy_name(options.default_policy_name())?;
     if !matches!(options.replica, 1 | 3) {
         return Err(
             Error::not_supported(format_args!("REPLICA {}", options.replica)).hint("use REPLICA 1 or 3")

@@ -22,6 +22,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Call::InspectBucket", Some(Feature::DropDamagedFile)),
     ("OffsetRecord::Discard", Some(Feature::DropDamagedFile)),
     ("DatabaseChange::WalUnreadPeriodS", Some(Feature::UnreadPeriod)),
+    ("DatabaseChange::DefaultPolicy", Some(Feature::DefaultPolicy)),
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("MetadataChange::SetTableKeeps", Some(Feature::TableKeep)),
     ("StoredLevel::WasText", Some(Feature::TextToNumber)),
@@ -41,7 +42,8 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("HostRequest::StartScrub", Some(Feature::Scrub)),
     ("HostRequest::ScrubStatus", Some(Feature::Scrub)),
     ("LeaderService::KafkaGroups", Some(Feature::KafkaGroupForwarding)),
-    ("MetadataChange::CreateDatabaseWithUnreadPeriod", Some(Feature::UnreadPeriod)),
+    // Its sender asks for the feature of each option.
+    ("MetadataChange::CreateDatabaseWithOptions", Some(Feature::UnreadPeriod)),
     ("Order::EmptyGroups", Some(Feature::EmptyGroupRemoval)),
     ("Order::ForgetGroups", Some(Feature::EmptyGroupRemoval)),
     ("OffsetRecord::PassGroups", Some(Feature::UnreadPeriod)),

@@ -284,7 +284,7 @@ impl Host {
     /// The database for new replicas of `vgroups`. `None` unless this node's metadata has them all as being created: a
     /// delayed request must not start an empty replica of a vgroup that already takes writes.
     ///
-    /// Postcard leaves WAL_UNREAD_PERIOD and the KEEP of tables out of a request, so they come from the same metadata.
+    /// Postcard leaves the newer options out of a request, so they come from the same metadata.
     fn database_to_create(
         &self,
         mut sent: Arc<DatabaseInfo>,
@@ -293,9 +293,7 @@ impl Host {
         let metadata = self.peers.metadata();
         for vgroup in vgroups {
             let known = &metadata.placement(*vgroup).filter(|placement| placement.creating)?.database;
-            let options = &mut Arc::make_mut(&mut sent).options;
-            options.wal.unread_period_s = known.options.wal.unread_period_s;
-            options.table_keeps = Arc::clone(&known.options.table_keeps);
+            Arc::make_mut(&mut sent).options.copy_newer_from(&known.options);
         }
         Some(sent)
     }

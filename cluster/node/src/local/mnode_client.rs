@@ -33,8 +33,10 @@ impl MnodeClient for LocalMnode {
         let mnode = &self.0;
         match change {
             Change::CreateDatabase(spec) => mnode.create_database(by, *spec).await.map(drop),
-            Change::CreateDatabaseWithUnreadPeriod { mut spec, unread_period_s } => {
-                spec.options.wal.unread_period_s = unread_period_s;
+            Change::CreateDatabaseWithOptions { mut spec, options } => {
+                for option in options {
+                    option.apply(&mut spec.options);
+                }
                 mnode.create_database(by, *spec).await.map(drop)
             }
             Change::AlterDatabase { name, changes } => {

@@ -15,9 +15,9 @@ const MINUTES_PER_DAY: u64 = 24 * 60;
 /// Stored options that ALTER takes too, as hints list them.
 #[rustfmt::skip]
 const ALTERABLE: &[&str] = &[
-    "BUFFER", "CACHEMODEL", "CACHESIZE", "KEEP", "KEEP_TIME_OFFSET", "MINROWS", "PAGES", "REPLICA", "STT_TRIGGER",
-    "WAL_FSYNC_PERIOD", "WAL_LEVEL", "WAL_RETENTION_PERIOD", "WAL_RETENTION_SIZE", "WAL_ROLL_PERIOD", "WAL_SEGMENT_SIZE",
-    "WAL_UNREAD_PERIOD",
+    "BUFFER", "CACHEMODEL", "CACHESIZE", "DEFAULT_POLICY", "KEEP", "KEEP_TIME_OFFSET", "MINROWS", "PAGES", "REPLICA",
+    "STT_TRIGGER", "WAL_FSYNC_PERIOD", "WAL_LEVEL", "WAL_RETENTION_PERIOD", "WAL_RETENTION_SIZE",
+    "WAL_ROLL_PERIOD", "WAL_SEGMENT_SIZE", "WAL_UNREAD_PERIOD",
 ];
 
 /// Stored options that only CREATE takes.
@@ -89,7 +89,8 @@ impl DatabaseOption {
                 | Change::WalRetentionSizeKib(_)
                 | Change::WalRollPeriodS(_)
                 | Change::WalSegmentSizeKib(_)
-                | Change::WalUnreadPeriodS(_),
+                | Change::WalUnreadPeriodS(_)
+                | Change::DefaultPolicy(_),
             ) => return None,
         };
         (!is_default).then_some(why)
@@ -155,6 +156,11 @@ impl Parser<'_> {
                 Change::CacheModel(CacheModel::parse(&text).ok_or_else(bad)?)
             }
             "CACHESIZE" => Change::CachesizeMib(self.ranged("cacheSize", 1, 65_536)?),
+            "DEFAULT_POLICY" => {
+                let name = self.option_text()?;
+                DatabaseOptions::check_policy_name(&name)?;
+                Change::DefaultPolicy(name)
+            }
             "KEEP" => Change::KeepMinutes(self.keep()?),
             "KEEP_TIME_OFFSET" => {
                 Change::KeepTimeOffsetHours(self.plain_ranged("keep_time_offset", 0, 23)?)

@@ -31,7 +31,7 @@ fn calls_of_the_mnode_are_frozen() {
 }
 
 #[test]
-fn the_unread_period_waits_for_its_level_and_then_reaches_the_leader() {
+fn newer_options_wait_for_their_level_and_then_reach_the_leader() {
     let create = |unread_period_s| {
         let mut options = DatabaseOptions::default();
         options.wal.unread_period_s = unread_period_s;
@@ -44,17 +44,19 @@ fn the_unread_period_waits_for_its_level_and_then_reaches_the_leader() {
     let sent = |change: MetadataChange, level| -> Result<MetadataChange> {
         decode(&encode(&change.for_peer(level)?)?)
     };
-    let alter = MetadataChange::AlterDatabase {
-        name: "d".into(),
-        changes: vec![DatabaseChange::WalUnreadPeriodS(0)],
-    };
-    for change in [create(-1), alter] {
+    let alter = |change| MetadataChange::AlterDatabase { name: "d".into(), changes: vec![change] };
+    for change in [
+        create(-1),
+        alter(DatabaseChange::WalUnreadPeriodS(0)),
+        alter(DatabaseChange::DefaultPolicy("autogen".into())),
+    ] {
         let code = sent(change, ClusterLevel::PREVIOUS).err().map(|error| error.code());
         assert_eq!(code, Some(Code::UpgradeNotFinalized));
     }
     assert!(matches!(sent(create(0), ClusterLevel::PREVIOUS), Ok(MetadataChange::CreateDatabase(_))));
     assert!(matches!(
         sent(create(60), ClusterLevel::NEWEST),
-        Ok(MetadataChange::CreateDatabaseWithUnreadPeriod { unread_period_s: 60, .. })
+        Ok(MetadataChange::CreateDatabaseWithOptions { options, .. })
+            if options == [DatabaseChange::WalUnreadPeriodS(60)]
     ));
 }

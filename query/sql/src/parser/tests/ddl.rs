@@ -91,6 +91,25 @@ fn the_unread_period_is_an_option_and_no_reserved_word() {
 }
 
 #[test]
+fn the_default_policy_is_text_that_keeps_its_case() {
+    let name = r"It's \ 7d";
+    let sql = format!("default_policy {}", model::quote_text(name));
+    assert_eq!(options(&sql).default_policy.as_deref(), Some(name));
+    assert_eq!(options("DEFAULT_POLICY 'autogen'"), DatabaseOptions::default());
+    let changes = vec![DatabaseChange::DefaultPolicy("autogen".into())];
+    assert_eq!(
+        parse("ALTER DATABASE default_policy DEFAULT_POLICY 'autogen'").unwrap(),
+        Statement::AlterDatabase { name: "default_policy".into(), changes }
+    );
+    let of_length = |bytes: usize| format!("DEFAULT_POLICY '{}'", "p".repeat(bytes));
+    assert_eq!(options(&of_length(255)).default_policy_name().len(), 255);
+    for bytes in [0, 256] {
+        let expected = format!("Invalid option default_policy: {bytes} bytes, valid range: [1, 255]");
+        assert_eq!(option_error(&of_length(bytes)), expected);
+    }
+}
+
+#[test]
 fn database_option_ranges() {
     for (sql, message) in [
         ("BUFFER 2", "Invalid option buffer: 2, valid range: [3, 16384]"),
