@@ -136,6 +136,9 @@ pub enum Feature {
 
     /// A database has a `DEFAULT_POLICY`.
     DefaultPolicy,
+
+    /// A database has an `SS_KEEPLOCAL`, data files are in a cold store, and the mnode has a sweep token.
+    Tiering,
 }
 
 impl Feature {
@@ -221,6 +224,8 @@ impl Feature {
             Self::TableClaims => (11, "claiming a table for a transaction block"),
 
             Self::DefaultPolicy => (11, "DEFAULT_POLICY"),
+
+            Self::Tiering => (11, "tiering"),
         }
     }
 }

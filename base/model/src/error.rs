@@ -442,6 +442,12 @@ codes! {
     RequestTooLarge = 0x6F0A, Limit, false, "request too large", "send smaller batches";
     RequestTimeout = 0x6F0B, Unavailable, true, "the request arrived too slowly", "nothing was executed: send it again, or raise http_timeout_ms";
     ForeignOrigin = 0x6F0C, Denied, false, "request from another origin", "add the page's origin to http_allowed_origins if you trust it";
+    ColdStoreUnavailable = 0x6F0D, Unavailable, true, "the cold store is unavailable",
+        "check the table [tiering] of the configuration, the credentials and the network; information_schema.ins_tiering has the last error";
+    ColdObjectLost = 0x6F0E, State, false, "an object in the cold store is lost",
+        "put the object back, wait for the repair from another replica, or give its rows up with DROP DAMAGED FILE";
+    TieringNotConfigured = 0x6F0F, State, false, "tiering is not configured",
+        "add the table [tiering] to the configuration of every node, and restart them";
     LossyTypeChange = 0x6F80, Invalid, false, "stored values do not fit the new type", "change the column to VARCHAR, which keeps every value";
     TypeChanged = 0x6F81, Busy, true, "the type of a column has changed", "run the statement again, or prepare it again";
     RowsCollide = 0x6F1F, Invalid, false, "most rows would overwrite each other", "make the columns that identify a device tags";

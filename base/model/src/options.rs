@@ -62,6 +62,9 @@ pub struct DatabaseOptions {
     /// `None` is [`Self::AUTOGEN`].
     #[serde(skip)]
     pub default_policy: Option<String>,
+    /// SS_KEEPLOCAL: how long after its end a time bucket stays on the local disk. With `None`, no file moves.
+    #[serde(skip)]
+    pub ss_keep_local_minutes: Option<u32>,
 }
 
 /// One option of ALTER DATABASE.
@@ -87,6 +90,8 @@ pub enum DatabaseChange {
     WalUnreadPeriodS(i64),
     /// Needs [`Feature::DefaultPolicy`].
     DefaultPolicy(String),
+    /// 0 turns the option off. Needs [`Feature::Tiering`].
+    SsKeepLocalMinutes(u32),
 }
 
 impl DatabaseChange {
@@ -96,6 +101,7 @@ impl DatabaseChange {
         match self {
             Self::WalUnreadPeriodS(_) => Some(Feature::UnreadPeriod),
             Self::DefaultPolicy(_) => Some(Feature::DefaultPolicy),
+            Self::SsKeepLocalMinutes(_) => Some(Feature::Tiering),
             _ => None,
         }
     }
@@ -122,6 +128,7 @@ impl DatabaseChange {
             Self::DefaultPolicy(ref name) => {
                 options.default_policy = (name != DatabaseOptions::AUTOGEN).then(|| name.clone());
             }
+            Self::SsKeepLocalMinutes(n) => options.ss_keep_local_minutes = (n != 0).then_some(n),
         }
     }
 }
@@ -174,6 +181,7 @@ impl DatabaseOptions {
         let options = [
             (unread_s != 0).then_some(DatabaseChange::WalUnreadPeriodS(unread_s)),
             self.default_policy.clone().map(DatabaseChange::DefaultPolicy),
+            self.ss_keep_local_minutes.map(DatabaseChange::SsKeepLocalMinutes),
         ];
         options.into_iter().flatten().collect()
     }
@@ -183,6 +191,7 @@ impl DatabaseOptions {
         self.wal.unread_period_s = known.wal.unread_period_s;
         self.table_keeps = Arc::clone(&known.table_keeps);
         self.default_policy.clone_from(&known.default_policy);
+        self.ss_keep_local_minutes = known.ss_keep_local_minutes;
     }
 
     /// What is wrong with KEEP beside DURATION, in numbers.
@@ -317,6 +326,7 @@ impl Default for DatabaseOptions {
             wal: WalOptions::default(),
             table_keeps: Arc::default(),
             default_policy: None,
+            ss_keep_local_minutes: None,
         }
     }
 }
@@ -404,6 +414,13 @@ impl DatabaseOptions {
         )
     }
 
+    /// The first tick that SS_KEEPLOCAL keeps on the local disk at `now_ns`. `None` if the option is off.
+    #[must_use]
+    pub fn first_local_tick(&self, now_ns: i64) -> Option<i64> {
+        let minutes = self.ss_keep_local_minutes?;
+        Some(*self.accepted_ticks_within(minutes.into(), now_ns).start())
+    }
+
     /// Ticks that one data file covers.
     #[must_use]
     pub fn duration_ticks(&self) -> i64 {
@@ -470,6 +487,7 @@ mod tests {
         assert!(options.newer_options().is_empty());
         options.wal.unread_period_s = -1;
         options.default_policy = Some("Week".into());
+        options.ss_keep_local_minutes = Some(90);
         let sent: DatabaseOptions = postcard::from_bytes(&postcard::to_stdvec(&options).unwrap()).unwrap();
         assert_eq!(sent, DatabaseOptions::default());
         let (mut changed, mut copied) = (sent.clone(), sent);
@@ -479,6 +497,15 @@ mod tests {
         }
         copied.copy_newer_from(&options);
         assert_eq!((&changed, &copied), (&options, &options));
+    }
+
+    #[test]
+    fn ss_keeplocal_0_keeps_every_tick_local() {
+        let mut options = DatabaseOptions::default();
+        for (minutes, first_ms) in [(2, Some(60_000)), (0, None)] {
+            DatabaseChange::SsKeepLocalMinutes(minutes).apply(&mut options);
+            assert_eq!(options.first_local_tick(180_000_000_000), first_ms);
+        }
     }
 
     #[test]

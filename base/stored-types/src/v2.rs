@@ -93,6 +93,7 @@ message!(
         wal,
         table_keeps,
         default_policy,
+        ss_keep_local_minutes,
     }
 );
 message!(model::TableKeeps = pb::TableKeeps { stables, normal } or default);
@@ -117,6 +118,7 @@ oneof!(model::DatabaseChange = pb::DatabaseChange in database_change {
     WalSegmentSizeKib(value),
     WalUnreadPeriodS(value),
     DefaultPolicy(value),
+    SsKeepLocalMinutes(value),
 });
 message!(
     model::WalOptions = pb::WalOptions {

@@ -125,6 +125,9 @@ impl Engine {
                 let _ = write!(sql, " {option} {value}");
             }
         }
+        if let Some(minutes) = o.ss_keep_local_minutes {
+            let _ = write!(sql, " SS_KEEPLOCAL {}", minutes_text(minutes.into()));
+        }
         if let Some(name) = &o.default_policy {
             let _ = write!(sql, " DEFAULT_POLICY {}", model::quote_text(name));
         }

@@ -48,7 +48,6 @@ fn each_database_option_has_a_note_and_a_quiet_value() {
         ("KEEP_TIME_OFFSET", "3", "0"),
         ("SS_CHUNKPAGES", "200000", "131072"),
         ("S3_CHUNKSIZE", "200000", "262144"),
-        ("SS_KEEPLOCAL", "30d", "525600m"),
         ("COMPACT_INTERVAL", "1d", "0d"),
         ("COMPACT_TIME_RANGE", "-60d,-30d", "0d,0d"),
         ("COMPACT_TIME_OFFSET", "2h", "0h"),

@@ -33,6 +33,7 @@ mod snapshot_file;
 mod stale;
 mod stored;
 mod streams;
+mod sweep_token;
 #[cfg(test)]
 mod tests;
 mod type_guards;

@@ -21,6 +21,7 @@ use super::mqtt::MqttChange;
 use super::mqtt_sessions::MqttSessionBatch;
 use super::rules::RuleChange;
 use super::streams::StreamChange;
+use super::sweep_token::SweepToken;
 use super::tokens::{TokenOptions, TokenSpec};
 use super::views::ViewSpec;
 use crate::rebalance::Assignment;
@@ -141,6 +142,8 @@ pub enum Command {
     RemoveGroups { database: DatabaseId, vgroups: Vec<VgroupId>, groups: Vec<IdleGroup> },
     /// Replaces the stored generation of a Kafka group. Needs [`model::Feature::KafkaGenerations`].
     StoreKafkaGeneration { group: String, generation: Arc<KafkaGeneration> },
+    /// Replaces the sweep token, if it is still `expected`. Needs [`model::Feature::Tiering`].
+    ReplaceSweepToken { expected: SweepToken, next: SweepToken },
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,

@@ -86,6 +86,13 @@ impl Metadata {
         self.origin_ns
     }
 
+    /// Identifies the objects of this server or cluster in a cold store. It survives restarts, failovers and copies of
+    /// the data directory, and is new after a restore. `None` until the node has applied the mnode's first record.
+    #[must_use]
+    pub fn store_id(&self) -> Option<u64> {
+        self.users.contains_key(super::ROOT).then_some(self.origin_ns.cast_unsigned())
+    }
+
     /// What the cluster may store and send.
     #[must_use]
     pub const fn level(&self) -> ClusterLevel {

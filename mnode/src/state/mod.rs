@@ -33,6 +33,7 @@ mod stable_map;
 mod stables;
 mod streams;
 mod subscribe;
+mod sweep_token;
 mod switch;
 mod table_keeps;
 #[cfg(test)]
@@ -82,6 +83,7 @@ pub use restore::RestoreChanges;
 pub use rules::{CHAINS_BYTES_MAX, QueueChange, RootChain, RuleChange};
 pub use stable_map::Stables;
 pub use streams::StreamChange;
+pub use sweep_token::SweepToken;
 pub use tokens::{Token, TokenOptions, TokenSpec};
 pub use users::{ROOT, User};
 pub use views::{View, ViewDefinition, ViewSource, ViewSpec};
@@ -182,6 +184,7 @@ pub struct MnodeState {
     removed_groups: Vec<GroupKey>,
     /// By the name of the group.
     kafka_generations: BTreeMap<String, Arc<KafkaGeneration>>,
+    sweep_token: SweepToken,
 }
 
 impl Default for MnodeState {
@@ -211,6 +214,7 @@ impl Default for MnodeState {
             alert_offsets: BTreeMap::new(),
             removed_groups: Vec::new(),
             kafka_generations: BTreeMap::new(),
+            sweep_token: SweepToken::default(),
         }
     }
 }
@@ -317,6 +321,7 @@ impl MnodeState {
             Command::ClaimStream { id, from_epoch: epoch } | Command::CheckpointStream { id, epoch, .. } => {
                 self.running_stream(*id, *epoch).map(drop)
             }
+            Command::ReplaceSweepToken { expected, .. } => self.check_sweep_token(*expected),
             Command::Replicated(command) => self.check(command),
             Command::Identified(identified) => self.check_identified(identified),
         }
@@ -400,6 +405,7 @@ impl MnodeState {
             Command::ClaimStream { id, .. } => self.apply_claim_stream(*id),
             Command::CheckpointStream { id, progress, .. } => self.apply_checkpoint_stream(*id, progress),
             Command::CheckpointAlerts { offsets } => self.apply_checkpoint_alerts(offsets),
+            Command::ReplaceSweepToken { next, .. } => self.apply_sweep_token(*next),
             Command::Identified(identified) => self.apply_identified(identified, time_ns),
             // The command itself is inside, and was taken out above.
             Command::Replicated(_) => Vec::new(),

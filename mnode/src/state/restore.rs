@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::integration::{Direction, StartOffset};
 use model::{ClusterLevel, DatabaseInfo, Epoch, Version, VgroupId};
 
-use super::{Cluster, IntentKind, MnodeState, ROOT};
+use super::{Cluster, IntentKind, MnodeState, ROOT, SweepToken};
 
 /// The time of the restore that made this server. It is stored with the settings, but cannot be shown or set.
 const RESTORED_NS: &str = "restoredNs";
@@ -49,6 +49,8 @@ impl MnodeState {
         self.applied = self.restored_version();
         self.metadata_version = self.applied;
         self.settings.insert(RESTORED_NS.to_owned(), now_ns);
+        // The new origin has objects of its own in the cold store, and no sweep has seen them.
+        self.sweep_token = SweepToken::default();
         self.counters.stable = self.counters.stable.saturating_add(ID_GAP);
         self.counters.topic = self.counters.topic.saturating_add(ID_GAP);
         self.remove_consumers();

@@ -23,6 +23,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("OffsetRecord::Discard", Some(Feature::DropDamagedFile)),
     ("DatabaseChange::WalUnreadPeriodS", Some(Feature::UnreadPeriod)),
     ("DatabaseChange::DefaultPolicy", Some(Feature::DefaultPolicy)),
+    ("DatabaseChange::SsKeepLocalMinutes", Some(Feature::Tiering)),
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("MetadataChange::SetTableKeeps", Some(Feature::TableKeep)),
     ("StoredLevel::WasText", Some(Feature::TextToNumber)),

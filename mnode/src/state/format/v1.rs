@@ -47,6 +47,7 @@ frozen!(struct MnodeState => state::MnodeState {
     alert_offsets: BTreeMap::new(),
     removed_groups: Vec::new(),
     kafka_generations: BTreeMap::new(),
+    sweep_token: state::SweepToken::default(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

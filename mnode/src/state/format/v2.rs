@@ -31,9 +31,11 @@ message!(
         documents,
         alert_offsets,
         removed_groups,
-        kafka_generations
+        kafka_generations,
+        sweep_token
     }
 );
+message!(state::SweepToken = pb::SweepToken { current, previous } or default);
 message!(state::AlertOffsets = pb::AlertOffsets { by_vgroup });
 message!(state::changes::Changes = pb::Changes { recent, forgotten } or default);
 message!(state::changes::Change = pb::Change { random, attempt, version, is_applied, is_unchanged, intent });
@@ -92,6 +94,7 @@ oneof!(state::Command = pb::Command in command {
     Document { by, change },
     RemoveGroups { database, vgroups, groups },
     StoreKafkaGeneration { group, generation },
+    ReplaceSweepToken { expected, next },
 });
 message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
 oneof!(state::StreamChange = pb::StreamChange in stream_change {

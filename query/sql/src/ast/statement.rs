@@ -60,8 +60,20 @@ pub enum Statement {
     },
     /// CONFIRM CLOCK, for one dnode or for all.
     ConfirmClock(Option<DnodeId>),
-    /// SCRUB, for one dnode or for all.
-    Scrub(Option<DnodeId>),
+    /// SCRUB
+    Scrub {
+        /// ON DNODE; `None` for all.
+        dnode: Option<DnodeId>,
+        /// WITH OBJECTS: also reads the objects in the cold store.
+        reads_objects: bool,
+    },
+    /// SSMIGRATE DATABASE
+    MigrateDatabase {
+        /// Name.
+        name: String,
+        /// TO LOCAL: brings the files back from the cold store.
+        is_to_local: bool,
+    },
     /// COMPACT DATABASE or COMPACT VGROUPS
     Compact(Compact),
     /// KILL COMPACT

@@ -70,11 +70,12 @@ impl Parser<'_> {
         Ok(Statement::DropDamagedFile { file, vgroup, is_dry_run: self.take_words(&["DRY", "RUN"]) })
     }
 
-    /// `SCRUB [ON DNODE id]`
+    /// `SCRUB [WITH OBJECTS] [ON DNODE id]`, with the clauses in either order.
     pub(super) fn scrub(&mut self) -> Result<Statement> {
         self.bump();
+        let is_first = self.take_words(&["WITH", "OBJECTS"]);
         let dnode = if self.at_word("ON") { Some(self.on_dnode()?) } else { None };
-        Ok(Statement::Scrub(dnode))
+        Ok(Statement::Scrub { dnode, reads_objects: is_first || self.take_words(&["WITH", "OBJECTS"]) })
     }
 
     fn drop_dnode(&mut self) -> Result<ClusterStatement> {

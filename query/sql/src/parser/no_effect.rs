@@ -50,9 +50,11 @@ impl NoEffect {
             Self::SecureDelete => {
                 "deleted rows are not overwritten on disk; encrypt the file system of the data directory"
             }
-            Self::KeepTiers => "there are no storage tiers, and rows expire by the last value",
+            Self::KeepTiers => {
+                "rows expire by the last value, and SS_KEEPLOCAL moves old files to a cold store"
+            }
             Self::ExpiryTime => "expired rows are deleted at any time of day",
-            Self::SharedStorage => "data files stay in the data directory",
+            Self::SharedStorage => "the cold store holds each data file as objects of 32 MiB",
             Self::Compaction => "compaction is automatic, and COMPACT DATABASE runs it on demand",
             Self::Caches => "BUFFER, CACHESIZE and the setting memory_bytes size the caches",
             Self::FileFormat => "data files choose their own layout, encodings and compression",

@@ -16,7 +16,7 @@ const MINUTES_PER_DAY: u64 = 24 * 60;
 #[rustfmt::skip]
 const ALTERABLE: &[&str] = &[
     "BUFFER", "CACHEMODEL", "CACHESIZE", "DEFAULT_POLICY", "KEEP", "KEEP_TIME_OFFSET", "MINROWS", "PAGES", "REPLICA",
-    "STT_TRIGGER", "WAL_FSYNC_PERIOD", "WAL_LEVEL", "WAL_RETENTION_PERIOD", "WAL_RETENTION_SIZE",
+    "SS_KEEPLOCAL", "STT_TRIGGER", "WAL_FSYNC_PERIOD", "WAL_LEVEL", "WAL_RETENTION_PERIOD", "WAL_RETENTION_SIZE",
     "WAL_ROLL_PERIOD", "WAL_SEGMENT_SIZE", "WAL_UNREAD_PERIOD",
 ];
 
@@ -90,7 +90,8 @@ impl DatabaseOption {
                 | Change::WalRollPeriodS(_)
                 | Change::WalSegmentSizeKib(_)
                 | Change::WalUnreadPeriodS(_)
-                | Change::DefaultPolicy(_),
+                | Change::DefaultPolicy(_)
+                | Change::SsKeepLocalMinutes(_),
             ) => return None,
         };
         (!is_default).then_some(why)
@@ -166,6 +167,7 @@ impl Parser<'_> {
                 Change::KeepTimeOffsetHours(self.plain_ranged("keep_time_offset", 0, 23)?)
             }
             "MINROWS" => Change::Minrows(self.ranged("minRowsPerBlock", 10, 1_000_000)?),
+            "SS_KEEPLOCAL" | "S3_KEEPLOCAL" => Change::SsKeepLocalMinutes(self.keep_local(place)?),
             "STT_TRIGGER" => Change::SttTrigger(self.ranged("sstTrigger", 1, 16)?),
             "WAL_LEVEL" => Change::WalLevel(self.wal_level()?),
             "WAL_FSYNC_PERIOD" => Change::WalFsyncPeriodMs(self.ranged("walFsyncPeriod", 0, 180_000)?),
@@ -205,9 +207,6 @@ impl Parser<'_> {
             "SS_CHUNKPAGES" | "S3_CHUNKPAGES" | "S3_CHUNKSIZE" => {
                 let pages: u32 = self.ranged("ssChunkSize", 131_072, 1_048_576)?;
                 ignored(!matches!(pages, 131_072 | 262_144), NoEffect::SharedStorage)
-            }
-            "SS_KEEPLOCAL" | "S3_KEEPLOCAL" => {
-                ignored(self.option_minutes()? != 365 * MINUTES_PER_DAY, NoEffect::SharedStorage)
             }
             "SS_COMPACT" | "S3_COMPACT" => {
                 // 1 is the default, and 0 asks for nothing.
@@ -354,6 +353,15 @@ impl Parser<'_> {
         let value = self.option_integer()?;
         let found = allowed.iter().copied().find(|&a| i64::from(a) == value);
         found.ok_or_else(|| invalid(name, value, format_args!(", {text}")))
+    }
+
+    /// TDengine prints its default, `525600m`, for every database. In CREATE that spelling therefore turns nothing on.
+    fn keep_local(&mut self, place: OptionPlace) -> Result<u32> {
+        self.bump();
+        let is_default = place == OptionPlace::Create && self.text_of(self.peek()) == "525600m";
+        let minutes = self.minutes()?;
+        // Release 0.3.0 accepted any number. The largest value is 8,000 years.
+        Ok(if is_default { 0 } else { u32::try_from(minutes).unwrap_or(u32::MAX) })
     }
 
     fn wal_level(&mut self) -> Result<u8> {

@@ -50,6 +50,7 @@ const FIXED: &[(&[&str], Show)] = &[
     (&["RETENTIONS"], Show::SystemTable("ins_retentions")),
     (&["SCANS"], Show::SystemTable("ins_scans")),
     (&["SSMIGRATES"], Show::SystemTable("ins_ssmigrates")),
+    (&["TIERING"], Show::SystemTable("ins_tiering")),
     (&["MOUNTS"], Show::SystemTable("ins_mounts")),
     (&["ENCRYPTIONS"], Show::SystemTable("ins_encryptions")),
 ];

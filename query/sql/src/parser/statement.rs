@@ -70,6 +70,7 @@ impl Parser<'_> {
             }
             "CONFIRM" => self.confirm_clock(),
             "SCRUB" => self.scrub(),
+            "SSMIGRATE" | "S3MIGRATE" => self.migrate_database(),
             "COMPACT" => self.compact(),
             "TRIM" => self.trim_database(),
             "RELOAD" => self.reload_topic(),

@@ -53,6 +53,18 @@ impl Parser<'_> {
         Ok(Statement::TrimDatabase(name))
     }
 
+    /// `SSMIGRATE DATABASE db [TO LOCAL]`
+    pub(super) fn migrate_database(&mut self) -> Result<Statement> {
+        self.bump();
+        self.expect_word("DATABASE")?;
+        let name = self.name(NameKind::Database)?;
+        let is_to_local = self.take_word("TO");
+        if is_to_local {
+            self.expect_words(&["LOCAL"], "write SSMIGRATE DATABASE db [TO LOCAL]")?;
+        }
+        Ok(Statement::MigrateDatabase { name, is_to_local })
+    }
+
     /// An integer, a string, or TIMESTAMP before a string.
     fn time_text(&mut self) -> Result<TimeText> {
         if self.at(TokenKind::Integer) {

@@ -17,8 +17,6 @@ const NO_TRANSACTIONS: &str = "there are no transactions: each statement takes e
 const NO_OTHER_SOURCES: &str = "load the data with `tidemark import`, or from a broker with CREATE SOURCE";
 const NO_ENCRYPTION: &str = "encrypt the file system of the data directory";
 const NO_ANALYTICS: &str = "read the rows over Flight SQL, and analyze them in the client";
-const NO_SHARED_STORAGE: &str =
-    "data files stay in the data directory; `tidemark backup` can copy them to S3";
 const NO_SCANS: &str = "use SCRUB, CHECK DATABASE, or `tidemark verify`";
 const EVERY_NODE_QUERIES: &str = "leave it out: every dnode runs queries";
 const NO_STREAM_NODES: &str = "leave it out: streams run without an snode";
@@ -53,12 +51,10 @@ const STATEMENTS: &[(&[&str], &str, &str)] = &[
     (&["ROLLUP"], "ROLLUP VGROUPS", NO_ROLLUPS),
     (&["SCAN", "DATABASE"], "SCAN DATABASE", NO_SCANS),
     (&["SCAN"], "SCAN VGROUPS", NO_SCANS),
-    (&["S3MIGRATE"], "S3MIGRATE", NO_SHARED_STORAGE),
-    (&["SSMIGRATE"], "SSMIGRATE", NO_SHARED_STORAGE),
     (&["KILL", "CONNECTION"], "KILL CONNECTION", "use KILL QUERY, or ALTER USER .. ENABLE 0"),
     (&["KILL", "RETENTION"], "KILL RETENTION", BY_ITSELF),
     (&["KILL", "SCAN"], "KILL SCAN", NO_SCANS),
-    (&["KILL", "SSMIGRATE"], "KILL SSMIGRATE", NO_SHARED_STORAGE),
+    (&["KILL", "SSMIGRATE"], "KILL SSMIGRATE", "it ends by itself; ALTER DATABASE .. SS_KEEPLOCAL 0 stops further moves"),
     (&["MERGE", "VGROUP"], "MERGE VGROUP", "copy the data to a database with fewer vgroups"),
     (&["ASSIGN", "LEADER"], "ASSIGN LEADER", "use BALANCE VGROUP LEADER"),
     (&["RESTORE"], "RESTORE", "a node that starts with an empty data directory and --join restores its replicas"),

@@ -49,6 +49,7 @@ fn newer_options_wait_for_their_level_and_then_reach_the_leader() {
         create(-1),
         alter(DatabaseChange::WalUnreadPeriodS(0)),
         alter(DatabaseChange::DefaultPolicy("autogen".into())),
+        alter(DatabaseChange::SsKeepLocalMinutes(0)),
     ] {
         let code = sent(change, ClusterLevel::PREVIOUS).err().map(|error| error.code());
         assert_eq!(code, Some(Code::UpgradeNotFinalized));

@@ -89,7 +89,8 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
         | Statement::DropIndex
         | Statement::FlushDatabase(_)
         | Statement::CheckDatabase(_)
-        | Statement::Scrub(_)
+        | Statement::Scrub { .. }
+        | Statement::MigrateDatabase { .. }
         | Statement::DropDamagedFile { is_dry_run: true, .. }
         | Statement::Compact(_)
         | Statement::CreateStable { .. }

@@ -110,6 +110,25 @@ fn the_default_policy_is_text_that_keeps_its_case() {
 }
 
 #[test]
+fn ss_keeplocal_takes_any_duration_and_tdengines_default_turns_nothing_on() {
+    for (sql, expected) in [
+        ("SS_KEEPLOCAL 30", Some(43_200)),
+        ("s3_keeplocal 1m", Some(1)),
+        ("SS_KEEPLOCAL 365d", Some(525_600)),
+        ("SS_KEEPLOCAL 99999999999d", Some(u32::MAX)),
+        ("SS_KEEPLOCAL 0", None),
+        ("SS_KEEPLOCAL 525600m", None),
+    ] {
+        assert_eq!(options(sql).ss_keep_local_minutes, expected, "{sql}");
+    }
+    let changes = vec![DatabaseChange::SsKeepLocalMinutes(525_600)];
+    assert_eq!(
+        parse("ALTER DATABASE d SS_KEEPLOCAL 525600m").unwrap(),
+        Statement::AlterDatabase { name: "d".into(), changes }
+    );
+}
+
+#[test]
 fn database_option_ranges() {
     for (sql, message) in [
         ("BUFFER 2", "Invalid option buffer: 2, valid range: [3, 16384]"),
