@@ -56,7 +56,7 @@ pub struct VnodeCounts {
     pub memtable_bytes: usize,
     /// Data files.
     pub files: usize,
-    /// Bytes of data files.
+    /// Bytes of data files on the local disk, where a remote file has only its stub.
     pub file_bytes: u64,
     /// Rows in data files, including overwritten and deleted ones.
     pub file_rows: u64,
@@ -66,6 +66,30 @@ pub struct VnodeCounts {
     pub cached_tables: usize,
     /// Bytes of the retained WAL.
     pub wal_bytes: u64,
+    /// Those of `files` that are in the cold store. Postcard skips it.
+    #[serde(skip)]
+    pub remote_files: usize,
+    /// Their bytes in the cold store. Postcard skips it.
+    #[serde(skip)]
+    pub remote_bytes: u64,
+}
+
+/// Where SSMIGRATE moves data files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Direction {
+    /// The files that are past SS_KEEPLOCAL go to the cold store.
+    ToCold,
+    /// All remote files come back.
+    ToLocal,
+}
+
+/// The data files that SSMIGRATE has moved.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Migrated {
+    /// Their number.
+    pub files: u64,
+    /// Their size.
+    pub bytes: u64,
 }
 
 /// A consumer group's offsets for one topic on one vnode.

@@ -15,7 +15,8 @@ use crate::store::FileMeta;
 /// The checkpoint in an exported directory.
 #[derive(Clone, Debug)]
 pub struct ExportedCheckpoint {
-    /// Its data files.
+    /// Its data files. Of a remote one, the directory has only the stub, which keeps the objects from a sweep. The stored
+    /// checkpoint lists it as local, so the backup must hold its [content](crate::Vnode::read_remote) under its name.
     pub files: Vec<FileMeta>,
     /// The earliest time that the checkpoint and its files can be restored to.
     pub valid_from_ns: i64,

@@ -14,6 +14,7 @@ mod scrub;
 mod split;
 mod statements;
 mod streams;
+mod tiering;
 mod type_checks;
 
 pub use backlogs::{Backlog, BacklogRequest};

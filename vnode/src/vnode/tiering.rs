@@ -1,0 +1,67 @@
+//! The methods of a [`Vnode`] that move its data files to and from the cold store, and check their objects.
+
+use std::ops::Range;
+use std::path::Path;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use model::Result;
+
+use super::Vnode;
+use crate::status::{Direction, Migrated};
+use crate::store::{DamagedFile, FileMeta};
+
+impl Vnode {
+    /// Flushes, then moves this replica's files. To the cold store go those that SS_KEEPLOCAL allows, without the quiet
+    /// period. It has no time limit, and stops when it is dropped. Files that have moved stay so.
+    ///
+    /// # Errors
+    /// Those of the cold store and the disk; [`Code::ExpiryPaused`](model::Code::ExpiryPaused) while the clock is in doubt.
+    /// [`Direction::ToLocal`] fails with [`Code::Conflict`](model::Code::Conflict) if a query, a backup or another export of
+    /// this replica still needs an object.
+    #[inline(never)]
+    pub fn migrate(&self, direction: Direction) -> BoxFuture<'_, Result<Migrated>> {
+        Box::pin(async move {
+            self.flush().await?;
+            self.mover.migrate(direction).await
+        })
+    }
+
+    /// Checks the length of each object of this replica, and with `read` its content. `Ok` means that it finished;
+    /// [`lost_files`](Self::lost_files) then tells what it found. Without remote files it needs no cold tier.
+    ///
+    /// # Errors
+    /// The cold store is unavailable or not configured; [`Code::ShuttingDown`](model::Code::ShuttingDown).
+    #[inline(never)]
+    pub fn check_objects(&self, read: bool) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.mover.check_objects(read))
+    }
+
+    /// The remote files with an object that is known to be lost. [`damaged_files`](Self::damaged_files) and
+    /// [`damaged_buckets`](Self::damaged_buckets) include them. [`damage`](Self::damage) does not, because a rebuilt
+    /// replica may get the same objects.
+    #[must_use]
+    pub fn lost_files(&self) -> Vec<DamagedFile> {
+        self.replica.state.read().store.lost_files()
+    }
+
+    /// Confirms that the objects of the [`export`](Self::export) in `dir` exist and have their lengths. It must succeed
+    /// before that export replaces a replica that has data. Without remote files it needs no cold tier.
+    ///
+    /// # Errors
+    /// An object is lost, or the cold store is unavailable or not configured; I/O errors.
+    #[inline(never)]
+    pub fn confirm_objects<'a>(&'a self, dir: &'a Path) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.mover.confirm_objects(dir))
+    }
+
+    /// Downloads a range of a remote file of an [`ExportedCheckpoint`](crate::ExportedCheckpoint), past the cache. The
+    /// caller compares the whole content with `file.checksum`. A range should be some MiB, because each costs a request.
+    ///
+    /// # Errors
+    /// An object is lost, or the cold store is unavailable or not configured.
+    #[inline(never)]
+    pub fn read_remote<'a>(&'a self, file: &'a FileMeta, range: Range<u64>) -> BoxFuture<'a, Result<Bytes>> {
+        Box::pin(self.mover.read_remote(file, range))
+    }
+}
