@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use model::{ColumnDef, StableInfo, TableSchema};
+use model::{ColumnDef, DatabaseOptions, StableInfo, TableSchema};
 
 /// The timestamp column of a super table that points create.
 pub const POINT_TIME: &str = "_ts";
@@ -22,6 +22,13 @@ pub const NO_COLUMN: &str = "_column_null";
 
 const FIELD_SUFFIX: &str = "::field";
 const TAG_SUFFIX: &str = "::tag";
+
+/// The value of [`RETENTION_POLICY`] for the policy that a request names. It is empty for the default policy, which early
+/// clients of InfluxDB call `default`.
+#[must_use]
+pub fn stored_policy<'a>(options: &DatabaseOptions, name: &'a str) -> &'a str {
+    if name == "default" || name == options.default_policy_name() { "" } else { name }
+}
 
 /// Whether a value belongs to a row or to its table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -14,7 +14,7 @@ use super::point::{Field, PointError, PointResult};
 use super::rejections::Rejections;
 use super::rows::{Cells, Row};
 use super::series::TableSearch;
-use crate::names::FoundStable;
+use crate::names::{FoundStable, stored_policy};
 use crate::schema::{NeededSchema, SchemaCache, SchemaRules, Style};
 
 // Estimates of the memory that each item takes until the chunk is written.
@@ -59,6 +59,13 @@ pub struct ChunkContext {
     pub bytes_max: usize,
     /// For a retry: the ascending numbers of the points to take. Their series bypass the cache.
     pub retry: Option<Vec<usize>>,
+}
+
+impl ChunkContext {
+    /// The value of `_rp`, which is empty for the default policy.
+    fn policy(&self) -> &str {
+        stored_policy(&self.database.options, self.retention_policy.as_deref().unwrap_or_default())
+    }
 }
 
 /// A series of a chunk. It is invalid after the point that added it has been rejected.
@@ -275,7 +282,7 @@ impl Chunk {
         if let Some([_, repeated]) = tags.array_windows().find(|[a, b]| a.name == b.name) {
             return Err(duplicate(repeated));
         }
-        let policy = self.context.retention_policy.as_deref().unwrap_or_default();
+        let policy = self.context.policy();
         let position = measurement.needed.admit_retention_policy(policy, measurement.folds_names);
         let position = position.map_err(|error| PointError::new(error, offset))?;
         values.extend(position.map(|position| (position, Value::Text(policy.to_owned()))));
@@ -427,7 +434,7 @@ impl Chunk {
     #[must_use]
     pub fn new(context: ChunkContext) -> Self {
         let name_key = context.table_name_key.as_deref().unwrap_or_default();
-        let policy = context.retention_policy.as_deref().unwrap_or_default();
+        let policy = context.policy();
         let key = format!("{} {} {name_key:?}{policy:?}", context.database.id, context.protocol).into_bytes();
         Self {
             accepted_ticks: context.database.options.accepted_ticks(context.now_ns),

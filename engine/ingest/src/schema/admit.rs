@@ -167,13 +167,13 @@ impl NeededSchema {
         Ok(position)
     }
 
-    /// Takes InfluxDB's retention policy as the tag `_rp`, and returns its position. `None` if it is the default policy,
+    /// Takes a [stored policy](crate::stored_policy) as the tag `_rp`, and returns its position. `None` for the default policy,
     /// or if the table [folds names](crate::FoundStable::folds_names) and lacks the tag: its series go on as they were.
     ///
     /// # Errors
     /// If the table cannot hold it.
     pub fn admit_retention_policy(&mut self, policy: &str, folds_names: bool) -> Result<Option<usize>> {
-        if matches!(policy, "" | "autogen" | "default") {
+        if policy.is_empty() {
             return Ok(None);
         }
         let place = match self.find(RETENTION_POLICY) {

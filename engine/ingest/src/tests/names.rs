@@ -28,7 +28,7 @@ fn taken_and_reserved_names_get_the_suffix_of_their_role() {
 fn an_old_table_ignores_the_retention_policy_until_it_has_the_tag() {
     let mut table = Table::with_column(Style::Points, Double);
     for (policy, folds_names, position) in
-        [("autogen", false, None), ("week", true, None), ("week", false, Some(1)), ("month", true, Some(1))]
+        [("", false, None), ("week", true, None), ("week", false, Some(1)), ("month", true, Some(1))]
     {
         assert_eq!(
             table.request(|needed| needed.admit_retention_policy(policy, folds_names)).unwrap(),

@@ -1,11 +1,12 @@
 //! CREATE DATABASE, and the statements on retention policies.
 //!
-//! A database has one KEEP, which is the duration of its default policy `autogen`. The points of other policies have a tag,
+//! A database has one KEEP, which is the duration of its default policy. The points of other policies have a tag,
 //! and expire with the rest. No statement here removes points that InfluxDB would keep.
 
 use std::sync::Arc;
 
 use gateway_http::agent;
+use ingest::stored_policy;
 use model::invariant::{self, Invariant as _};
 use model::{Code, DatabaseChange, DatabaseInfo, DatabaseOptions, Error, Result, Zone, minutes_text};
 use query::ast::{Show, ShowTableKind, Statement};
@@ -22,17 +23,21 @@ const DAY_MINUTES: u64 = 24 * HOUR_MINUTES;
 const DURATIONS_PER_KEEP_MIN: u64 = 3;
 const DURATION_MINUTES_MAX: u64 = 3_650 * DAY_MINUTES;
 
-const ONE_POLICY: &str = "a database has one duration: set it with ALTER RETENTION POLICY autogen, and create another \
-                          database for each further one";
+const ONE_POLICY: &str = "a database has one duration: set it with ALTER RETENTION POLICY of its default policy, and \
+                          create another database for each further one";
+const RENAME: &str =
+    "ALTER DATABASE .. DEFAULT_POLICY in SQL renames the default policy, which keeps its points";
 
-/// Never changes a database that exists. A policy without a duration needs nothing more, so `influx -import` can name many.
+/// Never changes a database that exists. As in InfluxDB, the policy must then be its default one. `influx -import` names
+/// each policy of an export: it prints the conflicts, and goes on.
 pub(super) async fn create_database(cx: &Context, name: &str, policy: &Policy) -> Result<()> {
     let mut statement = agent::create_database(name.to_owned(), cx.engine.default_replicas())?;
     let Statement::CreateDatabase { options, .. } = &mut statement else {
         return Err(invariant::broken("an agent's database is created by CREATE DATABASE"));
     };
-    let asked = asked_minutes(policy)?;
+    let (asked, default) = (asked_minutes(policy)?, name_of(policy));
     set_retention(options, asked, policy.shard_duration_ns);
+    DatabaseChange::DefaultPolicy(default.to_owned()).apply(options);
     execute(cx, statement).await?;
     if let Some(warning) = agent::warn_if_unreplicated(&cx.engine, name) {
         cx.warn(warning);
@@ -40,41 +45,69 @@ pub(super) async fn create_database(cx: &Context, name: &str, policy: &Policy) -
     if *policy == Policy::default() {
         return Ok(());
     }
-    let database = find(cx, name)?;
+    let (database, message) = (find(cx, name)?, "retention policy conflicts with an existing policy");
+    if default != database.options.default_policy_name() {
+        let hint = format!(
+            "writes to {default} need no CREATE, and go to a policy that is not the default one; {RENAME}"
+        );
+        return Err(conflict(message, &database).hint(hint));
+    }
     if asked.is_some_and(|asked| !has_keep(&database.options, asked)) {
-        return Err(conflict("retention policy conflicts with an existing policy", &database));
+        return Err(conflict(message, &database).hint(ONE_POLICY));
     }
     warn_of_differences(cx, &database, policy, asked);
     Ok(())
 }
 
-/// Only a new default policy is accepted. InfluxDB leaves the points of the old one, so it may shorten KEEP only while the
-/// database is empty.
+/// Only a new default policy is accepted. InfluxDB leaves the points of the old one under their name and duration. So the
+/// default policy must be empty, and KEEP may become shorter only while the database is empty.
 pub(super) async fn create_policy(cx: &Context, database: &str, policy: &Policy) -> Result<()> {
-    let database = owned(cx, database)?;
+    let (database, name) = (owned(cx, database)?, name_of(policy));
     let asked = asked_minutes(policy)?.invariant("a new policy has a duration")?;
-    if other_name(policy).is_none() {
-        if !has_keep(&database.options, asked) {
-            return Err(conflict("retention policy already exists", &database));
-        }
-    } else if !policy.default {
-        return Err(Error::not_supported("a second retention policy").hint(ONE_POLICY));
-    } else if shortens(&database.options, asked) && has_tables(cx, &database.name).await? {
-        return Err(Error::not_supported("a shorter default retention policy for a database with tables")
-            .hint("ALTER RETENTION POLICY autogen sets the duration, and also removes the older points that exist"));
+    if policy.name.as_deref() == Some("") {
+        return Err(Error::text(Code::InvalidDatabaseOption, "invalid name").hint("give the policy a name"));
     }
-    set_keep(cx, &database, policy, Some(asked)).await
+    if name == database.options.default_policy_name() {
+        if !has_keep(&database.options, asked) {
+            return Err(conflict("retention policy already exists", &database).hint(ONE_POLICY));
+        }
+        return alter(cx, &database, policy, Some(asked), Vec::new()).await;
+    }
+    if !policy.default {
+        return Err(Error::not_supported("a second retention policy").hint(ONE_POLICY));
+    }
+    if source::has_points(cx, &database.name, "").await?
+        || source::has_points(cx, &database.name, name).await?
+    {
+        return Err(Error::not_supported(
+            "another default retention policy, if it or the old one has points",
+        )
+        .hint(RENAME));
+    }
+    if shortens(&database.options, asked) && has_tables(cx, &database.name).await? {
+        return Err(Error::not_supported("a shorter default retention policy for a database with tables").hint(
+            "create it with DURATION INF; ALTER RETENTION POLICY then sets the duration, and removes older points",
+        ));
+    }
+    alter(cx, &database, policy, Some(asked), vec![DatabaseChange::DefaultPolicy(name.to_owned())]).await
 }
 
 pub(super) async fn alter_policy(cx: &Context, database: &str, policy: &Policy) -> Result<()> {
-    let database = owned(cx, database)?;
-    if let Some(name) = other_name(policy) {
-        let message = format!("retention policy not found: {name}");
-        return Err(Error::text(Code::InvalidDatabaseOption, message).hint(ONE_POLICY));
+    let (database, name) = (owned(cx, database)?, name_of(policy));
+    let default = database.options.default_policy_name();
+    if !stored_policy(&database.options, name).is_empty() {
+        let error = if source::policies(cx, &database.name).await?.contains(name) {
+            Error::not_supported("changing a retention policy that is not the default one")
+        } else {
+            Error::text(Code::InvalidDatabaseOption, format!("retention policy not found: {name}"))
+        };
+        let hint = if policy.default { RENAME } else { ONE_POLICY };
+        return Err(error.about(format_args!("default_policy={default}")).hint(hint));
     }
     let asked = asked_minutes(policy)?;
     if asked.is_some_and(|asked| shortens(&database.options, asked)) {
-        let others = source::policies(cx, &database.name).await?;
+        let mut others = source::policies(cx, &database.name).await?;
+        others.remove(default);
         if !others.is_empty() {
             return Err(Error::not_supported("a shorter duration, which would also apply to the policies")
                 .naming(others.iter().map(String::as_str))
@@ -84,12 +117,21 @@ pub(super) async fn alter_policy(cx: &Context, database: &str, policy: &Policy) 
     if policy.shard_duration_ns.is_some() {
         cx.warn("SHARD DURATION is not changed: only CREATE DATABASE sets it".to_owned());
     }
-    set_keep(cx, &database, policy, asked).await
+    alter(cx, &database, policy, asked, Vec::new()).await
 }
 
-async fn set_keep(cx: &Context, database: &DatabaseInfo, policy: &Policy, asked: Option<u64>) -> Result<()> {
+/// Sets KEEP, and makes the other `changes` in the same statement.
+async fn alter(
+    cx: &Context,
+    database: &DatabaseInfo,
+    policy: &Policy,
+    asked: Option<u64>,
+    mut changes: Vec<DatabaseChange>,
+) -> Result<()> {
     if let Some(asked) = asked.filter(|asked| !has_keep(&database.options, *asked)) {
-        let changes = vec![DatabaseChange::KeepMinutes([keep_minutes(&database.options, asked); 3])];
+        changes.push(DatabaseChange::KeepMinutes([keep_minutes(&database.options, asked); 3]));
+    }
+    if !changes.is_empty() {
         match execute(cx, Statement::AlterDatabase { name: database.name.clone(), changes }).await {
             Err(error) if error.code() != Code::OptionsNotChanged => return Err(error),
             _ => {}
@@ -111,11 +153,6 @@ fn warn_of_differences(cx: &Context, database: &DatabaseInfo, policy: &Policy, a
         // Most programs do not show the warnings of a result.
         tracing::warn!(database = database.name.as_str(), "{text}");
         cx.warn(text);
-    }
-    if let Some(name) = other_name(policy) {
-        cx.warn(format!(
-            "the default policy is still autogen: name {name} in both writes and queries, or in neither"
-        ));
     }
     if policy.replication.is_some_and(|replication| replication > u32::from(options.replica)) {
         cx.warn("REPLICATION has no effect: run ALTER DATABASE .. REPLICA in SQL".to_owned());
@@ -154,14 +191,13 @@ async fn has_tables(cx: &Context, database: &str) -> Result<bool> {
 
 fn conflict(message: &str, database: &DatabaseInfo) -> Error {
     let [.., keep] = database.options.keep_minutes;
+    let default = database.options.default_policy_name();
     Error::text(Code::InvalidDatabaseOption, message)
-        .about(format_args!("keep={}", minutes_text(keep)))
-        .hint(ONE_POLICY)
+        .about(format_args!("default_policy={default} keep={}", minutes_text(keep)))
 }
 
-/// The name of the policy, unless writes read it as the default one.
-fn other_name(policy: &Policy) -> Option<&str> {
-    policy.name.as_deref().filter(|name| !matches!(*name, "" | "autogen" | "default"))
+fn name_of(policy: &Policy) -> &str {
+    policy.name.as_deref().filter(|name| !name.is_empty()).unwrap_or(DatabaseOptions::AUTOGEN)
 }
 
 /// The policy's duration, rounded up. `INF` is `u64::MAX`.

@@ -2,7 +2,7 @@
 
 use model::{DatabaseOptions, Result};
 
-use super::{DEFAULT_POLICY, text, write};
+use super::{text, write};
 use crate::context::Context;
 use crate::output::{Output, Series};
 use crate::scalar::Value;
@@ -24,8 +24,15 @@ pub(super) async fn names(cx: &Context, output: &mut Output) -> Result<()> {
 /// The default policy, and those that points were written to. All have the options of the database.
 pub(super) async fn policies(cx: &Context, database: Option<&str>, output: &mut Output) -> Result<()> {
     let database = cx.engine.readable_database(&cx.session, cx.database_or(database)?)?;
-    let named = source::policies(cx, &database.info.name).await?;
-    let mut values = Vec::from(policy(DEFAULT_POLICY, &database.info.options));
+    let default = database.info.options.default_policy_name();
+    let mut named = source::policies(cx, &database.info.name).await?;
+    if named.remove(default) {
+        cx.warn(format!(
+            "the default policy includes series that were written to {default} before it had that name: a point that \
+             was written both with and without the name counts twice"
+        ));
+    }
+    let mut values = Vec::from(policy(default, &database.info.options));
     values.extend(named.iter().flat_map(|name| policy(name, &database.info.options)));
     let columns = ["name", "duration", "shardGroupDuration", "replicaN", "default"];
     write(output, "", &columns, &values, Page::default()).await
@@ -39,7 +46,7 @@ fn policy(name: &str, options: &DatabaseOptions) -> [Value; 5] {
         if is_endless { text("0s") } else { duration(keep_minutes) },
         duration(options.duration_minutes),
         Value::Integer(options.replica.into()),
-        Value::Boolean(name == DEFAULT_POLICY),
+        Value::Boolean(name == options.default_policy_name()),
     ]
 }
 
@@ -64,5 +71,12 @@ mod tests {
         assert_eq!(policy("autogen", &options), expected);
         options.keep_minutes = [options.keep_minutes_max(); 3];
         assert_eq!(policy("raw", &options)[1], text("0s"));
+    }
+
+    #[test]
+    fn autogen_is_the_default_policy_only_if_the_database_names_none() {
+        let options = DatabaseOptions { default_policy: Some("year".into()), ..DatabaseOptions::default() };
+        assert_eq!(policy("year", &options)[4], Value::Boolean(true));
+        assert_eq!(policy("autogen", &options)[4], Value::Boolean(false));
     }
 }

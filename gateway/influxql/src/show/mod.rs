@@ -19,7 +19,6 @@ use crate::scalar::{Filter, Value};
 use crate::source::{self, Measurement, Tables};
 use crate::syntax::ast::{self, Page, Statement, Subject};
 
-const DEFAULT_POLICY: &str = "autogen";
 /// The most measurements that a statement searches for rows. Each takes a query of about a millisecond.
 const SEARCHED_MAX: usize = 200;
 
@@ -77,7 +76,7 @@ fn unqualified(from: &[ast::Measurement]) -> Vec<ast::Measurement> {
     from.iter().map(|source| ast::Measurement { database: None, policy: None, ..source.clone() }).collect()
 }
 
-/// The sources, each with a policy: its own, that of the request, or the default one.
+/// The sources, each with a policy: its own, that of the request, or `''` for the default one.
 fn in_one_policy(cx: &Context, show: &ast::Show) -> Vec<ast::Measurement> {
     let mut from = show.from.clone();
     if from.is_empty() {
@@ -85,7 +84,7 @@ fn in_one_policy(cx: &Context, show: &ast::Show) -> Vec<ast::Measurement> {
         from.push(ast::Measurement { database: None, policy: None, name, place: show.place });
     }
     for source in &mut from {
-        source.policy.get_or_insert_with(|| cx.policy.as_deref().unwrap_or(DEFAULT_POLICY).to_owned());
+        source.policy.get_or_insert_with(|| cx.policy.clone().unwrap_or_default());
     }
     from
 }

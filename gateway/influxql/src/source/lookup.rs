@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use ingest::FoundStable;
+use ingest::{FoundStable, stored_policy};
 use model::invariant::Invariant as _;
 use model::{Code, DatabaseInfo, Error, Result, StableInfo};
 use query::ast::Select;
@@ -12,8 +12,10 @@ use query::ast::Select;
 use super::batches::Batches;
 use super::cells::Cells;
 use super::measurement::{Measurement, Purpose};
+use super::stored::has_rows;
 use super::tree;
 use crate::context::Context;
+use crate::plan::TimeRange;
 use crate::scalar::Regexes as _;
 use crate::syntax::ast::{self, MeasurementName};
 
@@ -40,7 +42,7 @@ pub(crate) fn measurements<'a>(
         for (index, source) in from.iter().enumerate() {
             let database = cx.database_or(source.database.as_deref().or(database))?;
             let unnamed = is_select.then(|| cx.policy.as_deref().unwrap_or(""));
-            let policy = source.policy.as_deref().or(unnamed).map(stored_policy);
+            let policy = source.policy.as_deref().or(unnamed).map(|name| stored_in(cx, database, name));
             let found = matching(cx, database, policy, &source.name, purpose)?;
             tokio::task::coop::consume_budget().await;
             // A user who may only delete cannot list the policies.
@@ -71,7 +73,7 @@ pub(crate) fn check_count(count: usize) -> Result<()> {
     Err(Error::with(Code::RequestTooLarge, detail).hint("name fewer measurements in FROM"))
 }
 
-/// The named policies that the series of a database have.
+/// The values of `_rp` that the series of a database have.
 pub(crate) async fn policies(cx: &Context, database: &str) -> Result<BTreeSet<String>> {
     cx.engine.await_metadata().await?;
     let mut policies = BTreeSet::new();
@@ -82,26 +84,39 @@ pub(crate) async fn policies(cx: &Context, database: &str) -> Result<BTreeSet<St
     Ok(policies)
 }
 
-/// Call it when a read has found nothing. The name of a default policy is not stored, so the user may have meant a named one.
+/// Whether a database has a point in a stored policy, which is `''` for the default one.
+pub(crate) async fn has_points(cx: &Context, database: &str, policy: &str) -> Result<bool> {
+    cx.engine.await_metadata().await?;
+    for measurement in in_catalog(cx, database, Some(policy), None, Purpose::Show)? {
+        if has_rows(cx, &measurement, TimeRange::ALL).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Call it when a read has found nothing. A write can start any policy, so the user may take another for the default one.
 pub(super) async fn warn_of_named_policies(cx: &Context, measurement: &Measurement) -> Result<()> {
     if measurement.policy.as_deref() != Some("") {
         return Ok(());
     }
     let policies = policies_of(cx, measurement, Some("")).await?;
-    if !policies.is_empty() && !policies.contains("") {
+    let default = measurement.database.options.default_policy_name();
+    if !policies.is_empty() && !policies.contains("") && !policies.contains(default) {
         let names = Vec::from_iter(policies.into_iter().take(NAMED_MAX)).join(", ");
         cx.warn(format!(
             "measurement {} has no series in the default retention policy, only in: {names}; name the policy in \
-             FROM, or with the parameter rp",
+             FROM or with the parameter rp, or rename the default one with ALTER DATABASE .. DEFAULT_POLICY in SQL",
             measurement.name
         ));
     }
     Ok(())
 }
 
-/// Writes store no name for the default policy.
-fn stored_policy(name: &str) -> &str {
-    if matches!(name, "autogen" | "default") { "" } else { name }
+/// The `_rp` of a policy. A missing database is left to [`in_catalog`], which checks the user's privileges first.
+fn stored_in<'a>(cx: &Context, database: &str, policy: &'a str) -> &'a str {
+    let metadata = cx.engine.metadata();
+    metadata.catalog().database(database).map_or(policy, |found| stored_policy(&found.info.options, policy))
 }
 
 fn matching(
@@ -201,8 +216,8 @@ async fn require_policy(cx: &Context, database: &str, policy: &str, likely: &[Me
         }
     }
     Err(Error::text(Code::InvalidParameters, format!("retention policy not found: {policy}")).hint(
-        "no series was written to it, and SHOW RETENTION POLICIES lists the others; if it was the default policy, \
-         write autogen or leave it out",
+        "no series was written to it, and SHOW RETENTION POLICIES lists the others; if it is the default policy, \
+         set its name with ALTER DATABASE .. DEFAULT_POLICY in SQL",
     ))
 }
 

@@ -73,6 +73,25 @@ fn retention_policies_keep_series_apart() {
 }
 
 #[test]
+fn only_the_current_name_of_the_default_policy_is_not_stored() {
+    let mut database = Database::new();
+    let mut write = |default: Option<&str>, policy: &str| {
+        database.options.default_policy = default.map(str::to_owned);
+        database.retention_policy = Some(policy.into());
+        // The third write takes its series from the cache, which outlives a change of the name.
+        [0; 3].map(|_| database.write("m,h=1 v=1i 1"))[2].tables()[0].to_owned()
+    };
+    let (plain, year) = (write(None, "autogen"), write(None, "year"));
+    assert_ne!(plain, year);
+    for policy in ["", "default", "year"] {
+        assert_eq!(write(Some("year"), policy), plain, "{policy}");
+    }
+    let autogen = write(Some("year"), "autogen");
+    assert!(autogen != plain && autogen != year);
+    assert_eq!([write(None, "autogen"), write(None, "year")], [plain, year]);
+}
+
+#[test]
 fn an_old_table_ignores_the_retention_policy_until_it_has_the_tag() {
     let (mut database, child) = with_old_table();
     database.retention_policy = Some("week".into());
