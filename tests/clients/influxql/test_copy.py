@@ -11,6 +11,7 @@ import requests
 
 from influxql.endpoint import ROOT, Answer, Endpoint
 from influxql.influxd import influxd, program
+from influxql.pair import Pair
 from processes import BINARY
 
 DAY = 86_400 * 10**9
@@ -105,6 +106,38 @@ def test_points_arrive_unchanged(source, target, copy, sql):
     # Live writes find the copied series.
     target.write([f"m,h=a f=3 {START + 1}"], rp="year")
     assert sql(f"SELECT f FROM {source.database}.m WHERE _rp = 'year'") == [[3]]
+
+
+def test_a_renamed_default_policy_keeps_its_name(source, target, copy):
+    source.write([f"m,h=a v=1 {START}"])
+    source.execute(f'ALTER RETENTION POLICY "year" ON {source.database} DEFAULT')
+    source.write([f"m,h=a v=2 {START}"])
+    copy()
+    pair = Pair(target, source)
+    pair.write([f"m,h=a v=4 {START + 1}"], rp="year")
+    pair.write([f"m,h=a v=8 {START + 2}"])
+    pair.write([f"m,h=a v=16 {START + 1}"], rp="autogen")
+    # It replaces the copied point.
+    pair.write([f"m,h=a v=32 {START}"], rp="year")
+    for measurement, total in [("m", 44), ('"year".m', 44), ("autogen.m", 17)]:
+        assert pair.query(f"SELECT sum(v) FROM {measurement}", epoch="ns").rows == [[0, total]]
+    policies = target.query("SHOW RETENTION POLICIES").rows
+    assert [(row[0], row[-1]) for row in policies] == [("year", True), ("autogen", False)]
+
+
+def test_the_default_policy_of_a_target_is_renamed_only_while_it_is_empty(source, target, copy, sql):
+    name = source.database
+    source.execute(f'ALTER RETENTION POLICY "year" ON {name} DEFAULT')
+    source.write([f"m,h=a v=1 {START}"])
+    target.create()
+    assert "named the default retention policy" in copy()
+    sql(f"ALTER DATABASE {name} DEFAULT_POLICY 'autogen'")
+    target.write([f"m,h=a v=2 {START}"], rp="year")
+    assert "DEFAULT_POLICY 'year'" in copy(status=1)
+    sql(f"ALTER DATABASE {name} DEFAULT_POLICY 'year'")
+    assert "count twice" in copy()
+    assert "counts twice" in target.query("SHOW RETENTION POLICIES").text
+    assert target.query("SELECT sum(v) FROM m", epoch="ns").rows == [[0, 3]]
 
 
 def test_the_name_of_the_database_keeps_its_case(limited, http, copy):

@@ -150,7 +150,8 @@ impl Survey {
         let policy = self.origin.as_ref().map_or("", |origin| origin.policy.as_str());
         if !matches!(policy, "" | "autogen" | "default") {
             notes.push(format!(
-                "the retention policy {} is not stored; write further points without `rp` to continue these series",
+                "the points of the retention policy {} go into the default policy: if writers or queries name it, set \
+                 that name with ALTER DATABASE .. DEFAULT_POLICY",
                 excerpt(policy)
             ));
         }

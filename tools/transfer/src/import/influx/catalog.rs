@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use import::excerpt;
-use model::{Code, Error, Precision, Result, Zone, parse_timestamp};
+use model::{Code, DatabaseOptions, Error, Precision, Result, Zone, parse_timestamp};
 use serde_json::Value as Json;
 
 use super::field::{Field, Kind, column_type};
@@ -16,8 +16,8 @@ const SHARDS_PER_QUERY: usize = 4;
 const SYSTEM_FIELDS: [&str; 5] = ["_name", "_fieldKey", "_seriesKey", "_tagKey", "_tagValue"];
 /// InfluxDB stores points under these names, but refuses to query them.
 const SYSTEM_MEASUREMENTS: [&str; 5] = ["_fieldKeys", "_measurements", "_series", "_tagKeys", "_tags"];
-/// Tidemark's names for the default policy.
-const DEFAULT_NAMES: [&str; 2] = ["autogen", "default"];
+/// In Tidemark, this always means the default policy.
+const DEFAULT_ALIAS: &str = "default";
 
 /// The types of each field, by measurement.
 type Kinds = BTreeMap<String, BTreeMap<String, BTreeSet<Kind>>>;
@@ -78,6 +78,12 @@ impl Catalog {
         Ok(catalog)
     }
 
+    /// The name that the target must have for its default policy.
+    pub fn default_policy(&self) -> &str {
+        let default = self.policies.iter().find(|policy| policy.stored_name.is_none());
+        default.map_or(DatabaseOptions::AUTOGEN, |policy| policy.name.as_str())
+    }
+
     /// `merged` has the types of all policies, because they share the columns.
     fn add(&mut self, policy: &Rc<Policy>, kinds: Kinds, merged: &Kinds) -> Result<()> {
         for (measurement, own) in kinds {
@@ -133,14 +139,17 @@ async fn policies(source: &Influx) -> Result<Vec<Rc<Policy>>> {
         shards => shards?,
     };
     let names: Vec<&str> = listed.iter().filter_map(|row| row.first()?.as_str()).collect();
+    // There is none after the default policy was dropped.
+    let default = listed.iter().find(|row| row.last() == Some(&Json::Bool(true)));
+    let default = default.and_then(|row| row.first()?.as_str()).unwrap_or(DatabaseOptions::AUTOGEN);
     let mut policies = Vec::new();
     for row in &listed {
-        let [Json::String(name), Json::String(duration), .., Json::Bool(is_default)] = row.as_slice() else {
+        let [Json::String(name), Json::String(duration), .., Json::Bool(_)] = row.as_slice() else {
             return Err(unexpected("a retention policy", &source.address.shown));
         };
         policies.push(Rc::new(Policy {
             name: name.clone(),
-            stored_name: (!*is_default).then(|| stored_name(name, &names)),
+            stored_name: (name != default).then(|| stored_name(name, &names)),
             // It is `0s`, or at least an hour, as in `72h0m0s`.
             duration_hours: duration.split_once('h').and_then(|(hours, _)| hours.parse().ok()),
             cuts_ns: cuts(&shards, database, name),
@@ -152,7 +161,7 @@ async fn policies(source: &Influx) -> Result<Vec<Rc<Policy>>> {
 /// The `_rp` of a policy that is not the default one, among the policies `names`.
 fn stored_name(name: &str, names: &[&str]) -> String {
     let mut stored = name.to_owned();
-    while DEFAULT_NAMES.contains(&name) && names.contains(&stored.as_str()) {
+    while name == DEFAULT_ALIAS && names.contains(&stored.as_str()) {
         stored.push_str("_old");
     }
     stored
@@ -185,18 +194,14 @@ async fn kinds(source: &Influx, policy: &Policy) -> Result<Kinds> {
 
 fn policy_note(policy: &Policy) -> Option<String> {
     let name = excerpt(&policy.name);
-    Some(match &policy.stored_name {
-        None if DEFAULT_NAMES.contains(&policy.name.as_str()) => return None,
-        None => format!(
-            "the default retention policy {name} becomes autogen: queries and writers that name it must stop doing so"
-        ),
-        Some(stored) if *stored == policy.name => {
-            format!("the retention policy {name} is stored in the tag _rp")
-        }
-        Some(stored) => format!(
+    let stored = policy.stored_name.as_ref()?;
+    Some(if *stored == policy.name {
+        format!("the retention policy {name} is stored in the tag _rp")
+    } else {
+        format!(
             "the retention policy {name} is stored in the tag _rp as {stored}, because {name} means the default policy \
              here: queries and writers must use the new name"
-        ),
+        )
     })
 }
 
@@ -233,9 +238,9 @@ mod tests {
 
     #[test]
     fn a_policy_is_renamed_only_if_its_name_means_the_default_one() {
-        let names = ["autogen", "autogen_old", "year"];
-        assert_eq!(stored_name("year", &names), "year");
-        assert_eq!(stored_name("autogen", &names), "autogen_old_old");
+        let names = ["autogen", "default", "default_old", "year"];
+        assert_eq!(stored_name("autogen", &names), "autogen");
+        assert_eq!(stored_name("default", &names), "default_old_old");
     }
 
     #[test]

@@ -49,6 +49,7 @@ pub(super) struct Comparison {
     newer: Remark,
     expired: Remark,
     extra: Remark,
+    named: Remark,
     rounded: Remark,
     replaced: Remark,
 }
@@ -71,6 +72,10 @@ impl Comparison {
             self.replaced.note("points with U+FFFD, which InfluxDB sends for bytes that are not UTF-8"),
             self.expired.note("values that were read, and have since expired or been deleted in InfluxDB"),
             self.extra.note("values in Tidemark that are not from this copy, and could hide missing ones"),
+            self.named.note(
+                "points that count twice if they were copied too, because Tidemark got them under the name of the \
+                 default policy before it had that name (in SQL, they have it in _rp)",
+            ),
             self.newer.note("newer values that InfluxDB got during the copy, and that need another run"),
         ];
         notes.extend(remarks.into_iter().flatten());
@@ -92,6 +97,7 @@ impl Comparison {
             None => vec![0; part.fields.len()],
         };
         let stored = Stored::read(job, part, copied).await?;
+        self.named.add(stored.named, &label);
         self.rounded.add(copied.rounded, &label);
         self.replaced.add(copied.replaced, &label);
         for (((field, source), target), newer) in part.fields.iter().zip(source).zip(stored.counts).zip(newer)
@@ -127,6 +133,8 @@ impl Comparison {
 /// What the target has in the times that were copied.
 struct Stored {
     counts: Vec<u64>,
+    /// Rows of the default policy that have its name in `_rp`. They are not in `counts`.
+    named: u64,
     /// The likely reason if it has too few values.
     loss_hint: &'static str,
 }
@@ -134,24 +142,29 @@ struct Stored {
 impl Stored {
     async fn read(job: &Job<'_>, part: &Part, copied: &Copied) -> Result<Self> {
         let loss_hint = "if rows were deleted or the server lost power, run the command again";
-        let mut stored = Self { counts: vec![0; part.fields.len()], loss_hint };
+        let mut stored = Self { counts: vec![0; part.fields.len()], named: 0, loss_hint };
         let Some((first_ns, last_ns)) = copied.first_ns.zip(copied.last_ns) else { return Ok(stored) };
         let Some(table) = Table::open(job.connection, job.database, &part.measurement).await? else {
             return Ok(stored);
         };
         let (first, last) = (job.precision.ticks_from_ns(first_ns), job.precision.ticks_from_ns(last_ns));
-        let Some(condition) = condition(&table, part, first, last)? else { return Ok(stored) };
+        let (name, policy) = (qualified(job.database, &part.measurement), part.policy.stored_name.as_deref());
+        if policy.is_none()
+            && let Some(named) = condition(&table, Some(part.policy.name.as_str()), first, last)?
+        {
+            let rows = values(job.connection, &format!("SELECT COUNT(*) FROM {name} WHERE {named}")).await?;
+            stored.named = rows.iter().flatten().next().map_or(Ok(0), count_of)?;
+        }
+        let Some(condition) = condition(&table, policy, first, last)? else { return Ok(stored) };
         let columns = Vec::from_iter(part.fields.iter().map(|field| {
             let column = table.columns.find(Key::Field(&field.name));
             column
                 .map_or_else(|| "0".to_owned(), |(_, column)| format!("COUNT({})", quote_name(&column.name)))
         }));
-        let name = qualified(job.database, &part.measurement);
         let sql = format!("SELECT {}, COUNT(*) FROM {name} WHERE {condition}", columns.join(", "));
         let rows = values(job.connection, &sql).await?;
         for (count, value) in stored.counts.iter_mut().zip(rows.iter().flatten()) {
-            let Value::Int(value) = value else { return Err(Error::internal("a count is no integer")) };
-            *count = u64::try_from(*value).map_err(Error::internal)?;
+            *count = count_of(value)?;
         }
         if copied.rounded > 0 {
             stored.loss_hint =
@@ -163,13 +176,18 @@ impl Stored {
     }
 }
 
-/// Selects the rows of `part` between two ticks. `None` if the table cannot have any.
-fn condition(table: &Table, part: &Part, first: i64, last: i64) -> Result<Option<String>> {
+fn count_of(value: &Value) -> Result<u64> {
+    let Value::Int(value) = value else { return Err(Error::internal("a count is no integer")) };
+    u64::try_from(*value).map_err(Error::internal)
+}
+
+/// Selects the rows with `policy` in `_rp` between two ticks. `None` if the table cannot have any.
+fn condition(table: &Table, policy: Option<&str>, first: i64, last: i64) -> Result<Option<String>> {
     let time =
         table.columns.schema.columns.first().ok_or_else(|| Error::internal("a table without columns"))?;
     let times = format!("{} BETWEEN {first} AND {last}", quote_name(&time.name));
     let tag = table.columns.find(Key::Policy).map(|(_, tag)| quote_name(&tag.name));
-    Ok(match (tag, &part.policy.stored_name) {
+    Ok(match (tag, policy) {
         (Some(tag), Some(policy)) => Some(format!("{times} AND {tag} = {}", quote_text(policy))),
         (Some(tag), None) => Some(format!("{times} AND {tag} IS NULL")),
         (None, Some(_)) => None,

@@ -4,9 +4,10 @@ use std::rc::Rc;
 
 use client::Connection;
 use import::{Dnodes, Reporter as _, excerpt};
-use model::{Code, Error, Precision, Result, quote_name, quote_text};
+use model::{Code, DatabaseOptions, Error, Precision, Result, Value, quote_name, quote_text};
+use sql::ast::Statement;
 
-use super::catalog::Policy;
+use super::catalog::{Catalog, Policy};
 use crate::import::report::Progress;
 use crate::query::values;
 
@@ -25,19 +26,28 @@ pub(super) async fn prepare(
     connection: &Connection,
     name: &str,
     wanted: Option<Precision>,
-    policies: &[Rc<Policy>],
+    catalog: &Catalog,
     progress: &Progress,
 ) -> Result<Database> {
+    let default = catalog.default_policy();
     if find(connection, name).await?.is_none() {
         let dnodes = Dnodes::of(values(connection, Dnodes::QUERY).await)?;
         let replica =
             if dnodes.replicas() == 1 { String::new() } else { format!(" REPLICA {}", dnodes.replicas()) };
+        let policy = if default == DatabaseOptions::AUTOGEN {
+            String::new()
+        } else {
+            format!(" {}", policy_option(default))
+        };
         let options =
-            format!("PRECISION '{}' KEEP {NEW_KEEP_DAYS}{replica}", wanted.unwrap_or(Precision::Ns));
+            format!("PRECISION '{}' KEEP {NEW_KEEP_DAYS}{replica}{policy}", wanted.unwrap_or(Precision::Ns));
         connection.sql(&format!("CREATE DATABASE IF NOT EXISTS {} {options}", quote_name(name))).await?;
         progress.note(&format!("created database {name}: {options}"));
         let warning = dnodes.single_replica_warning(name).filter(|_| dnodes.replicas() == 1);
-        warning.into_iter().chain(retention_note(name, policies)).for_each(|text| progress.note(&text));
+        warning
+            .into_iter()
+            .chain(retention_note(name, &catalog.policies))
+            .for_each(|text| progress.note(&text));
     }
     let database = find(connection, name).await?.ok_or_else(|| Error::with(Code::DatabaseNotExist, name))?;
     if let Some(wanted) = wanted.filter(|wanted| *wanted != database.precision) {
@@ -47,7 +57,55 @@ pub(super) async fn prepare(
             Error::text(Code::InvalidParameters, text).hint("remove --precision, or choose another --into")
         );
     }
+    name_default_policy(connection, name, default, progress).await?;
     Ok(database)
+}
+
+/// Fails unless the default policy has the name `wanted`, or can take it without changing what a query finds.
+async fn name_default_policy(
+    connection: &Connection,
+    database: &str,
+    wanted: &str,
+    progress: &Progress,
+) -> Result<()> {
+    let shown = values(connection, &format!("SHOW CREATE DATABASE {}", quote_name(database))).await?;
+    let Some([_, Value::Text(definition)]) = shown.first().map(Vec::as_slice) else {
+        return Err(Error::internal("a database without a definition"));
+    };
+    let current = default_policy(definition)?;
+    if current == wanted {
+        return Ok(());
+    }
+    let alter = format!("ALTER DATABASE {} {}", quote_name(database), policy_option(wanted));
+    let first_table = format!(
+        "SELECT table_name FROM information_schema.ins_tables WHERE db_name = {} LIMIT 1",
+        quote_text(database)
+    );
+    if current != DatabaseOptions::AUTOGEN || !values(connection, &first_table).await?.is_empty() {
+        let text = format!(
+            "the default retention policy is {} in InfluxDB, and {} in database {database}",
+            excerpt(wanted),
+            excerpt(&current)
+        );
+        let hint =
+            format!("choose another --into, or rename the policy, which keeps its points, with {alter}");
+        return Err(Error::text(Code::InvalidParameters, text).hint(hint));
+    }
+    connection.sql(&alter).await.map_err(|error| error.about(format_args!("(the copy needs {alter})")))?;
+    progress.note(&format!("named the default retention policy: {alter}"));
+    Ok(())
+}
+
+fn policy_option(name: &str) -> String {
+    format!("DEFAULT_POLICY {}", quote_text(name))
+}
+
+/// The name of the default policy in a CREATE DATABASE statement.
+fn default_policy(definition: &str) -> Result<String> {
+    match sql::parser::parse(definition)? {
+        Statement::CreateDatabase { options, .. } => Ok(options.default_policy_name().to_owned()),
+        _ => Err(Error::internal("the definition of a database is another statement")),
+    }
 }
 
 async fn find(connection: &Connection, name: &str) -> Result<Option<Database>> {
@@ -78,6 +136,15 @@ fn retention_note(database: &str, policies: &[Rc<Policy>]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_default_policy_is_read_from_the_definition() {
+        let read = |option: &str| default_policy(&format!("CREATE DATABASE `d` KEEP 30d {option}")).unwrap();
+        assert_eq!(read(""), "autogen");
+        for name in ["One Year", "it's", r"a\b"] {
+            assert_eq!(read(&policy_option(name)), name);
+        }
+    }
 
     #[test]
     fn a_shorter_keep_is_suggested_only_if_all_policies_expire() {

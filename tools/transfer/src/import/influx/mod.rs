@@ -53,8 +53,7 @@ pub(super) async fn run(args: &ImportArgs) -> Result<Summary> {
         progress.skipped(error);
     }
     let name = args.into.database_for(&source.address.database);
-    let database =
-        database::prepare(&connection, name, args.options.precision, &catalog.policies, &progress).await?;
+    let database = database::prepare(&connection, name, args.options.precision, &catalog, &progress).await?;
     let identity = format!("{:?} into {name:?} created {}", source.address.shown, database.created);
     let mut state = State::open(args.influx.state_path(name), &identity)?;
     let job = Job {
