@@ -139,6 +139,7 @@ fn measure(dir: &Path, level: i32, rows: &Rows, names: &Names) {
         duration_ticks: 10 * DAY_MS,
         levels: CompressionLevels { flush: level, compaction: level },
         memory: Arc::default(),
+        cold: None,
     };
     let mut store = Store::new(options, Arc::new(StdDisk), Manifest::default()).unwrap();
     let (mut version, mut flushing) = (0, 0.0);

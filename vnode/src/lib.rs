@@ -21,8 +21,9 @@
 //! 7. [`state`], `options`, `served_rows`, `marker`: the deterministic state machine; options for opening a vnode;
 //!    which row numbers clients hold; small files.
 //! 8. [`record`], [`store`]: WAL record bodies; memtables and data files.
-//! 9. `held_space`, `growth`, `arrays`, `block`, `blocking`, `conversion`, `discarded`, `expired`, `flush_trigger`,
-//!    `retention`, `status`: basic types and helpers.
+//! 9. [`cold`]: objects, stubs and the block cache of the cold tier.
+//! 10. `held_space`, `growth`, `arrays`, `block`, `blocking`, `conversion`, `discarded`, `expired`, `flush_trigger`,
+//!     `retention`, `status`: basic types and helpers.
 
 mod arrays;
 mod background;
@@ -30,6 +31,7 @@ pub mod block;
 mod blocking;
 pub mod changes;
 mod checkpoint;
+pub mod cold;
 mod conversion;
 mod digest;
 mod discarded;

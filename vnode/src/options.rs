@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use model::{ClusterLevel, DatabaseInfo, DnodeId, Result, ServiceReader, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
+use crate::cold::ColdTier;
 use crate::held_space::HeldSpace;
 use crate::store::VnodeMemory;
 
@@ -31,6 +32,8 @@ pub struct VnodeOptions {
     pub current_options: Option<Arc<dyn OptionsSource>>,
     /// Lists the services that read this vgroup. `None` if there are none.
     pub readers: Option<Arc<dyn ReaderSource>>,
+    /// The node's cold tier. Without it nothing moves, and rows of remote files cannot be read.
+    pub cold: Option<Arc<ColdTier>>,
 }
 
 /// This node's view of the streams, alerts, integrations and queues.

@@ -132,6 +132,7 @@ impl Loading {
             duration_ticks: self.database.options.duration_ticks(),
             levels: CompressionLevels::default(),
             memory: Arc::clone(&self.memory),
+            cold: self.cold.clone(),
         };
         let mut store = Store::new(options, Arc::clone(&self.disk), manifest)?;
         store.set_options(&self.database.options);

@@ -122,6 +122,7 @@ pub(super) fn load(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<Loade
         replication: raft::Replication::default(),
         current_options: None,
         readers: None,
+        cold: None,
     };
     Loading::new(&options, disk).load()
 }

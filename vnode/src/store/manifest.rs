@@ -7,6 +7,8 @@ use model::{TableUid, Version};
 use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
 
+use crate::cold::RemoteFile;
+
 /// The data files and the deletions not yet applied to them. A manifest is replaced atomically, and a file is
 /// visible once a manifest lists it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -85,9 +87,30 @@ pub struct FileMeta {
     pub footer_bytes: u32,
     /// CRC-32 of the footer. Checked at startup, when verifying whole files would take too long.
     pub footer_checksum: u32,
+    /// Set if the content is in the cold tier. The other fields still describe the whole file. Postcard skips it.
+    #[serde(skip)]
+    pub remote: Option<RemoteFile>,
 }
 
 impl FileMeta {
+    /// The name of what the data directory has of it: the file itself, or its stub.
+    #[must_use]
+    pub fn local_name(&self) -> String {
+        self.remote.map_or_else(|| self.name.clone(), |remote| remote.object.stub_name(&self.name))
+    }
+
+    /// The size of the file or stub in the data directory.
+    #[must_use]
+    pub fn local_bytes(&self) -> u64 {
+        self.remote.map_or(self.bytes, |remote| remote.stub_bytes)
+    }
+
+    /// The size of its object; 0 for a local file.
+    #[must_use]
+    pub fn remote_bytes(&self) -> u64 {
+        self.remote.map_or(0, |_| self.bytes)
+    }
+
     /// The time range of the file's rows.
     #[must_use]
     pub const fn time(&self) -> TimeRange {

@@ -62,6 +62,7 @@ use self::file::{DataFile, manifest_entries, owner_files, sort_files};
 use self::flush::WriteOptions;
 use self::memtable::{Added, Memtable, Packed, Packer};
 use crate::block::RowBlock;
+use crate::cold::ColdTier;
 
 pub(crate) use budget::{Charge, Holder};
 pub use cache::{LastRows, LoadedRows};
@@ -72,7 +73,7 @@ pub use compaction::{
 pub use cut_offs::CutOffs;
 pub(crate) use discard::VerifiedFile;
 pub use discard::bucket_in_name;
-pub use file::verify_file;
+pub use file::{open_remote, verify_file};
 pub(crate) use file::{check_manifest_is_current, io_error};
 pub use flush::{FlushJob, FlushOutcome, SchemaSource};
 pub use format::encode::CompressionLevels;
@@ -107,6 +108,8 @@ pub struct StoreOptions {
     pub levels: CompressionLevels,
     /// The memory shared with other vnodes.
     pub memory: Arc<VnodeMemory>,
+    /// The node's cold tier, if it has one.
+    pub cold: Option<Arc<ColdTier>>,
 }
 
 /// The rows of one vnode. Synchronous: applying a record does no I/O, and the caller provides locking.
@@ -189,7 +192,7 @@ impl Store {
             .files
             .into_iter()
             .map(|meta| {
-                Arc::new(DataFile::new(Arc::clone(&disk), &options.dir, meta, options.memory.pages()))
+                Arc::new(DataFile::new(Arc::clone(&disk), &options.dir, meta, options.memory.pages(), options.cold.clone()))
             })
             .collect();
         sort_files(&mut files);
@@ -400,8 +403,8 @@ impl Store {
         let files = Arc::make_mut(&mut self.files);
         for meta in outcome.files {
             let owner = meta.owner;
-            let StoreOptions { dir, memory, .. } = &self.options;
-            let file = Arc::new(DataFile::new(Arc::clone(&self.disk), dir, meta, memory.pages()));
+            let StoreOptions { dir, memory, cold, .. } = &self.options;
+            let file = Arc::new(DataFile::new(Arc::clone(&self.disk), dir, meta, memory.pages(), cold.clone()));
             if self.deletions.dropped_owners.contains_key(&owner) {
                 // The owner was dropped during the flush, and no manifest lists the file.
                 file.mark_obsolete();

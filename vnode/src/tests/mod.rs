@@ -117,6 +117,7 @@ pub(super) fn options(dir: &Path, database: DatabaseInfo) -> VnodeOptions {
         replication: Default::default(),
         current_options: None,
         readers: None,
+        cold: None,
     }
 }
 

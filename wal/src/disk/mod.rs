@@ -150,7 +150,10 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
 pub trait DiskLock: Send + Sync + fmt::Debug {}
 
 /// Writes all of `bufs` at `offset`, in as few calls as the disk allows.
-pub(crate) fn write_all_at(
+///
+/// # Errors
+/// Any I/O error. A part may have been written.
+pub fn write_all_at(
     file: &dyn DiskFile,
     mut bufs: &mut [IoSlice<'_>],
     mut offset: u64,

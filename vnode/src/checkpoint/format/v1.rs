@@ -40,7 +40,7 @@ frozen!(struct FileMeta => store::FileMeta {
     checksum: u32,
     footer_bytes: u32,
     footer_checksum: u32,
-});
+} with { remote: None });
 frozen!(enum DeleteScope => store::DeleteScope { All, Tables(value: Vec<u64>) });
 frozen!(struct Tombstone => store::Tombstone {
     owner: u64,

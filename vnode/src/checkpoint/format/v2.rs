@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use stored_types::pb::vnode as pb;
 use stored_types::{FromStored, ToStored, enumeration, message, oneof};
 
-use crate::{checkpoint, expired, record, retention, state, store};
+use crate::{checkpoint, cold, expired, record, retention, state, store};
 
 message!(checkpoint::Header = pb::Header { vgroup, raft, manifest, received_ns, next_table });
 message!(store::Manifest = pb::Manifest { files, tombstones, dropped, next_generation });
@@ -28,8 +28,10 @@ message!(
         checksum,
         footer_bytes,
         footer_checksum,
+        remote,
     }
 );
+message!(cold::RemoteFile = pb::RemoteFile { object, stub_bytes });
 oneof!(store::DeleteScope = pb::DeleteScope in delete_scope { All {}, Tables(value) });
 message!(
     store::Tombstone =
@@ -81,6 +83,19 @@ message!(
 );
 oneof!(record::TopicKind = pb::TopicKind in topic_kind { Query {}, Stable { stable }, Database {} });
 enumeration!(record::TopicMeta = pb::TopicMeta { Without, With, Only });
+
+impl ToStored<String> for cold::ObjectName {
+    fn to_stored(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl FromStored<String> for cold::ObjectName {
+    fn from_stored(stored: String) -> model::Result<Self> {
+        let invalid = || model::Error::with(model::Code::Damaged, format!("invalid object name {stored}"));
+        Self::parse(&stored).ok_or_else(invalid)
+    }
+}
 
 impl ToStored<Vec<u8>> for record::SnapshotCursor {
     fn to_stored(&self) -> Vec<u8> {

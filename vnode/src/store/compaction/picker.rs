@@ -206,8 +206,9 @@ mod tests {
             checksum: 0,
             footer_bytes: 0,
             footer_checksum: 0,
+            remote: None,
         };
-        Arc::new(DataFile::new(Arc::new(StdDisk), Path::new("data"), meta, &Arc::new(PageCache::new(0))))
+        Arc::new(DataFile::new(Arc::new(StdDisk), Path::new("data"), meta, &Arc::new(PageCache::new(0)), None))
     }
 
     #[test]

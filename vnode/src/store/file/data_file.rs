@@ -32,12 +32,13 @@ use crate::store::format::table_index::{self, TableIndex};
 use crate::store::format::{block_sums, page_width};
 use crate::store::manifest::FileMeta;
 
-/// Verifies the length, footer and content of a file in `dir` against its manifest entry. Blocks.
+/// Verifies the length, footer and content of a file in `dir` against its manifest entry. Of a remote file, it
+/// verifies only the stub. Blocks.
 ///
 /// # Errors
 /// `Damaged` with the mismatch, or an I/O error.
 pub fn verify_file(disk: &Arc<dyn Disk>, dir: &Path, meta: &FileMeta) -> Result<()> {
-    DataFile::new(Arc::clone(disk), dir, meta.clone(), &Arc::new(PageCache::new(0))).verify()
+    DataFile::new(Arc::clone(disk), dir, meta.clone(), &Arc::new(PageCache::new(0)), None).verify()
 }
 
 /// A file that is in the manifest, or was until recently.
@@ -62,8 +63,11 @@ pub(crate) struct DataFile {
 }
 
 impl DataFile {
-    pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, meta: FileMeta, cache: &Arc<PageCache>) -> Self {
-        let path = dir.join(&meta.name);
+    pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, meta: FileMeta, cache: &Arc<PageCache>, tier: Option<Arc<ColdTier>>) -> Self {
+        Self::at(disk, dir.join(meta.local_name()), meta, cache, tier)
+    }
+
+    pub(super) fn at(disk: Arc<dyn Disk>, path: PathBuf, meta: FileMeta, cache: &Arc<PageCache>, tier: Option<Arc<ColdTier>>) -> Self {
         Self {
             damage: Arc::new(Damage::new(path.clone(), meta.time())),
             meta,
@@ -77,6 +81,38 @@ impl DataFile {
             is_kept_aside: AtomicBool::new(false),
             discarded: AtomicBool::new(false),
         }
+    }
+
+    /// Whether its content is in the cold tier. Reads of its rows must then run in [`ColdTier::run`]. Opening it, its
+    /// table index, statistics and block sums need no request.
+    pub(crate) const fn is_remote(&self) -> bool {
+        self.meta.remote.is_some()
+    }
+
+    /// The node's tier, also for a local file.
+    pub(crate) const fn tier(&self) -> Option<&Arc<ColdTier>> {
+        self.tier.as_ref()
+    }
+
+    /// Why its object cannot be read, if the last attempt found it lost. Unlike damage, this does not stop reads, and it
+    /// ends when a read of the same place or [`check_object`](Self::check_object) succeeds.
+    pub(crate) fn lost(&self) -> Option<Error> {
+        self.loss.get()
+    }
+
+    /// The same file for one pass over its rows, which neither uses nor fills the block cache. The result pins this file
+    /// and shares its damage and loss. A local file is returned as it is.
+    pub(crate) fn uncached(self: &Arc<Self>) -> Arc<Self> {
+        if !self.is_remote() || self.original.is_some() {
+            return Arc::clone(self);
+        }
+        let (disk, path) = (Arc::clone(&self.disk), self.path.clone());
+        let mut twin = Self::at(disk, path, self.meta.clone(), &self.cache, self.tier.clone());
+        twin.damage = Arc::clone(&self.damage);
+        twin.loss = Arc::clone(&self.loss);
+        twin.discarded = Arc::clone(&self.discarded);
+        twin.original = Some(Arc::clone(self));
+        Arc::new(twin)
     }
 
     /// Checks existence, length and footer checksum without reading the whole file. Returns the file and its footer.
@@ -362,6 +398,21 @@ impl OpenFile {
     /// Reads and verifies the whole pieces that contain `bytes`, into `buffer`. Also returns their offset.
     pub(super) fn pieces(&self, bytes: &Range<u64>, buffer: BytesMut) -> Result<(u64, Bytes)> {
         self.damage.record(self.chunks.pieces(bytes, buffer).map_err(|e| read_error(&self.path, e)))
+    }
+
+    /// Whether reads of its pages may wait for the cold store.
+    pub(crate) fn is_remote(&self) -> bool {
+        self.chunks.remote().is_some()
+    }
+
+    /// Starts to fetch the blocks of the byte `ranges` that are not cached, in one round of parallel requests, and returns
+    /// without waiting. Later reads share those requests and report their errors. Ranges may overlap and have any order.
+    /// What exceeds the room for prefetching, at least 32 MiB for the node, is left out from the end of the list. Does nothing
+    /// for a local file.
+    pub(crate) fn prefetch(&self, ranges: &[Range<u64>]) {
+        if let Some(remote) = self.chunks.remote() {
+            remote.prefetch(ranges);
+        }
     }
 
     /// Returns the block sums. Blocks on a cache miss. They are not pinned, because they are large for files with

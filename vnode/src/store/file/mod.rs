@@ -13,9 +13,11 @@ mod extent;
 mod leaf_decoder;
 mod links;
 mod list;
+mod loss;
 mod orphans;
 mod read_history;
 mod reader;
+mod remote;
 mod sparse_block;
 #[cfg(test)]
 mod tests;
@@ -34,4 +36,6 @@ pub(crate) use list::{manifest_entries, owner_files, owner_range, sort_files};
 pub(crate) use orphans::{check_manifest_is_current, data_files};
 pub(crate) use read_history::LastRead;
 pub(crate) use reader::{Decoded, ReadOptions, RowRange, RowReader, trim_to_time};
+pub(crate) use remote::Moved;
+pub use remote::open_remote;
 pub(crate) use writer::{FileSpec, FileWriter};

@@ -91,8 +91,9 @@ fn open(bytes: &[u8], rows: usize) -> TestFile {
         checksum: crc32fast::hash(bytes),
         footer_bytes: 0,
         footer_checksum: 0,
+        remote: None,
     };
-    let file = DataFile::new(Arc::new(StdDisk), dir.path(), meta, &Arc::new(PageCache::new(1 << 30)));
+    let file = DataFile::new(Arc::new(StdDisk), dir.path(), meta, &Arc::new(PageCache::new(1 << 30)), None);
     TestFile { file: file.open().unwrap(), _dir: dir }
 }
 

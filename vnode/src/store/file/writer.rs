@@ -66,10 +66,10 @@ pub(crate) struct FileWriter {
 }
 
 /// Deletes an unfinished file on drop, so that it does not use up a full disk.
-struct Temporary {
-    disk: Arc<dyn Disk>,
-    path: PathBuf,
-    is_renamed: bool,
+pub(super) struct Temporary {
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) path: PathBuf,
+    pub(super) is_renamed: bool,
 }
 
 impl Drop for Temporary {
@@ -238,6 +238,7 @@ impl FileWriter {
             checksum,
             footer_bytes: footer.0,
             footer_checksum: footer.1,
+            remote: None,
         })
     }
 }

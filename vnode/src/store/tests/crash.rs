@@ -24,6 +24,7 @@ fn open_on(disk: &SimDisk, manifest: Manifest) -> Store {
         duration_ticks: DURATION,
         levels: CompressionLevels::default(),
         memory: Arc::default(),
+        cold: None,
     };
     let store = Store::new(options, Arc::new(disk.clone()), manifest).unwrap();
     store.remove_orphans().unwrap();

@@ -104,6 +104,7 @@ fn with_one_bucket() -> Fixture {
         duration_ticks: 10_000_000,
         levels: CompressionLevels::default(),
         memory: Arc::default(),
+        cold: None,
     };
     fixture.store = Store::new(options, Arc::new(StdDisk), Manifest::default()).unwrap();
     fixture

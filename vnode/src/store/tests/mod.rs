@@ -362,6 +362,7 @@ pub(super) fn open(dir: &TempDir, manifest: Manifest) -> Result<Store> {
         duration_ticks: DURATION,
         levels: CompressionLevels::default(),
         memory: Arc::default(),
+        cold: None,
     };
     let store = Store::new(options, Arc::new(StdDisk), manifest)?;
     store.remove_orphans()?;

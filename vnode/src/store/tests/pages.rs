@@ -132,6 +132,7 @@ fn a_scan_that_is_larger_than_the_cache_leaves_it_alone() {
         duration_ticks: DURATION,
         levels: CompressionLevels::default(),
         memory: Arc::clone(&memory),
+        cold: None,
     };
     fixture.store = Store::new(options, Arc::new(StdDisk), fixture.store.manifest()).unwrap();
     let cached_after = |names: &[&str]| {

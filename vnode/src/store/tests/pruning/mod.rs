@@ -35,6 +35,7 @@ fn fixture() -> Fixture {
         duration_ticks: BUCKET,
         levels: CompressionLevels::default(),
         memory: Arc::default(),
+        cold: None,
     };
     let store = Store::new(options, Arc::new(StdDisk), Manifest::default()).unwrap();
     let mut catalogue = Catalogue::new();

@@ -1,0 +1,183 @@
+//! The methods of a [`DataFile`] that move it between the tiers and check its object.
+
+use std::io::IoSlice;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::{StreamExt as _, TryStreamExt as _};
+use model::invariant::{self, Invariant as _};
+use model::Result;
+use wal::disk::{Disk, DiskFile};
+
+use super::data_file::DataFile;
+use super::error::io_error;
+use super::writer::Temporary;
+use crate::blocking::blocking;
+use crate::cold::{ColdTier, PART_BYTES, RemoteContent, Upload};
+use crate::store::cache::PageCache;
+use crate::store::manifest::FileMeta;
+
+/// A download syncs after this many bytes, because a WAL fsync waits for the writes queued before it.
+const UNSYNCED_BYTES: u64 = 32 << 20;
+
+/// Opens the content of the remote file `meta`, whose stub is at `stub`. Makes no request. Blocks.
+///
+/// # Errors
+/// `Damaged` if the stub is missing or corrupt, or an I/O error.
+pub fn open_remote(
+    tier: &ColdTier,
+    disk: &Arc<dyn Disk>,
+    stub: &Path,
+    meta: &FileMeta,
+) -> Result<RemoteContent> {
+    let pages = Arc::new(PageCache::new(0));
+    let file = DataFile::at(Arc::clone(disk), stub.to_owned(), meta.clone(), &pages, None);
+    RemoteContent::new(tier, &file.stub()?)
+}
+
+/// A file in its new tier. It is durable, but no manifest lists it yet. Dropping this deletes it.
+#[derive(Debug)]
+pub(crate) struct Moved(DataFile);
+
+impl Moved {
+    /// The file to install in place of the old one. Do not build another from its `meta`: this one knows whether a reader
+    /// still holds an older local file of the same name.
+    pub(crate) fn into_file(self) -> Arc<DataFile> {
+        self.0.mark_current();
+        Arc::new(self.0)
+    }
+}
+
+impl DataFile {
+    /// Uploads this local file while checking its CRC, confirms the lengths, and writes the stub durably. Files without
+    /// piece checksums need no rewrite, because the stub has its own. A CRC mismatch is recorded as damage. The future may
+    /// be dropped at any time.
+    pub(crate) fn upload(self: &Arc<Self>) -> BoxFuture<'static, Result<Moved>> {
+        let file = Arc::clone(self);
+        Box::pin(async move {
+            invariant::ensure(!file.is_remote(), "only a local file is uploaded")?;
+            let tier = file.tier().invariant("a file is only uploaded with a tier")?;
+            let mut upload = Upload::begin(tier, file.meta.bytes)?;
+            let local = Arc::clone(&file);
+            let (source, tail_start) = blocking(move || local.open_for_upload()).await?;
+            for _ in 0..file.meta.bytes.div_ceil(PART_BYTES) {
+                let (local, source) = (Arc::clone(&file), Arc::clone(&source));
+                let part;
+                (upload, part) = blocking(move || {
+                    let part = local.recorded(upload.read_part(&*source).map_err(|e| local.read_error(e)))?;
+                    Ok((upload, part))
+                })
+                .await?;
+                upload.put(part).await?;
+            }
+            file.recorded(file.compare_checksum(upload.checksum()))?;
+            upload.confirm().await?;
+            blocking(move || file.write_stub(&upload, &*source, tail_start)).await
+        })
+    }
+
+    fn write_stub(&self, upload: &Upload, source: &dyn DiskFile, tail_start: u64) -> Result<Moved> {
+        let stub = self.recorded(upload.stub(source, tail_start).map_err(|e| self.read_error(e)))?;
+        let remote = Some(upload.remote_file(&stub));
+        let moved = Moved(self.successor(FileMeta { remote, ..self.meta.clone() }));
+        let mut output = Output::create(&moved.0)?;
+        output.append(&stub)?;
+        output.finish(&moved.0)?;
+        Ok(moved)
+    }
+
+    /// Downloads this remote file, without the cache, to a durable local one. A lost object is recorded. The future may be
+    /// dropped at any time. Two downloads of one file must not run at once.
+    pub(crate) fn download(self: &Arc<Self>) -> BoxFuture<'static, Result<Moved>> {
+        let file = Arc::clone(self);
+        Box::pin(async move {
+            let content = file.content().await?;
+            let local = file.successor(FileMeta { remote: None, ..file.meta.clone() });
+            let (mut output, local) = blocking(move || Ok((Output::create(&local)?, local))).await?;
+            let mut chunks = content.stream(0..content.bytes());
+            while let Some(chunk) = chunks.next().await {
+                let chunk = file.loss().record(Some(output.written), chunk)?;
+                output = blocking(move || output.append(&chunk).map(|()| output)).await?;
+            }
+            file.recorded(file.compare_checksum(output.checksum.clone().finalize()))?;
+            blocking(move || output.finish(&local).map(|()| Moved(local))).await
+        })
+    }
+
+    /// Checks that the object exists and has its length, and with `read` also its content. Records a loss, or that there
+    /// is none any more: for that it reads the place again where an earlier read has failed. Does nothing for a local file.
+    ///
+    /// # Errors
+    /// `ColdObjectLost`, `ColdStoreUnavailable`, `TieringNotConfigured`, or `Damaged` for the stub.
+    pub(crate) fn check_object(self: &Arc<Self>, read: bool) -> BoxFuture<'static, Result<()>> {
+        let file = Arc::clone(self);
+        Box::pin(async move {
+            let Some(remote) = file.meta.remote else { return Ok(()) };
+            let length = file.required_tier()?.check_length(remote.object, file.meta.bytes).await;
+            file.loss().record(None, length)?;
+            let suspect = file.loss().suspect_bytes();
+            if let Some(range) = if read { Some(0..file.meta.bytes) } else { suspect } {
+                file.read_object(range).await?;
+            }
+            file.loss().clear();
+            Ok(())
+        })
+    }
+
+    async fn read_object(self: &Arc<Self>, range: Range<u64>) -> Result<()> {
+        let mut offset = range.start;
+        let mut chunks = self.content().await?.stream(range);
+        while let Some(chunk) = self.loss().record(Some(offset), chunks.try_next().await)? {
+            offset += chunk.len() as u64;
+        }
+        Ok(())
+    }
+
+    async fn content(self: &Arc<Self>) -> Result<RemoteContent> {
+        let file = Arc::clone(self);
+        blocking(move || {
+            let tier = file.required_tier()?;
+            file.recorded(file.stub().and_then(|stub| RemoteContent::new(tier, &stub)))
+        })
+        .await
+    }
+}
+
+/// A stub or a downloaded file under its temporary name.
+struct Output {
+    file: Arc<dyn DiskFile>,
+    temporary: Temporary,
+    written: u64,
+    synced: u64,
+    checksum: crc32fast::Hasher,
+}
+
+impl Output {
+    fn create(target: &DataFile) -> Result<Self> {
+        let (disk, path): (_, PathBuf) = (Arc::clone(target.disk()), target.temporary_path());
+        let file = disk.create(&path).map_err(|e| io_error("create data file", &path, e))?;
+        let temporary = Temporary { disk, path, is_renamed: false };
+        Ok(Self { file, temporary, written: 0, synced: 0, checksum: crc32fast::Hasher::new() })
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> Result<()> {
+        let failed = |e| io_error("write data file", &self.temporary.path, e);
+        wal::disk::write_all_at(&*self.file, &mut [IoSlice::new(bytes)], self.written).map_err(failed)?;
+        self.checksum.update(bytes);
+        self.written += bytes.len() as u64;
+        if self.written - self.synced >= UNSYNCED_BYTES {
+            self.file.sync().map_err(failed)?;
+            self.synced = self.written;
+        }
+        Ok(())
+    }
+
+    fn finish(mut self, target: &DataFile) -> Result<()> {
+        self.file.sync().map_err(|e| io_error("write data file", &self.temporary.path, e))?;
+        target.take_name(&self.temporary.path)?;
+        self.temporary.is_renamed = true;
+        Ok(())
+    }
+}
