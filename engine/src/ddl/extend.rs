@@ -186,7 +186,10 @@ fn refusal(error: Error) -> Result<Result<()>> {
     use ErrorKind::{Damaged, Denied, Internal};
     if is_overtaken(&error) {
         Ok(Ok(()))
-    } else if error.may_retry() || matches!(error.code().kind(), Damaged | Denied | Internal) {
+    } else if error.may_retry()
+        || matches!(error.code().kind(), Damaged | Denied | Internal)
+        || matches!(error.code(), Code::ColdObjectLost | Code::TieringNotConfigured)
+    {
         Err(error)
     } else {
         Ok(Err(error))

@@ -4,6 +4,7 @@ mod alter;
 mod extend;
 mod kafka;
 mod keep;
+mod keep_local;
 mod retype;
 mod retype_readers;
 mod stables;
@@ -19,6 +20,7 @@ use model::{Error, Feature, Result};
 use query::ast::{Right, Statement};
 use routing::MetadataChange;
 
+use self::keep_local::KeepLocal;
 use crate::engine::Engine;
 use crate::session::{Session, StatementContext};
 
@@ -48,7 +50,7 @@ impl Engine {
         Box::pin(async move { self.define_with_note(session, cx, statement).await.map(drop) })
     }
 
-    /// As [`Self::define`], with a note if a KEEP was not set because its table exists.
+    /// As [`Self::define`], with a note if a KEEP was not set because its table exists, or if SS_KEEPLOCAL moves nothing.
     pub(crate) fn define_with_note<'a>(
         &'a self,
         session: &'a Session,
@@ -56,6 +58,9 @@ impl Engine {
         statement: Statement,
     ) -> BoxFuture<'a, Result<Option<String>>> {
         Box::pin(async move {
+            if let Some(option) = KeepLocal::of(&statement) {
+                return Box::pin(self.define_keep_local(session, cx, statement, option)).await;
+            }
             let keeps = self.plan_keeps(session, cx, &statement).await?;
             let note = keeps.note();
             let outcome = self.define_without_keeps(session, cx, statement).await;

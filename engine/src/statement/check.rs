@@ -54,6 +54,10 @@ impl Engine {
             vgroups.sort_unstable();
             // The checks run one at a time, but the waits for missing leaders must not add up.
             let vnodes = join_all(vgroups.iter().map(|&vgroup| self.vnode_with_leader(vgroup))).await;
+            let remote_bytes = self.remote_bytes_of_replicas(&vgroups).await;
+            if remote_bytes > 0 {
+                tracing::info!(database = name, remote_bytes, "CHECK DATABASE downloads the remote files");
+            }
             let mut findings = Vec::new();
             for (vgroup, vnode) in vgroups.into_iter().zip(vnodes) {
                 let digests = match vnode {
@@ -70,8 +74,24 @@ impl Engine {
                 tracing::error!(database = name, %vgroup, dnode, note = finding.note, "replica differs");
                 metrics::counter!("tidemark_replica_mismatches_total").increment(1);
             }
-            outcome(&findings)
+            let result = outcome(&findings)?;
+            if remote_bytes == 0 {
+                return Ok(result);
+            }
+            Ok(result.with_rows_note(&format!(
+                "each check downloads about {remote_bytes} bytes from the cold store"
+            )))
         })
+    }
+
+    /// An estimate, which takes each replica to have as many as its leader.
+    async fn remote_bytes_of_replicas(&self, vgroups: &[VgroupId]) -> u64 {
+        let statuses = self.statuses(vgroups).await;
+        let metadata = self.cache.metadata();
+        let replicas =
+            |vgroup| metadata.placement(vgroup).map_or(1, |placement| placement.replicas.len().max(1));
+        let known = vgroups.iter().zip(statuses).filter_map(|(&vgroup, status)| Some((vgroup, status.ok()?)));
+        known.map(|(vgroup, status)| status.counts.remote_bytes * replicas(vgroup) as u64).sum()
     }
 }
 

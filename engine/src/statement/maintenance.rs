@@ -17,8 +17,8 @@ use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
 
-/// How many vgroups one statement flushes or trims at once. More would take the cores from writes and queries.
-const MAINTAINED_AT_ONCE: usize = 2;
+/// How many vgroups one statement flushes, trims or migrates at once. More would take the cores from writes and queries.
+pub(super) const MAINTAINED_AT_ONCE: usize = 2;
 
 impl Engine {
     /// Runs `task` on every vgroup of a database. One that fails does not stop the others, and is named in the error.
@@ -48,12 +48,7 @@ impl Engine {
                     || self.cache.layout(info.id).is_ok_and(|now| !now.log_vgroups().contains(&vgroup));
                 failed.extend(done.err().filter(|_| !is_forgotten()).map(|error| (vgroup, error)));
             }
-            let names: Vec<String> = failed.iter().map(|(vgroup, _)| vgroup.to_string()).collect();
-            let Some((_, error)) = failed.into_iter().next() else { return Ok(Outcome::Done) };
-            let (names, done) = (names.join(","), vgroups.len() - names.len());
-            let text = format!("skipped vgroups={names} (completed: {done}): {}", error.message());
-            let hint = error.help().to_owned();
-            Err(Error::text(error.code(), text).hint(hint).caused_by(error))
+            require_all_done(failed, vgroups.len()).map(|()| Outcome::Done)
         })
     }
 
@@ -109,6 +104,16 @@ impl Engine {
         run.parts.iter().for_each(|part| part.progress.stop());
         Ok(Outcome::Done)
     }
+}
+
+/// Fails with the first error of those among the `asked` vgroups that have `failed`, and names them all.
+pub(super) fn require_all_done(failed: Vec<(VgroupId, Error)>, asked: usize) -> Result<()> {
+    let names: Vec<String> = failed.iter().map(|(vgroup, _)| vgroup.to_string()).collect();
+    let Some((_, error)) = failed.into_iter().next() else { return Ok(()) };
+    let (names, done) = (names.join(","), asked - names.len());
+    let text = format!("skipped vgroups={names} (completed: {done}): {}", error.message());
+    let hint = error.help().to_owned();
+    Err(Error::text(error.code(), text).hint(hint).caused_by(error))
 }
 
 fn time_range(info: &DatabaseInfo, cx: &StatementContext, compact: &ast::Compact) -> Result<TimeRange> {

@@ -15,6 +15,7 @@ mod impact;
 mod index;
 mod kill_query;
 mod maintenance;
+mod migrate;
 mod scrub;
 mod set_tags;
 mod show;
@@ -206,7 +207,10 @@ impl Engine {
                     self.drop_damaged_file(session, cx, &file, vgroup, is_dry_run).await
                 }
                 Statement::ConfirmClock(dnode) => self.confirm_clock(session, dnode).await,
-                Statement::Scrub(dnode) => self.scrub(session, dnode).await,
+                Statement::Scrub { dnode, reads_objects } => self.scrub(session, dnode, reads_objects).await,
+                Statement::MigrateDatabase { name, is_to_local } => {
+                    self.migrate(session, &name, is_to_local).await
+                }
                 Statement::Compact(compact) => self.compact(session, cx, &compact),
                 Statement::KillCompact(id) => self.kill_compact(session, id),
                 Statement::KillQuery(id) => self.kill_query(session, &id),

@@ -14,14 +14,19 @@ impl Engine {
         &'a self,
         session: &'a Session,
         only: Option<DnodeId>,
+        reads_objects: bool,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
             if !self.cache.metadata().privileges(&session.user).is_super() {
                 return Err(Error::of(Code::NoPrivilege).hint("ask root to run SCRUB"));
             }
             self.cache.metadata().level().require(Feature::Scrub)?;
+            if reads_objects {
+                self.cache.metadata().level().require(Feature::Tiering)?;
+            }
             let dnodes = self.chosen_dnodes(only)?;
-            let answers = join_all(dnodes.iter().map(|&dnode| self.cluster.start_scrub(dnode))).await;
+            let answers =
+                join_all(dnodes.iter().map(|&dnode| self.cluster.start_scrub(dnode, reads_objects))).await;
             let (failed, errors): (Vec<String>, Vec<Error>) = (dnodes.iter().zip(answers))
                 .filter_map(|(dnode, answer)| Some((dnode.to_string(), answer.err()?)))
                 .unzip();

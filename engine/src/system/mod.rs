@@ -23,6 +23,7 @@ mod subscriptions;
 mod table;
 mod table_search;
 mod tables;
+mod tiering;
 mod tokens;
 mod topology;
 mod transactions;
@@ -94,6 +95,7 @@ impl Engine {
                 "ins_dnodes" => self.ins_dnodes(session).await,
                 "ins_clocks" => self.ins_clocks().await,
                 "ins_scrubs" => self.ins_scrubs().await,
+                "ins_tiering" => self.ins_tiering().await,
                 "ins_mnodes" => self.ins_mnodes().await,
                 "ins_cluster" => self.ins_cluster(),
                 "ins_variables" => self.ins_variables(),

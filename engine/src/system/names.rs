@@ -23,6 +23,7 @@ const TABLES: &[&str] = &[
     "ins_subscriptions",
     "ins_tables",
     "ins_tags",
+    "ins_tiering",
     "ins_tokens",
     "ins_topics",
     "ins_transaction_details",
@@ -47,6 +48,7 @@ const SYSINFO_TABLES: &[&str] = &[
     "ins_dnode_variables", "ins_dnodes", "ins_encryptions", "ins_filesets", "ins_grants", "ins_grants_full",
     "ins_grants_logs", "ins_machines", "ins_mnodes", "ins_modules", "ins_qnodes", "ins_snodes", "ins_user_privileges",
     "ins_users", "ins_users_full", "ins_variables", "ins_vgroups", "ins_vnodes", "ins_xnodes", "ins_scrubs",
+    "ins_tiering",
 ];
 
 /// Whether reading a system table needs SYSINFO.

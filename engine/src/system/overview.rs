@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use mnode::Access;
 use model::{ClockStatus, DatabaseId, DnodeId, VgroupId};
-use routing::{DnodeLoad, MNODE_GROUP};
+use routing::{DnodeLoad, MNODE_GROUP, TierReport};
 use vnode::VnodeCounts;
 
 use super::topology::Topology;
@@ -41,6 +41,8 @@ pub struct NodeOverview {
     pub load: Option<DnodeLoad>,
     /// The damage in its replica of the mnode. Only for super users.
     pub mnode_damage: Option<String>,
+    /// Its use of the cold store. Only for super users, and only if it answers.
+    pub tier: Option<TierReport>,
 }
 
 /// One vgroup.
@@ -80,8 +82,12 @@ impl Engine {
     #[inline(never)]
     pub fn cluster_overview<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, ClusterOverview> {
         Box::pin(async move {
-            let (topology, vgroups, loads) =
-                tokio::join!(self.topology(), self.visible_vgroups(session), self.cluster.loads());
+            let (topology, vgroups, loads, tiers) = tokio::join!(
+                self.topology(),
+                self.visible_vgroups(session),
+                self.cluster.loads(),
+                self.tier_reports()
+            );
             let is_super = topology.metadata.privileges(&session.user).is_super();
             let nodes = self.dnodes().into_iter().map(|dnode| NodeOverview {
                 id: dnode.id,
@@ -93,6 +99,8 @@ impl Engine {
                 mnode_damage: Some(topology.replica(MNODE_GROUP, dnode.id))
                     .filter(|replica| is_super && replica.status == "damaged")
                     .and_then(|replica| replica.note.map(str::to_owned)),
+                tier: (tiers.iter().find(|(id, _)| is_super && *id == dnode.id))
+                    .and_then(|(_, answer)| answer.as_ref().ok().cloned()),
             });
             let databases = self.visible_databases(session, Access::any);
             ClusterOverview {

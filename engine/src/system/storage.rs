@@ -11,7 +11,7 @@ use crate::engine::Engine;
 use crate::session::Session;
 
 impl Engine {
-    /// Sizes are in KiB. There is one storage tier, and an offline vgroup has NULLs.
+    /// Sizes are in KiB. `data1` is the local disk and `ss` the cold store. An offline vgroup has NULLs.
     pub(super) async fn ins_disk_usage(&self, session: &Session) -> SystemTable {
         let mut table = SystemTable::new(&[
             ("db_name", Kind::Text),
@@ -39,14 +39,14 @@ impl Engine {
                     0.into(),
                     0.into(),
                     Cell::Null,
-                    0.into(),
+                    counts.map(|counts| counts.remote_bytes.div_ceil(1_024)).into(),
                 ]);
             }
         }
         table
     }
 
-    /// A file set is the data files of one vgroup and `DURATION` bucket.
+    /// A file set is the data files of one vgroup and `DURATION` bucket. `total_size` includes `remote_bytes`.
     pub(super) async fn ins_filesets(&self, session: &Session, scope: Scope<'_>) -> Result<SystemTable> {
         let mut table = SystemTable::new(&[
             ("db_name", Kind::Text),
@@ -57,6 +57,7 @@ impl Engine {
             ("total_size", Kind::Big),
             ("last_compact", Kind::Time),
             ("should_compact", Kind::Bool),
+            ("remote_bytes", Kind::Big),
         ]);
         for database in self.visible_databases(session, Access::any) {
             let info = &database.info;
@@ -65,11 +66,13 @@ impl Engine {
             }
             let bucket_ms = info.options.duration_minutes.cast_signed().saturating_mul(60_000);
             for &vgroup in &info.vgroups {
-                let mut sizes: BTreeMap<i64, u64> = BTreeMap::new();
+                let mut sizes: BTreeMap<i64, (u64, u64)> = BTreeMap::new();
                 for file in self.vnode(vgroup)?.data_files().await? {
-                    *sizes.entry(file.bucket).or_default() += file.bytes;
+                    let (bytes, remote_bytes) = sizes.entry(file.bucket).or_default();
+                    *bytes += file.bytes;
+                    *remote_bytes += if file.remote.is_some() { file.bytes } else { 0 };
                 }
-                for (bucket, bytes) in sizes {
+                for (bucket, (bytes, remote_bytes)) in sizes {
                     let start_ms = bucket.saturating_mul(bucket_ms);
                     table.push([
                         info.name.as_str().into(),
@@ -78,6 +81,9 @@ impl Engine {
                         Cell::TimeMs(start_ms),
                         Cell::TimeMs(start_ms.saturating_add(bucket_ms - 1)),
                         bytes.into(),
+                        Cell::Null,
+                        Cell::Null,
+                        remote_bytes.into(),
                     ]);
                 }
             }

@@ -24,6 +24,7 @@ mod system_stable;
 mod table_keep;
 mod tags;
 mod text_to_number;
+mod tiering;
 mod tokens;
 mod typed;
 mod unread_period;

@@ -62,6 +62,9 @@ pub const CASES: &[Case] = &[
     case("CHECK DATABASE {db}", OWNS),
     case("CONFIRM CLOCK", ROOT),
     case("SCRUB", ROOT),
+    case("SCRUB WITH OBJECTS", ROOT),
+    // The server has no cold store.
+    case("SSMIGRATE DATABASE {db}", seen(DENIED, 0x6F0F, DENIED, DENIED, 0x6F0F)),
     case("FINALIZE UPGRADE", ROOT),
     case("COMPACT {db}.VGROUPS IN (99999)", seen(DENIED, 0x0503, DENIED, DENIED, 0x0503)),
     case("KILL COMPACT 99", [0x0118; 7]),
@@ -200,6 +203,7 @@ pub const CASES: &[Case] = &[
     case("SHOW DNODES", ALL),
     case("SHOW CLOCKS", ALL),
     case("SHOW SCRUBS", ALL),
+    case("SHOW TIERING", ALL),
     case("SHOW INTEGRATIONS", ALL),
     case("CREATE QUEUE q WITH ('partitions' = 1)", ROOT),
     case("ALTER QUEUE q SET ('retries' = 1)", ROOT),

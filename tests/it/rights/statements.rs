@@ -25,7 +25,7 @@ kinds!(STATEMENTS, statement(Statement):
     CreateStable, CreateTable, CreateChildren, DropTables, DropStable, AlterTable, Describe, Delete, Query, Explain, CreateTopic,
     ReloadTopic, DropTopic, DropConsumerGroup, Show, CreateUser, AlterUser, SetZone, SetTags, DropDamagedFile, CreateIndex, DropIndex,
     CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, SetDialect, CreateView, DropView, AlterConfig, Cluster, Integration, Mqtt, Kafka, Rules, Stream,
-    Dashboard);
+    Dashboard, MigrateDatabase);
 kinds!(SHOWS, show(Show):
     Databases, Stables, Tables, CreateDatabase, CreateTable, CreateStable, CreateTopic, CreateView, Tags, TableTags, Vgroups, Topics,
     Consumers, Subscriptions, Users, UserPrivileges, Tokens, Variables, Compacts, Compact,
