@@ -160,6 +160,7 @@ fn vgroup_row(vgroup: &VgroupOverview) -> Markup {
         _ => format!("dnode {} ({})", replica.dnode, replica.status),
     }));
     let tables = vgroup.counts.filter(|_| !vgroup.is_retired).map(|counts| counts.tables as u64);
+    let remote_bytes = vgroup.counts.map_or(0, |counts| counts.remote_bytes);
     html! {
         tr data-key=(vgroup.id) {
             td { span.phone-only { "Vgroup " } (vgroup.id) }
@@ -168,7 +169,10 @@ fn vgroup_row(vgroup: &VgroupOverview) -> Markup {
             td.nowrap { @if let Some(leader) = vgroup.leader { "dnode " (leader) } @else { "–" } }
             td { @if others.is_empty() { "–" } @else { (others.join(", ")) } }
             td.number { (or_dash(tables, format::count)) }
-            td.number { (or_dash(vgroup.counts.map(|counts| counts.file_bytes), format::bytes)) }
+            td.number {
+                (or_dash(vgroup.counts.map(|counts| counts.file_bytes), format::bytes))
+                @if remote_bytes > 0 { span.muted { " + " (format::bytes(remote_bytes)) " remote" } }
+            }
             td.number { (or_dash(vgroup.counts.map(|counts| counts.wal_bytes), format::bytes)) }
         }
     }

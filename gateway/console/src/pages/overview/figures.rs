@@ -80,8 +80,10 @@ fn size_stat(facts: &Facts) -> Markup {
     let counts = Vec::from_iter(vgroups.iter().filter_map(|vgroup| vgroup.counts));
     let data = counts.iter().map(|counts| counts.file_bytes).sum::<u64>();
     let wal = counts.iter().map(|counts| counts.wal_bytes).sum::<u64>();
+    let remote = counts.iter().map(|counts| counts.remote_bytes).sum::<u64>();
     let detail = html! {
         (format::bytes(data)) " data, " (format::bytes(wal)) " WAL"
+        @if remote > 0 { br; (format::bytes(remote)) " more in the cold store" }
         (coverage(counts.len(), vgroups.len(), "vgroup"))
     };
     ui::stat("Size of your databases", bytes_if_any(counts.len(), data.saturating_add(wal)), detail)

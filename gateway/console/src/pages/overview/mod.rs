@@ -6,6 +6,7 @@ mod figures;
 mod groups;
 mod ingest;
 mod problems;
+mod tiering;
 
 use std::sync::Arc;
 
@@ -50,6 +51,7 @@ async fn page(operator: Operator, Extension(history): Extension<Arc<History>>) -
                 (figures::resource_cards(&facts, &samples, operator.zone))
             }
             (cluster::nodes_card(&facts))
+            (tiering::card(&facts))
         }
         (cluster::vgroups_card(&facts, &operator.params))
     };

@@ -36,6 +36,7 @@ pub(super) fn find(cluster: &ClusterOverview) -> Vec<Problem> {
         let found = [
             offline(node, cluster),
             damaged_mnode(node),
+            cold_store(node),
             doubtful_clock(node),
             low_disk(node),
             memory_pressure(node),
@@ -75,6 +76,23 @@ fn damaged_mnode(node: &NodeOverview) -> Option<Problem> {
         "A replicated mnode repairs itself. Otherwise back up the databases and run tidemark verify.";
     let title = format!("Dnode {} has damaged metadata", node.id);
     Some(Problem::new(Tone::Bad, title, "#nodes", remedy).detail(damage))
+}
+
+fn cold_store(node: &NodeOverview) -> Option<Problem> {
+    let (tier, id) = (node.tier.as_ref()?, node.id);
+    let (tone, title, remedy, detail) = if tier.url.is_none() && tier.remote_files > 0 {
+        let remedy = "Put [tiering] back into its configuration, and restart it.";
+        let detail = format!("It cannot read {}.", counted(tier.remote_files, "remote file"));
+        (Tone::Bad, format!("Dnode {id} has no cold store"), remedy, detail)
+    } else if tier.lost_files > 0 {
+        let remedy = "Replicas repair each other. Otherwise put the objects back, or run DROP DAMAGED FILE.";
+        let detail = format!("It cannot read {}.", counted(tier.lost_files, "remote file"));
+        (Tone::Bad, format!("Dnode {id} has lost objects in the cold store"), remedy, detail)
+    } else {
+        let remedy = "Check the store, the credentials and the network. Queries of old rows fail meanwhile.";
+        (Tone::Warning, format!("The cold store fails on dnode {id}"), remedy, tier.last_error.clone()?)
+    };
+    Some(Problem::new(tone, title, "#tiering", remedy).detail(detail))
 }
 
 fn doubtful_clock(node: &NodeOverview) -> Option<Problem> {

@@ -4,7 +4,7 @@ use engine::{
 };
 use model::rules::Severity;
 use model::{ClockAgreement, ClockStatus, Code, DnodeId, Error, VgroupId};
-use routing::{DiskSpace, DnodeLoad, MemoryUse};
+use routing::{DiskSpace, DnodeLoad, MemoryUse, TierReport};
 use services::AlarmCount;
 
 use super::super::facts::{Queue, Task};
@@ -22,6 +22,7 @@ fn healthy() -> Facts {
         started_ns: Some(0),
         is_leaving: false,
         mnode_damage: None,
+        tier: Some(TierReport::default()),
         clock: Some(ClockStatus::default()),
         load: Some(DnodeLoad {
             dnode: id,
@@ -148,6 +149,23 @@ fn damage_of_the_mnode_is_listed_with_its_file() {
     facts.cluster.nodes[1].mnode_damage = Some("file=mnode/wal/0.log".to_owned());
     assert_eq!(listed(&facts), ["bad: Dnode 2 has damaged metadata"]);
     assert!(find(&facts)[0].detail.contains("0.log"));
+}
+
+#[test]
+fn each_node_has_the_worst_fault_of_its_cold_store() {
+    let mut facts = healthy();
+    let (url, last_error) = (Some("s3://b".to_owned()), Some("timeout".to_owned()));
+    let failing = TierReport { url, last_error, remote_files: 2, ..TierReport::default() };
+    facts.cluster.nodes[1].tier = Some(TierReport { lost_files: 1, ..failing.clone() });
+    facts.cluster.nodes[2].tier = Some(TierReport { url: None, ..failing.clone() });
+    facts.cluster.nodes[0].tier = Some(failing);
+    let expected = [
+        "bad: Dnode 2 has lost objects in the cold store",
+        "bad: Dnode 3 has no cold store",
+        "warning: The cold store fails on dnode 1",
+    ];
+    assert_eq!(listed(&facts), expected);
+    assert_eq!(find(&facts)[2].detail, "timeout");
 }
 
 #[test]
