@@ -156,6 +156,23 @@ groups:
           description: The console, SHOW VNODES or SHOW SCRUBS names the file. Check the disk. See docs/operations.md.
           runbook: docs/runbook.md#tidemarkdamageddata
 
+      - alert: TidemarkColdStoreFailing
+        expr: increase(tidemark_tier_failed_requests_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Requests of {{ $labels.instance }} to the cold store keep failing.
+          description: Queries of old rows fail, and no file leaves the disk. SHOW TIERING has the error.
+          runbook: docs/runbook.md#tidemarkcoldstorefailing
+
+      - alert: TidemarkColdDataUnreadable
+        expr: tidemark_tier_lost_files > 0 or (tidemark_tier_remote_files > 0 and tidemark_tier_configured == 0)
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has remote files that it cannot read."
+          description: Objects are lost, or the node has no [tiering]. See SHOW TIERING.
+          runbook: docs/runbook.md#tidemarkcolddataunreadable
+
       - alert: TidemarkReplicasDiffer
         expr: increase(tidemark_replica_mismatches_total[1h]) > 0
         labels: { severity: critical }

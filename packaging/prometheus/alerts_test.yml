@@ -26,6 +26,14 @@ tests:
         values: 0x30
       - series: tidemark_damaged_replicas{job="tidemark", instance="a"}
         values: 0x30
+      - series: tidemark_tier_failed_requests_total{job="tidemark", instance="a"}
+        values: 0x10 3x20
+      - series: tidemark_tier_lost_files{job="tidemark", instance="a"}
+        values: 0x30
+      - series: tidemark_tier_remote_files{job="tidemark", instance="a"}
+        values: 9x30
+      - series: tidemark_tier_configured{job="tidemark", instance="a"}
+        values: 1x30
       - series: tidemark_replication_lag_versions{job="tidemark", instance="a", vgroup="2"}
         values: 50x30
       - series: tidemark_certificate_expiry_timestamp_seconds{job="tidemark", instance="a", path="cert.pem"}
@@ -123,6 +131,10 @@ tests:
         values: 0x24 1x5
       - series: tidemark_damaged_replicas{job="tidemark", instance="a"}
         values: 0x24 1x5
+      - series: tidemark_tier_failed_requests_total{job="tidemark", instance="a"}
+        values: 0+2x30
+      - series: tidemark_tier_lost_files{job="tidemark", instance="a"}
+        values: 0x24 1x5
       - series: tidemark_replication_lag_versions{job="tidemark", instance="a", vgroup="2"}
         values: 20000x30
       - series: tidemark_certificate_expiry_timestamp_seconds{job="tidemark", instance="a", path="cert.pem"}
@@ -196,6 +208,8 @@ tests:
           - { labels: '{alertname="TidemarkExpiryPaused"}', value: 1 }
           - { labels: '{alertname="TidemarkReplicasDiffer"}', value: 1 }
           - { labels: '{alertname="TidemarkDamagedData"}', value: 1 }
+          - { labels: '{alertname="TidemarkColdStoreFailing"}', value: 1 }
+          - { labels: '{alertname="TidemarkColdDataUnreadable"}', value: 1 }
           - { labels: '{alertname="TidemarkReplicaBehind"}', value: 1 }
           - { labels: '{alertname="TidemarkCertificateExpiring"}', value: 1 }
           - { labels: '{alertname="TidemarkReloadFailed"}', value: 1 }

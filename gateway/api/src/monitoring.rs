@@ -109,6 +109,7 @@ async fn scrape(
             record_disabled(&statistics.integrations);
             record_health(&gateway.engine);
             record_client_memory(&gateway.engine);
+            record_tier(&gateway.engine).await;
             exposition(&render(statistics, gateway.engine.now_ms()))
         }
         Err(error) => refusal(status_of(&error), &error),
@@ -141,6 +142,22 @@ fn record_health(engine: &Engine) {
     gauge!("tidemark_clock_grace_seconds").set(clock.grace_left_ms as f64 / 1e3);
     gauge!("tidemark_clock_offset_seconds").set(clock.agreement.offset_ms() as f64 / 1e3);
     counter!("tidemark_clock_jumps_total").absolute(clock.jumps);
+}
+
+/// This node's replicas and its use of the cold store. Without one, the series stay at zero.
+async fn record_tier(engine: &Engine) {
+    let Ok(tier) = engine.tier_report().await else { return };
+    counter!("tidemark_tier_requests_total").absolute(tier.requests);
+    counter!("tidemark_tier_failed_requests_total").absolute(tier.failed_requests);
+    counter!("tidemark_tier_downloaded_bytes_total").absolute(tier.downloaded_bytes);
+    counter!("tidemark_tier_uploaded_bytes_total").absolute(tier.uploaded_bytes);
+    counter!("tidemark_tier_cache_hits_total").absolute(tier.cache_hits);
+    counter!("tidemark_tier_cache_misses_total").absolute(tier.cache_misses);
+    gauge!("tidemark_tier_cache_bytes").set(tier.cache_bytes as f64);
+    gauge!("tidemark_tier_remote_files").set(tier.remote_files as f64);
+    gauge!("tidemark_tier_remote_bytes").set(tier.remote_bytes as f64);
+    gauge!("tidemark_tier_lost_files").set(tier.lost_files as f64);
+    gauge!("tidemark_tier_configured").set(u8::from(tier.url.is_some()));
 }
 
 fn record_client_memory(engine: &Engine) {
