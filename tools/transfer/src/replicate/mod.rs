@@ -278,19 +278,36 @@ async fn show_create_database(connection: &Connection, database: &str) -> Result
     rows.iter().next().ok_or_else(|| Error::with(Code::DatabaseNotExist, database))?.get(1)
 }
 
+async fn create_database(to: &Connection, into: &str, options: &str) -> Result<()> {
+    let create = |options: &str| format!("CREATE DATABASE IF NOT EXISTS {}{options}", quote_name(into));
+    match to.sql(&create(options)).await {
+        Err(error) if error.code() == Code::NotEnoughDnodes => {
+            to.sql(&create(&options.replacen(" REPLICA 3", " REPLICA 1", 1))).await?;
+            note(&format!("the target has too few dnodes for REPLICA 3, so {into} has REPLICA 1"));
+        }
+        created => drop(created?),
+    }
+    Ok(())
+}
+
+/// `None` if `options` do not have it. SHOW CREATE DATABASE prints no quoted text behind it.
+fn without_default_policy(options: &str) -> Option<String> {
+    let (before, rest) = options.split_once(" DEFAULT_POLICY '")?;
+    Some(format!("{before}{}", rest.rsplit_once('\'')?.1))
+}
+
 /// Creates the target database with the source's options if it is missing. An existing one must have the same
 /// precision.
 async fn ensure_database(from: &Connection, database: &str, to: &Connection, into: &str) -> Result<()> {
     let wanted = show_create_database(from, database).await?;
     let prefix = format!("CREATE DATABASE {}", quote_name(database));
     let options = wanted.strip_prefix(&prefix).unwrap_or_default();
-    let create = format!("CREATE DATABASE IF NOT EXISTS {}{options}", quote_name(into));
-    match to.sql(&create).await {
-        Err(error) if error.code() == Code::NotEnoughDnodes => {
-            to.sql(&create.replace(" REPLICA 3", " REPLICA 1")).await?;
-            note(&format!("the target has too few dnodes for REPLICA 3, so {into} has REPLICA 1"));
+    match (create_database(to, into, options).await, without_default_policy(options)) {
+        (Err(error), Some(older)) if matches!(error.code(), Code::Syntax | Code::UpgradeNotFinalized) => {
+            create_database(to, into, &older).await?;
+            note(&format!("the target does not have the option DEFAULT_POLICY yet, so {into} lacks it"));
         }
-        created => drop(created?),
+        (created, _) => created?,
     }
     let found = show_create_database(to, into).await?;
     if wanted.contains(" REPLICA 1") && found.contains(" REPLICA 1") {
@@ -314,4 +331,16 @@ async fn ensure_database(from: &Connection, database: &str, to: &Connection, int
         ),
     )
     .hint("choose another --into, or drop the database there"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_default_policy_is_removed_for_an_older_target() {
+        let options = " PRECISION 'ms' DEFAULT_POLICY 'it''s */' /*! WAL_UNREAD_PERIOD 60 */";
+        assert_eq!(without_default_policy(options).unwrap(), " PRECISION 'ms' /*! WAL_UNREAD_PERIOD 60 */");
+        assert_eq!(without_default_policy(" PRECISION 'ms'"), None);
+    }
 }
