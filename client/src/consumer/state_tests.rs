@@ -803,3 +803,12 @@ fn a_dropped_topic_is_reported_once_and_the_others_continue() {
     rig.state.accepted(names(&["t"]), rig.now);
     assert!(rig.state.is_assigned() && rig.poll().is_none());
 }
+
+#[test]
+fn a_fault_of_the_cold_store_is_reported_and_fails_no_poll() {
+    for code in [Code::ColdStoreUnavailable, Code::ColdObjectLost, Code::TieringNotConfigured] {
+        let mut rig = Rig::reading(settings(), &[2]);
+        assert!(rig.event_reports_offline(2, Event::Fault(Error::of(code))), "{code:?}");
+        assert!(rig.poll().is_none(), "{code:?}");
+    }
+}

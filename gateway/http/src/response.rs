@@ -70,6 +70,7 @@ pub fn status_of(error: &Error) -> StatusCode {
         Code::AuthFailure | Code::UserDisabled => StatusCode::UNAUTHORIZED,
         Code::RequestTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         Code::RequestTimeout => StatusCode::REQUEST_TIMEOUT,
+        Code::ColdObjectLost | Code::TieringNotConfigured => StatusCode::INTERNAL_SERVER_ERROR,
         code if code.may_retry() => StatusCode::SERVICE_UNAVAILABLE,
         code => match code.kind() {
             ErrorKind::Denied => StatusCode::FORBIDDEN,

@@ -61,6 +61,8 @@ impl ErrorCode {
             Code::RequestTooLarge => Self::MessageTooLarge,
             // The session has ended. The client logs in again on its next connection.
             Code::AuthFailure | Code::Terminated | Code::VgroupNotExist => Self::NotLeaderOrFollower,
+            // Clients retry this one too, so they go on once an operator has acted.
+            Code::ColdObjectLost | Code::TieringNotConfigured => Self::KafkaStorageError,
             code if code.may_retry() => Self::NotLeaderOrFollower,
             code => match code.kind() {
                 ErrorKind::NotFound => Self::UnknownTopicOrPartition,
@@ -86,5 +88,14 @@ mod tests {
             assert!(!code.may_retry() || mapped == ErrorCode::NotLeaderOrFollower, "{code:?}");
             assert_eq!(mapped == ErrorCode::OffsetOutOfRange, code == Code::OffsetOutOfRange, "{code:?}");
         }
+    }
+
+    #[test]
+    fn no_fault_of_the_cold_store_ends_a_client() {
+        let codes = [Code::ColdStoreUnavailable, Code::ColdObjectLost, Code::TieringNotConfigured];
+        assert_eq!(
+            codes.map(|code| ErrorCode::of(&Error::of(code))),
+            [ErrorCode::NotLeaderOrFollower, ErrorCode::KafkaStorageError, ErrorCode::KafkaStorageError]
+        );
     }
 }

@@ -213,7 +213,8 @@ fn state_of(code: Code) -> &'static str {
         C::TooManyColumns => "54011",
         C::Terminated => "57014",
         C::ShuttingDown => "57P01",
-        C::Io => "58030",
+        C::Io | C::ColdStoreUnavailable => "58030",
+        C::ColdObjectLost => "58P01",
         _ => state_of_kind(code.kind()),
     }
 }

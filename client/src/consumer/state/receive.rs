@@ -47,9 +47,14 @@ const ERROR_BACKOFF: Duration = Duration::from_millis(100);
 /// The pause if the vnode cannot read its WAL. It is longer, because only an operator or retention can fix that.
 const UNREADABLE_BACKOFF: Duration = Duration::from_secs(5);
 
-/// Whether the vnode cannot read further in its WAL, for any consumer: damage, an I/O error or an internal error.
+/// Whether the vnode cannot read further, for any consumer: damage, an I/O error, an internal error, or a fault of the
+/// cold store during a snapshot.
 fn is_unreadable(error: &Error) -> bool {
-    matches!(error.code().kind(), ErrorKind::Damaged | ErrorKind::Internal) || error.code() == Code::Io
+    matches!(error.code().kind(), ErrorKind::Damaged | ErrorKind::Internal)
+        || matches!(
+            error.code(),
+            Code::Io | Code::ColdStoreUnavailable | Code::ColdObjectLost | Code::TieringNotConfigured
+        )
 }
 
 impl State {

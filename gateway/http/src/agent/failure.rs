@@ -81,6 +81,8 @@ fn status(error: &Error) -> StatusCode {
         Code::RequestTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         // These concern the nodes, not the request.
         Code::NotEnoughDnodes | Code::ClusterMismatch => StatusCode::SERVICE_UNAVAILABLE,
+        // A point can need a new column type, which is checked against the stored rows.
+        Code::ColdObjectLost | Code::TieringNotConfigured => StatusCode::INTERNAL_SERVER_ERROR,
         code => match code.kind() {
             ErrorKind::Denied => StatusCode::FORBIDDEN,
             // An agent names only its database. Anything else was dropped meanwhile, and a retry finds or creates it.
@@ -112,6 +114,8 @@ mod tests {
             (Code::StableNotExist, 503),
             (Code::VgroupNotExist, 503),
             (Code::Damaged, 500),
+            (Code::ColdObjectLost, 500),
+            (Code::TieringNotConfigured, 500),
             (Code::TopicMustDrop, 400),
             (Code::StreamMustDrop, 400),
             (Code::SingleStableMode, 400),

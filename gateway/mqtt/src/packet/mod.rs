@@ -13,7 +13,7 @@ mod tests;
 use std::num::NonZeroU32;
 
 use model::mqtt::Message;
-use model::{Error, ErrorKind};
+use model::{Code, Error, ErrorKind};
 
 pub(super) use self::connect::connect_version;
 pub(super) use self::decode::Frame;
@@ -181,7 +181,9 @@ impl Reason {
         let code = error.code();
         let text = format!("error[{:#06x}]: {}", code.number(), code.message());
         // A damaged replica is rebuilt or repaired, after which the same message succeeds.
-        let is_transient = error.may_retry() || code.kind() == ErrorKind::Damaged;
+        let is_transient = error.may_retry()
+            || code.kind() == ErrorKind::Damaged
+            || matches!(code, Code::ColdObjectLost | Code::TieringNotConfigured);
         Refusal { reason: self, text, withheld: Some(error.to_string().into()), is_transient }
     }
 

@@ -117,7 +117,7 @@ fn mqtt_3_acknowledges_nothing_after_a_failure_but_forwards_what_was_stored() {
 #[test]
 fn a_transient_failure_disconnects_a_publisher_without_an_acknowledgement() {
     let retryable = Code::ALL.iter().copied().filter(|code| code.may_retry());
-    for code in retryable.chain([Code::Damaged]) {
+    for code in retryable.chain([Code::Damaged, Code::ColdObjectLost, Code::TieringNotConfigured]) {
         for (version, qos, answer) in
             [(Version::V5, 1, 0x40), (Version::V5, 2, 0x50), (Version::V311, 1, 0x40)]
         {
