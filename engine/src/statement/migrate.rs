@@ -4,7 +4,8 @@ use futures::StreamExt as _;
 use futures::future::{BoxFuture, join_all};
 use futures::stream;
 use model::{
-    Clock as _, Code, DatabaseInfo, DatabaseOptions, Error, Feature, Result, minutes_text, quote_name,
+    Clock as _, Code, DatabaseInfo, DatabaseOptions, Error, Feature, Result, VgroupId, minutes_text,
+    quote_name,
 };
 use vnode::{Direction, Migrated};
 
@@ -55,16 +56,18 @@ impl Engine {
         direction: Direction,
         sum: &mut Migrated,
     ) -> Result<()> {
+        let mut vgroups = info.vgroups.clone();
         if direction == Direction::ToLocal {
             self.check_files_stay_local(info).await?;
+            vgroups.extend(self.retired_with_files(info).await);
         }
         // Few vgroups move files at once, but the waits for missing leaders must not add up.
-        let vnodes = join_all(info.vgroups.iter().map(|&vgroup| self.vnode_with_leader(vgroup))).await;
+        let vnodes = join_all(vgroups.iter().map(|&vgroup| self.vnode_with_leader(vgroup))).await;
         let tasks = vnodes.into_iter().map(|vnode| async move { vnode?.migrate(direction).await });
         let results: Vec<_> =
             stream::iter(Vec::from_iter(tasks)).buffered(MAINTAINED_AT_ONCE).collect().await;
         let mut failed = Vec::new();
-        for (&vgroup, result) in info.vgroups.iter().zip(results) {
+        for (&vgroup, result) in vgroups.iter().zip(results) {
             match result {
                 Ok(moved) => {
                     sum.files += moved.files;
@@ -73,7 +76,18 @@ impl Engine {
                 Err(error) => failed.push((vgroup, error)),
             }
         }
-        require_all_done(failed, info.vgroups.len())
+        require_all_done(failed, vgroups.len())
+    }
+
+    /// A retired vgroup keeps its files while a consumer group reads their snapshot. One that does not answer may have some.
+    async fn retired_with_files(&self, info: &DatabaseInfo) -> Vec<VgroupId> {
+        let mut retired = info.log_vgroups();
+        retired.retain(|&vgroup| info.is_retired(vgroup));
+        let statuses = self.statuses(&retired).await;
+        let answers = retired.into_iter().zip(statuses);
+        let kept =
+            answers.filter(|(_, status)| !status.as_ref().is_ok_and(|status| status.counts.files == 0));
+        kept.map(|(vgroup, _)| vgroup).collect()
     }
 
     async fn check_files_stay_local(&self, info: &DatabaseInfo) -> Result<()> {
