@@ -27,8 +27,10 @@ pub struct TierReport {
     pub remote_bytes: u64,
     /// Those whose object is known to be lost.
     pub lost_files: u64,
-    /// The latest fault of the store.
+    /// The latest fault of the store. It stays after the store has recovered.
     pub last_error: Option<String>,
+    /// Whether the last request found the store unavailable.
+    pub is_failing: bool,
     /// When its last sweep ended, in nanoseconds since the epoch. Only the leader of the mnode sweeps.
     pub last_sweep_ns: Option<i64>,
     /// What that sweep did, or why it stopped.

@@ -90,7 +90,12 @@ fn cold_store(node: &NodeOverview) -> Option<Problem> {
         (Tone::Bad, format!("Dnode {id} has lost objects in the cold store"), remedy, detail)
     } else {
         let remedy = "Check the store, the credentials and the network. Queries of old rows fail meanwhile.";
-        (Tone::Warning, format!("The cold store fails on dnode {id}"), remedy, tier.last_error.clone()?)
+        (
+            Tone::Warning,
+            format!("The cold store fails on dnode {id}"),
+            remedy,
+            tier.last_error.clone().filter(|_| tier.is_failing)?,
+        )
     };
     Some(Problem::new(tone, title, "#tiering", remedy).detail(detail))
 }

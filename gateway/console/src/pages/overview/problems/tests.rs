@@ -155,7 +155,7 @@ fn damage_of_the_mnode_is_listed_with_its_file() {
 fn each_node_has_the_worst_fault_of_its_cold_store() {
     let mut facts = healthy();
     let (url, last_error) = (Some("s3://b".to_owned()), Some("timeout".to_owned()));
-    let failing = TierReport { url, last_error, remote_files: 2, ..TierReport::default() };
+    let failing = TierReport { url, last_error, is_failing: true, remote_files: 2, ..TierReport::default() };
     facts.cluster.nodes[1].tier = Some(TierReport { lost_files: 1, ..failing.clone() });
     facts.cluster.nodes[2].tier = Some(TierReport { url: None, ..failing.clone() });
     facts.cluster.nodes[0].tier = Some(failing);
@@ -166,6 +166,8 @@ fn each_node_has_the_worst_fault_of_its_cold_store() {
     ];
     assert_eq!(listed(&facts), expected);
     assert_eq!(find(&facts)[2].detail, "timeout");
+    facts.cluster.nodes[0].tier.as_mut().unwrap().is_failing = false;
+    assert_eq!(listed(&facts), expected[..2]);
 }
 
 #[test]
