@@ -73,7 +73,9 @@ pub use propose::{
 pub use record::{ChangeAttempt, Fence, WriteId};
 pub use retention::{Retention, RetentionRequest, TablePage, TableRetention, Unrecorded};
 pub use state::{GENERATED_AHEAD_MAX_NS, KeepVersion};
-pub use status::{Direction, GroupOffsets, Migrated, RowOffset, SnapshotOffsets, VnodeCounts, VnodePositions};
+pub use status::{
+    Direction, GroupOffsets, Migrated, RowOffset, SnapshotOffsets, VnodeCounts, VnodePositions,
+};
 pub use store::{DamagedFile, VnodeMemory};
 pub use verify::{FileReport, check_recoverable, has_released_rows, verify_files};
 pub use vnode::{Backlog, BacklogRequest, BucketCopy, BucketRepair, BucketRequest, PendingWrite, Vnode};

@@ -9,6 +9,7 @@ use wal::{Disk, StdDisk};
 use super::format::FORMAT;
 use super::tables::Contents;
 use super::{CheckpointFile, Checkpoints, DATA_DIR, Header, Recovery, Snapshot, Writers, inspect};
+use crate::cold::ColdTier;
 use crate::options::VnodeOptions;
 use crate::state::{RowNumbers, VnodeState};
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions, VnodeMemory};
@@ -21,6 +22,7 @@ pub(crate) struct Loading {
     dir: PathBuf,
     disk: Arc<dyn Disk>,
     memory: Arc<VnodeMemory>,
+    cold: Option<Arc<ColdTier>>,
     pub(super) file: CheckpointFile,
 }
 
@@ -40,6 +42,7 @@ impl Loading {
             dir: options.dir.clone(),
             disk: Arc::clone(disk),
             memory: Arc::clone(&options.memory),
+            cold: options.cold.clone(),
             // redb updates the file on the real file system, even if `disk` is simulated.
             file: CheckpointFile::new(Arc::new(StdDisk), &options.dir),
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use model::{Error, Result};
 
 use super::client::{Client, Object};
@@ -14,12 +14,10 @@ use super::name::split;
 use super::stub::{PIECE_BYTES, Stub, mismatch};
 use super::tier::ColdTier;
 
-/// Bytes per request. It divides a part.
-const CHUNK_BYTES: u64 = 2 << 20;
 const CHUNKS_AT_ONCE: usize = 8;
 
 /// The bytes that a remote file had when it was local. All that it returns has passed the checksums in the stub.
-/// [`open_remote`](crate::store::open_remote) creates it. It holds no file open, and clones are cheap.
+/// `store::open_remote` creates it. It holds no file open, and clones are cheap.
 ///
 /// Reads fail with `ColdStoreUnavailable`, or with `ColdObjectLost`.
 #[derive(Clone, Debug)]
@@ -30,6 +28,9 @@ pub struct RemoteContent {
 }
 
 impl RemoteContent {
+    /// A request ends at each multiple of this, which divides a part.
+    pub(crate) const CHUNK_BYTES: u64 = 2 << 20;
+
     /// Blocks.
     pub(crate) fn new(tier: &ColdTier, stub: &Stub) -> Result<Self> {
         Ok(Self { client: Arc::clone(&tier.client), object: stub.object(), checksums: stub.checksums()? })
@@ -55,8 +56,11 @@ impl RemoteContent {
     #[must_use]
     pub fn stream(&self, range: Range<u64>) -> BoxStream<'static, Result<Bytes>> {
         let content = self.clone();
-        let chunks = split(range.start..range.end.min(self.bytes()), CHUNK_BYTES);
-        stream::iter(chunks).map(move |chunk| content.clone().chunk(chunk)).buffered(CHUNKS_AT_ONCE).boxed()
+        let chunks = split(range.start..range.end.min(self.bytes()), Self::CHUNK_BYTES);
+        stream::iter(chunks)
+            .map(move |chunk| content.clone().chunk(chunk).boxed())
+            .buffered(CHUNKS_AT_ONCE)
+            .boxed()
     }
 
     async fn chunk(self, range: Range<u64>) -> Result<Bytes> {

@@ -160,7 +160,9 @@ impl ColdStore for MemoryStore {
         let prefix = prefix.to_owned();
         self.request(move |objects, _| {
             let listed = objects.iter().filter(|(key, _)| key.starts_with(&prefix));
-            Ok(listed.map(|(key, object)| ListedObject { key: key.clone(), bytes: object.len() as u64 }).collect())
+            Ok(listed
+                .map(|(key, object)| ListedObject { key: key.clone(), bytes: object.len() as u64 })
+                .collect())
         })
     }
 

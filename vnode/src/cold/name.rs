@@ -55,7 +55,10 @@ impl ObjectName {
         if !is_hex(store, 16) || !is_hex(number, 32) {
             return None;
         }
-        Some(Self { store: u64::from_str_radix(store, 16).ok()?, number: u128::from_str_radix(number, 16).ok()? })
+        Some(Self {
+            store: u64::from_str_radix(store, 16).ok()?,
+            number: u128::from_str_radix(number, 16).ok()?,
+        })
     }
 
     /// What the keys of all objects of `store` begin with. It ends with a slash.
@@ -114,7 +117,9 @@ mod tests {
             assert_eq!(ObjectName::from_stub_name(other), None, "{other}");
         }
         let key = name.key(1);
-        for other in [format!("{store}/marker"), format!("{key}.tmp"), key.to_uppercase(), key.replace('.', ".0")] {
+        for other in
+            [format!("{store}/marker"), format!("{key}.tmp"), key.to_uppercase(), key.replace('.', ".0")]
+        {
             assert_eq!(ObjectName::from_key(&other), None, "{other}");
         }
     }

@@ -119,7 +119,8 @@ impl ColdTier {
         measure: Option<MeasureDisk>,
     ) -> Result<Arc<Self>> {
         let (path, free_bytes_min) = (options.cache_dir.clone(), options.free_bytes_min);
-        let cache = BlockCache::on_disk(CacheDir { disk, path, measure, free_bytes_min }, options.cache_bytes)?;
+        let cache =
+            BlockCache::on_disk(CacheDir { disk, path, measure, free_bytes_min }, options.cache_bytes)?;
         let client = Arc::new(Client::new(store, options.timeout));
         let random = || u128::from(RandomState::new().hash_one(0_u8));
         Ok(Arc::new(Self {
@@ -217,7 +218,7 @@ impl ColdTier {
     }
 
     /// A number that this tier has not returned before. It is never 0.
-    pub(super) fn next_number(&self) -> u64 {
+    pub(crate) fn next_number(&self) -> u64 {
         self.next_number.fetch_add(1, Ordering::Relaxed) + 1
     }
 

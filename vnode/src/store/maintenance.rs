@@ -62,7 +62,13 @@ impl Store {
     pub fn install_compaction(&mut self, outcome: CompactionOutcome) -> bool {
         let CompactionOutcome { inputs, output } = outcome;
         let made = output.map(|meta| {
-            DataFile::new(Arc::clone(&self.disk), &self.options.dir, meta, self.options.memory.pages(), self.options.cold.clone())
+            DataFile::new(
+                Arc::clone(&self.disk),
+                &self.options.dir,
+                meta,
+                self.options.memory.pages(),
+                self.options.cold.clone(),
+            )
         });
         let Some(owner) = inputs.first().map(|input| input.meta.owner) else { return false };
         let (replaced, mut kept): (Vec<Arc<DataFile>>, Vec<Arc<DataFile>>) = owner_files(&self.files, owner)

@@ -73,8 +73,8 @@ pub use compaction::{
 pub use cut_offs::CutOffs;
 pub(crate) use discard::VerifiedFile;
 pub use discard::bucket_in_name;
-pub use file::{open_remote, verify_file};
 pub(crate) use file::{check_manifest_is_current, io_error};
+pub use file::{open_remote, verify_file};
 pub use flush::{FlushJob, FlushOutcome, SchemaSource};
 pub use format::encode::CompressionLevels;
 pub use integrity::DamagedFile;
@@ -192,7 +192,13 @@ impl Store {
             .files
             .into_iter()
             .map(|meta| {
-                Arc::new(DataFile::new(Arc::clone(&disk), &options.dir, meta, options.memory.pages(), options.cold.clone()))
+                Arc::new(DataFile::new(
+                    Arc::clone(&disk),
+                    &options.dir,
+                    meta,
+                    options.memory.pages(),
+                    options.cold.clone(),
+                ))
             })
             .collect();
         sort_files(&mut files);
@@ -404,7 +410,8 @@ impl Store {
         for meta in outcome.files {
             let owner = meta.owner;
             let StoreOptions { dir, memory, cold, .. } = &self.options;
-            let file = Arc::new(DataFile::new(Arc::clone(&self.disk), dir, meta, memory.pages(), cold.clone()));
+            let file =
+                Arc::new(DataFile::new(Arc::clone(&self.disk), dir, meta, memory.pages(), cold.clone()));
             if self.deletions.dropped_owners.contains_key(&owner) {
                 // The owner was dropped during the flush, and no manifest lists the file.
                 file.mark_obsolete();

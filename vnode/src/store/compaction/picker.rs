@@ -208,7 +208,13 @@ mod tests {
             footer_checksum: 0,
             remote: None,
         };
-        Arc::new(DataFile::new(Arc::new(StdDisk), Path::new("data"), meta, &Arc::new(PageCache::new(0)), None))
+        Arc::new(DataFile::new(
+            Arc::new(StdDisk),
+            Path::new("data"),
+            meta,
+            &Arc::new(PageCache::new(0)),
+            None,
+        ))
     }
 
     #[test]

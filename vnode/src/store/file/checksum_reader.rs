@@ -11,16 +11,20 @@ use parking_lot::Mutex;
 use parquet::file::reader::{ChunkReader, Length};
 use wal::disk::DiskFile;
 
+use crate::cold::{self, RemoteReader};
 use crate::store::format::piece_checksums::{self, PIECE_BYTES, TRAILER_BYTES};
 
 /// Pieces per read when verifying a whole file.
 const PIECES_AT_ONCE: usize = 64;
+const _: () = assert!(PIECE_BYTES == cold::PIECE_BYTES, "a stub has checksums of the same pieces");
 
 /// Uses positional reads, because the Parquet crate's file reader moves a cursor that all readers of the file
 /// share.
 #[derive(Clone, Debug)]
 pub(crate) struct ChecksumReader {
     file: Arc<dyn DiskFile>,
+    /// The same as `file`, if that is remote.
+    remote: Option<Arc<RemoteReader>>,
     len: u64,
     checksums: Arc<[u32]>,
     /// The last I/O error. The Parquet crate converts errors to text, which would make them look like corruption.
@@ -28,6 +32,20 @@ pub(crate) struct ChecksumReader {
 }
 
 impl ChecksumReader {
+    fn new(file: Arc<dyn DiskFile>, len: u64, checksums: Arc<[u32]>) -> Self {
+        Self { file, remote: None, len, checksums, disk_error: Arc::default() }
+    }
+
+    /// Uses the checksums in the stub of a remote file. Blocks.
+    pub(crate) fn of_remote(file: Arc<RemoteReader>, len: u64) -> model::Result<Self> {
+        let reader = Self::new(Arc::<RemoteReader>::clone(&file), len, file.stub().checksums()?);
+        Ok(Self { remote: Some(file), ..reader })
+    }
+
+    pub(crate) fn remote(&self) -> Option<&RemoteReader> {
+        self.remote.as_deref()
+    }
+
     /// Reads the whole file; returns `None` if it does not match `checksum`. Blocks.
     pub(crate) fn verified(file: Arc<dyn DiskFile>, len: u64, checksum: u32) -> io::Result<Option<Self>> {
         let mut whole = crc32fast::Hasher::new();
@@ -47,7 +65,7 @@ impl ChecksumReader {
             offset += part.len() as u64;
         }
         let is_whole = whole.finalize() == checksum;
-        Ok(is_whole.then(|| Self { file, len, checksums: checksums.into(), disk_error: Arc::default() }))
+        Ok(is_whole.then(|| Self::new(file, len, checksums.into())))
     }
 
     /// Uses the checksums that are stored before `footer`, which is the verified end of the file. Returns `None` if
@@ -69,7 +87,7 @@ impl ChecksumReader {
         tail.extend_from_slice(&trailer);
         tail.extend_from_slice(footer);
         checksums.extend(tail.chunks(PIECE_BYTES).map(crc32fast::hash));
-        Ok(Some(Self { file, len, checksums: checksums.into(), disk_error: Arc::default() }))
+        Ok(Some(Self::new(file, len, checksums.into())))
     }
 
     /// The I/O error behind a failed read through this handle or a clone of it, if any.
@@ -107,8 +125,11 @@ impl ChecksumReader {
         let checksums = checksums.invariant("each piece has a checksum").map_err(io::Error::other)?;
         let is_same = |(piece, checksum): (&[u8], &u32)| crc32fast::hash(piece) == *checksum;
         if !pieces.chunks(PIECE_BYTES).zip(checksums).all(is_same) {
-            let what = format!("checksum mismatch between bytes {from} and {to}");
-            return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+            let Some(remote) = &self.remote else {
+                let what = format!("checksum mismatch between bytes {from} and {to}");
+                return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+            };
+            remote.read_again(&mut pieces, from, &self.checksums)?;
         }
         Ok((from, pieces.freeze()))
     }

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use arrow_schema::DataType;
 use bytes::{Bytes, BytesMut};
+use model::invariant::Invariant as _;
 use model::{Code, ColumnId, Error, Result};
 use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
@@ -20,7 +21,9 @@ use wal::disk::{Access, Disk, DiskFile, find_bad_sector};
 use super::checksum_reader::ChecksumReader;
 use super::damage::Damage;
 use super::error::{damaged, io_error};
+use super::loss::Loss;
 use super::read_history::ReadHistory;
+use crate::cold::{ColdTier, RemoteReader, Stub, StubOf, not_configured};
 use crate::conversion::are_related;
 use crate::store::cache::{FileNumber, PageCache};
 use crate::store::format::block_sums_reader::BlockSumsReader;
@@ -45,7 +48,17 @@ pub fn verify_file(disk: &Arc<dyn Disk>, dir: &Path, meta: &FileMeta) -> Result<
 #[derive(Debug)]
 pub(crate) struct DataFile {
     pub(crate) meta: FileMeta,
+    /// Of the file itself, or of its stub.
     path: PathBuf,
+    tier: Option<Arc<ColdTier>>,
+    loss: Arc<Loss>,
+    /// The file of which this is the [`uncached`](Self::uncached) view.
+    original: Option<Arc<Self>>,
+    /// Tells apart the handles of a file that has moved between the tiers.
+    incarnation: u64,
+    /// The incarnation that may delete the local file. A file can come back while a reader still holds the handle from before
+    /// it left, and that one must not delete it.
+    local_owner: Arc<Mutex<u64>>,
     disk: Arc<dyn Disk>,
     cache: Arc<PageCache>,
     open: Mutex<Option<Arc<OpenFile>>>,
@@ -59,19 +72,36 @@ pub(crate) struct DataFile {
     /// It was given up, so it gets a second name before it is deleted.
     is_kept_aside: AtomicBool,
     /// The vnode was dropped, and its directory is deleted regardless of readers.
-    discarded: AtomicBool,
+    discarded: Arc<AtomicBool>,
 }
 
 impl DataFile {
-    pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, meta: FileMeta, cache: &Arc<PageCache>, tier: Option<Arc<ColdTier>>) -> Self {
+    pub(crate) fn new(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        meta: FileMeta,
+        cache: &Arc<PageCache>,
+        tier: Option<Arc<ColdTier>>,
+    ) -> Self {
         Self::at(disk, dir.join(meta.local_name()), meta, cache, tier)
     }
 
-    pub(super) fn at(disk: Arc<dyn Disk>, path: PathBuf, meta: FileMeta, cache: &Arc<PageCache>, tier: Option<Arc<ColdTier>>) -> Self {
+    pub(super) fn at(
+        disk: Arc<dyn Disk>,
+        path: PathBuf,
+        meta: FileMeta,
+        cache: &Arc<PageCache>,
+        tier: Option<Arc<ColdTier>>,
+    ) -> Self {
         Self {
             damage: Arc::new(Damage::new(path.clone(), meta.time())),
             meta,
             path,
+            loss: Arc::new(Loss::new(tier.clone())),
+            tier,
+            original: None,
+            incarnation: 0,
+            local_owner: Arc::default(),
             disk,
             cache: Arc::clone(cache),
             open: Mutex::new(None),
@@ -79,7 +109,7 @@ impl DataFile {
             idle: AtomicU64::new(0),
             obsolete: AtomicBool::new(false),
             is_kept_aside: AtomicBool::new(false),
-            discarded: AtomicBool::new(false),
+            discarded: Arc::default(),
         }
     }
 
@@ -115,8 +145,89 @@ impl DataFile {
         Arc::new(twin)
     }
 
-    /// Checks existence, length and footer checksum without reading the whole file. Returns the file and its footer.
-    fn check(&self) -> Result<(Arc<dyn DiskFile>, Vec<u8>)> {
+    /// The handle that this file will have in the other tier.
+    pub(super) fn successor(&self, meta: FileMeta) -> Result<Self> {
+        let tier = self.tier.as_ref().invariant("a file only moves with a tier")?;
+        let mut next =
+            Self::new(Arc::clone(&self.disk), self.dir(), meta, &self.cache, Some(Arc::clone(tier)));
+        next.incarnation = tier.next_number();
+        next.local_owner = Arc::clone(&self.local_owner);
+        Ok(next)
+    }
+
+    /// Where a successor is written. No other handle has this name.
+    pub(super) fn temporary_path(&self) -> PathBuf {
+        self.dir().join(&self.meta.name).with_extension(format!("{}.parquet.tmp", self.incarnation))
+    }
+
+    /// Durably gives a successor's synced file its name. It counts as obsolete until [`mark_current`](Self::mark_current),
+    /// unless it replaces an equal file, which the durable manifest may still list. Blocks.
+    pub(super) fn take_name(&self, temporary: &Path) -> Result<()> {
+        let mut owner = self.local_owner.lock();
+        let is_new =
+            self.disk.open(&self.path, Access::Read).is_err_and(|e| e.kind() == io::ErrorKind::NotFound);
+        self.disk.rename(temporary, &self.path).map_err(|e| io_error("rename data file", temporary, e))?;
+        if !self.is_remote() {
+            *owner = self.incarnation;
+        }
+        drop(owner);
+        self.obsolete.store(is_new, Ordering::Relaxed);
+        self.disk.sync_dir(self.dir()).map_err(|e| io_error("sync data directory", self.dir(), e))
+    }
+
+    pub(super) fn mark_current(&self) {
+        self.obsolete.store(false, Ordering::Relaxed);
+    }
+
+    fn dir(&self) -> &Path {
+        self.path.parent().unwrap_or(&self.path)
+    }
+
+    pub(super) const fn disk(&self) -> &Arc<dyn Disk> {
+        &self.disk
+    }
+
+    pub(super) fn loss(&self) -> &Loss {
+        &self.loss
+    }
+
+    /// The tier of a remote file.
+    pub(super) fn required_tier(&self) -> Result<&Arc<ColdTier>> {
+        let remote = self.meta.remote.invariant("only a remote file needs a tier")?;
+        self.tier.as_ref().ok_or_else(|| not_configured(remote.object))
+    }
+
+    /// Records the damage that `outcome` shows.
+    pub(super) fn recorded<T>(&self, outcome: Result<T>) -> Result<T> {
+        self.damage.record(outcome)
+    }
+
+    pub(super) fn read_error(&self, error: io::Error) -> Error {
+        read_error(&self.path, error)
+    }
+
+    /// Fails unless `checksum` is that of the whole file.
+    pub(super) fn compare_checksum(&self, checksum: u32) -> Result<()> {
+        if checksum == self.meta.checksum {
+            Ok(())
+        } else {
+            Err(damaged(&self.path, "content checksum mismatch"))
+        }
+    }
+
+    /// Returns the file, and the offset from which on a stub must have it. Blocks.
+    pub(super) fn open_for_upload(&self) -> Result<(Arc<dyn DiskFile>, u64)> {
+        if let Some(error) = self.damage() {
+            return Err(error.clone());
+        }
+        let (file, footer) = self.recorded(self.check())?;
+        let metadata = self.decode_footer(&footer)?;
+        // The block sums, the page index and the footer follow it.
+        Ok((file, section_in(&self.path, &metadata, table_index::KEY)?.offset))
+    }
+
+    /// Opens the file or the stub, and checks its length.
+    fn open_local(&self) -> Result<Arc<dyn DiskFile>> {
         let file = self.disk.open(&self.path, Access::Read).map_err(|e| match e.kind() {
             io::ErrorKind::NotFound if self.discarded.load(Ordering::Relaxed) => {
                 Error::of(Code::DatabaseDropping)
@@ -125,21 +236,43 @@ impl DataFile {
             _ => io_error("open data file", &self.path, e),
         })?;
         let bytes = file.len().map_err(|e| io_error("read data file", &self.path, e))?;
-        if bytes != self.meta.bytes {
-            return Err(damaged(
-                &self.path,
-                format!("unexpected size: length={bytes} recorded={}", self.meta.bytes),
-            ));
+        let recorded = self.meta.local_bytes();
+        if bytes != recorded {
+            return Err(damaged(&self.path, format!("unexpected size: length={bytes} recorded={recorded}")));
         }
+        Ok(file)
+    }
+
+    /// Opens the stub of a remote file, and checks its length and header. Blocks.
+    pub(super) fn stub(&self) -> Result<Stub> {
+        let remote = self.meta.remote.invariant("only a remote file has a stub")?;
+        let of = StubOf { remote, file_bytes: self.meta.bytes, file_checksum: self.meta.checksum };
+        Stub::open(self.open_local()?, &self.path, of)
+    }
+
+    fn remote_reader(&self) -> Result<Arc<RemoteReader>> {
+        let reader = RemoteReader::new(self.stub()?, self.tier.clone(), Arc::clone(&self.discarded));
+        Ok(Arc::new(if self.original.is_some() { reader.uncached() } else { reader }))
+    }
+
+    /// Checks existence, length and footer checksum without reading the whole file. Returns the file and its footer.
+    fn check(&self) -> Result<(Arc<dyn DiskFile>, Vec<u8>)> {
+        let file: Arc<dyn DiskFile> =
+            if self.is_remote() { self.remote_reader()? } else { self.open_local()? };
         let mut footer = vec![0; self.meta.footer_bytes as usize];
-        let start = bytes
-            .checked_sub(footer.len() as u64)
-            .ok_or_else(|| damaged(&self.path, "footer longer than the file"))?;
+        let start = self.meta.bytes.checked_sub(footer.len() as u64);
+        let start = start.ok_or_else(|| damaged(&self.path, "footer longer than the file"))?;
         file.read_at(&mut footer, start).map_err(|e| io_error("read data file", &self.path, e))?;
         if crc32fast::hash(&footer) != self.meta.footer_checksum {
             return Err(damaged(&self.path, "footer checksum mismatch"));
         }
         Ok((file, footer))
+    }
+
+    fn decode_footer(&self, footer: &[u8]) -> Result<ParquetMetaData> {
+        let encoded =
+            footer.get(..footer.len().saturating_sub(parquet::file::FOOTER_SIZE)).unwrap_or_default();
+        ParquetMetaDataReader::decode_metadata(encoded).map_err(|e| parquet_error(&self.path, e))
     }
 
     /// Like [`check`](Self::check), but only records corruption, so that it affects just this file's time range.
@@ -168,8 +301,11 @@ impl DataFile {
         self.damage.get()
     }
 
-    /// Reads the whole file and compares its checksum.
+    /// Reads the whole file and compares its checksum. Of a remote file, it reads only the stub.
     pub(crate) fn verify(&self) -> Result<()> {
+        if self.is_remote() {
+            return self.stub()?.verify();
+        }
         self.verified(self.check()?.0).map(drop)
     }
 
@@ -184,7 +320,7 @@ impl DataFile {
 
     /// Like [`verify`](Self::verify), but reads through `disk`.
     pub(crate) fn verify_on(&self, disk: &Arc<dyn Disk>) -> Result<()> {
-        verify_file(disk, self.path.parent().unwrap_or(&self.path), &self.meta)
+        verify_file(disk, self.dir(), &self.meta)
     }
 
     /// Like [`verify_through`](Self::verify_through), but only records corruption.
@@ -200,6 +336,9 @@ impl DataFile {
 
     /// A reader that never returns corrupt bytes. A file without piece checksums is verified whole for it.
     fn reader(&self) -> Result<ChecksumReader> {
+        if self.is_remote() {
+            return ChecksumReader::of_remote(self.remote_reader()?, self.meta.bytes);
+        }
         let (file, footer) = self.check()?;
         let stored = ChecksumReader::stored(Arc::clone(&file), self.meta.bytes, &footer);
         stored.map_err(|e| io_error("read data file", &self.path, e))?.map_or_else(|| self.verified(file), Ok)
@@ -262,20 +401,19 @@ impl DataFile {
 
     /// Durably links the file as `*.discarded`, unless it is missing. Blocks.
     pub(crate) fn link_aside(&self) -> Result<()> {
-        let linked = match self.disk.link(&self.path, &self.path.with_extension("parquet.discarded")) {
+        let aside = self.dir().join(format!("{}.discarded", self.meta.local_name()));
+        let linked = match self.disk.link(&self.path, &aside) {
             Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists) => Ok(()),
             linked => linked,
         };
-        let synced = linked.and_then(|()| self.disk.sync_dir(self.path.parent().unwrap_or(&self.path)));
+        let synced = linked.and_then(|()| self.disk.sync_dir(self.dir()));
         synced.map_err(|e| io_error("link data file", &self.path, e))
     }
 
     /// Reads only the table index, also of a damaged file. It and the footer have checksums of their own. Blocks.
     pub(crate) fn salvage_table_index(&self) -> Result<TableIndex> {
         let (path, (file, footer)) = (&self.path, self.check()?);
-        let encoded =
-            footer.get(..footer.len().saturating_sub(parquet::file::FOOTER_SIZE)).unwrap_or_default();
-        let metadata = ParquetMetaDataReader::decode_metadata(encoded).map_err(|e| parquet_error(path, e))?;
+        let metadata = self.decode_footer(&footer)?;
         let Section { offset, length, checksum, .. } = section_in(path, &metadata, table_index::KEY)?;
         let invalid = || damaged(path, "invalid table index");
         let length = usize::try_from(length.min(self.meta.bytes)).map_err(|_| invalid())?;
@@ -297,7 +435,9 @@ impl Drop for DataFile {
     fn drop(&mut self) {
         // Close the file first, because an open handle keeps a deleted file alive.
         self.open.get_mut().take();
+        let owner = self.local_owner.lock();
         if self.obsolete.load(Ordering::Relaxed)
+            && (self.is_remote() || *owner == self.incarnation)
             && let Err(error) = self.disk.remove(&self.path)
             && !self.discarded.load(Ordering::Relaxed)
         {
@@ -317,6 +457,7 @@ pub(crate) struct OpenFile {
     pub(crate) history: ReadHistory,
     chunks: ChecksumReader,
     damage: Arc<Damage>,
+    loss: Arc<Loss>,
     pub(crate) metadata: ArrowReaderMetadata,
     pub(crate) tables: TableIndex,
     /// Leaf column of the Parquet schema by column id.
@@ -375,6 +516,7 @@ impl OpenFile {
             history: ReadHistory::default(),
             chunks,
             damage: Arc::clone(&data.damage),
+            loss: Arc::clone(&data.loss),
             metadata,
             tables,
             leaves,
@@ -397,7 +539,12 @@ impl OpenFile {
 
     /// Reads and verifies the whole pieces that contain `bytes`, into `buffer`. Also returns their offset.
     pub(super) fn pieces(&self, bytes: &Range<u64>, buffer: BytesMut) -> Result<(u64, Bytes)> {
-        self.damage.record(self.chunks.pieces(bytes, buffer).map_err(|e| read_error(&self.path, e)))
+        let read =
+            self.damage.record(self.chunks.pieces(bytes, buffer).map_err(|e| read_error(&self.path, e)));
+        if !self.is_remote() {
+            return read;
+        }
+        self.loss.record(Some(bytes.clone()), read).inspect(|_| self.loss.note_read(bytes))
     }
 
     /// Whether reads of its pages may wait for the cold store.

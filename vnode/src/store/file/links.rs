@@ -14,6 +14,7 @@ use super::error::io_error;
 pub(crate) struct Links {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) from: PathBuf,
+    /// Their names in the directory, which for a remote file is that of its stub.
     pub(crate) names: Vec<String>,
     /// Files that are known to be damaged. If one is missing, it is missing in the new directory too.
     pub(crate) damaged: Vec<String>,

@@ -2,13 +2,13 @@
 
 use std::io::IoSlice;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
+use futures::StreamExt as _;
 use futures::future::BoxFuture;
-use futures::{StreamExt as _, TryStreamExt as _};
-use model::invariant::{self, Invariant as _};
 use model::Result;
+use model::invariant::{self, Invariant as _};
 use wal::disk::{Disk, DiskFile};
 
 use super::data_file::DataFile;
@@ -81,7 +81,7 @@ impl DataFile {
     fn write_stub(&self, upload: &Upload, source: &dyn DiskFile, tail_start: u64) -> Result<Moved> {
         let stub = self.recorded(upload.stub(source, tail_start).map_err(|e| self.read_error(e)))?;
         let remote = Some(upload.remote_file(&stub));
-        let moved = Moved(self.successor(FileMeta { remote, ..self.meta.clone() }));
+        let moved = Moved(self.successor(FileMeta { remote, ..self.meta.clone() })?);
         let mut output = Output::create(&moved.0)?;
         output.append(&stub)?;
         output.finish(&moved.0)?;
@@ -89,16 +89,16 @@ impl DataFile {
     }
 
     /// Downloads this remote file, without the cache, to a durable local one. A lost object is recorded. The future may be
-    /// dropped at any time. Two downloads of one file must not run at once.
+    /// dropped at any time.
     pub(crate) fn download(self: &Arc<Self>) -> BoxFuture<'static, Result<Moved>> {
         let file = Arc::clone(self);
         Box::pin(async move {
             let content = file.content().await?;
-            let local = file.successor(FileMeta { remote: None, ..file.meta.clone() });
+            let local = file.successor(FileMeta { remote: None, ..file.meta.clone() })?;
             let (mut output, local) = blocking(move || Ok((Output::create(&local)?, local))).await?;
             let mut chunks = content.stream(0..content.bytes());
             while let Some(chunk) = chunks.next().await {
-                let chunk = file.loss().record(Some(output.written), chunk)?;
+                let chunk = file.loss().record(Some(chunk_at(output.written)), chunk)?;
                 output = blocking(move || output.append(&chunk).map(|()| output)).await?;
             }
             file.recorded(file.compare_checksum(output.checksum.clone().finalize()))?;
@@ -129,7 +129,8 @@ impl DataFile {
     async fn read_object(self: &Arc<Self>, range: Range<u64>) -> Result<()> {
         let mut offset = range.start;
         let mut chunks = self.content().await?.stream(range);
-        while let Some(chunk) = self.loss().record(Some(offset), chunks.try_next().await)? {
+        while let Some(chunk) = chunks.next().await {
+            let chunk = self.loss().record(Some(chunk_at(offset)), chunk)?;
             offset += chunk.len() as u64;
         }
         Ok(())
@@ -145,6 +146,11 @@ impl DataFile {
     }
 }
 
+/// The bytes of the chunk that a stream of the content yields at `offset`, or more.
+const fn chunk_at(offset: u64) -> Range<u64> {
+    offset..(offset + 1).next_multiple_of(RemoteContent::CHUNK_BYTES)
+}
+
 /// A stub or a downloaded file under its temporary name.
 struct Output {
     file: Arc<dyn DiskFile>,
@@ -156,7 +162,7 @@ struct Output {
 
 impl Output {
     fn create(target: &DataFile) -> Result<Self> {
-        let (disk, path): (_, PathBuf) = (Arc::clone(target.disk()), target.temporary_path());
+        let (disk, path) = (Arc::clone(target.disk()), target.temporary_path());
         let file = disk.create(&path).map_err(|e| io_error("create data file", &path, e))?;
         let temporary = Temporary { disk, path, is_renamed: false };
         Ok(Self { file, temporary, written: 0, synced: 0, checksum: crc32fast::Hasher::new() })

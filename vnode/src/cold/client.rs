@@ -1,0 +1,188 @@
+//! Makes requests to the store: bounds their time, counts them, and classifies their errors.
+
+use std::fmt::Display;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use model::{Code, Error, Result, invariant};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::name::{ObjectName, PART_BYTES};
+use super::store::ColdStore;
+
+/// An upload of a part may take this multiple of the timeout.
+const PUT_TIMEOUTS: u32 = 8;
+const LENGTHS_AT_ONCE: usize = 16;
+
+/// An object, with the length of its file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Object {
+    pub(crate) name: ObjectName,
+    pub(crate) bytes: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Counters {
+    pub(super) requests: AtomicU64,
+    pub(super) failed_requests: AtomicU64,
+    pub(super) downloaded_bytes: AtomicU64,
+    pub(super) uploaded_bytes: AtomicU64,
+    /// Requests that have succeeded. It tells a busy store from one that hangs.
+    pub(super) answers: AtomicU64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Fault {
+    pub(super) last_error: Option<String>,
+    pub(super) is_failing: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Client {
+    pub(super) store: Arc<dyn ColdStore>,
+    pub(super) timeout: Duration,
+    pub(super) counters: Counters,
+    pub(super) fault: Mutex<Fault>,
+    closed: watch::Sender<bool>,
+}
+
+impl Client {
+    pub(super) fn new(store: Arc<dyn ColdStore>, timeout: Duration) -> Self {
+        let closed = watch::Sender::new(false);
+        Self { store, timeout, counters: Counters::default(), fault: Mutex::default(), closed }
+    }
+
+    pub(super) fn close(&self) {
+        self.closed.send_replace(true);
+    }
+
+    pub(super) fn ensure_open(&self) -> Result<()> {
+        if *self.closed.borrow() { Err(stopping()) } else { Ok(()) }
+    }
+
+    /// Awaits `future`, unless `limit` passes or the tier is closed first.
+    pub(super) async fn within<T>(&self, limit: Duration, future: BoxFuture<'static, T>) -> Result<T> {
+        let mut closed = self.closed.subscribe();
+        let closed = async move { closed.wait_for(|is_closed| *is_closed).await.is_ok() };
+        tokio::select! {
+            biased;
+            _ = closed => Err(stopping()),
+            outcome = tokio::time::timeout(limit, future) => outcome.map_err(|_| no_answer(limit)),
+        }
+    }
+
+    /// Without a `limit`, the request must be ready at once, and needs no runtime.
+    async fn request<T>(&self, limit: Option<Duration>, request: BoxFuture<'static, Result<T>>) -> Result<T> {
+        self.counters.requests.fetch_add(1, Ordering::Relaxed);
+        let outcome = match limit {
+            Some(limit) => self.within(limit, request).await,
+            None => request.now_or_never().ok_or_else(|| no_answer(self.timeout)),
+        };
+        let answer = outcome??;
+        self.counters.answers.fetch_add(1, Ordering::Relaxed);
+        self.fault.lock().is_failing = false;
+        Ok(answer)
+    }
+
+    /// Counts a failed request. Whatever the store has reported becomes one of the two codes of the cold tier.
+    fn failed(&self, object: ObjectName, error: Error) -> Error {
+        self.counters.failed_requests.fetch_add(1, Ordering::Relaxed);
+        let error = match error.code() {
+            Code::ColdObjectLost | Code::ColdStoreUnavailable => error,
+            _ => Error::with(Code::ColdStoreUnavailable, error.message()),
+        };
+        self.noted(error.about(format_args!("object={object}")))
+    }
+
+    /// Makes `error` the last fault.
+    pub(super) fn noted(&self, error: Error) -> Error {
+        let is_failing = error.code() == Code::ColdStoreUnavailable;
+        let fault = Fault { last_error: Some(error.message().to_owned()), is_failing };
+        let before = std::mem::replace(&mut *self.fault.lock(), fault);
+        if is_failing && !before.is_failing {
+            tracing::warn!(%error, "the cold store is unavailable");
+        }
+        error
+    }
+
+    fn lost(&self, object: ObjectName, what: impl Display) -> Error {
+        self.noted(Error::with(Code::ColdObjectLost, format_args!("{what}: object={object}")))
+    }
+
+    /// The error for bytes that have failed their checksum twice.
+    pub(super) fn mismatch(&self, object: Object, offset: u64) -> Error {
+        self.lost(object.name, format_args!("checksum mismatch at byte {offset}"))
+    }
+
+    pub(super) async fn put(&self, object: ObjectName, part: u64, bytes: Bytes) -> Result<()> {
+        let (length, limit) = (bytes.len() as u64, self.timeout.saturating_mul(PUT_TIMEOUTS));
+        let request = self.store.put(&object.key(part), bytes);
+        self.request(Some(limit), request).await.map_err(|e| self.failed(object, e))?;
+        self.counters.uploaded_bytes.fetch_add(length, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Reads a range of the file that lies within one part. The result has its length.
+    pub(super) async fn get(&self, object: Object, range: Range<u64>) -> Result<Bytes> {
+        self.get_within(Some(self.timeout), object, range).await
+    }
+
+    /// Like [`get`](Self::get), from a simulated store.
+    pub(super) fn get_at_once(&self, object: Object, range: Range<u64>) -> Result<Bytes> {
+        self.ensure_open()?;
+        self.get_within(None, object, range).now_or_never().unwrap_or_else(|| Err(no_answer(self.timeout)))
+    }
+
+    async fn get_within(&self, limit: Option<Duration>, object: Object, range: Range<u64>) -> Result<Bytes> {
+        let part = range.start / PART_BYTES;
+        let base = part * PART_BYTES;
+        let is_within = range.start < range.end && range.end <= object.bytes.min(base + PART_BYTES);
+        invariant::ensure(is_within, "a request lies within one part of an object")?;
+        let request = self.store.get(&object.name.key(part), range.start - base..range.end - base);
+        let bytes = self.request(limit, request).await.map_err(|e| self.failed(object.name, e))?;
+        let (received, expected) = (bytes.len() as u64, range.end - range.start);
+        self.counters.downloaded_bytes.fetch_add(received, Ordering::Relaxed);
+        if received == expected {
+            return Ok(bytes);
+        }
+        // Only the stored length tells a short object from a response that was cut.
+        self.check_part(limit, object, part).await?;
+        let cut = format!("incomplete response: received={received} expected={expected}");
+        Err(self.failed(object.name, Error::with(Code::ColdStoreUnavailable, cut)))
+    }
+
+    pub(super) async fn check_length(self: Arc<Self>, object: Object) -> Result<()> {
+        let checks = stream::iter(0..object.bytes.div_ceil(PART_BYTES)).map(move |part| {
+            let client = Arc::clone(&self);
+            async move { client.check_part(Some(client.timeout), object, part).await }.boxed()
+        });
+        checks.buffered(LENGTHS_AT_ONCE).boxed().try_collect::<()>().await
+    }
+
+    async fn check_part(&self, limit: Option<Duration>, object: Object, part: u64) -> Result<()> {
+        let expected = object.bytes.saturating_sub(part * PART_BYTES).min(PART_BYTES);
+        let request = self.store.length(&object.name.key(part));
+        match self.request(limit, request).await.map_err(|e| self.failed(object.name, e))? {
+            Some(bytes) if bytes == expected => Ok(()),
+            Some(bytes) => {
+                Err(self
+                    .lost(object.name, format_args!("part {part} has {bytes} bytes instead of {expected}")))
+            }
+            None => Err(self.lost(object.name, format_args!("part {part} is missing"))),
+        }
+    }
+}
+
+pub(super) fn no_answer(limit: Duration) -> Error {
+    Error::with(Code::ColdStoreUnavailable, format_args!("no answer within {limit:?}"))
+}
+
+fn stopping() -> Error {
+    Error::with(Code::ColdStoreUnavailable, "the server is stopping")
+}
