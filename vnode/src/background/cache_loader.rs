@@ -1,7 +1,7 @@
 //! Loads tables into the last cache after a miss. Each vnode runs one load at a time on a blocking thread. Queries
 //! do not wait for it; they scan the missing tables.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
 use model::{Result, TableUid};
@@ -11,6 +11,8 @@ use tokio::sync::{Notify, watch};
 use super::task::{Task, next_wakeup};
 use crate::blocking::blocking_and_release;
 use crate::replica::Replica;
+use crate::state::VnodeState;
+use crate::store::FileList;
 
 /// Loads the last cache of one vnode.
 pub(crate) struct LastCacheLoader {
@@ -18,6 +20,9 @@ pub(crate) struct LastCacheLoader {
     wake: Arc<Notify>,
     /// Owners that wait for a load.
     pending: Mutex<BTreeSet<TableUid>>,
+    /// For each owner, how many tables its last load left out because of remote files, and the files of that time.
+    /// Another load would find no more until those change.
+    left_out: Mutex<BTreeMap<TableUid, (usize, FileList)>>,
     task: Task,
 }
 
@@ -28,6 +33,7 @@ impl LastCacheLoader {
             replica,
             wake: Arc::default(),
             pending: Mutex::default(),
+            left_out: Mutex::default(),
             task: Task::default(),
         });
         loader.task.spawn(run(Arc::downgrade(&loader), Arc::clone(&loader.wake), closing));
@@ -47,6 +53,9 @@ impl LastCacheLoader {
 
     /// Loads as many uncached tables of `owner` as fit, and returns once queries can see them.
     pub(crate) async fn load_last_rows(&self, owner: TableUid) -> Result<()> {
+        if self.misses_only_remote_tables(&self.replica.state.read(), owner) {
+            return Ok(());
+        }
         let load = {
             let mut state = self.replica.state.write();
             let Some(schema) = state.current_schema(owner).cloned() else { return Ok(()) };
@@ -54,11 +63,22 @@ impl LastCacheLoader {
             state.store.begin_cache_load(owner, &schema, tables)
         };
         let Some(load) = load else { return Ok(()) };
-        let closing = self.replica.closing.subscribe();
+        let (closing, files) = (self.replica.closing.subscribe(), load.snapshot.file_list());
         let loaded = blocking_and_release(move || load.run(|| !*closing.borrow())).await;
         let (loaded, failure) = loaded.map_or_else(|error| (None, Err(error)), |loaded| (loaded, Ok(())));
+        if let Some(loaded) = loaded.as_ref().filter(|loaded| loaded.remote_tables > 0) {
+            self.left_out.lock().insert(owner, (loaded.remote_tables, files));
+        }
         self.replica.state.write().store.finish_cache_load(loaded);
         failure
+    }
+
+    fn misses_only_remote_tables(&self, state: &VnodeState, owner: TableUid) -> bool {
+        let mut left_out = self.left_out.lock();
+        left_out.retain(|_, (_, files)| files.is_of(&state.store.snapshot()));
+        let Some((remote_tables, _)) = left_out.get(&owner) else { return false };
+        let tables = if state.tables.exists(owner) { 1 } else { state.tables.child_count(owner) };
+        state.store.last_rows(owner).is_some_and(|cached| cached.len() + remote_tables >= tables)
     }
 }
 

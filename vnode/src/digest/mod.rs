@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use model::{Error, Result, TableSchema, TableUid, Version};
 use parking_lot::RwLock;
-use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
 
+use crate::cold::ColdTier;
 use crate::state::{CheckView, VnodeState};
 use crate::store::BlockScan;
 
@@ -54,9 +54,18 @@ impl Digester {
         Self { state, view, digest, next_table: Some(TableUid(0)), unread: BTreeMap::new(), scan: None }
     }
 
+    /// The tier in whose pool the next step must run, if it reads remote files.
+    pub(crate) fn tier(&self) -> Option<&Arc<ColdTier>> {
+        self.scan.as_ref()?.0.tier()
+    }
+
     /// Does a bounded amount of work, and returns the digest at the end. Blocks on I/O.
     pub(crate) fn step(&mut self) -> Result<Option<Digest>> {
+        let is_remote = self.tier().is_some();
         for _ in 0..STEP_PIECES {
+            if !is_remote && self.tier().is_some() {
+                break;
+            }
             if let Some((mut scan, schema)) = self.scan.take() {
                 let Some(block) = scan.next_block()? else { continue };
                 self.digest.rows += block.rows() as u64;
@@ -64,8 +73,7 @@ impl Digester {
                 self.scan = Some((scan, schema));
             } else if let Some((owner, tables)) = self.unread.pop_first() {
                 let schema = Arc::clone(schema_of(&self.view, owner)?);
-                let scan =
-                    BlockScan::new(&self.view.store, (owner, &schema), tables, TimeRange::ALL, |_| true);
+                let scan = BlockScan::whole(&self.view.store, (owner, &schema), tables);
                 self.scan = Some((scan, schema));
             } else if let Some(first) = self.next_table {
                 self.add_tables(first)?;

@@ -185,8 +185,8 @@ impl ScanPlanner {
         if last.len() < count {
             self.cache_loader.request(owner);
             if matches!(tables, Tables::All) {
-                // With few hits, listing all tables costs more than the cache saves.
-                if last.len() < count / 2 {
+                // With few hits, listing all tables costs more than the cache saves, unless that is a download.
+                if last.len() < count / 2 && !state.store.snapshot().has_remote_files(owner) {
                     return Ok(None);
                 }
                 *tables = Tables::Candidates(Candidates::of(directory.clone(), state, owner, None)?);

@@ -122,7 +122,8 @@ impl Subscription {
     /// read on blocking threads.
     ///
     /// # Errors
-    /// Those of [`read`](Self::read), and damaged data files.
+    /// Those of [`read`](Self::read), damaged data files, and faults of the cold store. The next call continues after the
+    /// last message.
     #[inline(never)]
     pub fn next_read(&mut self, deadline_ns: i64) -> BoxFuture<'_, Result<Read>> {
         Box::pin(async move {

@@ -33,8 +33,8 @@ impl Vnode {
     /// Works once for each version, on any replica. Writes continue meanwhile, and dropping the future stops it.
     ///
     /// # Errors
-    /// [`Code::Conflict`] if this replica lags or no longer has the view; [`Code::ShuttingDown`]; I/O errors and
-    /// corruption.
+    /// [`Code::Conflict`] if this replica lags or no longer has the view; [`Code::ShuttingDown`]; I/O errors,
+    /// corruption, and faults of the cold store. Remote files are downloaded without the block cache.
     #[inline(never)]
     pub fn digest(&self, version: Version) -> BoxFuture<'_, Result<Digest>> {
         Box::pin(async move {
@@ -52,12 +52,24 @@ impl Vnode {
             let view = self.replica.state.write().checks.take(version);
             let view = view.ok_or_else(|| unavailable("no longer has its rows as of"))?;
             let mut digester = Digester::new(Arc::clone(&self.replica.state), view);
+            let mut closing = self.replica.closing.subscribe();
             loop {
-                if *self.replica.closing.borrow() {
+                if *closing.borrow() {
                     return Err(Error::of(Code::ShuttingDown));
                 }
-                let (stepped, digest) =
-                    blocking(move || digester.step().map(|digest| (digester, digest))).await?;
+                let tier = digester.tier().cloned();
+                let step = move || digester.step().map(|digest| (digester, digest));
+                let (stepped, digest) = match tier {
+                    None => blocking(step).await?,
+                    Some(tier) => {
+                        let closed = async { closing.wait_for(|is_closing| *is_closing).await.is_ok() };
+                        tokio::select! {
+                            biased;
+                            _ = closed => return Err(Error::of(Code::ShuttingDown)),
+                            stepped = tier.run(step) => stepped?,
+                        }
+                    }
+                };
                 match digest {
                     Some(digest) => return Ok(digest),
                     None => digester = stepped,

@@ -49,7 +49,7 @@ impl Vnode {
     ///
     /// # Errors
     /// [`Code::LossyTypeChange`] if the rows cannot be read, or not in time. Also for text that does not convert to a
-    /// number, which the error quotes.
+    /// number, which the error quotes. A fault of the cold store keeps its code.
     #[inline(never)]
     pub fn misfits<'a>(&'a self, check: &'a TypeCheck) -> BoxFuture<'a, Result<Vec<ColumnId>>> {
         Box::pin(async move {
@@ -64,7 +64,7 @@ impl Vnode {
                     None => misfits(&store, &schema, check).await.map(Ok),
                 }
             };
-            in_time(Box::pin(search)).await?
+            in_time(Box::pin(search), store.has_remote_files(check.owner)).await?
         })
     }
 
@@ -76,12 +76,14 @@ impl Vnode {
 
     /// Checks the rows for the changes that are neither applied nor guarded yet.
     pub(super) async fn check_guards(&self, checks: &[TypeCheck]) -> Result<CheckedTypes> {
-        self.check_types(&|state| {
+        let needed = |state: &VnodeState| -> Vec<TypeCheck> {
             let is_new =
                 |check: &&TypeCheck| state.is_pending(check) && !state.type_guards.checks.contains(check);
             checks.iter().filter(is_new).cloned().collect()
-        })
-        .await
+        };
+        let checked = self.check_types(&needed).await;
+        // The mnode would repeat the order for as long as the store fails.
+        checked.map_err(|error| if is_of_cold_store(&error) { unchecked(error.message()) } else { error })
     }
 
     /// Checks the rows of a normal table, if `ddl` depends on them.
@@ -118,7 +120,8 @@ impl Vnode {
                 }
                 Ok(None)
             };
-            let refusal = in_time(Box::pin(search)).await?;
+            let is_remote = watched.iter().any(|(watch, _)| store.has_remote_files(watch.check.owner));
+            let refusal = in_time(Box::pin(search), is_remote).await?;
             refusal
                 .map_or_else(|| Ok(CheckedTypes(watched.into_iter().map(|(watch, _)| watch).collect())), Err)
         })
@@ -141,18 +144,34 @@ fn watch(
     (state.store.snapshot(), watched)
 }
 
-/// Rows that cannot be searched refuse the change, because the mnode would retry any other error.
-async fn in_time<T>(search: BoxFuture<'_, Result<T>>) -> Result<T> {
-    let cause = match tokio::time::timeout(SEARCH_MAX, search).await {
-        Ok(Ok(found)) => return Ok(found),
-        Ok(Err(error)) => error.message().to_owned(),
-        Err(_) => format!("that takes more than {} s", SEARCH_MAX.as_secs()),
-    };
-    Err(Error::text(
+/// Rows that cannot be searched refuse the change, because the mnode would retry any other error. A fault of the cold store
+/// keeps its code.
+async fn in_time<T>(search: BoxFuture<'_, Result<T>>, has_remote_files: bool) -> Result<T> {
+    let too_long = || format!("that takes more than {} s", SEARCH_MAX.as_secs());
+    match tokio::time::timeout(SEARCH_MAX, search).await {
+        Ok(Ok(found)) => Ok(found),
+        Ok(Err(error)) if is_of_cold_store(&error) => Err(error),
+        Ok(Err(error)) => Err(unchecked(error.message())),
+        Err(_) if has_remote_files => {
+            let cause = format!("{}, because files must be downloaded from the cold store", too_long());
+            Err(unchecked(&cause).hint(
+                "try again, which uses what the cache has kept, or first bring the files back with SSMIGRATE DATABASE db TO LOCAL",
+            ))
+        }
+        Err(_) => Err(unchecked(&too_long())),
+    }
+}
+
+fn is_of_cold_store(error: &Error) -> bool {
+    matches!(error.code(), Code::ColdStoreUnavailable | Code::ColdObjectLost | Code::TieringNotConfigured)
+}
+
+fn unchecked(cause: &str) -> Error {
+    Error::text(
         Code::LossyTypeChange,
         format!("cannot check that the stored values fit the new type: {cause}"),
     )
-    .hint("try again; a number column can also become VARCHAR(41), which needs no check"))
+    .hint("try again; a number column can also become VARCHAR(41), which needs no check")
 }
 
 /// What a change of a normal table depends on.

@@ -124,6 +124,14 @@ impl<'a> Chunk<'a> {
         self.metadata.dictionary_page_offset().unwrap_or(end).cast_unsigned()..end.cast_unsigned()
     }
 
+    /// Where the data pages that contain `rows` are stored.
+    pub(super) fn bytes_of(&self, rows: &Range<u64>) -> Option<Range<u64>> {
+        let pages = self.pages.get(self.pages_of(rows))?;
+        let (first, last) = pages.first().zip(pages.last())?;
+        let end = u64::try_from(last.offset).ok()? + u64::try_from(last.compressed_page_size).ok()?;
+        Some(u64::try_from(first.offset).ok()?..end)
+    }
+
     /// Reads the dictionary page.
     pub(super) fn dictionary_page(&self) -> Result<Page> {
         let bytes = self.dictionary_bytes();
@@ -146,7 +154,11 @@ impl<'a> Chunk<'a> {
             let buffered = buffer.bytes.len() as u64;
             let is_sequential = (buffer.start..=buffer.start + buffered).contains(&bytes.start);
             let ahead = if is_sequential { buffered.min(READ_AHEAD_BYTES_MAX) } else { 0 };
-            let end = end_of(pages.end).saturating_add(ahead).min(end_of(self.pages.len()));
+            let mut end = end_of(pages.end).saturating_add(ahead).min(end_of(self.pages.len()));
+            if self.file.is_remote() {
+                // The next block of the cold tier may not be needed, and would cost a request.
+                end = end.min(end_of(pages.end).next_multiple_of(READ_AHEAD_BYTES_MAX));
+            }
             *buffer = self.read(&(bytes.start..end), buffer.take_memory())?;
             stored = buffer.get(&bytes);
         }

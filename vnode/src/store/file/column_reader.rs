@@ -407,7 +407,7 @@ fn without_dictionary(array: &ArrayRef) -> ArrayRef {
 }
 
 /// The rows of the block that holds `row`.
-fn block_of(file: &OpenFile, leaf: usize, row: u64) -> Result<Range<u64>> {
+pub(super) fn block_of(file: &OpenFile, leaf: usize, row: u64) -> Result<Range<u64>> {
     let (_, group) = file.row_group(row)?;
     // With powers of two, the blocks of all columns end together.
     let rows = 1 << (BLOCK_BYTES / file.row_bytes(leaf).max(1)).clamp(1, BLOCK_ROWS).ilog2();

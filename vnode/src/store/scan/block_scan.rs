@@ -11,9 +11,10 @@ use super::plan::ScanPlan;
 use super::scanner::Scan;
 use super::snapshot::StoreSnapshot;
 use crate::block::{BlockRun, RowBlock};
+use crate::cold::ColdTier;
 use crate::store::rows::Selection;
 
-/// Yields merged rows ordered by table, time and key. Blocks on I/O.
+/// Yields merged rows. Blocks on I/O, and must be read in the pool of its [`tier`](Self::tier) if it has one.
 #[derive(Debug)]
 pub(crate) struct BlockScan {
     scan: Scan,
@@ -24,13 +25,37 @@ pub(crate) struct BlockScan {
 }
 
 impl BlockScan {
-    /// Reads the primary key and the `wanted` columns, in the order of `schema`.
+    /// Reads the primary key and the `wanted` columns, in the order of `schema`. Rows are ordered by table, time and key.
     pub(crate) fn new(
+        store: &StoreSnapshot,
+        owner: (TableUid, &Arc<TableSchema>),
+        tables: Vec<TableUid>,
+        time: TimeRange,
+        wanted: impl Fn(ColumnId) -> bool,
+    ) -> Self {
+        Self::with_order(store, owner, tables, time, &wanted, ScanOrder::TableTime)
+    }
+
+    /// Reads everything of `tables` in any order, and remote files without the block cache.
+    pub(crate) fn whole(
+        store: &StoreSnapshot,
+        owner: (TableUid, &Arc<TableSchema>),
+        tables: Vec<TableUid>,
+    ) -> Self {
+        // An order by table would need the current blocks of all files at once.
+        let order = if store.has_remote_files(owner.0) { ScanOrder::Any } else { ScanOrder::TableTime };
+        let mut blocks = Self::with_order(store, owner, tables, TimeRange::ALL, &|_| true, order);
+        blocks.scan.bypass_block_cache();
+        blocks
+    }
+
+    fn with_order(
         store: &StoreSnapshot,
         (owner, schema): (TableUid, &Arc<TableSchema>),
         tables: Vec<TableUid>,
         time: TimeRange,
-        wanted: impl Fn(ColumnId) -> bool,
+        wanted: &dyn Fn(ColumnId) -> bool,
+        order: ScanOrder,
     ) -> Self {
         let read = schema.columns.iter().filter(|c| c.id == ColumnId::TIMESTAMP || c.is_key || wanted(c.id));
         let columns: Vec<ColumnId> = read.map(|column| column.id).collect();
@@ -45,7 +70,7 @@ impl BlockScan {
             time,
             cut_offs: None,
             filters: Vec::new(),
-            order: ScanOrder::TableTime,
+            order,
             limit: None,
             top: None,
             memory: QueryMemory::default(),
@@ -53,6 +78,11 @@ impl BlockScan {
         let inputs = store.inputs(&plan);
         let is_complete = columns.len() == schema.columns.len();
         Self { scan: Scan::new(plan, inputs), owner, schema_version: schema.version, columns, is_complete }
+    }
+
+    /// The tier of its remote files, if it has any.
+    pub(crate) fn tier(&self) -> Option<&Arc<ColdTier>> {
+        self.scan.tier()
     }
 
     /// The next rows, at most one scan batch; `None` at the end.

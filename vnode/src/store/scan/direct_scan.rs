@@ -9,7 +9,7 @@ use arrow_array::{ArrayRef, new_null_array};
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, Buffer};
 use arrow_schema::DataType;
 use model::invariant::Invariant as _;
-use model::{ColumnId, Result};
+use model::{ColumnId, Result, TableUid};
 use query::memory::QueryMemory;
 
 use super::admission::{ScanAdmission, is_sparse, joined};
@@ -22,7 +22,9 @@ use super::row_selection::{select_rows, selected_runs};
 use super::tail::{TailSearch, Tails};
 use super::visibility::{Visibility, span};
 use crate::conversion::Conversion;
-use crate::store::file::{ColumnReader, OpenFile, RowRange, SparseRows, damaged, materialize, primitive};
+use crate::store::file::{
+    ColumnReader, OpenFile, ReadAhead, RowRange, SparseRows, damaged, materialize, primitive,
+};
 use crate::store::rows::{MergedBatch, Run};
 
 /// One step reads up to this many blocks if each has few visible rows, as with a short time range of many tables.
@@ -51,6 +53,8 @@ pub(super) struct DirectScan {
     tail_search: Option<TailSearch>,
     /// The rows that come before `ranges`.
     tails: Option<Tails>,
+    /// Set if a column of a remote file is read.
+    ahead: Option<Box<ReadAhead>>,
 }
 
 #[derive(Debug)]
@@ -133,7 +137,12 @@ impl DirectScan {
         let held_bytes = narrow(ranges.iter().map(RowRange::len).sum::<u64>().min(rows_max) * row_bytes);
         let may_use_tails =
             !is_within_time && range.deletions.none_after(version) && rows_max == BATCH_ROWS as u64;
+        let ahead = (file.is_remote() && columns.iter().any(|column| column.reader.is_some())).then(|| {
+            let leaves = columns.iter().filter_map(|column| column.reader.as_ref()).map(ColumnReader::leaf);
+            Box::new(ReadAhead::new(&file, leaves.collect(), admission.rows.clone()))
+        });
         Ok(Self {
+            ahead,
             file,
             ranges: ranges.into(),
             columns,
@@ -150,6 +159,24 @@ impl DirectScan {
         self.ranges.is_empty() && self.tails.is_none()
     }
 
+    /// Whether it reads a column of a remote file.
+    pub(super) fn is_remote(&self) -> bool {
+        self.ahead.is_some()
+    }
+
+    /// Requests the next rows of a remote file. See [`ReadAhead::advance`].
+    pub(super) fn read_ahead(&mut self, window: u64) -> Result<u64> {
+        match self.ahead.as_mut().zip(self.ranges.front()) {
+            Some((ahead, next)) => ahead.advance(next.rows.start, window),
+            None => Ok(0),
+        }
+    }
+
+    /// The table of each range that remains.
+    pub(super) fn tables(&self) -> impl ExactSizeIterator<Item = TableUid> {
+        self.ranges.iter().map(|range| range.table)
+    }
+
     /// Estimated size of the decoded rows of one step.
     pub(super) fn held_bytes(&self) -> usize {
         self.held_bytes
@@ -162,6 +189,9 @@ impl DirectScan {
         filters: &mut RowFilters,
         output: &Output,
     ) -> Result<Option<MergedBatch>, ScanError> {
+        if let Some((ahead, next)) = self.ahead.as_mut().zip(self.ranges.front()) {
+            ahead.begin_read(next.rows.start)?;
+        }
         let tails = match (self.tails.take(), &mut self.tail_search) {
             (None, Some(search)) if rows_max >= BATCH_ROWS => search.take(&self.file, &mut self.ranges)?,
             (tails, _) => tails,

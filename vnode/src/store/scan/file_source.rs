@@ -15,7 +15,7 @@ use super::admission::{caching, is_sparse, joined};
 use super::plan::SourceRange;
 use super::row_ranges::FileRows;
 use crate::store::file::{
-    Caching, DataFile, Decoded, OpenFile, ReadOptions, RowRange, RowReader, damaged, trim_to_time,
+    Caching, DataFile, Decoded, OpenFile, ReadAhead, ReadOptions, RowRange, RowReader, damaged, trim_to_time,
 };
 use crate::store::rows::{
     ColumnMask, Columns, Presence, Projection, Rank, ReadColumn, RowSet, Segment, Widths, ticks_of,
@@ -37,6 +37,8 @@ pub(crate) struct FileSource {
     current: Option<(Arc<RowSet>, usize)>,
     ready: VecDeque<Segment>,
     read_options: ReadOptions,
+    /// Set if the file is remote.
+    ahead: Option<ReadAhead>,
 }
 
 /// How much of a file is decoded at once.
@@ -70,6 +72,7 @@ impl FileSource {
         let row_bytes = leaves.all.iter().map(|leaf| file.row_bytes(*leaf)).fold(0, u64::saturating_add);
         let fitting = usize::try_from(chunk.bytes as u64 / row_bytes.max(1)).unwrap_or(usize::MAX);
         Ok(Self {
+            ahead: file.is_remote().then(|| ReadAhead::new(&file, leaves.all.clone(), joined(&ranges))),
             is_sparse: is_sparse(range.time, data.meta.time()),
             file,
             version: data.meta.last_version,
@@ -99,10 +102,37 @@ impl FileSource {
             caching(&self.file, &self.leaves.all, &joined(&self.selected), self.is_sparse, memory);
     }
 
+    pub(super) const fn is_remote(&self) -> bool {
+        self.ahead.is_some()
+    }
+
+    /// Requests the next rows of a remote file. See [`ReadAhead::advance`].
+    pub(super) fn read_ahead(&mut self, window: u64) -> Result<u64> {
+        let next_row = self.selected.front().map_or(u64::MAX, |next| next.rows.start);
+        self.ahead.as_mut().map_or(Ok(0), |ahead| ahead.advance(next_row, window))
+    }
+
+    /// Makes sure that the first rows of a remote file are requested.
+    pub(super) fn request_first_rows(&mut self) -> Result<()> {
+        let next_row = self.selected.front().map_or(u64::MAX, |next| next.rows.start);
+        self.ahead.as_mut().map_or(Ok(()), |ahead| ahead.repeat(next_row))
+    }
+
+    /// Decodes the first rows, unless there are none.
+    pub(super) fn load_first_rows(&mut self) -> Result<()> {
+        if self.current.is_none() && self.peek()?.is_some() {
+            self.current = Some((Arc::new(self.next_set()?), 0));
+        }
+        Ok(())
+    }
+
     /// The next table that may have rows.
     pub(crate) fn peek(&mut self) -> Result<Option<TableUid>> {
-        // Without the cache, trimming would decode the timestamps twice.
-        if std::mem::take(&mut self.needs_time_filter) && self.read_options.caching == Caching::Fill {
+        // Without the cache, trimming would decode the timestamps twice. Beyond the read-ahead, it would wait for each request.
+        if std::mem::take(&mut self.needs_time_filter)
+            && self.read_options.caching == Caching::Fill
+            && self.ahead.as_ref().is_none_or(ReadAhead::has_requested_all)
+        {
             let selected = std::mem::take(&mut self.selected);
             self.selected =
                 trim_to_time(&self.file, self.leaves.ticks, selected, self.range.time, Caching::Fill)?;
@@ -142,6 +172,9 @@ impl FileSource {
     }
 
     fn next_set(&mut self) -> Result<RowSet> {
+        if let Some((ahead, next)) = self.ahead.as_mut().zip(self.selected.front()) {
+            ahead.begin_read(next.rows.start)?;
+        }
         let mut reader = match self.reader.take() {
             Some(reader) => reader,
             None => RowReader::new(

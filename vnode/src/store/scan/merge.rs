@@ -17,6 +17,9 @@ use crate::store::rows::{
     BatchBuilder, BatchLimit, KeyKind, Projection, Rank, RowKey, RowSet, Segment, TextKey,
 };
 
+/// A merge waits for the first rows of this many remote files, while those of as many more are on their way.
+const STARTED_FILES_MAX: usize = 8;
+
 /// One input.
 #[derive(Debug)]
 pub(crate) enum Source {
@@ -26,6 +29,13 @@ pub(crate) enum Source {
 }
 
 impl Source {
+    fn remote_file(&mut self) -> Option<&mut FileSource> {
+        match self {
+            Self::File(source) if source.is_remote() => Some(source.as_mut()),
+            Self::File(_) | Self::Mem(_) | Self::Chunk(_) => None,
+        }
+    }
+
     /// The next table that may have rows.
     fn peek(&mut self) -> Result<Option<TableUid>> {
         match self {
@@ -96,6 +106,24 @@ impl Merge {
         }
     }
 
+    /// Whether one of the inputs is a remote file.
+    pub(crate) fn has_remote_file(&self) -> bool {
+        let (Self::Times(MergeBy { sources, .. })
+        | Self::Numbers(MergeBy { sources, .. })
+        | Self::Texts(MergeBy { sources, .. })) = self;
+        sources.iter().any(|source| matches!(source, Source::File(source) if source.is_remote()))
+    }
+
+    /// Requests the next rows of all remote files at once, which share `window` equally. Returns how much of it they use.
+    pub(crate) fn read_ahead(&mut self, window: u64) -> Result<u64> {
+        let (Self::Times(MergeBy { sources, .. })
+        | Self::Numbers(MergeBy { sources, .. })
+        | Self::Texts(MergeBy { sources, .. })) = self;
+        let files: Vec<_> = sources.iter_mut().filter_map(Source::remote_file).collect();
+        let share = window / files.len().max(1) as u64;
+        files.into_iter().map(|source| source.read_ahead(share)).sum()
+    }
+
     /// Bytes of decoded rows buffered by the inputs.
     pub(crate) fn held_bytes(&self) -> usize {
         match self {
@@ -115,6 +143,7 @@ pub(crate) struct MergeBy<K> {
     cursors: Vec<Cursor>,
     /// A min-heap of cursors, by their first row.
     heads: BinaryHeap<Reverse<(i64, K, usize)>>,
+    has_started: bool,
 }
 
 // Tables without a composite key pay nothing for the generic key.
@@ -122,10 +151,20 @@ const _: () = assert!(size_of::<(i64, (), usize)>() == size_of::<(i64, usize)>()
 
 impl<K: RowKey> MergeBy<K> {
     fn new(sources: Vec<Source>, columns: usize) -> Self {
-        Self { sources, columns, table: TableUid(0), cursors: Vec::new(), heads: BinaryHeap::new() }
+        Self {
+            sources,
+            columns,
+            table: TableUid(0),
+            cursors: Vec::new(),
+            heads: BinaryHeap::new(),
+            has_started: false,
+        }
     }
 
     fn fill(&mut self, output: &mut BatchBuilder, limit: BatchLimit) -> Result<bool> {
+        if !std::mem::replace(&mut self.has_started, true) {
+            self.start_remote_files()?;
+        }
         while !output.is_full(limit) {
             if self.heads.is_empty() && !self.open_table()? {
                 return Ok(false);
@@ -136,6 +175,21 @@ impl<K: RowKey> MergeBy<K> {
             self.step(output, limit)?;
         }
         Ok(true)
+    }
+
+    /// Loads the first rows of the remote files. The tier may have had no room to fetch them all at once, and each would
+    /// then wait for its own request.
+    fn start_remote_files(&mut self) -> Result<()> {
+        let mut files: Vec<_> = self.sources.iter_mut().filter_map(Source::remote_file).collect();
+        for start in (0..files.len()).step_by(STARTED_FILES_MAX) {
+            for file in files.iter_mut().skip(start).take(2 * STARTED_FILES_MAX) {
+                file.request_first_rows()?;
+            }
+            for file in files.iter_mut().skip(start).take(STARTED_FILES_MAX) {
+                file.load_first_rows()?;
+            }
+        }
+        Ok(())
     }
 
     fn held_bytes(&self) -> usize {

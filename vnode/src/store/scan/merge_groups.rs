@@ -67,6 +67,10 @@ impl MergeGroup {
             && self.memtables.iter().all(|(a, _)| other.memtables.iter().any(|(b, _)| Arc::ptr_eq(a, b)))
     }
 
+    pub(crate) fn has_remote_file(&self) -> bool {
+        self.files.iter().any(|file| file.is_remote())
+    }
+
     /// The part of the group in `time`, without the inputs that have no rows there.
     pub(crate) fn within(mut self, time: TimeRange, owner: TableUid) -> Self {
         let overlaps = |other: TimeRange| !other.intersect(time).is_empty();

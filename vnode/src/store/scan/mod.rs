@@ -6,7 +6,8 @@
 //! its `tail`, and `newest` names those that are worth reading ahead.
 //! The rows pass the `row_filter`, `coalesce` combines what is left, and `output`
 //! adds the `tag_columns`. `pruning` skips rows by statistics and for ORDER BY .. LIMIT. `stream` adapts the scanner
-//! to DataFusion, and `block_scan` to subscriptions.
+//! to DataFusion, and `block_scan` to subscriptions. For files in the cold tier, `remote` limits how far a scan reads
+//! ahead, and `superseded` leaves out what LAST does not need.
 
 mod admission;
 mod bitmask;
@@ -28,6 +29,7 @@ mod output;
 mod overlap;
 mod plan;
 mod pruning;
+mod remote;
 mod row_filter;
 mod row_ranges;
 mod row_selection;
@@ -37,6 +39,7 @@ mod sort;
 mod sources;
 mod stream;
 mod summaries;
+mod superseded;
 mod tag_columns;
 mod tail;
 mod time_search;
@@ -56,4 +59,5 @@ pub(crate) use plan::SourceRange;
 pub(crate) use plan::{BATCH_BYTES, BATCH_ROWS};
 #[cfg(test)]
 pub(crate) use scanner::Scan;
+pub(crate) use snapshot::FileList;
 pub use snapshot::StoreSnapshot;

@@ -16,11 +16,14 @@ const TABLE_ROWS_MAX: u64 = 100;
 const ROWS_MAX: u64 = 1 << 16;
 
 impl StoreSnapshot {
-    /// The end of each owner's newest large file. Does no I/O.
+    /// The end of each owner's newest large file, unless a remote file has rows from then on. Does no I/O.
     pub(crate) fn newest_rows(&self) -> Vec<NewestRows> {
         let owners = self.files.chunk_by(|one, next| one.meta.owner == next.meta.owner);
         let newest = owners.filter_map(|files| {
-            files.iter().filter_map(|file| end_of(&file.meta)).max_by_key(|rows| rows.time.last_inclusive)
+            let ends = files.iter().filter_map(|file| end_of(&file.meta));
+            let newest = ends.max_by_key(|rows| rows.time.last_inclusive)?;
+            let mut remote = files.iter().filter(|file| file.is_remote());
+            remote.all(|file| file.meta.last_tick_inclusive < newest.time.first).then_some(newest)
         });
         newest.collect()
     }

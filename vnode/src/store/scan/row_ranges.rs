@@ -65,7 +65,12 @@ impl FileRows {
 
 /// From the first to the last timestamp of a table in a file; `None` if it has no rows there.
 pub(super) fn table_time(file: &OpenFile, table: TableUid) -> Option<TimeRange> {
-    file.tables.get(file.tables.seek(0, table)).filter(|entry| entry.table == table).map(|entry| entry.time)
+    table_rows(file, table).map(|entry| entry.time)
+}
+
+/// A table's entry in the index of a file.
+pub(super) fn table_rows(file: &OpenFile, table: TableUid) -> Option<TableRows> {
+    file.tables.get(file.tables.seek(0, table)).filter(|entry| entry.table == table)
 }
 
 /// Returns the rows of the selected tables that overlap the time range, and whether all of them are within it.

@@ -10,7 +10,7 @@ use model::invariant::Invariant as _;
 use model::{ColumnId, Result};
 use proto::size::batch_bytes;
 use query::memory::{Reservation, SCAN_ROWS};
-use query::source::{LatestRows, ScanOrder, Summand, SummedBlocks};
+use query::source::{LatestRow, LatestRows, ScanOrder, Summand, SummedBlocks};
 
 use super::chunk::{ChunkRows, ChunkScan};
 use super::coalesce::Coalescer;
@@ -21,6 +21,7 @@ use super::merge_groups::{Inputs, MergeGroup, groups};
 use super::output::{Output, TableBatch};
 use super::plan::{BATCH_BYTES, BATCH_ROWS, ScanPlan, SourceRange};
 use super::pruning::TopNScan;
+use super::remote::{OPENED_MAX, RemoteReads};
 use super::row_filter::RowFilters;
 use super::row_ranges::FileRows;
 use super::row_selection::select_rows;
@@ -28,9 +29,11 @@ use super::snapshot::Shared;
 use super::sort::{sort_blobs_by_time, sort_by_time};
 use super::sources::{MergeInputs, Part};
 use super::summaries::{Latest, Summing};
+use super::superseded::Superseded;
 use super::unordered_scan::UnorderedScan;
+use crate::cold::ColdTier;
 use crate::store::cache::CacheHits;
-use crate::store::rows::{BatchBuilder, BatchLimit, MergedBatch, Projection, ticks_of};
+use crate::store::rows::{BatchBuilder, BatchLimit, KeyKind, MergedBatch, Projection, ticks_of};
 
 /// Rows sorted at once in a time-ordered scan.
 const SORT_ROWS: u64 = 1 << 20;
@@ -54,6 +57,11 @@ pub(crate) struct Scan {
     /// Set if only the first rows in some order are needed. It queues the parts and hands them out one by one.
     top: Option<TopNScan>,
     reader: Option<Reader>,
+    /// The readers between `reader` and `parts`. They were opened early, to request the rows of remote files.
+    opened: VecDeque<Reader>,
+    /// Set if the scan has remote files.
+    remote: Option<RemoteReads>,
+    superseded: Option<Superseded>,
     coalescer: Coalescer,
     /// Finished rows that do not have their tag columns yet.
     untagged: VecDeque<TableBatch>,
@@ -81,6 +89,26 @@ enum Reader {
     Merge(Merge),
 }
 
+impl Reader {
+    /// Whether its next rows may have to be downloaded.
+    fn reads_remote_file(&self) -> bool {
+        match self {
+            Self::Direct(scan) => scan.is_remote() && !scan.is_finished(),
+            Self::Merge(merge) => merge.has_remote_file(),
+            Self::Chunk(_) | Self::Unordered(_) => false,
+        }
+    }
+
+    /// Requests about `window` bytes of its next rows. Returns how much of the window that uses.
+    fn read_ahead(&mut self, window: u64) -> Result<u64> {
+        match self {
+            Self::Direct(scan) => scan.read_ahead(window),
+            Self::Merge(merge) => merge.read_ahead(window),
+            Self::Chunk(_) | Self::Unordered(_) => Ok(0),
+        }
+    }
+}
+
 impl Scan {
     pub(crate) fn new(plan: ScanPlan, inputs: Inputs) -> Self {
         let (mut projection, precision) = (Projection::none(&plan.schema), inputs.precision);
@@ -101,6 +129,9 @@ impl Scan {
         top.iter_mut().for_each(|top| top.order_groups(&mut groups));
         Self {
             top,
+            opened: VecDeque::new(),
+            remote: RemoteReads::of(&groups, &plan),
+            superseded: None,
             filters: RowFilters::new(&plan.filters, &projection),
             projection: Arc::new(projection),
             output,
@@ -144,19 +175,58 @@ impl Scan {
         self.latest = Some(Latest { hits, rows });
     }
 
+    /// Lets the scan leave out rows of remote files that are older than the `requested` ones of their table.
+    pub(super) fn skip_superseded_rows(&mut self, requested: &[LatestRow]) {
+        if self.remote.is_some() && self.top.is_none() && self.filters.is_empty() {
+            self.superseded = Superseded::new(requested, &self.plan, self.inputs.precision);
+        }
+    }
+
+    /// Reads remote files without the block cache. Call it before the first step.
+    pub(super) fn bypass_block_cache(&mut self) {
+        let Some(remote) = &mut self.remote else { return };
+        remote.use_smallest_window();
+        for file in self.groups.iter_mut().flat_map(|group| &mut group.files) {
+            *file = file.uncached();
+        }
+    }
+
+    /// The tier of the scan's remote files, if it has any.
+    pub(super) fn tier(&self) -> Option<&Arc<ColdTier>> {
+        self.remote.as_ref().map(RemoteReads::tier)
+    }
+
+    /// As [`Self::tier`], if the next step may wait for the cold store. Opening a file or a part reads only its stub.
+    pub(super) fn tier_of_next_step(&self) -> Option<&Arc<ColdTier>> {
+        self.tier().filter(|_| match self.next_reader() {
+            Some(reader) => reader.reads_remote_file(),
+            None => self.ticks_at.is_some() && self.groups.front().is_some_and(MergeGroup::has_remote_file),
+        })
+    }
+
+    fn next_reader(&self) -> Option<&Reader> {
+        self.reader.as_ref().or_else(|| self.opened.front())
+    }
+
     /// Whether a scan that has not started will read few rows and no file.
     pub(super) fn is_small_and_in_memory(&self) -> bool {
         let rows: usize = self.groups.iter().map(|group| group.memtable_rows).sum();
         rows <= SHORT_ROWS_MAX && self.groups.iter().all(|group| group.files.is_empty())
     }
 
-    /// Whether the next step is not worth a thread handoff. Steps that open a file, sort, or belong to a long
-    /// merge are.
+    /// Whether the next step is not worth a thread handoff. Steps that open a file, sort, belong to a long merge or read
+    /// a remote file are.
     pub(super) fn is_next_step_short(&self) -> bool {
+        if self.tier_of_next_step().is_some()
+            || self.superseded.as_ref().is_some_and(Superseded::needs_search)
+        {
+            return false;
+        }
         if let Some(latest) = &self.latest {
             return latest.hits.len() <= SHORT_ROWS_MAX;
         }
-        match (&self.reader, self.parts.front(), self.groups.front()) {
+        match (self.next_reader(), self.parts.front(), self.groups.front()) {
+            (Some(_), ..) if self.ticks_at.is_some() => false,
             (Some(Reader::Merge(_)), ..) | (None, Some(Part::Merge(_)), _) => {
                 self.merged_rows <= SHORT_ROWS_MAX
             }
@@ -203,8 +273,8 @@ impl Scan {
     }
 
     /// Whether no step remains.
-    pub(super) fn is_finished(&self) -> bool {
-        let is_read = self.groups.is_empty() && self.parts.is_empty() && self.reader.is_none();
+    pub(crate) fn is_finished(&self) -> bool {
+        let is_read = self.groups.is_empty() && self.parts.is_empty() && self.next_reader().is_none();
         let is_read = is_read && self.top.as_ref().is_none_or(TopNScan::is_empty);
         let is_drained = is_read && self.untagged.is_empty() && self.sorted.is_empty();
         self.latest.is_none() && (self.remaining == 0 || is_drained)
@@ -212,7 +282,7 @@ impl Scan {
 
     /// Does a bounded amount of work, such as reading one block. Returns a batch, never an empty one, if that
     /// completes it.
-    pub(super) fn step(&mut self) -> Result<Option<RecordBatch>, ScanError> {
+    pub(crate) fn step(&mut self) -> Result<Option<RecordBatch>, ScanError> {
         if let Some(latest) = self.latest.take() {
             latest.emit(&self.projection, &mut self.output, &self.held)?;
             return Ok(None);
@@ -247,13 +317,16 @@ impl Scan {
     /// The next merged rows, without filters, tags or sorting by time; `None` at the end.
     pub(crate) fn next_rows(&mut self) -> Result<Option<MergedBatch>> {
         loop {
-            let mut merge = match self.reader.take() {
+            let mut merge = match self.reader.take().or_else(|| self.opened.pop_front()) {
                 Some(Reader::Merge(merge)) => merge,
                 _ => match self.next_group()? {
                     Some(inputs) => inputs.open(self.remaining, &self.plan.memory)?,
                     None => return Ok(None),
                 },
             };
+            if self.remote.is_some() && merge.has_remote_file() {
+                self.read_ahead(&mut |window| merge.read_ahead(window), true)?;
+            }
             let (rows, has_more) = self.next_merged(&mut merge)?;
             self.reader = has_more.then_some(Reader::Merge(merge));
             if rows.rows > 0 {
@@ -267,18 +340,28 @@ impl Scan {
         if let Some(reader) = self.reader.take() {
             return self.read(reader);
         }
+        if let Some(reader) = self.opened.pop_front() {
+            if let Reader::Direct(scan) = &reader {
+                self.output.expect(scan.tables());
+            }
+            return match self.ticks_at {
+                Some(ticks_at) => self.sort(reader, ticks_at),
+                None => self.read(reader),
+            };
+        }
         if let Some(part) = self.parts.pop_front() {
-            self.reader = Some(match part {
-                Part::Direct(rows, range) => Reader::Direct(self.open_direct(rows, &range)?),
-                Part::Chunk(rows) => Reader::Chunk(Box::new(self.open_chunk(rows)?)),
-                Part::Unordered(scan) => Reader::Unordered(scan),
-                Part::Merge(inputs) => Reader::Merge(inputs.open(self.rows_wanted(), &self.plan.memory)?),
-            });
+            self.reader = Some(self.open(part)?);
             return Ok(());
+        }
+        if let Some(superseded) = self.superseded.as_mut().filter(|superseded| superseded.needs_search()) {
+            return Ok(superseded.search(&self.groups, &self.plan, &self.inputs)?);
         }
         if let Some(top) = &mut self.top {
             if top.has_parts_due(!self.groups.is_empty()) {
-                self.parts.extend(top.next_part()?);
+                match self.remote {
+                    Some(_) => self.parts = top.next_parts(OPENED_MAX)?,
+                    None => self.parts.extend(top.next_part()?),
+                }
                 if let Some(bound) = top.filter() {
                     let filters: Vec<_> = self.plan.filters.iter().cloned().chain([bound]).collect();
                     self.filters = RowFilters::new(&filters, &self.projection);
@@ -288,7 +371,10 @@ impl Scan {
             top.narrow_groups(&mut self.groups, &self.plan);
         }
         match (self.next_group()?, self.ticks_at) {
-            (Some(inputs), Some(ticks_at)) => self.sort(inputs, ticks_at)?,
+            (Some(inputs), Some(ticks_at)) => {
+                let merge = inputs.open(usize::MAX, &self.plan.memory)?;
+                self.sort(Reader::Merge(merge), ticks_at)?;
+            }
             (Some(inputs), None) => self.parts = inputs.into_parts(&self.plan, &self.output)?,
             (None, _) => {}
         }
@@ -307,7 +393,67 @@ impl Scan {
             projection: Arc::clone(&self.projection),
             deletions: self.inputs.deletions_in(group.time),
         };
-        MergeInputs::of(group, range).map(Some)
+        let mut inputs = MergeInputs::of(group, range)?;
+        if let Some(superseded) = &self.superseded {
+            // Block sums need whole blocks, and several rows can have the same time.
+            inputs.remove(superseded, self.summing.is_none() && self.projection.key == KeyKind::None);
+        }
+        Ok(Some(inputs))
+    }
+
+    /// Requests the next rows of the `current` reader and, while the window has room, those of the following ones. With
+    /// `is_merging`, each group is read by one merge.
+    fn read_ahead(&mut self, current: &mut dyn FnMut(u64) -> Result<u64>, is_merging: bool) -> Result<()> {
+        let Some(mut room) = self.remote.as_mut().map(RemoteReads::next_window) else { return Ok(()) };
+        room = room.saturating_sub(current(room)?);
+        for reader in &mut self.opened {
+            if room > 0 {
+                room = room.saturating_sub(reader.read_ahead(room)?);
+            }
+        }
+        // A group and its part take one turn each.
+        for _ in 0..2 * OPENED_MAX {
+            if room == 0 || self.opened.len() >= OPENED_MAX || !self.may_open_ahead() {
+                break;
+            }
+            if let Some(mut reader) = self.open_ahead(is_merging)? {
+                room = room.saturating_sub(reader.read_ahead(room)?);
+                self.opened.push_back(reader);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a remote file follows soon, and what comes first is not read from a memtable alone. A scan for the first N
+    /// rows chooses its groups itself.
+    fn may_open_ahead(&self) -> bool {
+        let mut groups = self.groups.iter().take(if self.top.is_some() { 0 } else { OPENED_MAX });
+        !matches!(self.parts.front(), Some(Part::Chunk(_) | Part::Unordered(_)))
+            && (self.parts.iter().any(Part::has_remote_file) || groups.any(MergeGroup::has_remote_file))
+    }
+
+    /// Opens the next part, or else divides the next group into parts. Returns a reader that has rows to read.
+    fn open_ahead(&mut self, is_merging: bool) -> Result<Option<Reader>> {
+        if let Some(part) = self.parts.pop_front() {
+            let reader = self.open(part)?;
+            let is_summed = matches!(&reader, Reader::Direct(scan) if scan.is_finished());
+            return Ok((!is_summed).then_some(reader));
+        }
+        let Some(inputs) = self.next_group()? else { return Ok(None) };
+        if is_merging {
+            return Ok(Some(Reader::Merge(inputs.open(self.rows_wanted(), &self.plan.memory)?)));
+        }
+        self.parts = inputs.into_parts(&self.plan, &self.output)?;
+        Ok(None)
+    }
+
+    fn open(&mut self, part: Part) -> Result<Reader> {
+        Ok(match part {
+            Part::Direct(rows, range) => Reader::Direct(self.open_direct(rows, &range)?),
+            Part::Chunk(rows) => Reader::Chunk(Box::new(self.open_chunk(rows)?)),
+            Part::Unordered(scan) => Reader::Unordered(scan),
+            Part::Merge(inputs) => Reader::Merge(inputs.open(self.rows_wanted(), &self.plan.memory)?),
+        })
     }
 
     fn open_direct(&mut self, mut rows: FileRows, range: &SourceRange) -> Result<DirectScan> {
@@ -328,6 +474,10 @@ impl Scan {
 
     /// Reads and filters the next rows of a part, and puts the reader back if it has more.
     fn read(&mut self, mut reader: Reader) -> Result<(), ScanError> {
+        if self.remote.is_some() && reader.reads_remote_file() {
+            let is_merging = self.ticks_at.is_some();
+            self.read_ahead(&mut |window| reader.read_ahead(window), is_merging)?;
+        }
         let limit = self.limit();
         let (rows, has_more) = match &mut reader {
             Reader::Direct(scan) => {
@@ -414,8 +564,8 @@ impl Scan {
     }
 
     /// Sorts one group at a time. That suffices because groups are ordered by time.
-    fn sort(&mut self, inputs: MergeInputs, ticks_at: usize) -> Result<(), ScanError> {
-        self.reader = Some(Reader::Merge(inputs.open(usize::MAX, &self.plan.memory)?));
+    fn sort(&mut self, merge: Reader, ticks_at: usize) -> Result<(), ScanError> {
+        self.reader = Some(merge);
         let (mut batches, mut ticks, mut bytes) = (Vec::new(), Vec::new(), 0);
         while let Some(reader) = self.reader.take() {
             self.read(reader)?;

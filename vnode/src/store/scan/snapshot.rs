@@ -1,6 +1,6 @@
 //! Point-in-time views of the store.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use datafusion::physical_plan::SendableRecordBatchStream;
 use model::{Error, Precision, Result, TableUid};
@@ -35,6 +35,17 @@ pub struct StoreSnapshot {
     pub(crate) seq_end: u64,
     pub(crate) files: Arc<Vec<Arc<DataFile>>>,
     pub(crate) deletions: Arc<Deletions>,
+}
+
+/// Identifies the files of a snapshot without keeping them.
+#[derive(Debug)]
+pub(crate) struct FileList(Weak<Vec<Arc<DataFile>>>);
+
+impl FileList {
+    /// Whether no file was added, removed or moved in between.
+    pub(crate) fn is_of(&self, snapshot: &StoreSnapshot) -> bool {
+        std::ptr::eq(self.0.as_ptr(), Arc::as_ptr(&snapshot.files))
+    }
 }
 
 impl StoreSnapshot {
@@ -92,6 +103,9 @@ impl StoreSnapshot {
         if let Some(summands) = &summary.summands {
             scan.use_block_sums(summands, summary.latest.is_some(), Arc::clone(blocks));
         }
+        if let Some(requested) = &summary.latest {
+            scan.skip_superseded_rows(requested);
+        }
         if let Some(hits) = hits {
             scan.set_cached_rows(hits, Arc::clone(latest));
         }
@@ -101,6 +115,15 @@ impl StoreSnapshot {
     /// An owner's files, oldest generation first.
     pub(crate) fn files_of(&self, owner: TableUid) -> &[Arc<DataFile>] {
         owner_files(&self.files, owner)
+    }
+
+    pub(crate) fn file_list(&self) -> FileList {
+        FileList(Arc::downgrade(&self.files))
+    }
+
+    /// Whether some rows of an owner are in the cold tier.
+    pub(crate) fn has_remote_files(&self, owner: TableUid) -> bool {
+        self.files_of(owner).iter().any(|file| file.is_remote())
     }
 
     /// Bounds on the timestamps of an owner's rows; empty if it has none.

@@ -17,6 +17,7 @@ use super::overlap::{merged_tables, take_isolated};
 use super::plan::{BATCH_BYTES, BATCH_ROWS, ScanPlan, SourceRange};
 use super::pruning::prune;
 use super::row_ranges::FileRows;
+use super::superseded::Superseded;
 use super::unordered_scan::UnorderedScan;
 use crate::store::memtable::Memtable;
 use crate::store::rows::Selection;
@@ -37,6 +38,16 @@ pub(super) enum Part {
     Merge(MergeInputs),
 }
 
+impl Part {
+    pub(super) fn has_remote_file(&self) -> bool {
+        match self {
+            Self::Direct(rows, _) => rows.data.is_remote(),
+            Self::Merge(inputs) => inputs.files.iter().any(|rows| rows.data.is_remote()),
+            Self::Chunk(_) | Self::Unordered(_) => false,
+        }
+    }
+}
+
 /// The inputs of a merge that has not started.
 #[derive(Debug)]
 pub(super) struct MergeInputs {
@@ -50,6 +61,14 @@ impl MergeInputs {
     pub(super) fn of(group: MergeGroup, range: SourceRange) -> Result<Self> {
         let files = group.files.iter().filter_map(|file| FileRows::select(file, &range).transpose());
         Ok(Self { files: files.collect::<Result<_>>()?, memtables: group.memtables, range })
+    }
+
+    /// Leaves out the superseded rows of remote files. See [`Superseded::remove`].
+    pub(super) fn remove(&mut self, superseded: &Superseded, is_exact: bool) {
+        for rows in self.files.iter_mut().filter(|rows| rows.data.is_remote()) {
+            superseded.remove(rows, is_exact);
+        }
+        self.files.retain(|rows| !rows.ranges.is_empty());
     }
 
     /// Divides the rows so that as few as possible are merged.

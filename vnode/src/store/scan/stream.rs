@@ -5,6 +5,8 @@
 //! thread is held while the consumer is busy, and a dropped stream leaves at most one task to finish. The next
 //! prefetch overlaps with the consumer unless query memory is short.
 //!
+//! Steps that may wait for the cold store run only in the tier's pool. A dropped stream cancels them.
+//!
 //! The first prefetch reads one batch, to keep small results fast. Later ones double in size up to a limit.
 
 use std::collections::VecDeque;
@@ -15,6 +17,7 @@ use arrow_array::RecordBatch;
 use datafusion::error::Result as DfResult;
 use datafusion::physical_plan::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use futures::future::BoxFuture;
 use futures::{FutureExt as _, Stream};
 use model::Error;
 use proto::size::rows_bytes;
@@ -32,6 +35,8 @@ const PREFETCH_BATCHES_MAX: usize = 8;
 const PREFETCH_BYTES_MAX: usize = 2 * BATCH_BYTES;
 /// Steps between two chances to cancel a scan whose filters reject its rows.
 const STEPS_MAX: usize = 16;
+/// The same in the tier's pool. It also takes the short steps between two files, which saves handoffs.
+const REMOTE_STEPS_MAX: usize = 4 * STEPS_MAX;
 
 /// What the thread that polls a stream may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +70,7 @@ type Batches = VecDeque<Result<(RecordBatch, Option<Reservation>), ScanError>>;
 enum Next {
     Scan(Box<Scan>),
     Prefetch(JoinHandle<Prefetch>),
+    Remote(BoxFuture<'static, Result<Prefetch, Error>>),
     Finished,
 }
 
@@ -87,6 +93,11 @@ impl Stream for ScanStream {
             if let Next::Prefetch(task) = &mut self.next {
                 let prefetch = ready!(task.poll_unpin(cx));
                 self.resume(prefetch.map_err(|e| Error::internal("scan task failed").caused_by(e)));
+                continue;
+            }
+            if let Next::Remote(task) = &mut self.next {
+                let prefetch = ready!(task.poll_unpin(cx));
+                self.resume(prefetch);
                 continue;
             }
             let Next::Scan(mut scan) = std::mem::replace(&mut self.next, Next::Finished) else {
@@ -116,8 +127,18 @@ impl ScanStream {
     fn prefetch(&mut self, scan: Box<Scan>) {
         let (batches_max, may_inline) = (self.prefetch_batches, self.may_inline);
         self.prefetch_batches = (batches_max * 2).min(PREFETCH_BATCHES_MAX);
-        self.next =
-            Next::Prefetch(tokio::task::spawn_blocking(move || prefetch(scan, batches_max, may_inline)));
+        self.next = match scan.tier_of_next_step().cloned() {
+            Some(tier) => {
+                let work = move || Ok(prefetch(scan, batches_max, REMOTE_STEPS_MAX, &|_| false));
+                Next::Remote(Box::pin(tier.run(work)))
+            }
+            None => Next::Prefetch(tokio::task::spawn_blocking(move || {
+                let belongs_elsewhere = |scan: &Scan| {
+                    (may_inline && scan.is_next_step_short()) || scan.tier_of_next_step().is_some()
+                };
+                prefetch(scan, batches_max, STEPS_MAX, &belongs_elsewhere)
+            })),
+        };
     }
 
     /// Takes the result of a prefetch, and starts the next one if it is due.
@@ -146,9 +167,15 @@ fn step_inline(scan: &mut Scan) -> Result<Option<RecordBatch>, ScanError> {
     Ok(batch)
 }
 
-fn prefetch(mut scan: Box<Scan>, batches_max: usize, may_inline: bool) -> Prefetch {
+/// Runs steps until it has enough batches, or the next step `belongs_elsewhere`.
+fn prefetch(
+    mut scan: Box<Scan>,
+    batches_max: usize,
+    steps_max: usize,
+    belongs_elsewhere: &dyn Fn(&Scan) -> bool,
+) -> Prefetch {
     let (mut batches, mut bytes, mut is_full) = (VecDeque::new(), 0, false);
-    for _ in 0..STEPS_MAX {
+    for _ in 0..steps_max {
         let made = scan.step().and_then(|batch| {
             let Some(batch) = batch else { return Ok(None) };
             let size = held_bytes(&batch);
@@ -163,7 +190,7 @@ fn prefetch(mut scan: Box<Scan>, batches_max: usize, may_inline: bool) -> Prefet
             return Prefetch { scan: None, batches, is_full };
         }
         let is_enough = batches.len() >= batches_max || bytes >= PREFETCH_BYTES_MAX || is_full;
-        if is_enough || scan.is_finished() || (may_inline && scan.is_next_step_short()) {
+        if is_enough || scan.is_finished() || belongs_elsewhere(&scan) {
             break;
         }
     }

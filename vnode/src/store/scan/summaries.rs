@@ -66,7 +66,10 @@ impl Summing {
         held: &Reservation,
     ) -> Result<()> {
         let (blocks, columns) = rows.file.block_counts()?;
-        let is_worth_it = blocks > 0 && rows.predicted_rows(range.time) / ROWS_PER_BLOCK_MIN >= blocks as u64;
+        // The sums of a remote file are local, and may save every request.
+        let is_worth_it = blocks > 0
+            && ((rows.is_within_time && rows.data.is_remote())
+                || rows.predicted_rows(range.time) / ROWS_PER_BLOCK_MIN >= blocks as u64);
         if !is_worth_it || !range.deletions.none_after(rows.data.meta.last_version) {
             return Ok(());
         }

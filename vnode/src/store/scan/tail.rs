@@ -18,7 +18,7 @@ use query::source::TimeRange;
 use super::plan::BATCH_ROWS;
 use super::time_search::{predicted_rows_from, rows_within};
 use crate::store::cache::Part;
-use crate::store::file::{Caching, ColumnReader, OpenFile, RowRange, copy_runs, damaged};
+use crate::store::file::{Caching, ColumnReader, OpenFile, RowRange, copy_runs, damaged, prefetch_rows};
 use crate::store::format::table_index::TableRows;
 use crate::store::rows::ticks_of;
 
@@ -205,6 +205,8 @@ impl Tails {
             Some(array) => array,
             None => {
                 let ranges: Vec<_> = self.tails.iter().map(|tail| tail.rows.clone()).collect();
+                // They include tables that the scan does not read, and so has not requested.
+                prefetch_rows(file, leaf, &ranges)?;
                 let array = ColumnReader::new(file, leaf, Caching::Read)?.gather(&ranges)?;
                 let bytes = array.get_array_memory_size() as u64;
                 if self.memory.admit_to_cache(bytes, file.cache.fill_bytes_max()) {

@@ -10,6 +10,7 @@ use super::events::Events;
 use super::rows::Rows;
 use super::view::View;
 use crate::blocking::blocking;
+use crate::cold::ColdTier;
 use crate::record::SnapshotCursor;
 use crate::store::StoreSnapshot;
 use crate::subscribe::{Batch, RecordRun};
@@ -25,7 +26,7 @@ pub(super) enum Produced {
 }
 
 /// Produces what follows `cursor`. The task ends with the receiver. It closes the channel without [`Produced::End`] if
-/// the reader has stalled or the view is outdated.
+/// the reader has stalled or the view is outdated, and after an error. The reader then starts another at its cursor.
 pub(super) fn spawn(
     view: Arc<View>,
     store: StoreSnapshot,
@@ -48,8 +49,17 @@ async fn produce(mut walk: Box<Walk>, sender: &mpsc::Sender<Result<Produced>>) -
     // A message waits until the next one is known, because the cursor of the last one must say that it is the last.
     let mut waiting: Option<Box<Batch>> = None;
     while !walk.is_finished() {
+        let tier = walk.tier().cloned();
+        let work = move || Ok((walk.next_message(), walk));
         let built;
-        (built, walk) = blocking(move || Ok((walk.next_message(), walk))).await?;
+        (built, walk) = match tier {
+            None => blocking(work).await?,
+            Some(tier) => tokio::select! {
+                biased;
+                () = sender.closed() => return Ok(()),
+                done = tier.run(work) => done?,
+            },
+        };
         if sender.is_closed() || !walk.view.is_current() {
             return Ok(());
         }
@@ -82,9 +92,18 @@ impl Walk {
         self.events.is_none() && self.rows.is_none()
     }
 
+    /// The tier in whose pool the next steps must run, if they read remote files.
+    fn tier(&self) -> Option<&Arc<ColdTier>> {
+        self.rows.as_ref()?.tier()
+    }
+
     /// Does a bounded amount of work, and returns a message if that completes one. Blocks on I/O.
     fn next_message(&mut self) -> Result<Option<Box<Batch>>> {
+        let is_remote = self.tier().is_some();
         for _ in 0..STEPS_MAX {
+            if !is_remote && self.tier().is_some() {
+                break;
+            }
             let stepped = self.step()?;
             self.view.state().read().tables.check()?;
             if let Some(mut batch) = stepped {

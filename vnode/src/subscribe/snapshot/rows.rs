@@ -10,6 +10,7 @@ use query::source::{ScanColumn, TimeRange};
 
 use super::view::{MESSAGE_BYTES_MAX, View, after};
 use crate::block::{BlockRun, RowBlock};
+use crate::cold::ColdTier;
 use crate::conversion::convert_or_null;
 use crate::propose::ticks;
 use crate::record::{RowPosition, SnapshotCursor, TopicMeta};
@@ -70,6 +71,11 @@ impl Rows {
         };
         let next = last.as_ref().map_or((TableUid(0), TableUid(0)), |last| (last.owner, last.table));
         Some(Self { store, next, last, scan: None, block_schema: None, draft: Draft::default() })
+    }
+
+    /// The tier in whose pool the next step must run, if it reads remote files.
+    pub(super) fn tier(&self) -> Option<&Arc<ColdTier>> {
+        self.scan.as_ref()?.blocks.tier()
     }
 
     /// Adds at most one scan batch. Returns false once there are no more rows. Blocks on I/O.

@@ -252,7 +252,7 @@ impl LastCache {
 
     /// Replays the buffered changes on the loaded rows and caches them. Does nothing if the load was invalidated.
     pub(crate) fn finish_load(&mut self, loaded: LoadedRows) {
-        let LoadedRows { number, rows: mut loaded, is_partial } = loaded;
+        let LoadedRows { number, rows: mut loaded, is_partial, .. } = loaded;
         let loading = self.loading.take_if(|loading| loading.number == number);
         let Some(Loading { owner, changes, .. }) = loading else { return };
         self.loads_suspended |= is_partial;
@@ -282,4 +282,6 @@ pub struct LoadedRows {
     pub(crate) rows: LastRows,
     /// Some tables did not fit.
     pub(crate) is_partial: bool,
+    /// How many tables were left out because their last row may be in a remote file.
+    pub(crate) remote_tables: usize,
 }

@@ -70,7 +70,7 @@ impl LastRows {
         })
     }
 
-    pub(super) fn remove(&mut self, table: TableUid) -> Result<()> {
+    pub(crate) fn remove(&mut self, table: TableUid) -> Result<()> {
         let (number, low) = locate(table);
         self.edit(number, |page, layout| page.find(low).map_or(Some(()), |at| page.remove(layout, at)))
     }

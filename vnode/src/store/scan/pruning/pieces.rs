@@ -46,6 +46,11 @@ impl Pieces {
         self.heap.len() + self.round.len() + self.ranges
     }
 
+    /// Whether the current round has more pieces.
+    pub(super) fn is_in_round(&self) -> bool {
+        !self.round.is_empty()
+    }
+
     /// Adds the rows of a file, which `ranked` must cover.
     pub(super) fn add(&mut self, file: FileRows, source: SourceRange, ranked: Vec<Ranked>, bound: &Bound) {
         let (index, before) = (self.files.len(), self.heap.len());

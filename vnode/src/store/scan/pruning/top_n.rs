@@ -26,6 +26,8 @@ const SLICE_ROWS_MIN: u64 = 64;
 const SLICE_GROWTH: u64 = 16;
 /// A group is sliced only if it has this many times the rows of a slice.
 const SLICES_MIN: u64 = 8;
+/// A sort by time opens at most this many groups with remote files before it reads them.
+const REMOTE_GROUPS_MAX: usize = 32;
 
 /// The state of a scan with [`ScanPlan::top`].
 #[derive(Debug)]
@@ -38,6 +40,10 @@ pub(in crate::store::scan) struct TopNScan {
     deferred: VecDeque<Part>,
     /// The rows that the next time slice should have.
     slice_rows: u64,
+    /// How many groups with remote files were queued.
+    remote_groups: usize,
+    /// The next group is opened before the queued ones are read, so that their requests overlap.
+    is_looking_ahead: bool,
 }
 
 impl TopNScan {
@@ -50,6 +56,8 @@ impl TopNScan {
             bound: Bound::new(top, plan.memory.reservation(SCAN_ROWS)),
             pieces: Pieces::default(),
             deferred: VecDeque::new(),
+            remote_groups: 0,
+            is_looking_ahead: false,
         })
     }
 
@@ -62,7 +70,8 @@ impl TopNScan {
 
     /// Whether the next step certainly does not open the next `group`.
     pub(in crate::store::scan) fn postpones(&self, group: &MergeGroup) -> bool {
-        self.key == SortKey::Time && (self.bound.narrow(group.time).is_empty() || !self.is_empty())
+        let has_parts_due = !self.is_empty() && !self.is_looking_ahead;
+        self.key == SortKey::Time && (self.bound.narrow(group.time).is_empty() || has_parts_due)
     }
 
     /// For a sort by time, drops the groups that the bound rules out, and splits a time slice off the first one if
@@ -108,9 +117,11 @@ impl TopNScan {
         Some(if self.bound.order().descending { (later, earlier) } else { (earlier, later) })
     }
 
-    /// Queues the parts of a group.
+    /// Queues the parts of a group. Each time that remote files have not set a bound, twice as many are read together.
     pub(in crate::store::scan) fn add(&mut self, parts: impl Iterator<Item = Part>) -> Result<()> {
+        let mut is_remote = false;
         for part in parts {
+            is_remote |= part.has_remote_file();
             match part {
                 Part::Direct(rows, source) => {
                     let ranked = self.key.rank(&rows.file, &rows.ranges, &source, self.bound.order())?;
@@ -119,6 +130,11 @@ impl TopNScan {
                 other => self.deferred.push_back(other),
             }
         }
+        if is_remote {
+            self.remote_groups += 1;
+            self.is_looking_ahead = !self.remote_groups.is_power_of_two()
+                && !self.remote_groups.is_multiple_of(REMOTE_GROUPS_MAX);
+        }
         Ok(())
     }
 
@@ -126,7 +142,23 @@ impl TopNScan {
     pub(in crate::store::scan) fn has_parts_due(&self, has_more_groups: bool) -> bool {
         // Any group may have the best values, but only the first has the best times.
         let has_room = self.pieces.entries() < QUEUED_MAX && self.deferred.len() < DEFERRED_MAX;
-        !self.is_empty() && (self.key == SortKey::Time || !has_more_groups || !has_room)
+        let has_best = self.key == SortKey::Time && !self.is_looking_ahead;
+        !self.is_empty() && (has_best || !has_more_groups || !has_room)
+    }
+
+    /// Up to `parts_max` parts that are read with the same bound: those of one round, or those that cannot be ranked.
+    pub(in crate::store::scan) fn next_parts(&mut self, parts_max: usize) -> Result<VecDeque<Part>> {
+        let mut parts = VecDeque::new();
+        while parts.len() < parts_max
+            && let Some(part) = self.next_part()?
+        {
+            let ends_round = matches!(part, Part::Direct(..)) && !self.pieces.is_in_round();
+            parts.push_back(part);
+            if ends_round {
+                break;
+            }
+        }
+        Ok(parts)
     }
 
     /// The part to read next; `None` if the bound has ruled out all that were queued.
