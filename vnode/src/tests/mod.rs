@@ -30,6 +30,7 @@ mod optimizer;
 mod orders;
 mod power_loss;
 mod reading;
+mod remote_readers;
 mod repair;
 mod replicated;
 mod resends;

@@ -44,7 +44,7 @@ impl Superseded {
         plan: &ScanPlan,
         inputs: &Inputs,
     ) -> Result<()> {
-        let mut ticks = HashMap::new();
+        let mut ticks = HashMap::<TableUid, i64>::new();
         // In a merge, a newer version of the row could replace a value by NULL.
         let is_usable = |group: &&MergeGroup| {
             self.columns.is_empty() || (group.files.len() == 1 && group.memtables.is_empty())

@@ -11,6 +11,7 @@ mod growth;
 mod pages;
 mod property;
 mod pruning;
+mod remote_scans;
 mod row_filter;
 mod tails;
 mod time_order;

@@ -130,11 +130,10 @@ impl TopNScan {
                 other => self.deferred.push_back(other),
             }
         }
-        if is_remote {
-            self.remote_groups += 1;
-            self.is_looking_ahead = !self.remote_groups.is_power_of_two()
-                && !self.remote_groups.is_multiple_of(REMOTE_GROUPS_MAX);
-        }
+        self.remote_groups += usize::from(is_remote);
+        let ends_batch =
+            self.remote_groups.is_power_of_two() || self.remote_groups.is_multiple_of(REMOTE_GROUPS_MAX);
+        self.is_looking_ahead = is_remote && !ends_batch;
         Ok(())
     }
 
