@@ -19,6 +19,8 @@ mod read_ahead;
 mod read_history;
 mod reader;
 mod remote;
+#[cfg(test)]
+mod remote_tests;
 mod sparse_block;
 #[cfg(test)]
 mod tests;
