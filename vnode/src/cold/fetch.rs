@@ -79,6 +79,8 @@ pub(super) struct Fetcher {
     /// Locked before the cache.
     running: Mutex<BTreeMap<BlockKey, Arc<Fetch>>>,
     transit: Semaphore,
+    /// Held while blocks are written, so that they take one blocking thread.
+    persisting: tokio::sync::Mutex<()>,
     pub(super) hits: AtomicU64,
     pub(super) misses: AtomicU64,
 }
@@ -95,6 +97,7 @@ impl Fetcher {
             mode,
             running: Mutex::default(),
             transit: Semaphore::new(TRANSIT_BLOCKS_MAX),
+            persisting: tokio::sync::Mutex::default(),
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
         })
@@ -216,7 +219,7 @@ impl Fetcher {
         let outcome = self.client.get(fetch.source.object, fetch.bytes()).await;
         let blocks = self.finish(&fetch, outcome);
         if self.cache.has_disk() && !blocks.is_empty() {
-            let fetcher = Arc::clone(&self);
+            let (fetcher, _writer) = (Arc::clone(&self), self.persisting.lock().await);
             tokio::task::spawn_blocking(move || fetcher.cache.persist(&blocks)).await.ok();
         }
     }

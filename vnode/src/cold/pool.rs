@@ -1,5 +1,5 @@
-//! Runs reads that may wait for the cold store. They get a bounded number of threads, so that a hanging store leaves the
-//! blocking pool to flushes and local queries.
+//! Runs reads that may wait for the cold store. They get a bounded number of threads of their own, so that a hanging store
+//! leaves the blocking pool to flushes and local queries.
 
 use std::cell::RefCell;
 use std::pin::Pin;
@@ -8,14 +8,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use futures::FutureExt as _;
-use model::{Error, Result};
+use model::{Code, Error, Result};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 
 use super::client::{Client, no_answer};
-use crate::blocking::blocking;
 
 const THREADS_MAX: usize = 32;
+/// As for query threads, because a scan evaluates filters.
+const STACK_BYTES: usize = 8 << 20;
 
 thread_local! {
     /// Whether the task that this thread runs was dropped.
@@ -59,15 +61,40 @@ impl<T> Drop for ColdTask<T> {
     }
 }
 
+/// A runtime of which only the blocking threads are used. They start on demand.
+#[derive(Debug)]
+struct OwnThreads(Option<Runtime>);
+
+impl Drop for OwnThreads {
+    fn drop(&mut self) {
+        // A plain drop would wait for the threads, which panics in a task.
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct ReadPool {
     client: Arc<Client>,
     threads: Arc<Semaphore>,
+    /// Empty for a simulated store, because paused time waits only for the threads of its own runtime.
+    own: Arc<OwnThreads>,
 }
 
 impl ReadPool {
-    pub(super) fn new(client: &Arc<Client>) -> Self {
-        Self { client: Arc::clone(client), threads: Arc::new(Semaphore::new(THREADS_MAX)) }
+    pub(super) fn new(client: &Arc<Client>) -> Result<Self> {
+        let build = || {
+            let mut builder = Builder::new_current_thread();
+            builder.max_blocking_threads(THREADS_MAX).thread_name("cold-read").thread_stack_size(STACK_BYTES);
+            builder.build().map_err(|e| Error::with(Code::Io, "cannot start the read pool").caused_by(e))
+        };
+        let own = OwnThreads(client.store.simulated_wait().is_none().then(build).transpose()?);
+        Ok(Self {
+            client: Arc::clone(client),
+            threads: Arc::new(Semaphore::new(THREADS_MAX)),
+            own: Arc::new(own),
+        })
     }
 
     pub(super) fn run<T: Send + 'static>(
@@ -77,13 +104,14 @@ impl ReadPool {
         let cancelled = Arc::new(AtomicBool::new(false));
         let (pool, flag) = (self.clone(), Arc::clone(&cancelled));
         let task = tokio::spawn(async move {
-            let thread = pool.admit().await?;
-            blocking(move || {
-                let _held = (thread, Running);
+            let (thread, caller) = (pool.admit().await?, Handle::current());
+            let runtime = pool.own.0.as_ref().map_or(&caller, Runtime::handle).clone();
+            let running = runtime.spawn_blocking(move || {
+                let _held = (thread, Running, caller.enter());
                 CANCELLED.set(Some(flag));
                 work()
-            })
-            .await
+            });
+            running.await.map_err(raft::of_join)?
         });
         ColdTask { task, cancelled }
     }

@@ -126,7 +126,7 @@ impl ColdTier {
         Ok(Arc::new(Self {
             cached: Fetcher::new(&client, cache),
             uncached: Fetcher::new(&client, BlockCache::in_memory()),
-            pool: ReadPool::new(&client),
+            pool: ReadPool::new(&client)?,
             client,
             store_id: Mutex::new(options.store_id),
             seed: options.seed.unwrap_or_else(|| (random() << 64) | random()),
