@@ -12,7 +12,7 @@
 //!
 //! 1. `verify`, `wire`, `vnode`: offline checks; messages between dnodes; [`Vnode`].
 //! 2. `scan`, `digest`: plans scans for queries; hashes the tables and rows of a replica.
-//! 3. `background`, `holds`: flush, retention, expiry, compaction, WAL compression and cache loading tasks;
+//! 3. `background`, `holds`: flush, retention, expiry, compaction, WAL compression, tiering and cache loading tasks;
 //!    what readers keep of the WAL.
 //! 4. [`subscribe`], [`changes`], `checkpoint`: read the WAL for consumers and for streams; persist, export, fork and
 //!    restore the state.

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{
-    Clock, ClusterLevel, DatabaseInfo, Error, Feature, Result, TableSchema, TableUid, Version, VgroupId,
+    Clock, ClusterLevel, Code, DatabaseInfo, Error, Feature, Result, TableSchema, TableUid, Version, VgroupId,
     WalHolder,
 };
 use parking_lot::{Mutex, RwLock};
@@ -133,6 +134,16 @@ impl Replica {
             Ok(hold)
         })
         .await
+    }
+
+    /// Waits for `work`, but drops it and fails with [`Code::ShuttingDown`] once the vnode is closing.
+    pub(crate) async fn until_closing<T>(&self, work: BoxFuture<'_, Result<T>>) -> Result<T> {
+        let mut closing = self.closing.subscribe();
+        tokio::select! {
+            biased;
+            _ = closing.wait_for(|closing| *closing) => Err(Error::of(Code::ShuttingDown)),
+            done = work => done,
+        }
     }
 
     pub(crate) fn schemas(&self) -> Schemas {

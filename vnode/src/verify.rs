@@ -15,7 +15,7 @@ const TRIES: usize = 3;
 /// One data file.
 #[derive(Debug)]
 pub struct FileReport {
-    /// Path.
+    /// Its path, or that of its stub.
     pub file: PathBuf,
     /// What the checkpoint says of it.
     pub meta: FileMeta,
@@ -23,23 +23,23 @@ pub struct FileReport {
     pub fault: Option<Error>,
 }
 
-/// Reads every data file that the checkpoint of the vnode in `dir` names, and compares it with its checksum. Empty where
-/// no checkpoint was stored yet. Writes nothing. Blocks for long.
+/// Reads every data file that the checkpoint of the vnode in `dir` names, and compares it with its checksum. Of a remote
+/// file it reads only the stub. Empty where no checkpoint was stored yet. Writes nothing. Blocks for long.
 ///
 /// # Errors
 /// If a server would refuse or rebuild the checkpoint: `Damaged` with its name. I/O errors.
 pub fn verify_files(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Vec<FileReport>> {
     let mut reports = Vec::new();
     for meta in named(disk, dir)? {
-        let file = dir.join(DATA_DIR).join(&meta.name);
+        let file = dir.join(DATA_DIR).join(meta.local_name());
         let fault = verify_file(disk, &dir.join(DATA_DIR), &meta).err();
         reports.push(FileReport { file, meta, fault });
     }
     if reports.iter().any(|report| report.fault.is_some()) {
-        // A running server may have compacted files away in the meantime.
+        // A running server may have compacted or moved files in the meantime.
         let current = named(disk, dir)?;
         for report in &mut reports {
-            report.fault.take_if(|_| current.iter().all(|meta| meta.name != report.meta.name));
+            report.fault.take_if(|_| current.iter().all(|meta| meta.local_name() != report.meta.local_name()));
         }
     }
     Ok(reports)

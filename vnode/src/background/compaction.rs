@@ -98,6 +98,10 @@ impl Compactor {
             let saved = self.checkpoints.remove_obsolete(&self.replica).await;
             done = done.and(saved);
         }
+        let has_remote_files = self.replica.state.read().store.has_remote_files();
+        if has_remote_files && let Some(checkpoint) = self.checkpoints.last() {
+            self.replica.state.write().store.merge_expiries(checkpoint);
+        }
         *self.current.lock() = None;
         done
     }

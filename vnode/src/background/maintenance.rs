@@ -1,5 +1,5 @@
-//! Flushes when memory or the disk fills up, starts expiry and WAL compression on a timer, and stalls writers when
-//! flushing falls behind.
+//! Flushes when memory or the disk fills up, starts expiry, WAL compression and moves on a timer, and stalls
+//! writers when flushing falls behind.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Weak};
@@ -12,6 +12,7 @@ use super::compaction::Compactor;
 use super::compression::WalCompressor;
 use super::expiry::Expiry;
 use super::keep_version::PendingKeepVersion;
+use super::mover::Mover;
 use super::task::Task;
 use crate::blocking::blocking;
 use crate::checkpoint::Checkpoints;
@@ -34,6 +35,7 @@ pub(crate) struct Maintenance {
     compactor: Arc<Compactor>,
     expiry: Arc<Expiry>,
     compressor: Arc<WalCompressor>,
+    mover: Arc<Mover>,
     trigger: Arc<FlushTrigger>,
     pending_keep: Arc<PendingKeepVersion>,
     /// Whether the vgroup is retired, so that its rows are deleted once no snapshot needs them.
@@ -48,6 +50,7 @@ impl Maintenance {
         checkpoints: Arc<Checkpoints>,
         compactor: Arc<Compactor>,
         expiry: Arc<Expiry>,
+        mover: Arc<Mover>,
         trigger: Arc<FlushTrigger>,
     ) -> Arc<Self> {
         let pending_keep = Arc::new(PendingKeepVersion::default());
@@ -59,6 +62,7 @@ impl Maintenance {
             checkpoints,
             compactor,
             expiry,
+            mover,
             trigger: Arc::clone(&trigger),
             pending_keep: Arc::clone(&pending_keep),
             task: Task::default(),
@@ -224,6 +228,7 @@ async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_kee
         let closed = Box::pin(service.close_idle_files()).await;
         let done = done.and(closed);
         service.expiry.start();
+        service.mover.start();
         if !disk_was_full {
             service.compressor.start();
         }

@@ -10,6 +10,7 @@ mod expiry_survey;
 mod idle_groups;
 mod keep_version;
 mod maintenance;
+mod mover;
 mod tails;
 mod task;
 
@@ -17,3 +18,4 @@ pub(crate) use cache_loader::LastCacheLoader;
 pub(crate) use compaction::Compactor;
 pub(crate) use expiry::Expiry;
 pub(crate) use maintenance::Maintenance;
+pub(crate) use mover::Mover;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::{Code, Error, Result, Version};
 use wal::{Disk, DumpFilter, Kind, WalError};
 
-use super::{Checkpoints, Header};
+use super::{CheckpointFile, Checkpoints, Header, Snapshot};
 use crate::blocking::blocking;
 use crate::record::{MetaRecord, OffsetRecord};
 use crate::replica::Replica;
@@ -36,12 +36,26 @@ impl Checkpoints {
         let header = self.export(replica, into).await?;
         let last_loss = replica.state.read().expired.owners.values().map(|loss| loss.version).max();
         let (disk, log) = (Arc::clone(&replica.disk), into.join("wal"));
+        let file = self.file.in_dir(into);
         blocking(move || {
+            list_as_local(&file, &header)?;
             let valid_from_ns = valid_from_ns(&disk, &log, &header, last_loss, now_ns)?;
             Ok(ExportedCheckpoint { files: header.manifest.files.clone(), valid_from_ns })
         })
         .await
     }
+}
+
+/// Changes the copy `file` of the checkpoint with the header `base`, so that a restore needs no cold store. Blocks.
+fn list_as_local(file: &CheckpointFile, base: &Header) -> Result<()> {
+    if base.manifest.files.iter().all(|file| file.remote.is_none()) {
+        return Ok(());
+    }
+    let mut header = base.clone();
+    for file in &mut header.manifest.files {
+        file.remote = None;
+    }
+    file.update(base, &header, &Snapshot::default())
 }
 
 /// Compaction, expiry and DROP change a checkpoint's data files without advancing it. The files may therefore already lack

@@ -1,15 +1,17 @@
 //! Copies a replica into a directory that another dnode can open.
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
 use model::{Code, Error, Result, Version};
 use wal::Disk;
 
-use super::{Checkpoints, DATA_DIR, Header};
+use super::{Checkpoints, DATA_DIR, Header, Writers};
 use crate::blocking::blocking;
+use crate::cold::ObjectName;
 use crate::replica::Replica;
-use crate::store::io_error;
+use crate::store::{FileMeta, io_error};
 
 impl Checkpoints {
     /// Writes the checkpoint, its data files and the retained WAL to `into`. Flushes and retention wait meanwhile.
@@ -51,6 +53,27 @@ impl Checkpoints {
         Ok(self.exports.lock().iter().map(|(_, below)| *below).max().unwrap_or(Version::ZERO))
     }
 
+    /// Whether an export that still exists has a remote file.
+    pub(crate) async fn has_exported_stubs(&self, replica: &Replica) -> Result<bool> {
+        let (disk, exports) = (Arc::clone(&replica.disk), self.exports.lock().clone());
+        blocking(move || exports.iter().try_fold(false, |found, (dir, _)| Ok(found || has_stubs(&*disk, dir)?))).await
+    }
+
+    /// The remote files of the export in `dir`.
+    pub(crate) async fn exported_remote_files(&self, replica: &Replica, dir: &Path) -> Result<Vec<FileMeta>> {
+        let (disk, file, dir) = (Arc::clone(&replica.disk), self.file.in_dir(dir), dir.to_owned());
+        blocking(move || {
+            if !has_stubs(&*disk, &dir)? {
+                return Ok(Vec::new());
+            }
+            let missing = || file.named(&Error::text(Code::Conflict, "missing or empty"));
+            let mut files = file.read(Writers::Excluded)?.ok_or_else(missing)?.header.manifest.files;
+            files.retain(|file| file.remote.is_some());
+            Ok(files)
+        })
+        .await
+    }
+
     async fn forget_removed_exports(&self, replica: &Replica) -> Result<()> {
         let mut removed = self.exports.lock().clone();
         let disk = Arc::clone(&replica.disk);
@@ -61,6 +84,16 @@ impl Checkpoints {
         .await?;
         self.exports.lock().retain(|export| !removed.contains(export));
         Ok(())
+    }
+}
+
+/// Whether the replica's directory `dir` exists and has a stub. Blocks.
+fn has_stubs(disk: &dyn Disk, dir: &Path) -> Result<bool> {
+    let data = dir.join(DATA_DIR);
+    match disk.list(&data) {
+        Ok(entries) => Ok(entries.iter().any(|entry| ObjectName::from_stub_name(&entry.name).is_some())),
+        Err(e) if e.kind() == ErrorKind::NotFound => Ok(false),
+        Err(e) => Err(io_error("list data directory", &data, e)),
     }
 }
 

@@ -9,7 +9,7 @@ use super::{Checkpoints, Header, Snapshot, holds_unread};
 use crate::blocking::{blocking, blocking_and_release};
 use crate::replica::{Replica, Schemas};
 use crate::state::Dirty;
-use crate::store::{CompactionOutcome, FlushJob, FlushOutcome, Manifest};
+use crate::store::{CompactionOutcome, DataFile, FlushJob, FlushOutcome, Manifest, Moved};
 
 /// The state captured at one version.
 struct Captured {
@@ -173,6 +173,16 @@ impl Checkpoints {
             self.swap_manifest(replica).await?;
         }
         Ok(installed)
+    }
+
+    /// Replaces `old` by the same file in the other tier, and saves the manifest. Returns false if `old` was removed in the
+    /// meantime.
+    pub(crate) async fn install_move(&self, replica: &Replica, old: Arc<DataFile>, moved: Moved) -> Result<bool> {
+        let _jobs = self.lock().await?;
+        let installed = replica.state.write().store.install_move(&old, moved);
+        // Otherwise this task would be its last reader, and delete it.
+        drop(old);
+        self.swap_manifest(replica).await.map(|()| installed)
     }
 
     /// Adds the current tails to the checkpoint, so that they outlive a crash right after their segments are deleted.

@@ -40,6 +40,26 @@ impl Deletions {
         self.dropped.retain(|_, tables| !tables.is_empty());
     }
 
+    /// Extends each tombstone of an expiry up to version `through` over an earlier one of the same tables, unless the
+    /// result `is_costly`. That hides no further row, because everything before its end was past KEEP.
+    pub(crate) fn merge_expiries(&mut self, through: Version, is_costly: impl Fn(&Tombstone) -> bool) {
+        for mut tombstone in std::mem::take(&mut self.tombstones) {
+            if tombstone.forces_compaction
+                && tombstone.version <= through
+                && let Some(at) = self.tombstones.iter().rposition(|earlier| continues(&tombstone, earlier))
+                && let Some(earlier) = self.tombstones.get(at)
+            {
+                let first_tick = earlier.first_tick.min(tombstone.first_tick);
+                let extended = Tombstone { first_tick, ..tombstone.clone() };
+                if !is_costly(&extended) {
+                    self.tombstones.remove(at);
+                    tombstone = extended;
+                }
+            }
+            self.tombstones.push(tombstone);
+        }
+    }
+
     /// The deletions up to and including `version`.
     pub(crate) fn until(&self, version: Version) -> Self {
         let dropped = self.dropped.iter().map(|(owner, tables)| {
@@ -104,6 +124,18 @@ impl Deletions {
         found.dropped = self.dropped.get(&owner).cloned().unwrap_or_default();
         found
     }
+}
+
+/// Whether `earlier` is from an expiry of older rows, of some or all of the tables of `later`.
+fn continues(later: &Tombstone, earlier: &Tombstone) -> bool {
+    let (DeleteScope::Tables(tables), DeleteScope::Tables(earlier_tables)) = (&later.scope, &earlier.scope) else {
+        return false;
+    };
+    earlier.forces_compaction
+        && earlier.owner == later.owner
+        && earlier.version < later.version
+        && earlier.last_tick_inclusive <= later.last_tick_inclusive
+        && earlier_tables.iter().all(|table| tables.binary_search(table).is_ok())
 }
 
 /// Whether a file may contain rows of a table dropped at `version`. Files written after the drop omit them.

@@ -24,6 +24,7 @@ pub(crate) struct IndexedRows {
 #[derive(Debug)]
 pub(crate) struct VerifiedFile {
     pub(crate) meta: FileMeta,
+    /// Also if its object is lost.
     pub(crate) is_damaged: bool,
     /// Only of a damaged file whose table index is intact.
     pub(crate) index: Option<Vec<IndexedRows>>,
@@ -33,6 +34,14 @@ pub(crate) struct VerifiedFile {
 pub(crate) struct PinnedBucket(Vec<Arc<DataFile>>);
 
 impl PinnedBucket {
+    /// Reads the objects of its remote files, so that [`verify`](Self::verify) knows which are lost.
+    pub(crate) async fn check_objects(&self) -> Result<()> {
+        for file in &self.0 {
+            file.scrub_object(true).await?;
+        }
+        Ok(())
+    }
+
     /// Reads every file through `disk`, whatever is known of it: the operator may have put it back. Blocks.
     pub(crate) fn verify(self, disk: &Arc<dyn Disk>) -> Result<Vec<VerifiedFile>> {
         self.0.iter().map(|file| verify(file, disk)).collect()
@@ -52,6 +61,7 @@ impl DiscardedFiles {
 fn verify(file: &DataFile, disk: &Arc<dyn Disk>) -> Result<VerifiedFile> {
     let meta = file.meta.clone();
     match file.verify_through(disk) {
+        Ok(()) if file.lost().is_some() => {}
         Ok(()) => return Ok(VerifiedFile { meta, is_damaged: false, index: None }),
         Err(error) if error.code() == Code::Damaged => {}
         Err(error) => {

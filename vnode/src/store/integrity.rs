@@ -1,13 +1,14 @@
-//! The methods of a [`Store`] that list damaged files.
+//! The methods of a [`Store`] that list damaged and lost files.
 
 use std::sync::Arc;
 
-use model::Error;
+use futures::future::BoxFuture;
+use model::{Code, Error, Result};
 
 use super::Store;
 use super::file::DataFile;
 
-/// A data file that is known to be damaged.
+/// A data file that is known to be damaged, or whose object is known to be lost.
 #[derive(Clone, Debug)]
 pub struct DamagedFile {
     /// Name within the data directory.
@@ -18,11 +19,38 @@ pub struct DamagedFile {
     pub error: Error,
 }
 
+impl DataFile {
+    /// Why only a repair can make it readable: its damage, or else the loss of its object.
+    pub(super) fn fault(&self) -> Option<Error> {
+        self.damage().cloned().or_else(|| self.lost())
+    }
+
+    /// Like [`check_object`](Self::check_object), but only records a loss or a damaged stub.
+    pub(crate) fn scrub_object(self: &Arc<Self>, read: bool) -> BoxFuture<'static, Result<()>> {
+        let checked = self.check_object(read);
+        Box::pin(async move {
+            match checked.await {
+                Err(error) if matches!(error.code(), Code::ColdObjectLost | Code::Damaged) => Ok(()),
+                checked => checked,
+            }
+        })
+    }
+}
+
 impl Store {
-    /// The current files in which a read has found damage.
+    /// The current files in which a read has found damage, or whose object it has found lost.
     pub(crate) fn damaged_files(&self) -> Vec<DamagedFile> {
+        self.files_with(DataFile::fault)
+    }
+
+    /// Only the latter.
+    pub(crate) fn lost_files(&self) -> Vec<DamagedFile> {
+        self.files_with(DataFile::lost)
+    }
+
+    fn files_with(&self, fault: fn(&DataFile) -> Option<Error>) -> Vec<DamagedFile> {
         let damaged = self.files.iter().filter_map(|file| {
-            let error = file.damage()?.clone();
+            let error = fault(file)?;
             Some(DamagedFile { name: file.meta.name.clone(), bucket: file.meta.bucket, error })
         });
         damaged.collect()

@@ -14,7 +14,7 @@ use super::deletions::Deletions;
 use super::file::{
     DataFile, Links, data_files, io_error, manifest_entries, owner_files, owner_range, sort_files,
 };
-use super::manifest::Manifest;
+use super::manifest::{FileMeta, Manifest};
 use super::scan::LastCacheLoad;
 
 impl Store {
@@ -118,7 +118,7 @@ impl Store {
 
     /// The disk space that saving the manifest would free.
     pub(crate) fn obsolete_bytes(&self) -> u64 {
-        self.obsolete.iter().map(|file| file.meta.bytes).sum()
+        self.obsolete.iter().map(|file| file.meta.local_bytes()).sum()
     }
 
     /// The first corruption that was detected in a data file.
@@ -132,8 +132,8 @@ impl Store {
         Links {
             disk: Arc::clone(&self.disk),
             from: self.options.dir.clone(),
-            names: manifest.files.iter().map(|file| file.name.clone()).collect(),
-            damaged: damaged.map(|file| file.meta.name.clone()).collect(),
+            names: manifest.files.iter().map(FileMeta::local_name).collect(),
+            damaged: damaged.map(|file| file.meta.local_name()).collect(),
         }
     }
 
@@ -177,7 +177,7 @@ impl Store {
             if file.damage().is_some() {
                 return Ok(());
             }
-            orphans.remove(&file.meta.name);
+            orphans.remove(&file.meta.local_name());
         }
         for path in orphans.iter().map(|name| dir.join(name)) {
             tracing::info!(path = %path.display(), "removing an orphaned data file");

@@ -9,8 +9,8 @@
 //!
 //! Highest first. A module imports only modules that are named after it; a test reads this list and checks that.
 //!
-//! 1. `repair`, `maintenance`, `discard`, `expiry`, `old_rows`, `integrity`, `open_files`: the methods of [`Store`] for
-//!    background jobs, for KEEP, and for damaged files.
+//! 1. `tiering`, `repair`, `maintenance`, `discard`, `expiry`, `old_rows`, `integrity`, `open_files`: the methods of
+//!    [`Store`] for the cold tier, for background jobs, for KEEP, and for damaged files.
 //! 2. `memory`: the budget, page cache and scheduler that all vnodes share.
 //! 3. `compaction`: picking, scheduling and merging files.
 //! 4. `flush`: writing merged rows to files.
@@ -45,11 +45,12 @@ mod rows;
 mod scan;
 #[cfg(test)]
 mod tests;
+mod tiering;
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use model::{DatabaseOptions, Precision, Result, TableSchema, TableUid, Version};
 use parking_lot::Mutex;
@@ -58,7 +59,7 @@ use wal::disk::Disk;
 
 use self::cache::LastCache;
 use self::deletions::Deletions;
-use self::file::{DataFile, manifest_entries, owner_files, sort_files};
+use self::file::{manifest_entries, owner_files, sort_files};
 use self::flush::WriteOptions;
 use self::memtable::{Added, Memtable, Packed, Packer};
 use crate::block::RowBlock;
@@ -73,7 +74,7 @@ pub use compaction::{
 pub use cut_offs::CutOffs;
 pub(crate) use discard::VerifiedFile;
 pub use discard::bucket_in_name;
-pub(crate) use file::{check_manifest_is_current, io_error};
+pub(crate) use file::{DataFile, Moved, check_manifest_is_current, io_error};
 pub use file::{open_remote, verify_file};
 pub use flush::{FlushJob, FlushOutcome, SchemaSource};
 pub use format::encode::CompressionLevels;
@@ -123,6 +124,8 @@ pub struct Store {
     files: Arc<Vec<Arc<DataFile>>>,
     /// Files that new scans ignore but the durable manifest still lists.
     obsolete: Vec<Arc<DataFile>>,
+    /// Remote files that no manifest lists, but that a reader may still hold.
+    released_stubs: Vec<Weak<DataFile>>,
     /// The memory of the open files, as last counted.
     open_files: Mutex<Charge>,
     deletions: Arc<Deletions>,
@@ -219,6 +222,7 @@ impl Store {
             frozen: Vec::new(),
             files: Arc::new(files),
             obsolete: Vec::new(),
+            released_stubs: Vec::new(),
             deletions: Arc::new(deletions),
             repairing: None,
             next_generation: manifest.next_generation + 1,
@@ -434,6 +438,11 @@ impl Store {
         }
     }
 
+    /// The node's cold tier, if it has one.
+    pub(crate) fn tier(&self) -> Option<Arc<ColdTier>> {
+        self.options.cold.clone()
+    }
+
     /// The installed files.
     pub(crate) fn file_metas(&self) -> impl ExactSizeIterator<Item = &FileMeta> {
         self.files.iter().map(|file| &file.meta)
@@ -442,12 +451,14 @@ impl Store {
     /// Call once `manifest` is durable. Files that it no longer lists are deleted when their last reader is done. The
     /// result counts as a reader, so that the caller can release its lock first.
     pub fn manifest_saved(&mut self, manifest: &Manifest) -> Option<impl Send + use<>> {
-        let named: BTreeSet<&str> = manifest.files.iter().map(|file| file.name.as_str()).collect();
+        let named: BTreeSet<String> = manifest.files.iter().map(FileMeta::local_name).collect();
         let released: Vec<Arc<DataFile>> =
-            self.obsolete.extract_if(.., |file| !named.contains(file.meta.name.as_str())).collect();
+            self.obsolete.extract_if(.., |file| !named.contains(&file.meta.local_name())).collect();
         for file in &released {
             file.mark_obsolete();
         }
+        self.released_stubs.retain(|file| file.strong_count() > 0);
+        self.released_stubs.extend(released.iter().filter(|file| file.is_remote()).map(Arc::downgrade));
         (!released.is_empty()).then_some(released)
     }
 

@@ -41,17 +41,22 @@ impl RepairJob {
 }
 
 impl Store {
-    /// The buckets that have a damaged file.
+    /// The buckets that have a damaged or lost file.
     pub(crate) fn damaged_buckets(&self) -> BTreeSet<BucketKey> {
-        let damaged = self.files.iter().filter(|file| file.damage().is_some());
+        let damaged = self.files.iter().filter(|file| file.fault().is_some());
         damaged.map(|file| (file.meta.owner, file.meta.bucket)).collect()
+    }
+
+    /// What keeps a bucket from being read whole.
+    pub(crate) fn bucket_fault(&self, key: BucketKey) -> Option<Error> {
+        self.files_of(key).find_map(|file| file.fault())
     }
 
     /// The job that writes a bucket as of `checkpoint`, which must be the latest one, to a file in `into`. `None` if the
     /// bucket has no files.
     pub(crate) fn copy_job(&self, key: BucketKey, checkpoint: Version, into: &Path) -> Option<CompactionJob> {
         let covered = self.files_of(key).filter(|file| file.meta.last_version <= checkpoint);
-        let files: Vec<_> = covered.cloned().collect();
+        let files: Vec<_> = covered.map(DataFile::uncached).collect();
         let local = self.write_options(self.options.levels.compaction);
         (!files.is_empty()).then(|| CompactionJob {
             options: WriteOptions { dir: into.to_owned(), ..local },
@@ -104,7 +109,7 @@ impl Store {
     }
 
     /// Oldest generation first.
-    fn files_of(&self, key: BucketKey) -> impl Iterator<Item = &Arc<DataFile>> {
+    pub(super) fn files_of(&self, key: BucketKey) -> impl Iterator<Item = &Arc<DataFile>> {
         self.files.iter().filter(move |file| (file.meta.owner, file.meta.bucket) == key)
     }
 }

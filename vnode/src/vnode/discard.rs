@@ -13,14 +13,15 @@ use crate::store::{BucketKey, FileMeta, VerifiedFile};
 
 impl Vnode {
     /// Reads this replica's files of one bucket past the page cache, records their damage, and says what the damaged
-    /// ones held.
+    /// ones held. It downloads remote files, and counts one with a lost object as damaged.
     ///
     /// # Errors
-    /// I/O errors.
+    /// I/O errors; the cold store is unavailable or not configured.
     #[inline(never)]
     pub fn inspect_bucket(&self, key: BucketKey) -> BoxFuture<'_, Result<Vec<InspectedFile>>> {
         Box::pin(async move {
             let pinned = self.replica.state.read().store.pin_bucket(key);
+            self.replica.until_closing(Box::pin(pinned.check_objects())).await?;
             let disk = UncachedDisk::over(&self.replica.disk, None);
             let verified = blocking(move || pinned.verify(&disk)).await?;
             let state = self.replica.state.read();

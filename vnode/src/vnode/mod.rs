@@ -38,7 +38,7 @@ use raft::{Group, GroupOptions};
 use tokio::sync::watch;
 use wal::{Disk, Watermark};
 
-use crate::background::{Compactor, Expiry, LastCacheLoader, Maintenance};
+use crate::background::{Compactor, Expiry, LastCacheLoader, Maintenance, Mover};
 use crate::blocking::blocking;
 use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, Loading, holds_unread};
@@ -54,7 +54,7 @@ use crate::scan::ScanPlanner;
 use crate::served_rows::ServedRows;
 use crate::state::{KeepVersion, VnodeState, WriteStatus};
 use crate::status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
-use crate::store::{CompactionProgress, CompactionScope};
+use crate::store::{CompactionProgress, CompactionScope, FileMeta};
 use crate::subscribe::{
     Behind, ReadTracker, Since, SubscribeRequest, Subscription, TopicCache, UnreadSearch, find_since,
 };
@@ -78,6 +78,7 @@ pub struct Vnode {
     expiry: Opaque<Arc<Expiry>>,
     pub(crate) holds: Opaque<Arc<Holds>>,
     pub(crate) compactor: Opaque<Arc<Compactor>>,
+    pub(crate) mover: Opaque<Arc<Mover>>,
     pub(crate) cache_loader: Opaque<Arc<LastCacheLoader>>,
 }
 
@@ -173,11 +174,14 @@ impl Vnode {
             let holds = Holds::new(Arc::clone(&checkpoints), unread.clone());
             let expiry =
                 Expiry::new(Arc::clone(&replica), Arc::clone(&checkpoints), unread, Arc::clone(&holds));
+            let tier = replica.state.read().store.tier();
+            let mover = Mover::new(Arc::clone(&replica), Arc::clone(&checkpoints), Arc::clone(&compactor), tier);
             let maintenance = Maintenance::start(
                 Arc::clone(&replica),
                 Arc::clone(&checkpoints),
                 Arc::clone(&compactor),
                 Arc::clone(&expiry),
+                Arc::clone(&mover),
                 flush_trigger,
             );
             // Segments that have expired meanwhile can yield to a write only after an expiry has confirmed that.
@@ -196,6 +200,7 @@ impl Vnode {
                 expiry: Opaque::new(expiry),
                 holds: Opaque::new(holds),
                 compactor: Opaque::new(compactor),
+                mover: Opaque::new(mover),
                 cache_loader: Opaque::new(cache_loader),
             }))
         })
@@ -213,7 +218,7 @@ impl Vnode {
         self.replica.database()
     }
 
-    /// Applies changes to KEEP, also that of tables, and to BUFFER, CACHEMODEL, CACHESIZE and the WAL_* options.
+    /// Applies changes to KEEP, also that of tables, and to BUFFER, CACHEMODEL, CACHESIZE, SS_KEEPLOCAL and the WAL_* options.
     pub fn alter(&self, database: Arc<DatabaseInfo>) {
         self.replica.state.write().store.set_options(&database.options);
         self.replica.group.alter(&database.options.wal);
@@ -409,17 +414,19 @@ impl Vnode {
             normal_tables: state.tables.normal_count(),
             memtable_bytes: state.store.memtable_bytes() + state.store.frozen_bytes(),
             files: state.store.file_metas().len(),
-            file_bytes: state.store.file_metas().map(|file| file.bytes).sum(),
+            file_bytes: state.store.file_metas().map(FileMeta::local_bytes).sum(),
             file_rows: state.store.file_metas().map(|file| file.rows).sum(),
             cache_bytes,
             cached_tables,
             wal_bytes,
+            remote_files: state.store.file_metas().filter(|file| file.remote.is_some()).count(),
+            remote_bytes: state.store.file_metas().map(FileMeta::remote_bytes).sum(),
         }
     }
 
     /// The data files that queries currently read.
     #[must_use]
-    pub fn data_files(&self) -> Vec<crate::store::FileMeta> {
+    pub fn data_files(&self) -> Vec<FileMeta> {
         self.replica.state.read().store.manifest().files
     }
 
@@ -602,7 +609,7 @@ impl Vnode {
     /// after [`CompactionProgress::stop`] or a close.
     ///
     /// # Errors
-    /// I/O errors, or `Damaged` with the file name. Finished buckets stay compacted.
+    /// I/O errors, `Damaged` with the file name, or those of the cold store. Finished buckets stay compacted.
     #[inline(never)]
     pub fn compact<'a>(
         &'a self,
@@ -611,7 +618,8 @@ impl Vnode {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.flush().await?;
-            self.compactor.compact_scope(CompactionScope::All(time), progress).await
+            self.compactor.compact_scope(CompactionScope::All(time), progress).await?;
+            self.mover.compact(time, progress).await
         })
     }
 
@@ -686,6 +694,7 @@ impl Vnode {
         self.replica.closing.send_replace(true);
         self.maintenance.stop().await;
         self.compactor.stop().await;
+        self.mover.stop().await;
         self.cache_loader.stop().await;
         self.replica.served.stop().await;
     }

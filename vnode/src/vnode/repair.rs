@@ -44,7 +44,7 @@ pub struct BucketRepair {
 }
 
 impl Vnode {
-    /// The buckets in which damage has been found.
+    /// The buckets in which damage or a lost object has been found.
     #[must_use]
     pub fn damaged_buckets(&self) -> BTreeSet<BucketKey> {
         self.replica.state.read().store.damaged_buckets()
@@ -62,11 +62,12 @@ impl Vnode {
         Ok(BucketRepair { vnode: Arc::clone(self), request })
     }
 
-    /// Creates the directory `into`, and writes the requested bucket there as one file.
+    /// Creates the directory `into`, and writes the requested bucket there as one file. It downloads remote files, so
+    /// the copy never depends on an object that the other replica has lost.
     ///
     /// # Errors
     /// [`Code::Damaged`] if the bucket is damaged here too; [`Code::Conflict`] if this replica lags, or no longer has the
-    /// table or its files; I/O errors.
+    /// table or its files; I/O errors; those of the cold store.
     #[inline(never)]
     pub fn export_bucket<'a>(
         &'a self,
@@ -75,13 +76,17 @@ impl Vnode {
     ) -> BoxFuture<'a, Result<BucketCopy>> {
         Box::pin(async move {
             let key = (request.owner, request.bucket);
-            if self.damaged_buckets().contains(&key) {
-                return Err(Error::text(Code::Damaged, "the time bucket is damaged there too"));
+            let fault = self.replica.state.read().store.bucket_fault(key);
+            match fault {
+                Some(lost) if lost.code() == Code::ColdObjectLost => return Err(lost),
+                Some(_) => return Err(Error::text(Code::Damaged, "the time bucket is damaged there too")),
+                None => {}
             }
             self.checkpoint_through(request.version_min).await?;
             let (version, job) = self.copy_job(key, into)?;
             let (replica, dir) = (Arc::clone(&self.replica), into.to_owned());
-            let file = blocking_and_release(move || {
+            let reads_objects = job.as_ref().is_some_and(CompactionJob::reads_objects);
+            let write = move || -> Result<Option<FileMeta>> {
                 replica.disk.create_dir_all(&dir).map_err(|e| io_error("create directory", &dir, e))?;
                 let Some(job) = job else { return Ok(None) };
                 let progress = CompactionProgress::default();
@@ -92,8 +97,12 @@ impl Vnode {
                 })?;
                 let gone = || Error::text(Code::Conflict, "the table was dropped, or the replica is closing");
                 Ok(outcome.ok_or_else(gone)?.output)
-            })
-            .await?;
+            };
+            let tier = self.replica.state.read().store.tier().filter(|_| reads_objects);
+            let file = match tier {
+                Some(tier) => self.replica.until_closing(Box::pin(tier.run(write))).await?,
+                None => blocking_and_release(write).await?,
+            };
             let state = self.replica.state.read();
             // The file lacks the rows of a table that could not be read.
             state.tables.check()?;

@@ -48,14 +48,14 @@ impl Vnode {
             let mut segments = wal::segment_sizes(&*disk, &dir.join(LOG_DIR)).map_err(failed)?;
             segments.pop();
             let mut files = BTreeMap::from([(FILE.to_owned(), checkpoint_bytes)]);
-            files.extend(data.into_iter().map(|file| (format!("{DATA_DIR}/{}", file.name), file.bytes)));
+            files.extend(data.into_iter().map(|file| (format!("{DATA_DIR}/{}", file.name), file.local_bytes())));
             files.extend(segments.into_iter().map(|(name, bytes)| (format!("{LOG_DIR}/{name}"), bytes)));
             Ok(files)
         }))
     }
 
     /// Reads one file past the page cache, and records its damage. A damaged checkpoint is rewritten from memory
-    /// instead. A file that the vnode no longer has is skipped.
+    /// instead. A file that the vnode no longer has is skipped. Of a remote file it reads only the stub.
     ///
     /// # Errors
     /// I/O errors other than a bad sector, which is damage; [`Code::ShuttingDown`].
@@ -121,7 +121,7 @@ impl Vnode {
         Box::pin(async move { matches!(read.await, Ok(Some(_))) })
     }
 
-    /// The data files that are known to be damaged.
+    /// The data files that are known to be damaged or [lost](Self::lost_files).
     #[must_use]
     pub fn damaged_files(&self) -> Vec<DamagedFile> {
         self.replica.state.read().store.damaged_files()
@@ -131,7 +131,8 @@ impl Vnode {
     #[must_use]
     pub fn damaged_paths(&self) -> Vec<String> {
         let first = self.replica.group.positions().first;
-        let files = self.damaged_files().into_iter().map(|file| format!("{DATA_DIR}/{}", file.name));
+        let damaged = self.damaged_files().into_iter().filter(|file| file.error.code() == Code::Damaged);
+        let files = damaged.map(|file| format!("{DATA_DIR}/{}", file.name));
         let segments = self.replica.damaged_segments.retained(first).into_keys();
         // A consumer knows only the version that it could not read.
         let segments = segments.chain(self.tracker.damage(first).map(|_| String::new()));

@@ -4,12 +4,17 @@ use std::ops::Range;
 use std::path::Path;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, ready, try_join_all};
 use model::Result;
 
 use super::Vnode;
+use crate::cold::not_configured;
 use crate::status::{Direction, Migrated};
 use crate::store::{DamagedFile, FileMeta};
+
+/// Objects whose lengths are requested together.
+const CHECKS_AT_ONCE: usize = 8;
 
 impl Vnode {
     /// Flushes, then moves this replica's files. To the cold store go those that SS_KEEPLOCAL allows, without the quiet
@@ -34,7 +39,19 @@ impl Vnode {
     /// The cold store is unavailable or not configured; [`Code::ShuttingDown`](model::Code::ShuttingDown).
     #[inline(never)]
     pub fn check_objects(&self, read: bool) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.mover.check_objects(read))
+        Box::pin(async move {
+            let names = self.replica.state.read().store.remote_files(None);
+            // Reading one object already takes several requests at once.
+            for names in names.chunks(if read { 1 } else { CHECKS_AT_ONCE }) {
+                let checks = {
+                    let state = self.replica.state.read();
+                    let files = names.iter().filter_map(|name| state.store.pin_file(name));
+                    Vec::from_iter(files.map(|file| file.scrub_object(read)))
+                };
+                self.replica.until_closing(Box::pin(try_join_all(checks))).await?;
+            }
+            Ok(())
+        })
     }
 
     /// The remote files with an object that is known to be lost. [`damaged_files`](Self::damaged_files) and
@@ -52,7 +69,26 @@ impl Vnode {
     /// An object is lost, or the cold store is unavailable or not configured; I/O errors.
     #[inline(never)]
     pub fn confirm_objects<'a>(&'a self, dir: &'a Path) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.mover.confirm_objects(dir))
+        Box::pin(async move {
+            let files = self.checkpoints.exported_remote_files(&self.replica, dir).await?;
+            for files in files.chunks(CHECKS_AT_ONCE) {
+                let checks = Vec::from_iter(files.iter().filter_map(|meta| self.confirm_object(meta)));
+                self.replica.until_closing(Box::pin(try_join_all(checks))).await?;
+            }
+            Ok(())
+        })
+    }
+
+    /// `None` for a local file.
+    fn confirm_object(&self, meta: &FileMeta) -> Option<BoxFuture<'static, Result<()>>> {
+        let (object, state) = (meta.remote?.object, self.replica.state.read());
+        // The replica's own file knows of a wrong checksum too, and records a loss for the repair.
+        let own = state.store.pin_file(&meta.name).filter(|file| file.meta.remote == meta.remote);
+        Some(match (own, state.store.tier()) {
+            (Some(file), _) => file.check_object(false),
+            (None, Some(tier)) => tier.check_length(object, meta.bytes),
+            (None, None) => ready(Err(not_configured(object))).boxed(),
+        })
     }
 
     /// Downloads a range of a remote file of an [`ExportedCheckpoint`](crate::ExportedCheckpoint), past the cache. The

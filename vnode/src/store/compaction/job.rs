@@ -75,6 +75,11 @@ impl CompactionJob {
         self.pick.files.iter().map(|file| file.meta.rows).sum()
     }
 
+    /// Whether it waits for the cold store, as only the copy for a repair does.
+    pub(crate) fn reads_objects(&self) -> bool {
+        self.pick.files.iter().any(|file| file.is_remote() && !self.deletions.cover(&file.meta))
+    }
+
     /// Whether it needs little memory.
     pub(crate) fn is_small(&self) -> bool {
         let bytes: u64 = self.pick.files.iter().map(|file| file.meta.bytes).sum();

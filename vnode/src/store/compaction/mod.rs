@@ -7,6 +7,6 @@ mod scheduler;
 
 pub use job::{CompactionJob, CompactionOutcome};
 pub use picker::{BucketKey, CompactionScope};
-pub(crate) use picker::{Pick, Picker};
+pub(crate) use picker::{Pick, Picker, local_runs, needs_compaction};
 pub use progress::{CompactionProgress, CompactionSize};
 pub(crate) use scheduler::{CompactionPermit, CompactionScheduler};

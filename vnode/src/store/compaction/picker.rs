@@ -4,6 +4,8 @@
 //! by generation, because the output gets the newest input's generation. The output reflects the WAL only up to the
 //! checkpoint: recovery replays from there, and replayed DELETEs would not apply to a file that claimed a later
 //! version.
+//!
+//! No job reads a remote file, so a hanging cold store cannot hold up compaction, and a split downloads nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use query::source::TimeRange;
 
 use super::progress::CompactionSize;
 use crate::store::deletions::Deletions;
-use crate::store::file::{DataFile, owner_range};
+use crate::store::file::{DataFile, owner_files, owner_range};
 
 /// Maximum input files per job, since each input buffers a few batches.
 const FILES_MAX: usize = 32;
@@ -36,6 +38,13 @@ pub enum CompactionScope {
     Deleted,
     /// Every bucket in this time range that has several files or any deleted rows.
     All(TimeRange),
+    /// Like `All`, before a bucket moves to the cold tier.
+    Bucket {
+        /// The only bucket to compact.
+        key: BucketKey,
+        /// Files that together have fewer bytes stay local, and are left alone.
+        bytes_min: u64,
+    },
 }
 
 /// Files of one bucket that are consecutive by generation.
@@ -70,7 +79,10 @@ impl<'a> Picker<'a> {
     /// The first job of each bucket at or after `from`.
     fn picks(&self, scope: CompactionScope, from: Option<BucketKey>) -> impl Iterator<Item = Pick> {
         let first = from.unwrap_or((TableUid(0), i64::MIN));
-        let (_, files) = self.files.split_at(owner_range(self.files, first.0).start);
+        let files = match scope {
+            CompactionScope::Bucket { key, .. } => owner_files(self.files, key.0),
+            _ => self.files.split_at(owner_range(self.files, first.0).start).1,
+        };
         files.chunk_by(|one, next| one.meta.owner == next.meta.owner).flat_map(move |files| {
             let mut buckets: BTreeMap<BucketKey, Vec<&Arc<DataFile>>> = BTreeMap::new();
             for file in files {
@@ -92,13 +104,35 @@ impl<'a> Picker<'a> {
         if files.iter().any(|file| file.damage().is_some()) {
             return None;
         }
-        let (start, end) = match scope {
+        if let CompactionScope::Bucket { key, .. } = scope
+            && files.first().is_none_or(|file| (file.meta.owner, file.meta.bucket) != key)
+        {
+            return None;
+        }
+        // A job does not open a file of which one tombstone deletes every row.
+        let is_void = |file: &&Arc<DataFile>| file.is_remote() && self.deletions.cover(&file.meta);
+        let void = files.iter().position(is_void).map(|at| (at, at + 1));
+        let (start, end) = void.or_else(|| {
+            local_runs(files).find_map(|(offset, run)| {
+                let (start, end) = self.pick_local(scope, is_newest, run)?;
+                Some((offset + start, offset + end))
+            })
+        })?;
+        let files: Vec<_> = files.get(start..end)?.iter().map(|file| Arc::clone(file)).collect();
+        (!files.is_empty()).then_some(Pick { files, includes_oldest: start == 0 })
+    }
+
+    /// Picks from consecutive local files.
+    fn pick_local(&self, scope: CompactionScope, is_newest: bool, files: &[&Arc<DataFile>]) -> Option<(usize, usize)> {
+        match scope {
             CompactionScope::Automatic => pick_automatic(files, self.deletions, is_newest),
             CompactionScope::Deleted => pick_deleted(files, self.deletions),
             CompactionScope::All(time) => pick_all(files, self.deletions, time),
-        }?;
-        let files: Vec<_> = files.get(start..end)?.iter().map(|file| Arc::clone(file)).collect();
-        (!files.is_empty()).then_some(Pick { files, includes_oldest: start == 0 })
+            CompactionScope::Bucket { bytes_min, .. } => {
+                let bytes: u64 = files.iter().map(|file| file.meta.bytes).sum();
+                pick_all(files, self.deletions, TimeRange::ALL).filter(|_| bytes >= bytes_min)
+            }
+        }
     }
 
     /// The total size of the first job in each bucket.
@@ -108,6 +142,21 @@ impl<'a> Picker<'a> {
             rows: size.rows + pick.files.iter().map(|file| file.meta.rows).sum::<u64>(),
         })
     }
+}
+
+/// The runs of consecutive local files among those of a bucket, each with the position of its first file.
+pub(crate) fn local_runs<'a, 'b>(files: &'a [&'b Arc<DataFile>]) -> impl Iterator<Item = (usize, &'a [&'b Arc<DataFile>])> {
+    let mut next = 0;
+    files.split(|file| file.is_remote()).filter_map(move |run| {
+        let offset = next;
+        next += run.len() + 1;
+        (!run.is_empty()).then_some((offset, run))
+    })
+}
+
+/// Whether a COMPACT of `time` would change the files of a bucket if all were local.
+pub(crate) fn needs_compaction(files: &[&Arc<DataFile>], deletions: &Deletions, time: TimeRange) -> bool {
+    pick_all(files, deletions, time).is_some()
 }
 
 /// Picks the newest files that are small or of similar size, or else one file with many deleted rows.

@@ -4,11 +4,14 @@
 //! writes or queries run, each job pauses for as long as it worked. Buckets with a backlog of files are not
 //! throttled and may use all cores. No bucket thus falls behind indefinitely, and a delay only reduces write
 //! amplification.
+//!
+//! Moves between the tiers mostly wait for the network, so they have permits of their own, and are limited by bytes.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use metrics::Counter;
+use model::{Error, Result};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::store::foreground::ForegroundLoad;
@@ -20,6 +23,11 @@ const THROTTLED_MS: &str = "tidemark_compaction_rested_ms_total";
 const BACKLOG_FILES: usize = 12;
 /// The longest single pause.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Files that move at once. An upload holds a part of 32 MiB in memory.
+const MOVES_MAX: usize = 2;
+/// The rate of one upload for each core while writes or queries run. Reading, hashing and encrypting take about 3 ms
+/// per MiB, so all uploads then use under 3 % of the CPU.
+const UPLOAD_BYTES_PER_S: u64 = 4 << 20;
 
 /// Grants permits to the compaction jobs of all vnodes.
 #[derive(Debug)]
@@ -28,6 +36,8 @@ pub(crate) struct CompactionScheduler {
     cores: Arc<Semaphore>,
     /// Half as many permits, also needed by jobs without a backlog.
     normal_slots: Arc<Semaphore>,
+    moves: Arc<Semaphore>,
+    upload_bytes_per_s: u64,
     foreground: Arc<ForegroundLoad>,
     throttled_ms: Counter,
 }
@@ -43,6 +53,16 @@ pub(crate) struct CompactionPermit {
     throttled_ms: Counter,
 }
 
+/// Allows one file to move until it is dropped.
+#[derive(Debug)]
+pub(crate) struct MovePermit {
+    _permit: OwnedSemaphorePermit,
+    bytes_per_s: u64,
+    foreground: Arc<ForegroundLoad>,
+    /// The value of [`ForegroundLoad::started`] at the last pause.
+    seen: u64,
+}
+
 impl Default for CompactionScheduler {
     fn default() -> Self {
         Self::new(std::thread::available_parallelism().map_or(1, usize::from))
@@ -54,6 +74,8 @@ impl CompactionScheduler {
         Self {
             cores: Arc::new(Semaphore::new(cores.max(1))),
             normal_slots: Arc::new(Semaphore::new(cores.div_ceil(2).max(1))),
+            moves: Arc::new(Semaphore::new(MOVES_MAX)),
+            upload_bytes_per_s: UPLOAD_BYTES_PER_S * cores.max(1) as u64,
             foreground: Arc::default(),
             throttled_ms: metrics::counter!(THROTTLED_MS),
         }
@@ -76,6 +98,23 @@ impl CompactionScheduler {
         let (foreground, throttled_ms) = (Arc::clone(&self.foreground), self.throttled_ms.clone());
         let seen = foreground.started();
         Some(CompactionPermit { _permits: (core, normal_slots), has_backlog, foreground, seen, throttled_ms })
+    }
+
+    /// Waits for a permit to upload or download one file.
+    pub(crate) async fn acquire_move(&self) -> Result<MovePermit> {
+        let permit = Arc::clone(&self.moves).acquire_owned().await.map_err(Error::internal)?;
+        let (foreground, seen) = (Arc::clone(&self.foreground), self.foreground.started());
+        Ok(MovePermit { _permit: permit, bytes_per_s: self.upload_bytes_per_s, foreground, seen })
+    }
+}
+
+impl MovePermit {
+    /// How long to pause after `bytes` were uploaded.
+    pub(crate) fn pause(&mut self, bytes: u64) -> Duration {
+        let started = self.foreground.started();
+        let is_idle = started == self.seen && self.foreground.is_idle();
+        self.seen = started;
+        if is_idle { Duration::ZERO } else { Duration::from_millis(bytes.saturating_mul(1_000) / self.bytes_per_s) }
     }
 }
 
@@ -115,6 +154,17 @@ mod tests {
         assert!(try_acquire(&scheduler, 4).is_some());
         drop(backlogged);
         assert!(try_acquire(&CompactionScheduler::new(1), 2).is_some());
+    }
+
+    #[test]
+    fn uploads_take_no_core_and_are_limited_only_under_foreground_load() {
+        let scheduler = CompactionScheduler::new(2);
+        let try_move = || scheduler.acquire_move().now_or_never().map(Result::unwrap);
+        let (mut first, _second) = (try_move().unwrap(), try_move().unwrap());
+        assert!(try_move().is_none() && try_acquire(&scheduler, 2).is_some());
+        assert_eq!(first.pause(32 << 20), Duration::ZERO);
+        drop(scheduler.foreground().enter());
+        assert_eq!([first.pause(32 << 20), first.pause(32 << 20)], [Duration::from_secs(4), Duration::ZERO]);
     }
 
     #[test]
