@@ -1,16 +1,24 @@
 //! Exports a replica for a backup, and says what a restore needs to know about its checkpoint.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use model::invariant::Invariant as _;
 use model::{Code, Error, Result, Version};
+use wal::disk::Access;
 use wal::{Disk, DumpFilter, Kind, WalError};
 
-use super::{CheckpointFile, Checkpoints, Header, Snapshot};
+use super::{CheckpointFile, Checkpoints, DATA_DIR, Header, Snapshot};
 use crate::blocking::blocking;
+use crate::cold::{ObjectName, RemoteContent, not_configured};
 use crate::record::{MetaRecord, OffsetRecord};
 use crate::replica::Replica;
-use crate::store::FileMeta;
+use crate::store::{FileMeta, open_remote};
+
+/// The most remote files that stay open between the reads of backups.
+const BACKUP_READS_MAX: usize = 16;
 
 /// The checkpoint in an exported directory.
 #[derive(Clone, Debug)]
@@ -41,6 +49,40 @@ impl Checkpoints {
             list_as_local(&file, &header)?;
             let valid_from_ns = valid_from_ns(&disk, &log, &header, last_loss, now_ns)?;
             Ok(ExportedCheckpoint { files: header.manifest.files.clone(), valid_from_ns })
+        })
+        .await
+    }
+
+    /// Reads a range of a remote file whose stub is in an export.
+    pub(crate) async fn read_exported(&self, replica: &Replica, file: &FileMeta, range: Range<u64>) -> Result<Bytes> {
+        let object = file.remote.invariant("only a remote file has an object")?.object;
+        let known = self.backup_reads.lock().remove(&object);
+        let content = match known {
+            Some(content) => content,
+            None => self.open_exported(replica, file, object).await?,
+        };
+        let is_last = range.end >= file.bytes;
+        let bytes = replica.until_closing(content.read(range)).await?;
+        if !is_last {
+            let mut reads = self.backup_reads.lock();
+            // A backup that has failed leaves its file here.
+            if reads.len() >= BACKUP_READS_MAX {
+                reads.clear();
+            }
+            reads.insert(object, content);
+        }
+        Ok(bytes)
+    }
+
+    async fn open_exported(&self, replica: &Replica, file: &FileMeta, object: ObjectName) -> Result<RemoteContent> {
+        let tier = replica.state.read().store.tier().ok_or_else(|| not_configured(object))?;
+        let (disk, exports, file) = (Arc::clone(&replica.disk), self.exports.lock().clone(), file.clone());
+        blocking(move || {
+            let mut stubs = exports.iter().map(|(dir, _)| dir.join(DATA_DIR).join(file.local_name()));
+            let gone = || Error::with(Code::Conflict, format_args!("no snapshot has data file {}", file.name));
+            // The latest export is the least likely to be removed meanwhile.
+            let stub = stubs.rfind(|stub| disk.open(stub, Access::Read).is_ok()).ok_or_else(gone)?;
+            open_remote(&tier, &disk, &stub, &file)
         })
         .await
     }

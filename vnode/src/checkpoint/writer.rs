@@ -1,5 +1,6 @@
 //! Serializes writes to the checkpoint file.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,6 +13,7 @@ use super::grace::Grace;
 use super::held::HeldMark;
 use super::{CheckpointFile, Header, Snapshot};
 use crate::blocking::blocking_and_release;
+use crate::cold::{ObjectName, RemoteContent};
 use crate::store::FlushJob;
 
 /// Writes checkpoints, one at a time.
@@ -28,6 +30,8 @@ pub(crate) struct Checkpoints {
     pub(super) retention: tokio::sync::Mutex<()>,
     /// The directories of exports that may still exist, each with the version after the WAL segments that it links.
     pub(super) exports: Mutex<Vec<(PathBuf, Version)>>,
+    /// The remote files that backups are reading. Opening one reads its whole stub.
+    pub(super) backup_reads: Mutex<BTreeMap<ObjectName, RemoteContent>>,
     pub(super) grace: Grace,
     pub(super) held: HeldMark,
     /// The vnode's folder is about to be removed.
@@ -45,6 +49,7 @@ impl Checkpoints {
             flushing: tokio::sync::Mutex::default(),
             retention: tokio::sync::Mutex::default(),
             exports: Mutex::default(),
+            backup_reads: Mutex::default(),
             is_closed: AtomicBool::new(false),
         }
     }

@@ -49,6 +49,8 @@ mod streams;
 mod table_keep;
 mod tags;
 mod tails;
+mod tiering;
+mod tiering_model;
 mod together;
 mod unread;
 mod wire;

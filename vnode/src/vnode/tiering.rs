@@ -6,7 +6,7 @@ use std::path::Path;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready, try_join_all};
-use model::Result;
+use model::{Code, Result};
 
 use super::Vnode;
 use crate::cold::not_configured;
@@ -21,8 +21,8 @@ impl Vnode {
     /// period. It has no time limit, and stops when it is dropped. Files that have moved stay so.
     ///
     /// # Errors
-    /// Those of the cold store and the disk; [`Code::ExpiryPaused`](model::Code::ExpiryPaused) while the clock is in doubt.
-    /// [`Direction::ToLocal`] fails with [`Code::Conflict`](model::Code::Conflict) if a query, a backup or another export of
+    /// Those of the cold store and the disk; [`Code::ExpiryPaused`] while the clock is in doubt.
+    /// [`Direction::ToLocal`] fails with [`Code::Conflict`] if a query, a backup or another export of
     /// this replica still needs an object.
     #[inline(never)]
     pub fn migrate(&self, direction: Direction) -> BoxFuture<'_, Result<Migrated>> {
@@ -36,7 +36,7 @@ impl Vnode {
     /// [`lost_files`](Self::lost_files) then tells what it found. Without remote files it needs no cold tier.
     ///
     /// # Errors
-    /// The cold store is unavailable or not configured; [`Code::ShuttingDown`](model::Code::ShuttingDown).
+    /// The cold store is unavailable or not configured; [`Code::ShuttingDown`].
     #[inline(never)]
     pub fn check_objects(&self, read: bool) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
@@ -91,13 +91,23 @@ impl Vnode {
         })
     }
 
-    /// Downloads a range of a remote file of an [`ExportedCheckpoint`](crate::ExportedCheckpoint), past the cache. The
-    /// caller compares the whole content with `file.checksum`. A range should be some MiB, because each costs a request.
+    /// Downloads a range of a remote file of an [`ExportedCheckpoint`](crate::ExportedCheckpoint), past the cache, and
+    /// checks it. The export must still exist. A range should be some MiB, because each costs a request.
     ///
     /// # Errors
     /// An object is lost, or the cold store is unavailable or not configured.
     #[inline(never)]
     pub fn read_remote<'a>(&'a self, file: &'a FileMeta, range: Range<u64>) -> BoxFuture<'a, Result<Bytes>> {
-        Box::pin(self.mover.read_remote(file, range))
+        Box::pin(async move {
+            let read = self.checkpoints.read_exported(&self.replica, file, range).await;
+            if read.as_ref().is_err_and(|error| error.code() == Code::ColdObjectLost) {
+                // The replica records the loss of its own file, so that it is repaired.
+                let own = self.replica.state.read().store.pin_file(&file.name);
+                if let Some(own) = own {
+                    self.replica.until_closing(own.scrub_object(true)).await?;
+                }
+            }
+            read
+        })
     }
 }
