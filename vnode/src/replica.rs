@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use model::{
-    Clock, ClusterLevel, Code, DatabaseInfo, Error, Feature, Result, TableSchema, TableUid, Version, VgroupId,
-    WalHolder,
+    Clock, ClusterLevel, Code, DatabaseInfo, Error, Feature, Result, TableSchema, TableUid, Version,
+    VgroupId, WalHolder,
 };
 use parking_lot::{Mutex, RwLock};
 use raft::Group;

@@ -39,7 +39,9 @@ pub fn verify_files(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Vec<FileReport>>
         // A running server may have compacted or moved files in the meantime.
         let current = named(disk, dir)?;
         for report in &mut reports {
-            report.fault.take_if(|_| current.iter().all(|meta| meta.local_name() != report.meta.local_name()));
+            report
+                .fault
+                .take_if(|_| current.iter().all(|meta| meta.local_name() != report.meta.local_name()));
         }
     }
     Ok(reports)

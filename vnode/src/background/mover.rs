@@ -79,7 +79,14 @@ impl Mover {
         compactor: Arc<Compactor>,
         tier: Option<Arc<ColdTier>>,
     ) -> Arc<Self> {
-        Arc::new(Self { replica, checkpoints, compactor, tier, running: Arc::default(), timer: Mutex::default() })
+        Arc::new(Self {
+            replica,
+            checkpoints,
+            compactor,
+            tier,
+            running: Arc::default(),
+            timer: Mutex::default(),
+        })
     }
 
     /// Starts a run in the background if a bucket is due and none is running.
@@ -130,7 +137,11 @@ impl Mover {
 
     /// The part of COMPACT that needs remote files. One bucket at a time comes back, is compacted and moves out again, so
     /// the disk need not hold them all. Returns early after [`CompactionProgress::stop`] or a close.
-    pub(crate) async fn compact(self: &Arc<Self>, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()> {
+    pub(crate) async fn compact(
+        self: &Arc<Self>,
+        time: TimeRange,
+        progress: &Arc<CompactionProgress>,
+    ) -> Result<()> {
         let Some(checkpoint) = self.checkpoints.last() else { return Ok(()) };
         let buckets = self.replica.state.read().store.remote_compactions(checkpoint, time);
         if buckets.is_empty() {
@@ -190,7 +201,8 @@ impl Mover {
     fn movable_buckets(&self, tier: &TierOptions) -> Vec<(BucketKey, u64)> {
         let state = self.replica.state.read();
         let checkpoint = self.checkpoints.last().filter(|_| state.sealed_at().is_none());
-        checkpoint.map_or_else(Vec::new, |checkpoint| state.store.movable_buckets(checkpoint, tier.file_bytes_min))
+        checkpoint
+            .map_or_else(Vec::new, |checkpoint| state.store.movable_buckets(checkpoint, tier.file_bytes_min))
     }
 
     /// A run is a task of its own, because a save of the manifest must not be dropped halfway.
@@ -201,10 +213,11 @@ impl Mover {
         progress: &Arc<CompactionProgress>,
         is_timed: bool,
     ) -> JoinHandle<Result<Migrated>> {
-        let run = Run { mover: Arc::clone(self), progress: Arc::clone(progress), moved: Migrated::default() };
+        let mut run =
+            Run { mover: Arc::clone(self), progress: Arc::clone(progress), moved: Migrated::default() };
         tokio::spawn(async move {
-            let mut run = run;
-            let done = run.perform(work).await.map(|()| run.moved);
+            let done = run.perform(work).await;
+            let done = done.map(|()| run.moved);
             if is_timed {
                 run.mover.report(done.as_ref().err());
             }
@@ -238,11 +251,15 @@ impl Mover {
         let current = self.replica.until_closing(authority.current(self.replica.vgroup));
         let current = tokio::time::timeout(CONFIRM_MAX, current).await;
         let current = current.unwrap_or_else(|_| Err(Error::of(Code::Unreachable)));
-        Ok(current.map_err(|error| error.about("cannot confirm SS_KEEPLOCAL with the mnode"))?.options.clone())
+        Ok(current
+            .map_err(|error| error.about("cannot confirm SS_KEEPLOCAL with the mnode"))?
+            .options
+            .clone())
     }
 
     fn tier(&self) -> Result<&Arc<ColdTier>> {
-        let missing = || Error::with(Code::TieringNotConfigured, format_args!("vgroup={}", self.replica.vgroup));
+        let missing =
+            || Error::with(Code::TieringNotConfigured, format_args!("vgroup={}", self.replica.vgroup));
         self.tier.as_ref().ok_or_else(missing)
     }
 }
@@ -330,7 +347,9 @@ impl Run {
     }
 
     fn merge(&self, key: BucketKey, bytes_min: u64) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.mover.compactor.compact_scope(CompactionScope::Bucket { key, bytes_min }, &self.progress))
+        Box::pin(
+            self.mover.compactor.compact_scope(CompactionScope::Bucket { key, bytes_min }, &self.progress),
+        )
     }
 
     /// Skips a file that has been compacted, dropped or expired.
@@ -376,8 +395,12 @@ impl Run {
                 return Ok(());
             };
             if Instant::now() >= deadline {
-                let text = format!("the files of vgroup={} are local, but {holder} still needs their objects", replica.vgroup);
-                return Err(Error::text(Code::Conflict, text).hint("keep the bucket, and run the statement again when that has ended"));
+                let text = format!(
+                    "the files of vgroup={} are local, but {holder} still needs their objects",
+                    replica.vgroup
+                );
+                return Err(Error::text(Code::Conflict, text)
+                    .hint("keep the bucket, and run the statement again when that has ended"));
             }
             self.until_stopped(Box::pin(async {
                 tokio::time::sleep(RELEASE_POLL).await;

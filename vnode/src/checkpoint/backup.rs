@@ -54,7 +54,12 @@ impl Checkpoints {
     }
 
     /// Reads a range of a remote file whose stub is in an export.
-    pub(crate) async fn read_exported(&self, replica: &Replica, file: &FileMeta, range: Range<u64>) -> Result<Bytes> {
+    pub(crate) async fn read_exported(
+        &self,
+        replica: &Replica,
+        file: &FileMeta,
+        range: Range<u64>,
+    ) -> Result<Bytes> {
         let object = file.remote.invariant("only a remote file has an object")?.object;
         let known = self.backup_reads.lock().remove(&object);
         let content = match known {
@@ -74,12 +79,18 @@ impl Checkpoints {
         Ok(bytes)
     }
 
-    async fn open_exported(&self, replica: &Replica, file: &FileMeta, object: ObjectName) -> Result<RemoteContent> {
+    async fn open_exported(
+        &self,
+        replica: &Replica,
+        file: &FileMeta,
+        object: ObjectName,
+    ) -> Result<RemoteContent> {
         let tier = replica.state.read().store.tier().ok_or_else(|| not_configured(object))?;
         let (disk, exports, file) = (Arc::clone(&replica.disk), self.exports.lock().clone(), file.clone());
         blocking(move || {
             let mut stubs = exports.iter().map(|(dir, _)| dir.join(DATA_DIR).join(file.local_name()));
-            let gone = || Error::with(Code::Conflict, format_args!("no snapshot has data file {}", file.name));
+            let gone =
+                || Error::with(Code::Conflict, format_args!("no snapshot has data file {}", file.name));
             // The latest export is the least likely to be removed meanwhile.
             let stub = stubs.rfind(|stub| disk.open(stub, Access::Read).is_ok()).ok_or_else(gone)?;
             open_remote(&tier, &disk, &stub, &file)

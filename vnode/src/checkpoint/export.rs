@@ -56,7 +56,10 @@ impl Checkpoints {
     /// Whether an export that still exists has a remote file.
     pub(crate) async fn has_exported_stubs(&self, replica: &Replica) -> Result<bool> {
         let (disk, exports) = (Arc::clone(&replica.disk), self.exports.lock().clone());
-        blocking(move || exports.iter().try_fold(false, |found, (dir, _)| Ok(found || has_stubs(&*disk, dir)?))).await
+        blocking(move || {
+            exports.iter().try_fold(false, |found, (dir, _)| Ok(found || has_stubs(&*disk, dir)?))
+        })
+        .await
     }
 
     /// The remote files of the export in `dir`.

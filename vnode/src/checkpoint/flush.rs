@@ -177,7 +177,12 @@ impl Checkpoints {
 
     /// Replaces `old` by the same file in the other tier, and saves the manifest. Returns false if `old` was removed in the
     /// meantime.
-    pub(crate) async fn install_move(&self, replica: &Replica, old: Arc<DataFile>, moved: Moved) -> Result<bool> {
+    pub(crate) async fn install_move(
+        &self,
+        replica: &Replica,
+        old: Arc<DataFile>,
+        moved: Moved,
+    ) -> Result<bool> {
         let _jobs = self.lock().await?;
         let installed = replica.state.write().store.install_move(&old, moved);
         // Otherwise this task would be its last reader, and delete it.

@@ -128,7 +128,8 @@ impl Deletions {
 
 /// Whether `earlier` is from an expiry of older rows, of some or all of the tables of `later`.
 fn continues(later: &Tombstone, earlier: &Tombstone) -> bool {
-    let (DeleteScope::Tables(tables), DeleteScope::Tables(earlier_tables)) = (&later.scope, &earlier.scope) else {
+    let (DeleteScope::Tables(tables), DeleteScope::Tables(earlier_tables)) = (&later.scope, &earlier.scope)
+    else {
         return false;
     };
     earlier.forces_compaction

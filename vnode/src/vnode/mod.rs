@@ -175,7 +175,8 @@ impl Vnode {
             let expiry =
                 Expiry::new(Arc::clone(&replica), Arc::clone(&checkpoints), unread, Arc::clone(&holds));
             let tier = replica.state.read().store.tier();
-            let mover = Mover::new(Arc::clone(&replica), Arc::clone(&checkpoints), Arc::clone(&compactor), tier);
+            let mover =
+                Mover::new(Arc::clone(&replica), Arc::clone(&checkpoints), Arc::clone(&compactor), tier);
             let maintenance = Maintenance::start(
                 Arc::clone(&replica),
                 Arc::clone(&checkpoints),

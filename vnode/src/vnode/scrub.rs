@@ -48,7 +48,9 @@ impl Vnode {
             let mut segments = wal::segment_sizes(&*disk, &dir.join(LOG_DIR)).map_err(failed)?;
             segments.pop();
             let mut files = BTreeMap::from([(FILE.to_owned(), checkpoint_bytes)]);
-            files.extend(data.into_iter().map(|file| (format!("{DATA_DIR}/{}", file.name), file.local_bytes())));
+            files.extend(
+                data.into_iter().map(|file| (format!("{DATA_DIR}/{}", file.name), file.local_bytes())),
+            );
             files.extend(segments.into_iter().map(|(name, bytes)| (format!("{LOG_DIR}/{name}"), bytes)));
             Ok(files)
         }))

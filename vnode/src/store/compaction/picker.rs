@@ -123,7 +123,12 @@ impl<'a> Picker<'a> {
     }
 
     /// Picks from consecutive local files.
-    fn pick_local(&self, scope: CompactionScope, is_newest: bool, files: &[&Arc<DataFile>]) -> Option<(usize, usize)> {
+    fn pick_local(
+        &self,
+        scope: CompactionScope,
+        is_newest: bool,
+        files: &[&Arc<DataFile>],
+    ) -> Option<(usize, usize)> {
         match scope {
             CompactionScope::Automatic => pick_automatic(files, self.deletions, is_newest),
             CompactionScope::Deleted => pick_deleted(files, self.deletions),
@@ -145,7 +150,9 @@ impl<'a> Picker<'a> {
 }
 
 /// The runs of consecutive local files among those of a bucket, each with the position of its first file.
-pub(crate) fn local_runs<'a, 'b>(files: &'a [&'b Arc<DataFile>]) -> impl Iterator<Item = (usize, &'a [&'b Arc<DataFile>])> {
+pub(crate) fn local_runs<'a, 'b>(
+    files: &'a [&'b Arc<DataFile>],
+) -> impl Iterator<Item = (usize, &'a [&'b Arc<DataFile>])> {
     let mut next = 0;
     files.split(|file| file.is_remote()).filter_map(move |run| {
         let offset = next;

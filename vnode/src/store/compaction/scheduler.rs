@@ -114,7 +114,11 @@ impl MovePermit {
         let started = self.foreground.started();
         let is_idle = started == self.seen && self.foreground.is_idle();
         self.seen = started;
-        if is_idle { Duration::ZERO } else { Duration::from_millis(bytes.saturating_mul(1_000) / self.bytes_per_s) }
+        if is_idle {
+            Duration::ZERO
+        } else {
+            Duration::from_millis(bytes.saturating_mul(1_000) / self.bytes_per_s)
+        }
     }
 }
 

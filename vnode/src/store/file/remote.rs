@@ -4,6 +4,7 @@ use std::io::IoSlice;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
@@ -53,8 +54,11 @@ impl Moved {
 impl DataFile {
     /// Uploads this local file while checking its CRC, confirms the lengths, and writes the stub durably. Files without
     /// piece checksums need no rewrite, because the stub has its own. A CRC mismatch is recorded as damage. The future may
-    /// be dropped at any time.
-    pub(crate) fn upload(self: &Arc<Self>) -> BoxFuture<'static, Result<Moved>> {
+    /// be dropped at any time. `pause` gets the size of each part that was stored, and says how long to wait.
+    pub(crate) fn upload_paced(
+        self: &Arc<Self>,
+        mut pause: impl FnMut(u64) -> Duration + Send + 'static,
+    ) -> BoxFuture<'static, Result<Moved>> {
         let file = Arc::clone(self);
         Box::pin(async move {
             invariant::ensure(!file.is_remote(), "only a local file is uploaded")?;
@@ -62,7 +66,7 @@ impl DataFile {
             let mut upload = Upload::begin(tier, file.meta.bytes)?;
             let local = Arc::clone(&file);
             let (source, tail_start) = blocking(move || local.open_for_upload()).await?;
-            for _ in 0..file.meta.bytes.div_ceil(PART_BYTES) {
+            for number in 0..file.meta.bytes.div_ceil(PART_BYTES) {
                 let (local, source) = (Arc::clone(&file), Arc::clone(&source));
                 let part;
                 (upload, part) = blocking(move || {
@@ -71,11 +75,20 @@ impl DataFile {
                 })
                 .await?;
                 upload.put(part).await?;
+                let delay = pause((file.meta.bytes - number * PART_BYTES).min(PART_BYTES));
+                if !delay.is_zero() {
+                    tokio::time::sleep(delay).await;
+                }
             }
             file.recorded(file.compare_checksum(upload.checksum()))?;
             upload.confirm().await?;
             blocking(move || file.write_stub(&upload, &*source, tail_start)).await
         })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn upload(self: &Arc<Self>) -> BoxFuture<'static, Result<Moved>> {
+        self.upload_paced(|_| Duration::ZERO)
     }
 
     fn write_stub(&self, upload: &Upload, source: &dyn DiskFile, tail_start: u64) -> Result<Moved> {
