@@ -95,6 +95,7 @@ impl Server {
         }
         let data_dir = DataDir::open(&config.data_dir.value)?
             .with_unread_bytes(config.wal_unread_bytes.value)
+            .with_tiering(config.tiering.open()?)
             .with_scrub(ScrubSettings {
                 period_ms: config.scrub_period_ms.value,
                 bytes_per_s: config.scrub_rate_bytes.value,

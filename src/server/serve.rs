@@ -13,7 +13,7 @@ use tool_common::stdout_abandoned;
 use tracing_subscriber::EnvFilter;
 
 use super::args::ServeArgs;
-use super::config::{Config, Layer, Origin, Roles};
+use super::config::{Config, Layer, Origin, Roles, TieringLayer};
 use super::credentials::Credentials;
 use super::held_clock::{ClockChange, HeldClock};
 use super::running::Server;
@@ -150,6 +150,7 @@ fn load(args: &ServeArgs) -> Result<Config> {
         executor: Layer::mqtt_addresses(
             [&args.mqtt, &args.mqtt_tls, &args.mqtt_ws, &args.mqtt_wss].map(Clone::clone),
         ),
+        tiering: TieringLayer::default(),
     };
     layers.push((Origin::Flag, flags));
     Config::merge(layers)

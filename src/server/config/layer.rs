@@ -7,7 +7,7 @@ use model::{Code, Error, Place, Result};
 use serde::Deserialize;
 use tool_common::text_reader::TextReader;
 
-use super::{MqttPort, Role};
+use super::{MqttPort, Role, TieringLayer};
 
 /// Longest configuration file.
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -53,6 +53,8 @@ pub struct Layer {
     pub roles: Option<Vec<Role>>,
     #[serde(default)]
     pub executor: toml::Table,
+    #[serde(default)]
+    pub tiering: TieringLayer,
 }
 
 impl Layer {
@@ -131,6 +133,7 @@ impl Layer {
                 .map(|list| Role::parse_all(list.split_terminator(',')))
                 .transpose()?,
             executor: super::executor::from_environment(&lookup)?,
+            tiering: TieringLayer::from_environment(&lookup)?,
         })
     }
 

@@ -5,6 +5,7 @@ mod kafka;
 mod layer;
 mod mqtt;
 mod roles;
+mod tiering;
 pub(super) mod zone;
 
 use std::fmt;
@@ -25,6 +26,7 @@ pub use self::layer::Layer;
 pub(super) use self::layer::read_file;
 pub use self::mqtt::MqttPort;
 pub use self::roles::{Role, Roles};
+pub use self::tiering::{TieringConfig, TieringLayer};
 use super::machine;
 
 /// Assumed where the machine's memory cannot be read.
@@ -152,6 +154,8 @@ pub struct Config {
     pub roles: Setting<Roles>,
     /// The `[executor]` table.
     pub executor: ExecutorConfig,
+    /// The `[tiering]` table.
+    pub tiering: TieringConfig,
 }
 
 impl Config {
@@ -201,6 +205,7 @@ impl Config {
             cluster_second_secret_file: Setting::by_default(None),
             roles: Setting::by_default(Roles::All),
             executor: ExecutorConfig::defaults()?,
+            tiering: TieringConfig::defaults(),
         };
         for (origin, layer) in layers {
             lay(&mut config.data_dir, origin, layer.data_dir);
@@ -255,7 +260,9 @@ impl Config {
             );
             lay(&mut config.roles, origin, layer.roles.as_deref().map(Roles::of).transpose()?);
             config.executor.lay(origin, layer.executor)?;
+            config.tiering.lay(origin, layer.tiering);
         }
+        config.tiering.check()?;
         config.executor.settings.check()?;
         config.share_memory()?;
         config.check_listeners()?;
@@ -473,7 +480,8 @@ impl fmt::Display for Config {
             address.as_ref().map_or_else(|| quoted(&""), quoted)
         })?;
         print(f, "kafka_connections_max", &self.kafka_connections_max, ToString::to_string)?;
-        self.executor.fmt(f)
+        self.executor.fmt(f)?;
+        self.tiering.fmt(f)
     }
 }
 

@@ -5,7 +5,8 @@
 //! 1. `node`: starts and stops the rest.
 //! 2. `reconcile`, `bucket_repair`, `log_repair`, `follow`, `registrar`: keep the replicas, the metadata and the
 //!    registration of this node up to date.
-//! 3. `options`, `join`, `backup`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`: the peer services and their clients.
+//! 3. `options`, `join`, `backup`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`, `sweep`: the peer
+//!    services and their clients.
 //! 4. `server`, `discovery`, `snapshot`, `freshness`, `cut_off`, `peers`: the gRPC services, directory transfer, the age
 //!    of the metadata, and calls that find leaders.
 //! 5. `relay`, `prober`: route around broken links.
@@ -47,6 +48,7 @@ mod relay;
 mod route;
 mod server;
 mod snapshot;
+mod sweep;
 mod verification;
 mod vnode;
 mod wire;

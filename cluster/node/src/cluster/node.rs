@@ -41,6 +41,7 @@ use super::reconcile::Reconciler;
 use super::refusals::{CertificateCheck, CertificateDiagnosis, Refusals};
 use super::registrar::Registrar;
 use super::server::{Dispatcher, PeerService};
+use super::sweep::SweepService;
 use super::vnode::{ClusterRouter, VnodeService};
 use super::wire::{PeerHandler, Service};
 use crate::local::clock_file::ClockKeeper;
@@ -181,7 +182,8 @@ impl ClusterNode {
                 options: Arc::<ConfirmedOptions>::clone(&confirmed),
                 write_lease: Arc::clone(&write_lease),
             });
-            let vnodes = Arc::new(Vnodes::new(data_dir, disk, Arc::clone(&dyn_clock), storage_bytes, member));
+            let vnodes =
+                Arc::new(Vnodes::new(data_dir, disk, Arc::clone(&dyn_clock), storage_bytes, member)?);
             let control = Arc::new(ClusterControl::default());
             let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&clock));
             let opener = MnodeOpener { options, vnodes: Arc::clone(&vnodes), clock: dyn_clock, control };
@@ -213,7 +215,13 @@ impl ClusterNode {
             let mqtt_relay =
                 Arc::new(MqttRelay::in_cluster(Arc::<Peers>::clone(&host.peers), &endpoint, random_id()));
             let leaders = Arc::new(ClusterLeaders::new(Arc::clone(&host.peers), Arc::clone(&host.vnodes)));
-            let dispatcher = dispatcher(&host, &joins, &mqtt_relay, &leaders);
+            let sweeps = Arc::new(SweepService {
+                peers: Arc::clone(&host.peers),
+                sweeper: Arc::clone(&host.reporter.sweeper),
+                opened: host.opened.clone(),
+            });
+            sweeps.sweeper.set_marker_source(Arc::<SweepService>::downgrade(&sweeps));
+            let dispatcher = dispatcher(&host, &joins, &mqtt_relay, &leaders, &sweeps);
             let (stopping, stop) = watch::channel(false);
             let (set_dropped, dropped) = watch::channel(None);
             let (set_current, mut current) = watch::channel(false);
@@ -234,6 +242,8 @@ impl ClusterNode {
             let scrubbed = Arc::clone(&host.peers);
             let scrubber = Arc::clone(&host.reporter.scrubber);
             tasks.spawn(scrubber.run(Box::new(move || scrubbed.mnode.get().ok()), stop.clone()));
+            let (metadata, until) = (host.peers.metadata.subscribe(), stop.clone());
+            tasks.spawn(async move { sweeps.sweeper.run(&*sweeps, metadata, until).await });
             let reconciler = Reconciler::new(host.clone(), stop);
             tasks.spawn(async move {
                 if current.wait_for(|current| *current).await.is_ok() {
@@ -368,6 +378,7 @@ impl ClusterNode {
     pub fn close(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             self.stopping.send_replace(true);
+            self.host.vnodes.close_tier();
             let mut tasks = std::mem::take(&mut *self.tasks.lock());
             while tasks.join_next().await.is_some() {}
             let mnode = match self.host.peers.mnode.replace(None) {
@@ -389,6 +400,7 @@ fn dispatcher(
     joins: &Arc<JoinService>,
     mqtt_relay: &Arc<MqttRelay>,
     leaders: &Arc<ClusterLeaders>,
+    sweeps: &Arc<SweepService>,
 ) -> Dispatcher {
     let Host { peers, vnodes, .. } = host;
     let handlers: [(Service, Arc<dyn PeerHandler>); _] = [
@@ -400,6 +412,7 @@ fn dispatcher(
         (Service::Backup, Arc::new(ClusterSnapshots::new(Arc::clone(peers), Arc::clone(vnodes)))),
         (Service::Mqtt, Arc::<MqttRelay>::clone(mqtt_relay)),
         (Service::Leader, Arc::<ClusterLeaders>::clone(leaders)),
+        (Service::Sweep, Arc::<SweepService>::clone(sweeps)),
     ];
     Dispatcher { peers: Arc::clone(peers), handlers: handlers.into() }
 }

@@ -18,6 +18,8 @@ pub(crate) enum Service {
     Mqtt = 7,
     Leader = 8,
     Backup = 9,
+    /// Needs [`model::Feature::Tiering`].
+    Sweep = 10,
 }
 
 /// The callee's side of a [`Service`]. A call's future is dropped when the caller goes away.

@@ -9,7 +9,8 @@
 //! DIR/RESERVE   disk space that is held back for a full disk
 //! DIR/mnode/    the metadata group
 //! DIR/vnode/N/  vgroup N
-//! DIR/tmp/      spill files, and replicas that are being sent, received, split or removed; emptied at startup
+//! DIR/tmp/      spill files, the cold store's cache, and replicas that are being sent, received, split or removed;
+//!               emptied at startup
 //! ```
 
 use std::fs::{File, OpenOptions};
@@ -28,7 +29,8 @@ use wal::{Disk, StdDisk};
 
 use super::identity::Identity;
 use super::permissions;
-use super::scratch::{Scratch, blocking};
+use super::scratch::{Scratch, Transits, blocking};
+use super::tier::Tiering;
 
 const FORMAT_PREFIX: &str = "tidemark data format ";
 const IDENTITY_FILE: &str = "NODE";
@@ -37,6 +39,8 @@ pub(super) const CLOCK_FILE: &str = "CLOCK";
 const RESTORE_DIR: &str = ".restoring";
 const SCRATCH_DIR: &str = "tmp";
 const SCRATCH_PREFIX: &str = "replica-";
+/// The block cache of the cold store, in [`SCRATCH_DIR`].
+pub(super) const CACHE_DIR: &str = "cold-cache";
 
 /// How the files of a data directory are searched for damage.
 #[derive(Clone, Copy, Debug)]
@@ -63,8 +67,10 @@ pub struct DataDir {
     /// The number in `FORMAT`. Locked while that is replaced.
     format: Arc<Mutex<u32>>,
     next_scratch: AtomicU64,
+    transits: Arc<Transits>,
     unread_bytes_max: Option<u64>,
     pub(super) scrub: ScrubSettings,
+    pub(super) tiering: Option<Tiering>,
 }
 
 impl DataDir {
@@ -89,8 +95,10 @@ impl DataDir {
             _lock: lock,
             format,
             next_scratch: AtomicU64::new(0),
+            transits: Transits::new(),
             unread_bytes_max: None,
             scrub: ScrubSettings::default(),
+            tiering: None,
         })
     }
 
@@ -106,6 +114,23 @@ impl DataDir {
     pub fn with_scrub(mut self, settings: ScrubSettings) -> Self {
         self.scrub = settings;
         self
+    }
+
+    /// Sets the cold store. Without one, no file moves, and the rows of remote files cannot be read.
+    #[must_use]
+    pub fn with_tiering(mut self, tiering: Option<Tiering>) -> Self {
+        self.tiering = tiering;
+        self
+    }
+
+    /// The block cache of the cold store.
+    pub(super) fn cache_dir(&self) -> PathBuf {
+        self.path.join(SCRATCH_DIR).join(CACHE_DIR)
+    }
+
+    /// As [`Transits::stamp`].
+    pub(super) fn transit_stamp(&self) -> Option<u64> {
+        self.transits.stamp()
     }
 
     /// The file with the progress of the scrub. `None` unless the directory is known to have a format that allows it.
@@ -193,7 +218,8 @@ impl DataDir {
     pub(crate) fn scratch(&self, disk: &Arc<dyn Disk>) -> Result<Scratch> {
         let parent = self.scratch_parent(&**disk)?;
         let number = self.next_scratch.fetch_add(1, Ordering::Relaxed);
-        Ok(Scratch::new(Arc::clone(disk), parent.join(format!("{SCRATCH_PREFIX}{number}"))))
+        let path = parent.join(format!("{SCRATCH_PREFIX}{number}"));
+        Ok(Scratch::new(Arc::clone(disk), path).in_transit(&self.transits))
     }
 
     /// Whether `path` has not been initialized as a data directory.
@@ -274,12 +300,11 @@ fn remove_spill_files(data_dir: &Path) {
 /// Removes what an earlier process left. The operator's own files in a folder of this name stay.
 fn remove_scratch(dir: &Path) -> Result<()> {
     let entries = StdDisk.list(dir).unwrap_or_default();
-    entries.iter().filter(|entry| entry.is_dir && entry.name.starts_with(SCRATCH_PREFIX)).try_for_each(
-        |entry| {
-            let path = dir.join(&entry.name);
-            StdDisk.remove_dir_all(&path).map_err(|e| io("cannot remove a temporary directory", &path, e))
-        },
-    )
+    let is_own = |name: &str| name.starts_with(SCRATCH_PREFIX) || name == CACHE_DIR;
+    entries.iter().filter(|entry| entry.is_dir && is_own(&entry.name)).try_for_each(|entry| {
+        let path = dir.join(&entry.name);
+        StdDisk.remove_dir_all(&path).map_err(|e| io("cannot remove a temporary directory", &path, e))
+    })
 }
 
 /// The data directory that contains `path`, if it belongs to a cluster with other nodes.

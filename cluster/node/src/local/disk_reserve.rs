@@ -5,6 +5,7 @@
 //!
 //! | Left | What stops |
 //! |---|---|
+//! | 5 | The cache of the cold store, which also gives its space back |
 //! | 3/2 | New rows |
 //! | 3/4 | Flushes, compaction, WAL compression and copies of data files |
 //! | 1/2 | Large appends to a vgroup's WAL, as on a follower whose majority still takes rows |
@@ -85,7 +86,12 @@ impl Room {
 
     /// Whether the end is so near that preallocation should be sparing.
     pub fn is_tight(self) -> bool {
-        self.available_bytes() < 4 * self.reserve_bytes()
+        self.available_bytes() < self.tight_bytes()
+    }
+
+    /// With less available, the disk is tight. The cache of the cold store leaves this much.
+    pub fn tight_bytes(self) -> u64 {
+        4 * self.reserve_bytes()
     }
 
     /// Whether to flush early. The WAL can be deleted only after a flush, so that must not be left until it cannot fit.

@@ -3,13 +3,13 @@
 //! Each module imports only those listed after it:
 //!
 //! 1. `node`: opens and closes a node without a cluster.
-//! 2. `leaders`, `mnode_client`, `report`, `snapshots`, `snapshot`, `scrub`: the routing traits for the whole node, and
-//!    its search for damage.
+//! 2. `leaders`, `mnode_client`, `report`, `snapshots`, `snapshot`, `scrub`, `sweep`: the routing traits for the whole
+//!    node, its search for damage, and the deletion of unused objects.
 //! 3. `control`, `convert`, `space_watch`: apply the mnode's changes to the vnodes, and watch their disk space.
 //! 4. `vnodes`, `vnode_client`, `write_lease`, `write_meter`, `service_readers`, `clock_file`: the open vnodes, their clients
 //!    and readers, and the stored clock.
 //! 5. `write_admission`, `guarded_disk`, `disk_reserve`: who may use the last free space.
-//! 6. [`data_dir`], `disk_watch`, `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
+//! 6. [`data_dir`], [`tier`], `disk_watch`, `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
 
 mod checked_text;
 pub(crate) mod clock_file;
@@ -31,6 +31,8 @@ mod service_readers;
 mod snapshot;
 pub(crate) mod snapshots;
 pub(crate) mod space_watch;
+pub(crate) mod sweep;
+pub mod tier;
 pub(crate) mod vnode_client;
 pub(crate) mod vnodes;
 mod write_admission;

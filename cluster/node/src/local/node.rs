@@ -20,8 +20,8 @@ use super::leaders::LocalLeaders;
 use super::mnode_client::LocalMnode;
 use super::report::{Reporter, SingleNode};
 use super::snapshots::LocalSnapshots;
-use super::space_watch;
 use super::vnodes::Vnodes;
+use super::{space_watch, sweep};
 
 /// The running mnode and vnodes of one data directory.
 #[derive(Debug)]
@@ -67,7 +67,7 @@ impl LocalNode {
                 Arc::clone(&dyn_clock),
                 storage_bytes,
                 None,
-            ));
+            )?);
             let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&clock));
             let disk = Arc::clone(vnodes.disk());
             let mnode = Mnode::open(options, disk, dyn_clock, Arc::<Vnodes>::clone(&vnodes)).await?;
@@ -92,6 +92,7 @@ impl LocalNode {
             let ((stopping, stop), mut tasks) = (watch::channel(false), JoinSet::new());
             let (scrubber, scrubbed) = (Arc::clone(&view.reporter.scrubber), mnode.clone());
             tasks.spawn(scrubber.run(Box::new(move || Some(scrubbed.clone())), stop.clone()));
+            tasks.spawn(sweep::alone::run(Arc::clone(&view.reporter.sweeper), mnode.clone(), stop.clone()));
             tasks.spawn(space_watch::run(Arc::downgrade(&vnodes), stop));
             Ok(Self {
                 mnode,
@@ -141,6 +142,7 @@ impl LocalNode {
     pub fn close(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             self.stopping.send_replace(true);
+            self.vnodes.close_tier();
             let mut tasks = std::mem::take(&mut *self.tasks.lock());
             while tasks.join_next().await.is_some() {}
             let mnode = self.mnode.close().await;

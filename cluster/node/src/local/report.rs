@@ -18,6 +18,7 @@ use vnode::Vnode;
 use super::disk_watch::{DiskWatch, check_disk};
 use super::scratch::blocking;
 use super::scrub::Scrubber;
+use super::sweep::Sweeper;
 use super::vnodes::{CopyFailure, Slot, Vnodes};
 
 #[derive(Debug)]
@@ -31,13 +32,15 @@ pub(crate) struct Reporter {
     damage: Mutex<BTreeMap<u32, Error>>,
     memory_meter: Mutex<Option<Weak<dyn MemoryMeter>>>,
     pub scrubber: Arc<Scrubber>,
+    pub sweeper: Arc<Sweeper>,
 }
 
 impl Reporter {
     pub fn new(vnodes: Arc<Vnodes>, clock: Arc<SystemClock>) -> Self {
         let (roles, damage, memory_meter) = Default::default();
         let scrubber = Arc::new(Scrubber::new(Arc::clone(&vnodes)));
-        Self { scrubber, vnodes, started_ns: clock.now_ns(), clock, roles, damage, memory_meter }
+        let sweeper = Arc::new(Sweeper::new(Arc::clone(&vnodes), Arc::clone(&clock)));
+        Self { scrubber, sweeper, vnodes, started_ns: clock.now_ns(), clock, roles, damage, memory_meter }
     }
 
     pub fn clock(&self) -> &SystemClock {
@@ -86,6 +89,33 @@ impl Reporter {
 
     pub fn scrub_status(&self, mnode: Option<&Mnode>) -> ScrubStatus {
         ScrubStatus { damaged_replicas: self.damaged_replicas(mnode), ..self.scrubber.status() }
+    }
+
+    pub fn tier_report(&self) -> routing::TierReport {
+        let (cold, sweep) = (self.vnodes.cold(), self.sweeper.last());
+        let status = cold.map(|cold| cold.status()).unwrap_or_default();
+        let mut report = routing::TierReport {
+            url: cold.map(|_| status.url),
+            requests: status.requests,
+            failed_requests: status.failed_requests,
+            downloaded_bytes: status.downloaded_bytes,
+            uploaded_bytes: status.uploaded_bytes,
+            cache_bytes: status.cache_bytes,
+            cache_hits: status.cache_hits,
+            cache_misses: status.cache_misses,
+            remote_files: 0,
+            remote_bytes: 0,
+            lost_files: status.lost_files,
+            last_error: status.last_error,
+            last_sweep_ns: sweep.as_ref().map(|sweep| sweep.ended_ns),
+            sweep_note: sweep.map(|sweep| sweep.note),
+        };
+        for vnode in self.vnodes.online() {
+            let counts = vnode.counts();
+            report.remote_files += counts.remote_files as u64;
+            report.remote_bytes += counts.remote_bytes;
+        }
+        report
     }
 
     /// Role times are as precise as this is called often.

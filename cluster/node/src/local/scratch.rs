@@ -1,10 +1,12 @@
 //! Directories that are being built or removed. A replica's directory appears and disappears by one rename.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use model::{Code, Error, Result};
+use parking_lot::Mutex;
 use wal::Disk;
 
 /// A path below `DIR/tmp`. Whatever is there is removed when this is dropped, or at the next start.
@@ -12,11 +14,66 @@ use wal::Disk;
 pub(crate) struct Scratch {
     disk: Arc<dyn Disk>,
     path: PathBuf,
+    transit: Option<Transit>,
+}
+
+/// Counts the temporary directories of a node. Each file that enters or leaves a replica passes through one, so a sweep
+/// learns from this whether it can have missed a stub.
+#[derive(Debug)]
+pub(super) struct Transits {
+    counts: Mutex<TransitCounts>,
+}
+
+#[derive(Debug)]
+struct TransitCounts {
+    /// Starts at a random number, so that a restart changes it.
+    begun: u64,
+    running: usize,
+}
+
+/// Ends when it is dropped.
+#[derive(Debug)]
+struct Transit(Arc<Transits>);
+
+impl Transits {
+    pub fn new() -> Arc<Self> {
+        let counts = TransitCounts { begun: RandomState::new().hash_one(0_u8), running: 0 };
+        Arc::new(Self { counts: Mutex::new(counts) })
+    }
+
+    /// `None` during a transit. If two calls return the same number, there was none in between.
+    pub fn stamp(&self) -> Option<u64> {
+        let counts = self.counts.lock();
+        (counts.running == 0).then_some(counts.begun)
+    }
+}
+
+impl Drop for Transit {
+    fn drop(&mut self) {
+        self.0.counts.lock().running -= 1;
+    }
 }
 
 impl Scratch {
     pub const fn new(disk: Arc<dyn Disk>, path: PathBuf) -> Self {
-        Self { disk, path }
+        Self { disk, path, transit: None }
+    }
+
+    /// Counts it in `transits` until it is dropped or [settled](Self::settled).
+    pub(super) fn in_transit(mut self, transits: &Arc<Transits>) -> Self {
+        {
+            let mut counts = transits.counts.lock();
+            counts.begun = counts.begun.wrapping_add(1);
+            counts.running += 1;
+        }
+        self.transit = Some(Transit(Arc::clone(transits)));
+        self
+    }
+
+    /// Says that the directory is complete, and that no replica will get a file from it. Sweeps then go on while it exists.
+    pub fn settled(mut self) -> Self {
+        drop(self.transit.take());
+        self
     }
 
     pub fn path(&self) -> &Path {

@@ -58,6 +58,7 @@ impl LocalSnapshots {
             }
             (replica, Some(exported?))
         };
+        let export = export.settled();
         let (disk, clock) = (Arc::clone(self.vnodes.disk()), self.vnodes.clock().history());
         let exported = replica.clone();
         let described = blocking(move || describe(disk, group, export, exported, checkpoint, clock)).await;

@@ -9,14 +9,16 @@ use parking_lot::{Mutex, RwLock};
 use raft::{Network, Replication};
 use routing::{VnodeClient, VnodeRouter};
 use tokio::sync::OwnedMutexGuard;
-use vnode::{DiskSize, HeldSpace, OptionsSource, Vnode, VnodeMemory, VnodeOptions};
+use vnode::cold::ColdTier;
+use vnode::{DiskSize, HeldSpace, MeasureDisk, OptionsSource, Vnode, VnodeMemory, VnodeOptions};
 use wal::Disk;
 
 use super::data_dir::{DataDir, unknown_vgroup};
-use super::disk_reserve::DiskReserve;
+use super::disk_reserve::{DiskReserve, Room};
 use super::guarded_disk::GuardedDisk;
 use super::scratch::{Scratch, blocking};
 use super::service_readers::MetadataReaders;
+use super::tier::{CacheSpace, Tier};
 use super::vnode_client::LocalVnode;
 use super::write_admission::WriteAdmission;
 use super::write_lease::WriteLease;
@@ -58,6 +60,7 @@ pub(crate) struct Vnodes {
     clock: Arc<dyn Clock>,
     memory: Arc<VnodeMemory>,
     space: Arc<HeldSpace>,
+    tier: Option<Tier>,
     /// `None` without a cluster.
     member: Option<Member>,
     admission: Arc<WriteAdmission>,
@@ -72,24 +75,34 @@ impl Vnodes {
         clock: Arc<dyn Clock>,
         storage_bytes: usize,
         member: Option<Member>,
-    ) -> Self {
+    ) -> Result<Self> {
         let memory = Arc::new(VnodeMemory::new(storage_bytes));
         let reserve =
             Arc::new(DiskReserve::open(Arc::clone(&disk), data_dir.reserve_file(), data_dir.measurer()));
         let measured = Arc::clone(&reserve);
-        let space = Arc::new(data_dir.held_space(Arc::new(move || {
+        let measure: MeasureDisk = Arc::new(move || {
             let room = measured.measure()?;
             Some(DiskSize { free_bytes: room.available_bytes(), total_bytes: room.total_bytes })
-        })));
+        });
+        let space = Arc::new(data_dir.held_space(Arc::clone(&measure)));
+        // Not the guarded disk, which would release the reserve for a block of the cache.
+        let cache = CacheSpace {
+            dir: data_dir.cache_dir(),
+            disk: Arc::clone(&disk),
+            measure,
+            free_bytes_min: reserve.room().map_or(0, Room::tight_bytes),
+        };
+        let tier = data_dir.tiering.clone().map(|tiering| Tier::open(tiering, cache)).transpose()?;
         let network = member.as_ref().map(|member| Arc::clone(&member.network));
         let admission = Arc::new(WriteAdmission::new(
             Arc::clone(&reserve),
             Arc::clone(&space),
             Arc::clone(&memory),
+            tier.as_ref().map(|tier| Arc::clone(&tier.cold)),
             network,
         ));
         let disk: Arc<dyn Disk> = Arc::new(GuardedDisk { disk, reserve, root: data_dir.root().to_owned() });
-        Self {
+        Ok(Self {
             slots: RwLock::default(),
             locks: Mutex::default(),
             copy_failures: Mutex::default(),
@@ -98,9 +111,26 @@ impl Vnodes {
             clock,
             memory,
             space,
+            tier,
             member,
             admission,
             readers: Arc::default(),
+        })
+    }
+
+    /// `None` without `[tiering]`.
+    pub fn cold(&self) -> Option<&Arc<ColdTier>> {
+        self.tier.as_ref().map(|tier| &tier.cold)
+    }
+
+    pub(super) const fn tier(&self) -> Option<&Tier> {
+        self.tier.as_ref()
+    }
+
+    /// Fails the requests to the cold store from now on, so that one that hangs does not delay the shutdown.
+    pub fn close_tier(&self) {
+        if let Some(cold) = self.cold() {
+            cold.close();
         }
     }
 
@@ -210,6 +240,7 @@ impl Vnodes {
                 space: Arc::clone(&self.space),
                 replication: Replication { network, initial_voters: voters.to_vec() },
                 current_options: self.member.as_ref().map(|member| Arc::clone(&member.options)),
+                cold: self.cold().cloned(),
                 readers: Some(Arc::<MetadataReaders>::clone(&self.readers)),
             };
             Vnode::open(options, Arc::clone(&self.disk), Arc::clone(&self.clock)).await

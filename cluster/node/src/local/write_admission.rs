@@ -7,6 +7,7 @@ use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use raft::{MakeRoom as _, Network};
 use tokio::time::{Instant, sleep};
+use vnode::cold::ColdTier;
 use vnode::{HeldSpace, Vnode, VnodeMemory, WriteRequest};
 
 use super::disk_reserve::{AMPLE_BYTES, DiskReserve, Room};
@@ -22,6 +23,7 @@ pub(super) struct WriteAdmission {
     pub reserve: Arc<DiskReserve>,
     held: Arc<HeldSpace>,
     memory: Arc<VnodeMemory>,
+    cold: Option<Arc<ColdTier>>,
     /// `None` without a cluster.
     network: Option<Arc<Network>>,
     /// Since when the memtables have been too large for the disk.
@@ -33,9 +35,10 @@ impl WriteAdmission {
         reserve: Arc<DiskReserve>,
         held: Arc<HeldSpace>,
         memory: Arc<VnodeMemory>,
+        cold: Option<Arc<ColdTier>>,
         network: Option<Arc<Network>>,
     ) -> Self {
-        Self { reserve, held, memory, network, waiting_since: Mutex::default() }
+        Self { reserve, held, memory, cold, network, waiting_since: Mutex::default() }
     }
 
     /// Fails unless the leader `vnode` and a majority have space for `request`. If only the others have, one of them takes
@@ -89,11 +92,21 @@ impl WriteAdmission {
         true
     }
 
-    /// Measures the disk, after deleting held WAL segments if it is full. The leaders on other nodes learn the result.
+    /// Measures the disk, after shrinking the cold store's cache if it is tight, and deleting held WAL segments if it is
+    /// full. The leaders on other nodes learn the result.
     pub async fn measure(&self) -> Option<Room> {
         loop {
-            let reserve = Arc::clone(&self.reserve);
-            let room = blocking(move || Ok(reserve.restore())).await.ok().flatten();
+            let (reserve, cold) = (Arc::clone(&self.reserve), self.cold.clone());
+            let memtable_bytes = self.memtable_bytes();
+            let measuring = blocking(move || {
+                let room = reserve.restore();
+                let Some((room, cold)) = room.zip(cold) else { return Ok(room) };
+                let wanted_bytes = room.tight_bytes().saturating_add(memtable_bytes.saturating_mul(2));
+                let missing_bytes = wanted_bytes.saturating_sub(room.available_bytes());
+                let has_shrunk = missing_bytes > 0 && cold.shrink_cache(missing_bytes) > 0;
+                Ok(if has_shrunk { reserve.restore() } else { Some(room) })
+            });
+            let room = measuring.await.ok().flatten();
             let is_full = room.is_some_and(Room::is_full);
             if !is_full || !self.held.make_room().await {
                 if let Some(network) = &self.network {
