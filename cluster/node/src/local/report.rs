@@ -107,6 +107,7 @@ impl Reporter {
             remote_bytes: 0,
             lost_files: status.lost_files,
             last_error: status.last_error,
+            is_failing: status.is_failing,
             last_sweep_ns: sweep.as_ref().map(|sweep| sweep.ended_ns),
             sweep_note: sweep.map(|sweep| sweep.note),
         };
