@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, Int32Array, Int64Array, StringArray};
 use futures::future::BoxFuture;
 use model::{Code, DataType, DnodeId, Error, Feature, Result, VgroupId, format_timestamp};
 use routing::Maintenance;
-use vnode::store::bucket_in_name;
+use vnode::store::{bucket_in_name, data_file_name};
 use vnode::{Discard, InspectedFile, LostRows};
 
 use crate::engine::Engine;
@@ -32,7 +32,7 @@ impl Engine {
             }
             self.metadata().level().require(Feature::DropDamagedFile)?;
             let precision = self.cache.catalog().vgroup_database(vgroup)?.info.options.precision;
-            let name = path.rsplit(['/', '\\']).next().unwrap_or(path);
+            let name = &data_file_name(path.rsplit(['/', '\\']).next().unwrap_or(path));
             let key = bucket_in_name(name).ok_or_else(|| no_such_file(name))?;
             let vnode = self.vnode_with_leader(vgroup).await?;
             let replicas = vnode.inspect_bucket(key).await?;

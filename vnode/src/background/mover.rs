@@ -234,7 +234,7 @@ impl Mover {
             timer.retry_delay = Duration::ZERO;
             return;
         };
-        metrics::counter!("tidemark_tiering_move_failures_total").increment(1);
+        metrics::counter!("tidemark_tier_move_failures_total").increment(1);
         if timer.retry_delay.is_zero() {
             tracing::warn!(vgroup = %self.replica.vgroup, %error, "cannot move data files to the cold store, will retry");
         }

@@ -10,6 +10,7 @@ use super::Store;
 use super::compaction::BucketKey;
 use super::file::DataFile;
 use super::manifest::{DeleteScope, FileMeta};
+use crate::cold::ObjectName;
 use crate::discarded::Discard;
 
 /// The rows of one table in a file.
@@ -82,6 +83,13 @@ fn verify(file: &DataFile, disk: &Arc<dyn Disk>) -> Result<VerifiedFile> {
 
 fn is_named(discard: &Discard, meta: &FileMeta) -> bool {
     discard.file.name == meta.name && discard.file.checksum == meta.checksum
+}
+
+/// The name of the data file that `name` is the stub of, or else `name` itself. An error about a stub names the stub.
+#[must_use]
+pub fn data_file_name(name: &str) -> String {
+    let stem = name.split_once('.').filter(|_| ObjectName::from_stub_name(name).is_some());
+    stem.map_or_else(|| name.to_owned(), |(stem, _)| format!("{stem}.parquet"))
 }
 
 /// The owner and bucket in the name of a data file.

@@ -73,7 +73,7 @@ pub use compaction::{
 };
 pub use cut_offs::CutOffs;
 pub(crate) use discard::VerifiedFile;
-pub use discard::bucket_in_name;
+pub use discard::{bucket_in_name, data_file_name};
 pub(crate) use file::{DataFile, Moved, check_manifest_is_current, io_error};
 pub use file::{open_remote, verify_file};
 pub use flush::{FlushJob, FlushOutcome, SchemaSource};

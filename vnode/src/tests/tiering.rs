@@ -10,7 +10,7 @@ use super::cluster::eventually;
 use super::table_keep::set_keep;
 use super::*;
 use crate::cold::{ColdTier, MemoryStore, StoreFault, TierOptions};
-use crate::store::{FileMeta, bucket_in_name};
+use crate::store::{FileMeta, bucket_in_name, data_file_name};
 
 pub(super) const DAY_MS: i64 = 86_400_000;
 /// With a DURATION of 10 days, its bucket is past the SS_KEEPLOCAL of a [`Site`].
@@ -292,7 +292,9 @@ async fn a_lost_object_is_not_exported_and_is_repaired_from_other_objects() {
 async fn only_a_file_whose_object_is_lost_can_be_given_up() {
     let site = site();
     let vnode = site.with_remote_file("v").await;
-    let key = bucket_in_name(&vnode.data_files()[0].name).unwrap();
+    let meta = vnode.data_files().remove(0);
+    assert_eq!([data_file_name(&meta.local_name()), data_file_name(&meta.name)], [meta.name.as_str(); 2]);
+    let key = bucket_in_name(&meta.name).unwrap();
     assert!(vnode.inspect_bucket(key).await.unwrap()[0].lost.is_none());
     site.store.set_fault(Some(StoreFault::Fail));
     assert_eq!(vnode.inspect_bucket(key).await.unwrap_err().code(), Code::ColdStoreUnavailable);
@@ -301,6 +303,7 @@ async fn only_a_file_whose_object_is_lost_can_be_given_up() {
     site.store.replace(&first_key(&vnode), None);
     let InspectedFile { file, lost, .. } = vnode.inspect_bucket(key).await.unwrap().remove(0);
     assert_eq!(Vec::from_iter(lost.unwrap().iter().map(|rows| rows.count)), [Some(1_500); 2]);
+    assert!(vnode.lost_files()[0].error.message().contains(&meta.name));
     vnode.discard_files(Discard { owner: METER, file, deleted_tables: None }).await.unwrap();
     assert!(scan(&vnode).await.is_empty() && vnode.lost_files().is_empty());
     vnode.close().await.unwrap();

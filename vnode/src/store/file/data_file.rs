@@ -95,9 +95,9 @@ impl DataFile {
     ) -> Self {
         Self {
             damage: Arc::new(Damage::new(path.clone(), meta.time())),
+            loss: Arc::new(Loss::new(&meta, tier.clone())),
             meta,
             path,
-            loss: Arc::new(Loss::new(tier.clone())),
             tier,
             original: None,
             incarnation: 0,

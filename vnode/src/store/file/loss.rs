@@ -7,9 +7,12 @@ use model::{Code, Error, Result};
 use parking_lot::Mutex;
 
 use crate::cold::ColdTier;
+use crate::store::manifest::FileMeta;
 
 #[derive(Debug)]
 pub(super) struct Loss {
+    /// The name of a remote file, which DROP DAMAGED FILE needs.
+    name: String,
     /// Counts the lost files.
     tier: Option<Arc<ColdTier>>,
     lost: Mutex<Option<Lost>>,
@@ -23,8 +26,12 @@ struct Lost {
 }
 
 impl Loss {
-    pub(super) const fn new(tier: Option<Arc<ColdTier>>) -> Self {
-        Self { tier, lost: Mutex::new(None) }
+    pub(super) fn new(meta: &FileMeta, tier: Option<Arc<ColdTier>>) -> Self {
+        Self {
+            name: meta.remote.map_or_else(String::new, |_| meta.name.clone()),
+            tier,
+            lost: Mutex::new(None),
+        }
     }
 
     pub(super) fn get(&self) -> Option<Error> {
@@ -38,9 +45,11 @@ impl Loss {
 
     /// Records a `ColdObjectLost` error of a read of `bytes`, or of a check of the length.
     pub(super) fn record<T>(&self, bytes: Option<Range<u64>>, outcome: Result<T>) -> Result<T> {
-        if let Err(error) = &outcome
-            && error.code() == Code::ColdObjectLost
-        {
+        outcome.map_err(|error| {
+            if error.code() != Code::ColdObjectLost {
+                return error;
+            }
+            let error = error.about(format_args!("file={}", self.name));
             let mut lost = self.lost.lock();
             let known = lost.take();
             if known.is_none() {
@@ -48,8 +57,8 @@ impl Loss {
                 self.count(true);
             }
             *lost = Some(Lost { error: error.clone(), bytes: known.and_then(|known| known.bytes).or(bytes) });
-        }
-        outcome
+            error
+        })
     }
 
     /// Ends the loss if `bytes`, which were read and verified, cover the read that failed.
