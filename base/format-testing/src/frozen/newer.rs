@@ -42,6 +42,10 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("HostRequest::StartScrub", Some(Feature::Scrub)),
     ("HostRequest::ScrubStatus", Some(Feature::Scrub)),
+    ("HostRequest::StartScrubWithObjects", Some(Feature::Tiering)),
+    ("HostRequest::TierReport", Some(Feature::Tiering)),
+    ("Call::Migrate", Some(Feature::Tiering)),
+    ("Call::ConfirmLocal", Some(Feature::Tiering)),
     ("LeaderService::KafkaGroups", Some(Feature::KafkaGroupForwarding)),
     // Its sender asks for the feature of each option.
     ("MetadataChange::CreateDatabaseWithOptions", Some(Feature::UnreadPeriod)),

@@ -1,5 +1,6 @@
 //! Replaces the damaged time buckets of a replica, each from any other replica that has it whole.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{Code, DnodeId, Error, Result};
@@ -12,9 +13,16 @@ use super::snapshot;
 
 /// Tries every damaged bucket, and returns the first failure. Needs [`model::Feature::BucketRepair`].
 pub(super) async fn repair_buckets(host: &Host, vnode: &Arc<Vnode>) -> Result<()> {
-    let mut outcome = Ok(());
+    let lost = BTreeSet::from_iter(vnode.lost_files().into_iter().map(|file| file.bucket));
+    let (mut outcome, mut is_store_down) = (Ok(()), false);
     for key in vnode.damaged_buckets() {
-        outcome = outcome.and(repair_bucket(host, vnode, key).await);
+        // Its copies are probably remote too, and each would take another timeout.
+        if is_store_down && lost.contains(&key.1) {
+            continue;
+        }
+        let repaired = repair_bucket(host, vnode, key).await;
+        is_store_down |= repaired.as_ref().is_err_and(|error| error.code() == Code::ColdStoreUnavailable);
+        outcome = outcome.and(repaired);
     }
     outcome
 }
@@ -27,7 +35,7 @@ async fn repair_bucket(host: &Host, vnode: &Arc<Vnode>, key: BucketKey) -> Resul
     sources.sort_unstable();
     sources.dedup();
     sources.retain(|dnode| *dnode != peers.id());
-    let mut refusals = Vec::new();
+    let (mut refusals, mut code) = (Vec::new(), Code::Damaged);
     for source in sources {
         match copy_from(host, vnode, key, source).await {
             Ok(()) => {
@@ -35,11 +43,16 @@ async fn repair_bucket(host: &Host, vnode: &Arc<Vnode>, key: BucketKey) -> Resul
                 metrics::counter!("tidemark_buckets_repaired_total").increment(1);
                 return Ok(());
             }
-            Err(error) => refusals.push(format!("dnode {source}: {}", error.message())),
+            Err(error) => {
+                if error.code() == Code::ColdStoreUnavailable {
+                    code = error.code();
+                }
+                refusals.push(format!("dnode {source}: {}", error.message()));
+            }
         }
     }
     let text = format!("no replica has sent time bucket {bucket} of table {owner}: {}", refusals.join("; "));
-    Err(Error::text(Code::Damaged, text))
+    Err(Error::text(code, text))
 }
 
 async fn copy_from(host: &Host, vnode: &Arc<Vnode>, key: BucketKey, source: DnodeId) -> Result<()> {

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use futures::stream::BoxStream;
 use mnode::VnodeControl as _;
 use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Feature, Release, Result, Version, VgroupId};
-use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ScrubStatus};
+use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ScrubStatus, TierReport};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
@@ -20,11 +20,11 @@ use super::connection::Lane;
 use super::freshness::check_ready;
 use super::peers::{LEADER_TIMEOUT, Peers};
 use super::route::Route;
-use super::snapshot::{self, SnapshotRequest};
+use super::snapshot::{self, Receiver, SnapshotRequest};
 use super::verification::{Verdict, Verifications};
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
 use crate::local::disk_watch::check_disk;
-use crate::local::report::Reporter;
+use crate::local::report::{Reporter, lost_object};
 use crate::local::scratch::blocking;
 use crate::local::vnodes::Vnodes;
 
@@ -62,6 +62,10 @@ pub(super) enum HostRequest {
     ScrubStatus,
     /// Whether the replica's WAL has this record intact. Needs [`Feature::BucketRepair`].
     CanRead(VgroupId, Version),
+    /// Needs [`Feature::Tiering`].
+    StartScrubWithObjects,
+    /// Needs [`Feature::Tiering`].
+    TierReport,
 }
 
 /// The node that hosts replicas.
@@ -110,9 +114,10 @@ impl Host {
         self.peers.call_after(Version::ZERO, dnode, Service::Host, encode(&request)?).await
     }
 
-    async fn ask_about_scrub(&self, dnode: DnodeId, request: HostRequest) -> Result<Bytes> {
+    /// Like [`Self::ask_now`], with a short timeout, for a request that another node knows only with `feature`.
+    async fn ask_briefly(&self, dnode: DnodeId, feature: Feature, request: HostRequest) -> Result<Bytes> {
         if dnode != self.peers.id() {
-            self.peers.metadata().level().require(Feature::Scrub)?;
+            self.peers.metadata().level().require(feature)?;
         }
         let reply = timeout(REPORT_TIMEOUT, self.ask_now(dnode, request)).await;
         reply.map_err(|_| Error::with(Code::DnodeOffline, format_args!("dnode={dnode}")))?
@@ -179,11 +184,52 @@ impl Host {
             return Ok(Verdict::Damaged("the replica is not open".to_owned()));
         };
         let has_scrubbed = self.verifications.has_scrubbed(&vnode, target).await?;
-        Ok(match self.reporter.vnode_damage(&vnode) {
+        Ok(match self.reporter.vnode_defect(&vnode) {
             Some(damage) => Verdict::Damaged(damage.message().to_owned()),
             None if has_scrubbed => Verdict::Whole,
             None => Verdict::Running,
         })
+    }
+
+    /// The messages for [`snapshot::download`].
+    async fn send_replica(
+        &self,
+        to: DnodeId,
+        request: SnapshotRequest,
+        receiver: Receiver,
+    ) -> Result<BoxStream<'static, Result<Bytes>>> {
+        let SnapshotRequest { group, lost_state } = request;
+        let vnode = (group != MNODE_GROUP).then(|| self.vnodes.get(VgroupId(group))).transpose()?;
+        let leading = vnode.as_ref().filter(|vnode| vnode.status().borrow().role == raft::Role::Leader);
+        if let Some(vnode) = leading {
+            receiver.check(to, vnode.counts().remote_files, lost_object(vnode))?;
+        }
+        let mut permit = Arc::clone(&self.exports).acquire_owned().await.map_err(Error::internal)?;
+        let (host, export, source) = (self.clone(), self.vnodes.scratch()?, vnode.clone());
+        // Spawned, so that the directory is not removed while it is written.
+        let exporting = tokio::spawn(async move {
+            let exported = match source {
+                None => host.peers.mnode.get()?.export(export.path(), lost_state).await,
+                Some(vnode) => vnode.export(export.path(), lost_state).await,
+            };
+            exported.or_else(|error| host.note_export(group, Err(error)))?;
+            blocking(move || snapshot::has_stubs(&**host.vnodes.disk(), export.path()).map(|has| (export, has))).await
+        });
+        let (export, has_stubs) = exporting.await.map_err(raft::of_join)??;
+        if let Some(vnode) = vnode.filter(|_| receiver != Receiver::Empty && has_stubs) {
+            // A store that hangs must not delay the snapshots of other groups.
+            drop(permit);
+            vnode.confirm_objects(export.path()).await?;
+            permit = Arc::clone(&self.exports).acquire_owned().await.map_err(Error::internal)?;
+        }
+        let host = self.clone();
+        let export = blocking(move || {
+            let checked = snapshot::verify(host.vnodes.disk(), group, export.path());
+            host.note_export(group, checked).map(|()| export)
+        })
+        .await?;
+        tracing::info!(group, %to, "sending a snapshot");
+        Ok(snapshot::send(Arc::clone(self.vnodes.disk()), export).inspect(move |_| _ = &permit).boxed())
     }
 
     /// The messages for [`snapshot::download_bucket`].
@@ -226,7 +272,9 @@ impl Host {
                 HostRequest::Report => return encode(&host.report()),
                 HostRequest::Load => return encode(&host.reporter.load().await?),
                 HostRequest::ConfirmClock => return encode(&host.reporter.clock().end_grace()),
-                HostRequest::StartScrub => host.reporter.scrubber.request(),
+                HostRequest::StartScrub => host.reporter.scrubber.request(false),
+                HostRequest::StartScrubWithObjects => host.reporter.scrubber.request(true),
+                HostRequest::TierReport => return encode(&host.reporter.tier_report()),
                 HostRequest::ScrubStatus => {
                     return encode(&host.reporter.scrub_status(host.peers.mnode.get().ok().as_ref()));
                 }
@@ -317,25 +365,11 @@ impl PeerHandler for Host {
         if let Ok((snapshot, true)) = decode::<(SnapshotRequest, bool)>(&request) {
             return self.send_log(VgroupId(snapshot.group)).await;
         }
-        let SnapshotRequest { group, lost_state } = decode(&request)?;
-        let permit = Arc::clone(&self.exports).acquire_owned().await.map_err(Error::internal)?;
-        let (host, export) = (self.clone(), self.vnodes.scratch()?);
-        let exporting = tokio::spawn(async move {
-            let exported = match group {
-                MNODE_GROUP => host.peers.mnode.get()?.export(export.path(), lost_state).await,
-                _ => host.vnodes.get(VgroupId(group))?.export(export.path(), lost_state).await,
-            };
-            blocking(move || {
-                let checked =
-                    exported.and_then(|()| snapshot::verify(host.vnodes.disk(), group, export.path()));
-                host.note_export(group, checked).map(|()| export)
-            })
-            .await
-        });
-        let export = exporting.await.map_err(raft::of_join)??;
-        tracing::info!(group, to = %from, "sending a snapshot");
-        let messages = snapshot::send(Arc::clone(self.vnodes.disk()), export);
-        Ok(messages.inspect(move |_| _ = &permit).boxed())
+        let receiver = match decode::<(SnapshotRequest, bool, Receiver)>(&request) {
+            Ok((.., receiver)) => receiver,
+            Err(_) => Receiver::WithData,
+        };
+        self.send_replica(from, decode(&request)?, receiver).await
     }
 }
 
@@ -379,12 +413,23 @@ impl ClusterView for Host {
         decode(&self.ask_now(dnode, HostRequest::ConfirmClock).await?)
     }
 
-    async fn start_scrub(&self, dnode: DnodeId) -> Result<()> {
-        self.ask_about_scrub(dnode, HostRequest::StartScrub).await.map(drop)
+    async fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> Result<()> {
+        let (feature, request) = match with_objects {
+            true => (Feature::Tiering, HostRequest::StartScrubWithObjects),
+            false => (Feature::Scrub, HostRequest::StartScrub),
+        };
+        self.ask_briefly(dnode, feature, request).await.map(drop)
+    }
+
+    async fn tier_report(&self, dnode: DnodeId) -> Result<TierReport> {
+        if dnode != self.peers.id() && !self.peers.metadata().level().has(Feature::Tiering) {
+            return Ok(TierReport::default());
+        }
+        decode(&self.ask_briefly(dnode, Feature::Tiering, HostRequest::TierReport).await?)
     }
 
     async fn scrub_status(&self, dnode: DnodeId) -> Result<ScrubStatus> {
-        decode(&self.ask_about_scrub(dnode, HostRequest::ScrubStatus).await?)
+        decode(&self.ask_briefly(dnode, Feature::Scrub, HostRequest::ScrubStatus).await?)
     }
 
     fn damaged_replicas(&self) -> u64 {

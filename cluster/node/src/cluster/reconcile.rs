@@ -21,7 +21,8 @@ use super::follow::apply_options;
 use super::host::Host;
 use super::log_repair;
 use super::rebuild::{healthy_voter, is_leader_damaged, is_needed_for_quorum, may_rebuild};
-use super::snapshot::{self, SnapshotRequest};
+use super::snapshot::{self, Receiver, SnapshotRequest};
+use crate::local::report::lost_object;
 use crate::local::scratch::{Scratch, blocking};
 use crate::local::vnodes::Slot;
 
@@ -49,6 +50,8 @@ enum Found {
     Healthy,
     Behind,
     Damaged,
+    /// Intact, but the cold store has lost one of its objects.
+    LostObject,
     /// Split, and still holding its rows.
     Retired,
 }
@@ -59,6 +62,8 @@ enum Action {
     Open,
     InstallSnapshot,
     Rebuild,
+    /// Never gives up the replica, because its successor may get the same objects.
+    RepairObjects,
     ReleaseRows,
     Remove,
 }
@@ -71,6 +76,7 @@ const fn action(wanted: Wanted, found: Found) -> Option<Action> {
         (_, Found::Nothing | Found::Directory | Found::Restoring) => Some(Action::Open),
         (_, Found::Behind) => Some(Action::InstallSnapshot),
         (_, Found::Damaged) => Some(Action::Rebuild),
+        (_, Found::LostObject) => Some(Action::RepairObjects),
         (_, Found::Retired) => Some(Action::ReleaseRows),
     }
 }
@@ -94,12 +100,14 @@ pub(super) struct Reconciler {
     host: Host,
     opens: Semaphore,
     downloads: Semaphore,
+    /// Apart from `downloads`, because their sources may wait for the cold store.
+    object_repairs: Semaphore,
     stopping: watch::Receiver<bool>,
 }
 
 impl Reconciler {
     pub fn new(host: Host, stopping: watch::Receiver<bool>) -> Self {
-        Self { host, opens: Semaphore::new(OPENS_MAX), downloads: Semaphore::new(DOWNLOADS_MAX), stopping }
+        Self { host, opens: Semaphore::new(OPENS_MAX), downloads: Semaphore::new(DOWNLOADS_MAX), object_repairs: Semaphore::new(1), stopping }
     }
 
     /// Sets `opened` once every directory on disk has been tried. Returns when the node stops and no job is running.
@@ -182,6 +190,7 @@ impl Reconciler {
                 {
                     Found::Retired
                 }
+                Slot::Online(client) if has_peers && lost_object(&client.0).is_some() => Found::LostObject,
                 Slot::Online(_) => Found::Healthy,
             };
             found.insert(vgroup, state);
@@ -210,6 +219,7 @@ impl Reconciler {
                 }
                 Action::InstallSnapshot => self.install_snapshot(vgroup).await,
                 Action::Rebuild => self.rebuild(vgroup).await,
+                Action::RepairObjects => self.until_stopped(self.repair_objects(vgroup)).await,
                 Action::ReleaseRows => self.host.vnodes.get(vgroup)?.release_rows().await,
                 Action::Remove => self.remove(vgroup).await,
             }
@@ -367,6 +377,18 @@ impl Reconciler {
         Ok(())
     }
 
+    /// Replaces the time buckets with a lost object by local copies, which move to the cold store again later.
+    async fn repair_objects(&self, vgroup: VgroupId) -> Result<()> {
+        let vnode = self.host.vnodes.get(vgroup)?;
+        let _permit = self.object_repairs.acquire().await.map_err(Error::internal)?;
+        let repaired = repair_buckets(&self.host, &vnode).await;
+        let Some(lost) = lost_object(&vnode) else { return Ok(()) };
+        Err(match repaired {
+            Ok(()) => lost,
+            Err(refusal) => lost.about(format_args!("({})", refusal.message())),
+        })
+    }
+
     /// Repairs an open replica that has found damage. If some remains, gives it up once the others can do without it.
     async fn rebuild(&self, vgroup: VgroupId) -> Result<()> {
         let Host { peers, vnodes, reporter, .. } = &self.host;
@@ -402,6 +424,12 @@ impl Reconciler {
                 damage.hint("the replica is rebuilt when the other two are online and the leader is healthy")
             );
         }
+        // No snapshot with stubs could replace it now, so it would stay closed for as long as the store fails.
+        if let Err(error) = self.until_stopped(vnode.check_objects(false)).await
+            && matches!(error.code(), Code::ColdStoreUnavailable | Code::TieringNotConfigured)
+        {
+            return Err(error);
+        }
         tracing::error!(%vgroup, error = %damage, "replica is damaged");
         // It holds the files open, and the directory may have to be opened again.
         drop(vnode);
@@ -413,6 +441,12 @@ impl Reconciler {
     fn download(&self, vgroup: VgroupId, lost_state: bool) -> BoxFuture<'_, Result<Scratch>> {
         Box::pin(async move {
             let Host { peers, vnodes, .. } = &self.host;
+            let receiver = match (vnodes.cold().is_some(), vnodes.data_dir().vnode(vgroup).exists()) {
+                (false, _) => Receiver::WithoutTier,
+                (true, false) => Receiver::Empty,
+                (true, true) => Receiver::WithData,
+            };
+            let receiver = peers.metadata().level().has(Feature::Tiering).then_some(receiver);
             let attempt = |leader| async move {
                 if leader == peers.id() {
                     return Err(Error::not_leader(vgroup.0, None));
@@ -422,7 +456,7 @@ impl Reconciler {
                     peers.links.connection(leader, Lane::Bulk)?,
                     SnapshotRequest { group: vgroup.0, lost_state },
                 );
-                snapshot::download(connection, request, Arc::clone(vnodes.disk()), vnodes.scratch()?).await
+                snapshot::download(connection, request, receiver, Arc::clone(vnodes.disk()), vnodes.scratch()?).await
             };
             tokio::select! {
                 staged = peers.on_leader(vgroup.0, attempt) => staged,

@@ -8,9 +8,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
-use model::{Code, Error, Result};
+use model::{Code, DnodeId, Error, Result};
 use routing::MNODE_GROUP;
 use serde::{Deserialize, Serialize};
+use vnode::cold::ObjectName;
 use vnode::{BucketCopy, BucketRequest};
 use wal::disk::{Access, DirEntry, DiskFile};
 use wal::{Disk, SegmentState};
@@ -20,6 +21,7 @@ use super::wire::{Service, decode, encode, malformed};
 use crate::local::scratch::{Scratch, blocking, io_error};
 
 pub(super) const WAL_DIR: &str = "wal";
+const DATA_DIR: &str = "data";
 const CHUNK_BYTES: u64 = 512 << 10;
 
 /// Asks a leader for its directory.
@@ -28,6 +30,32 @@ pub(super) struct SnapshotRequest {
     pub group: u32,
     /// The caller has no usable replica, and may have forgotten votes and acknowledged records.
     pub lost_state: bool,
+}
+
+/// What the node that asks for a snapshot can do with remote files. It follows the [`SnapshotRequest`] and a `false` in one
+/// message. It must stay one byte, or they would pass for a [`BucketRequest`]. Needs [`model::Feature::Tiering`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Receiver {
+    /// It could not read them, and would fail queries once it leads.
+    WithoutTier,
+    /// It has no replica, so it loses nothing.
+    Empty,
+    /// It may have the only good copy of a lost object, so the sender first confirms its objects.
+    WithData,
+}
+
+impl Receiver {
+    /// Refuses to send a replica that has `remote_files`, and perhaps a `lost` one, to this receiver.
+    pub fn check(self, dnode: DnodeId, remote_files: usize, lost: Option<Error>) -> Result<()> {
+        match (self, lost) {
+            (Self::WithoutTier, _) if remote_files > 0 => Err(Error::with(
+                Code::TieringNotConfigured,
+                format_args!("dnode {dnode} has no [tiering], and the vgroup has files in the cold store"),
+            )),
+            (Self::WithData, Some(lost)) => Err(lost),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Paths are relative to the replica's directory.
@@ -42,13 +70,22 @@ pub(super) enum Header {
     End,
 }
 
-/// Compares an exported directory's WAL and data files with their checksums. Blocks.
+/// Compares an exported directory's WAL and data files with their checksums. Of a remote file, only the stub is read. Blocks.
 pub(super) fn verify(disk: &Arc<dyn Disk>, group: u32, export: &Path) -> Result<()> {
     verify_log(disk, export)?;
     if group == MNODE_GROUP {
         return Ok(());
     }
     vnode::verify_files(disk, export)?.into_iter().find_map(|file| file.fault).map_or(Ok(()), Err)
+}
+
+/// Whether an exported directory has remote files. Blocks.
+pub(super) fn has_stubs(disk: &dyn Disk, export: &Path) -> Result<bool> {
+    match disk.list(&export.join(DATA_DIR)) {
+        Ok(entries) => Ok(entries.iter().any(|entry| ObjectName::of_stub(&entry.name).is_some())),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(e) => Err(io_error("cannot read a snapshot", export, e)),
+    }
 }
 
 /// As [`verify`], for the WAL alone. Blocks.
@@ -126,11 +163,13 @@ impl Reader {
 pub(super) fn download(
     connection: Connection,
     request: SnapshotRequest,
+    receiver: Option<Receiver>,
     disk: Arc<dyn Disk>,
     staged: Scratch,
 ) -> BoxFuture<'static, Result<Scratch>> {
     Box::pin(async move {
-        let requests = stream::iter([encode(&request)?]).boxed();
+        let request = receiver.map_or_else(|| encode(&request), |receiver| encode(&(request, false, receiver)))?;
+        let requests = stream::iter([request]).boxed();
         let messages = connection.stream(Service::Host, model::Version::ZERO, requests).await?;
         receive(messages, disk, staged).await
     })
@@ -284,6 +323,29 @@ mod tests {
             let cut = received(tempfile::tempdir().unwrap().path(), messages[..kept].to_vec()).await;
             assert_eq!(cut.unwrap_err().code(), Code::OutcomeUnknown);
         }
+    }
+
+    #[test]
+    fn a_request_with_a_receiver_passes_for_no_other() {
+        let request = SnapshotRequest { group: 300, lost_state: true };
+        for (receiver, byte) in [(Receiver::WithoutTier, 0), (Receiver::Empty, 1), (Receiver::WithData, 2)] {
+            let message = encode(&(request, false, receiver)).unwrap();
+            assert_eq!(message[..], [0xac, 2, 1, 0, byte]);
+            assert!(decode::<(SnapshotRequest, BucketRequest)>(&message).is_err());
+        }
+    }
+
+    #[test]
+    fn stubs_go_only_where_they_can_be_read_and_replace_no_good_copy() {
+        let refusal = |receiver: Receiver, remote_files, is_lost: bool| {
+            let lost = is_lost.then(|| Error::of(Code::ColdObjectLost));
+            receiver.check(DnodeId(2), remote_files, lost).err().map(|error| error.code())
+        };
+        assert_eq!(refusal(Receiver::WithoutTier, 0, false), None);
+        assert_eq!(refusal(Receiver::WithoutTier, 1, false), Some(Code::TieringNotConfigured));
+        assert_eq!(refusal(Receiver::WithData, 1, false), None);
+        assert_eq!(refusal(Receiver::WithData, 1, true), Some(Code::ColdObjectLost));
+        assert_eq!(refusal(Receiver::Empty, 1, true), None);
     }
 
     #[tokio::test]

@@ -67,10 +67,14 @@ impl Verifications {
         let vnode = Arc::clone(vnode);
         // It outlasts the question, and ends with the vnode or when its run is forgotten.
         tokio::spawn(async move {
+            let scrubbing = async {
+                vnode.scrub_now().await?;
+                vnode.check_objects(false).await
+            };
             tokio::select! {
                 biased;
                 () = sender.closed() => {}
-                scrubbed = vnode.scrub_now() => drop(sender.send_replace(Some(scrubbed))),
+                scrubbed = scrubbing => drop(sender.send_replace(Some(scrubbed))),
             }
         });
         outcome

@@ -9,9 +9,12 @@
 //! 4. `vnodes`, `vnode_client`, `write_lease`, `write_meter`, `service_readers`, `clock_file`: the open vnodes, their clients
 //!    and readers, and the stored clock.
 //! 5. `write_admission`, `guarded_disk`, `disk_reserve`: who may use the last free space.
-//! 6. [`data_dir`], [`tier`], `disk_watch`, `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
+//! 6. `backup_pins`, `remote_file`: what backups need of the cold store.
+//! 7. [`data_dir`], [`tier`], `disk_watch`, `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
 
+mod backup_pins;
 mod checked_text;
+mod remote_file;
 pub(crate) mod clock_file;
 pub(crate) mod control;
 mod convert;

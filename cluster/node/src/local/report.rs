@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use raft::Role;
 use routing::{
     ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ReplicaLoad, ReplicaReport, ScrubStatus,
-    SystemClock,
+    SystemClock, TierReport,
 };
 use vnode::Vnode;
 
@@ -75,13 +75,19 @@ impl Reporter {
         vnode.damage().or_else(|| self.damage.lock().get(&vnode.vgroup().0).cloned())
     }
 
+    /// Its damage, or else an object that it has lost. Only the first is a reason to rebuild it, but with either it must not
+    /// replace another replica.
+    pub fn vnode_defect(&self, vnode: &Vnode) -> Option<Error> {
+        self.vnode_damage(vnode).or_else(|| lost_object(vnode))
+    }
+
     pub fn mnode_damage(&self, mnode: &Mnode) -> Option<Error> {
         mnode.damage().or_else(|| self.damage.lock().get(&MNODE_GROUP).cloned())
     }
 
     pub fn damaged_replicas(&self, mnode: Option<&Mnode>) -> u64 {
         let vnodes = self.vnodes.slots().into_values().filter(|slot| match slot {
-            Slot::Online(client) => self.vnode_damage(&client.0).is_some(),
+            Slot::Online(client) => self.vnode_defect(&client.0).is_some(),
             Slot::Lost(error) | Slot::Restoring(error) => error.code() == Code::Damaged,
         });
         vnodes.count() as u64 + u64::from(mnode.is_some_and(|mnode| self.mnode_damage(mnode).is_some()))
@@ -141,6 +147,11 @@ impl Reporter {
     }
 }
 
+/// The error of the first file whose object is known to be lost.
+pub(crate) fn lost_object(vnode: &Vnode) -> Option<Error> {
+    vnode.lost_files().into_iter().next().map(|file| file.error)
+}
+
 fn mnode_report(reporter: &Reporter, mnode: Option<&Mnode>) -> ReplicaReport {
     let offline = ReplicaReport { group: MNODE_GROUP, ..ReplicaReport::default() };
     let Some(mnode) = mnode else { return ReplicaReport { note: "installing a snapshot".into(), ..offline } };
@@ -163,7 +174,7 @@ fn vnode_report(reporter: &Reporter, vgroup: VgroupId, slot: &Slot) -> ReplicaRe
                 applied: positions.applied,
                 committed: positions.committed,
                 appended: positions.appended,
-                note: reporter.vnode_damage(vnode).map(|damage| damage.to_string()).unwrap_or_default(),
+                note: reporter.vnode_defect(vnode).map(|damage| damage.to_string()).unwrap_or_default(),
                 ..offline
             }
         }
@@ -244,9 +255,13 @@ impl ClusterView for SingleNode {
         Ok(self.reporter.clock.end_grace())
     }
 
-    async fn start_scrub(&self, _dnode: DnodeId) -> Result<()> {
-        self.reporter.scrubber.request();
+    async fn start_scrub(&self, _dnode: DnodeId, with_objects: bool) -> Result<()> {
+        self.reporter.scrubber.request(with_objects);
         Ok(())
+    }
+
+    async fn tier_report(&self, _dnode: DnodeId) -> Result<TierReport> {
+        Ok(self.reporter.tier_report())
     }
 
     async fn scrub_status(&self, _dnode: DnodeId) -> Result<ScrubStatus> {

@@ -9,12 +9,16 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
+use model::backup::File;
 use model::{ClusterLevel, Code, Error, Result};
 use ring::digest;
 use routing::{FileRange, Snapshot, SnapshotContents};
+use vnode::store::FileMeta;
 use wal::disk::{Access, DiskFile};
 use wal::{ClosedSegment, Disk, WalError};
 
+use super::backup_pins::BackupPin;
+use super::remote_file::{self, Expected, Fetch};
 use super::scratch::{Scratch, blocking, io_error};
 use super::scrub::Replica;
 
@@ -29,11 +33,39 @@ pub(super) struct LocalSnapshot {
     pub sources: Vec<(PathBuf, Check)>,
     pub disk: Arc<dyn Disk>,
     pub _export: Scratch,
+    /// Set if it has remote files.
+    pub _pin: Option<BackupPin>,
     /// The replica that was exported.
     pub replica: Replica,
 }
 
 impl LocalSnapshot {
+    /// The file that holds `range`.
+    fn find(&self, range: FileRange) -> Result<(&File, &(PathBuf, Check))> {
+        let FileRange { file, offset, len } = range;
+        let found = self.contents.files.get(file).zip(self.sources.get(file));
+        found.filter(|(listed, _)| offset.saturating_add(len) <= listed.len).ok_or_else(|| {
+            let detail = format!("the range is not in a file of the backup: offset={offset} len={len}");
+            Error::with(Code::InvalidParameters, detail)
+        })
+    }
+
+    /// The stream keeps this snapshot, whose stub keeps the objects.
+    fn read_remote(self: Arc<Self>, meta: Arc<FileMeta>, range: FileRange) -> BoxStream<'static, Result<Bytes>> {
+        let place = format!("vgroup={} stub={}", self.contents.group.id, meta.local_name());
+        let expected = Expected { place, bytes: meta.bytes, checksum: meta.checksum };
+        let fetch: Fetch = Box::new(move |range| {
+            let (snapshot, meta) = (Arc::clone(&self), Arc::clone(&meta));
+            Box::pin(async move {
+                match &snapshot.replica {
+                    Replica::Vnode(vnode) => vnode.read_remote(&meta, range).await,
+                    Replica::Mnode(_) => Err(Error::internal("the mnode has a remote file")),
+                }
+            })
+        });
+        remote_file::read(fetch, expected, range.offset..range.offset.saturating_add(range.len))
+    }
+
     /// After damage in a file, makes the replica check and record its own, which is the same unless it was replaced.
     async fn checked<T>(&self, file: usize, outcome: Result<T>) -> Result<T> {
         let directory = format!("{}/", model::backup::directory_of(self.contents.group.id));
@@ -55,6 +87,8 @@ pub(super) enum Check {
     Done,
     Crc32(u32),
     Segment(Box<ClosedSegment>),
+    /// The content is in the cold store.
+    Remote(Arc<FileMeta>),
 }
 
 #[async_trait]
@@ -68,6 +102,9 @@ impl Snapshot for LocalSnapshot {
     }
 
     async fn read(self: Arc<Self>, range: FileRange) -> Result<BoxStream<'static, Result<Bytes>>> {
+        if let (_, (_, Check::Remote(meta))) = self.find(range)? {
+            return Ok(Arc::clone(&self).read_remote(Arc::clone(meta), range));
+        }
         let (file, snapshot) = (range.file, Arc::clone(&self));
         let opened = blocking(move || Reader::open(snapshot, range)).await;
         let reader = self.checked(file, opened).await?;
@@ -97,13 +134,8 @@ struct Reader {
 
 impl Reader {
     fn open(snapshot: Arc<LocalSnapshot>, range: FileRange) -> Result<Self> {
-        let FileRange { file, offset, len } = range;
-        let found = snapshot.contents.files.get(file).zip(snapshot.sources.get(file));
-        let end = offset.saturating_add(len);
-        let Some((listed, (path, check))) = found.filter(|(listed, _)| end <= listed.len) else {
-            let detail = format!("the range is not in a file of the backup: offset={offset} len={len}");
-            return Err(Error::with(Code::InvalidParameters, detail));
-        };
+        let (listed, (path, check)) = snapshot.find(range)?;
+        let (offset, end) = (range.offset, range.offset.saturating_add(range.len));
         let (path, name, file_len) = (path.clone(), listed.path.clone(), listed.len);
         let check = if offset == 0 { check.clone() } else { Check::Done };
         let file = snapshot.disk.open(&path, Access::Read).map_err(|e| read_failed(&path, e))?;
@@ -147,6 +179,7 @@ impl Reader {
                 other => of_wal(other),
             }),
             Check::Crc32(_) | Check::Done => Ok(()),
+            Check::Remote(_) => Err(Error::internal("a remote file was read from the disk")),
         }
     }
 }

@@ -12,6 +12,7 @@ use routing::{MNODE_GROUP, Snapshot, SnapshotCatalog, SnapshotContents, Snapshot
 use vnode::ExportedCheckpoint;
 use wal::{Disk, ExportedLog};
 
+use super::backup_pins::BackupPin;
 use super::scratch::{Scratch, blocking, io_error};
 use super::scrub::Replica;
 use super::snapshot::{Check, LocalSnapshot, content_hash, of_wal};
@@ -42,13 +43,15 @@ impl Snapshots for LocalSnapshots {
 impl LocalSnapshots {
     async fn export(self, group: u32) -> Result<LocalSnapshot> {
         let export = self.vnodes.scratch()?;
-        let (replica, checkpoint) = if group == MNODE_GROUP {
+        let (replica, checkpoint, pin) = if group == MNODE_GROUP {
             let mnode = self.mnode.ok_or_else(|| Error::not_leader(group, None))?;
             mnode.read_barrier().await?;
             mnode.export(export.path(), false).await?;
-            (Replica::Mnode(mnode), None)
+            (Replica::Mnode(mnode), None, None)
         } else {
             let vnode = self.vnodes.get(VgroupId(group))?;
+            // Before the export, so that SSMIGRATE cannot miss it.
+            let pin = self.vnodes.backup_pins().pin(vnode.database().id);
             let exported = vnode.export_for_backup(export.path()).await;
             let is_news = exported.as_ref().is_err_and(|error| error.code() == model::Code::Damaged)
                 && vnode.damage().is_none();
@@ -56,12 +59,14 @@ impl LocalSnapshots {
             if is_news {
                 replica.scrub_log().await;
             }
-            (replica, Some(exported?))
+            let exported = exported?;
+            let pin = exported.files.iter().any(|file| file.remote.is_some()).then_some(pin);
+            (replica, Some(exported), pin)
         };
         let export = export.settled();
         let (disk, clock) = (Arc::clone(self.vnodes.disk()), self.vnodes.clock().history());
         let exported = replica.clone();
-        let described = blocking(move || describe(disk, group, export, exported, checkpoint, clock)).await;
+        let described = blocking(move || describe(disk, group, export, exported, checkpoint, pin, clock)).await;
         if described.as_ref().is_err_and(|error| error.code() == model::Code::Damaged) {
             replica.scrub_log().await;
         }
@@ -76,6 +81,7 @@ fn describe(
     export: Scratch,
     replica: Replica,
     checkpoint: Option<ExportedCheckpoint>,
+    pin: Option<BackupPin>,
     clock: ClockHistory,
 ) -> Result<LocalSnapshot> {
     let root = export.path();
@@ -96,10 +102,13 @@ fn describe(
         found.insert(format!("wal/{}", segment.name), (len, identity, Check::Segment(Box::new(segment))));
     }
     for file in checkpoint.into_iter().flat_map(|checkpoint| checkpoint.files) {
-        // Without the vgroup, because the children of a split share the files of their parent.
+        // Without the vgroup, because the children of a split share the files of their parent. It stays the same when the
+        // file moves to the cold store, so the next backup does not download it.
         let identity =
             format!("{}-{}-{:08x}-{:08x}", file.name, file.bytes, file.checksum, file.footer_checksum);
-        found.insert(format!("data/{}", file.name), (file.bytes, identity, Check::Crc32(file.checksum)));
+        let (path, len) = (format!("data/{}", file.name), file.bytes);
+        let check = if file.remote.is_some() { Check::Remote(Arc::new(file)) } else { Check::Crc32(file.checksum) };
+        found.insert(path, (len, identity, check));
     }
     for dir in ["", "wal/"] {
         let entries = disk.list(&root.join(dir)).map_err(|e| io_error("cannot list a snapshot", root, e))?;
@@ -120,7 +129,7 @@ fn describe(
         sources.push((root.join(name), check));
     }
     let contents = SnapshotContents { group, log_started_ns: log.started_ns, files, catalog, clock };
-    Ok(LocalSnapshot { contents, level, sources, disk, _export: export, replica })
+    Ok(LocalSnapshot { contents, level, sources, disk, _export: export, _pin: pin, replica })
 }
 
 fn read_metadata(disk: &Arc<dyn Disk>, dir: &Path) -> Result<(SnapshotCatalog, ClusterLevel)> {

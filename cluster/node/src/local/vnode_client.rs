@@ -16,10 +16,11 @@ use vnode::subscribe::{
     NumberedReader, Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest, Subscription,
 };
 use vnode::{
-    Backlog, BacklogRequest, CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, RowCommit,
+    Backlog, BacklogRequest, CommitRequest, DeleteOutcome, DeleteRequest, Direction, Fence, GroupOffsets, Migrated, RowCommit,
     RowOffset, TableDdl, Vnode, WriteId, WriteRequest,
 };
 
+use super::backup_pins::BackupPins;
 use super::write_admission::WriteAdmission;
 use super::write_lease::WriteLease;
 use super::write_meter::WriteMeter;
@@ -32,6 +33,7 @@ pub(crate) struct LocalVnode(
     pub(super) Arc<WriteMeter>,
     pub(super) Arc<WriteAdmission>,
     pub(super) Option<Arc<WriteLease>>,
+    pub(super) Arc<BackupPins>,
 );
 
 impl LocalVnode {
@@ -304,6 +306,21 @@ impl VnodeClient for LocalVnode {
 
     async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()> {
         self.0.compact(time, progress).await
+    }
+
+    /// Moves only the files of this replica.
+    async fn migrate(&self, direction: Direction) -> Result<Migrated> {
+        let (vgroup, database) = (self.0.vgroup(), self.0.database());
+        let migrated = self.0.migrate(direction).await?;
+        if direction == Direction::ToLocal {
+            // Its children may have been built from the stubs.
+            if self.0.sealed_at().is_some() && !database.is_retired(vgroup) {
+                return Err(Error::text(Code::Conflict, format!("the vgroup is being split: vgroup={vgroup}"))
+                    .hint("run the statement again once SHOW TRANSACTIONS is empty"));
+            }
+            self.4.check_unpinned(database.id)?;
+        }
+        Ok(migrated)
     }
 }
 

@@ -13,6 +13,7 @@ use vnode::cold::ColdTier;
 use vnode::{DiskSize, HeldSpace, MeasureDisk, OptionsSource, Vnode, VnodeMemory, VnodeOptions};
 use wal::Disk;
 
+use super::backup_pins::BackupPins;
 use super::data_dir::{DataDir, unknown_vgroup};
 use super::disk_reserve::{DiskReserve, Room};
 use super::guarded_disk::GuardedDisk;
@@ -65,6 +66,7 @@ pub(crate) struct Vnodes {
     member: Option<Member>,
     admission: Arc<WriteAdmission>,
     readers: Arc<MetadataReaders>,
+    backup_pins: Arc<BackupPins>,
 }
 
 impl Vnodes {
@@ -115,6 +117,7 @@ impl Vnodes {
             member,
             admission,
             readers: Arc::default(),
+            backup_pins: Arc::default(),
         })
     }
 
@@ -148,6 +151,10 @@ impl Vnodes {
 
     pub const fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
+    }
+
+    pub const fn backup_pins(&self) -> &Arc<BackupPins> {
+        &self.backup_pins
     }
 
     pub(super) const fn admission(&self) -> &Arc<WriteAdmission> {
@@ -256,10 +263,8 @@ impl Vnodes {
     pub fn publish(&self, vnode: Arc<Vnode>) {
         let meter = Arc::new(WriteMeter::new(self.clock.now_ns()));
         let lease = self.member.as_ref().map(|member| Arc::clone(&member.write_lease));
-        self.slots.write().insert(
-            vnode.vgroup(),
-            Slot::Online(Arc::new(LocalVnode(vnode, meter, Arc::clone(&self.admission), lease))),
-        );
+        let client = LocalVnode(vnode, meter, Arc::clone(&self.admission), lease, Arc::clone(&self.backup_pins));
+        self.slots.write().insert(client.0.vgroup(), Slot::Online(Arc::new(client)));
     }
 
     pub fn set_lost(&self, vgroup: VgroupId, error: Error) {

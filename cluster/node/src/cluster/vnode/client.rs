@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use futures::future::join_all;
 use model::{
     Code, DnodeId, Error, Feature, Origin, Result, TableInfo, TableUid, TopicId, UnreadHold, Version,
@@ -26,7 +27,6 @@ use vnode::{
 };
 
 use super::change::{Change, ChangeIds};
-use super::compaction;
 use super::failover::is_leader_lost;
 use super::pipeline::Pipeline;
 use super::reader::ClusterReader;
@@ -34,6 +34,7 @@ use super::request::Call;
 use super::router::no_vgroup;
 use super::row_reader::ClusterRowReader;
 use super::service::{catch_up, inspect_bucket};
+use super::{compaction, migration, remote_sizes};
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, decode, encode};
 use crate::local::vnode_client::LocalVnode;
@@ -92,8 +93,12 @@ impl ClusterVnode {
         self.peers.on_leader(self.vgroup.0, attempt).await
     }
 
-    async fn call<T: DeserializeOwned>(&self, to: DnodeId, call: &Call) -> Result<T> {
-        decode(&self.peers.call(to, Service::Vnode, encode(&(self.vgroup, call))?).await?)
+    pub async fn call<T: DeserializeOwned>(&self, to: DnodeId, call: &Call) -> Result<T> {
+        decode(&self.exchange(to, call).await?)
+    }
+
+    async fn exchange(&self, to: DnodeId, call: &Call) -> Result<Bytes> {
+        self.peers.call(to, Service::Vnode, encode(&(self.vgroup, call))?).await
     }
 
     /// Gives up early on a request for an error hint or a system table, which must work while a vgroup has no leader.
@@ -327,13 +332,25 @@ impl VnodeClient for ClusterVnode {
     }
 
     async fn status(&self) -> Result<VnodeStatus> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.status().await };
-        self.report(self.on_leader(|| Ok(Call::Status), local)).await
+        let attempt = |leader| async move {
+            if leader == self.peers.id() {
+                self.vnodes.client(self.vgroup)?.status().await
+            } else {
+                remote_sizes::decode_status(&self.exchange(leader, &Call::Status).await?)
+            }
+        };
+        self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
     }
 
     async fn data_files(&self) -> Result<Vec<FileMeta>> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.data_files().await };
-        self.on_leader(|| Ok(Call::DataFiles), local).await
+        let attempt = |leader| async move {
+            if leader == self.peers.id() {
+                self.vnodes.client(self.vgroup)?.data_files().await
+            } else {
+                remote_sizes::decode_files(&self.exchange(leader, &Call::DataFiles).await?)
+            }
+        };
+        self.peers.on_leader(self.vgroup.0, attempt).await
     }
 
     async fn check(&self) -> Result<Vec<ReplicaDigest>> {
@@ -409,6 +426,10 @@ impl VnodeClient for ClusterVnode {
             }
         })
         .await
+    }
+
+    async fn migrate(&self, direction: vnode::Direction) -> Result<vnode::Migrated> {
+        migration::migrate(self, direction).await
     }
 }
 

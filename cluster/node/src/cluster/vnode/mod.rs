@@ -9,8 +9,10 @@ mod compaction;
 mod failover;
 #[cfg(test)]
 mod frozen_tests;
+mod migration;
 mod pipeline;
 mod reader;
+mod remote_sizes;
 mod request;
 mod router;
 mod row_reader;

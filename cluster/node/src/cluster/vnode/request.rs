@@ -74,6 +74,14 @@ pub(super) enum Call {
     Discard(vnode::Discard),
     /// Needs [`model::Feature::ExpiredRanges`].
     Retention(vnode::RetentionRequest),
+    /// For any replica, once it has applied the versions before `log_end`. Needs [`model::Feature::Tiering`].
+    Migrate {
+        direction: vnode::Direction,
+        log_end: Version,
+    },
+    /// For any dnode. Fails if its replica of the vgroup, or a backup of this database, needs the cold store. Needs
+    /// [`model::Feature::Tiering`].
+    ConfirmLocal(model::DatabaseId),
 }
 
 /// The first message of a stream, sent with its vgroup.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
-use model::{Code, DnodeId, Error, Result, Version, VgroupId};
+use model::{Code, DatabaseId, DnodeId, Error, Result, Version, VgroupId};
 use query::distributed::decode_table_list_request;
 use routing::VnodeClient as _;
 use vnode::InspectedFile;
@@ -15,11 +15,11 @@ use vnode::store::BucketKey;
 use super::failover::Messages;
 use super::request::{Call, Open};
 use super::write_stream::Fences;
-use super::{compaction, row_stream, topic_stream, write_stream};
+use super::{compaction, remote_sizes, row_stream, topic_stream, write_stream};
 use crate::cluster::wire::{PeerHandler, decode, encode};
 use crate::local::scratch::blocking;
 use crate::local::vnode_client::LocalVnode;
-use crate::local::vnodes::Vnodes;
+use crate::local::vnodes::{Slot, Vnodes};
 
 /// How long maintenance waits for a lagging follower before it works on what that has.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
@@ -42,6 +42,9 @@ impl PeerHandler for VnodeService {
         let (vgroup, call): (VgroupId, Call) = decode(&body)?;
         if let Call::InspectBucket(key) = call {
             return encode(&inspect_bucket(&self.vnodes, vgroup, key).await?);
+        }
+        if let Call::ConfirmLocal(database) = call {
+            return encode(&confirm_local(&self.vnodes, vgroup, database).await?);
         }
         let vnode = self.vnodes.client(vgroup)?;
         match call {
@@ -76,14 +79,17 @@ impl PeerHandler for VnodeService {
             Call::ChangeLag(from) => encode(&vnode.change_lag(from).await?),
             Call::Retention(request) => encode(&vnode.retention(request).await?),
             Call::Fence(fence) => encode(&vnode.fence(fence).await?),
-            Call::Status => encode(&vnode.status().await?),
-            Call::DataFiles => encode(&vnode.data_files().await?),
-            Call::InspectBucket(_) => Err(Error::internal("a call for any dnode has reached a replica")),
+            Call::Status => remote_sizes::encode_status(&vnode.status().await?),
+            Call::DataFiles => remote_sizes::encode_files(&vnode.data_files().await?),
+            Call::InspectBucket(_) | Call::ConfirmLocal(_) => Err(Error::internal("a call for any dnode has reached a replica")),
             Call::Discard(discard) => encode(&vnode.discard_files(discard).await?),
             Call::BeginCheck => encode(&vnode.0.begin_check().await?),
             Call::Digest(version) => encode(&vnode.0.digest(version).await?),
             Call::Maintain { task, log_end } => {
                 encode(&catch_up(&self.vnodes, vgroup, log_end).await?.maintain(task).await?)
+            }
+            Call::Migrate { direction, log_end } => {
+                encode(&catch_up(&self.vnodes, vgroup, log_end).await?.migrate(direction).await?)
             }
         }
     }
@@ -131,4 +137,18 @@ pub(super) async fn inspect_bucket(
             .hint("try again once SHOW VNODES shows it as open")),
     })
     .await
+}
+
+/// Fails if this node needs the cold store for its replica of `vgroup`, or for a backup of `database`.
+pub(super) async fn confirm_local(vnodes: &Vnodes, vgroup: VgroupId, database: DatabaseId) -> Result<()> {
+    // Waits for a snapshot that is being installed.
+    let _changing = vnodes.lock(vgroup).await;
+    match vnodes.slot(vgroup) {
+        Some(Slot::Online(vnode)) if vnode.0.counts().remote_files > 0 => {
+            Err(Error::text(Code::Conflict, "the replica still has files in the cold store")
+                .hint("keep the cold store, and run the statement again"))
+        }
+        Some(Slot::Lost(_) | Slot::Restoring(_)) => Err(Error::not_leader(vgroup.0, None)),
+        Some(Slot::Online(_)) | None => vnodes.backup_pins().check_unpinned(database),
+    }
 }

@@ -9,6 +9,7 @@ mod replica;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -48,18 +49,21 @@ pub(crate) struct Scrubber {
     /// The groups with damage that their replica has not recorded.
     suspect_groups: Mutex<BTreeSet<u32>>,
     requests: Notify,
+    /// Whether a request that has not begun has asked for the content of objects.
+    wants_objects: AtomicBool,
 }
 
 impl Scrubber {
     pub fn new(vnodes: Arc<Vnodes>) -> Self {
         let status =
             ScrubStatus { is_periodic: vnodes.data_dir().scrub.period_ms > 0, ..ScrubStatus::default() };
-        let (progress, suspect_groups, requests) = Default::default();
-        Self { vnodes, status: Mutex::new(status), progress, suspect_groups, requests }
+        let (progress, suspect_groups, requests, wants_objects) = Default::default();
+        Self { vnodes, status: Mutex::new(status), progress, suspect_groups, requests, wants_objects }
     }
 
-    /// Starts a pass from the beginning, without pauses between its files.
-    pub fn request(&self) {
+    /// Starts a pass from the beginning, without pauses between its files. `with_objects` also downloads the remote ones.
+    pub fn request(&self, with_objects: bool) {
+        self.wants_objects.fetch_or(with_objects, Ordering::SeqCst);
         let mut status = self.status.lock();
         (status.is_requested, status.done_bytes) = (true, 0);
         self.requests.notify_one();
@@ -124,14 +128,14 @@ struct Task {
 
 impl Task {
     async fn run_passes(&self) {
-        let Scrubber { vnodes, status, progress, requests, .. } = &*self.scrubber;
+        let Scrubber { vnodes, status, progress, requests, wants_objects, .. } = &*self.scrubber;
         let period_ms = vnodes.data_dir().scrub.period_ms;
         let mut delay = START_DELAY.min(share(period_ms, 1, 10));
         loop {
             let periodic = async {
                 sleep(delay).await;
                 loop {
-                    self.pass(period_ms).await;
+                    self.pass(period_ms, false).await;
                 }
             };
             tokio::select! {
@@ -139,14 +143,16 @@ impl Task {
                 () = requests.notified() => {}
                 () = periodic, if period_ms > 0 => {}
             }
+            let mut with_objects = false;
             // Another request starts again, because it may be about a file that this pass has read.
             loop {
+                with_objects |= wants_objects.swap(false, Ordering::SeqCst);
                 status.lock().is_requested = true;
                 progress.lock().after = None;
                 tokio::select! {
                     biased;
                     () = requests.notified() => {}
-                    () = self.pass(0) => break,
+                    () = self.pass(0, with_objects) => break,
                 }
             }
             status.lock().is_requested = false;
@@ -156,7 +162,7 @@ impl Task {
     }
 
     /// Reads the files after the stored place. With a period, each is followed by the rest of its share of the time.
-    async fn pass(&self, period_ms: u64) {
+    async fn pass(&self, period_ms: u64, with_objects: bool) {
         let Scrubber { vnodes, status, progress, .. } = &*self.scrubber;
         let mut has_failed = false;
         let mut files: Vec<(Place, u64)> = Vec::new();
@@ -188,6 +194,8 @@ impl Task {
             progress.lock().after = Some(place.clone());
             status.lock().done_bytes += bytes;
         }
+        // Last, so that a store that hangs delays no local file.
+        has_failed |= self.check_objects(self.groups(), with_objects).await;
         let finished_ns = vnodes.clock().now_ns();
         {
             let mut progress = progress.lock();
@@ -210,17 +218,38 @@ impl Task {
             if suspects.is_empty() {
                 return;
             }
+            let mut groups = Vec::new();
             for suspect in suspects {
                 if self.replica(suspect.0).is_none() {
                     continue;
                 }
+                groups.push(suspect.0);
                 if let Err(error) = self.read_suspect(&suspect).await {
                     self.note_failure(suspect.0, &error);
                 }
                 self.scrubber.progress.lock().suspects.remove(&suspect);
             }
+            // The stub of a lost object is intact.
+            groups.dedup();
+            self.check_objects(groups, false).await;
             sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Checks the lengths of the objects of `groups`, and with `read` their content. Returns whether that has failed.
+    async fn check_objects(&self, groups: Vec<u32>, read: bool) -> bool {
+        let mut has_failed = false;
+        for group in groups {
+            let Some(Replica::Vnode(vnode)) = self.replica(group) else { continue };
+            if let Err(error) = vnode.check_objects(read).await {
+                has_failed |= self.note_failure(group, &error);
+                // Each further group would wait for its own timeout.
+                if error.code() == Code::ColdStoreUnavailable {
+                    break;
+                }
+            }
+        }
+        has_failed
     }
 
     /// Keeps a bad sector that a query or a consumer has met from waiting for its turn in the pass.
