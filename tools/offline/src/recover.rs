@@ -106,6 +106,13 @@ fn describe(survey: &Survey) -> Vec<String> {
     for (vgroup, replica) in &survey.unused {
         lines.push(format!("vgroup {vgroup}: LEFT OUT, because no database has it; {}", position(replica)));
     }
+    if survey.has_remote_files {
+        lines.push(
+            "some data files are in a cold store, and only their stubs were checked: give the new server the same \
+             [tiering], and run SCRUB to check their objects"
+                .to_owned(),
+        );
+    }
     lines.push("writes, deletes, schema changes and grants after these versions may be missing".to_owned());
     for (group, topics) in &survey.groups {
         lines.push(format!(

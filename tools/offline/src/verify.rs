@@ -17,7 +17,8 @@ use crate::wal::verify_segments;
 /// `tidemark verify`.
 #[derive(Debug, Args)]
 #[command(after_help = "PATH is a data directory, a vgroup directory, or a copy of either.\n\
-                  Prints one line per WAL segment and data file, and one for any other damaged file.\n\n\
+                  Prints one line per WAL segment and data file, and one for any other damaged file.\n\
+                  Of a file in the cold store, only the local stub is checked.\n\n\
                   Exit status: 0 intact, 1 damage found.")]
 pub struct VerifyArgs {
     /// Data directory or vgroup directory
@@ -51,6 +52,7 @@ fn verify(disk: &Arc<dyn Disk>, path: &Path, out: &mut impl Write) -> Result<boo
     for dir in [&path.join("mnode")].into_iter().chain(&shards) {
         small(raft::verify_files(&**disk, dir))?;
     }
+    let mut stubs = 0_usize;
     for dir in shards {
         let reports = match vnode::verify_files(disk, &dir) {
             Ok(reports) => reports,
@@ -62,8 +64,13 @@ fn verify(disk: &Arc<dyn Disk>, path: &Path, out: &mut impl Write) -> Result<boo
         };
         for report in &reports {
             intact &= report.fault.is_none();
+            stubs += usize::from(report.meta.remote.is_some());
             writeln!(out, "{}", line(report)).map_err(output_failed)?;
         }
+    }
+    if stubs > 0 {
+        let note = "only the stubs of files in the cold store were checked";
+        writeln!(out, "{note}: files={stubs}; SCRUB WITH OBJECTS checks their objects").map_err(output_failed)?;
     }
     if segments.is_none() {
         return Err(not_a_data_dir(path));
@@ -94,7 +101,8 @@ fn shards(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<PathBuf>> {
 fn line(report: &FileReport) -> String {
     let FileReport { file, meta, fault } = report;
     let state = fault.as_ref().map_or_else(|| "ok".to_owned(), |fault| fault.message().to_owned());
-    format!("{} rows={} tables={} bytes={} {state}", file.display(), meta.rows, meta.tables, meta.bytes)
+    let object = meta.remote.map(|remote| format!(" object={}", remote.object)).unwrap_or_default();
+    format!("{} rows={} tables={} bytes={}{object} {state}", file.display(), meta.rows, meta.tables, meta.bytes)
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ use super::route::Route;
 use super::snapshot::{self, Receiver, SnapshotRequest};
 use super::verification::{Verdict, Verifications};
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
+use crate::local::data_dir;
 use crate::local::disk_watch::check_disk;
 use crate::local::report::{Reporter, lost_object};
 use crate::local::scratch::blocking;
@@ -213,7 +214,7 @@ impl Host {
                 Some(vnode) => vnode.export(export.path(), lost_state).await,
             };
             exported.or_else(|error| host.note_export(group, Err(error)))?;
-            blocking(move || snapshot::has_stubs(&**host.vnodes.disk(), export.path()).map(|has| (export, has))).await
+            blocking(move || data_dir::has_stubs(&**host.vnodes.disk(), export.path()).map(|has| (export, has))).await
         });
         let (export, has_stubs) = exporting.await.map_err(raft::of_join)??;
         if let Some(vnode) = vnode.filter(|_| receiver != Receiver::Empty && has_stubs) {

@@ -11,7 +11,6 @@ use futures::{StreamExt as _, stream};
 use model::{Code, DnodeId, Error, Result};
 use routing::MNODE_GROUP;
 use serde::{Deserialize, Serialize};
-use vnode::cold::ObjectName;
 use vnode::{BucketCopy, BucketRequest};
 use wal::disk::{Access, DirEntry, DiskFile};
 use wal::{Disk, SegmentState};
@@ -21,7 +20,6 @@ use super::wire::{Service, decode, encode, malformed};
 use crate::local::scratch::{Scratch, blocking, io_error};
 
 pub(super) const WAL_DIR: &str = "wal";
-const DATA_DIR: &str = "data";
 const CHUNK_BYTES: u64 = 512 << 10;
 
 /// Asks a leader for its directory.
@@ -77,15 +75,6 @@ pub(super) fn verify(disk: &Arc<dyn Disk>, group: u32, export: &Path) -> Result<
         return Ok(());
     }
     vnode::verify_files(disk, export)?.into_iter().find_map(|file| file.fault).map_or(Ok(()), Err)
-}
-
-/// Whether an exported directory has remote files. Blocks.
-pub(super) fn has_stubs(disk: &dyn Disk, export: &Path) -> Result<bool> {
-    match disk.list(&export.join(DATA_DIR)) {
-        Ok(entries) => Ok(entries.iter().any(|entry| ObjectName::of_stub(&entry.name).is_some())),
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(e) => Err(io_error("cannot read a snapshot", export, e)),
-    }
 }
 
 /// As [`verify`], for the WAL alone. Blocks.

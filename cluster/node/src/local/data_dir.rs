@@ -345,6 +345,16 @@ pub fn vnode_folders(path: &Path) -> Result<Vec<VgroupId>> {
     Ok(found)
 }
 
+/// Whether the directory of a replica, or a copy of it, has files in a cold store. Blocks.
+pub(crate) fn has_stubs(disk: &dyn Disk, replica: &Path) -> Result<bool> {
+    let dir = replica.join("data");
+    match disk.list(&dir) {
+        Ok(entries) => Ok(entries.iter().any(|entry| entry.name.ends_with(".stub"))),
+        Err(e) if e.kind() == ErrorKind::NotFound => Ok(false),
+        Err(e) => Err(io("cannot list the data files", &dir, e)),
+    }
+}
+
 fn check_log(path: &Path, vgroup: VgroupId) -> Result<()> {
     let wal = path.join("vnode").join(vgroup.to_string()).join("wal");
     let mut entries = match std::fs::read_dir(&wal) {

@@ -57,6 +57,8 @@ pub struct Survey {
     pub unused: BTreeMap<VgroupId, Replica>,
     /// The topics of each consumer group.
     pub groups: BTreeMap<String, Vec<String>>,
+    /// Whether the recovered vgroups have files in a cold store. Only their stubs are checked and copied.
+    pub has_remote_files: bool,
     _locks: Vec<Lock>,
 }
 
@@ -93,7 +95,13 @@ impl Survey {
                 None => drop(unused.insert(vgroup, newest.first)),
             }
         }
-        Ok(Self { mnode, vgroups, rescued, lost, unused, groups: consumer_groups(&state), _locks: locks })
+        let sources = vgroups.iter().map(|(vgroup, found)| (*vgroup, &found.replica));
+        let mut has_remote_files = false;
+        for (vgroup, replica) in sources.chain(rescued.values().map(|found| (found.ancestor, &found.replica))) {
+            has_remote_files |= data_dir::has_stubs(&*disk, &replica.data_dir.join(directory_of(vgroup.0)))?;
+        }
+        let groups = consumer_groups(&state);
+        Ok(Self { mnode, vgroups, rescued, lost, unused, groups, has_remote_files, _locks: locks })
     }
 }
 
