@@ -11,6 +11,7 @@ use mnode::Metadata;
 use model::{DnodeId, Result, VgroupId};
 use node::cluster::{ClusterNode, ClusterOptions, ClusterSecret};
 use node::local::data_dir::DataDir;
+use node::local::tier::Tiering;
 use parking_lot::Mutex;
 use routing::{Components, MNODE_GROUP, SystemClock};
 use tokio::task::JoinHandle;
@@ -72,6 +73,8 @@ pub struct Cluster {
     pub network: Arc<Network>,
     pub oracle: Mutex<Oracle>,
     pub planted: Option<Planted>,
+    /// What each node gets at its next start.
+    pub tiering: Mutex<BTreeMap<DnodeId, Tiering>>,
     machines: Mutex<BTreeMap<DnodeId, Machine>>,
     /// Closes the nodes that have lost power, to free their files.
     closing: Mutex<Vec<JoinHandle<()>>>,
@@ -91,6 +94,7 @@ impl Cluster {
             network: Network::new(seed),
             oracle: Mutex::default(),
             planted,
+            tiering: Mutex::default(),
             machines: Mutex::new(DNODES.map(machine).into()),
             closing: Mutex::default(),
             started: Instant::now(),
@@ -217,7 +221,8 @@ impl Cluster {
             mnode_checkpoint_records: Some(16),
             ..ClusterOptions::new(secret, network::address(boot.dnode), join, Arc::new(network::dial))
         };
-        let (data_dir, disk) = (DataDir::open(&volume.root)?, Arc::new(volume.clone()));
+        let tiering = self.tiering.lock().get(&boot.dnode).cloned();
+        let (data_dir, disk) = (DataDir::open(&volume.root)?.with_tiering(tiering), Arc::new(volume.clone()));
         let node = ClusterNode::open(data_dir, disk, Arc::clone(clock), STORAGE_BYTES, options).await?;
         if let Ok(mnode) = node.mnode() {
             mnode.raise_level_if_alone().await?;

@@ -25,6 +25,7 @@ mod scenarios;
 mod schema;
 mod scrubs;
 mod stalls;
+mod tiering;
 mod workload;
 mod world;
 

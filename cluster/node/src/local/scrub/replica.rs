@@ -50,7 +50,10 @@ impl Replica {
     pub(super) fn damaged_paths(&self) -> Vec<String> {
         match self {
             Self::Mnode(mnode) => mnode.damaged_paths(),
-            Self::Vnode(vnode) => vnode.damaged_paths(),
+            Self::Vnode(vnode) => {
+                let lost = vnode.lost_files().into_iter().map(|file| format!("data/{}", file.name));
+                vnode.damaged_paths().into_iter().chain(lost).collect()
+            }
         }
     }
 }
