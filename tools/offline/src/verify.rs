@@ -70,7 +70,8 @@ fn verify(disk: &Arc<dyn Disk>, path: &Path, out: &mut impl Write) -> Result<boo
     }
     if stubs > 0 {
         let note = "only the stubs of files in the cold store were checked";
-        writeln!(out, "{note}: files={stubs}; SCRUB WITH OBJECTS checks their objects").map_err(output_failed)?;
+        writeln!(out, "{note}: files={stubs}; SCRUB WITH OBJECTS checks their objects")
+            .map_err(output_failed)?;
     }
     if segments.is_none() {
         return Err(not_a_data_dir(path));
@@ -102,7 +103,13 @@ fn line(report: &FileReport) -> String {
     let FileReport { file, meta, fault } = report;
     let state = fault.as_ref().map_or_else(|| "ok".to_owned(), |fault| fault.message().to_owned());
     let object = meta.remote.map(|remote| format!(" object={}", remote.object)).unwrap_or_default();
-    format!("{} rows={} tables={} bytes={}{object} {state}", file.display(), meta.rows, meta.tables, meta.bytes)
+    format!(
+        "{} rows={} tables={} bytes={}{object} {state}",
+        file.display(),
+        meta.rows,
+        meta.tables,
+        meta.bytes
+    )
 }
 
 #[cfg(test)]

@@ -49,7 +49,8 @@ impl MnodeOpener {
                 (links.connection(leader, Lane::Bulk)?, SnapshotRequest { group: MNODE_GROUP, lost_state });
             let disk = Arc::clone(self.vnodes.disk());
             let staged =
-                snapshot::download(connection, request, None, Arc::clone(&disk), self.vnodes.scratch()?).await?;
+                snapshot::download(connection, request, None, Arc::clone(&disk), self.vnodes.scratch()?)
+                    .await?;
             // Before it is installed, because the previous release would read the snapshot and drop what it does not know.
             let dir = staged.path().to_owned();
             let level =

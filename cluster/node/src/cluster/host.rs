@@ -214,7 +214,10 @@ impl Host {
                 Some(vnode) => vnode.export(export.path(), lost_state).await,
             };
             exported.or_else(|error| host.note_export(group, Err(error)))?;
-            blocking(move || data_dir::has_stubs(&**host.vnodes.disk(), export.path()).map(|has| (export, has))).await
+            blocking(move || {
+                data_dir::has_stubs(&**host.vnodes.disk(), export.path()).map(|has| (export, has))
+            })
+            .await
         });
         let (export, has_stubs) = exporting.await.map_err(raft::of_join)??;
         if let Some(vnode) = vnode.filter(|_| receiver != Receiver::Empty && has_stubs) {

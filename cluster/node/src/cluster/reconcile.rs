@@ -107,7 +107,13 @@ pub(super) struct Reconciler {
 
 impl Reconciler {
     pub fn new(host: Host, stopping: watch::Receiver<bool>) -> Self {
-        Self { host, opens: Semaphore::new(OPENS_MAX), downloads: Semaphore::new(DOWNLOADS_MAX), object_repairs: Semaphore::new(1), stopping }
+        Self {
+            host,
+            opens: Semaphore::new(OPENS_MAX),
+            downloads: Semaphore::new(DOWNLOADS_MAX),
+            object_repairs: Semaphore::new(1),
+            stopping,
+        }
     }
 
     /// Sets `opened` once every directory on disk has been tried. Returns when the node stops and no job is running.
@@ -456,7 +462,14 @@ impl Reconciler {
                     peers.links.connection(leader, Lane::Bulk)?,
                     SnapshotRequest { group: vgroup.0, lost_state },
                 );
-                snapshot::download(connection, request, receiver, Arc::clone(vnodes.disk()), vnodes.scratch()?).await
+                snapshot::download(
+                    connection,
+                    request,
+                    receiver,
+                    Arc::clone(vnodes.disk()),
+                    vnodes.scratch()?,
+                )
+                .await
             };
             tokio::select! {
                 staged = peers.on_leader(vgroup.0, attempt) => staged,

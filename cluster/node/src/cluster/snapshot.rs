@@ -157,7 +157,8 @@ pub(super) fn download(
     staged: Scratch,
 ) -> BoxFuture<'static, Result<Scratch>> {
     Box::pin(async move {
-        let request = receiver.map_or_else(|| encode(&request), |receiver| encode(&(request, false, receiver)))?;
+        let request =
+            receiver.map_or_else(|| encode(&request), |receiver| encode(&(request, false, receiver)))?;
         let requests = stream::iter([request]).boxed();
         let messages = connection.stream(Service::Host, model::Version::ZERO, requests).await?;
         receive(messages, disk, staged).await

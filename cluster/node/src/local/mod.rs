@@ -14,7 +14,6 @@
 
 mod backup_pins;
 mod checked_text;
-mod remote_file;
 pub(crate) mod clock_file;
 pub(crate) mod control;
 mod convert;
@@ -27,6 +26,7 @@ pub(crate) mod leaders;
 pub(crate) mod mnode_client;
 mod node;
 pub mod permissions;
+mod remote_file;
 pub(crate) mod report;
 pub(crate) mod scratch;
 pub(crate) mod scrub;

@@ -42,8 +42,9 @@ pub(super) fn read(fetch: Fetch, file: Expected, range: Range<u64>) -> BoxStream
         let is_wrong = is_verified && offset == end && crc.clone().finalize() != file.checksum;
         if is_wrong || bytes.len() as u64 != offset - start {
             let text = format!("the cold store has returned other bytes than were stored: {}", file.place);
-            return Err(Error::text(Code::ColdObjectLost, text)
-                .hint("run SCRUB WITH OBJECTS, which gets a damaged object repaired, and repeat the backup"));
+            return Err(Error::text(Code::ColdObjectLost, text).hint(
+                "run SCRUB WITH OBJECTS, which gets a damaged object repaired, and repeat the backup",
+            ));
         }
         if start < range.end {
             bytes.truncate(usize::try_from(range.end - start).unwrap_or(usize::MAX));
@@ -108,7 +109,9 @@ mod tests {
     async fn a_range_arrives_with_one_request_for_each_block() {
         let content = content();
         let checksum = crc32fast::hash(&content);
-        for (range, requests) in [(0..LEN, 2), (0..10, 2), (7..LEN - 1, 2), (REQUEST_BYTES..LEN, 1), (5..5, 0)] {
+        for (range, requests) in
+            [(0..LEN, 2), (0..10, 2), (7..LEN - 1, 2), (REQUEST_BYTES..LEN, 1), (5..5, 0)]
+        {
             let (bytes, code, made) = received(content.clone(), checksum, range.clone()).await;
             assert!(part(&content, &range) == bytes, "{range:?}");
             assert_eq!((code, made), (None, requests), "{range:?}");

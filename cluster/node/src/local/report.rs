@@ -97,10 +97,10 @@ impl Reporter {
         ScrubStatus { damaged_replicas: self.damaged_replicas(mnode), ..self.scrubber.status() }
     }
 
-    pub fn tier_report(&self) -> routing::TierReport {
+    pub fn tier_report(&self) -> TierReport {
         let (cold, sweep) = (self.vnodes.cold(), self.sweeper.last());
         let status = cold.map(|cold| cold.status()).unwrap_or_default();
-        let mut report = routing::TierReport {
+        let mut report = TierReport {
             url: cold.map(|_| status.url),
             requests: status.requests,
             failed_requests: status.failed_requests,

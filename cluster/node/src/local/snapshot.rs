@@ -51,7 +51,11 @@ impl LocalSnapshot {
     }
 
     /// The stream keeps this snapshot, whose stub keeps the objects.
-    fn read_remote(self: Arc<Self>, meta: Arc<FileMeta>, range: FileRange) -> BoxStream<'static, Result<Bytes>> {
+    fn read_remote(
+        self: Arc<Self>,
+        meta: Arc<FileMeta>,
+        range: FileRange,
+    ) -> BoxStream<'static, Result<Bytes>> {
         let place = format!("vgroup={} stub={}", self.contents.group.id, meta.local_name());
         let expected = Expected { place, bytes: meta.bytes, checksum: meta.checksum };
         let fetch: Fetch = Box::new(move |range| {

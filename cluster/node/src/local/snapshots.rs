@@ -66,7 +66,8 @@ impl LocalSnapshots {
         let export = export.settled();
         let (disk, clock) = (Arc::clone(self.vnodes.disk()), self.vnodes.clock().history());
         let exported = replica.clone();
-        let described = blocking(move || describe(disk, group, export, exported, checkpoint, pin, clock)).await;
+        let described =
+            blocking(move || describe(disk, group, export, exported, checkpoint, pin, clock)).await;
         if described.as_ref().is_err_and(|error| error.code() == model::Code::Damaged) {
             replica.scrub_log().await;
         }
@@ -107,7 +108,8 @@ fn describe(
         let identity =
             format!("{}-{}-{:08x}-{:08x}", file.name, file.bytes, file.checksum, file.footer_checksum);
         let (path, len) = (format!("data/{}", file.name), file.bytes);
-        let check = if file.remote.is_some() { Check::Remote(Arc::new(file)) } else { Check::Crc32(file.checksum) };
+        let check =
+            if file.remote.is_some() { Check::Remote(Arc::new(file)) } else { Check::Crc32(file.checksum) };
         found.insert(path, (len, identity, check));
     }
     for dir in ["", "wal/"] {

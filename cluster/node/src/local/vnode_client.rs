@@ -16,8 +16,8 @@ use vnode::subscribe::{
     NumberedReader, Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest, Subscription,
 };
 use vnode::{
-    Backlog, BacklogRequest, CommitRequest, DeleteOutcome, DeleteRequest, Direction, Fence, GroupOffsets, Migrated, RowCommit,
-    RowOffset, TableDdl, Vnode, WriteId, WriteRequest,
+    Backlog, BacklogRequest, CommitRequest, DeleteOutcome, DeleteRequest, Direction, Fence, GroupOffsets,
+    Migrated, RowCommit, RowOffset, TableDdl, Vnode, WriteId, WriteRequest,
 };
 
 use super::backup_pins::BackupPins;
@@ -315,8 +315,11 @@ impl VnodeClient for LocalVnode {
         if direction == Direction::ToLocal {
             // Its children may have been built from the stubs.
             if self.0.sealed_at().is_some() && !database.is_retired(vgroup) {
-                return Err(Error::text(Code::Conflict, format!("the vgroup is being split: vgroup={vgroup}"))
-                    .hint("run the statement again once SHOW TRANSACTIONS is empty"));
+                return Err(Error::text(
+                    Code::Conflict,
+                    format!("the vgroup is being split: vgroup={vgroup}"),
+                )
+                .hint("run the statement again once SHOW TRANSACTIONS is empty"));
             }
             self.4.check_unpinned(database.id)?;
         }

@@ -263,7 +263,8 @@ impl Vnodes {
     pub fn publish(&self, vnode: Arc<Vnode>) {
         let meter = Arc::new(WriteMeter::new(self.clock.now_ns()));
         let lease = self.member.as_ref().map(|member| Arc::clone(&member.write_lease));
-        let client = LocalVnode(vnode, meter, Arc::clone(&self.admission), lease, Arc::clone(&self.backup_pins));
+        let client =
+            LocalVnode(vnode, meter, Arc::clone(&self.admission), lease, Arc::clone(&self.backup_pins));
         self.slots.write().insert(client.0.vgroup(), Slot::Online(Arc::new(client)));
     }
 

@@ -97,7 +97,8 @@ impl Survey {
         }
         let sources = vgroups.iter().map(|(vgroup, found)| (*vgroup, &found.replica));
         let mut has_remote_files = false;
-        for (vgroup, replica) in sources.chain(rescued.values().map(|found| (found.ancestor, &found.replica))) {
+        for (vgroup, replica) in sources.chain(rescued.values().map(|found| (found.ancestor, &found.replica)))
+        {
             has_remote_files |= data_dir::has_stubs(&*disk, &replica.data_dir.join(directory_of(vgroup.0)))?;
         }
         let groups = consumer_groups(&state);

@@ -54,13 +54,20 @@ struct Tiered {
 
 impl Tiered {
     /// Only `dnodes` get the store.
-    async fn set_up(faults: &mut Faults, wal: Wal, settings: TierSettings, dnodes: &[DnodeId]) -> Result<Self> {
+    async fn set_up(
+        faults: &mut Faults,
+        wal: Wal,
+        settings: TierSettings,
+        dnodes: &[DnodeId],
+    ) -> Result<Self> {
         let (cluster, store) = (Arc::clone(&faults.cluster), MemoryStore::default());
         let tiering = Tiering { settings, ..Tiering::new(Arc::new(store.clone()), "memory".into()) };
         cluster.tiering.lock().extend(dnodes.iter().map(|dnode| (*dnode, tiering.clone())));
         set_up(&cluster, wal).await?;
         let client = Client::on(&cluster, DNODES[0])?;
-        client.execute("CREATE STABLE", MetadataChange::CreateStable(schema::stable(HISTORY.into(), None))).await?;
+        client
+            .execute("CREATE STABLE", MetadataChange::CreateStable(schema::stable(HISTORY.into(), None)))
+            .await?;
         let (layout, metadata) = (client.layout()?, client.node.metadata());
         let history = metadata.catalog().database(DATABASE)?.stable(HISTORY)?.uid;
         let is_on_three = |vgroup: &VgroupId| !replicas(&cluster, *vgroup).contains(&DNODES[3]);
@@ -73,7 +80,10 @@ impl Tiered {
         tiered.route()?.begin_write(request).await?.await?;
         tiered.keep_local(60).await?;
         tiered.route()?.migrate(Direction::ToCold).await?;
-        ensure(DNODES[..3].iter().all(|dnode| tiered.object(*dnode).is_some()), "every replica moves its file")?;
+        ensure(
+            DNODES[..3].iter().all(|dnode| tiered.object(*dnode).is_some()),
+            "every replica moves its file",
+        )?;
         Ok(tiered)
     }
 
@@ -93,7 +103,8 @@ impl Tiered {
 
     /// The leader, and a follower other than the client's node.
     fn roles(&self) -> Result<(DnodeId, DnodeId)> {
-        let leader = self.cluster.leader(self.vgroup.0).ok_or_else(|| Error::not_leader(self.vgroup.0, None))?;
+        let leader =
+            self.cluster.leader(self.vgroup.0).ok_or_else(|| Error::not_leader(self.vgroup.0, None))?;
         let leader = leader.boot.dnode;
         Ok((leader, if leader == DNODES[2] { DNODES[1] } else { DNODES[2] }))
     }
@@ -146,7 +157,8 @@ fn history_rows(stable: TableUid, table: String, values: Vec<i64>) -> WriteReque
         (ColumnId(2), Arc::new(Int64Array::from(values))),
     ];
     let table = Arc::new(TableName::new(table, Some(vec![Value::Int(1)])));
-    let block = WriteBlock { stable: Some(stable), columns, runs: vec![TableRun { table, end: HISTORY_ROWS }] };
+    let block =
+        WriteBlock { stable: Some(stable), columns, runs: vec![TableRun { table, end: HISTORY_ROWS }] };
     WriteRequest { blocks: vec![block], ..WriteRequest::default() }
 }
 
@@ -212,7 +224,8 @@ fn a_faulty_store_rebuilds_no_replica_and_a_move_or_split_downloads_nothing() {
             for _ in 0..100 {
                 sleep(Duration::from_millis(200)).await;
                 let reports = client.node.components.cluster.reports().await;
-                if reports.iter().flat_map(|report| &report.replicas).any(|it| it.note.contains("[tiering]")) {
+                if reports.iter().flat_map(|report| &report.replicas).any(|it| it.note.contains("[tiering]"))
+                {
                     let tiering = cluster.tiering.lock()[&DNODES[0]].clone();
                     cluster.tiering.lock().insert(DNODES[3], tiering);
                     faults.inject(Fault::PowerLoss(DNODES[3])).await;
@@ -224,7 +237,8 @@ fn a_faulty_store_rebuilds_no_replica_and_a_move_or_split_downloads_nothing() {
         };
         // The statement may fail while the move goes on.
         join(configure, client.change_cluster(ClusterChange::Redistribute { vgroup, dnodes })).await.0?;
-        wait_long("the move ends", || !replicas(cluster, vgroup).contains(&DNODES[0]) && cluster.is_whole()).await?;
+        wait_long("the move ends", || !replicas(cluster, vgroup).contains(&DNODES[0]) && cluster.is_whole())
+            .await?;
         client.change_cluster(ClusterChange::SplitVgroup(vgroup)).await?;
         wait_until("the split ends", || cluster.is_whole()).await?;
         ensure(tiered.downloaded_bytes().await? == downloaded, "nothing is downloaded")
@@ -260,7 +274,10 @@ fn a_lost_object_is_repaired_and_replaces_no_good_copy() {
         wait_long("the leader deletes segments", || leading.positions().retained > end).await?;
         let offline = tiered.route()?.migrate(Direction::ToCold).await;
         fails_with(&offline, Code::DnodeOffline)?;
-        ensure(offline.unwrap_err().message().contains(&format!("dnode={follower}")), "the error names the node")?;
+        ensure(
+            offline.unwrap_err().message().contains(&format!("dnode={follower}")),
+            "the error names the node",
+        )?;
 
         let lost = tiered.object(leader).unwrap();
         store.replace(&lost.key(0), None);
@@ -280,8 +297,12 @@ fn a_lost_object_is_repaired_and_replaces_no_good_copy() {
 fn a_backup_has_the_content_and_keeps_the_store_in_use() {
     play(0, (Wal::Retained, SETTINGS, &DNODES[..]), async |_, tiered| {
         let reader = Client::on(&tiered.cluster, DNODES[3])?;
+        let downloaded = tiered.downloaded_bytes().await?;
         let snapshot = reader.node.components.snapshots.take(tiered.vgroup.0).await?;
-        ensure(tiered.downloaded_bytes().await? == 0, "a file that the backup skips is not downloaded")?;
+        ensure(
+            tiered.downloaded_bytes().await? == downloaded,
+            "a file that the backup skips is not downloaded",
+        )?;
         let object = tiered.object(tiered.roles()?.0).unwrap();
         let stored = tiered.store.objects()[&object.key(0)].clone();
 
@@ -303,7 +324,8 @@ fn a_backup_has_the_content_and_keeps_the_store_in_use() {
 /// Writes old rows, which move by themselves or by SSMIGRATE, while the store comes and goes.
 async fn disturb(tiered: &Tiered, mut random: ChaCha8Rng) {
     loop {
-        let fault = [None, None, Some(StoreFault::Fail), Some(StoreFault::Hang)][random.random_range(0..4)];
+        let fault =
+            [None, None, Some(StoreFault::Fail), Some(StoreFault::Hang)][random.random_range(0..4_usize)];
         tiered.store.set_fault(fault);
         if let Some(client) = Client::any(&tiered.cluster, &mut random) {
             let direction = if random.random_ratio(1, 4) { Direction::ToLocal } else { Direction::ToCold };
@@ -311,7 +333,8 @@ async fn disturb(tiered: &Tiered, mut random: ChaCha8Rng) {
             tokio::spawn(async move {
                 let number = client.next_slot();
                 client.insert(number, MIDNIGHT_MS - DAY_MS - 1 - number % 4).await?;
-                let vgroup = vgroup_for(&*client.layout()?, &schema::table_of(number))?;
+                let layout = client.layout()?;
+                let vgroup = vgroup_for(&layout, &schema::table_of(number))?;
                 client.node.components.router.route(vgroup)?.migrate(direction).await
             });
         }
@@ -323,18 +346,22 @@ async fn disturb(tiered: &Tiered, mut random: ChaCha8Rng) {
 fn no_row_is_lost_while_the_store_and_the_nodes_fail() {
     for seed in runtime::seeds("CLUSTER_SEED", "CLUSTER_SEEDS", SEEDS) {
         let wal = [Wal::UntilFlushed, Wal::Retained][usize::from(seed % 2 == 1)];
-        play(seed, (wal, TierSettings { quiet_ms: 2_000, ..SETTINGS }, &DNODES[..]), async |faults, tiered| {
-            let workload = Workload::start(&tiered.cluster, &mut faults.random);
-            let random = fork(&mut faults.random);
-            tokio::select! {
-                biased;
-                () = storm(faults, STORM_FAULTS) => {}
-                () = disturb(tiered, random) => {}
-            }
-            tiered.store.set_fault(None);
-            faults.inject(Fault::Heal).await;
-            workload.stop().await;
-            Ok(())
-        });
+        play(
+            seed,
+            (wal, TierSettings { quiet_ms: 2_000, ..SETTINGS }, &DNODES[..]),
+            async |faults, tiered| {
+                let workload = Workload::start(&tiered.cluster, &mut faults.random);
+                let random = fork(&mut faults.random);
+                tokio::select! {
+                    biased;
+                    () = storm(faults, STORM_FAULTS) => {}
+                    () = disturb(tiered, random) => {}
+                }
+                tiered.store.set_fault(None);
+                faults.inject(Fault::Heal).await;
+                workload.stop().await;
+                Ok(())
+            },
+        );
     }
 }

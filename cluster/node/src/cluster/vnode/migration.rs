@@ -62,7 +62,9 @@ async fn confirm_everywhere(client: &ClusterVnode, database: DatabaseId, replica
     let placement = metadata.placement(vgroup).ok_or_else(|| no_vgroup(vgroup))?;
     if placement.target.is_some() || placement.replicas != replicas {
         let text = format!("a replica has been moving, and may need the cold store: vgroup={vgroup}");
-        return Err(Error::text(Code::Conflict, text).hint("run the statement again once SHOW TRANSACTIONS is empty"));
+        return Err(
+            Error::text(Code::Conflict, text).hint("run the statement again once SHOW TRANSACTIONS is empty")
+        );
     }
     Ok(())
 }
@@ -74,8 +76,11 @@ fn on_dnode(error: Error, vgroup: VgroupId, dnode: DnodeId) -> Error {
         Code::NotLeader => format!("the replica on dnode {dnode} is not ready"),
         _ => return error.about(format_args!("vgroup={vgroup} dnode={dnode}")),
     };
-    Error::text(Code::DnodeOffline, format!("{text}, so its files have not moved: vgroup={vgroup} dnode={dnode}"))
-        .hint("run the statement again once SHOW VNODES shows that replica as open")
+    Error::text(
+        Code::DnodeOffline,
+        format!("{text}, so its files have not moved: vgroup={vgroup} dnode={dnode}"),
+    )
+    .hint("run the statement again once SHOW VNODES shows that replica as open")
 }
 
 #[cfg(test)]

@@ -15,7 +15,11 @@ type Stub = (usize, u64, u128, u64);
 
 pub(super) fn encode_status(status: &VnodeStatus) -> Result<Bytes> {
     let (message, counts) = (encode(status)?, &status.counts);
-    if counts.remote_files == 0 { Ok(message) } else { append(&message, &(counts.remote_files, counts.remote_bytes)) }
+    if counts.remote_files == 0 {
+        Ok(message)
+    } else {
+        append(&message, &(counts.remote_files, counts.remote_bytes))
+    }
 }
 
 pub(super) fn decode_status(reply: &[u8]) -> Result<VnodeStatus> {

@@ -81,7 +81,9 @@ impl PeerHandler for VnodeService {
             Call::Fence(fence) => encode(&vnode.fence(fence).await?),
             Call::Status => remote_sizes::encode_status(&vnode.status().await?),
             Call::DataFiles => remote_sizes::encode_files(&vnode.data_files().await?),
-            Call::InspectBucket(_) | Call::ConfirmLocal(_) => Err(Error::internal("a call for any dnode has reached a replica")),
+            Call::InspectBucket(_) | Call::ConfirmLocal(_) => {
+                Err(Error::internal("a call for any dnode has reached a replica"))
+            }
             Call::Discard(discard) => encode(&vnode.discard_files(discard).await?),
             Call::BeginCheck => encode(&vnode.0.begin_check().await?),
             Call::Digest(version) => encode(&vnode.0.digest(version).await?),
