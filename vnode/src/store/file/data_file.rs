@@ -21,6 +21,7 @@ use wal::disk::{Access, Disk, DiskFile, find_bad_sector};
 use super::checksum_reader::ChecksumReader;
 use super::damage::Damage;
 use super::error::{damaged, io_error};
+use super::local_name::LocalName;
 use super::loss::Loss;
 use super::read_history::ReadHistory;
 use crate::cold::{ColdTier, RemoteReader, Stub, StubOf, not_configured};
@@ -56,9 +57,8 @@ pub(crate) struct DataFile {
     original: Option<Arc<Self>>,
     /// Tells apart the handles of a file that has moved between the tiers.
     incarnation: u64,
-    /// The incarnation that may delete the local file. A file can come back while a reader still holds the handle from before
-    /// it left, and that one must not delete it.
-    local_owner: Arc<Mutex<u64>>,
+    /// Passed on to each successor. Locked while the local file is renamed or deleted.
+    local: Arc<Mutex<LocalName>>,
     disk: Arc<dyn Disk>,
     cache: Arc<PageCache>,
     open: Mutex<Option<Arc<OpenFile>>>,
@@ -93,6 +93,10 @@ impl DataFile {
         cache: &Arc<PageCache>,
         tier: Option<Arc<ColdTier>>,
     ) -> Self {
+        let mut local = LocalName::default();
+        if meta.remote.is_none() {
+            local.hold(0);
+        }
         Self {
             damage: Arc::new(Damage::new(path.clone(), meta.time())),
             loss: Arc::new(Loss::new(&meta, tier.clone())),
@@ -101,7 +105,7 @@ impl DataFile {
             tier,
             original: None,
             incarnation: 0,
-            local_owner: Arc::default(),
+            local: Arc::new(Mutex::new(local)),
             disk,
             cache: Arc::clone(cache),
             open: Mutex::new(None),
@@ -151,7 +155,7 @@ impl DataFile {
         let mut next =
             Self::new(Arc::clone(&self.disk), self.dir(), meta, &self.cache, Some(Arc::clone(tier)));
         next.incarnation = tier.next_number();
-        next.local_owner = Arc::clone(&self.local_owner);
+        next.local = Arc::clone(&self.local);
         Ok(next)
     }
 
@@ -163,14 +167,14 @@ impl DataFile {
     /// Durably gives a successor's synced file its name. It counts as obsolete until [`mark_current`](Self::mark_current),
     /// unless it replaces an equal file, which the durable manifest may still list. Blocks.
     pub(super) fn take_name(&self, temporary: &Path) -> Result<()> {
-        let mut owner = self.local_owner.lock();
+        let mut local = self.local.lock();
         let is_new =
             self.disk.open(&self.path, Access::Read).is_err_and(|e| e.kind() == io::ErrorKind::NotFound);
         self.disk.rename(temporary, &self.path).map_err(|e| io_error("rename data file", temporary, e))?;
         if !self.is_remote() {
-            *owner = self.incarnation;
+            local.hold(self.incarnation);
         }
-        drop(owner);
+        drop(local);
         self.obsolete.store(is_new, Ordering::Relaxed);
         self.disk.sync_dir(self.dir()).map_err(|e| io_error("sync data directory", self.dir(), e))
     }
@@ -435,9 +439,10 @@ impl Drop for DataFile {
     fn drop(&mut self) {
         // Close the file first, because an open handle keeps a deleted file alive.
         self.open.get_mut().take();
-        let owner = self.local_owner.lock();
-        if self.obsolete.load(Ordering::Relaxed)
-            && (self.is_remote() || *owner == self.incarnation)
+        let (mut local, is_obsolete) = (self.local.lock(), self.obsolete.load(Ordering::Relaxed));
+        let is_unused =
+            if self.is_remote() { is_obsolete } else { local.release(self.incarnation, is_obsolete) };
+        if is_unused
             && let Err(error) = self.disk.remove(&self.path)
             && !self.discarded.load(Ordering::Relaxed)
         {

@@ -13,6 +13,7 @@ mod extent;
 mod leaf_decoder;
 mod links;
 mod list;
+mod local_name;
 mod loss;
 mod orphans;
 mod read_ahead;

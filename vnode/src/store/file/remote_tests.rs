@@ -160,6 +160,18 @@ async fn an_old_reader_does_not_delete_a_file_that_has_come_back() {
 }
 
 #[tokio::test]
+async fn a_file_that_came_back_and_was_compacted_stays_for_an_old_reader() {
+    let fixture = Fixture::new();
+    let old = fixture.local();
+    let remote = old.upload().await.unwrap().into_file();
+    old.mark_obsolete();
+    remote.download().await.unwrap().into_file().mark_obsolete();
+    fixture.read(&old).unwrap();
+    drop(old);
+    assert_eq!(fixture.names(), [remote.meta.local_name()]);
+}
+
+#[tokio::test]
 async fn a_move_that_fails_or_is_not_installed_leaves_nothing() {
     let fixture = Fixture::new();
     let local = fixture.local();
