@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use model::{Code, Error, Result, invariant};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use super::name::{ObjectName, PART_BYTES};
 use super::store::ColdStore;
@@ -19,6 +19,8 @@ use super::store::ColdStore;
 /// An upload of a part may take this multiple of the timeout.
 const PUT_TIMEOUTS: u32 = 8;
 const LENGTHS_AT_ONCE: usize = 16;
+/// How many threads wait a whole timeout for a failing store. The rest of the read pool stays free for cached reads.
+pub(super) const LONG_WAITS_MAX: usize = 24;
 
 /// An object, with the length of its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,13 +51,14 @@ pub(super) struct Client {
     pub(super) timeout: Duration,
     pub(super) counters: Counters,
     pub(super) fault: Mutex<Fault>,
+    pub(super) long_waits: Semaphore,
     closed: watch::Sender<bool>,
 }
 
 impl Client {
     pub(super) fn new(store: Arc<dyn ColdStore>, timeout: Duration) -> Self {
-        let closed = watch::Sender::new(false);
-        Self { store, timeout, counters: Counters::default(), fault: Mutex::default(), closed }
+        let (long_waits, closed) = (Semaphore::new(LONG_WAITS_MAX), watch::Sender::new(false));
+        Self { store, timeout, counters: Counters::default(), fault: Mutex::default(), long_waits, closed }
     }
 
     pub(super) fn close(&self) {

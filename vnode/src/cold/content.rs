@@ -43,7 +43,6 @@ impl RemoteContent {
     }
 
     /// Reads the part of `range` that lies within the file. A large range takes several requests at once.
-    #[must_use]
     pub fn read(&self, range: Range<u64>) -> BoxFuture<'static, Result<Bytes>> {
         let chunks = self.stream(range);
         Box::pin(async move {
@@ -53,7 +52,6 @@ impl RemoteContent {
     }
 
     /// Like [`read`](Self::read), in chunks of up to 2 MiB. It requests a few chunks ahead while it is polled.
-    #[must_use]
     pub fn stream(&self, range: Range<u64>) -> BoxStream<'static, Result<Bytes>> {
         let content = self.clone();
         let chunks = split(range.start..range.end.min(self.bytes()), Self::CHUNK_BYTES);

@@ -29,6 +29,8 @@ const SEQUENTIAL_BLOCKS: u64 = 4;
 const TRANSIT_BLOCKS_MAX: usize = 128;
 /// How often a waiting thread looks whether it was cancelled.
 const CANCEL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a thread waits for a failing store if too many others wait for it.
+const SHORT_WAIT: Duration = Duration::from_secs(1);
 
 /// What one reader fetches from.
 #[derive(Clone, Copy, Debug)]
@@ -146,6 +148,10 @@ impl Fetcher {
     /// Fetches `bytes`, and more if the reader seems sequential. Returns the new fetch of the first block, if there is one.
     fn start_at(self: &Arc<Self>, source: Source, bytes: &Range<u64>) -> Option<Arc<Fetch>> {
         let first = bytes.start / BLOCK_BYTES;
+        // Another reader's fetch has just ended.
+        if self.cache.contains(source.key(first)) {
+            return None;
+        }
         let is_sequential =
             first.checked_sub(1).is_some_and(|before| self.cache.contains(source.key(before)));
         let ahead = if is_sequential { (first + SEQUENTIAL_BLOCKS) * BLOCK_BYTES } else { 0 };
@@ -245,21 +251,23 @@ impl Fetcher {
         blocks
     }
 
-    /// A fetch may wait long for its turn. The reader gives up only if the store has answered nothing for a whole timeout.
+    /// A fetch may wait long for its turn. The reader gives up only if the store has answered nothing for a whole timeout,
+    /// or sooner if the store is known to fail and the read pool is nearly full of waiting threads.
     fn wait(&self, fetch: &Fetch, abandoned: &AtomicBool) -> Result<Bytes> {
         let answers = || self.client.counters.answers.load(Ordering::Relaxed);
         let (mut seen, mut silence) = (answers(), Duration::ZERO);
+        let long_wait = self.client.long_waits.try_acquire();
         let mut outcome = fetch.outcome.lock();
         loop {
             if let Some(outcome) = &*outcome {
                 return outcome.clone();
             }
             self.ensure_wanted(abandoned)?;
-            if silence > self.client.timeout {
+            let is_short = long_wait.is_err() && self.client.fault.lock().is_failing;
+            let limit = if is_short { SHORT_WAIT.min(self.client.timeout) } else { self.client.timeout };
+            if silence > limit {
                 let object = fetch.source.object.name;
-                return Err(self
-                    .client
-                    .noted(no_answer(self.client.timeout).about(format!("object={object}"))));
+                return Err(self.client.noted(no_answer(limit).about(format!("object={object}"))));
             }
             if fetch.done.wait_for(&mut outcome, CANCEL_INTERVAL).timed_out() {
                 let before = std::mem::replace(&mut seen, answers());

@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 
 use super::client::{Client, no_answer};
 
-const THREADS_MAX: usize = 32;
+pub(super) const THREADS_MAX: usize = 32;
 /// As for query threads, because a scan evaluates filters.
 const STACK_BYTES: usize = 8 << 20;
 

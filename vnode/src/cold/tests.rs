@@ -299,6 +299,28 @@ async fn a_read_of_a_hanging_store_times_out() {
 }
 
 #[tokio::test]
+async fn cached_reads_get_a_thread_while_a_failing_store_fills_the_pool() {
+    let fixture = Fixture::new();
+    let tier = fixture.real_tier(Duration::from_secs(600));
+    let reader = Arc::new(fixture.reader(&tier));
+    let start = |block: u64| {
+        let reader = Arc::clone(&reader);
+        tier.run(move || read(&reader, in_block(block)))
+    };
+    start(0).await.unwrap();
+    fixture.store.fail_once(StoreFault::Fail);
+    assert_eq!(start(4).await.unwrap_err().code(), Code::ColdStoreUnavailable);
+    fixture.store.set_fault(Some(StoreFault::Hang));
+    let waiting: Vec<_> = (0..pool::THREADS_MAX).map(|_| start(4)).collect();
+    assert_eq!(start(0).await.unwrap(), slice(&fixture.content, in_block(0)));
+
+    fixture.store.set_fault(None);
+    let outcomes = futures::future::join_all(waiting).await;
+    let answered = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
+    assert!((client::LONG_WAITS_MAX..pool::THREADS_MAX).contains(&answered), "{answered}");
+}
+
+#[tokio::test]
 async fn a_large_file_is_stored_and_read_in_parts() {
     let (fixture, path) = (Fixture::new(), Path::new("/file"));
     let content = fixture.content.repeat(13);
