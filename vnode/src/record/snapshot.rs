@@ -54,6 +54,16 @@ pub enum SnapshotCursor {
     Row(RowPosition),
     /// Everything.
     End,
+    /// Takes the place of `Row` for a super table with remote files, which is read one period after the other. All its rows
+    /// before the period were delivered, and those within it up to this one. It needs [`model::Feature::Tiering`].
+    RowInPeriod {
+        /// The row.
+        row: RowPosition,
+        /// The first tick of the period.
+        first: i64,
+        /// Its last tick.
+        last_inclusive: i64,
+    },
 }
 
 /// Identifies a stored row. The fields are in sort order.

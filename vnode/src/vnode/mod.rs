@@ -309,6 +309,9 @@ impl Vnode {
     pub fn commit(&self, request: CommitRequest) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let CommitRequest { offset, keep, .. } = request;
+            if matches!(request.snapshot, Some(SnapshotCommit::At(SnapshotCursor::RowInPeriod { .. }))) {
+                self.replica.level().require(model::Feature::Tiering)?;
+            }
             if request.snapshot == Some(SnapshotCommit::Begin) {
                 let begin = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
                     propose::control::commit(state, request, true)

@@ -24,6 +24,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("DatabaseChange::WalUnreadPeriodS", Some(Feature::UnreadPeriod)),
     ("DatabaseChange::DefaultPolicy", Some(Feature::DefaultPolicy)),
     ("DatabaseChange::SsKeepLocalMinutes", Some(Feature::Tiering)),
+    ("SnapshotCursor::RowInPeriod", Some(Feature::Tiering)),
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("MetadataChange::SetTableKeeps", Some(Feature::TableKeep)),
     ("StoredLevel::WasText", Some(Feature::TextToNumber)),

@@ -17,7 +17,7 @@ use crate::store::deletions::Deletions;
 use crate::store::file::{DataFile, owner_files};
 use crate::store::foreground::ForegroundLoad;
 use crate::store::memtable::Memtable;
-use crate::store::rows::Selection;
+use crate::store::rows::{Selection, bucket_of, bucket_range};
 
 /// A side output that a running scan appends to.
 pub(crate) type Shared<T> = Arc<Mutex<Vec<T>>>;
@@ -124,6 +124,14 @@ impl StoreSnapshot {
     /// Whether some rows of an owner are in the cold tier.
     pub(crate) fn has_remote_files(&self, owner: TableUid) -> bool {
         self.files_of(owner).iter().any(|file| file.is_remote())
+    }
+
+    /// The last tick of the earliest time bucket in which an owner may have remote rows from `first` on.
+    pub(crate) fn end_of_remote_bucket(&self, owner: TableUid, first: i64) -> Option<i64> {
+        let files = self.files_of(owner).iter();
+        let remote = files.filter(|file| file.is_remote() && file.meta.last_tick_inclusive >= first);
+        let tick = remote.map(|file| file.meta.first_tick).min()?.max(first);
+        Some(bucket_range(bucket_of(tick, self.duration_ticks), self.duration_ticks).last_inclusive)
     }
 
     /// Bounds on the timestamps of an owner's rows; empty if it has none.

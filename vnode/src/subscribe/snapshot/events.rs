@@ -24,7 +24,8 @@ impl Events {
     pub(super) fn after(view: &View, cursor: &SnapshotCursor) -> Option<Self> {
         let has_events =
             view.topic.meta != TopicMeta::Without && !matches!(view.topic.source, Source::Query(_));
-        let is_ahead = !matches!(cursor, SnapshotCursor::Row(_) | SnapshotCursor::End);
+        let is_ahead =
+            matches!(cursor, SnapshotCursor::Start | SnapshotCursor::Stable(_) | SnapshotCursor::Table(_));
         (has_events && is_ahead).then(|| Self { cursor: cursor.clone(), events: Vec::new(), bytes: 0 })
     }
 

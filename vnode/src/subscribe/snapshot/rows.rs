@@ -1,4 +1,7 @@
 //! The rows of a snapshot, ordered by owner, table, time and key. They are evaluated like the rows of a WAL record.
+//!
+//! An order by table reads all files of an owner at once, and the block cache cannot hold a part of each of thousands. So a
+//! super table with remote files is read in periods, each of which ends with a remote time bucket.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -32,8 +35,12 @@ pub(super) struct Rows {
     store: StoreSnapshot,
     /// The owner and the table at which the next scan begins.
     next: (TableUid, TableUid),
+    /// The times that are read of that owner. Its end is chosen at the first table.
+    period: TimeRange,
     /// The last row that was looked at.
     last: Option<RowPosition>,
+    /// The period of `last`.
+    last_period: TimeRange,
     scan: Option<Scan>,
     /// The previous scan's columns. Normal tables often have equal ones, and then share them.
     block_schema: Option<Arc<BlockSchema>>,
@@ -63,14 +70,28 @@ struct Draft {
 impl Rows {
     /// `None` if no row follows `cursor`.
     pub(super) fn after(view: &View, store: StoreSnapshot, cursor: &SnapshotCursor) -> Option<Self> {
-        let last = match cursor {
+        let (last, period) = match cursor {
             _ if view.topic.meta == TopicMeta::Only => return None,
             SnapshotCursor::End => return None,
-            SnapshotCursor::Row(last) => Some(last.clone()),
-            SnapshotCursor::Start | SnapshotCursor::Stable(_) | SnapshotCursor::Table(_) => None,
+            SnapshotCursor::Row(last) => (Some(last.clone()), TimeRange::ALL),
+            SnapshotCursor::RowInPeriod { row, first, last_inclusive } => {
+                (Some(row.clone()), TimeRange { first: *first, last_inclusive: *last_inclusive })
+            }
+            SnapshotCursor::Start | SnapshotCursor::Stable(_) | SnapshotCursor::Table(_) => {
+                (None, TimeRange::ALL)
+            }
         };
         let next = last.as_ref().map_or((TableUid(0), TableUid(0)), |last| (last.owner, last.table));
-        Some(Self { store, next, last, scan: None, block_schema: None, draft: Draft::default() })
+        Some(Self {
+            store,
+            next,
+            period,
+            last,
+            last_period: period,
+            scan: None,
+            block_schema: None,
+            draft: Draft::default(),
+        })
     }
 
     /// The tier in whose pool the next step must run, if it reads remote files.
@@ -89,7 +110,9 @@ impl Rows {
                         restore_types(&mut block, &scan.block_schema, self.store.precision)?;
                     }
                     for row in 0..block.rows() {
-                        if Some(position(&block, row, is_composite)?) > self.last {
+                        if self.last_period != self.period
+                            || Some(position(&block, row, is_composite)?) > self.last
+                        {
                             scan.block = Some((block, row));
                             break;
                         }
@@ -105,6 +128,7 @@ impl Rows {
         let end = start.saturating_add(wanted).min(block.rows());
         let write = evaluate(view, &slice(&block, start..end)?, &scan.block_schema)?;
         self.last = Some(position(&block, end - 1, is_composite)?);
+        self.last_period = self.period;
         scan.block = (end < block.rows()).then_some((block, end));
         self.draft.scanned += end - start;
         if write.rows() > 0 {
@@ -130,15 +154,33 @@ impl Rows {
         }
         let batch =
             builder.finish(&view.topic, view.request.options, view.state(), view.version, view.range())?;
-        Ok(Some(Batch { snapshot: self.last.clone().map(SnapshotCursor::Row), ..batch }))
+        Ok(Some(Batch { snapshot: self.cursor(), ..batch }))
+    }
+
+    fn cursor(&self) -> Option<SnapshotCursor> {
+        let row = self.last.clone()?;
+        if self.last_period == TimeRange::ALL {
+            return Some(SnapshotCursor::Row(row));
+        }
+        let TimeRange { first, last_inclusive } = self.last_period;
+        Some(SnapshotCursor::RowInPeriod { row, first, last_inclusive })
     }
 
     /// Moves on to the next tables, and opens a scan if the topic shows any of them. Returns false after the last owner.
     fn open_scan(&mut self, view: &View) -> Result<bool> {
         let state = view.state().read();
         let Some(owner) = owner_from(view, &state, self.next.0) else { return Ok(false) };
-        let first = if owner == self.next.0 { self.next.1 } else { TableUid(0) };
-        let mut uids = tables_from(view, &state, owner, first);
+        if owner != self.next.0 {
+            (self.next, self.period) = ((owner, TableUid(0)), TimeRange::ALL);
+        }
+        let mut uids = tables_from(view, &state, owner, self.next.1);
+        // A single table reads one file after the other anyway.
+        if self.next.1 == TableUid(0)
+            && uids.len() > 1
+            && let Some(end) = self.store.end_of_remote_bucket(owner, self.period.first)
+        {
+            self.period.last_inclusive = end;
+        }
         // The group never gets a row that is left out here, so only a trusted clock may hide any.
         let replica = &view.shared.replica;
         let cut_offs =
@@ -147,14 +189,19 @@ impl Rows {
         // A scan has one time range, so it ends before a table with another KEEP.
         let alike = uids.iter().take_while(|table| cut_offs.of(**table) == first_kept).count();
         uids.truncate(alike);
-        let mut time = TimeRange { first: first_kept, ..TimeRange::ALL };
+        let mut time = TimeRange { first: first_kept.max(self.period.first), ..self.period };
         // A table that is resumed in the middle needs its own time range.
-        if let Some(last) = self.last.as_ref().filter(|last| uids.first() == Some(&last.table)) {
+        if self.last_period == self.period
+            && let Some(last) = self.last.as_ref().filter(|last| uids.first() == Some(&last.table))
+        {
             uids.truncate(1);
             time.first = time.first.max(last.tick);
         }
         let (Some(schema), Some(last_table)) = (schema_of(view, &state, owner), uids.last()) else {
-            self.next = (after(owner), TableUid(0));
+            (self.next, self.period) = match self.period.last_inclusive.checked_add(1) {
+                Some(first) => ((owner, TableUid(0)), TimeRange { first, ..TimeRange::ALL }),
+                None => ((after(owner), TableUid(0)), TimeRange::ALL),
+            };
             return Ok(true);
         };
         self.next = (owner, after(*last_table));
@@ -165,7 +212,7 @@ impl Rows {
 
         let shown = uids.into_iter().zip(view.shows(&tables)?);
         let uids: Vec<TableUid> = shown.filter_map(|(uid, is_shown)| is_shown.then_some(uid)).collect();
-        if uids.is_empty() {
+        if uids.is_empty() || time.is_empty() {
             return Ok(true);
         }
         let columns = schema.columns.iter().map(|column| (column.name.clone(), column.data_type)).collect();
