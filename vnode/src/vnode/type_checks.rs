@@ -166,6 +166,7 @@ fn is_of_cold_store(error: &Error) -> bool {
     matches!(error.code(), Code::ColdStoreUnavailable | Code::ColdObjectLost | Code::TieringNotConfigured)
 }
 
+/// The `ingest` crate tells it from a misfit by its first two words.
 fn unchecked(cause: &str) -> Error {
     Error::text(
         Code::LossyTypeChange,

@@ -76,7 +76,8 @@ impl SchemaCache {
     /// rejected with `reason`, and ask for no schema change.
     pub fn refuse(&self, table: TableUid, column: &ColumnDef, reason: Error, now_ns: i64) {
         let obstacle = match reason.code() {
-            Code::LossyTypeChange => Obstacle::LargeIntegers,
+            // A vnode that could not read all values, for example from the cold store, uses this code too.
+            Code::LossyTypeChange if !reason.message().contains("cannot check") => Obstacle::LargeIntegers,
             _ => Obstacle::Refused(Arc::new(reason)),
         };
         self.obstacles.insert(key(table, column), (obstacle, now_ns.saturating_add(REFUSAL_NS)));
@@ -143,4 +144,25 @@ fn name_at(schema: &TableSchema, number: u16) -> &str {
     let number = usize::from(number);
     let column = schema.columns.get(number).or_else(|| schema.tags.get(number - schema.columns.len()));
     column.map_or("", |column| &column.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_whose_values_were_not_checked_keeps_its_cause() {
+        let (cache, column) = (SchemaCache::default(), ColumnDef::column(ColumnId(2), "v", DataType::BigInt));
+        let obstacle_after = |reason: Error| {
+            cache.refuse(TableUid(7), &column, reason, 0);
+            cache.obstacle(TableUid(7), &column, 0)
+        };
+        let unchecked =
+            Error::text(Code::LossyTypeChange, "cannot check that the stored values fit the new type");
+        assert!(matches!(obstacle_after(unchecked), Some(Obstacle::Refused(_))));
+        assert!(matches!(
+            obstacle_after(column.lossy_change(DataType::Double)),
+            Some(Obstacle::LargeIntegers)
+        ));
+    }
 }
