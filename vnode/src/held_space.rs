@@ -134,6 +134,12 @@ impl HeldSpace {
         self.disk_size().await.is_some_and(|disk| disk.missing_headroom() > 0)
     }
 
+    /// How much must be freed so that a new file of `bytes` leaves the headroom. 0 if the disk cannot be measured.
+    pub(crate) async fn missing_for(&self, bytes: u64) -> u64 {
+        let missing = |disk: DiskSize| disk.headroom().saturating_add(bytes).saturating_sub(disk.free_bytes);
+        self.disk_size().await.map_or(0, missing)
+    }
+
     /// `None` if nothing limits the held segments of `vnode`. Blocks.
     pub(crate) fn outlook(&self, vnode: &dyn HeldSegments) -> Option<Outlook> {
         let (disk, holders) = (self.measure.as_ref().and_then(|measure| measure()), self.holders());

@@ -17,6 +17,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::compaction::Compactor;
+use crate::blocking::blocking;
 use crate::checkpoint::Checkpoints;
 use crate::cold::{ColdTier, TierOptions};
 use crate::replica::Replica;
@@ -25,6 +26,8 @@ use crate::store::{BucketKey, CompactionProgress, CompactionScope, Moved, bucket
 
 /// The timer looks for due buckets at least this often.
 const SURVEY_PERIOD_MAX: Duration = Duration::from_secs(30);
+/// Unit tests choose when files move.
+const START_DELAY: Duration = Duration::from_secs(if cfg!(test) { 1 << 30 } else { 0 });
 /// The wait after a failure doubles up to the maximum, because each attempt may leave objects for the sweep.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(600);
@@ -85,7 +88,7 @@ impl Mover {
             compactor,
             tier,
             running: Arc::default(),
-            timer: Mutex::default(),
+            timer: Mutex::new(Timer { not_before: Some(Instant::now() + START_DELAY), ..Timer::default() }),
         })
     }
 
@@ -93,12 +96,17 @@ impl Mover {
     pub(super) fn start(self: &Arc<Self>) {
         let Some(tier) = &self.tier else { return };
         let now = Instant::now();
-        // Unit tests choose when files move.
-        if cfg!(test) || self.timer.lock().not_before.is_some_and(|not_before| now < not_before) {
+        if self.timer.lock().not_before.is_some_and(|not_before| now < not_before) {
             return;
         }
         self.timer.lock().not_before = Some(now + SURVEY_PERIOD_MAX.min(tier.options().quiet / 2));
         drop(self.start_due(tier.options()));
+    }
+
+    /// Lets the next tick of the timer look for due buckets.
+    #[cfg(test)]
+    pub(crate) fn skip_delay(&self) {
+        self.timer.lock().not_before = None;
     }
 
     /// One whole run, as the timer starts it.
@@ -175,7 +183,7 @@ impl Mover {
         Some(self.spawn(running, Work::Upload(due), &progress, true))
     }
 
-    /// The old and quiet buckets, by this node's copy of the options. `None` if nothing may move.
+    /// The old and quiet buckets, by this node's copy of the options, that wait for no repair. `None` if nothing may move.
     fn due_buckets(&self, tier: &TierOptions) -> Option<Vec<BucketKey>> {
         let database = self.replica.database();
         if database.options.ss_keep_local_minutes.is_none() || !self.replica.level().has(Feature::Tiering) {
@@ -183,7 +191,9 @@ impl Mover {
         }
         let now_ns = self.replica.clock.expiry_now_ns()?;
         let quiet_ns = i64::try_from(tier.quiet.as_nanos()).unwrap_or(i64::MAX);
-        let buckets = self.movable_buckets(tier);
+        let mut buckets = self.movable_buckets(tier);
+        let damaged = self.replica.state.read().store.damaged_buckets();
+        buckets.retain(|(key, _)| !damaged.contains(key));
         let mut timer = self.timer.lock();
         let (known, mut due) = (std::mem::take(&mut timer.arrivals), Vec::new());
         for (key, generation) in buckets {
@@ -301,6 +311,7 @@ impl Run {
                     }
                 }
                 Work::Download => {
+                    let was_retired = self.mover.replica.database().is_retired(self.mover.replica.vgroup);
                     let names = self.mover.replica.state.read().store.remote_files(None);
                     for name in names {
                         defer(&mut failure, self.move_file(&name, Direction::ToLocal).await)?;
@@ -309,6 +320,7 @@ impl Run {
                     self.mover.compactor.request();
                     if failure.is_none() {
                         self.await_release().await?;
+                        self.check_no_split(was_retired)?;
                     }
                 }
             }
@@ -322,6 +334,10 @@ impl Run {
         let options = self.until_stopped(Box::pin(mover.confirmed())).await?;
         if !mover.replica.clock.expiry_now_ns().is_some_and(|now_ns| is_old(&options, key, now_ns)) {
             return Ok(());
+        }
+        let fault = mover.replica.state.read().store.bucket_fault(key);
+        if let Some(fault) = fault {
+            return Err(fault.about("(its time bucket moves to the cold store only after a repair)"));
         }
         let bytes_min = mover.tier()?.options().file_bytes_min;
         let merged = self.merge(key, bytes_min).await;
@@ -369,7 +385,10 @@ impl Run {
             let mut permit = replica.memory.scheduler.acquire_move().await?;
             match direction {
                 Direction::ToCold => source.upload_paced(move |bytes| permit.pause(bytes)).await,
-                Direction::ToLocal => source.download().await,
+                Direction::ToLocal => {
+                    make_room(replica, bytes).await?;
+                    source.download().await
+                }
             }
         });
         let moved = self.until_stopped(transfer).await?;
@@ -410,6 +429,18 @@ impl Run {
         }
     }
 
+    /// The children of a split may have got the stubs, and the statement that began before its end does not know them.
+    fn check_no_split(&self, was_retired: bool) -> Result<()> {
+        let replica = &self.mover.replica;
+        if was_retired || replica.state.read().sealed_at().is_none() {
+            return Ok(());
+        }
+        let text =
+            format!("vgroup={} is being split, and its children may still need objects", replica.vgroup);
+        Err(Error::text(Code::VgroupSplit, text)
+            .hint("keep the bucket, and run the statement again after the split"))
+    }
+
     async fn until_stopped<T>(&self, work: BoxFuture<'_, Result<T>>) -> Result<T> {
         tokio::select! {
             biased;
@@ -417,6 +448,22 @@ impl Run {
             done = self.mover.replica.until_closing(work) => done,
         }
     }
+}
+
+/// Refuses a download that would fill the disk, because writes would then fail. The block cache gives way first.
+async fn make_room(replica: &Replica, bytes: u64) -> Result<()> {
+    let mut missing = replica.space.missing_for(bytes).await;
+    let tier = replica.state.read().store.tier();
+    if let Some(tier) = tier.filter(|_| missing > 0) {
+        missing = blocking(move || Ok(missing.saturating_sub(tier.shrink_cache(missing)))).await?;
+    }
+    if missing == 0 {
+        return Ok(());
+    }
+    let what =
+        format!("cannot download a data file: vgroup={} bytes={bytes} missing={missing}", replica.vgroup);
+    Err(Error::with(Code::NoDiskSpace, what)
+        .hint("keep the bucket, free disk space, and run the statement again"))
 }
 
 /// Keeps the first error that concerns only one file, so that the others still move.

@@ -12,16 +12,14 @@ use super::file::{DataFile, Moved, owner_files};
 use super::manifest::Tombstone;
 
 impl Store {
-    /// The buckets with local files that would make one of at least `bytes_min`, each with its newest generation. A bucket
-    /// that waits for a repair stays as it is.
+    /// The buckets with local files that would make one of at least `bytes_min`, each with its newest generation.
     pub(crate) fn movable_buckets(&self, checkpoint: Version, bytes_min: u64) -> Vec<(BucketKey, u64)> {
         let is_large = |run: &[&Arc<DataFile>]| {
             let covered = run.iter().filter(|file| file.meta.last_version <= checkpoint);
             covered.map(|file| file.meta.bytes).sum::<u64>() >= bytes_min.max(1)
         };
-        let movable = self.buckets().into_iter().filter(|(_, files)| {
-            local_runs(files).any(|(_, run)| is_large(run)) && files.iter().all(|file| file.fault().is_none())
-        });
+        let movable =
+            self.buckets().into_iter().filter(|(_, files)| local_runs(files).any(|(_, run)| is_large(run)));
         movable.filter_map(|(key, files)| Some((key, files.last()?.meta.generation))).collect()
     }
 

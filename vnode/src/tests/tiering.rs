@@ -10,6 +10,7 @@ use super::cluster::eventually;
 use super::table_keep::set_keep;
 use super::*;
 use crate::cold::{ColdTier, MemoryStore, StoreFault, TierOptions};
+use crate::held_space::{DiskSize, HeldSpace};
 use crate::store::{FileMeta, bucket_in_name, data_file_name};
 
 pub(super) const DAY_MS: i64 = 86_400_000;
@@ -25,6 +26,7 @@ pub(super) struct Site {
     pub(super) database: DatabaseInfo,
     pub(super) store: MemoryStore,
     tier: Arc<ColdTier>,
+    space: Arc<HeldSpace>,
 }
 
 impl Site {
@@ -33,7 +35,7 @@ impl Site {
         database.options.ss_keep_local_minutes = Some(10 * 1_440);
         let options = TierOptions { file_bytes_min, ..TierOptions::new(Some(1), root.path().join("cache")) };
         let tier = ColdTier::open(options, Arc::new(store.clone()), Arc::new(StdDisk), None).unwrap();
-        Self { root, disk, clock: clock(), database, store, tier }
+        Self { root, disk, clock: clock(), database, store, tier, space: Arc::default() }
     }
 
     fn dir(&self, name: &str) -> PathBuf {
@@ -46,6 +48,7 @@ impl Site {
         let options = VnodeOptions {
             vgroup: VgroupId(vgroup),
             cold: Some(Arc::clone(&self.tier)),
+            space: Arc::clone(&self.space),
             ..options(&self.dir(name), self.database.clone())
         };
         Vnode::open(options, Arc::clone(&self.disk), Arc::clone(&self.clock) as _).await.unwrap()
@@ -83,8 +86,8 @@ fn site() -> Site {
 /// Enough for a file that is larger than its stub.
 fn old_rows() -> Vec<(&'static str, i64, i32)> {
     let value = |n: i64| i32::try_from(n * n * 7_919 % 9_999_991).unwrap();
-    let of = |table: &'static str| (0..1_500).map(move |n| (table, OLD_MS + n, value(n)));
-    of("a").chain(of("b")).collect()
+    let of = |table: &'static str, first: i64| (0..1_500).map(move |n| (table, OLD_MS + n, value(first + n)));
+    of("a", 0).chain(of("b", 1_500)).collect()
 }
 
 fn expected(rows: &[(&str, i64, i32)]) -> Vec<Row> {
@@ -128,6 +131,57 @@ async fn the_timer_moves_only_old_quiet_and_large_buckets_by_a_trusted_clock() {
     assert_eq!(counts.remote_bytes, remote.bytes);
     assert!(counts.file_bytes < files.iter().map(|file| file.bytes).sum::<u64>());
     site.assert_tidy("v", &vnode).await;
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn the_maintenance_task_starts_a_move() {
+    let site = site();
+    let vnode = site.create("v").await;
+    write_file(&vnode, &[("a", OLD_MS, 1)]).await;
+    eventually("a remote file", || {
+        site.clock.advance_ns(60 * MINUTE_NS);
+        vnode.mover.skip_delay();
+        vnode.maintenance.wake();
+        (vnode.counts().remote_files == 1).then_some(())
+    })
+    .await;
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn ssmigrate_names_a_bucket_that_waits_for_a_repair_and_moves_the_others() {
+    let site = site();
+    let vnode = site.with_remote_file("v").await;
+    let name = vnode.data_files().remove(0).name;
+    site.store.replace(&first_key(&vnode), None);
+    vnode.check_objects(false).await.unwrap();
+    write_file(&vnode, &[("a", OLD_MS, 1), ("a", OLD_MS + 10 * DAY_MS, 1)]).await;
+    let error = vnode.migrate(Direction::ToCold).await.unwrap_err();
+    assert!(error.code() == Code::ColdObjectLost && error.message().contains(&name), "{error}");
+    assert_eq!((vnode.counts().files, vnode.counts().remote_files), (3, 2));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn to_local_leaves_the_headroom_of_the_disk() {
+    let mut site = site();
+    // Its headroom is 1 MiB.
+    let disk = DiskSize { free_bytes: 1 << 20, total_bytes: 16 << 20 };
+    site.space = Arc::new(HeldSpace::new(None, Arc::new(move || Some(disk))));
+    let vnode = site.with_remote_file("v").await;
+    assert_eq!(vnode.migrate(Direction::ToLocal).await.unwrap_err().code(), Code::NoDiskSpace);
+    assert_eq!((vnode.counts().remote_files, site.store.requests().gets), (1, 0));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn to_local_does_not_succeed_during_a_split() {
+    let site = site();
+    let vnode = site.with_remote_file("v").await;
+    vnode.seal().await.unwrap();
+    let error = vnode.migrate(Direction::ToLocal).await.unwrap_err();
+    assert!(error.message().contains("is being split"), "{error}");
     vnode.close().await.unwrap();
 }
 

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -33,7 +34,8 @@ impl Vnode {
     }
 
     /// Checks the length of each object of this replica, and with `read` its content. `Ok` means that it finished;
-    /// [`lost_files`](Self::lost_files) then tells what it found. Without remote files it needs no cold tier.
+    /// [`lost_files`](Self::lost_files) then tells what it found. Without remote files it needs no cold tier. Reads
+    /// share the permits of moves, and on average their rate.
     ///
     /// # Errors
     /// The cold store is unavailable or not configured; [`Code::ShuttingDown`].
@@ -41,17 +43,35 @@ impl Vnode {
     pub fn check_objects(&self, read: bool) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let names = self.replica.state.read().store.remote_files(None);
-            // Reading one object already takes several requests at once.
-            for names in names.chunks(if read { 1 } else { CHECKS_AT_ONCE }) {
+            if read {
+                return self.replica.until_closing(Box::pin(self.read_objects(&names))).await;
+            }
+            for names in names.chunks(CHECKS_AT_ONCE) {
                 let checks = {
                     let state = self.replica.state.read();
                     let files = names.iter().filter_map(|name| state.store.pin_file(name));
-                    Vec::from_iter(files.map(|file| file.scrub_object(read)))
+                    Vec::from_iter(files.map(|file| file.scrub_object(false)))
                 };
                 self.replica.until_closing(Box::pin(try_join_all(checks))).await?;
             }
             Ok(())
         })
+    }
+
+    /// One at a time, because each already takes several requests at once.
+    async fn read_objects(&self, names: &[String]) -> Result<()> {
+        let mut pause = Duration::ZERO;
+        for name in names {
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+            }
+            let mut permit = self.replica.memory.scheduler.acquire_move().await?;
+            let file = self.replica.state.read().store.pin_file(name);
+            let Some(file) = file else { continue };
+            file.scrub_object(true).await?;
+            pause = permit.pause(file.meta.remote_bytes());
+        }
+        Ok(())
     }
 
     /// The remote files with an object that is known to be lost. [`damaged_files`](Self::damaged_files) and
