@@ -59,7 +59,7 @@ async fn before_their_level_one_option_is_discarded_and_the_rest_is_refused() {
 #[tokio::test]
 async fn without_a_cold_store_every_byte_is_local() {
     let f = Fixture::new().await;
-    f.sql("INSERT INTO t USING s TAGS (1) VALUES ('2020-01-01 00:00:00', 1)").await;
+    f.sql("INSERT INTO t USING s TAGS (1) VALUES (now - 30d, 1)").await;
     f.sql("FLUSH DATABASE d").await;
     f.sql("ALTER DATABASE d SS_KEEPLOCAL 1d").await;
     assert_eq!(code(&f, "SSMIGRATE DATABASE d").await, Code::TieringNotConfigured);
