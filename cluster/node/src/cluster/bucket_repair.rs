@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{Code, DnodeId, Error, Result};
 use vnode::Vnode;
@@ -10,6 +11,33 @@ use vnode::store::BucketKey;
 use super::connection::Lane;
 use super::host::Host;
 use super::snapshot;
+
+const OBSOLETE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Gives `work` up once the replica needs a snapshot or is to be deleted, because neither must wait for the cold store.
+pub(super) async fn unless_obsolete<T>(
+    host: &Host,
+    vnode: &Vnode,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let obsolete = async {
+        while !is_obsolete(host, vnode) {
+            tokio::time::sleep(OBSOLETE_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        outcome = work => outcome,
+        () = obsolete => Err(Error::text(Code::Conflict, "the replica is about to be replaced or deleted")),
+    }
+}
+
+fn is_obsolete(host: &Host, vnode: &Vnode) -> bool {
+    let metadata = host.peers.metadata();
+    let placement = metadata.placement(vnode.vgroup());
+    let is_kept = placement.is_some_and(|it| it.is_hosted_on(host.peers.id()) || it.target.is_some());
+    !is_kept || vnode.status().borrow().needs_snapshot
+}
 
 /// Tries every damaged bucket, and returns the first failure. Needs [`model::Feature::BucketRepair`].
 pub(super) async fn repair_buckets(host: &Host, vnode: &Arc<Vnode>) -> Result<()> {
@@ -62,6 +90,8 @@ async fn copy_from(host: &Host, vnode: &Arc<Vnode>, key: BucketKey, source: Dnod
     }
     let (connection, repair) = (peers.links.connection(source, Lane::Bulk)?, vnode.begin_repair(key)?);
     let (group, disk, staged) = (vnode.vgroup().0, Arc::clone(vnodes.disk()), vnodes.scratch()?);
-    let (copy, staged) = snapshot::download_bucket(connection, group, repair.request(), disk, staged).await?;
+    let download = snapshot::download_bucket(connection, group, repair.request(), disk, staged);
+    // Not the installation, which would go on in a directory that is being replaced.
+    let (copy, staged) = unless_obsolete(host, vnode, download).await?;
     repair.install(copy, staged.path().to_owned()).await
 }

@@ -18,7 +18,7 @@ use wal::Watermark;
 use super::host::{Host, HostRequest};
 use super::mnode::ClusterMnode;
 use super::rebuild::has_no_copy;
-use super::verification::{has_whole, require_whole, to_verify};
+use super::verification::{StoreOutage, has_whole, require_whole, to_verify};
 use super::wire::{PeerHandler, Service, decode, encode};
 use crate::local::control::{group_keys, idle_groups, owner_change, stable_order, topic_order};
 
@@ -111,14 +111,15 @@ async fn verify_move(host: &Host, vgroup: VgroupId, target: &[DnodeId]) -> Resul
         replicas.retain(|dnode| !(is_abandoned(dnode) && has_no_copy(*dnode, vgroup.0, &reports)));
     }
     let dnodes = to_verify(peers.id(), &replicas, target, is_online);
-    require_whole(&host.verdicts(vgroup, &dnodes, target).await?)
+    let outage = StoreOutage::of_move(&replicas, target, is_online);
+    require_whole(&host.verdicts(vgroup, &dnodes, target, outage).await?)
 }
 
 /// Fails unless each child is whole on one of the replicas that have `forked`.
 async fn verify_children(host: &Host, children: [VgroupId; 2], forked: &[DnodeId]) -> Result<()> {
     for child in children {
         // Each round waits for the running scrubs.
-        while !has_whole(&host.verdicts(child, forked, forked).await?)? {}
+        while !has_whole(&host.verdicts(child, forked, forked, StoreOutage::Proceed).await?)? {}
     }
     Ok(())
 }

@@ -21,7 +21,7 @@ use super::freshness::check_ready;
 use super::peers::{LEADER_TIMEOUT, Peers};
 use super::route::Route;
 use super::snapshot::{self, Receiver, SnapshotRequest};
-use super::verification::{Verdict, Verifications};
+use super::verification::{StoreOutage, Verdict, Verifications};
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
 use crate::local::data_dir;
 use crate::local::disk_watch::check_disk;
@@ -56,7 +56,7 @@ pub(super) enum HostRequest {
     /// With the number of a level that the callee has announced.
     RaiseFormat(u32),
     /// With the replicas after the change that asks. Needs [`Feature::BucketRepair`].
-    Verify(VgroupId, Vec<DnodeId>),
+    Verify(VgroupId, Vec<DnodeId>, StoreOutage),
     /// Needs [`Feature::Scrub`].
     StartScrub,
     /// Needs [`Feature::Scrub`].
@@ -154,6 +154,7 @@ impl Host {
         vgroup: VgroupId,
         dnodes: &[DnodeId],
         target: &[DnodeId],
+        outage: StoreOutage,
     ) -> Result<Vec<(DnodeId, Verdict)>> {
         let ask = |dnode: DnodeId| async move {
             // Another code could make the caller look for another leader.
@@ -161,17 +162,24 @@ impl Host {
                 let text = format!("cannot verify the replica on dnode {dnode}: {}", error.message());
                 Error::text(Code::Conflict, text)
             };
-            self.verdict(vgroup, dnode, target).await.map(|verdict| (dnode, verdict)).map_err(failed)
+            self.verdict(vgroup, dnode, target, outage).await.map(|verdict| (dnode, verdict)).map_err(failed)
         };
         join_all(Vec::from_iter(dnodes.iter().copied().map(ask))).await.into_iter().collect()
     }
 
-    async fn verdict(&self, vgroup: VgroupId, dnode: DnodeId, target: &[DnodeId]) -> Result<Verdict> {
+    async fn verdict(
+        &self,
+        vgroup: VgroupId,
+        dnode: DnodeId,
+        target: &[DnodeId],
+        outage: StoreOutage,
+    ) -> Result<Verdict> {
         if dnode == self.peers.id() {
-            return self.own_verdict(vgroup, target).await;
+            return self.own_verdict(vgroup, target, outage).await;
         }
         if self.peers.metadata().level().has(Feature::BucketRepair) {
-            return decode(&self.ask_now(dnode, HostRequest::Verify(vgroup, target.to_vec())).await?);
+            let request = HostRequest::Verify(vgroup, target.to_vec(), outage);
+            return decode(&self.ask_now(dnode, request).await?);
         }
         // The previous release only reports the damage that it knows of.
         let report: DnodeReport = decode(&self.ask_now(dnode, HostRequest::Report).await?)?;
@@ -180,11 +188,16 @@ impl Host {
         Ok(if note.is_empty() { Verdict::Whole } else { Verdict::Damaged(note) })
     }
 
-    async fn own_verdict(&self, vgroup: VgroupId, target: &[DnodeId]) -> Result<Verdict> {
+    async fn own_verdict(
+        &self,
+        vgroup: VgroupId,
+        target: &[DnodeId],
+        outage: StoreOutage,
+    ) -> Result<Verdict> {
         let Ok(vnode) = self.vnodes.get(vgroup) else {
             return Ok(Verdict::Damaged("the replica is not open".to_owned()));
         };
-        let has_scrubbed = self.verifications.has_scrubbed(&vnode, target).await?;
+        let has_scrubbed = self.verifications.has_scrubbed(&vnode, target, outage).await?;
         Ok(match self.reporter.vnode_defect(&vnode) {
             Some(damage) => Verdict::Damaged(damage.message().to_owned()),
             None if has_scrubbed => Verdict::Whole,
@@ -220,6 +233,8 @@ impl Host {
             .await
         });
         let (export, has_stubs) = exporting.await.map_err(raft::of_join)??;
+        // A file may have moved, or this replica may have taken over, since the first check.
+        receiver.check(to, usize::from(has_stubs), None)?;
         if let Some(vnode) = vnode.filter(|_| receiver != Receiver::Empty && has_stubs) {
             // A store that hangs must not delay the snapshots of other groups.
             drop(permit);
@@ -286,8 +301,8 @@ impl Host {
                 HostRequest::CanRead(vgroup, version) => {
                     return encode(&host.vnodes.get(vgroup)?.can_read(version).await);
                 }
-                HostRequest::Verify(vgroup, target) => {
-                    return encode(&host.own_verdict(vgroup, &target).await?);
+                HostRequest::Verify(vgroup, target, outage) => {
+                    return encode(&host.own_verdict(vgroup, &target, outage).await?);
                 }
                 HostRequest::RaiseFormat(number) => {
                     let level = ClusterLevel::from_number(number)

@@ -11,11 +11,11 @@ use mnode::Metadata;
 use model::{Backoff, Code, DnodeId, Error, Feature, Result, VgroupId};
 use rand::Rng as _;
 use routing::ClusterView as _;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use vnode::Vnode;
 
-use super::bucket_repair::repair_buckets;
+use super::bucket_repair::{repair_buckets, unless_obsolete};
 use super::connection::Lane;
 use super::follow::apply_options;
 use super::host::Host;
@@ -215,6 +215,11 @@ impl Reconciler {
 
     fn perform(&self, vgroup: VgroupId, action: Action) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            // Before the lock, because the repairs of other vgroups may wait for the cold store.
+            let _turn = match action {
+                Action::RepairObjects => Some(self.until_stopped(self.turn_to_repair(vgroup)).await?),
+                _ => None,
+            };
             let _changing = self.host.vnodes.lock(vgroup).await;
             match action {
                 Action::Open if self.host.vnodes.get(vgroup).is_ok() => Ok(()),
@@ -383,10 +388,15 @@ impl Reconciler {
         Ok(())
     }
 
+    async fn turn_to_repair(&self, vgroup: VgroupId) -> Result<SemaphorePermit<'_>> {
+        let vnode = self.host.vnodes.get(vgroup)?;
+        let turn = async { self.object_repairs.acquire().await.map_err(Error::internal) };
+        unless_obsolete(&self.host, &vnode, turn).await
+    }
+
     /// Replaces the time buckets with a lost object by local copies, which move to the cold store again later.
     async fn repair_objects(&self, vgroup: VgroupId) -> Result<()> {
         let vnode = self.host.vnodes.get(vgroup)?;
-        let _permit = self.object_repairs.acquire().await.map_err(Error::internal)?;
         let repaired = repair_buckets(&self.host, &vnode).await;
         let Some(lost) = lost_object(&vnode) else { return Ok(()) };
         Err(match repaired {
@@ -431,8 +441,13 @@ impl Reconciler {
             );
         }
         // No snapshot with stubs could replace it now, so it would stay closed for as long as the store fails.
-        if let Err(error) = self.until_stopped(vnode.check_objects(false)).await
-            && matches!(error.code(), Code::ColdStoreUnavailable | Code::TieringNotConfigured)
+        let checked =
+            self.until_stopped(unless_obsolete(&self.host, &vnode, vnode.check_objects(false))).await;
+        if let Err(error) = checked
+            && matches!(
+                error.code(),
+                Code::ColdStoreUnavailable | Code::TieringNotConfigured | Code::ShuttingDown | Code::Conflict
+            )
         {
             return Err(error);
         }

@@ -50,7 +50,9 @@ impl Receiver {
                 Code::TieringNotConfigured,
                 format_args!("dnode {dnode} has no [tiering], and the vgroup has files in the cold store"),
             )),
-            (Self::WithData, Some(lost)) => Err(lost),
+            (Self::WithData, Some(lost)) => {
+                Err(lost.about(format_args!("(dnode {dnode} keeps its replica, which may have a good copy)")))
+            }
             _ => Ok(()),
         }
     }

@@ -24,6 +24,29 @@ pub(super) enum Verdict {
     Damaged(String),
 }
 
+/// What a verification does if the cold store cannot confirm the objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum StoreOutage {
+    /// It fails, and the change waits.
+    Wait,
+    /// It goes by the local files and the losses that are known. This is for changes that give up only offline replicas:
+    /// meanwhile the vgroup lacks a replica or, during a split, takes no writes.
+    Proceed,
+}
+
+impl StoreOutage {
+    /// For the move from `replicas` to `target`.
+    pub fn of_move(replicas: &[DnodeId], target: &[DnodeId], is_online: impl Fn(DnodeId) -> bool) -> Self {
+        let deletes_online = replicas.iter().any(|dnode| !target.contains(dnode) && is_online(*dnode));
+        if deletes_online { Self::Wait } else { Self::Proceed }
+    }
+
+    fn excuses(self, error: &Error) -> bool {
+        self == Self::Proceed
+            && matches!(error.code(), Code::ColdStoreUnavailable | Code::TieringNotConfigured)
+    }
+}
+
 /// The scrubs that changes of replicas have started on this node.
 #[derive(Debug, Default)]
 pub(super) struct Verifications(Mutex<BTreeMap<VgroupId, Run>>);
@@ -32,6 +55,7 @@ pub(super) struct Verifications(Mutex<BTreeMap<VgroupId, Run>>);
 struct Run {
     /// The replicas after the change.
     target: Vec<DnodeId>,
+    outage: StoreOutage,
     /// A rebuilt replica is another one.
     vnode: Weak<Vnode>,
     used: Instant,
@@ -40,8 +64,13 @@ struct Run {
 
 impl Verifications {
     /// Whether `vnode` has been scrubbed for the change to `target`. The first call starts that.
-    pub async fn has_scrubbed(&self, vnode: &Arc<Vnode>, target: &[DnodeId]) -> Result<bool> {
-        let mut outcome = self.start(vnode, target);
+    pub async fn has_scrubbed(
+        &self,
+        vnode: &Arc<Vnode>,
+        target: &[DnodeId],
+        outage: StoreOutage,
+    ) -> Result<bool> {
+        let mut outcome = self.start(vnode, target, outage);
         let ended = async { outcome.wait_for(Option::is_some).await.ok().and_then(|ended| ended.clone()) };
         let Ok(ended) = timeout(WAIT_MAX, ended).await else { return Ok(false) };
         let scrubbed = ended.unwrap_or_else(|| Err(Error::internal("the scrub ended without a result")));
@@ -52,24 +81,39 @@ impl Verifications {
         self.0.lock().remove(&vgroup);
     }
 
-    fn start(&self, vnode: &Arc<Vnode>, target: &[DnodeId]) -> watch::Receiver<Option<Result<()>>> {
+    fn start(
+        &self,
+        vnode: &Arc<Vnode>,
+        target: &[DnodeId],
+        outage: StoreOutage,
+    ) -> watch::Receiver<Option<Result<()>>> {
         let (mut runs, weak) = (self.0.lock(), Arc::downgrade(vnode));
         runs.retain(|_, run| run.used.elapsed() < UNUSED_MAX);
         let known = runs.get_mut(&vnode.vgroup());
-        if let Some(run) = known.filter(|run| run.target == target && run.vnode.ptr_eq(&weak)) {
+        if let Some(run) =
+            known.filter(|run| run.target == target && run.outage == outage && run.vnode.ptr_eq(&weak))
+        {
             run.used = Instant::now();
             return run.outcome.clone();
         }
         let (sender, outcome) = watch::channel(None);
-        let run =
-            Run { target: target.to_vec(), vnode: weak, used: Instant::now(), outcome: outcome.clone() };
+        let run = Run {
+            target: target.to_vec(),
+            outage,
+            vnode: weak,
+            used: Instant::now(),
+            outcome: outcome.clone(),
+        };
         runs.insert(vnode.vgroup(), run);
         let vnode = Arc::clone(vnode);
         // It outlasts the question, and ends with the vnode or when its run is forgotten.
         tokio::spawn(async move {
             let scrubbing = async {
                 vnode.scrub_now().await?;
-                vnode.check_objects(false).await
+                match vnode.check_objects(false).await {
+                    Err(error) if outage.excuses(&error) => Ok(()),
+                    checked => checked,
+                }
             };
             tokio::select! {
                 biased;
@@ -144,6 +188,17 @@ mod tests {
         assert_eq!(check(1, &[1, 2, 3], &[1, 2, 4], 3), [1]);
         assert_eq!(check(2, &[1], &[2], 0), [2]);
         assert!(check(1, &[1], &[1, 2, 3], 0).is_empty());
+    }
+
+    #[test]
+    fn only_a_move_that_deletes_an_online_replica_waits_for_the_cold_store() {
+        let replicas = [1, 2, 3].map(DnodeId);
+        let outage = |target: &[DnodeId]| StoreOutage::of_move(&replicas, target, |dnode| dnode.0 != 3);
+        let unavailable = Error::of(Code::ColdStoreUnavailable);
+        assert!(outage(&[1, 2, 4].map(DnodeId)).excuses(&unavailable));
+        assert!(!outage(&[1, 2, 4].map(DnodeId)).excuses(&Error::of(Code::Io)));
+        assert!(!outage(&[1, 3, 4].map(DnodeId)).excuses(&unavailable));
+        assert!(!outage(&[DnodeId(1)]).excuses(&unavailable));
     }
 
     #[test]
