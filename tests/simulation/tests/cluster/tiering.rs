@@ -109,6 +109,19 @@ impl Tiered {
         Ok((leader, if leader == DNODES[2] { DNODES[1] } else { DNODES[2] }))
     }
 
+    /// Returns once the client's node has noticed.
+    async fn power_off(&self, faults: &mut Faults, dnode: DnodeId) -> Result<()> {
+        faults.inject(Fault::PowerLoss(dnode)).await;
+        wait_until("the node is offline", || !self.client.node.components.cluster.is_online(dnode)).await
+    }
+
+    /// Moves the vgroup to the other three nodes.
+    async fn move_from(&self, left_out: DnodeId) -> Result<()> {
+        let (vgroup, dnodes) = (self.vgroup, DNODES.into_iter().filter(|dnode| *dnode != left_out).collect());
+        self.client.change_cluster(ClusterChange::Redistribute { vgroup, dnodes }).await?;
+        wait_long("the move ends", || !replicas(&self.cluster, vgroup).contains(&left_out)).await
+    }
+
     async fn keep_local(&self, minutes: u32) -> Result<()> {
         let (name, changes) = (DATABASE.to_owned(), vec![DatabaseChange::SsKeepLocalMinutes(minutes)]);
         self.client.execute("ALTER DATABASE", MetadataChange::AlterDatabase { name, changes }).await
@@ -263,15 +276,21 @@ fn a_lost_object_is_repaired_and_replaces_no_good_copy() {
         drop(before);
 
         // The follower, whose copy is now local, falls behind the WAL.
-        faults.inject(Fault::PowerLoss(follower)).await;
+        tiered.power_off(faults, follower).await?;
         let leading = tiered.replica(leader)?;
         let end = leading.positions().end();
-        for _ in 0..150 {
-            client.write(Kind::Row, client.next_slot_in(vgroup)?).await?;
+        for round in 0.. {
+            ensure(round < 20, "the leader deletes segments")?;
+            for _ in 0..50 {
+                client.write(Kind::Row, client.next_slot_in(vgroup)?).await?;
+            }
+            client.flush().await?;
+            sleep(Duration::from_secs(5)).await;
+            tiered.route()?.maintain(Maintenance::Trim).await?;
+            if leading.positions().retained > end {
+                break;
+            }
         }
-        client.flush().await?;
-        tiered.route()?.maintain(Maintenance::Trim).await?;
-        wait_long("the leader deletes segments", || leading.positions().retained > end).await?;
         let offline = tiered.route()?.migrate(Direction::ToCold).await;
         fails_with(&offline, Code::DnodeOffline)?;
         ensure(
@@ -290,6 +309,32 @@ fn a_lost_object_is_repaired_and_replaces_no_good_copy() {
         store.set_fault(None);
         wait_long("the snapshot is installed", || cluster.is_whole()).await?;
         ensure(tiered.object(follower) != Some(lost), "the follower gets no stub of the lost object")
+    });
+}
+
+#[test]
+fn a_dead_node_is_replaced_without_the_store_and_a_move_keeps_the_only_good_object() {
+    play(0, (Wal::Retained, SETTINGS, &DNODES[..]), async |faults, tiered| {
+        let Tiered { cluster, store, vgroup, .. } = tiered;
+        let (leader, follower) = tiered.roles()?;
+        tiered.power_off(faults, follower).await?;
+        store.set_fault(Some(StoreFault::Hang));
+        tiered.move_from(follower).await?;
+        store.set_fault(None);
+        faults.inject(Fault::Heal).await;
+        wait_long("the node is back", || cluster.is_whole()).await?;
+
+        // The new replica shares an object. The replica that has its own leaves.
+        let lost = tiered.object(DNODES[3]).unwrap();
+        let has_own = |dnode: &DnodeId| tiered.object(*dnode) != Some(lost);
+        let leaving = replicas(cluster, *vgroup).into_iter().find(has_own).unwrap();
+        store.replace(&lost.key(0), None);
+        tiered.move_from(leaving).await?;
+        wait_long("the replicas are open", || cluster.is_whole()).await?;
+        ensure(leaving == leader || has_own(&leader), "the replica that stays is repaired first")?;
+        // It may have got its copy before the repair.
+        tiered.scrub(follower, false).await?;
+        wait_long("all are repaired", || replicas(cluster, *vgroup).iter().all(has_own)).await
     });
 }
 
