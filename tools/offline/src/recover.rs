@@ -112,6 +112,10 @@ fn describe(survey: &Survey) -> Vec<String> {
              [tiering], and run SCRUB to check their objects"
                 .to_owned(),
         );
+        lines.push(
+            "the new server never deletes those objects, but the old cluster would: do not start its nodes again"
+                .to_owned(),
+        );
     }
     lines.push("writes, deletes, schema changes and grants after these versions may be missing".to_owned());
     for (group, topics) in &survey.groups {
