@@ -86,6 +86,8 @@ mod subscribe_command;
 mod support;
 mod table_keep;
 mod tags;
+#[cfg(target_os = "linux")]
+mod tiering;
 mod time_zone;
 mod tmq_conformance;
 mod topic_impact;

@@ -1,84 +1,17 @@
 //! Backups in S3, against servers that the tests start on loopback.
 
-use std::fs::{self, File};
-use std::net::TcpStream;
-use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
-use std::sync::LazyLock;
-use std::time::{Duration, Instant};
-
-use tempfile::TempDir;
+use std::process::{Command, Output};
 
 use super::repository::{MORE, SETUP, assert_failed, succeeded, sum_after_restore};
-use crate::support::{PATIENCE, ReservedPort, Server, fetch, tidemark};
+use crate::support::s3::{S3, isolate};
+use crate::support::{ReservedPort, Server, tidemark};
 
 const DEST: &str = "s3://backups/site one/db";
-const KEY: &str = "tidemark-test";
-const SECRET: &str = "not-a-secret";
-
-static PYTHON: LazyLock<PathBuf> = LazyLock::new(|| fetch(&["python", "requirements-s3.txt"]));
-
-/// An S3 server with the bucket `backups`. It is killed when dropped.
-struct S3 {
-    process: Child,
-    port: ReservedPort,
-    dir: TempDir,
-}
 
 impl S3 {
-    fn moto() -> Self {
-        let port = ReservedPort::new();
-        let mut command = Command::new(&*PYTHON);
-        command.args(["-m", "moto.server", "-H", "127.0.0.1", "-p", &port.address.port().to_string()]);
-        Self::start(command, port, TempDir::new().unwrap())
-    }
-
-    /// Unlike moto, it checks signatures.
-    fn seaweedfs() -> Self {
-        let (port, dir) = (ReservedPort::new(), TempDir::new().unwrap());
-        let mut command = Command::new(fetch(&["conda", "seaweedfs=4.18"]).join("bin/weed"));
-        command.args(["server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false"]);
-        command.args(["-master.volumeSizeLimitMB=64", "-volume.max=32", "-s3", "-s3.port.iceberg=0"]);
-        command.args(["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"]);
-        command.arg(format!("-s3.port={}", port.address.port()));
-        let others =
-            ["master", "volume", "filer"].map(|part| [format!("{part}.port"), format!("{part}.port.grpc")]);
-        let mut reserved = Vec::new();
-        for flag in others.into_iter().flatten().chain(["s3.port.grpc".to_owned()]) {
-            let port = ReservedPort::new();
-            command.arg(format!("-{flag}={}", port.address.port()));
-            reserved.push(port);
-        }
-        Self::start(command, port, dir)
-    }
-
-    fn start(mut command: Command, port: ReservedPort, dir: TempDir) -> Self {
-        let log = dir.path().join("log");
-        isolate(&mut command, &port).current_dir(dir.path()).env("HOME", dir.path());
-        let process = command.stdout(Stdio::null()).stderr(File::create(&log).unwrap()).spawn().unwrap();
-        let mut s3 = Self { process, port, dir };
-        let deadline = Instant::now() + PATIENCE;
-        while TcpStream::connect(s3.port.address).is_err() {
-            let is_running = s3.process.try_wait().unwrap().is_none();
-            assert!(is_running && Instant::now() < deadline, "{}", fs::read_to_string(&log).unwrap());
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        s3.python("s3.create_bucket(Bucket='backups')");
-        s3
-    }
-
-    /// Runs Python code that has a boto3 client `s3`, and returns its output.
-    fn python(&self, code: &str) -> String {
-        let mut command = Command::new(&*PYTHON);
-        isolate(&mut command, &self.port).env("HOME", self.dir.path());
-        succeeded(
-            command.args(["-c", &format!("import boto3\ns3 = boto3.client('s3')\n{code}")]).output().unwrap(),
-        )
-    }
-
     fn command(&self, args: &[&str]) -> Command {
         let mut command = tidemark();
-        isolate(&mut command, &self.port).args(args);
+        isolate(&mut command, self.address()).args(args);
         command
     }
 
@@ -87,27 +20,8 @@ impl S3 {
     }
 }
 
-impl Drop for S3 {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-/// Replaces the environment, so that no real credentials, endpoint or proxy can be used.
-fn isolate<'a>(command: &'a mut Command, port: &ReservedPort) -> &'a mut Command {
-    let kept = std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "LD_LIBRARY_PATH");
-    command.env_clear().envs(kept).stdin(Stdio::null()).envs([
-        ("AWS_ACCESS_KEY_ID", KEY),
-        ("AWS_SECRET_ACCESS_KEY", SECRET),
-        ("AWS_DEFAULT_REGION", "us-east-1"),
-        ("AWS_ENDPOINT_URL", &format!("http://{}", port.address)),
-        ("AWS_METADATA_ENDPOINT", &format!("http://{}", port.address)),
-        ("AWS_EC2_METADATA_DISABLED", "true"),
-    ])
-}
-
 fn back_up_prune_restore_and_damage(s3: &S3) {
+    s3.python("s3.create_bucket(Bucket='backups')");
     let mut server = Server::start();
     server.sql(SETUP);
     let host = server.address().to_owned();
@@ -122,7 +36,7 @@ fn back_up_prune_restore_and_damage(s3: &S3) {
     assert_eq!(sum_after_restore(&mut server, |dir| s3.run(&["restore", DEST, "--data-dir", dir])), "6");
 
     // The flag overrides the variable.
-    let endpoint = format!("http://{}", s3.port.address);
+    let endpoint = format!("http://{}", s3.address());
     let mut verify = s3.command(&["backup", DEST, "--verify", "--s3-endpoint", &endpoint]);
     assert!(succeeded(verify.env("AWS_ENDPOINT_URL", "none").output().unwrap()).ends_with(" ok\n"));
 
@@ -157,6 +71,6 @@ fn extended_backups_work_in_seaweedfs() {
 fn missing_credentials_are_reported_without_a_request() {
     let port = ReservedPort::new();
     let mut command = tidemark();
-    isolate(&mut command, &port).env_remove("AWS_ACCESS_KEY_ID").env_remove("AWS_SECRET_ACCESS_KEY");
+    isolate(&mut command, port.address).env_remove("AWS_ACCESS_KEY_ID").env_remove("AWS_SECRET_ACCESS_KEY");
     assert_failed(command.args(["backup", DEST, "--list"]).output().unwrap(), "0x6f79", "no S3 credentials");
 }

@@ -19,7 +19,7 @@ mod finalize;
 mod forwarding;
 mod full_disk;
 mod history;
-mod http;
+pub(crate) mod http;
 mod joining;
 mod kafka;
 mod links;

@@ -17,7 +17,7 @@ use client::Connection;
 use crate::support::{PATIENCE, query};
 
 /// The rows of a query as comma-separated text, sorted. A timestamp is its number of ticks.
-async fn sorted_rows(connection: &Connection, sql: &str) -> Vec<String> {
+pub(crate) async fn sorted_rows(connection: &Connection, sql: &str) -> Vec<String> {
     let text = |value| match value {
         client::Value::Timestamp(ticks) => ticks.to_string(),
         client::Value::Text(text) => text,

@@ -12,6 +12,7 @@ mod clients;
 #[cfg(target_os = "linux")]
 mod cluster;
 mod cluster_options;
+mod console;
 mod data;
 #[cfg(target_os = "linux")]
 mod fake_clock;
@@ -28,6 +29,8 @@ pub mod postgres;
 mod previous_level;
 #[cfg(target_os = "linux")]
 mod proxy;
+#[cfg(target_os = "linux")]
+pub mod s3;
 mod sdk;
 mod segments;
 mod server;
@@ -46,6 +49,7 @@ pub use clients::{
 #[cfg(target_os = "linux")]
 pub use cluster::{Cluster, SECRET, Turn};
 pub use cluster_options::ClusterOptions;
+pub use console::{console_page, console_query};
 pub use data::{Csv, Dataset};
 #[cfg(target_os = "linux")]
 pub use fake_clock::FakeClock;

@@ -101,6 +101,11 @@ impl Server {
         self.secret = secret.map(str::to_owned);
     }
 
+    /// Replaces the environment variables from the next start on.
+    pub fn set_variables(&mut self, variables: Vec<Variable>) {
+        self.variables = variables;
+    }
+
     /// Its log so far, over all starts.
     pub fn log(&self) -> String {
         self.log.text()

@@ -1,11 +1,9 @@
 //! The alerts, dashboards and saved queries of formats 10 and 11 keep working.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use super::fixture::{Fixture, ROUNDS, WITHOUT_EXECUTOR, await_rows, rows};
-use crate::support::{PATIENCE, POLL_INTERVAL, Server};
+use crate::support::{PATIENCE, POLL_INTERVAL, Server, console_page};
 
 fn start(fixture: &str) -> Server {
     let mut server = Fixture::named(fixture).unpack();
@@ -99,22 +97,6 @@ fn alerts_of_format_11_keep_their_options_and_their_state() {
         let page = console_page(&server, &format!("dashboards/view?name=solar_{round}"));
         assert!(["Europe/Madrid", "Power"].iter().all(|text| page.contains(text)), "{page}");
     }
-}
-
-/// The response that root gets.
-fn console_page(server: &Server, path: &str) -> String {
-    let send = |head: &str, body: &str| {
-        let address = server.http_address();
-        let mut socket = TcpStream::connect(address).unwrap();
-        let common = format!("Host: {address}\r\nConnection: close\r\nContent-Length: {}", body.len());
-        write!(socket, "{head}\r\n{common}\r\nx-csrf-token: none\r\n\r\n{body}").unwrap();
-        let mut response = String::new();
-        socket.read_to_string(&mut response).unwrap();
-        response
-    };
-    let login = send("POST /console/login HTTP/1.1", "user=root&password=taosdata");
-    let cookie = login.lines().find_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next()).unwrap();
-    send(&format!("GET /console/{path} HTTP/1.1\r\nCookie: {cookie}"), "")
 }
 
 #[test]

@@ -4,7 +4,7 @@ mod alerts;
 mod backups;
 mod damaged_metadata;
 mod data_directory;
-mod fixture;
+pub(crate) mod fixture;
 mod kafka;
 mod sdk_0_1;
 mod sdk_0_2;
