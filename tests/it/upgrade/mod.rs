@@ -14,4 +14,5 @@ mod services;
 #[cfg(target_os = "linux")]
 mod sessions;
 mod sink_example;
+mod tiering;
 mod unread;
