@@ -5,6 +5,7 @@ import time
 from abc import ABC, abstractmethod
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from hashlib import sha256
 
 import confluent_kafka
 import pytest
@@ -537,6 +538,40 @@ class QueuedRetained(Behavior):
         assert all(self.is_queued(node) for node in self.cluster.nodes)
 
 
+class KeepLocal(Behavior):
+    """Both releases accept SS_KEEPLOCAL, and discard it at the old level."""
+
+    # The hashes make the file larger than its stub.
+    ROWS = [{"digest": sha256(str(n).encode()).hexdigest()} for n in range(1_000)]
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE tiered VGROUPS 1 REPLICA 3 KEEP 36500 SS_KEEPLOCAL 1d")
+        cluster.sql("CREATE TABLE tiered.t (ts TIMESTAMP, digest VARCHAR(64))")
+        values = " ".join(f"({1_700_000_000_000 + n}, '{row['digest']}')" for n, row in enumerate(self.ROWS))
+        cluster.sql(f"INSERT INTO tiered.t VALUES {values}")
+        cluster.sql("FLUSH DATABASE tiered")
+
+    def assert_state(self, has_option: bool, stubs: int) -> None:
+        for node in self.cluster.nodes:
+            assert ("SS_KEEPLOCAL" in str(node.sql("SHOW CREATE DATABASE tiered"))) == has_option, node
+            assert len(list(node.data.glob("vnode/*/data/*.stub"))) == stubs, node
+            assert node.sql("SELECT digest FROM tiered.t ORDER BY ts") == self.ROWS
+
+    def assert_old(self) -> None:
+        for node in self.cluster.nodes:
+            node.sql("ALTER DATABASE tiered SS_KEEPLOCAL 1d")
+            assert not node.cold.exists()
+        self.assert_state(has_option=False, stubs=0)
+
+    def assert_new(self) -> None:
+        self.assert_state(has_option=False, stubs=0)
+        self.cluster.sql("ALTER DATABASE tiered SS_KEEPLOCAL 1d")
+        self.cluster.sql("SSMIGRATE DATABASE tiered")
+        eventually(lambda: self.assert_state(has_option=True, stubs=1))
+        assert sum(row["downloaded_bytes"] for row in self.cluster.sql("SHOW TIERING")) > 0
+
+
 # The group limit is checked before its groups disappear, and the wait for that overlaps with the other checks.
 # The topic limit leaves no room for further topics.
 BEHAVIORS: list[type[Behavior]] = [
@@ -554,5 +589,6 @@ BEHAVIORS: list[type[Behavior]] = [
     SharedKafkaName,
     SharedPayload,
     KafkaCoordinator,
+    KeepLocal,
     TopicLimit,
 ]

@@ -4,6 +4,7 @@ It prepares the upgraded cluster and yields the statement, which must be refused
 `yield` runs once the statement has succeeded. It checks the effect, and leaves the cluster healthy.
 """
 
+import json
 import shutil
 import subprocess
 from collections.abc import Callable
@@ -180,3 +181,32 @@ def alert_on_a_query(cluster):
     wait_until("the alarm is raised", lambda: cluster.sql("SHOW ALARMS ACTIVE LIKE 'asking'"))
     cluster.sql("DROP ALERT asking")
     cluster.sql("DROP DATABASE asked")
+
+
+def assert_default_policy(cluster, database, name):
+    for node in cluster.nodes:
+        answer = json.loads(node.request(f"/query?q=SHOW+RETENTION+POLICIES+ON+{database}"))
+        assert [row[0] for row in answer["results"][0]["series"][0]["values"] if row[-1]] == [name]
+
+
+@feature
+def create_with_default_policy(cluster):
+    yield "CREATE DATABASE yearly VGROUPS 1 DEFAULT_POLICY 'one_year'"
+    assert_default_policy(cluster, "yearly", "one_year")
+    cluster.sql("DROP DATABASE yearly")
+
+
+@feature
+def alter_default_policy(cluster):
+    cluster.sql("CREATE DATABASE renamed VGROUPS 1 DEFAULT_POLICY 'autogen'")
+    assert_default_policy(cluster, "renamed", "autogen")
+    yield "ALTER DATABASE renamed DEFAULT_POLICY 'one_year'"
+    assert_default_policy(cluster, "renamed", "one_year")
+    cluster.sql("DROP DATABASE renamed")
+
+
+@feature
+def migrate(cluster):
+    """`KeepLocal` in behaviors.py checks that files move."""
+    yield "SSMIGRATE DATABASE plant"
+    assert {row["remote_bytes"] for row in cluster.sql("SHOW TIERING")} == {0}

@@ -64,6 +64,8 @@ class Server:
     def __init__(self, directory, stack, name):
         self.name, self.log, self.stdout = name, directory / f"{name}.log", directory / f"{name}.stdout"
         self.release = self.process = None
+        # Further environment variables.
+        self.variables = {}
         # From the ready line until just before a signal.
         self.is_up = False
         self.starts = 0
@@ -83,7 +85,7 @@ class Server:
         with self.log.open("a") as log, self.stdout.open("w") as stdout:
             print(f"--- {release.binary}", file=log, flush=True)
             command = [release.binary, "serve", *self.arguments()]
-            self.process = subprocess.Popen(command, env=ENVIRONMENT, stdout=stdout, stderr=log)
+            self.process = subprocess.Popen(command, env=ENVIRONMENT | self.variables, stdout=stdout, stderr=log)
 
     def is_ready(self):
         return self.stdout.read_text().startswith("ready")
@@ -145,7 +147,9 @@ class Dnode(Server):
     def __init__(self, directory, stack, name):
         self.addresses = {listener: address(stack.enter_context(reserved_port())) for listener in self.LISTENERS}
         super().__init__(directory, stack, name)
-        self.data = directory / name
+        self.data, self.cold = directory / name, directory / "cold"
+        # The old release ignores these. It would refuse `[tiering]` in a file.
+        self.variables = {"TIDEMARK_TIERING_URL": str(self.cold), "TIDEMARK_TIERING_FILE_BYTES_MIN": "1"}
         self.grpc = self.endpoint = self.addresses["grpc"]
         self.id, self.seeds = None, []
         # The listeners that the next start leaves off.
