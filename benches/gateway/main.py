@@ -22,6 +22,7 @@ import schemas
 import scrub
 import sinks
 import sources
+import tiering
 import vgroups
 from servers import TARGET
 
@@ -67,16 +68,18 @@ COMPARISONS: dict[str, Callable[[Path, Path, int], Iterator[str]]] = {
 # The ratios of the other workloads are of rates.
 LOWER_IS_BETTER = {"ingest-memory", "schema-changes", "sparse", "widths", "idle", "point-query", "mqtt-sessions"}
 LOWER_IS_BETTER |= {"postgres-prepared", "postgres-idle", "postgres-fetch", "kafka-latency", "kafka-idle"}
-LOWER_IS_BETTER |= {"idle-vgroups", "old-backlog-cost", "holding-groups", "alerts", "influxql"}
+LOWER_IS_BETTER |= {"idle-vgroups", "old-backlog-cost", "holding-groups", "alerts", "influxql", "tiering"}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("workloads", nargs="+", choices=[*WORKLOADS, *COMPARISONS, "all"])
+    parser.add_argument("workloads", nargs="+", choices=[*WORKLOADS, *COMPARISONS, "tiering", "all"])
     parser.add_argument("--tidemark", type=Path, default=TARGET / "release/tidemark", help="the binary to measure")
     parser.add_argument("--earlier", type=Path, help=f"the reference of {', '.join(COMPARISONS)}")
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--tiering-mib", type=int, default=1024, help="the size of the files that tiering moves")
     args = parser.parse_args()
+    WORKLOADS["tiering"] = partial(tiering.targets, args.tiering_mib)
     for name, comparison in COMPARISONS.items():
         if args.earlier:
             WORKLOADS[name] = partial(comparison, args.earlier)
