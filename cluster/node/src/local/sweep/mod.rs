@@ -2,9 +2,8 @@
 //!
 //! A vnode never deletes an object, because replicas, the children of a split and backups share them.
 //!
-//! Highest first: `alone` serves a single node, this file runs sweeps periodically,
-//! `round` is one sweep, `census` finds the names that a node uses, `plan` makes the decisions, and `format`
-//! fixes what a sweep keeps in the store.
+//! Highest first: `alone` serves a single node, this file runs sweeps periodically, `round` is one sweep, `census` finds the
+//! names that a node uses, `plan` makes the decisions, and `format` fixes what a sweep keeps in the store.
 
 pub(super) mod alone;
 mod census;
