@@ -101,7 +101,10 @@ impl Sweeper {
                 .and_then(|metadata| metadata.store_id());
             if let Some(store_id) = known {
                 tier.cold.set_store_id(store_id);
-                self.sweep_periodically(tier, site, &metadata).await;
+                tokio::join!(
+                    self.protect_inherited(tier, store_id),
+                    self.sweep_periodically(tier, site, &metadata)
+                );
             }
             // Also without sweeps, because the caller's `site` serves the uploads.
             std::future::pending::<()>().await;
@@ -111,6 +114,19 @@ impl Sweeper {
             biased;
             () = stopped => {}
             () = sweeping => {}
+        }
+    }
+
+    /// Repeats [`round::stop_other_sweeps`] until it succeeds. It makes no request unless this server was recovered.
+    async fn protect_inherited(&self, tier: &Tier, store_id: u64) {
+        loop {
+            let outcome = match self.census(Scope::Names).await {
+                Ok(census) => round::stop_other_sweeps(&tier.marked, store_id, &census).await,
+                Err(error) => Err(error),
+            };
+            let Err(error) = outcome else { return };
+            tracing::warn!(%error, "cannot protect the objects of a recovered server from its old cluster, will retry");
+            sleep(RETRY_PAUSE_MAX).await;
         }
     }
 

@@ -21,6 +21,8 @@ const MARKER_TEXT: &[u8] = b"Tidemark keeps data files here. Do not delete or ch
 const STOP_TEXT: &[u8] =
     b"Two servers with the same identity have swept these objects: one is a copy of the other.\n\
     Delete this object once only one of them is left.\n";
+const RECOVERED_TEXT: &[u8] = b"A server that was made by `tidemark recover` uses these objects.\n\
+    Delete this object only if that server is gone for good.\n";
 
 /// The mnode and the nodes, as the mnode's leader sees them.
 #[async_trait]
@@ -59,6 +61,21 @@ pub(super) struct Round<'a> {
     pub unused: Duration,
     /// For the next token.
     pub random: u32,
+}
+
+/// Stops the sweeps of the other servers whose objects the stubs in `census` name. A recovered server has a new store id,
+/// and its old cluster would delete them.
+pub(super) async fn stop_other_sweeps(store: &MarkedStore, own_id: u64, census: &Census) -> Result<()> {
+    let mut others = BTreeSet::from_iter(census.stubs.iter().map(|(store_id, _)| *store_id));
+    others.remove(&own_id);
+    for store_id in others {
+        store.check_marker(store_id).await?;
+        let key = stop_key(store_id);
+        if store.inner.length(&key).await?.is_none() {
+            store.inner.put(&key, Bytes::from_static(RECOVERED_TEXT)).await?;
+        }
+    }
+    Ok(())
 }
 
 impl Round<'_> {
@@ -155,8 +172,11 @@ impl Round<'_> {
             self.store.inner.put(&key, Bytes::from_static(STOP_TEXT)).await?;
         }
         self.delete_tokens(listing).await?;
-        Ok(Error::text(Code::Conflict, "a copy of this server has swept the cold store too")
-            .hint(format!("stop one of the two for good, and then delete {}/{key}", self.store.url)))
+        Ok(Error::text(
+            Code::Conflict,
+            "a copy of this server has swept the cold store too, or uses its objects",
+        )
+        .hint(format!("stop one of the two for good, and then delete {}/{key}", self.store.url)))
     }
 
     async fn names_in_use(&self, token: SweepToken) -> Result<BTreeSet<ObjectName>> {

@@ -296,6 +296,20 @@ async fn a_copy_stops_all_sweeps_until_the_operator_removes_the_marker() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_recovered_server_stops_the_sweeps_of_its_old_cluster() {
+    let old = World::used();
+    let store = MarkedStore::new(Arc::new(old.memory.clone()), "memory");
+    let census = Census { stubs: vec![(STORE_ID, 1)], ..Census::default() };
+    round::stop_other_sweeps(&store, STORE_ID, &census).await.unwrap();
+    assert_eq!(old.memory.requests().all, 0);
+    assert_eq!(old.sweep_after(0).await.unwrap().unused, 1);
+
+    round::stop_other_sweeps(&store, STORE_ID + 1, &census).await.unwrap();
+    assert!(old.sweep_after(UNUSED_HOURS).await.unwrap_err().help().contains("sweeps-stopped"));
+    assert_eq!(old.objects(), BTreeSet::from([1]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn another_store_gets_the_marker_only_if_no_node_has_a_stub() {
     let world = World::new(0, MemoryStore::default());
     assert_eq!(world.sweep_after(0).await.unwrap(), Swept::default());
