@@ -70,8 +70,8 @@ fn doubt(vnodes: &Vnodes, clock: &SystemClock) -> Option<String> {
         return Some("its clock is in doubt".to_owned());
     }
     // Its directory may be elsewhere, and come back.
-    let lost = vnodes.slots().into_iter().find(|(_, slot)| matches!(slot, Slot::Lost(_)));
-    lost.map(|(vgroup, _)| format!("vgroup {vgroup} is offline"))
+    let closed = vnodes.slots().into_iter().find(|(_, slot)| !matches!(slot, Slot::Online(_)));
+    closed.map(|(vgroup, _)| format!("vgroup {vgroup} is offline"))
 }
 
 /// Blocks.
@@ -89,10 +89,19 @@ pub(super) fn find_stubs(
     for entry in entries {
         stubs.extend(ObjectName::from_stub_name(&entry.name));
         let path = dir.join(&entry.name);
-        let is_dir = entry.is_dir || (depth < LINK_DEPTH_MAX && path.is_dir());
+        let is_dir = entry.is_dir || (depth < LINK_DEPTH_MAX && leads_to_dir(&path)?);
         if is_dir && depth < DEPTH_MAX && ![CACHE_DIR, "lost+found"].contains(&entry.name.as_str()) {
             find_stubs(disk, &path, depth + 1, stubs)?;
         }
     }
     Ok(())
+}
+
+/// Follows a symbolic link. A disk that fails must not pass for one without stubs. Blocks.
+fn leads_to_dir(path: &Path) -> Result<bool> {
+    match std::fs::metadata(path) {
+        Ok(target) => Ok(target.is_dir()),
+        Err(cause) if matches!(cause.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(false),
+        Err(cause) => Err(io_error("cannot search a directory for stubs", path, cause)),
+    }
 }

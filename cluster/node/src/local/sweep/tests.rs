@@ -350,6 +350,10 @@ fn stubs_are_found_in_temporary_and_linked_directories_and_a_transit_changes_the
     let mut stubs = BTreeSet::new();
     census::find_stubs(&*disk, dir.path(), 0, &mut stubs).unwrap();
     assert_eq!(stubs, BTreeSet::from([1, 2, 3].map(name)));
+
+    // A link that cannot be followed may hide stubs.
+    std::os::unix::fs::symlink("4", dir.path().join("vnode/4")).unwrap();
+    assert_eq!(census::find_stubs(&*disk, dir.path(), 0, &mut stubs).unwrap_err().code(), Code::Io);
 }
 
 #[test]
