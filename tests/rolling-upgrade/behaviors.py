@@ -561,7 +561,7 @@ class KeepLocal(Behavior):
     def assert_old(self) -> None:
         for node in self.cluster.nodes:
             node.sql("ALTER DATABASE tiered SS_KEEPLOCAL 1d")
-            assert not node.cold.exists()
+            assert not any(node.cold.iterdir())
         self.assert_state(has_option=False, stubs=0)
 
     def assert_new(self) -> None:

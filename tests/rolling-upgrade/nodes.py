@@ -148,6 +148,7 @@ class Dnode(Server):
         self.addresses = {listener: address(stack.enter_context(reserved_port())) for listener in self.LISTENERS}
         super().__init__(directory, stack, name)
         self.data, self.cold = directory / name, directory / "cold"
+        self.cold.mkdir(parents=True, exist_ok=True)
         # The old release ignores these. It would refuse `[tiering]` in a file.
         self.variables = {"TIDEMARK_TIERING_URL": str(self.cold), "TIDEMARK_TIERING_FILE_BYTES_MIN": "1"}
         self.grpc = self.endpoint = self.addresses["grpc"]

@@ -146,7 +146,8 @@ impl Bucket {
             let next = tokio::time::timeout(timeout, objects.next()).await;
             let Some(object) = next.map_err(|_| no_answer(&self.url, timeout))? else { return Ok(listed) };
             let object = object.map_err(|cause| self.failed("list", prefix, &cause))?;
-            let key = object.location.as_ref().strip_prefix(self.prefix.as_ref());
+            let (location, root): (&str, &str) = (object.location.as_ref(), self.prefix.as_ref());
+            let key = location.strip_prefix(root);
             if let Some(key) =
                 key.map(|key| key.trim_start_matches('/')).filter(|key| key.starts_with(prefix))
             {

@@ -53,7 +53,7 @@ impl DirectoryStore {
                 work(&path).map_err(|cause| {
                     let detail = format!("cannot {action} {}: {cause}", path.display());
                     Error::with(Code::ColdStoreUnavailable, detail)
-                        .hint("check that the directory is mounted, writable and not full")
+                        .hint("check that the directory of tiering.url exists, and is mounted, writable and not full")
                 })
             });
             working.await.map_err(|cause| Error::with(Code::ColdStoreUnavailable, cause))?
@@ -63,11 +63,13 @@ impl DirectoryStore {
 
 impl ColdStore for DirectoryStore {
     fn put(&self, key: &str, bytes: Bytes) -> BoxFuture<'static, Result<()>> {
-        // No other object creates a directory, so none is written below a mount point whose volume is gone.
+        // No other object creates a directory, and none creates the root. So nothing is written below a mount point whose
+        // volume is gone.
         let creates_directory = is_marker(key);
         self.run("write", key, self.timeout.saturating_mul(BULK_FACTOR), move |path| {
             let directory = path.parent().unwrap_or(path);
             if creates_directory {
+                fs::metadata(directory.parent().unwrap_or(directory))?;
                 StdDisk.create_dir_all(directory)?;
             }
             write(path, &bytes)?;

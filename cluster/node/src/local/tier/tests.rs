@@ -43,6 +43,9 @@ async fn an_unmounted_directory_is_unavailable_and_gets_no_file() {
     let dir = tempfile::tempdir().unwrap();
     let (root, away, key) = (dir.path().join("cold"), dir.path().join("away"), NAME.key(0));
     let inner = open(root.to_str().unwrap(), "", &[], 60_000).store;
+    assert_eq!(inner.put(&marker_key(7), Bytes::new()).await.unwrap_err().code(), Code::ColdStoreUnavailable);
+    // It fails if the server has created it.
+    std::fs::create_dir(&root).unwrap();
     let leader = Arc::new(Leader { store: Arc::clone(&inner), has_written: AtomicBool::new(false) });
     let store = MarkedStore::new(Arc::clone(&inner), "cold");
     store.set_source(Arc::<Leader>::downgrade(&leader));
