@@ -66,8 +66,9 @@ impl Layer {
         let text = read_file(path)?;
         super::executor::check_file(&text).and_then(|_| toml::from_str(&text)).map_err(|e| {
             let Place { line, column } = Place::of(&text, e.span().map_or(0, |span| span.start));
-            let detail = format!("path={} line={line} column={column} cause={}", path.display(), e.message());
             let written = text.lines().nth((line as usize).saturating_sub(1)).unwrap_or_default();
+            let cause = without_credentials(e.message(), written);
+            let detail = format!("path={} line={line} column={column} cause={cause}", path.display());
             let hint = match written.chars().find(|c| !c.is_ascii() && !c.is_alphanumeric()) {
                 Some(c) => format!(
                     "the line has the character U+{:04X}: TOML takes only plain spaces and straight quotes",
@@ -142,6 +143,18 @@ impl Layer {
         let key = |(port, address): (MqttPort, Option<String>)| Some((port.key.to_owned(), address?.into()));
         let mqtt: toml::Table = MqttPort::ALL.into_iter().zip(addresses).filter_map(key).collect();
         toml::Table::from_iter([("mqtt".to_owned(), mqtt.into())])
+    }
+}
+
+/// Removes the string that `message` quotes, if the line `written` may have a credential in the wrong place.
+fn without_credentials(message: &str, written: &str) -> String {
+    const START: &str = "invalid type: string";
+    let is_delicate = ["tiering", "credentials"].into_iter().any(|word| written.contains(word));
+    match message.rsplit_once(", expected ") {
+        Some((_, expected)) if is_delicate && message.starts_with(START) => {
+            format!("{START}, expected {expected}")
+        }
+        _ => message.to_owned(),
     }
 }
 

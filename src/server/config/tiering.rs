@@ -11,7 +11,7 @@ use super::{Origin, Setting, lay, print, quoted};
 
 /// The keys that one source gives. [`TieringConfig`] documents them.
 #[derive(Clone, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "the table [tiering] with the key url")]
 pub struct TieringLayer {
     url: Option<String>,
     endpoint: Option<String>,
@@ -174,6 +174,22 @@ mod tests {
         let tiering = config.tiering.open().unwrap().unwrap();
         assert_eq!(tiering.url, "/mnt/cold");
         assert_eq!(tiering.settings, TierSettings { quiet_ms: 1, unused_ms: 3, ..TierSettings::default() });
+    }
+
+    #[test]
+    fn a_string_in_the_wrong_place_is_not_repeated() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (text, expected) in [
+            ("tiering = 's3://id:hunter2@bucket'", "expected the table [tiering]"),
+            ("[tiering]\ninstance_credentials = 'id:hunter2'", "expected a boolean"),
+        ] {
+            std::fs::write(file.path(), text).unwrap();
+            let error = Layer::from_file(file.path()).unwrap_err();
+            assert!(
+                error.message().contains(expected) && !format!("{error:?}").contains("hunter2"),
+                "{error}"
+            );
+        }
     }
 
     #[test]
