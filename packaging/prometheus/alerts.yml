@@ -173,6 +173,15 @@ groups:
           description: Objects are lost, or the node has no [tiering]. See SHOW TIERING.
           runbook: docs/runbook.md#tidemarkcolddataunreadable
 
+      - alert: TidemarkSweepStopped
+        expr: tidemark_tier_sweep_stopped == 1
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has completed no sweep of the cold store for six hours."
+          description: Unused objects are not deleted. SHOW TIERING has the reason.
+          runbook: docs/runbook.md#tidemarksweepstopped
+
       - alert: TidemarkReplicasDiffer
         expr: increase(tidemark_replica_mismatches_total[1h]) > 0
         labels: { severity: critical }

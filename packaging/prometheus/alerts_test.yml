@@ -104,6 +104,19 @@ tests:
         eval_time: 30m
         exp_samples: []
 
+  - name: a sweep may wait for hours, but not for longer
+    interval: 1m
+    input_series:
+      - series: tidemark_tier_sweep_stopped{job="tidemark", instance="a"}
+        values: 1x400
+      - series: tidemark_tier_sweep_stopped{job="tidemark", instance="b"}
+        values: 1x300 0 1x98
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertname="TidemarkSweepStopped", alertstate="firing"})
+        eval_time: 400m
+        exp_samples:
+          - { labels: '{alertname="TidemarkSweepStopped", instance="a"}', value: 1 }
+
   - name: each failure fires its alert
     interval: 1m
     input_series:

@@ -146,6 +146,8 @@ fn record_health(engine: &Engine) {
 
 /// This node's replicas and its use of the cold store. Without one, the series stay at zero.
 async fn record_tier(engine: &Engine) {
+    // Only a node that sweeps sets it.
+    gauge!("tidemark_tier_sweep_stopped").increment(0.0);
     let Ok(tier) = engine.tier_report().await else { return };
     counter!("tidemark_tier_requests_total").absolute(tier.requests);
     counter!("tidemark_tier_failed_requests_total").absolute(tier.failed_requests);
