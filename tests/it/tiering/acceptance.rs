@@ -187,8 +187,10 @@ async fn download_an_hour(store: Store, devices: u32, days: u32) -> (u64, u64) {
     // Reading ahead may outlast the query.
     wait_for("the downloads end", || async { site.store.proxy().counts().running == 0 }).await;
     let first = site.store.proxy().counts();
+    assert!(first.downloads > 0);
+    // A count could include a late request of the first query.
+    site.store.proxy().set(Fault::Refuse(403, "AccessDenied"));
     assert!(sorted_rows(&site.db, &hour).await == expected);
-    assert!(first.downloads > 0 && site.store.proxy().counts().downloads == first.downloads);
     (total(&site.db, "remote_bytes").await.cast_unsigned(), first.downloaded_bytes)
 }
 

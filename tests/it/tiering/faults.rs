@@ -110,7 +110,7 @@ pub async fn a_hanging_store_holds_up_only_its_readers(store: Store) {
     let mut site = Site::moved(store, &[LONG_TIMEOUT]).await;
     let (db, proxy) = (&site.db, site.store.proxy());
     proxy.set(Fault::HangAfter(0));
-    let mut waiting = vec![spawn(db, "SELECT v, pad FROM d.m ORDER BY pad LIMIT 1")];
+    let mut waiting = vec![spawn(db, "SELECT v, pad FROM d.m")];
     wait_for("both files are fetched at once", || async { proxy.counts().downloads >= DAYS }).await;
     let block_sums = format!("SELECT SUM(v) FROM d.m WHERE ts < {END_MS}");
     assert_eq!(tokio::time::timeout(PATIENCE, number(db, &block_sums)).await.ok(), Some(8_002_000));

@@ -6,7 +6,7 @@ use super::rows::{self, SCAN, SCAN_SUM};
 use super::site::Site;
 use super::store::Store;
 use crate::cluster::http::{Request, get};
-use crate::support::{Server, console_query, pytest_with};
+use crate::support::{Server, console_query, pytest_with, sql_refusal, wait_for};
 
 /// The answer to [`SCAN`] or the error, on each port that needs no foreign client.
 async fn answers(server: &Server) -> Vec<(&'static str, String)> {
@@ -38,6 +38,9 @@ async fn sql_influxql_and_the_console_read_remote_rows() {
     site.move_out().await;
     for (is_mounted, expected) in [(false, "is not mounted".to_owned()), (true, SCAN_SUM.to_string())] {
         site.store.set_mounted(is_mounted);
+        // A query may first join a fetch that is still failing.
+        let has_noticed = || async { sql_refusal(&site.db, SCAN).await.is_none() == is_mounted };
+        wait_for("queries notice the change", has_noticed).await;
         for (port, answer) in answers(&site.server).await {
             assert!(answer.contains(&expected), "{port}: {answer}");
         }
