@@ -84,7 +84,7 @@ impl<'a> Transfer<'a> {
         pieces: &mpsc::Sender<Piece<'a>>,
     ) -> Result<Option<Missing>> {
         match self.read(file, entry, pieces).await {
-            Err(error) if matches!(error.code(), Code::Damaged | Code::Io) => {
+            Err(error) if matches!(error.code(), Code::Damaged | Code::ColdObjectLost | Code::Io) => {
                 self.source.listing().missing_without(&entry.path, &error).map(Some).ok_or(error)
             }
             read => read.map(|()| None),

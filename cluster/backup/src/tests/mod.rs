@@ -44,6 +44,8 @@ struct Server {
     reads: Arc<AtomicUsize>,
     /// Reported after the last byte of this file.
     damaged: Option<&'static str>,
+    /// Replaces `Damaged` in that report.
+    fault: Option<Code>,
 }
 
 impl Server {
@@ -81,7 +83,7 @@ impl Source for Server {
         let mut chunks: Vec<_> =
             self.files[path].chunks(7).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
         if self.damaged == Some(path.as_str()) {
-            chunks.push(Err(Error::of(Code::Damaged)));
+            chunks.push(Err(Error::of(self.fault.unwrap_or(Code::Damaged))));
         }
         Ok(stream::iter(chunks).boxed())
     }

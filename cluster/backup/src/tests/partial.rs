@@ -35,6 +35,16 @@ async fn a_damaged_vgroup_is_left_out_and_named() {
 }
 
 #[tokio::test]
+async fn a_lost_object_costs_only_its_vgroup_and_an_outage_fails_the_backup() {
+    let repository = repository(bucket());
+    let failing = |taken_ns, code| Server { fault: Some(code), ..server(taken_ns, Some(FILES[1])) };
+    let created = back_up(&repository, &failing(10, Code::ColdObjectLost)).await.unwrap();
+    assert_eq!(Vec::from_iter(created.backup.listing().missing.iter().map(|missing| missing.vgroup)), [2]);
+    let outage = back_up(&repository, &failing(20, Code::ColdStoreUnavailable)).await.unwrap_err();
+    assert_eq!(outage.code(), Code::ColdStoreUnavailable);
+}
+
+#[tokio::test]
 async fn only_a_partial_manifest_has_the_format_that_older_releases_refuse() {
     let repository = repository(bucket());
     for (taken_ns, damaged, parts) in [

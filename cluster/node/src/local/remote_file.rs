@@ -8,7 +8,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use model::{Code, Error, Result};
 
-/// Divides the parts of an object, so that each range costs one request.
+/// Divides the parts of an object, so that no range spans two of them.
 const REQUEST_BYTES: u64 = 8 << 20;
 const REQUESTS_MAX: usize = 2;
 const CHUNK_BYTES: usize = 1 << 20;
