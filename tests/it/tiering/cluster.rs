@@ -153,6 +153,7 @@ async fn extended_a_snapshot_with_a_lost_object_is_not_installed() {
         fs::write(object, content).unwrap();
     }
     scrub(&db, "SCRUB").await;
+    cluster.node(3).await_log(&format!("installed a snapshot vgroup={vgroup}"));
     cluster.await_healthy().await;
     assert_replicas_are_whole(&db).await;
 }

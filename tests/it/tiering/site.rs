@@ -145,6 +145,8 @@ pub async fn assert_undamaged(db: &Connection, servers: &[&Server]) {
     for log in servers.iter().map(|server| server.log()) {
         let signs =
             ["replica is damaged", "restoring a replica", "repaired a time bucket", "data file is lost"];
-        assert!(!signs.iter().any(|sign| log.contains(sign)), "{log}");
+        // A new replica is logged as restored too.
+        let mut lines = log.lines().filter(|line| !line.contains("the replica is not on this node"));
+        assert!(!lines.any(|line| signs.iter().any(|sign| line.contains(sign))), "{log}");
     }
 }
