@@ -137,7 +137,11 @@ def test_the_default_policy_of_a_target_is_renamed_only_while_it_is_empty(source
     sql(f"ALTER DATABASE {name} DEFAULT_POLICY 'year'")
     assert "count twice" in copy()
     assert "counts twice" in target.query("SHOW RETENTION POLICIES").text
-    assert target.query("SELECT sum(v) FROM m", epoch="ns").rows == [[0, 3]]
+    merged = target.query("SELECT sum(v) FROM m", epoch="ns")
+    assert merged.rows == [[0, 3]]
+    assert "counts twice" in merged.text
+    sql(f"ALTER DATABASE {name} DEFAULT_POLICY 'other'")
+    assert "counts twice" not in target.query("SELECT sum(v) FROM m; SELECT sum(v) FROM year.m").text
 
 
 def test_the_name_of_the_database_keeps_its_case(limited, http, copy):

@@ -25,8 +25,8 @@ const DURATION_MINUTES_MAX: u64 = 3_650 * DAY_MINUTES;
 
 const ONE_POLICY: &str = "a database has one duration: set it with ALTER RETENTION POLICY of its default policy, and \
                           create another database for each further one";
-const RENAME: &str =
-    "ALTER DATABASE .. DEFAULT_POLICY in SQL renames the default policy, which keeps its points";
+const RENAME: &str = "ALTER DATABASE .. DEFAULT_POLICY in SQL renames the default policy, which keeps its points and \
+                      gains those that were written to the new name";
 
 /// Never changes a database that exists. As in InfluxDB, the policy must then be its default one. `influx -import` names
 /// each policy of an export: it prints the conflicts, and goes on.
@@ -47,16 +47,28 @@ pub(super) async fn create_database(cx: &Context, name: &str, policy: &Policy) -
     }
     let (database, message) = (find(cx, name)?, "retention policy conflicts with an existing policy");
     if default != database.options.default_policy_name() {
-        let hint = format!(
-            "writes to {default} need no CREATE, and go to a policy that is not the default one; {RENAME}"
-        );
-        return Err(conflict(message, &database).hint(hint));
+        return Err(conflict(message, &database).hint(other_policy_hint(&database.options, default)));
     }
     if asked.is_some_and(|asked| !has_keep(&database.options, asked)) {
         return Err(conflict(message, &database).hint(ONE_POLICY));
     }
     warn_of_differences(cx, &database, policy, asked);
     Ok(())
+}
+
+/// Says where writes to `name` go. It does not suggest a rename, which would mix the policies of a loaded export.
+fn other_policy_hint(options: &DatabaseOptions, name: &str) -> String {
+    let default = options.default_policy_name();
+    if stored_policy(options, name).is_empty() {
+        return format!(
+            "writes to {name} go into {default}, and replace its points of the same series and time; if they are two \
+             policies, load the points into a new database, with another name for {name}"
+        );
+    }
+    format!(
+        "writes to {name} need no CREATE, but queries that name no policy read {default}; if they must read {name}, \
+         load the points into a database that was first created WITH NAME {name}"
+    )
 }
 
 /// Only a new default policy is accepted. InfluxDB leaves the points of the old one under their name and duration. So the
@@ -273,6 +285,13 @@ mod tests {
         assert_eq!(created(720 * HOUR_NS, Some(1)), ["30d", "1h"]);
         assert_eq!(created(720 * HOUR_NS, Some(720 * HOUR_NS)), ["30d", "10d"]);
         assert_eq!(created(i64::MAX, Some(i64::MAX)), ["106580d", "3650d"]);
+    }
+
+    #[test]
+    fn a_conflict_says_where_the_points_go() {
+        let hint = |name: &str| other_policy_hint(&DatabaseOptions::default(), name);
+        assert!(hint("default").starts_with("writes to default go into autogen"));
+        assert!(hint("year").ends_with("first created WITH NAME year"));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use ingest::{FoundStable, stored_policy};
 use model::invariant::Invariant as _;
 use model::{Code, DatabaseInfo, Error, Result, StableInfo};
-use query::ast::Select;
+use query::ast::{Expr, Select};
 
 use super::batches::Batches;
 use super::cells::Cells;
@@ -60,7 +60,13 @@ pub(crate) fn measurements<'a>(
                 check_count(all.len())?;
             }
         }
-        Ok(all.into_values().collect())
+        let all: Vec<Measurement> = all.into_values().collect();
+        if is_select {
+            for measurement in &all {
+                warn_of_merged_series(cx, measurement).await?;
+            }
+        }
+        Ok(all)
     })
 }
 
@@ -111,6 +117,34 @@ pub(super) async fn warn_of_named_policies(cx: &Context, measurement: &Measureme
         ));
     }
     Ok(())
+}
+
+/// A series can have two tables in the default policy, if that was given the name of another one.
+async fn warn_of_merged_series(cx: &Context, measurement: &Measurement) -> Result<()> {
+    let (Some(tag), Some("")) = (measurement.policy_tag(), measurement.policy.as_deref()) else {
+        return Ok(());
+    };
+    let default = measurement.database.options.default_policy_name();
+    let named = tree::in_list(tree::column(tag), &mut std::iter::once(default), false);
+    if has_table(cx, measurement, named).await?
+        && has_table(cx, measurement, tree::is_null(tree::column(tag), false)).await?
+    {
+        cx.warn(format!(
+            "measurement {} has series that were written to {default} before the default retention policy had that \
+             name: a point that was written both with and without the name counts twice; in SQL, the tag _rp tells \
+             them apart, and another ALTER DATABASE .. DEFAULT_POLICY separates them",
+            measurement.name
+        ));
+    }
+    Ok(())
+}
+
+/// Whether a child table passes a condition on tags.
+async fn has_table(cx: &Context, measurement: &Measurement, condition: Expr) -> Result<bool> {
+    let select = tree::select(measurement, vec![tree::pseudo_column("tbname")], vec![condition]);
+    let query = tree::query(Select { tags_only: true, ..select }, Vec::new(), false, Some(1));
+    let mut batches = Batches::start(cx, measurement, query).await?;
+    Ok(batches.next_batch().await?.is_some())
 }
 
 /// The `_rp` of a policy. A missing database is left to [`in_catalog`], which checks the user's privileges first.
