@@ -42,7 +42,7 @@ pub use replicas::Dnodes;
 pub use report::{Reporter, Summary};
 pub use sample::{Sample, SampleColumn, SampleRow};
 pub use table::Table;
-pub use target::{Server, Writer};
+pub use target::{Server, Writer, quoted_default_policy};
 
 #[cfg(test)]
 mod tests {

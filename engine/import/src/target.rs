@@ -29,6 +29,14 @@ pub trait Writer: Destination {
     fn select(&mut self, columns: &[&str]) -> Result<()>;
 }
 
+/// The quoted `DEFAULT_POLICY` in the result of SHOW CREATE DATABASE, which prints no quoted text behind it, and omits
+/// `autogen`.
+#[must_use]
+pub fn quoted_default_policy(definition: &str) -> Option<&str> {
+    let (_, rest) = definition.split_once(" DEFAULT_POLICY ")?;
+    rest.get(..=rest.rfind('\'')?)
+}
+
 /// The tags of child tables by name.
 type Children = HashMap<String, Vec<Value>>;
 
@@ -79,6 +87,14 @@ impl<'a> Target<'a> {
         let keep = keep.to_string().rsplit(',').next().and_then(DurationLiteral::parse);
         let keep_ns = keep.and_then(|keep| keep.unit.fixed_ns()?.checked_mul(keep.count));
         Ok(Some(Database { precision, keep_s: keep_ns.map_or(i64::MAX, |ns| ns / 1_000_000_000) }))
+    }
+
+    /// The [`quoted_default_policy`] of an existing database, if the user may see it.
+    pub fn default_policy(&self) -> Result<Option<String>> {
+        let sql = format!("SHOW CREATE DATABASE {}", quote_name(&self.into.database));
+        let rows = self.query_if_allowed(&sql)?.unwrap_or_default();
+        let Some([_, Value::Text(definition)]) = rows.first().map(Vec::as_slice) else { return Ok(None) };
+        Ok(quoted_default_policy(definition).map(str::to_owned))
     }
 
     /// The existing children, or the reason why they cannot be listed.

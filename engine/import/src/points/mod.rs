@@ -76,6 +76,10 @@ impl PointFile {
         let existing = target.database()?;
         let gzip = if source.is_gzip() { "gzip, " } else { "" };
         reporter.note(&format!("detected {gzip}line protocol, {}; time in {}", encoding.name(), unit.name));
+        let default_policy = if existing.is_some() { target.default_policy()? } else { None };
+        if let Some(text) = survey.check_policy(default_policy.as_deref())? {
+            reporter.note(&text);
+        }
         survey.notes().iter().for_each(|text| reporter.note(text));
         // Live writers that follow the import send nanoseconds.
         let new = Database { precision: args.precision.unwrap_or(Precision::Ns), keep_s: NEW_KEEP_S };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use model::{Code, Error, Result, TimeUnit};
+use model::{Code, Error, Result, TimeUnit, quote_text};
 
 use super::at_line;
 use super::reader::{Origin, PointReader};
@@ -145,16 +145,33 @@ impl Survey {
         Err(bad_line(file, line, &what).hint(UNIT_HINT))
     }
 
-    pub fn notes(&self) -> Vec<String> {
-        let mut notes = Vec::new();
+    /// The points go into the default policy. Fails if the target has given that another name, which `quoted` is. Returns a
+    /// note if the target may need a name.
+    pub fn check_policy(&self, quoted: Option<&str>) -> Result<Option<String>> {
         let policy = self.origin.as_ref().map_or("", |origin| origin.policy.as_str());
-        if !matches!(policy, "" | "autogen" | "default") {
-            notes.push(format!(
+        match quoted {
+            Some(quoted) if !policy.is_empty() && quoted != quote_text(policy) => {
+                let text = format!(
+                    "the file has points of the retention policy {}, which would go into the database's default policy \
+                     {quoted}",
+                    excerpt(policy)
+                );
+                Err(Error::text(Code::InvalidParameters, text).hint(
+                    "choose another --into, or keep the policies apart with influx -import; to mix them, remove the \
+                     file's lines # CONTEXT-RETENTION-POLICY",
+                ))
+            }
+            None if !matches!(policy, "" | "autogen" | "default") => Ok(Some(format!(
                 "the points of the retention policy {} go into the default policy: if writers or queries name it, set \
                  that name with ALTER DATABASE .. DEFAULT_POLICY",
                 excerpt(policy)
-            ));
+            ))),
+            _ => Ok(None),
         }
+    }
+
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
         if self.untimed.count > 0 {
             notes.push(format!(
                 "points without a timestamp get the server's time, and overwrite others of their series: {}, first on \

@@ -94,6 +94,21 @@ fn an_export_loads_without_its_comments_and_ddl() {
 }
 
 #[test]
+fn an_export_does_not_go_into_a_default_policy_of_another_name() {
+    let check = |header: &str, option: &str| {
+        let definition = format!("CREATE DATABASE `d` PRECISION 'ns'{option} /*! WAL_UNREAD_PERIOD 60 */");
+        let file = open(&format!("{header}m v=1 1700000000\n"), &[]).unwrap();
+        file.survey.check_policy(crate::quoted_default_policy(&definition))
+    };
+    let (named, option) = (EXPORT.replace("autogen", "it's"), " DEFAULT_POLICY 'it''s'");
+    for (header, option) in [(EXPORT, ""), ("", option), (named.as_str(), option)] {
+        assert_eq!(check(header, option).unwrap(), None);
+    }
+    assert!(check(&named, "").unwrap().unwrap().contains("go into the default policy"));
+    assert_eq!(check(EXPORT, option).unwrap_err().code(), Code::InvalidParameters);
+}
+
+#[test]
 fn the_unit_is_detected_or_given() {
     let unit = |content: &str, flags: &[&str]| open(content, flags).ok().map(|file| file.unit.name);
     for (zeros, name) in [(0, "seconds"), (3, "milliseconds"), (6, "microseconds"), (9, "nanoseconds")] {
