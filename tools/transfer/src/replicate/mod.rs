@@ -20,7 +20,7 @@ mod width;
 
 use clap::{Args, ValueEnum};
 use client::{AutoOffsetReset, Connection, ConnectionSettings, ConsumerSettings};
-use import::Dnodes;
+use import::{Dnodes, quoted_default_policy};
 use model::{Code, Error, Result, quote_name, quote_text};
 use tool_common::connect::{self, TlsArgs};
 use tool_common::note;
@@ -296,6 +296,18 @@ fn without_default_policy(options: &str) -> Option<String> {
     Some(format!("{before}{}", rest.rsplit_once('\'')?.1))
 }
 
+/// Rows of the default policy do not carry its name, so InfluxQL finds them under the target's.
+fn default_policy_note(wanted: &str, found: &str, into: &str) -> Option<String> {
+    let [wanted, found] = [wanted, found].map(|text| quoted_default_policy(text).unwrap_or("'autogen'"));
+    (wanted != found).then(|| {
+        format!(
+            "the default retention policy is {wanted} in the source, and {found} in {into}: InfluxQL gives other \
+             answers there until you run ALTER DATABASE {} DEFAULT_POLICY {wanted}",
+            quote_name(into)
+        )
+    })
+}
+
 /// Creates the target database with the source's options if it is missing. An existing one must have the same
 /// precision.
 async fn ensure_database(from: &Connection, database: &str, to: &Connection, into: &str) -> Result<()> {
@@ -310,6 +322,7 @@ async fn ensure_database(from: &Connection, database: &str, to: &Connection, int
         (created, _) => created?,
     }
     let found = show_create_database(to, into).await?;
+    default_policy_note(&wanted, &found, into).iter().for_each(|text| note(text));
     if wanted.contains(" REPLICA 1") && found.contains(" REPLICA 1") {
         let dnodes = Dnodes::of(values(to, Dnodes::QUERY).await)?;
         dnodes.single_replica_warning(into).iter().for_each(|warning| note(warning));
@@ -336,6 +349,15 @@ async fn ensure_database(from: &Connection, database: &str, to: &Connection, int
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn another_default_policy_of_the_target_is_noted() {
+        let (plain, named) = (" PRECISION 'ms'", " PRECISION 'ns' DEFAULT_POLICY 'it''s'");
+        assert_eq!(default_policy_note(named, named, "d"), None);
+        assert_eq!(default_policy_note(plain, plain, "d"), None);
+        assert!(default_policy_note(named, plain, "d").unwrap().ends_with("DEFAULT_POLICY 'it''s'"));
+        assert!(default_policy_note(plain, named, "d").unwrap().ends_with("DEFAULT_POLICY 'autogen'"));
+    }
 
     #[test]
     fn only_the_default_policy_is_removed_for_an_older_target() {
