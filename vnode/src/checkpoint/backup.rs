@@ -53,7 +53,8 @@ impl Checkpoints {
         .await
     }
 
-    /// Reads a range of a remote file whose stub is in an export.
+    /// Reads a range of a remote file whose stub is in an export. The export outlasts the replica, so only the closing of
+    /// the tier ends this early.
     pub(crate) async fn read_exported(
         &self,
         replica: &Replica,
@@ -67,7 +68,7 @@ impl Checkpoints {
             None => self.open_exported(replica, file, object).await?,
         };
         let is_last = range.end >= file.bytes;
-        let bytes = replica.until_closing(content.read(range)).await?;
+        let bytes = content.read(range).await?;
         if !is_last {
             let mut reads = self.backup_reads.lock();
             // A backup that has failed leaves its file here.

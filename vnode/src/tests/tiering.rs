@@ -259,6 +259,21 @@ async fn a_backup_gets_a_local_checkpoint_and_to_local_waits_for_it_and_for_read
 }
 
 #[tokio::test]
+async fn a_backup_reads_remote_files_after_its_replica_is_deleted() {
+    let site = site();
+    let vnode = site.with_remote_file("v").await;
+    let key = first_key(&vnode);
+    let file = vnode.export_for_backup(&site.dir("backup")).await.unwrap().files.remove(0);
+    vnode.discard().await;
+    std::fs::remove_dir_all(site.dir("v")).unwrap();
+    let content = vnode.read_remote(&file, 0..file.bytes).await.unwrap();
+    assert_eq!(content, site.store.objects()[&key]);
+
+    site.store.replace(&key, None);
+    assert_eq!(vnode.read_remote(&file, 0..file.bytes).await.unwrap_err().code(), Code::ColdObjectLost);
+}
+
+#[tokio::test]
 async fn a_reader_of_the_old_local_file_does_not_delete_the_downloaded_one() {
     let site = site();
     let vnode = site.create("v").await;

@@ -112,7 +112,8 @@ impl Vnode {
     }
 
     /// Downloads a range of a remote file of an [`ExportedCheckpoint`](crate::ExportedCheckpoint), past the cache, and
-    /// checks it. The export must still exist. A range should be some MiB, because each costs a request.
+    /// checks it. The export must still exist, but the replica may be gone. A range should be some MiB, because each costs a
+    /// request.
     ///
     /// # Errors
     /// An object is lost, or the cold store is unavailable or not configured.
@@ -123,8 +124,11 @@ impl Vnode {
             if read.as_ref().is_err_and(|error| error.code() == Code::ColdObjectLost) {
                 // The replica records the loss of its own file, so that it is repaired.
                 let own = self.replica.state.read().store.pin_file(&file.name);
-                if let Some(own) = own {
-                    self.replica.until_closing(own.scrub_object(true)).await?;
+                if let Some(own) = own
+                    && let Err(error) = self.replica.until_closing(own.scrub_object(true)).await
+                    && error.code() != Code::ShuttingDown
+                {
+                    return Err(error);
                 }
             }
             read
