@@ -402,6 +402,8 @@ impl Run {
     /// Waits until nothing of this replica reads an object, so that the user may delete the bucket.
     async fn await_release(&self) -> Result<()> {
         let Mover { replica, checkpoints, .. } = &*self.mover;
+        // A replica that has caught up keeps views for checks that ended long ago, and they hold its stubs.
+        replica.state.write().checks.drop_waiting();
         let deadline = Instant::now() + RELEASE_MAX;
         loop {
             checkpoints.remove_obsolete(replica).await?;

@@ -53,6 +53,11 @@ impl Checks {
         !self.waiting.is_empty()
     }
 
+    /// Drops the views that nobody has asked for yet.
+    pub(crate) fn drop_waiting(&mut self) {
+        self.waiting.clear();
+    }
+
     /// Drops the views that nobody has asked for in time.
     pub(crate) fn sweep(&mut self, now: Instant) {
         self.waiting.retain_mut(|(_, since)| now.duration_since(*since.get_or_insert(now)) < WAIT_MAX);

@@ -274,6 +274,17 @@ async fn a_backup_reads_remote_files_after_its_replica_is_deleted() {
 }
 
 #[tokio::test]
+async fn to_local_does_not_wait_for_a_check_that_nobody_reads() {
+    let site = site();
+    let vnode = site.with_remote_file("v").await;
+    vnode.begin_check().await.unwrap();
+    eventually("the view", || vnode.replica.state.read().checks.is_waiting().then_some(())).await;
+    assert_eq!(vnode.migrate(Direction::ToLocal).await.unwrap().files, 1);
+    site.assert_tidy("v", &vnode).await;
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_reader_of_the_old_local_file_does_not_delete_the_downloaded_one() {
     let site = site();
     let vnode = site.create("v").await;
