@@ -23,11 +23,13 @@ pub const NO_COLUMN: &str = "_column_null";
 const FIELD_SUFFIX: &str = "::field";
 const TAG_SUFFIX: &str = "::tag";
 
-/// The value of [`RETENTION_POLICY`] for the policy that a request names. It is empty for the default policy, which early
-/// clients of InfluxDB call `default`.
+/// The value of [`RETENTION_POLICY`] for the policy that a request names. It is empty for the default policy. Early
+/// clients of InfluxDB call `autogen` `default`.
 #[must_use]
 pub fn stored_policy<'a>(options: &DatabaseOptions, name: &'a str) -> &'a str {
-    if name == "default" || name == options.default_policy_name() { "" } else { name }
+    let is_default =
+        options.default_policy.as_deref().map_or(matches!(name, "autogen" | "default"), |own| own == name);
+    if is_default { "" } else { name }
 }
 
 /// Whether a value belongs to a row or to its table.

@@ -83,11 +83,12 @@ fn only_the_current_name_of_the_default_policy_is_not_stored() {
     };
     let (plain, year) = (write(None, "autogen"), write(None, "year"));
     assert_ne!(plain, year);
-    for policy in ["", "default", "year"] {
+    for policy in ["", "year"] {
         assert_eq!(write(Some("year"), policy), plain, "{policy}");
     }
     let autogen = write(Some("year"), "autogen");
     assert!(autogen != plain && autogen != year);
+    assert!(![&plain, &year, &autogen].contains(&&write(Some("year"), "default")));
     assert_eq!([write(None, "autogen"), write(None, "year")], [plain, year]);
 }
 

@@ -16,7 +16,7 @@ const SHARDS_PER_QUERY: usize = 4;
 const SYSTEM_FIELDS: [&str; 5] = ["_name", "_fieldKey", "_seriesKey", "_tagKey", "_tagValue"];
 /// InfluxDB stores points under these names, but refuses to query them.
 const SYSTEM_MEASUREMENTS: [&str; 5] = ["_fieldKeys", "_measurements", "_series", "_tagKeys", "_tags"];
-/// In Tidemark, this always means the default policy.
+/// In Tidemark, this is another name for the default policy `autogen`.
 const DEFAULT_ALIAS: &str = "default";
 
 /// The types of each field, by measurement.
@@ -149,7 +149,7 @@ async fn policies(source: &Influx) -> Result<Vec<Rc<Policy>>> {
         };
         policies.push(Rc::new(Policy {
             name: name.clone(),
-            stored_name: (name != default).then(|| stored_name(name, &names)),
+            stored_name: (name != default).then(|| stored_name(name, default, &names)),
             // It is `0s`, or at least an hour, as in `72h0m0s`.
             duration_hours: duration.split_once('h').and_then(|(hours, _)| hours.parse().ok()),
             cuts_ns: cuts(&shards, database, name),
@@ -159,9 +159,9 @@ async fn policies(source: &Influx) -> Result<Vec<Rc<Policy>>> {
 }
 
 /// The `_rp` of a policy that is not the default one, among the policies `names`.
-fn stored_name(name: &str, names: &[&str]) -> String {
+fn stored_name(name: &str, default: &str, names: &[&str]) -> String {
     let mut stored = name.to_owned();
-    while name == DEFAULT_ALIAS && names.contains(&stored.as_str()) {
+    while name == DEFAULT_ALIAS && default == DatabaseOptions::AUTOGEN && names.contains(&stored.as_str()) {
         stored.push_str("_old");
     }
     stored
@@ -239,8 +239,9 @@ mod tests {
     #[test]
     fn a_policy_is_renamed_only_if_its_name_means_the_default_one() {
         let names = ["autogen", "default", "default_old", "year"];
-        assert_eq!(stored_name("autogen", &names), "autogen");
-        assert_eq!(stored_name("default", &names), "default_old_old");
+        assert_eq!(stored_name("autogen", "year", &names), "autogen");
+        assert_eq!(stored_name("default", "year", &names), "default");
+        assert_eq!(stored_name("default", "autogen", &names), "default_old_old");
     }
 
     #[test]
