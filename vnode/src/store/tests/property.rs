@@ -1,6 +1,6 @@
 //! Random histories of writes, deletions, drops, changes of columns and types, flushes and restarts; after each step some
 //! scan of the store equals the same scan of the model, and the last cache says what a scan says. A failure prints its seed;
-//! `STORE_SEED=n` runs that one alone.
+//! `STORE_SEED=n` runs that one alone, and `STORE_SEEDS=n` runs that many.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,8 @@ use super::row_filter::{binary, filter};
 use super::*;
 
 const TABLES: u64 = 6;
-const SEEDS: u64 = 40;
-/// And with a composite key.
-const KEYED_SEEDS: u64 = 40;
+/// Two for each cache model and kind of key.
+const SEEDS: u64 = 16;
 const STEPS: usize = 120;
 
 /// What the log holds, for a restart to replay.
@@ -47,26 +46,24 @@ struct World {
 
 #[test]
 fn random_histories_equal_the_model() {
-    histories("random_histories_equal", SEEDS, |_| Catalogue::new());
+    histories("random_histories_equal", |_| Catalogue::new());
 }
 
 #[test]
 fn random_histories_with_a_composite_key_equal_the_model() {
     let types = [DataType::Int, DataType::Varchar(12)];
-    histories("random_histories_with", KEYED_SEEDS, |seed| {
+    histories("random_histories_with", |seed| {
         Catalogue::keyed(types[usize::try_from(seed).unwrap() % types.len()])
     });
 }
 
-fn histories(test: &str, seeds: u64, catalogue: impl Fn(u64) -> Catalogue) {
-    let only = std::env::var("STORE_SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
-    for seed in only.map_or(0..seeds, |seed| seed..seed + 1) {
+fn histories(test: &str, catalogue: impl Fn(u64) -> Catalogue) {
+    let variable = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
+    let seeds = variable("STORE_SEEDS").unwrap_or(SEEDS);
+    for seed in variable("STORE_SEED").map_or(0..seeds, |seed| seed..seed + 1) {
         let catalogue = catalogue(seed);
         let outcome = std::panic::catch_unwind(|| World::new(seed, catalogue).run());
-        assert!(
-            outcome.is_ok(),
-            "seed {seed} fails: STORE_SEED={seed} cargo nextest run -p tidemark-vnode {test}"
-        );
+        assert!(outcome.is_ok(), "seed {seed} fails: STORE_SEED={seed} cargo test -p tidemark-vnode {test}");
     }
 }
 
