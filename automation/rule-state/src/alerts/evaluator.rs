@@ -31,6 +31,8 @@ use super::transition::{Position, Transition};
 const ENCODER: Encoder = Encoder { time: Time::Rfc3339(Zone::UTC), ..Encoder::SINK };
 /// A longer reading is left out of its alarm's details.
 const READING_BYTES_MAX: usize = 4_096;
+/// If more tables have lost a value, one query reads all.
+const SEED_TABLES_MAX: usize = 64;
 
 /// When the definition changes, also its hold, store a checkpoint and start another one from that.
 pub(super) struct Evaluator {
@@ -45,6 +47,8 @@ pub(super) struct Evaluator {
     outages: Vec<Range<i64>>,
     /// Set if values are missing that stored rows up to this time may have.
     seed_until_ns: Option<i64>,
+    /// Set if only these tables miss values. Checkpoints omit it, so all tables are read after a restart.
+    seed_tables: Option<BTreeSet<String>>,
     /// Set until the first seeding of an alert that has no rows to catch up on: when it starts.
     first_ns: Option<i64>,
     needs_tables: bool,
@@ -92,6 +96,7 @@ impl Evaluator {
             latest,
             outages: Vec::new(),
             seed_until_ns: seed_until_ns.max(has_new_columns.then_some(stored_until_ns)),
+            seed_tables: None,
             first_ns,
             needs_tables: rule.is_no_data || is_first,
             is_unsaved: is_replaced || machine.paused_until_ns() != paused_until_ns,
@@ -217,6 +222,11 @@ impl Evaluator {
     /// The rows of one table or of all were deleted.
     pub fn delete(&mut self, name: Option<&str>, ticks: &RangeInclusive<i64>, received_ns: i64) {
         if self.latest.delete(name, ticks) {
+            let earlier = if self.needs_seed() { self.seed_tables.take() } else { Some(BTreeSet::new()) };
+            self.seed_tables = earlier.zip(name).and_then(|(mut tables, name)| {
+                tables.insert(name.to_owned());
+                (tables.len() <= SEED_TABLES_MAX).then_some(tables)
+            });
             self.seed_until_ns = self.seed_until_ns.max(Some(received_ns));
         }
         self.machine.delete(name, ticks, received_ns);
@@ -239,6 +249,7 @@ impl Evaluator {
             {
                 let until_ns = self.definition.precision.convert(ticks, Precision::Ns);
                 self.seed_until_ns = self.seed_until_ns.max(Some(until_ns));
+                self.seed_tables = None;
             }
         }
         if is_retyped {
@@ -333,6 +344,11 @@ impl Evaluator {
         (self.latest.columns().to_vec(), self.definition.precision.ticks_from_ns(until_ns))
     }
 
+    /// The tables to [seed](Self::seed), unless those are all. The last values of others may be in the cold store.
+    pub const fn wanted_tables(&self) -> Option<&BTreeSet<String>> {
+        self.seed_tables.as_ref()
+    }
+
     /// Takes the last stored value of a column, with its timestamp.
     pub fn seed(&mut self, table: &str, column: ColumnId, (ticks, value): (i64, Value)) {
         // A stored row that the alert has yet to read must not make those before it late.
@@ -347,8 +363,9 @@ impl Evaluator {
         self.latest.seed(table, column, (ticks, value), read_until.min(Some(ticks)));
     }
 
-    pub const fn note_seeded(&mut self) {
+    pub fn note_seeded(&mut self) {
         (self.seed_until_ns, self.first_ns, self.is_unsaved) = (None, None, true);
+        self.seed_tables = None;
     }
 
     /// Those of `tables` that pass the tag filter.

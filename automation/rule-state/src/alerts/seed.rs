@@ -15,6 +15,8 @@ use super::feed::log_ends;
 use crate::service::RuleState;
 
 const LAST_VALUES: &str = "SELECT tbname, _rowts, LAST(v) FROM t WHERE _rowts <= ? GROUP BY tbname";
+const LAST_VALUE: &str =
+    "SELECT tbname, _rowts, LAST(v) FROM t WHERE _rowts <= ? AND tbname = ? GROUP BY tbname";
 
 impl RuleState {
     /// Makes a new alert start with the next write, from the stored values of its table.
@@ -44,11 +46,18 @@ pub(super) async fn seed(engine: &Engine, database: DatabaseId, evaluator: &mut 
     }
     let (columns, until_ticks) = evaluator.wanted_seeds();
     let found = find_table(engine, database, evaluator.definition()).await?;
-    for id in columns {
+    let until = Value::Int(until_ticks);
+    let queries = match evaluator.wanted_tables() {
+        Some(names) => Vec::from_iter(
+            names.iter().map(|name| (LAST_VALUE, vec![until.clone(), Value::Text(name.clone())])),
+        ),
+        None => vec![(LAST_VALUES, vec![until])],
+    };
+    let reads = Vec::from_iter(columns.iter().flat_map(|id| queries.iter().map(move |query| (*id, query))));
+    for (id, (sql, values)) in reads {
         let Some((table, schema)) = &found else { break };
         let Some((_, column)) = schema.column_by_id(id) else { continue };
-        let until = vec![Value::Int(until_ticks)];
-        let mut rows = engine.select_column(LAST_VALUES, table.clone(), &column.name, until).await?;
+        let mut rows = engine.select_column(sql, table.clone(), &column.name, values.clone()).await?;
         while let Some(batch) = rows.next().await {
             let batch = batch?;
             let [names, times, values] = batch.columns() else {

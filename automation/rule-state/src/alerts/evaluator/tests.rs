@@ -247,6 +247,26 @@ fn a_deleted_value_gives_way_to_the_stored_one_before_it() {
 }
 
 #[test]
+fn a_delete_in_one_table_asks_only_for_its_values() {
+    let wanted = |names: &[Option<&str>], is_seeded: bool| {
+        let mut d = driver("a > 5 AND b > 5", 0);
+        if is_seeded {
+            d.evaluator.note_seeded();
+        }
+        assert_eq!([b(1, 1), a(2, 1)].map(|row| d.write(10, &[row])), ["", ""]);
+        for (name, ticks) in names.iter().zip([1_000, 2_000]) {
+            d.evaluator.delete(*name, &(ticks..=ticks), 11 * SECOND);
+        }
+        assert!(d.evaluator.needs_seed());
+        d.evaluator.wanted_tables().map(|tables| Vec::from_iter(tables.iter().cloned()))
+    };
+    assert_eq!(wanted(&[Some("t"), Some("other")], true), Some(vec!["t".to_owned()]));
+    assert_eq!(wanted(&[Some("t"), None], true), None);
+    assert_eq!(wanted(&[None, Some("t")], true), None);
+    assert_eq!(wanted(&[Some("t")], false), None);
+}
+
+#[test]
 fn text_that_becomes_a_number_keeps_its_value_and_a_placeholder_gives_way() {
     let types = [DataType::Timestamp, DataType::Int, DataType::Int, DataType::Int];
     let columns = ["ts", "a", "b", "s"].map(str::to_owned).into_iter().zip(types).collect();
