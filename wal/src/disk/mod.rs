@@ -153,11 +153,7 @@ pub trait DiskLock: Send + Sync + fmt::Debug {}
 ///
 /// # Errors
 /// Any I/O error. A part may have been written.
-pub fn write_all_at(
-    file: &dyn DiskFile,
-    mut bufs: &mut [IoSlice<'_>],
-    mut offset: u64,
-) -> io::Result<()> {
+pub fn write_all_at(file: &dyn DiskFile, mut bufs: &mut [IoSlice<'_>], mut offset: u64) -> io::Result<()> {
     IoSlice::advance_slices(&mut bufs, 0); // drops empty slices at the front
     while !bufs.is_empty() {
         match file.write_at(bufs, offset) {
