@@ -322,7 +322,8 @@ fn a_dead_node_is_replaced_without_the_store_and_a_move_keeps_the_only_good_obje
         tiered.move_from(follower).await?;
         store.set_fault(None);
         faults.inject(Fault::Heal).await;
-        wait_long("the node is back", || cluster.is_whole()).await?;
+        let is_seen = || cluster.nodes().iter().all(|node| node.components.cluster.is_online(follower));
+        wait_long("the node is back", || cluster.is_whole() && is_seen()).await?;
 
         // The new replica shares an object. The replica that has its own leaves.
         let lost = tiered.object(DNODES[3]).unwrap();
