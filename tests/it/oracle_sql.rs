@@ -28,21 +28,16 @@ async fn answers_match_the_captured_ones() {
     assert_differences_are_listed(&Vec::from_iter(&cases), &differences);
 }
 
-/// Every setup creates a database, which is slow in a cluster. Unless `ORACLE_ALL` is set, this replays the setups
-/// that serve several cases and a sample of the others.
+/// `cluster::queries` compares the captured queries on three nodes in every run.
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
-async fn answers_match_the_captured_ones_on_three_nodes() {
+#[ignore = "extended suite: each setup creates a database, which is slow in a cluster"]
+async fn extended_answers_match_the_captured_ones_on_three_nodes() {
     let cases = sql_cases();
     let groups = groups(&cases);
-    let step = if std::env::var_os("ORACLE_ALL").is_some() { 1 } else { 20 };
-    let chosen = groups.iter().enumerate().filter(|(at, group)| group.len() > 5 || at % step == 0);
-    let chosen = Vec::from_iter(chosen.map(|(_, group)| group));
-    let replayed = Vec::from_iter(chosen.iter().copied().flatten().copied());
-
     let cluster = crate::support::Cluster::start().await;
-    let differences = replay(&[1, 2, 3].map(|id| cluster.node(id).address()), chosen).await;
-    assert_differences_are_listed(&replayed, &differences.into_iter().collect());
+    let differences = replay(&[1, 2, 3].map(|id| cluster.node(id).address()), Vec::from_iter(&groups)).await;
+    assert_differences_are_listed(&Vec::from_iter(&cases), &differences.into_iter().collect());
 }
 
 /// Prints the share of `cases` that match, and fails unless exactly the listed ones differ.
