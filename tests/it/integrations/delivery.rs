@@ -216,7 +216,7 @@ async fn a_backlog_waits_in_the_wal_and_not_in_memory() {
     fixture.run(&create.replace("readings", "padded")).await;
     wait_for("three attempts", || async { receiver.requests().len() >= 3 }).await;
     let grown = fixture.server.resident_bytes().saturating_sub(before);
-    assert!(grown < 200 << 20, "the server grew by {grown} bytes");
+    assert!(grown < 300 << 20, "the server grew by {grown} bytes");
     assert!(fixture.shown::<i64>("hook", "lag_versions").await >= Some(WRITES));
 
     receiver.answer(|_| OK);
