@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use client::{Code, Connection};
 
@@ -78,6 +79,13 @@ pub async fn replicas_move_without_downloads_and_outlast_faults(store: Store) {
     await_sweep(&db, "dnode 3 does not answer").await;
     assert_eq!(store.parts(), parts);
     cluster.restart(3);
+    // The node replays the check, whose view holds the stubs for a minute. That is all the patience of `wait_for`.
+    let released = async {
+        while !stubs(cluster.node(3)).is_empty() {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(180), released).await.unwrap();
     await_sweep(&db, "in use: 0, unused: 0").await;
     assert_eq!(store.parts(), [""; 0]);
 }
