@@ -416,7 +416,8 @@ fn damaged_metadata_stops_the_start_with_file_and_cure() {
     let folder = server.data_dir().join("mnode/wal");
     let entries = std::fs::read_dir(&folder).expect("the log").flatten().map(|entry| entry.path());
     let first = entries.filter(|path| path.extension().is_some_and(|e| e == "log")).min().expect("a segment");
-    let at = std::fs::read(&first).expect("the segment").len() / 3;
+    // Headers and bodies start at multiples of 64. The padding between them has no checksum.
+    let at = (std::fs::read(&first).expect("the segment").len() / 3).next_multiple_of(64);
     flip(&first, at);
     let told = refused(&server);
     assert!(

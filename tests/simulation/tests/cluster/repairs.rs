@@ -48,7 +48,8 @@ async fn damage_segment(cluster: &Cluster, dnode: DnodeId, vgroup: VgroupId, is_
     let dir = cluster.root_of(dnode).join(format!("vnode/{vgroup}/wal"));
     let segments = wal::verify(&disk, &dir).unwrap();
     let segment = &segments[if is_newest { segments.len() - 2 } else { 0 }];
-    let at = segment.bytes.min(segment.file_bytes) / 2;
+    // Headers and bodies start at multiples of 64. The padding between them has no checksum.
+    let at = (segment.bytes.min(segment.file_bytes) / 2).next_multiple_of(64);
     let flipped = std::fs::read(&segment.file).unwrap()[usize::try_from(at).unwrap()] ^ 1;
     std::fs::OpenOptions::new()
         .write(true)
