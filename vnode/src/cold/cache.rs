@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use model::{Code, Error, Result};
@@ -70,6 +71,8 @@ pub(super) struct BlockCache {
     state: Mutex<State>,
     /// The number of the last file. Held while blocks are written, so that the bound is exact.
     writing: Mutex<u64>,
+    /// Grows after a shared block has left the cache.
+    evictions: AtomicU64,
 }
 
 #[derive(Default)]
@@ -83,7 +86,13 @@ struct State {
 
 impl BlockCache {
     pub(super) fn in_memory() -> Self {
-        Self { dir: None, disk_bytes_max: 0, state: Mutex::default(), writing: Mutex::new(0) }
+        Self {
+            dir: None,
+            disk_bytes_max: 0,
+            state: Mutex::default(),
+            writing: Mutex::new(0),
+            evictions: AtomicU64::new(0),
+        }
     }
 
     /// Removes what an earlier run has left. The directory is created with the first block, so a full disk is no error.
@@ -111,6 +120,15 @@ impl BlockCache {
     pub(super) fn contains(&self, key: BlockKey) -> bool {
         let state = self.state.lock();
         state.memory.entries.contains_key(&key) || state.disk.entries.contains_key(&key)
+    }
+
+    /// While this number stays the same, the cache has every shared block that it had.
+    pub(super) fn evictions(&self) -> u64 {
+        self.evictions.load(Ordering::Relaxed)
+    }
+
+    fn count_eviction(&self) {
+        self.evictions.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Fills `buffer` from `offset` within a block. After `false`, the cache does not have the block. Blocks.
@@ -147,12 +165,33 @@ impl BlockCache {
     pub(super) fn insert(&self, key: BlockKey, block: Bytes) {
         let (mut state, bytes) = (self.state.lock(), block.len() as u64);
         state.memory.insert(key, block, bytes);
-        state.memory.trim(MEMORY_BYTES);
+        if state.memory.weight > MEMORY_BYTES {
+            state.memory.trim(MEMORY_BYTES);
+            self.count_eviction();
+        }
     }
 
-    /// Moves blocks from memory to the disk, as far as it has room. Blocks.
-    pub(super) fn persist(&self, blocks: &[(BlockKey, Bytes)]) {
-        let Some(dir) = &self.dir else { return };
+    /// Moves the blocks of one response from memory to the disk, as far as it has room. The others are copied, so that
+    /// one block does not keep the whole response in memory. Blocks if the cache has a disk.
+    pub(super) fn settle(&self, blocks: &[(BlockKey, Bytes)]) {
+        self.persist(blocks);
+        for (key, block) in blocks {
+            if !self.state.lock().memory.entries.contains_key(key) {
+                continue;
+            }
+            let copy = Bytes::copy_from_slice(block);
+            let mut state = self.state.lock();
+            // It may have been removed as corrupt, and fetched again.
+            if let Some(entry) =
+                state.memory.entries.get_mut(key).filter(|entry| entry.value.as_ptr() == block.as_ptr())
+            {
+                entry.value = copy;
+            }
+        }
+    }
+
+    fn persist(&self, blocks: &[(BlockKey, Bytes)]) {
+        let Some(dir) = self.dir.as_ref().filter(|_| self.has_disk()) else { return };
         let mut last_number = self.writing.lock();
         let free =
             dir.measure.as_ref().and_then(|measure| measure()).map_or(u64::MAX, |size| size.free_bytes);
@@ -186,6 +225,7 @@ impl BlockCache {
             let mut state = self.state.lock();
             let Some((key, entry)) = state.disk.pop() else { break };
             state.open.remove(key);
+            self.count_eviction();
             drop(state);
             dir.remove(entry.value);
             freed += entry.weight;
@@ -199,6 +239,7 @@ impl BlockCache {
         state.memory.remove(key);
         state.open.remove(key);
         let entry = state.disk.remove(key);
+        self.count_eviction();
         drop(state);
         if let Some((dir, entry)) = self.dir.as_ref().zip(entry) {
             dir.remove(entry.value);

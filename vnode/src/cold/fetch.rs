@@ -10,7 +10,7 @@ use bytes::Bytes;
 use model::invariant::{self, Invariant as _};
 use model::{Code, Error, Result};
 use parking_lot::{Condvar, Mutex};
-use tokio::runtime::Handle;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 
 use super::cache::{BlockCache, BlockKey, copy_from};
@@ -137,7 +137,7 @@ impl Fetcher {
             self.ensure_wanted(abandoned)?;
             let running = self.running.lock().get(&source.key(block)).cloned();
             let Some(fetch) = running.or_else(|| self.start_at(source, &rest)) else { continue };
-            let bytes = self.wait(&fetch, abandoned)?;
+            let bytes = without_stalling(|| self.wait(&fetch, abandoned))?;
             let is_copied = copy_from(&bytes, rest.start - fetch.bytes().start, buffer);
             return invariant::ensure(is_copied, "a fetch has the block that it was started for");
         }
@@ -157,6 +157,13 @@ impl Fetcher {
         let ahead = if is_sequential { (first + SEQUENTIAL_BLOCKS) * BLOCK_BYTES } else { 0 };
         let blocks = source.blocks_of(&(bytes.start..bytes.end.max(ahead)));
         self.start(source, blocks.collect()).into_iter().find(|fetch| fetch.blocks.start == first)
+    }
+
+    /// Whether reading `ranges` needs no request.
+    pub(super) fn has(&self, source: Source, ranges: &[Range<u64>]) -> bool {
+        let mut previous = None;
+        let mut blocks = ranges.iter().flat_map(|range| source.blocks_of(range));
+        blocks.all(|block| previous.replace(block) == Some(block) || self.cache.contains(source.key(block)))
     }
 
     /// Starts to fetch `ranges`, as far as there is room.
@@ -207,7 +214,7 @@ impl Fetcher {
                 Mode::Spawned(runtime) => drop(runtime.spawn(Arc::clone(self).run(Arc::clone(fetch)))),
                 Mode::Simulated => {
                     let blocks = self.finish(fetch, self.client.get_at_once(source.object, fetch.bytes()));
-                    self.cache.persist(&blocks);
+                    self.cache.settle(&blocks);
                 }
                 Mode::NoRuntime => {
                     self.finish(fetch, Err(Error::internal("the cold tier was opened outside a runtime")));
@@ -224,19 +231,23 @@ impl Fetcher {
         let _turn = self.transit.acquire_many(weight).await;
         let outcome = self.client.get(fetch.source.object, fetch.bytes()).await;
         let blocks = self.finish(&fetch, outcome);
-        if self.cache.has_disk() && !blocks.is_empty() {
+        if blocks.is_empty() {
+            return;
+        }
+        if self.cache.has_disk() {
             let (fetcher, _writer) = (Arc::clone(&self), self.persisting.lock().await);
-            tokio::task::spawn_blocking(move || fetcher.cache.persist(&blocks)).await.ok();
+            tokio::task::spawn_blocking(move || fetcher.cache.settle(&blocks)).await.ok();
+        } else {
+            self.cache.settle(&blocks);
         }
     }
 
     /// Caches the blocks in memory, wakes their readers, and returns the blocks.
     fn finish(&self, fetch: &Fetch, outcome: Result<Bytes>) -> Vec<(BlockKey, Bytes)> {
         let keys = fetch.blocks.clone().map(|block| fetch.source.key(block));
-        let received: &[u8] = outcome.as_deref().unwrap_or_default();
-        // Copies, so that one block does not keep the whole response in memory.
+        let received = outcome.as_ref().ok().cloned().unwrap_or_default();
         let blocks = received.chunks(usize::try_from(BLOCK_BYTES).unwrap_or(usize::MAX));
-        let blocks: Vec<_> = keys.clone().zip(blocks.map(Bytes::copy_from_slice)).collect();
+        let blocks: Vec<_> = keys.clone().zip(blocks.map(|block| received.slice_ref(block))).collect();
         self.misses.fetch_add(blocks.len() as u64, Ordering::Relaxed);
         let mut running = self.running.lock();
         for (key, block) in &blocks {
@@ -291,5 +302,14 @@ impl Fetcher {
         for block in source.blocks_of(bytes) {
             self.cache.remove(source.key(block));
         }
+    }
+}
+
+/// A scan reads cached blocks on a query thread, and one of them may have just gone. Another thread then takes over the
+/// other queries.
+fn without_stalling<T>(wait: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(wait),
+        _ => wait(),
     }
 }

@@ -43,6 +43,16 @@ impl RemoteReader {
         self.tier.as_ref().map(|tier| if source.reader == 0 { &tier.cached } else { &tier.uncached })
     }
 
+    /// Whether reading `ranges` needs no request. That holds while [`Self::evictions`] stays the same.
+    pub(crate) fn has_cached(&self, ranges: &[Range<u64>]) -> bool {
+        self.source.reader == 0 && self.tier.as_ref().is_some_and(|tier| tier.cached.has(self.source, ranges))
+    }
+
+    /// Grows when a block leaves the node's cache.
+    pub(crate) fn evictions(&self) -> u64 {
+        self.tier.as_ref().map_or(0, |tier| tier.cached.cache.evictions())
+    }
+
     /// Starts to fetch what is missing of `ranges`, and does not wait.
     pub(crate) fn prefetch(&self, ranges: &[Range<u64>]) {
         if let Some(fetcher) = self.fetcher(self.source) {

@@ -554,7 +554,11 @@ impl OpenFile {
 
     /// Whether reads of its pages may wait for the cold store.
     pub(crate) fn is_remote(&self) -> bool {
-        self.chunks.remote().is_some()
+        self.remote().is_some()
+    }
+
+    pub(super) fn remote(&self) -> Option<&RemoteReader> {
+        self.chunks.remote()
     }
 
     /// Starts to fetch the blocks of the byte `ranges` that are not cached, in one round of parallel requests, and returns
@@ -562,7 +566,7 @@ impl OpenFile {
     /// What exceeds the room for prefetching, at least 32 MiB for the node, is left out from the end of the list. Does nothing
     /// for a local file.
     pub(crate) fn prefetch(&self, ranges: &[Range<u64>]) {
-        if let Some(remote) = self.chunks.remote() {
+        if let Some(remote) = self.remote() {
             remote.prefetch(ranges);
         }
     }

@@ -9,6 +9,7 @@ use model::Result;
 use super::chunk::Chunk;
 use super::column_reader::{BLOCK_ROWS, block_of};
 use super::data_file::OpenFile;
+use crate::cold::RemoteReader;
 use crate::store::format::page_statistics::push_span;
 
 /// A window is counted in aligned units of this size, because the cold tier fetches whole blocks.
@@ -41,6 +42,8 @@ pub(crate) struct ReadAhead {
     window: u64,
     /// The units that a stretch has counted.
     units: BTreeSet<u64>,
+    /// The block cache's count of evictions, at a time when it had all the rows.
+    cached_at: Option<u64>,
 }
 
 /// Neighboring rows that are requested together.
@@ -65,7 +68,29 @@ impl ReadAhead {
             used: 0,
             window: DEFAULT_WINDOW_BYTES,
             units: BTreeSet::new(),
+            cached_at: None,
         }
+    }
+
+    /// As [`Self::new`]. If the block cache has all the rows, it requests nothing while that [holds](Self::is_cached).
+    pub(crate) fn unless_cached(
+        file: &Arc<OpenFile>,
+        leaves: Vec<usize>,
+        rows: Vec<Range<u64>>,
+    ) -> Result<Self> {
+        let mut cached_at = file.remote().map(RemoteReader::evictions);
+        for leaf in &leaves {
+            let Some(remote) = file.remote().filter(|_| cached_at.is_some()) else { break };
+            let mut pages = Vec::new();
+            add_pages(file, *leaf, &rows, &mut pages)?;
+            cached_at = cached_at.filter(|_| remote.has_cached(&pages));
+        }
+        Ok(Self { cached_at, ..Self::new(file, leaves, rows) })
+    }
+
+    /// Whether the rows are known to be in the block cache. Any eviction ends that.
+    pub(crate) fn is_cached(&self) -> bool {
+        self.cached_at.is_some() && self.cached_at == self.file.remote().map(RemoteReader::evictions)
     }
 
     pub(crate) fn has_requested_all(&self) -> bool {
@@ -76,6 +101,9 @@ impl ReadAhead {
     /// all of it while rows remain.
     pub(crate) fn advance(&mut self, next_row: u64, window: u64) -> Result<u64> {
         self.window = window;
+        if self.is_cached() {
+            return Ok(0);
+        }
         while let Some(read) = self.stretches.pop_front_if(|stretch| stretch.end_row <= next_row) {
             self.used -= read.used;
         }

@@ -139,10 +139,10 @@ impl DirectScan {
             !is_within_time && range.deletions.none_after(version) && rows_max == BATCH_ROWS as u64;
         let ahead = (file.is_remote() && columns.iter().any(|column| column.reader.is_some())).then(|| {
             let leaves = columns.iter().filter_map(|column| column.reader.as_ref()).map(ColumnReader::leaf);
-            Box::new(ReadAhead::new(&file, leaves.collect(), admission.rows.clone()))
+            ReadAhead::unless_cached(&file, leaves.collect(), admission.rows.clone()).map(Box::new)
         });
         Ok(Self {
-            ahead,
+            ahead: ahead.transpose()?,
             file,
             ranges: ranges.into(),
             columns,
@@ -159,9 +159,9 @@ impl DirectScan {
         self.ranges.is_empty() && self.tails.is_none()
     }
 
-    /// Whether it reads a column of a remote file.
-    pub(super) fn is_remote(&self) -> bool {
-        self.ahead.is_some()
+    /// Whether it reads a column of a remote file that may not be in the block cache.
+    pub(super) fn may_download(&self) -> bool {
+        self.ahead.as_ref().is_some_and(|ahead| !ahead.is_cached())
     }
 
     /// Requests the next rows of a remote file. See [`ReadAhead::advance`].

@@ -91,9 +91,9 @@ enum Reader {
 
 impl Reader {
     /// Whether its next rows may have to be downloaded.
-    fn reads_remote_file(&self) -> bool {
+    fn may_download(&self) -> bool {
         match self {
-            Self::Direct(scan) => scan.is_remote() && !scan.is_finished(),
+            Self::Direct(scan) => scan.may_download() && !scan.is_finished(),
             Self::Merge(merge) => merge.has_remote_file(),
             Self::Chunk(_) | Self::Unordered(_) => false,
         }
@@ -197,9 +197,9 @@ impl Scan {
     }
 
     /// As [`Self::tier`], if the next step may wait for the cold store. Opening a file or a part reads only its stub.
-    pub(super) fn tier_of_next_step(&self) -> Option<&Arc<ColdTier>> {
+    pub(crate) fn tier_of_next_step(&self) -> Option<&Arc<ColdTier>> {
         self.tier().filter(|_| match self.next_reader() {
-            Some(reader) => reader.reads_remote_file(),
+            Some(reader) => reader.may_download(),
             None => self.ticks_at.is_some() && self.groups.front().is_some_and(MergeGroup::has_remote_file),
         })
     }
@@ -214,8 +214,8 @@ impl Scan {
         rows <= SHORT_ROWS_MAX && self.groups.iter().all(|group| group.files.is_empty())
     }
 
-    /// Whether the next step is not worth a thread handoff. Steps that open a file, sort, belong to a long merge or read
-    /// a remote file are.
+    /// Whether the next step is not worth a thread handoff. Steps that open a file, sort, belong to a long merge or may
+    /// download are.
     pub(super) fn is_next_step_short(&self) -> bool {
         if self.tier_of_next_step().is_some()
             || self.superseded.as_ref().is_some_and(Superseded::needs_search)
@@ -474,7 +474,7 @@ impl Scan {
 
     /// Reads and filters the next rows of a part, and puts the reader back if it has more.
     fn read(&mut self, mut reader: Reader) -> Result<(), ScanError> {
-        if self.remote.is_some() && reader.reads_remote_file() {
+        if self.remote.is_some() && reader.may_download() {
             let is_merging = self.ticks_at.is_some();
             self.read_ahead(&mut |window| reader.read_ahead(window), is_merging)?;
         }

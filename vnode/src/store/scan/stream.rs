@@ -5,7 +5,7 @@
 //! thread is held while the consumer is busy, and a dropped stream leaves at most one task to finish. The next
 //! prefetch overlaps with the consumer unless query memory is short.
 //!
-//! Steps that may wait for the cold store run only in the tier's pool. A dropped stream cancels them.
+//! Steps that may wait for the cold store run in the tier's pool. A dropped stream cancels them.
 //!
 //! The first prefetch reads one batch, to keep small results fast. Later ones double in size up to a limit.
 

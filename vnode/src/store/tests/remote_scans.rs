@@ -303,6 +303,31 @@ async fn the_last_cache_leaves_remote_rows_to_a_scan_of_their_newest_file() {
 }
 
 #[tokio::test]
+async fn a_cached_scan_needs_the_read_pool_only_after_an_eviction() {
+    let mut tiered = Tiered::new(2, 400).await;
+    let (snapshot, plan) = (tiered.cold().snapshot(), tiered.plan(&[], ScanOrder::Any));
+    let tier = snapshot.files.iter().find_map(|file| file.tier().cloned()).unwrap();
+    let pool_steps = |evicts: bool| {
+        let mut scan = Scan::new(plan.clone(), snapshot.inputs(&plan));
+        let (mut found, mut steps) = (Vec::new(), 0);
+        while !scan.is_finished() {
+            if evicts && found.len() == 1 {
+                tier.shrink_cache(u64::MAX);
+            }
+            let (is_in_pool, gets) = (scan.tier_of_next_step().is_some(), tiered.gets());
+            found.extend(scan.step().unwrap());
+            assert!(is_in_pool || tiered.gets() == gets, "a step outside the pool made a request");
+            steps += usize::from(is_in_pool);
+        }
+        assert!(rows(&found) == tiered.local.scan(plan.clone()));
+        steps
+    };
+    assert!(pool_steps(false) > 0);
+    assert_eq!(pool_steps(false), 0);
+    assert!(pool_steps(true) > 0);
+}
+
+#[tokio::test]
 async fn a_fault_of_the_store_keeps_its_code_and_ends_with_it() {
     let mut tiered = Tiered::new(3, 4).await;
     let faults = [
