@@ -29,7 +29,11 @@ pub(super) async fn migrate(client: &ClusterVnode, direction: Direction) -> Resu
             }
         };
         let moved: Result<Migrated> = peers.unless_replaced(vgroup.0, dnode, Box::pin(moving)).await;
-        moved.map_err(|error| on_dnode(error, vgroup, dnode))
+        // The replicas of a dropped database close as if their nodes had stopped.
+        moved.map_err(|error| match peers.metadata().placement(vgroup) {
+            Some(_) => on_dnode(error, vgroup, dnode),
+            None => no_vgroup(vgroup),
+        })
     };
     let mut total = Migrated::default();
     for moved in join_all(Vec::from_iter(replicas.iter().copied().map(run))).await {
