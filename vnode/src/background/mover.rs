@@ -354,6 +354,11 @@ impl Run {
     }
 
     async fn compact_bucket(&mut self, key: BucketKey) -> Result<()> {
+        // No bucket would move out again, so together they could fill the disk.
+        let is_tiered = self.mover.replica.database().options.ss_keep_local_minutes.is_some();
+        if is_tiered && self.mover.replica.clock.expiry_now_ns().is_none() {
+            return Err(Error::with(Code::ExpiryPaused, "no remote file is compacted meanwhile"));
+        }
         let names = self.mover.replica.state.read().store.remote_files(Some(key));
         for name in names {
             self.move_file(&name, Direction::ToLocal).await?;

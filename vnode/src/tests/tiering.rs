@@ -164,6 +164,22 @@ async fn ssmigrate_names_a_bucket_that_waits_for_a_repair_and_moves_the_others()
 }
 
 #[tokio::test]
+async fn compact_downloads_nothing_while_the_clock_is_in_doubt() {
+    let site = site();
+    let vnode = site.with_remote_file("v").await;
+    write_file(&vnode, &[("c", OLD_MS, 1)]).await;
+    site.clock.pause_expiry(true);
+    let error = vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap_err();
+    assert_eq!(error.code(), Code::ExpiryPaused);
+    assert_eq!((vnode.counts().files, vnode.counts().remote_files), (2, 1));
+
+    site.clock.pause_expiry(false);
+    vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap();
+    assert_eq!((vnode.counts().files, vnode.counts().remote_files), (1, 1));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn to_local_leaves_the_headroom_of_the_disk() {
     let mut site = site();
     // Its headroom is 1 MiB.

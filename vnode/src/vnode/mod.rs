@@ -614,6 +614,7 @@ impl Vnode {
     ///
     /// # Errors
     /// I/O errors, `Damaged` with the file name, or those of the cold store. Finished buckets stay compacted.
+    /// [`Code::ExpiryPaused`](model::Code::ExpiryPaused) if remote files could not move out again.
     #[inline(never)]
     pub fn compact<'a>(
         &'a self,
