@@ -18,6 +18,8 @@ const UNIT_BYTES: u64 = 256 << 10;
 const DEFAULT_WINDOW_BYTES: u64 = 8 << 20;
 /// The decoded rows of a stretch take about 1/n of the window.
 const STRETCH_DIVISOR: u64 = 4;
+/// The window is refilled once 1/n of it is free. Stretches that are requested together share their requests.
+const REFILL_DIVISOR: u64 = 4;
 /// A smaller window has stretches of one block, of at most this decoded size.
 const SMALL_WINDOW_BYTES: u64 = 1 << 20;
 const STRETCH_ROWS_MAX: u64 = 16 * BLOCK_ROWS;
@@ -111,9 +113,9 @@ impl ReadAhead {
         if let Some(rows) = self.rows.front_mut() {
             rows.start = rows.start.max(next_row);
         }
-        let mut pages = Vec::new();
+        let (mut pages, is_refill_due) = (Vec::new(), self.used <= window - window / REFILL_DIVISOR);
         while (self.stretches.len() < STRETCHES_MIN
-            || (self.used < window && self.stretches.len() < STRETCHES_MAX))
+            || (is_refill_due && self.used < window && self.stretches.len() < STRETCHES_MAX))
             && let Some(stretch) = self.next_stretch()?
         {
             pages.extend_from_slice(&stretch.pages);
