@@ -559,9 +559,10 @@ class KeepLocal(Behavior):
             assert node.sql("SELECT digest FROM tiered.t ORDER BY ts") == self.ROWS
 
     def assert_old(self) -> None:
-        for node in self.cluster.nodes:
+        # The old release refuses it, because it changes no option.
+        for node in self.cluster.running(NEW):
             node.sql("ALTER DATABASE tiered SS_KEEPLOCAL 1d")
-            assert not any(node.cold.iterdir())
+        assert not [entry for node in self.cluster.nodes for entry in node.cold.iterdir()]
         self.assert_state(has_option=False, stubs=0)
 
     def assert_new(self) -> None:
