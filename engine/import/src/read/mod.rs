@@ -7,6 +7,7 @@ pub(super) mod csv;
 mod csv_rows;
 pub(super) mod csv_table;
 pub(super) mod influx;
+mod int96;
 pub(super) mod json;
 pub(super) mod json_array;
 mod json_flat;

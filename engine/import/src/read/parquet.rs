@@ -19,6 +19,7 @@ use parquet::basic::Type as Physical;
 use parquet::schema::types::Type;
 
 use super::block::{Block, Span};
+use super::int96;
 use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, line_too_long, too_many_cells};
 use super::source::Source;
 use super::text_views;
@@ -92,6 +93,7 @@ impl ParquetFile {
         if metadata.parquet_schema().num_columns() > CELLS_MAX {
             return Err(too_many_cells(name, 1));
         }
+        let metadata = decode(name, || int96::with_exact_times(&file, metadata))?;
         Ok(Self { exported: exported_schema(&metadata), name: name.to_owned(), file, metadata })
     }
 
