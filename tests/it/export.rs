@@ -74,6 +74,22 @@ fn a_database_comes_back_with_its_types_keys_and_tags() {
 }
 
 #[test]
+fn a_new_database_gets_the_default_policy_and_an_existing_one_a_note() {
+    let server = Server::start();
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1 DEFAULT_POLICY 'One Year'; CREATE DATABASE earlier VGROUPS 1; \
+         CREATE TABLE d.t (ts TIMESTAMP, v INT); INSERT INTO d.t VALUES (NOW, 1)",
+    );
+    let (dir, option) = (path(&server, "out"), "DEFAULT_POLICY 'One Year'");
+    succeed(&server, "export", &["d", "--to", &dir]);
+    for (database, is_named) in [("fresh", true), ("earlier", false)] {
+        let stderr = succeed(&server, "import", &[&dir, "--into", database]);
+        assert!(stderr.contains(option), "{stderr}");
+        assert_eq!(server.sql(&format!("SHOW CREATE DATABASE {database}")).contains(option), is_named);
+    }
+}
+
+#[test]
 fn a_child_table_and_a_query_come_back() {
     let server = loaded();
     let (child, result) = (path(&server, "child.parquet"), path(&server, "result.csv"));

@@ -68,6 +68,9 @@ impl ExportSchema {
 pub struct ExportIndex {
     /// The super tables and normal tables.
     pub tables: Vec<IndexEntry>,
+    /// The database's `DEFAULT_POLICY`, unless it is `autogen`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_policy: Option<String>,
 }
 
 /// The file of one table.

@@ -11,7 +11,7 @@ use std::path::Path;
 use client::Connection;
 use import::export_schema::{ExportIndex, INDEX_FILE, IndexEntry, sidecar_path};
 use indicatif::{ProgressBar, ProgressStyle};
-use model::{Code, Error, Result, Zone};
+use model::{Code, DatabaseOptions, Error, Result, Zone};
 use tool_common::{Signals, note};
 
 pub use args::ExportArgs;
@@ -20,7 +20,7 @@ use destination::{Destination, file_name, prepare_directory};
 use encoder::Encoder;
 use source::Selection;
 
-use crate::query::use_server_zone;
+use crate::query::{stored_default_policy, use_server_zone};
 
 /// Runs the command.
 pub(super) async fn run(args: ExportArgs) -> Result<()> {
@@ -58,8 +58,10 @@ async fn export_database(connection: &Connection, database: &str, args: &ExportA
     let format = args.file_format().unwrap_or(FileFormat::Parquet);
     let keep_days = source::keep_days(connection, database).await?;
     let tables = source::tables(connection, database).await?;
+    let policy = stored_default_policy(connection, database).await?;
+    let default_policy = policy.filter(|name| name.as_str() != DatabaseOptions::AUTOGEN);
     prepare_directory(&args.to, args.overwrite)?;
-    let (mut index, mut rows) = (ExportIndex::default(), 0);
+    let (mut index, mut rows) = (ExportIndex { tables: Vec::new(), default_policy }, 0);
     for (number, table) in tables.into_iter().enumerate() {
         let file = file_name(&table, number, format.extension());
         let selection = Selection::of_table(connection, database, &table, keep_days).await?;

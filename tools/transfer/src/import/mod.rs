@@ -19,6 +19,8 @@ pub use args::ImportArgs;
 use report::Progress;
 use server::Remote;
 
+use crate::query::stored_default_policy;
+
 const USAGE_ERROR_STATUS: u8 = 2;
 
 /// Runs the command.
@@ -28,7 +30,20 @@ pub(super) async fn run(args: ImportArgs) -> Result<ExitCode> {
         report::summary(&summary, false);
         return summary.error.map_or(Ok(ExitCode::SUCCESS), Err);
     }
-    let imports = if args.file.is_dir() { directory::imports(&args)? } else { vec![args] };
+    if !args.file.is_dir() {
+        return import_files(vec![args]).await;
+    }
+    let (imports, policy) = directory::imports(&args)?;
+    let Some(policy) = policy.filter(|_| !args.options.dry_run) else { return import_files(imports).await };
+    let (connection, database) = (shared(&args.connect.settings()).await?, &args.into.name.database);
+    let is_new = stored_default_policy(&connection, database).await?.is_none();
+    let status = import_files(imports).await;
+    // Also after a failure, because the next run finds an existing database.
+    let named = directory::name_default_policy(&connection, database, &policy, is_new).await;
+    status.and_then(|status| named.map(|()| status))
+}
+
+async fn import_files(imports: Vec<ImportArgs>) -> Result<ExitCode> {
     for args in imports {
         let status = import_file(args).await?;
         if status != ExitCode::SUCCESS {

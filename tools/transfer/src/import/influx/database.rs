@@ -5,11 +5,10 @@ use std::rc::Rc;
 use client::Connection;
 use import::{Dnodes, Reporter as _, excerpt};
 use model::{Code, DatabaseOptions, Error, Precision, Result, Value, quote_name, quote_text};
-use sql::ast::Statement;
 
 use super::catalog::{Catalog, Policy};
 use crate::import::report::Progress;
-use crate::query::values;
+use crate::query::{default_policy, values};
 
 /// The longest for nanoseconds. InfluxDB deletes whole shards, so some points are older than their policy.
 const NEW_KEEP_DAYS: u32 = 106_580;
@@ -98,14 +97,6 @@ async fn name_default_policy(
 
 fn policy_option(name: &str) -> String {
     format!("DEFAULT_POLICY {}", quote_text(name))
-}
-
-/// The name of the default policy in a CREATE DATABASE statement.
-fn default_policy(definition: &str) -> Result<String> {
-    match sql::parser::parse(definition)? {
-        Statement::CreateDatabase { options, .. } => Ok(options.default_policy_name().to_owned()),
-        _ => Err(Error::internal("the definition of a database is another statement")),
-    }
 }
 
 async fn find(connection: &Connection, name: &str) -> Result<Option<Database>> {
