@@ -7,6 +7,7 @@ use crate::detect::exported::Sidecar;
 use crate::detect::{self, Detected};
 use crate::load::{self, Destination, Job, StoredChildren};
 use crate::options::Options;
+use crate::other_device;
 use crate::plan::{Plan, new_table};
 use crate::read::Input;
 use crate::read::source::Source;
@@ -100,6 +101,9 @@ impl Import<'_> {
                 Ok(children) => job.children = StoredChildren::new(children),
                 Err(reason) => self.reporter.note(&report::unchecked_children(self.args, &reason)),
             }
+        }
+        if let Some(note) = other_device::note(&job, stored, &self.target) {
+            reporter.note(&note);
         }
         let added = table.columns.get(stored.columns.len()..).unwrap_or_default();
         if !added.is_empty() || !widened.is_empty() {

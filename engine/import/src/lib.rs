@@ -7,7 +7,7 @@
 //! Each layer imports only those below it:
 //!
 //! 1. `points`, `file`: the steps of an import.
-//! 2. `report`, `sample`, `target`, `replicas`: what it tells the user, and what it asks of the server.
+//! 2. `other_device`, `report`, `sample`, `target`, `replicas`: what it tells the user, and what it asks of the server.
 //! 3. `load`: rows to writes.
 //! 4. `plan`: input columns to table columns.
 //! 5. `detect`: the format, and what each column holds.
@@ -21,6 +21,7 @@ mod file;
 mod load;
 mod message;
 mod options;
+mod other_device;
 mod parse;
 mod plan;
 mod points;

@@ -138,6 +138,12 @@ impl<'a> Target<'a> {
         Ok(rows.and_then(|rows| rows.first()?.first()?.to_string().parse().ok()))
     }
 
+    /// `column` in some row that meets `condition`; `None` if there is none, or the query fails.
+    pub fn first_value(&self, column: &str, condition: &str) -> Option<Value> {
+        let sql = format!("SELECT {column} FROM {} WHERE {condition} LIMIT 1", self.name());
+        self.server.query(&sql).ok()?.pop()?.pop()
+    }
+
     pub fn dnodes(&self) -> Result<Dnodes> {
         Dnodes::of(self.server.query(Dnodes::QUERY))
     }

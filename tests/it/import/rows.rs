@@ -20,6 +20,21 @@ fn overwritten_lines_are_counted_in_an_existing_table() {
 }
 
 #[test]
+fn a_file_that_replaces_the_rows_of_another_device_gets_a_note() {
+    let f = Fixture::new();
+    for (column, data_type) in [("device", "VARCHAR(8)"), ("meter_id", "INT")] {
+        let table = f.create(&format!("(ts TIMESTAMP, {column} {data_type}, v INT)"));
+        for (device, day, has_note) in [(1, 25, false), (1, 25, false), (2, 26, false), (2, 25, true)] {
+            let file =
+                format!("ts,{column},v\n2026-01-{day} 08:00,{device},1\n2026-01-{day} 09:00,{device},2\n");
+            let loaded = f.load_into(&table, file, &[]);
+            loaded.says(&["written=2"]);
+            assert_eq!(loaded.stderr.contains("replace stored rows"), has_note, "{}", loaded.stderr);
+        }
+    }
+}
+
+#[test]
 fn a_later_file_gives_a_dead_channel_its_type_and_finds_a_child_by_its_tags() {
     let f = Fixture::new();
     let first = "ts,site,t,rh\n2026-01-25,a,NAN,40\n";
