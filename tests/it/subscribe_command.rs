@@ -188,10 +188,29 @@ fn a_message_that_was_cut_is_not_committed() {
         let first = server.run("subscribe", &[&limited[..], &["--set", "min.poll.rows=1"]].concat());
         assert_eq!((numbers(&first), first.status.code()), (vec![0, 1, 2, 3], Some(0)));
         let said = stderr(&first);
-        assert_eq!(said, "--limit printed 2 of the 5 rows of the last message, so it is not committed\n");
+        assert_eq!(
+            said,
+            "--limit printed 2 of the 5 rows of the last write, so it is not committed; the group gets past it \
+             only with a limit of at least 5\n"
+        );
         let rest = server.run("subscribe", &["t", "-g", group, "--timeout", "1s"]);
         assert_eq!(numbers(&rest), (2..9).collect::<Vec<_>>(), "{commit}");
         assert_eq!(stderr(&rest), "");
+    }
+}
+
+/// The server joins writes until a message has as many rows as the limit, so the message is usually larger than that.
+#[test]
+fn repeated_runs_with_a_limit_get_past_the_writes_that_they_have_printed() {
+    let server = start("");
+    for first in [0_i64, 3, 6] {
+        let rows: Vec<_> = (first..first + 3).map(|v| format!("({}, {v})", 1_700_000_000_000 + v)).collect();
+        server.sql(&format!("INSERT INTO d.n VALUES {}", rows.join(" ")));
+    }
+    for (group, commit) in [("a", "auto"), ("e", "end")] {
+        let limited = ["t", "-g", group, "--from", "earliest", "--limit", "4", "--commit", commit];
+        assert_eq!(numbers(&server.run("subscribe", &limited)), [0, 1, 2, 3], "{commit}");
+        assert_eq!(numbers(&server.run("subscribe", &limited)), [3, 4, 5, 6], "{commit}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! `tidemark subscribe`: rows of a topic as they arrive.
 
+mod cut;
 mod offline;
 mod print;
 mod rejoin;
@@ -19,6 +20,7 @@ use tool_common::{
     Signals, is_broken_pipe, note, output_failed, parse_duration, parse_zone, print_error, stdout_abandoned,
 };
 
+use cut::Cut;
 use print::{Gap, RowFormat, RowPrinter};
 use rejoin::Printed;
 use since::{Since, SinceTime};
@@ -50,9 +52,9 @@ pub enum Commit {
 #[derive(Debug, Args)]
 #[command(
     after_help = "Stops at --limit or --timeout, on Ctrl-C or SIGTERM, or when stdout is closed. It then commits\n\
-                  (except with --commit never or --replay) and leaves the group. Only fully printed messages are\n\
-                  committed. If --limit stops inside a message, the group receives that whole message again, so use a\n\
-                  limit at least as large as one message. With --set min.poll.rows=1, a message is one write.\n\n\
+                  (except with --commit never or --replay) and leaves the group. Only fully printed writes are\n\
+                  committed. If --limit stops inside a write, the group receives that whole write again, so use a\n\
+                  limit at least as large as the largest write.\n\n\
                   Rebalances, lost connections and offline or damaged vgroups are reported on stderr. The other vgroups\n\
                   keep delivering; the exit status is 1 if a vgroup is still offline at the end. A process that stalls\n\
                   for longer than session.timeout.ms is removed from its group. It rejoins and resumes after the last\n\
@@ -308,6 +310,21 @@ fn hand_back(consumer: &Consumer, message: &Message) {
     let _ = consumer.hand_back(message);
 }
 
+/// Leaves to the group what follows the fully printed writes of a message. `shown` rows were printed.
+fn hand_back_rest(consumer: &Consumer, message: &Message, shown: u64, limit: u64) {
+    let Some(cut) = Cut::after(shown, message.row_versions()) else {
+        hand_back(consumer, message);
+        return;
+    };
+    // The rows of a snapshot share one version, which is no position.
+    if message.is_snapshot() || consumer.seek(message.topic(), message.vgroup(), cut.version).is_err() {
+        hand_back(consumer, message);
+    }
+    if let Some(text) = cut.note(if message.is_snapshot() { "message" } else { "write" }, limit) {
+        note(&text);
+    }
+}
+
 /// Says that events are left out. Of a topic that has nothing else that is an error, before it uses them up.
 async fn hidden_events(args: &SubscribeArgs) -> Result<()> {
     let sql = format!(
@@ -386,7 +403,7 @@ async fn show(
         let rows = u64::try_from(message.rows_len()).unwrap_or(u64::MAX);
         let cut = left.filter(|left| rows > *left);
         let printed = printer.message(&message, args.with_meta, &mut left).map_err(output_failed);
-        if printed.is_err() || cut.is_some() {
+        if printed.is_err() {
             hand_back(consumer, &message);
         }
         match printed {
@@ -394,9 +411,7 @@ async fn show(
             printed => printed?,
         }
         if let Some(shown) = cut {
-            note(&format!(
-                "--limit printed {shown} of the {rows} rows of the last message, so it is not committed"
-            ));
+            hand_back_rest(consumer, &message, shown, args.limit.unwrap_or(shown));
         }
         if left == Some(0) {
             return Ok(());
