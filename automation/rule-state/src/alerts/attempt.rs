@@ -131,6 +131,10 @@ impl Attempt {
         self.dropped_columns.is_some()
     }
 
+    pub const fn is_paused(&self) -> bool {
+        self.evaluator.is_paused()
+    }
+
     pub fn can_read(&self) -> bool {
         self.has_table() && !self.needs_refresh() && self.queued.len() < QUEUED_MAX
     }

@@ -71,7 +71,9 @@ impl Evaluator {
         let is_replaced = extension.as_ref().is_some_and(|stored| stored.condition != alert.condition);
         let Extension { mut latest, paused_until_ns, seed_until_ns, .. } = extension.unwrap_or_default();
         if is_replaced {
-            tables.iter_mut().for_each(forget_verdicts);
+            for table in &mut tables {
+                forget_verdicts(table, alert.is_no_data());
+            }
         }
         let first_ns = is_first.then_some(settled_ns);
         let stored_until_ns = settled_ns.saturating_add(if is_first { AHEAD_MAX_NS } else { 0 });
@@ -82,8 +84,9 @@ impl Evaluator {
         let rule = Rule { is_no_data: alert.is_no_data(), duration_ns, precision: definition.precision };
         let mut machine = Machine::new(rule, tables, alarms, now_ns);
         machine.set_uptime(Uptime::new(&[], alert.hours.as_ref())?);
-        let pause =
-            alert.hold_at(Precision::Ms.ticks_from_ns(now_ns)).filter(|hold| hold.kind == HoldKind::Paused);
+        // A pause that has ended since the checkpoint still applies to the rows that are read again.
+        let since_ms = Precision::Ms.ticks_from_ns(settled_ns.min(now_ns));
+        let pause = alert.hold_at(since_ms).filter(|hold| hold.kind == HoldKind::Paused);
         let pause_ns =
             pause.map(|hold| Precision::Ms.convert(hold.until_ms.unwrap_or(i64::MAX), Precision::Ns));
         if let Some(until_ns) = pause_ns.or(paused_until_ns.map(|until_ns| until_ns.min(now_ns))) {
@@ -227,7 +230,9 @@ impl Evaluator {
                 tables.insert(name.to_owned());
                 (tables.len() <= SEED_TABLES_MAX).then_some(tables)
             });
-            self.seed_until_ns = self.seed_until_ns.max(Some(received_ns));
+            // A row that is stored within the range by the time of the seeding is a new one, and is yet to be read.
+            let before_ns = self.definition.precision.convert(ticks.start().saturating_sub(1), Precision::Ns);
+            self.seed_until_ns = self.seed_until_ns.max(Some(before_ns.max(0).min(received_ns)));
         }
         self.machine.delete(name, ticks, received_ns);
     }
@@ -282,6 +287,11 @@ impl Evaluator {
         let paused_until_ns = self.machine.paused_until_ns();
         self.machine.expire(until_ns);
         self.is_unsaved |= self.machine.paused_until_ns() != paused_until_ns;
+    }
+
+    /// Whether it holds changes back. That lasts until it has read the rows of a pause that has ended.
+    pub const fn is_paused(&self) -> bool {
+        self.machine.paused_until_ns().is_some()
     }
 
     /// See [`Machine::rewind`].

@@ -251,6 +251,7 @@ impl Member {
         if attempt.take_unsaved() {
             output.hasten_checkpoint();
         }
+        output.set_paused(attempt.is_paused());
         let is_last = self.phase == Phase::Stopping;
         let may_save = attempt.has_table() && !attempt.needs_refresh() && (is_last || output.is_settled());
         let due = if may_save { output.checkpoint_due(&attempt.cursors, turn.now) } else { None };

@@ -77,6 +77,11 @@ impl Output {
         self.publisher.next_timer_ns()
     }
 
+    /// See [`Publisher::set_paused`].
+    pub const fn set_paused(&mut self, is_paused: bool) {
+        self.publisher.set_paused(is_paused);
+    }
+
     pub fn is_settled(&self) -> bool {
         self.publisher.is_settled()
     }

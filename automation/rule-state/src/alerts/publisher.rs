@@ -34,6 +34,7 @@ pub(super) struct Publisher {
     has_silenced: bool,
     /// Set while an alarm is stale.
     recheck_ms: Option<i64>,
+    is_paused: bool,
 }
 
 impl Publisher {
@@ -56,7 +57,13 @@ impl Publisher {
             settling,
             has_silenced,
             recheck_ms,
+            is_paused: false,
         })
+    }
+
+    /// While it is set, nothing is announced, because the clear of the alarm may be held back.
+    pub const fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
     }
 
     /// Takes transitions, which are in order for each table.
@@ -81,6 +88,9 @@ impl Publisher {
     pub fn next_timer_ns(&self) -> Option<i64> {
         if !self.is_settled() {
             return Some(0);
+        }
+        if self.is_paused {
+            return None;
         }
         let timers = [self.has_silenced.then_some(0), self.settling.next_ms(), self.recheck_ms];
         let due_ms = timers.into_iter().flatten().min()?;

@@ -238,6 +238,24 @@ async fn the_end_of_a_silence_announces_only_the_active_alarms() {
     );
 }
 
+#[tokio::test]
+async fn a_silenced_alarm_that_ends_in_a_pause_is_never_announced() {
+    let f = Fixture::new().await;
+    f.sql(HOT).await;
+    f.sql("SILENCE ALERT hot").await;
+    let mut supervisor = AlertSupervisor::start(&f.services.rules);
+    alternate(&f, "t", now_ms(&f) - 3 * MINUTE_MS, 1).await;
+    await_alarms(&f, 1, "details LIKE '%silenced%'", 0).await;
+    supervisor.stop().await;
+    f.sql("PAUSE ALERT hot FOR 1h").await;
+    f.sql("INSERT INTO t VALUES (NOW, 0)").await;
+    f.engine.clock().advance_ns(7_200 * SECOND_NS);
+
+    let _supervisor = AlertSupervisor::start(&f.services.rules);
+    await_alarms(&f, 1, "clear_ts IS NOT NULL", 0).await;
+    assert_eq!(count(&f, ANNOUNCED).await, 0);
+}
+
 /// Raises the alarm `hot` of a table as a chain does, and returns whether it is new.
 async fn raise_in_chain(f: &Fixture, table: &str) -> bool {
     let (database, name, stable) = ("d".to_owned(), table.to_owned(), "s".to_owned());

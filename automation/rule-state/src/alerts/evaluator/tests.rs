@@ -224,6 +224,48 @@ fn the_end_of_a_pause_brings_the_alarms_in_line() {
 }
 
 #[test]
+fn the_duration_at_the_end_of_a_pause_decides() {
+    for (condition, raised) in [("", "+END"), ("a > 5", "+1")] {
+        for duration in [5_u64, 10, 30, 100] {
+            let mut d = driver(condition, 10);
+            d.alert().hold = Some(Hold { kind: HoldKind::Paused, until_ms: None });
+            d.open(0);
+            assert_eq!([d.live(a(1, 9)), d.expire(20)], ["", ""]);
+            d.alert().duration_ms = duration * 1_000;
+            d.restart(21, 21);
+            d.alert().hold = None;
+            d.restart(50, 50);
+            let raised = raised.replace("END", &(1 + duration).to_string());
+            let expected = if duration < 50 { [raised.as_str(), "", ""] } else { ["", "", raised.as_str()] };
+            assert_eq!([d.expire(50), d.expire(100), d.expire(101)], expected, "{condition} {duration}");
+        }
+    }
+}
+
+#[test]
+fn a_pause_that_ends_during_a_crash_still_covers_its_rows() {
+    let mut d = driver("a > 5", 0);
+    d.alert().hold = Some(Hold { kind: HoldKind::Paused, until_ms: Some(10_000) });
+    d.open(20);
+    assert_eq!([a(1, 9), a(2, 1), a(3, 9)].map(|row| d.live(row)), ["", "", ""]);
+    assert!(d.evaluator.is_paused());
+    assert_eq!([d.expire(20), d.live(a(21, 1))], ["+3", "-21"]);
+    assert!(!d.evaluator.is_paused());
+}
+
+#[test]
+fn a_clear_that_a_pause_holds_back_outlasts_a_replaced_condition() {
+    let mut d = driver("a > 5", 0);
+    assert_eq!(d.live(a(1, 9)), "+1");
+    d.alert().hold = Some(Hold { kind: HoldKind::Paused, until_ms: None });
+    d.restart(2, 2);
+    assert_eq!(d.live(a(3, 1)), "");
+    d.definition = definition("a > 6", 0);
+    d.restart(4, 4);
+    assert_eq!(d.expire(4), "-3");
+}
+
+#[test]
 fn the_next_verdict_of_a_replaced_condition_decides() {
     let mut d = driver("a > 5", 10);
     d.evaluator.note_seeded();
@@ -241,7 +283,7 @@ fn a_deleted_value_gives_way_to_the_stored_one_before_it() {
     d.evaluator.note_seeded();
     assert_eq!([b(1, 9), b(10, 1), a(2, 1)].map(|row| d.write(10, &[row])), ["", "", ""]);
     d.evaluator.delete(None, &(5_000..=i64::MAX), 11 * SECOND);
-    assert!(d.evaluator.needs_seed());
+    assert_eq!(d.evaluator.wanted_seeds(), (vec![A, B], 4_999), "a later row was written after the DELETE");
     d.evaluator.seed("t", B, (1_000, Value::Int(9)));
     assert_eq!([d.write(12, &[b(0, 1)]), d.write(12, &[a(3, 9)])], ["", "+3"]);
 }

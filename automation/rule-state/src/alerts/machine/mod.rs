@@ -60,6 +60,7 @@ impl Machine {
             transitions: Vec::new(),
         };
         for table in tables.values_mut() {
+            wait_again(table, rule, now_ns);
             if let Some(held) = &table.detail.held {
                 table.alarm = held.start_ms.map(|_| u64::MAX);
             }
@@ -309,9 +310,28 @@ impl Machine {
     }
 }
 
-/// Makes a table of a checkpoint forget the verdicts of a replaced condition. Its alarm stays until the next verdict.
-pub(super) fn forget_verdicts(table: &mut Table) {
-    (table.phase, table.detail) = (Phase::Normal, Detail::default());
+/// Makes a table of a checkpoint forget the verdicts of a replaced condition. Its alarm stays until the next verdict,
+/// unless a pause holds back its clear and the alert still has a condition.
+pub(super) fn forget_verdicts(table: &mut Table, is_no_data: bool) {
+    let held = table.detail.held.take().filter(|held| held.start_ms.is_none() && !is_no_data);
+    (table.phase, table.detail) = (Phase::Normal, Detail { held, ..Detail::default() });
+}
+
+/// Takes back a raise that a pause holds back, if the alert has since got a duration that has not passed yet.
+fn wait_again(table: &mut Table, rule: Rule, now_ns: i64) {
+    if rule.is_no_data || rule.duration_ns == 0 || table.alarm.is_some() {
+        return;
+    }
+    let Some(start_ms) = table.detail.start_ms else { return };
+    let start_ns = Precision::Ms.convert(start_ms, Precision::Ns);
+    let newest_ns = table.newest_ticks.map_or(now_ns, |ticks| rule.precision.convert(ticks, Precision::Ns));
+    if newest_ns.max(now_ns).saturating_sub(start_ns) < rule.duration_ns
+        && let Some(held) = table.detail.held.take_if(|held| held.start_ms.is_some())
+    {
+        let ticks = Precision::Ms.convert(start_ms, rule.precision);
+        table.phase = Phase::Waiting { since_ns: start_ns.min(now_ns), ticks, values: held.values };
+        table.detail.start_ms = None;
+    }
 }
 
 /// Brings a table of a checkpoint in line with its last alarm.
