@@ -24,6 +24,20 @@ impl SourceKeep {
         Self::new(options, stream.source_parent, &stream.source_table, stream.source_uid)
     }
 
+    /// The same for the tables of the target. `options` are those of its database.
+    pub(crate) fn of_target(stream: &Stream, options: &DatabaseOptions) -> Self {
+        Self::new(options, None, &stream.target_table, stream.target_uid)
+    }
+
+    /// Differs if another KEEP may allow work that was left undone. The target's counts while it hides more than the source's.
+    pub(crate) const fn digest_with(self, target: Self) -> u64 {
+        if target.shortest_minutes < self.longest_minutes {
+            mix(self.digest, target.digest)
+        } else {
+            self.digest
+        }
+    }
+
     /// `parent` is the super table of a child.
     pub(crate) fn new(
         options: &DatabaseOptions,
@@ -45,11 +59,15 @@ impl SourceKeep {
             keep.shortest_minutes = keep.shortest_minutes.min(minutes);
             keep.longest_minutes = keep.longest_minutes.max(minutes);
             for value in [child.uid.0, minutes] {
-                keep.digest = keep.digest.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31) ^ value;
+                keep.digest = mix(keep.digest, value);
             }
         }
         keep
     }
+}
+
+const fn mix(digest: u64, value: u64) -> u64 {
+    digest.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31) ^ value
 }
 
 /// Why a KEEP cannot hold the windows of a stream, and what helps.

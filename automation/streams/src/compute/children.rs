@@ -169,6 +169,7 @@ impl Children {
         if !loss.hidden.is_empty() {
             cx.note_hidden();
         }
+        cx.note_hidden_results(i64::MIN);
         let mut live = loss.live_keys(&|time| plan.starts(time));
         if self.remembers_formers && plan.reads_previous_row() && loss.recorded_end().is_some() {
             let time = hull(live.iter().copied());

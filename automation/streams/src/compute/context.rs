@@ -18,6 +18,7 @@ use super::expiry::Expiry;
 use super::followers::ChangedRows;
 use super::piece::{Piece, Size};
 use super::ranges::range;
+use crate::source_keep::SourceKeep;
 
 /// A piece is divided if the rows within its range take more memory.
 const PIECE_BYTES_MAX: usize = 48 << 20;
@@ -34,6 +35,7 @@ pub(super) struct Context<'a> {
     pub definition: &'a Definition,
     pub target_database: Arc<DatabaseInfo>,
     pub target_uid: TableUid,
+    pub target_keep: SourceKeep,
     /// The stream's WATERMARK.
     pub watermark_ns: i64,
     /// When the stream was created.
@@ -121,8 +123,17 @@ impl<'a> Context<'a> {
 
     /// Notes that work was left undone that another KEEP may allow.
     pub fn note_hidden(&mut self) {
-        self.finals.keep_digest = Some(self.expiry.keep.digest);
+        self.finals.keep_digest = Some(self.expiry.keep.digest_with(self.target_keep));
         self.finals.hidden_at_ns = self.finals.hidden_at_ns.max(Some(self.statement.now_ns));
+    }
+
+    /// Notes that the results from `first_key` on need an update, of which a shorter KEEP of the target prevents a part.
+    pub fn note_hidden_results(&mut self, first_key: i64) {
+        let minutes = self.target_keep.shortest_minutes;
+        let kept = self.target_database.options.accepted_ticks_within(minutes, self.statement.now_ns);
+        if minutes < self.expiry.keep.longest_minutes && first_key < *kept.start() {
+            self.note_hidden();
+        }
     }
 
     /// Whether the step follows changes of the source. A pass also visits windows that nothing has changed.

@@ -175,6 +175,7 @@ impl Job {
         if first_change < storable.first && (is_past_keep || !loss.hidden.is_empty()) {
             cx.note_hidden();
         }
+        cx.note_hidden_results(first_change);
         if self.scopes().all(|scope| scope.keys.ranges().is_empty()) {
             return Ok(());
         }

@@ -236,7 +236,7 @@ impl Computation {
             self.worker.schedule.follow_clock(&self.definition.plan, self.stream.created_ns, now_ns);
     }
 
-    /// Notes the source's KEEP. If that may show rows that were hidden, their windows catch up.
+    /// Notes the KEEP of the source and the target. If that may show rows or results that were hidden, their windows catch up.
     pub(crate) fn note_keep(&mut self, now_ns: i64) -> Result<()> {
         let catalog = self.engine.cache().catalog();
         let source = &catalog.database(&self.stream.source_database)?.info;
@@ -245,7 +245,9 @@ impl Computation {
         if self.definition.plan.reads_previous_row() && self.finals.steady_digest != digest {
             (self.finals.steady_digest, self.finals.steady_since_ns) = (digest, Some(now_ns));
         }
-        let has_new_keep = self.finals.keep_digest.is_some_and(|digest| digest != self.expiry.keep.digest);
+        let target = &catalog.database(&self.stream.target_database)?.info;
+        let current = self.expiry.keep.digest_with(SourceKeep::of_target(&self.stream, &target.options));
+        let has_new_keep = self.finals.keep_digest.is_some_and(|digest| digest != current);
         if has_new_keep || self.finals.hidden_at_ns > Some(now_ns.saturating_add(expiry::MARGIN_NS)) {
             (self.finals.keep_digest, self.finals.hidden_at_ns) = (None, None);
             self.recompute_results();
@@ -439,9 +441,9 @@ impl Computation {
             self.is_source_dropped = false;
         }
         self.note_keep(statement.now_ns)?;
-        let target_minutes =
-            SourceKeep::new(&target_database.options, None, &target.name, target.uid).shortest_minutes;
-        let keep_ms = self.expiry.keep.shortest_minutes.min(target_minutes).saturating_mul(60_000);
+        let target_keep = SourceKeep::of_target(&self.stream, &target_database.options);
+        let keep_ms =
+            self.expiry.keep.shortest_minutes.min(target_keep.shortest_minutes).saturating_mul(60_000);
         if self.clock_guard.before_step(&engine.clock().status(), keep_ms)? == Verdict::Recompute {
             self.recompute_results();
         }
@@ -467,6 +469,7 @@ impl Computation {
             statement,
             target_database,
             target_uid: target.uid,
+            target_keep,
             history_before: self.worker.schedule.min_time().unwrap_or(i64::MIN),
             skipped: None,
             skipped_results: 0,

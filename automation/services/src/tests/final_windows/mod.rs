@@ -414,6 +414,30 @@ async fn the_keep_of_the_target_table_limits_its_results() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_longer_keep_of_the_target_applies_the_changes_that_its_hidden_results_have_missed() {
+    for window in [DAILY, "PARTITION BY k INTERVAL(1d)"] {
+        let m = Meters::new().await;
+        m.create("", "SUM(v)", window).await;
+        m.write("a", &[(-9, 6, 1), (-8, 6, 2)]).await;
+        m.write("b", &[(-2, 6, 8)]).await;
+        assert_eq!(m.run().await, "1:1 1:2 1:8", "{window}");
+        for (change, results) in [
+            (format!("INSERT INTO raw.a VALUES ({}, 4, 0)", m.time(-9, 6)), "1:4 1:2 1:8"),
+            (format!("DELETE FROM raw.a WHERE ts = {}", m.time(-8, 6)), "1:4 1:8"),
+            ("ALTER TABLE raw.a SET TAG k = 2".to_owned(), "2:4 1:8"),
+            ("DROP TABLE raw.a".to_owned(), "1:8"),
+        ] {
+            m.keep_from("STABLE r", -5).await;
+            m.catch_up().await;
+            m.f.sql(&change).await;
+            assert_eq!(m.run().await, "1:8", "{window} {change}");
+            m.f.sql("ALTER STABLE r KEEP 0").await;
+            assert_eq!(m.run().await, results, "{window} {change}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_idle_stream_stores_what_an_unrecorded_expiry_has_deleted() {
     let m = Meters::at(ClusterLevel::PREVIOUS).await;
     m.create("", "SUM(v)", DAILY).await;
