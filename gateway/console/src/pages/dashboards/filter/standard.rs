@@ -351,7 +351,7 @@ pub(super) fn function_name(function: &Function) -> String {
     function.name.0.last().and_then(|part| part.as_ident()).map(folded).unwrap_or_default()
 }
 
-fn folded(name: &Ident) -> String {
+pub(super) fn folded(name: &Ident) -> String {
     if name.quote_style.is_some() { name.value.clone() } else { name.value.to_ascii_lowercase() }
 }
 

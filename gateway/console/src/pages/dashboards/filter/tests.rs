@@ -335,6 +335,32 @@ fn buckets_of_days_start_in_the_zone_of_the_dashboard() {
 }
 
 #[test]
+fn buckets_of_days_get_the_zone_for_times_that_are_renamed_or_computed() {
+    for (time, is_aligned) in [
+        ("ts", true),
+        ("(ts - INTERVAL '1 second')", true),
+        ("time_bucket('1 hour', ts)", true),
+        ("date_trunc('hour', s.ts)", true),
+        ("max(ts)", true),
+        ("CAST(ts AS DATE)", false),
+        ("ts AT TIME ZONE 'Asia/Tokyo'", false),
+    ] {
+        for sql in [
+            format!("SELECT time_bucket('1 day', {time}) FROM s"),
+            format!("SELECT time_bucket('1 day', x.h) FROM (SELECT {time} AS h FROM s) AS x"),
+            format!(
+                "WITH a AS (SELECT {time} AS h FROM s), b AS (SELECT h AS g FROM a) SELECT time_bucket('1 day', g) FROM b"
+            ),
+        ] {
+            let mut query = parse(&sql, Standard, PERIOD.interval()).unwrap();
+            align_days(&mut query, &tables(), TimeZone::parse("Europe/Madrid").unwrap());
+            let text = query.standard().unwrap().query.to_string();
+            assert_eq!(text.contains("Europe/Madrid"), is_aligned, "{text}");
+        }
+    }
+}
+
+#[test]
 fn grouping_keys_and_renamed_tags_are_keys() {
     for dialect in [Tdengine, Standard] {
         let sql = "SELECT floor AS f, t > 1 AS warm, count(*) AS n FROM s GROUP BY floor, 2";
