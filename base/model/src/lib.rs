@@ -106,7 +106,7 @@ pub use schema::{
 pub use server_databases::{EXECUTOR_DATABASE, REJECTED_DATABASE, is_server_database};
 pub use sql_dialect::SqlDialect;
 pub use table_keep::{KeepChange, StableKeep, TableKeep, TableKeeps};
-pub use time::{Zone, format_timestamp, parse_timestamp, parse_timestamp_near};
+pub use time::{Zone, format_timestamp, format_wall_clock, parse_timestamp, parse_timestamp_near};
 pub use time_pattern::TimePattern;
 pub use types::{
     BLOB_BYTES_MAX, DECIMAL_DIGITS_MAX, DataType, JSON_BYTES_MAX, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX,

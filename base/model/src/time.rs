@@ -198,9 +198,17 @@ impl<'a> Scan<'a> {
 
 /// RFC 3339 in `zone` with the precision's digits: `2024-03-01T08:00:00.000+08:00`, `Z` for UTC.
 ///
+/// The notation has no seconds in an offset, so a zone's local mean time is shown with the whole minutes of its offset.
 /// Instants outside the calendar's range (years beyond ±262,000) come as their number of ticks.
 #[must_use]
 pub fn format_timestamp(ticks: i64, precision: Precision, zone: Zone) -> String {
+    let offset = zone.offset_at(ticks.div_euclid(precision.ticks_per_second()));
+    format_wall_clock(ticks, precision, Zone::Fixed(offset / 60 * 60))
+}
+
+/// As [`format_timestamp`], for a caller that cuts off the offset: the local time is exact, and the offset may lack seconds.
+#[must_use]
+pub fn format_wall_clock(ticks: i64, precision: Precision, zone: Zone) -> String {
     let per_second = precision.ticks_per_second();
     let (seconds, rest) = (ticks.div_euclid(per_second), ticks.rem_euclid(per_second));
     let offset = zone.offset_at(seconds);
@@ -288,6 +296,18 @@ mod tests {
             format_timestamp(at("2024-07-01 12:00:00"), Precision::Ms, berlin),
             "2024-07-01T12:00:00.000+02:00"
         );
+    }
+
+    #[test]
+    fn an_offset_with_seconds_keeps_the_instant() {
+        for name in ["Africa/Monrovia", "Europe/Berlin", "America/New_York", "Europe/London"] {
+            let zone = Zone::parse(name).unwrap();
+            for ticks in (-5_000_000_000_000..100_000_000_000_i64).step_by(50_000_000_007) {
+                assert_eq!(ms(&format_timestamp(ticks, Precision::Ms, zone)), Some(ticks), "{name}");
+            }
+        }
+        let monrovia = Zone::parse("Africa/Monrovia").unwrap();
+        assert!(format_wall_clock(0, Precision::Ms, monrovia).starts_with("1969-12-31T23:15:30.000"));
     }
 
     #[test]

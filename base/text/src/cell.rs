@@ -23,7 +23,7 @@ pub fn cell(value: &Value, precision: Precision, zone: Zone, style: Style) -> St
         (Value::Float(v), _) => number(f64::from(*v), format!("{v:?}")),
         (Value::Double(v), _) => number(*v, format!("{v:?}")),
         (Value::Timestamp(v), Style::Exact) => format_timestamp(*v, precision, zone),
-        (Value::Timestamp(v), Style::Plain) => local(&format_timestamp(*v, precision, zone)),
+        (Value::Timestamp(v), Style::Plain) => local(&model::format_wall_clock(*v, precision, zone)),
         (Value::Text(v), Style::Exact) => v.clone(),
         (Value::Text(v), Style::Plain) => escaped(v),
         (Value::Bytes(_), _) => value.to_string(),

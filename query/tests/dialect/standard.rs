@@ -10,7 +10,7 @@ mod results;
 mod typed_parameters;
 
 use arrow::util::display::array_value_to_string;
-use model::{DataType, Zone, format_timestamp};
+use model::{DataType, Zone, format_wall_clock};
 
 use crate::store::{Answer, Layout, Store};
 
@@ -66,7 +66,7 @@ fn lines(answer: &Answer, zone: Zone) -> String {
                 }
                 let ticks = arrow::compute::cast(array, &arrow_schema::DataType::Int64).unwrap();
                 let ticks = array_value_to_string(&ticks, row).unwrap().parse().unwrap();
-                let text = format_timestamp(ticks, column.precision, zone).replace('T', " ");
+                let text = format_wall_clock(ticks, column.precision, zone).replace('T', " ");
                 let local = text.strip_suffix('Z').unwrap_or_else(|| &text[..text.len() - "+00:00".len()]);
                 local.trim_end_matches('0').trim_end_matches('.').to_owned()
             });

@@ -16,7 +16,7 @@ pub(super) fn write_rfc3339(ticks: i64, precision: Precision, zone: Zone, out: &
         Precision::Us => (ticks.div_euclid(1_000_000), ticks.rem_euclid(1_000_000)),
         Precision::Ns => (ticks.div_euclid(1_000_000_000), ticks.rem_euclid(1_000_000_000)),
     };
-    let offset = i64::from(zone.offset_at(seconds));
+    let offset = i64::from(zone.offset_at(seconds) / 60 * 60);
     let seconds = seconds + offset;
     if offset.abs() >= SECONDS_PER_DAY || !FOUR_DIGIT_YEARS.contains(&seconds) {
         return write_unescaped(&format_timestamp(ticks, precision, zone), out);

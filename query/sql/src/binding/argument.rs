@@ -3,6 +3,7 @@
 use arrow_array::Array;
 use model::{
     Code, DECIMAL_DIGITS_MAX, Decimal, DecimalText, Error, Precision, Result, Zone, format_timestamp,
+    format_wall_clock,
 };
 
 use super::scalar::{Scalar, reader};
@@ -137,10 +138,10 @@ impl Argument {
             (Self::Text(text), SqlType::Date) if is_instant => {
                 let micros =
                     input::ticks(&text, Precision::Us, zone).ok_or_else(|| invalid(&text, element))?;
-                Self::Text(format_timestamp(micros, Precision::Us, zone))
+                Self::Text(format_wall_clock(micros, Precision::Us, zone))
             }
             (Self::Instant(micros), SqlType::Date) => {
-                Self::Text(format_timestamp(micros, Precision::Us, zone))
+                Self::Text(format_wall_clock(micros, Precision::Us, zone))
             }
             (value, _) => value.cast(element)?,
         };

@@ -323,6 +323,9 @@ pub(super) fn column_places(
 
 /// The value of one tag.
 pub(super) fn tag_value(scan: &mut Scan<'_>, tag: &ColumnDef, literals: &LiteralContext) -> Result<Value> {
+    if scan.take_null_field(tag.data_type) {
+        return Ok(Value::Null);
+    }
     let (raw, span) = scan.value(tag.data_type == DataType::Timestamp)?;
     match literal_value(tag.data_type, raw, literals) {
         Ok(value) => Ok(value),
@@ -366,7 +369,12 @@ fn append<'n>(
     place: ColumnPlace,
     name: impl FnOnce() -> &'n str,
 ) -> Result<()> {
-    let (raw, span) = scan.value(place.time)?;
+    let start = scan.position();
+    let (raw, span) = if scan.take_null_field(column.data_type()) {
+        (Raw::Bare("NULL"), Span { start, quoted: false })
+    } else {
+        scan.value(place.time)?
+    };
     match place.primary {
         None => {}
         Some(Primary::Timestamp) if is_null(raw) => {

@@ -1,6 +1,6 @@
 //! The cursor over the text of an INSERT: blanks, words, names, values.
 
-use model::{Code, DurationLiteral, Error, Place, Result, TableSchema};
+use model::{Code, DataType, DurationLiteral, Error, Place, Result, TableSchema};
 
 use crate::ast::ObjectName;
 use crate::lexer::{blank_at, fold, is_word_byte, unescape_into};
@@ -21,6 +21,10 @@ pub(super) struct Span {
     /// Whether it stands in quotes.
     pub(super) quoted: bool,
 }
+
+/// A quoted empty field of a file, which is NULL unless its column holds text or bytes. The comment tells it from the
+/// empty string of a statement, and an earlier release ignores it.
+pub(super) const EMPTY_FIELD: &str = "''/*empty field*/";
 
 /// The cursor.
 #[derive(Debug)]
@@ -129,6 +133,22 @@ impl<'a> Scan<'a> {
         let found = self.next_byte() == Some(byte);
         self.at += usize::from(found);
         found
+    }
+
+    /// Takes an [`EMPTY_FIELD`] if it comes next, and is NULL as a `data_type`.
+    #[inline]
+    pub(super) fn take_null_field(&mut self, data_type: DataType) -> bool {
+        let is_next = self.next_byte() == Some(b'\'')
+            && self.bytes.get(self.at..).is_some_and(|rest| rest.starts_with(EMPTY_FIELD.as_bytes()));
+        if !is_next
+            || data_type.is_string()
+            || data_type.is_blob()
+            || matches!(data_type, DataType::Varbinary(_))
+        {
+            return false;
+        }
+        self.at += EMPTY_FIELD.len();
+        true
     }
 
     /// Takes `byte`, which must come next.

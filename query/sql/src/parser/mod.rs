@@ -228,7 +228,8 @@ pub(crate) fn check_name(name: &str, kind: NameKind) -> Result<()> {
             .hint(format!("at most {} bytes", kind.bytes_max())));
     }
     if kind == NameKind::Database && name.contains('.') {
-        return Err(Error::text(Code::InvalidIdentifier, "The database name cannot contain '.'"));
+        return Err(Error::text(Code::InvalidIdentifier, "The database name cannot contain '.'")
+            .hint("use a name without dots, for example with _ in their place"));
     }
     Ok(())
 }

@@ -131,7 +131,7 @@ impl TimeAxis {
     }
 
     fn local(&self, ticks: i64) -> Option<LocalTime> {
-        LocalTime::parse(format_timestamp(ticks, self.precision, self.zone))
+        LocalTime::parse(model::format_wall_clock(ticks, self.precision, self.zone))
     }
 
     fn ns(&self, ticks: i64) -> i128 {

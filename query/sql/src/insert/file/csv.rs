@@ -6,6 +6,8 @@
 use model::{Code, Error, Result};
 use text::csv::{Dialect, Quoting, Record, Splitter, Stop};
 
+use crate::insert::scan::EMPTY_FIELD;
+
 /// As long as a statement may be by default. It bounds memory when a quote is never closed.
 const ROW_BYTES_MAX: usize = 1 << 20;
 /// The rows of one statement. It is divided further if the server's limit is lower.
@@ -144,6 +146,7 @@ impl RowParser {
             sql.push(if sql.is_empty() { '(' } else { ',' });
             match (field.quote, value) {
                 (None, "") => sql.push_str("NULL"),
+                (Some(b'"'), "") => sql.push_str(EMPTY_FIELD),
                 (None, _) if is_bare_literal(value) => sql.push_str(value),
                 (quote, _) => push_string(&mut sql, value, quote == Some(b'\'')),
             }
@@ -201,6 +204,11 @@ mod tests {
         let expected = [r"1 (1,true,NULL,'','it\'s')", r#"3 ('a\'\'\t\n','ä\\"')"#, "5 (2)"];
         assert_eq!(rows([text]).unwrap(), expected);
         assert_eq!(rows(text.split_inclusive(|_| true)).unwrap(), expected);
+    }
+
+    #[test]
+    fn an_empty_csv_string_is_marked() {
+        assert_eq!(rows(["1,\"\",''"]).unwrap(), [format!("1 (1,{EMPTY_FIELD},'')")]);
     }
 
     #[test]

@@ -114,6 +114,17 @@ fn strings_and_escapes() {
 }
 
 #[test]
+fn an_empty_field_of_a_file_is_null_unless_it_is_text() {
+    let empty = crate::insert::scan::EMPTY_FIELD;
+    assert_eq!(insert(&format!("INSERT INTO w (ts,v) VALUES (1,{empty})")).0, ["w[1,4] 1 "]);
+    assert_eq!(
+        insert(&format!("INSERT INTO t (ts,i) VALUES (1,{empty})")),
+        insert("INSERT INTO t (ts,i) VALUES (1,NULL)")
+    );
+    assert!(refused(&format!("INSERT INTO t (ts,i) VALUES ({empty},1)")).1.contains("should not be null"));
+}
+
+#[test]
 fn databases_are_filled_in() {
     let mut fake = Fake::new(Precision::Ms, 1);
     fake.database("h", Precision::Ns, 1);
