@@ -98,6 +98,10 @@ fn a_child_table_and_a_query_come_back() {
     let rows = |database| server.sql(&format!("SELECT tbname, * FROM {database}.m WHERE tbname = 'total'"));
     assert_eq!(rows("copy"), rows("d"));
 
+    let empty = path(&server, "no-rows.csv");
+    succeed(&server, "export", &["--query", "SELECT ts, digits FROM d.m WHERE k = 'none'", "--to", &empty]);
+    assert!(succeed(&server, "import", &[&empty, "--into", "copy.no_rows"]).contains("written=0"));
+
     let sql = "SELECT ts, de, de, digits FROM m WHERE k = 'x' ORDER BY ts";
     succeed(&server, "export", &["-d", "d", "--query", sql, "--to", &result]);
     succeed(&server, "import", &[&result, "--into", "copy.q"]);

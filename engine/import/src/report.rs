@@ -1,7 +1,7 @@
 //! Everything that an import tells its user.
 
 use client::Column;
-use model::{Error, Result, quote_name};
+use model::{Code, Error, Result, quote_name};
 
 use super::detect::times::TimeReading;
 use super::detect::{Detected, names};
@@ -178,6 +178,13 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
     }
     if repeats.is_lower_bound {
         notes.push("the file has too many unsorted rows to count all lines that overwrite another".into());
+    }
+    if error.as_ref().is_some_and(|error| error.code() == Code::OtherStable) {
+        notes.push(
+            "the name of a child is taken in this database: import into another one, or give the children \
+             other names, for an export with --tags and --name 'copy_{tbname}'"
+                .into(),
+        );
     }
     if may_have_written {
         notes.push(

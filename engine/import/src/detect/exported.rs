@@ -1,6 +1,6 @@
 //! Opens a file of `tidemark export`, whose stored schema replaces detection.
 
-use model::{Code, Error, Result};
+use model::{Code, DataType, Error, Result};
 use text::csv::Dialect;
 use text::formula;
 
@@ -74,14 +74,15 @@ fn of_csv(
         notes.extend(schema.map(|schema| ignored_note(&path, &schema, args, "flags describe the file")));
         return Ok(None);
     }
-    let schema = schema.map_err(|cause| {
+    let mut schema = schema.map_err(|cause| {
         let cause = excerpt(&cause);
         Error::text(Code::Io, format!("cannot read the export's schema: path={path} cause={cause}"))
             .hint("export the table again, or delete that file to detect the types")
     })?;
     let dialect = Dialect { delimiter: b',', quote: b'"', is_padded: false };
     let mut first = Record::default();
-    let next = CsvReader::new(Lines::open(source, encoding_rs::UTF_8), dialect).next(&mut first)?;
+    let mut reader = CsvReader::new(Lines::open(source, encoding_rs::UTF_8), dialect);
+    let next = reader.next(&mut first)?;
     let header =
         first.cells().map(|cell| if schema.raw_text { cell.text } else { formula::unescape(cell.text) });
     // The first name may start with a byte order mark, which the reader removes.
@@ -89,6 +90,14 @@ fn of_csv(
     if !matches!(next, Next::Row) || !header.map(|name| name.trim_start_matches('\u{feff}')).eq(names) {
         notes.push(ignored_note(&path, &schema, args, "the file has other columns or another layout"));
         return Ok(None);
+    }
+    // The time of a query's result is detected from its rows. Without rows, only the types can tell.
+    if args.ts.is_empty()
+        && schema.names(Role::Time).is_empty()
+        && matches!(reader.next(&mut Record::default()), Ok(Next::End))
+        && let Some(time) = schema.columns.iter_mut().find(|column| column.data_type == DataType::Timestamp)
+    {
+        time.role = Role::Time;
     }
     let (width, time_column) =
         (first.len(), schema.columns.iter().position(|column| column.role == Role::Time));

@@ -256,9 +256,12 @@ fn check_child(job: &Job<'_>, child: &Child, earlier: Option<&Child>, line: u64)
         let show = |tags: &[Value]| list(tags.iter().map(literal), ", ");
         let (name, has, given) = (excerpt(&child.name), show(tags), show(&child.tags));
         let what = format!("table {name} {what}: it has ({has}), this line has ({given})");
-        return Err(job.error(line, first_tag, &what).hint(
-            "use a --name that is unique per device, or ALTER TABLE .. SET TAG if it is the same device",
-        ));
+        let hint = if has != given && has.replace('.', "_") == given.replace('.', "_") {
+            "a dot becomes _ in a name: add a column tbname with another name for one of the devices"
+        } else {
+            "use a --name that is unique per device, or ALTER TABLE .. SET TAG if it is the same device"
+        };
+        return Err(job.error(line, first_tag, &what).hint(hint));
     }
     if check_table_name(&child.name).is_err() {
         let what = format!("produces an invalid table name: \"{}\"", excerpt(&child.name));

@@ -192,7 +192,7 @@ impl Rules<'_> {
         }
         // Tags that several children share identify none of them.
         let name = match stored.others(&self.name, &tags) {
-            [name] => name.clone(),
+            [name] if !is_respelled(name, &self.name, &tags) => name.clone(),
             _ => self.new_name(&tags),
         };
         Ok(Child { name, tags })
@@ -233,4 +233,11 @@ impl Rules<'_> {
             value => Ok(value),
         }
     }
+}
+
+/// Whether two names differ only by zeros that a fractional tag drops. `1.1` and `1.10` may be two devices.
+fn is_respelled(stored: &str, name: &str, tags: &[Value]) -> bool {
+    let significant = |name: &str| name.replace(['0', '_', '+'], "");
+    tags.iter().any(|tag| matches!(tag, Value::Float(_) | Value::Double(_)))
+        && significant(stored) == significant(name)
 }

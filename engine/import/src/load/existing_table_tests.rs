@@ -147,6 +147,22 @@ fn a_series_that_exists_keeps_its_child() {
 }
 
 #[test]
+fn another_spelling_of_a_fractional_tag_gets_its_own_child() {
+    let stored = table(&[("ts", Timestamp), ("v", Int)], &[("id", Double)]);
+    for (name, cell, written, twins) in [
+        ("t_1_1", "1.10", "t_1_10", r#"[("t_1_10", "t_1_1")] []"#),
+        ("t_1_10", "1.1", "t_1_1", r#"[("t_1_1", "t_1_10")] []"#),
+        ("t_1_10", "1.10", "t_1_10", "[] []"),
+        ("pump", "1.10", "pump", "[] []"),
+    ] {
+        let children = [Child { name: name.into(), tags: vec![Value::Double(1.1)] }];
+        let said = load(&stored, &children, &format!("ts,id,v\n2026-01-01,{cell},1\n"), "--tags id");
+        has(&said, &format!("[\"{written} ["));
+        assert!(said.ends_with(twins), "{said}");
+    }
+}
+
+#[test]
 fn a_new_child_has_the_name_that_points_look_for_and_a_stored_one_keeps_its_own() {
     let child = |name: &str| Child {
         name: name.into(),

@@ -327,7 +327,13 @@ fn format_column<'a>(
         }
         let start = text.len();
         text.push_str(prefix);
-        formatter.value(row).write(text)?;
+        match formatter.value(row).write(text) {
+            Err(_) if matches!(array.data_type(), Arrow::Timestamp(..) | Arrow::Date32) => {
+                text.truncate(start);
+                text.push_str(infinity(array, row)?);
+            }
+            written => written?,
+        }
         *row_bytes += text.len() - start;
         if *row_bytes > bytes_max {
             return Ok(Some(row));
@@ -335,6 +341,13 @@ fn format_column<'a>(
         *span = Span::new(start, text.len(), kind);
     }
     Ok(None)
+}
+
+/// The text of a time beyond the calendar, which is how other programs store an infinite one.
+fn infinity(times: &dyn Array, row: usize) -> Result<&'static str, ArrowError> {
+    let ticks = arrow::compute::cast(&times.slice(row, 1), &Arrow::Int64)?;
+    let is_negative = ticks.as_primitive::<Int64Type>().values().iter().any(|ticks| *ticks < 0);
+    Ok(if is_negative { "-infinity" } else { "infinity" })
 }
 
 /// [`format_column`] with one copy for all cells.
@@ -405,6 +418,19 @@ pub(super) fn catch_silently<T>(step: impl FnOnce() -> T) -> std::thread::Result
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_time_beyond_the_calendar_is_infinite() {
+        let times = arrow::array::TimestampMicrosecondArray::from(vec![i64::MAX, -i64::MAX]);
+        let dates = arrow::array::Date32Array::from(vec![i32::MAX, -i32::MAX]);
+        let arrays: [&dyn Array; 2] = [&times, &dates];
+        for array in arrays {
+            let mut spans = [Span::new(0, 0, Kind::String), Span::new(0, 0, Kind::String)];
+            let (mut lengths, mut text) = ([0_usize; 2], String::new());
+            format_column(array, spans.iter_mut().zip(&mut lengths), &mut text, 99).unwrap();
+            assert_eq!(text, "infinity-infinity");
+        }
+    }
 
     #[test]
     fn damage_is_an_error_and_not_a_panic() {
