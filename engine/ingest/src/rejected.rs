@@ -46,6 +46,17 @@ impl RejectedValue {
         }
     }
 
+    /// For a tag of a point whose existing `table` has NULL for it.
+    pub(crate) fn unset_tag(table: &str, key: &str, text: &str) -> Self {
+        let (table, tag) = (model::quote_name(table), model::quote_name(key));
+        let reason = Error::text(Code::LineFormat, format!("the point is stored without a tag: key={key}"))
+            .hint(format!(
+                "its table has NULL for it: run ALTER TABLE {table} SET TAG {tag} = {}, or stop sending the tag",
+                model::quote_text(text)
+            ));
+        Self::new(key, text.as_bytes(), reason)
+    }
+
     /// For a placeholder that was written as text, and is left out because its key has no column.
     #[must_use]
     pub fn placeholder(key: &str, text: &str) -> Self {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 use model::limits::check_table_name;
-use model::{Code, DatabaseInfo, Error, Result, TableInfo, TableUid, Value};
+use model::{Code, DatabaseInfo, Error, Result, TableInfo, TableKind, TableUid, Value};
 
 use super::cache::{SeriesCache, Target};
 use super::measurement::{Measurement, duplicate};
@@ -15,6 +15,7 @@ use super::rejections::Rejections;
 use super::rows::{Cells, Row};
 use super::series::TableSearch;
 use crate::names::{FoundStable, stored_policy};
+use crate::rejected::RejectedValue;
 use crate::schema::{NeededSchema, SchemaCache, SchemaRules, Style};
 
 // Estimates of the memory that each item takes until the chunk is written.
@@ -89,6 +90,8 @@ pub(super) struct UncachedSeries {
     /// The measurement, if the super table has another name.
     pub folded_from: Option<Box<str>>,
     pub search: TableSearch,
+    /// The position of its first point in the request.
+    pub offset: usize,
 }
 
 /// Consecutive points of a request. A rejected point leaves no row, table or column behind.
@@ -256,7 +259,7 @@ impl Chunk {
         let folded_from = (self.measurements[index].needed.name() != measurement).then(|| measurement.into());
         self.bytes += SERIES_BYTES + 4 * self.key.len() + TAG_BYTES * values.len();
         self.uncached_by_key.insert(self.key.clone(), self.series.len());
-        let series = UncachedSeries { key: self.key.clone(), tags: values, folded_from, search };
+        let series = UncachedSeries { key: self.key.clone(), tags: values, folded_from, search, offset };
         self.series.push(Series { measurement: index, table: SeriesTable::Uncached(Box::new(series)) });
         Ok(SeriesId(self.series.len() - 1))
     }
@@ -548,12 +551,23 @@ impl Chunk {
         lookups
     }
 
-    /// Takes the answer to one lookup.
+    /// Takes the answer to one lookup. A tag that the series has and its table lacks becomes a note.
     pub fn resolve(&mut self, SeriesId(index): SeriesId, found: Option<&TableInfo>) {
         if let Some(Series { measurement, table: SeriesTable::Uncached(series) }) = self.series.get_mut(index)
             && let Some(stable) = self.measurements[*measurement].needed.stored()
         {
             series.search.advance(stable, found);
+            let Some(table) = found.filter(|_| series.search.is_found()) else { return };
+            let TableKind::Child { tags: stored, .. } = &table.kind else { return };
+            for (position, value) in &series.tags {
+                if let Some(tag) = stable.schema.tags.get(*position)
+                    && !value.is_null()
+                    && stored.get(*position).is_none_or(Value::is_null)
+                {
+                    let lost = RejectedValue::unset_tag(&table.name, &tag.name, &value.to_string());
+                    self.notes.push(PointError::of_value(lost, series.offset).in_table(&stable.name));
+                }
+            }
         }
     }
 }

@@ -201,6 +201,11 @@ impl TableSearch {
         }
     }
 
+    /// Whether the last answer was the table of the series.
+    pub const fn is_found(&self) -> bool {
+        matches!(self.step, Step::Done { exists: true, .. } | Step::FoundImported)
+    }
+
     pub fn finish(self) -> Result<ChosenTable> {
         if let (Step::FoundImported, Some(imported)) = (self.step, self.imported) {
             return Ok(ChosenTable { name: imported.name, exists: true, is_exclusive: true });

@@ -197,6 +197,7 @@ impl<'a> Writer<'a> {
         }
         let _memory = self.reserve(&chunk);
         self.look_up_tables(&mut chunk).await?;
+        self.log.values(&chunk.take_notes());
         let layout = Arc::clone(chunk.database());
         let mut plan = self.compute(move || chunk.into_plan()).await??;
         self.reject(plan.rejections).await?;

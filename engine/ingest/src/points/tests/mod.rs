@@ -47,6 +47,8 @@ struct Written {
     errors: Vec<Error>,
     /// Each as `key=value: reason`.
     notes: Vec<String>,
+    /// The tags that a point has and its table lacks.
+    unset_tags: Vec<String>,
     points: u64,
     chunks: usize,
     lookups: usize,
@@ -140,6 +142,7 @@ impl Database {
             written.lookups += found.len();
             found.into_iter().for_each(|(series, table)| chunk.resolve(series, table));
         }
+        written.unset_tags.extend(chunk.take_notes().iter().map(|note| note.value().key.clone()));
         (written.points, written.chunks) = (written.points + chunk.empty_points(), written.chunks + 1);
         let plan = chunk.into_plan()?;
         rejections.merge(plan.rejections, usize::MAX);

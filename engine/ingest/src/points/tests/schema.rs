@@ -74,3 +74,19 @@ fn a_refused_change_rejects_only_the_points_that_need_it() {
     assert_eq!(written.refusals(), [(Code::InvalidAlter, 2, 15), (Code::InvalidAlter, 3, 11)]);
     assert_eq!(written.rows(), ["m|t:a|_ts:1|v:1.0", "m|t:a|_ts:4|v:4.0"]);
 }
+
+#[test]
+fn a_tag_that_the_table_lacks_is_noted_once_and_the_point_is_kept() {
+    for (stored, expected) in [(Value::Null, vec!["k"]), (Value::Text("other".into()), Vec::new())] {
+        let mut database = Database::new();
+        assert!(database.write("m,h=a,k=x v=1 1").unset_tags.is_empty());
+        for child in database.children.values_mut() {
+            let TableKind::Child { tags, .. } = &mut child.kind else { panic!("no child") };
+            tags[1] = stored.clone();
+        }
+        let written = database.write("m,h=a,k=x v=2 2");
+        assert_eq!(written.unset_tags, expected);
+        assert_eq!((written.errors.len(), written.blocks.len()), (0, 1));
+        assert!(database.write("m,h=a,k=x v=3 3").unset_tags.is_empty());
+    }
+}
