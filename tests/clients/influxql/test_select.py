@@ -189,3 +189,10 @@ def test_reproduced_faults_warn(pair: Pair, text: str, warning: str | None) -> N
     [result] = pair.query(text).body["results"]
     warnings = [message["text"] for message in result.get("messages", [])]
     assert [f"1.6, {warning}" in found for found in warnings] == ([True] if warning else [])
+
+
+def test_a_string_field_against_a_number_warns(pair: Pair) -> None:
+    pair.write([f'a state="unknown",v=1 {T}'], precision="s")
+    for condition, count in [("state > 1", 1), ("1 < state", 1), ("v > 0", 0)]:
+        [result] = pair.query(f"SELECT v FROM a WHERE {condition}").body["results"]
+        assert sum("MODIFY COLUMN" in message["text"] for message in result.get("messages", [])) == count

@@ -31,6 +31,11 @@ const RENAME: &str = "ALTER DATABASE .. DEFAULT_POLICY in SQL renames the defaul
 /// Never changes a database that exists. As in InfluxDB, the policy must then be its default one. `influx -import` names
 /// each policy of an export: it prints the conflicts, and goes on.
 pub(super) async fn create_database(cx: &Context, name: &str, policy: &Policy) -> Result<()> {
+    if name.contains('.') {
+        return Err(Error::with(Code::InvalidIdentifier, name).hint(
+            "a database name cannot contain a dot: use _ in its place, also in the programs that write",
+        ));
+    }
     let mut statement = agent::create_database(name.to_owned(), cx.engine.default_replicas())?;
     let Statement::CreateDatabase { options, .. } = &mut statement else {
         return Err(invariant::broken("an agent's database is created by CREATE DATABASE"));

@@ -244,7 +244,10 @@ pub(super) fn check_input(written: Written<'_>, input: &Call) -> Result<()> {
         Some(data_type) if !accepts(written.name, data_type) => {
             let function = written.name.trim_start_matches("non_negative_").replace('_', " ");
             let message = format!("unsupported {function} iterator type: {data_type}");
-            let hint = format!("{}() needs numbers; SHOW FIELD KEYS lists the types", written.name);
+            let hint = format!(
+                "{}() needs numbers; SHOW FIELD KEYS lists the types, and MODIFY COLUMN in SQL converts text",
+                written.name
+            );
             Err(invalid(Code::ParameterType, written.place, message, &hint))
         }
         _ => Ok(()),
