@@ -12,6 +12,7 @@ use query::literal::{LiteralContext, Raw};
 use query::topic::TopicDefinition;
 use routing::MetadataChange;
 use serde_json::{Map, Value};
+use tokio::sync::OwnedMutexGuard;
 
 use super::access::{replaceable, visible};
 use crate::alarms::NS_PER_MS;
@@ -92,6 +93,7 @@ impl RuleState {
         name: &str,
         hold: Option<Hold>,
     ) -> Result<Option<String>> {
+        let _turn = self.hold_turn(name).await;
         for _ in 0..ATTEMPTS_MAX {
             let metadata = self.engine.metadata();
             let old = visible(&metadata, session, name)?;
@@ -119,6 +121,12 @@ impl RuleState {
             }
         }
         Err(keeps_changing(name))
+    }
+
+    /// Keeps the statements on this node from changing the hold of an alert while it is dropped and created again.
+    pub(super) async fn hold_turn(&self, name: &str) -> OwnedMutexGuard<()> {
+        let turn = format!("hold of alert {name}");
+        self.engine.ddl_turn(&turn).await
     }
 
     /// Returns `false` if another statement came first. The metadata then has its change.
