@@ -247,9 +247,10 @@ async fn a_silenced_alarm_that_ends_in_a_pause_is_never_announced() {
     alternate(&f, "t", now_ms(&f) - 3 * MINUTE_MS, 1).await;
     await_alarms(&f, 1, "details LIKE '%silenced%'", 0).await;
     supervisor.stop().await;
-    f.sql("PAUSE ALERT hot FOR 1h").await;
+    drop(supervisor);
+    f.sql("PAUSE ALERT hot FOR 10m").await;
     f.sql("INSERT INTO t VALUES (NOW, 0)").await;
-    f.engine.clock().advance_ns(7_200 * SECOND_NS);
+    f.engine.clock().advance_ns(1_200 * SECOND_NS);
 
     let _supervisor = AlertSupervisor::start(&f.services.rules);
     await_alarms(&f, 1, "clear_ts IS NOT NULL", 0).await;

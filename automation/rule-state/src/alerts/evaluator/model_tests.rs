@@ -1,9 +1,11 @@
 //! Compares the evaluator with the rule, applied to one table's whole history.
 
+use model::Value;
+use model::alert::{Hold, HoldKind};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::driver::{Driver, History, SECOND, Written, at, definition};
+use super::driver::{A, Driver, History, SECOND, Written, at, definition};
 
 const TABLES: [&str; 2] = ["t", "u"];
 const END: i64 = 150;
@@ -162,5 +164,102 @@ fn late_and_future_rows_follow_the_rule_through_crashes() {
         let future = log.iter().filter(|row| row.ts > END).count();
         let counts = [driver.evaluator.ignored_rows(), driver.evaluator.future_rows()];
         assert_eq!(counts, [log.len() - read, future].map(|count| count as u64), "seed={seed}");
+    }
+}
+
+/// Reads the rows of a log without disorder from second `from` to before `until`, each at its own time.
+fn play(driver: &mut Driver, log: &[Written], from: i64, until: i64) {
+    driver.version = from.unsigned_abs();
+    for row in log.iter().filter(|row| (from..until).contains(&row.ts)) {
+        driver.expire(row.ts);
+        driver.live(*row);
+    }
+}
+
+const fn pause_until(end: i64) -> Hold {
+    Hold { kind: HoldKind::Paused, until_ms: Some(end * 1_000) }
+}
+
+#[test]
+fn a_pause_leaves_the_alarms_of_its_last_duration_that_outlast_it_also_through_a_crash() {
+    for seed in 0..40 {
+        let (case, log, mut rng) = random_case(seed, 0.0);
+        let change = rng.random_range(10..100_i64);
+        let end = change + rng.random_range(1..6_i64);
+        let crash = change + rng.random_range(0..20_i64);
+        let mut driver = Case { duration: rng.random_range(0..3_i64) * 3, ..case }.driver();
+        driver.alert().hold = Some(pause_until(end));
+        driver.open(0);
+        play(&mut driver, &log, 0, change);
+        driver.alert().duration_ms = case.duration.unsigned_abs() * 1_000;
+        driver.restart(change, change);
+        play(&mut driver, &log, change, crash);
+        driver.open(END);
+        play(&mut driver, &log, change, END);
+        driver.expire(100_000);
+
+        let mut expected = case.expected(&log);
+        for alarms in expected.values_mut() {
+            alarms.retain(|(_, cleared)| cleared.is_none_or(|cleared| cleared >= end));
+        }
+        expected.retain(|_, alarms| !alarms.is_empty());
+        assert_eq!(driver.history, expected, "seed={seed}");
+    }
+}
+
+#[test]
+fn a_condition_that_is_replaced_in_a_pause_raises_only_after_a_reading_and_loses_no_clear() {
+    let (start, end) = (20_i64, 28_i64);
+    for seed in 0..30 {
+        let (_, log, mut rng) = random_case(seed, 0.0);
+        let change = rng.random_range(start..=end);
+        let mut driver = Case { needs_both: false, duration: 0 }.driver();
+        play(&mut driver, &log, 0, start);
+        driver.alert().hold = Some(pause_until(end));
+        driver.restart(start, start);
+        play(&mut driver, &log, start, change);
+        driver.definition = definition("a > 6 OR b > 6", 0);
+        driver.alert().hold = Some(pause_until(end));
+        driver.restart(change, change);
+        play(&mut driver, &log, change, end);
+        driver.expire(end);
+
+        for table in TABLES {
+            let rows =
+                Vec::from_iter((0..end).zip(log.iter().copied()).filter(|(_, row)| row.table == table));
+            let all = readings(&rows);
+            let was_active = all.iter().rfind(|it| it.received < start).is_some_and(|it| it.high > 0);
+            let expected = all.last().is_some_and(|it| it.high > 0 && (was_active || it.received >= change));
+            let last = driver.history.get(table).and_then(|alarms| alarms.last());
+            assert_eq!(last.is_some_and(|(_, cleared)| cleared.is_none()), expected, "seed={seed} {table}");
+        }
+    }
+}
+
+#[test]
+fn rows_that_are_written_again_after_a_delete_are_all_readings() {
+    for seed in 0..20 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let first = rng.random_range(1..20_i64);
+        let [old, new] = [0, first].map(|from| {
+            Vec::from_iter((from..20).map(|ts| Written { a: Some(rng.random_range(0..12_i32)), ..at(ts) }))
+        });
+        let mut driver = Driver::new(definition("a > 5", 0));
+        driver.evaluator.note_seeded();
+        driver.write(20, &old);
+        driver.evaluator.delete(Some("t"), &(first * 1_000..=19_000), 21 * SECOND);
+
+        // The storage already has the new rows.
+        let (_, until) = driver.evaluator.wanted_seeds();
+        let stored = old.iter().filter(|row| row.ts < first).chain(&new);
+        let found = stored.filter(|row| row.ts * 1_000 <= until).max_by_key(|row| row.ts).unwrap();
+        driver.evaluator.seed("t", A, (found.ts * 1_000, Value::Int(i64::from(found.a.unwrap()))));
+        driver.evaluator.note_seeded();
+        driver.write(22, &new);
+
+        let verdicts = Vec::from_iter(old.iter().chain(&new).map(|row| row.a > Some(5)));
+        let episodes = verdicts.split(|holds| !*holds).filter(|episode| !episode.is_empty()).count();
+        let alarms = driver.history.get("t").map_or(0, Vec::len);
+        assert_eq!((alarms, driver.evaluator.ignored_rows()), (episodes, 0), "seed={seed}");
     }
 }

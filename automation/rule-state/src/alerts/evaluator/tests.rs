@@ -243,6 +243,31 @@ fn the_duration_at_the_end_of_a_pause_decides() {
 }
 
 #[test]
+fn a_pause_does_not_delay_the_alarm_of_a_clock_that_runs_ahead() {
+    let mut d = driver("a > 5", 10);
+    d.alert().hold = Some(Hold { kind: HoldKind::Paused, until_ms: None });
+    d.open(0);
+    assert_eq!([d.write(1, &[a(50, 9)]), d.expire(20)], ["", ""]);
+    d.alert().hold = None;
+    d.restart(21, 21);
+    assert_eq!(d.expire(21), "+50");
+}
+
+#[test]
+fn a_pause_raises_no_alarm_whose_readings_were_all_deleted() {
+    for duration in [0, 2, 10] {
+        for (first_ms, expected) in [(1_000, ""), (2_000, "+1")] {
+            let mut d = driver("a > 5", duration);
+            d.alert().hold = Some(Hold { kind: HoldKind::Paused, until_ms: Some(30_000) });
+            d.open(0);
+            assert_eq!([d.live(a(1, 9)), d.live(a(4, 9)), d.expire(20)], ["", "", ""]);
+            d.evaluator.delete(Some("t"), &(first_ms..=4_000), 21 * SECOND);
+            assert_eq!(d.expire(30), expected, "{duration} {first_ms}");
+        }
+    }
+}
+
+#[test]
 fn a_pause_that_ends_during_a_crash_still_covers_its_rows() {
     let mut d = driver("a > 5", 0);
     d.alert().hold = Some(Hold { kind: HoldKind::Paused, until_ms: Some(10_000) });

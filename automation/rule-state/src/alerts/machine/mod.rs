@@ -217,15 +217,23 @@ impl Machine {
         }
     }
 
-    /// The rows of one table or of all were deleted. That ends a wait whose true readings are all among them.
+    /// The rows of one table or of all were deleted. That ends a wait whose true readings are all among them, and such
+    /// an alarm that a pause holds back.
     pub fn delete(&mut self, name: Option<&str>, deleted: &RangeInclusive<i64>, received_ns: i64) {
         let phases = &mut self.phases;
+        let is_paused = phases.paused_until_ns.is_some_and(|until_ns| received_ns < until_ns);
+        let first_ms = phases.ms(*deleted.start());
         let forget = |table: &mut Table| {
             phases.fire_if_due(table, received_ns);
+            let ends_wait = matches!(table.phase, Phase::Waiting { ticks, .. } if deleted.contains(&ticks));
+            let ends_held = is_paused && table.holds_new_alarm() && table.detail.start_ms >= Some(first_ms);
             if !phases.rule.is_no_data
-                && matches!(table.phase, Phase::Waiting { ticks, .. } if deleted.contains(&ticks))
+                && (ends_wait || ends_held)
                 && table.newest_ticks.is_some_and(|newest| deleted.contains(&newest))
             {
+                if ends_held {
+                    (table.alarm, table.detail.held) = (None, None);
+                }
                 phases.enter(table, Phase::Normal);
             }
         };
@@ -317,19 +325,20 @@ pub(super) fn forget_verdicts(table: &mut Table, is_no_data: bool) {
     (table.phase, table.detail) = (Phase::Normal, Detail { held, ..Detail::default() });
 }
 
-/// Takes back a raise that a pause holds back, if the alert has since got a duration that has not passed yet.
+/// Takes back a raise that a pause holds back, if the alert has since got a duration that its readings do not span.
 fn wait_again(table: &mut Table, rule: Rule, now_ns: i64) {
     if rule.is_no_data || rule.duration_ns == 0 || table.alarm.is_some() {
         return;
     }
     let Some(start_ms) = table.detail.start_ms else { return };
     let start_ns = Precision::Ms.convert(start_ms, Precision::Ns);
-    let newest_ns = table.newest_ticks.map_or(now_ns, |ticks| rule.precision.convert(ticks, Precision::Ns));
-    if newest_ns.max(now_ns).saturating_sub(start_ns) < rule.duration_ns
+    let newest_ns = table.newest_ticks.map_or(start_ns, |ticks| rule.precision.convert(ticks, Precision::Ns));
+    if newest_ns.saturating_sub(start_ns) < rule.duration_ns
         && let Some(held) = table.detail.held.take_if(|held| held.start_ms.is_some())
     {
         let ticks = Precision::Ms.convert(start_ms, rule.precision);
-        table.phase = Phase::Waiting { since_ns: start_ns.min(now_ns), ticks, values: held.values };
+        let arrival_ns = start_ns.saturating_add(Precision::Ms.convert(table.detail.age_ms, Precision::Ns));
+        table.phase = Phase::Waiting { since_ns: arrival_ns.min(now_ns), ticks, values: held.values };
         table.detail.start_ms = None;
     }
 }

@@ -52,13 +52,12 @@ impl Phases {
 
     /// Fires if the duration has passed by `now_ns`. Afterwards, the table's timer is later than that.
     ///
-    /// A silence goes on waiting until a pause ends, because the alert may get another duration before.
+    /// A wait goes on until a pause ends, because the alert may get another duration before.
     pub fn fire_if_due(&mut self, table: &mut Table, now_ns: i64) {
         if let Phase::Waiting { since_ns, .. } = table.phase
             && table.timer_ns.is_some_and(|timer_ns| timer_ns <= now_ns)
         {
             if let Some(until_ns) = self.paused_until_ns
-                && self.rule.is_no_data
                 && now_ns < until_ns
             {
                 self.set_timer(table, Some(until_ns));

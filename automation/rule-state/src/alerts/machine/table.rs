@@ -84,6 +84,12 @@ impl Table {
         is_raised.then_some((&*self.name, self.position))
     }
 
+    /// Whether a pause holds back the raise of an alarm that is not active yet. Each pause starts the alert again.
+    pub(super) fn holds_new_alarm(&self) -> bool {
+        self.detail.held.as_ref().is_some_and(|held| held.start_ms.is_some())
+            && !matches!(self.last_alarm, Some(LastAlarm::Active(_)))
+    }
+
     /// Whether the alarms already show what happened at this position and time.
     pub(super) fn is_repeat(&self, position: Position, time_ns: i64) -> bool {
         match self.last_alarm {
