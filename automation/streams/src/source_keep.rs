@@ -8,7 +8,7 @@ const MINUTE_NS: i128 = 60_000_000_000;
 const HOUR_NS: i128 = 60 * MINUTE_NS;
 const DAY_NS: i128 = 24 * HOUR_NS;
 
-/// The effective KEEP of the source's tables.
+/// The effective KEEP of the source's tables, or of the target's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SourceKeep {
     pub shortest_minutes: u64,

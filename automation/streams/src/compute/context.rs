@@ -149,7 +149,7 @@ impl<'a> Context<'a> {
     /// The error that ends the step, and makes the stream take it again.
     pub fn repeat(&mut self) -> Error {
         self.must_repeat = true;
-        Error::text(Code::Unreachable, "the source's KEEP has changed during a step")
+        Error::text(Code::Unreachable, "KEEP has changed during a step")
     }
 
     /// The timestamps that the KEEP of a target child allows, or that of any child.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use model::stream::{FinalWindows, Stream};
-use model::{CLOCK_TOLERANCE_NS, Clock as _, DatabaseInfo, Result, TableKeeps, VgroupId};
+use model::{CLOCK_TOLERANCE_NS, Clock as _, DatabaseInfo, Feature, Result, TableKeeps, VgroupId};
 use query::source::TimeRange;
 use routing::layout::vgroup_for;
 use vnode::{Retention, RetentionRequest, Unrecorded};
@@ -39,7 +39,9 @@ pub(super) struct Expiry {
     hiding_ns: i64,
     /// The last summaries of the vgroups, since `database` or `clock_jumps` changed.
     answers: Option<Arc<[Retention]>>,
-    /// The bound up to which `unrecorded` has searched since then.
+    /// The KEEP of the target that its vgroups have confirmed since then.
+    target_keep: Option<SourceKeep>,
+    /// The bound up to which `unrecorded` has searched since then, among the results that this KEEP shows.
     pub searched: Searched,
     /// It has found that earlier rows are missing.
     pub missing_before: i64,
@@ -80,6 +82,7 @@ impl Expiry {
             now_ns: 0,
             hiding_ns: i64::MIN,
             answers: None,
+            target_keep: None,
             searched: Searched::Nothing,
             missing_before: missing_before.unwrap_or(i64::MIN),
             drops: Drops::Settled,
@@ -197,11 +200,27 @@ impl Expiry {
     }
 }
 
-/// Makes sure that there are answers, and that the vgroups know today's KEEP before the source is read.
+/// Makes sure that there are answers, and that the vgroups know today's KEEP before the source and the target are read.
 pub(super) async fn prepare(cx: &mut Context<'_>) -> Result<()> {
     if cx.expiry.answers.is_none() {
         summary(cx).await?;
     }
+    if cx.expiry.target_keep != Some(cx.target_keep) {
+        follow_target(cx).await?;
+    }
+    Ok(())
+}
+
+/// Stored results are evidence of final windows, so a vgroup must not hide those that the step may write.
+async fn follow_target(cx: &mut Context<'_>) -> Result<()> {
+    let (database, request) =
+        (Arc::clone(&cx.target_database), RetentionRequest::summary(cx.target_uid, None));
+    let requests = Vec::from_iter(database.vgroups.iter().map(|vgroup| (*vgroup, request.clone())));
+    let answers = ask(cx, database, requests).await?;
+    if answers.iter().any(|answer| answer.keep_minutes < cx.target_keep.shortest_minutes) {
+        return Err(cx.repeat());
+    }
+    (cx.expiry.target_keep, cx.expiry.searched) = (Some(cx.target_keep), Searched::Nothing);
     Ok(())
 }
 
@@ -209,7 +228,10 @@ pub(super) async fn prepare(cx: &mut Context<'_>) -> Result<()> {
 pub(super) async fn check_drops(cx: &mut Context<'_>) -> Result<()> {
     if cx.expiry.drops == Drops::New {
         let edge = cx.expiry.dropped_edge();
-        if has_results(cx, before(edge)).await? {
+        // The target's KEEP may hide such results. That matters only while the vgroups do not record the drop's loss.
+        let may_hide_results = cx.target_keep.shortest_minutes < cx.expiry.keep.usual_minutes
+            && !cx.engine.metadata().level().has(Feature::ExpiredRanges);
+        if may_hide_results || has_results(cx, before(edge)).await? {
             (cx.expiry.drops, cx.expiry.dropped_before) = (Drops::Lasting, edge);
         } else {
             cx.expiry.drops = Drops::Passing;
@@ -228,7 +250,8 @@ pub(super) async fn summary(cx: &mut Context<'_>) -> Result<Loss> {
     };
     let request = RetentionRequest::summary(stream.source_relation(), stream.source_child());
     let requests = Vec::from_iter(vgroups.into_iter().map(|vgroup| (vgroup, request.clone())));
-    let answers = ask(cx, requests).await?;
+    let database = Arc::clone(database);
+    let answers = ask(cx, database, requests).await?;
     if answers.iter().any(|answer| answer.keep_minutes < cx.expiry.keep.shortest_minutes) {
         return Err(cx.repeat());
     }
@@ -249,7 +272,7 @@ pub(super) async fn of_tables(cx: &mut Context<'_>, tables: &[&str]) -> Result<H
                 .names
                 .push((*table).to_owned());
         }
-        let answers = ask(cx, Vec::from_iter(requests)).await?;
+        let answers = ask(cx, Arc::clone(&database), Vec::from_iter(requests)).await?;
         for answer in &answers {
             for table in answer.tables.iter().flatten() {
                 let keep = SourceKeep::new(&database.options, Some(relation), &table.name, table.uid);
@@ -313,8 +336,12 @@ pub(super) fn confirm(cx: &mut Context<'_>) -> Result<()> {
     Ok(())
 }
 
-async fn ask(cx: &mut Context<'_>, requests: Vec<(VgroupId, RetentionRequest)>) -> Result<Vec<Retention>> {
-    let (engine, database) = (cx.engine, Arc::clone(&cx.expiry.database));
+async fn ask(
+    cx: &mut Context<'_>,
+    database: Arc<DatabaseInfo>,
+    requests: Vec<(VgroupId, RetentionRequest)>,
+) -> Result<Vec<Retention>> {
+    let engine = cx.engine;
     let asked = requests
         .into_iter()
         .map(|(vgroup, request)| async move { engine.vnode(vgroup)?.retention(request).await });

@@ -438,6 +438,24 @@ async fn a_longer_keep_of_the_target_applies_the_changes_that_its_hidden_results
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_longer_keep_of_the_target_spares_the_results_of_expired_rows() {
+    for window in [DAILY, "PARTITION BY k INTERVAL(1d)"] {
+        let m = Meters::new().await;
+        m.create("", "SUM(v)", window).await;
+        m.write("a", &[(-20, 6, 1), (-9, 6, 2)]).await;
+        m.write("b", &[(-2, 6, 8)]).await;
+        m.catch_up().await;
+        m.expire("DATABASE raw", -15).await;
+        m.raise_keep().await;
+        m.keep_from("STABLE r", -5).await;
+        m.f.sql("DROP TABLE raw.a").await;
+        assert_eq!(m.run().await, "1:8", "{window}");
+        m.f.sql("ALTER STABLE r KEEP 0").await;
+        assert_eq!(m.run().await, "1:1 1:8", "{window}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_idle_stream_stores_what_an_unrecorded_expiry_has_deleted() {
     let m = Meters::at(ClusterLevel::PREVIOUS).await;
     m.create("", "SUM(v)", DAILY).await;
