@@ -22,7 +22,14 @@ use workload::{DECK, Operation, WHILE_RUNNING};
 
 /// The hours that pass in each round. The shortest KEEP has 48.
 const ROUND_HOURS: [i64; 10] = [7, 30, 50, 14, 100, 5, 26, 60, 11, 40];
-const INTERRUPTIONS: [Interruption; 3] = [Interruption::None, Interruption::Kill, Interruption::WalExpiry];
+const INTERRUPTIONS: [Interruption; 6] = [
+    Interruption::None,
+    Interruption::Kill,
+    Interruption::WalExpiry,
+    Interruption::ShortTargets,
+    Interruption::Kill,
+    Interruption::WalExpiry,
+];
 
 fn seeds() -> std::ops::Range<u64> {
     let variable = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());

@@ -6,7 +6,7 @@ use super::results::Coverage;
 use super::server::Server;
 use super::sessions::Sessions;
 use super::source::{Change, Source};
-use super::stream::{FIRST_HOURS, STREAMS};
+use super::stream::{FIRST_HOURS, Function, STREAMS};
 use super::windows::{Windows, window_of};
 use super::workload::{Operation, Workload};
 
@@ -21,6 +21,8 @@ pub(super) enum Interruption {
     Kill,
     /// The streams are paused, and their unread WAL is deleted.
     WalExpiry,
+    /// The targets of the INTERVAL sums hide all but a day of their results, until the streams have caught up.
+    ShortTargets,
 }
 
 /// What a restore returns to.
@@ -133,12 +135,25 @@ impl Run {
             Interruption::None => {}
             Interruption::Kill => self.kill().await,
             Interruption::WalExpiry => self.expire_wal().await,
+            Interruption::ShortTargets => self.set_target_keep("24h").await,
         }
         let mut supervisor = self.server.start_streams();
+        if matches!(interruption, Interruption::ShortTargets) {
+            self.server.await_lag_0().await;
+            self.set_target_keep("0").await;
+        }
         self.check().await;
         self.operate(live).await;
         self.check().await;
         supervisor.stop().await;
+    }
+
+    async fn set_target_keep(&mut self, keep: &str) {
+        for (number, stream) in STREAMS.into_iter().enumerate() {
+            if stream.function == Function::Sum && stream.hours.is_some() {
+                self.server.run(&format!("ALTER STABLE r{number} KEEP {keep}")).await;
+            }
+        }
     }
 
     async fn kill(&mut self) {

@@ -36,7 +36,8 @@ impl Server {
         let mut server = Self { fixture: Some(fixture), seed, history: Vec::new() };
         let keep = source.keep(KeepOf::Database);
         // With one vgroup, a kill cannot leave a part of a write.
-        server.run("CREATE DATABASE d VGROUPS 1 KEEP 36500").await;
+        // All past results are in the current bucket, so a short KEEP only hides them.
+        server.run("CREATE DATABASE d VGROUPS 1 DURATION 365d KEEP 36500").await;
         server.run(&format!("CREATE DATABASE raw VGROUPS 2 DURATION {BUCKET_HOURS}h KEEP {keep}h")).await;
         server.run("CREATE STABLE raw.m (ts TIMESTAMP, v INT) TAGS (k INT)").await;
         for table in 0..TABLES {
