@@ -294,7 +294,7 @@ pub(super) async fn of_partitions(
     tables: &[&str],
 ) -> Result<HashMap<String, Loss>> {
     // Any table may have results in such a child, so the same windows must be final for all.
-    if !children.untraced().is_empty() {
+    if !children.untraced().is_empty() || is_chained(cx) {
         return Ok(HashMap::new());
     }
     let mut losses = of_tables(cx, tables).await?;
@@ -321,6 +321,14 @@ pub(super) async fn of_partitions(
         }
     }
     Ok(losses)
+}
+
+/// Whether another stream writes the source. It moves rows between the tables, so the same windows must be final for all.
+fn is_chained(cx: &Context<'_>) -> bool {
+    let (stream, metadata) = (&cx.expiry.stream, cx.engine.metadata());
+    let mut others = metadata.streams();
+    others
+        .any(|other| other.target_uid == stream.source_uid && other.target_database == stream.source_database)
 }
 
 /// Repeats the step if the source's database has changed or the clock has jumped since it began.

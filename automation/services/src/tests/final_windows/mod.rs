@@ -456,6 +456,30 @@ async fn a_longer_keep_of_the_target_spares_the_results_of_expired_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_second_stream_counts_no_result_twice_that_the_first_has_moved() {
+    for keys in ["tbname, k", "k"] {
+        let m = Meters::new().await;
+        m.create("", "SUM(v)", &format!("PARTITION BY {keys} INTERVAL(1h)")).await;
+        let head = "CREATE STREAM st2 TRIGGER AT_ONCE IGNORE EXPIRED 0 FILL_HISTORY 1 INTO r2";
+        let query = "SELECT _wstart AS w, SUM(total) AS total FROM r PARTITION BY tbname INTERVAL(1d)";
+        m.f.sql(&format!("{head} AS {query}")).await;
+        m.write("a", &[(-5, 6, 1), (-5, 18, 2), (-2, 6, 4)]).await;
+        for step in 0..3 {
+            if step == 1 {
+                m.keep_from("STABLE r", -5).await;
+                m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+            } else if step == 2 {
+                m.f.sql("ALTER STABLE r KEEP 0").await;
+            }
+            // The lag of the second stream does not include that of the first.
+            m.f.run_streams().await;
+            m.f.run_streams().await;
+            assert_eq!(m.f.sql("SELECT total FROM r2 ORDER BY w").await, ["3", "4"], "{keys} {step}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_idle_stream_stores_what_an_unrecorded_expiry_has_deleted() {
     let m = Meters::at(ClusterLevel::PREVIOUS).await;
     m.create("", "SUM(v)", DAILY).await;
