@@ -1,4 +1,5 @@
 //! Removes groups without members and offsets, and makes room that way for a subscription to a full topic.
+//! A subscription also waits for the removal of its own group, if that may have skipped the parent of a split.
 
 use std::time::Duration;
 
@@ -10,13 +11,15 @@ use super::jobs::bounded;
 use super::machine::Outcome;
 use super::{GROUP, Inner};
 use crate::coordinator::Removal;
-use crate::spec::ConsumerSpec;
+use crate::spec::{ConsumerSpec, GroupKey, OffsetReset};
 use crate::state::{ChangeId, Command, MnodeState};
 use crate::vnode_control::IdleGroup;
 
 /// How long a subscription waits while room is being made. A removal may queue behind a rebalance of every group of the
 /// topic. The SDK waits twice as long for its answer.
 const ROOM_WAIT: Duration = Duration::from_secs(60);
+/// How long a subscription waits for the removal of its own group. It then joins the group as it is.
+const FRESH_START_WAIT: Duration = Duration::from_secs(20);
 
 impl Inner {
     /// Carries out the removal that is due in a database.
@@ -63,6 +66,10 @@ impl Inner {
         topics: Vec<String>,
     ) -> Result<Outcome> {
         let (group, deadline) = (consumer.group.clone(), Instant::now() + ROOM_WAIT);
+        if consumer.parameters.offset_reset == OffsetReset::Earliest {
+            let until = Instant::now() + FRESH_START_WAIT;
+            timeout_at(until, self.start_afresh(term, &group, &topics)).await.unwrap_or(Ok(()))?;
+        }
         let command = Command::Subscribe { consumer, topics: topics.clone() }.identified(change);
         // Another subscription may take the room first.
         loop {
@@ -76,6 +83,37 @@ impl Inner {
         }
     }
 
+    /// Removes `group` from those of `topics` that have retired vgroups, if it has neither members nor offsets there.
+    async fn start_afresh(&self, term: u64, group: &str, topics: &[String]) -> Result<()> {
+        let (applied, mut changes) = (self.group.applied(), self.notices.changes());
+        loop {
+            let seen = applied.get();
+            changes.mark_unchanged();
+            let must_wait = self.read(|state| {
+                let mut coordinator = self.notices.coordinator.lock();
+                topics.iter().filter_map(|name| state.catalog().topic(name).ok()).any(|topic| {
+                    let key = GroupKey { topic: topic.id, group: group.to_owned() };
+                    coordinator.hasten_fresh_start(state, &key)
+                })
+            });
+            if !must_wait {
+                return Ok(());
+            }
+            self.check_unsubmitted(term)?;
+            self.notices.wake.notify_one();
+            tokio::select! {
+                () = applied.passed(seen) => {}
+                _ = changes.changed() => {}
+            }
+        }
+    }
+
+    /// Fails if this node no longer leads in `term`. Nothing was applied, so the client may ask the next leader.
+    fn check_unsubmitted(&self, term: u64) -> Result<()> {
+        self.is_stopping()?;
+        self.check_term(term).map_err(|_| Error::not_leader(GROUP, self.group.status().borrow().leader))
+    }
+
     /// Returns whether all `topics` have room for `group`.
     async fn make_room(&self, term: u64, group: &str, topics: &[String]) -> Result<bool> {
         if !self.read(MnodeState::level).has(Feature::EmptyGroupRemoval) {
@@ -86,10 +124,7 @@ impl Inner {
         loop {
             let seen = applied.get();
             changes.mark_unchanged();
-            self.is_stopping()?;
-            // Nothing was applied, so the client may send it to the next leader.
-            self.check_term(term)
-                .map_err(|_| Error::not_leader(GROUP, self.group.status().borrow().leader))?;
+            self.check_unsubmitted(term)?;
             let Some(topic) = self.read(|state| full_topic(state, group, topics)) else { return Ok(true) };
             if self.read(|state| self.notices.coordinator.lock().hasten_removals(state, topic)) {
                 self.notices.wake.notify_one();

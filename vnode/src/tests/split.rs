@@ -324,6 +324,26 @@ async fn groups_continue_at_the_first_record_of_a_child() {
 }
 
 #[tokio::test]
+async fn a_group_whose_snapshot_has_only_skipped_the_parent_is_still_empty_after_a_restart() {
+    let mut node = Node::start().await;
+    let parent = Arc::clone(&node.vnodes[&PARENT]);
+    parent.write(rows(&[("a", 1, 1)], Some(1))).await.unwrap();
+    node.split(PARENT, CHILDREN).await;
+    own(&parent, "new", ME, 1).await;
+    let mut snapshot = SubscribeRequest { group: "new".into(), ..request(OffsetReset::Earliest) };
+    snapshot.options.snapshot = true;
+    drop(parent.subscribe(snapshot).await.unwrap());
+    assert!(!parent.has_backlog(T, "new"));
+    commit(&parent, parent.sealed_at().unwrap().next(), 1, false).await;
+    parent.flush().await.unwrap();
+
+    let parent = node.open(PARENT).await;
+    let asked = ["g", "new"].map(|group| (T, group.to_owned(), Epoch(1)));
+    assert_eq!(parent.empty_groups(&asked).await.unwrap(), [(T, "new".to_owned())]);
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn a_parent_keeps_its_backlog_until_it_is_read_and_expired() {
     let mut node = Node::start().await;
     let parent = Arc::clone(&node.vnodes[&PARENT]);

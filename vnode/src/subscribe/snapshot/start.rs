@@ -55,10 +55,14 @@ fn resume(
     let version = stored.version;
     if request.position.is_none() && !request.options.snapshot {
         // The children of a sealed vnode already count the group as one with a position.
-        if stored.cursor == SnapshotCursor::Start && state.sealed_at().is_none() {
-            return Ok(Start::Forget);
-        }
-        return Err(Error::of(Code::SnapshotUnfinished));
+        return match (&stored.cursor, state.sealed_at()) {
+            (SnapshotCursor::Start, None) => Ok(Start::Forget),
+            (SnapshotCursor::Start, Some(_)) => {
+                let what = "the group began a snapshot before its vgroup was split, and has not finished it";
+                Err(Error::with(Code::SnapshotUnfinished, what))
+            }
+            _ => Err(Error::of(Code::SnapshotUnfinished)),
+        };
     }
     if state.split.seal.as_ref().is_some_and(|seal| seal.rows_released) {
         let what = "the rows of an unfinished snapshot were deleted after a split";
