@@ -175,9 +175,9 @@ fn numbers(output: &std::process::Output) -> Vec<i64> {
     lines(output).iter().map(|line| line["row"]["v"].as_i64().expect("v")).collect()
 }
 
-/// What is not printed is not committed: a message that the limit cuts comes again.
+/// What is not printed is not committed: a write that the limit cuts comes again.
 #[test]
-fn a_message_that_was_cut_is_not_committed() {
+fn a_write_that_was_cut_is_not_committed() {
     let server = start("");
     insert(&server, 0..2);
     let rows: Vec<_> = (2..7).map(|v| format!("({}, {v})", 1_700_000_000_000_i64 + v)).collect();
