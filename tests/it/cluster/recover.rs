@@ -107,6 +107,7 @@ async fn the_last_replica_becomes_a_cluster_that_the_old_nodes_cannot_join() {
     std::fs::create_dir_all(target.with_file_name(format!(".{name}.restoring")).join("mnode/wal")).unwrap();
     let report = outcome(&mut recover(&survivor, &target)).unwrap();
     assert!(report.contains("ALTER DATABASE `d` REPLICA 3"), "{report}");
+    assert!(report.contains("are not told that later writes are gone"), "{report}");
     assert!(outcome(&mut recover(&survivor, &target)).unwrap_err().contains("not empty"));
     outcome(tidemark().arg("verify").arg(&target)).unwrap();
 

@@ -53,6 +53,13 @@ impl RestoreReport {
         for stream in metadata.streams() {
             notes.push(format!("stream {} recomputes its results from the restored rows", stream.name));
         }
+        if has_groups {
+            notes.push(
+                "consumer groups resume at the restored offsets, and are not told that later writes are gone; \
+                 a target of `tidemark replicate` keeps those writes, so rebuild it if it must equal this server"
+                    .to_owned(),
+            );
+        }
         if has_groups || !integrations.is_empty() || !queues.is_empty() {
             notes.push(
                 "unread messages are kept for at least one WAL_RETENTION_PERIOD after the server starts; \
