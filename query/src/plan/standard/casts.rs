@@ -55,6 +55,11 @@ pub(super) fn after_coercion(expr: Expr, schema: &DFSchema, times: TimeTypes) ->
             let from = to.expr.get_type(schema)?;
             convert(*to.expr, &from, to.field.data_type(), times)
         }
+        Expr::TryCast(mut to) if is_time(&to.expr.get_type(schema)?) && to.field.data_type().is_numeric() => {
+            let from = to.expr.get_type(schema)?;
+            *to.expr = in_ticks(std::mem::take(&mut *to.expr), &from, times);
+            Ok(Expr::TryCast(to))
+        }
         // DataFusion would compare the operand instead of the result, which may be rounded or NULL.
         Expr::TryCast(to) if to.expr.get_type(schema)?.is_numeric() && to.field.data_type().is_numeric() => {
             Ok(times.conversion(Target::Opaque).call(vec![Expr::TryCast(to)]))
@@ -103,11 +108,26 @@ fn convert(value: Expr, from: &Arrow, to: &Arrow, times: TimeTypes) -> DfResult<
         // Arrow would round twice.
         Arrow::Float64 if matches!(from, Arrow::Decimal128(16.., 1..)) => (Target::Scaled(0), Arrow::Float64),
         _ if is_text(to) && is_printed(from) => (Target::Text, Arrow::Utf8),
+        _ if to.is_numeric() && matches!(from, Arrow::Timestamp(..)) => {
+            return Ok(cast(in_ticks(value, from, times), to.clone()));
+        }
         _ if to.is_integer() => return Ok(cast(whole(value, from, times), to.clone())),
         _ => return Ok(cast(value, to.clone())),
     };
     let converted = times.conversion(target).of(value)?;
     Ok(if result == *to { converted } else { cast(converted, to.clone()) })
+}
+
+/// Cuts a timestamp that is cast to a number to the precision of the database. Literals and `now()` can be finer.
+fn in_ticks(value: Expr, from: &Arrow, times: TimeTypes) -> Expr {
+    match from {
+        Arrow::Timestamp(unit, zone) if precision_of(*unit).ns_per_tick() < times.precision.ns_per_tick() => {
+            let ticks = times.precision;
+            let target = if zone.is_some() { Target::Instant(ticks) } else { Target::WallClock(ticks) };
+            times.conversion(target).call(vec![value])
+        }
+        _ => value,
+    }
 }
 
 /// Whether Arrow's text for the type differs from PostgreSQL's.

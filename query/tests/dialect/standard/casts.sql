@@ -166,3 +166,11 @@ SELECT x / 2 FROM (SELECT k AS x FROM t EXCEPT SELECT d FROM t) s ORDER BY 1
 0.5
 1.0
 1.5
+
+SELECT '2024-01-01 00:00:01Z'::timestamptz::bigint, '1970-01-01 00:00:01.0019'::timestamp::bigint, '1969-12-31 23:59:59.9995Z'::timestamptz::bigint FROM t WHERE k = 1
+----
+1704067201000|1001|-1
+
+SELECT ts::timestamptz::bigint = ts::bigint, TRY_CAST(ts::timestamptz AS BIGINT) = ts::bigint, ts::timestamptz::float8 = ts::bigint, now()::bigint::timestamptz <= now() FROM t WHERE k = 1
+----
+true|true|true|true
