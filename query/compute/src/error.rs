@@ -14,6 +14,8 @@ const CHECK_VALUES: &str = "check the values and the arguments in the query";
 const REPLACEMENTS: &[(&str, &str)] = &[
     (r"(?s)(\n|\. You might need|\.? This issue was likely).*", ""),
     (r"(Error during planning|Execution error|Internal error|Arrow error|Cast error|sql parser error): ", ""),
+    // DataFusion names STDDEV_POP for the sample's deviation too.
+    (r"STDDEV_POP\(DISTINCT\) aggregations are not available", "a standard deviation with DISTINCT here"),
     (r"\u{2063}#\d+", ""),
     (r#"\b(?:U?Int\d+|Float\d+|Boolean|Utf8)\(("[^"]*"|[-\w.]+)\)"#, "$1"),
     (r"Dictionary\(Int32, Utf8\)|\b(Large)?Utf8(View)?\b", "text"),

@@ -71,6 +71,9 @@ fn hints_name_what_works_instead() {
         ),
         ("SELECT INTERP(i) FROM a RANGE(0, 10000000) EVERY(1a) FILL(PREV)", "a longer EVERY"),
         (many.as_str(), "4096"),
+        ("SELECT i FROM a WHERE i LIKE 'a'", "need text on both sides"),
+        ("SELECT ts + ts FROM a", "can only be subtracted"),
+        ("SELECT ELAPSED(y.ts) FROM a x LEFT ASOF JOIN a y", "needs the primary timestamp"),
     ] {
         let text = store.query(sql).unwrap_err().to_string();
         assert_eq!(text.matches(words).count(), 1, "{text}");

@@ -70,6 +70,10 @@ fn spread(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> {
     Ok(Typed::double(range(value, aggregation)?))
 }
 
+/// The remedy for an argument of ELAPSED that is not the timeline.
+pub(super) const ELAPSED_HINT: &str =
+    "ELAPSED needs the primary timestamp, in a join that of the driving table; otherwise use SPREAD";
+
 /// The time between the first and the last row, in the given unit or in ticks.
 #[expect(clippy::cast_precision_loss, reason = "units are far below 2^53 ticks")]
 fn elapsed(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> {
@@ -78,7 +82,7 @@ fn elapsed(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> 
         return Err(Error::not_supported("ELAPSED with a window"));
     }
     if !value.timeline {
-        return Err(type_error(call.name));
+        return Err(type_error(call.name).hint(ELAPSED_HINT));
     }
     let per = unit.map_or(Ok(1), |unit| unit_ticks(call.name, unit, value.ty.precision))?;
     Ok(Typed::double(binary(range(ticks(value)?, aggregation)?, Operator::Divide, lit(per as f64))))

@@ -92,7 +92,7 @@ impl OrderedCall {
     fn bind_elapsed(call: &Call<'_>) -> Result<Self> {
         let (time, unit) = (call.arg(0)?, call.unit(1)?);
         if !time.timeline {
-            return Err(type_error(call.name));
+            return Err(type_error(call.name).hint(super::aggregate::ELAPSED_HINT));
         }
         let unit_ticks = unit.map_or(Ok(1), |unit| unit_ticks(call.name, unit, time.ty.precision))?;
         Ok(Self { value: lit(0.0_f64), kind: Kind::Elapsed { unit_ticks } })

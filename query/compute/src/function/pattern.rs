@@ -142,7 +142,9 @@ fn search(value: Typed, pattern: Typed, matcher: Matcher) -> Result<Expr> {
     let value = json::as_text(value);
     for operand in [&value, &pattern] {
         if !operand.ty.is_string() && !operand.ty.is_null() {
-            return Err(Error::of(Code::InvalidOperation));
+            return Err(Error::of(Code::InvalidOperation).hint(
+                "LIKE and MATCH need text on both sides; write CAST(x AS VARCHAR(n)) for a number or a BLOB",
+            ));
         }
     }
     if value.ty.is_null() || pattern.constant().is_some_and(ScalarValue::is_null) {

@@ -178,7 +178,8 @@ pub fn shift_by_value(left: Typed, op: Operator, right: Typed) -> Result<Typed> 
         return plus_ticks(right, op, left);
     }
     if left.ty.is_timestamp() && right.ty.is_timestamp() {
-        return Err(Error::of(Code::InvalidOperation));
+        return Err(Error::of(Code::InvalidOperation)
+            .hint("two timestamps can only be subtracted; for other arithmetic, cast them to BIGINT"));
     }
     Ok(Typed::double(binary(to_double(left)?.expr, op, to_double(right)?.expr)))
 }

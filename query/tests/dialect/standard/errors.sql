@@ -133,3 +133,7 @@ error NotSupported: rank()
 SELECT ts FROM meters LIMIT -1
 ----
 error Syntax: LIMIT
+
+SELECT stddev(DISTINCT v), count(DISTINCT k) FROM t
+----
+error NotSupported: a standard deviation with DISTINCT
