@@ -22,7 +22,7 @@ pub enum Outcome {
 pub struct Failure {
     /// The chain's name.
     pub chain: String,
-    /// The node's name. It is empty if the chain is not initialized.
+    /// The node's name. It is empty if the chain is not initialized, or no longer has the node.
     pub node: String,
     /// The cause.
     pub error: Error,

@@ -80,11 +80,11 @@ impl<'a> Router<'a> {
         let Queued { message, route: Route { after, before, callers, executions } } = queued;
         let trail = Trail { callers, executions, is_detached: false };
         if let Some(target) = before {
-            if let Some(at) = router.locate(target.node.chain, |graph| graph.find(target.node), trail) {
+            if let Some(at) = router.resume(target.node, trail) {
                 router.push(Step { at, message, is_enqueued: false });
             }
         } else if let Some((node, relation)) = after {
-            if let Some(at) = router.locate(node.chain, |graph| graph.find(node), trail) {
+            if let Some(at) = router.resume(node, trail) {
                 router.leave(at, message, &[relation]);
             }
         } else if let Some(root) = chains.root_of(queue) {
@@ -150,7 +150,7 @@ impl<'a> Router<'a> {
             Output::Leave(message) => {
                 let relation = &at.vertex.info.name;
                 let Some(caller) = at.callers.pop() else { return };
-                if let Some(at) = self.locate(caller.chain, |graph| graph.find(caller), at.into_trail()) {
+                if let Some(at) = self.resume(caller, at.into_trail()) {
                     self.leave(at, message, &[relation]);
                 }
             }
@@ -163,7 +163,23 @@ impl<'a> Router<'a> {
         }
     }
 
-    /// `None` ends the branch. It has failed if the chain is not initialized, and succeeded if the node is gone.
+    /// Finds a node that the message's route names. `None` fails the branch.
+    fn resume(&mut self, node: NodeId, trail: Trail) -> Option<Position<'a>> {
+        let is_detached = trail.is_detached;
+        let found = self.locate(node.chain, |graph| graph.find(node), trail);
+        if found.is_none() {
+            let compiled = self.chains.chain(node.chain);
+            let chain = compiled.map_or_else(|| node.chain.to_string(), |found| found.source.name.clone());
+            let text = "the rule node at which the message goes on was renamed or removed";
+            let error = Error::text(Code::RuleNotExist, text)
+                .hint("give the chain a node of that name and type again, and run RETRY DEAD LETTERS");
+            // The failure of a chain that is not initialized has come first, and counts.
+            self.end(Outcome::Failed(Box::new(Failure { chain, node: String::new(), error })), is_detached);
+        }
+        found
+    }
+
+    /// `None` ends the branch. It has failed if the chain is not initialized.
     fn locate(
         &mut self,
         chain: Uuid,

@@ -215,7 +215,27 @@ async fn a_checkpoint_keeps_callers_and_count_and_outlasts_a_change() {
     let changed = World::new(&[outer.clone(), moved]);
     assert_eq!(changed.resume(queued.clone(), &Progress::default()).await.succeeded(), "back");
     let deleted = World::new(&[outer, chain_file("b", [plain("new")], &[])]);
-    assert_eq!(deleted.resume(queued, &Progress::default()).await.succeeded(), "");
+    assert_eq!(deleted.resume(queued, &Progress::default()).await.failure(), ("b", "", Code::RuleNotExist));
+}
+
+#[tokio::test]
+async fn a_stored_message_fails_if_any_node_of_its_route_is_gone() {
+    let checkpoint = node_json("later", "checkpoint", json!({"queueName": "Main"}));
+    let inner = chain_file("b", [checkpoint, node_json("Out", "output", json!({}))], &[(0, S, 1)]);
+    let world = World::new(&[chain_file("a", [call("b"), plain("back")], &[(0, "Out", 1)]), inner]);
+    let queued = world.run().await.enqueued.remove(0);
+    let known = queued.route.callers[0];
+    let unknown = model::rules::NodeId { node: !known.node, ..known };
+    for gone in [unknown, model::rules::NodeId { chain: model::rules::Uuid([0xee; 16]), ..known }] {
+        for route in [
+            Route { after: Some((gone, S.to_owned())), ..Route::default() },
+            Route { before: Some(Target { node: gone, is_singleton: false }), ..Route::default() },
+            Route { callers: vec![gone], ..queued.route.clone() },
+        ] {
+            let trace = world.resume(Queued { route, ..queued.clone() }, &Progress::default()).await;
+            assert_eq!(trace.failure().2, Code::RuleNotExist);
+        }
+    }
 }
 
 #[tokio::test]

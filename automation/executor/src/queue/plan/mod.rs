@@ -123,6 +123,12 @@ impl<'a> Plan<'a> {
         }
     }
 
+    /// Gives up a message that no retry can help, whatever the strategy.
+    pub(super) fn fail_finally(&mut self, index: usize, error: Error) {
+        self.counters.total += 1;
+        self.give_up(index, error.into(), false);
+    }
+
     /// Takes back a message that [`Self::next`] has returned, because it is no longer this executor's.
     pub(super) fn withdraw(&mut self, index: usize) {
         self.settle(index, State::Withdrawn);

@@ -226,6 +226,11 @@ impl Runner {
     fn fail(&self, pack: &Pack<'_>, plan: &mut Plan<'_>, index: usize, error: Error, is_timeout: bool) {
         if let Some((_, entry)) = pack.get(index) {
             self.monitor.failed(error.clone().about(entry.place()));
+            // A queue that retries without a limit would wait for ever for a node that was removed.
+            let names_node = |Queued { route, .. }: Queued| route.after.is_some() || route.before.is_some();
+            if error.code() == Code::RuleNotExist && entry.queued().is_ok_and(names_node) {
+                return plan.fail_finally(index, error);
+            }
         }
         plan.fail(index, error, is_timeout);
     }
