@@ -72,7 +72,7 @@ impl PostgresqlSink {
         let settings = &context.settings.integrations;
         let guard = AddressGuard { allows_local: settings.allow_local_network_hosts };
         let connect_timeout = u64::from(config.connect_timeout_sec).min(settings.connection_timeout_sec);
-        let offsets = Offsets::new(&config.offset_table, context.id);
+        let offsets = Offsets::new(&config.offset_table, context.id, context.revision);
         let connector =
             Connector::new(config, offsets.application_name(), guard, Duration::from_secs(connect_timeout))?;
         let renderer = Renderer::new(config.is_missing_empty, context);

@@ -10,6 +10,8 @@ use super::connection::{Connection, describe};
 use super::position::{Position, hash};
 
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
+/// The mnode puts the time of a restore into the bits of the integration's revision above these.
+const REVISION_BITS: u32 = 20;
 
 /// With READ COMMITTED, the position is read in a snapshot that is taken after the lock. Deferred constraints would refuse
 /// a row only at the commit.
@@ -41,10 +43,13 @@ pub(super) struct Partition<'a> {
 }
 
 impl Offsets {
-    /// `table` is quoted.
-    pub(super) fn new(table: &str, integration: IntegrationId) -> Self {
+    /// `table` is quoted. A restored server has rows of its own, because it may use the original's versions for other records.
+    pub(super) fn new(table: &str, integration: IntegrationId, revision: u64) -> Self {
         Self {
-            integration: integration.to_string(),
+            integration: match revision >> REVISION_BITS {
+                0 => integration.to_string(),
+                restored_ms => format!("{integration} restored {restored_ms}"),
+            },
             application_name: format!("tidemark {integration}"),
             select: format!(
                 "SELECT next_version, pending FROM {table} WHERE integration = $1 AND topic = $2 AND vgroup = $3"
@@ -119,5 +124,20 @@ impl Offsets {
         .await
         .map(drop)
         .map_err(describe)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_restore_changes_the_key_of_the_positions() {
+        let id = IntegrationId([7; 16]);
+        let key = |revision| Offsets::new("t", id, revision).integration;
+        assert_eq!([key(1), key(1_000)], [id.to_string(), id.to_string()]);
+        for changes in [0, 1_000] {
+            assert_eq!(key((7_000 << 20) + changes), format!("{id} restored 7000"));
+        }
     }
 }
