@@ -97,4 +97,10 @@ impl Owner for SourceOwner {
         // Not rate limited: this event is the only record of the loss.
         context.events.push(integration.id, EventKind::Error { error: error.to_string() });
     }
+
+    fn note_session(&self, name: &str, is_held: bool) -> bool {
+        let key = format!("{} {name}", self.lifecycle.integration.id);
+        let mut sessions = self.lifecycle.context.mqtt_sessions.lock();
+        if is_held { !sessions.insert(key) } else { sessions.remove(&key) }
+    }
 }

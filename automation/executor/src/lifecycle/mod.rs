@@ -5,6 +5,7 @@ mod inbound;
 mod monitor;
 mod retry;
 
+use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use futures::future::try_join;
 use model::executor::{EventKind, Phase};
 use model::integration::{Integration, IntegrationId};
 use model::{Code, Error, Result};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -49,6 +51,8 @@ pub(crate) struct Context {
     pub(crate) events: Events,
     /// Notified when an integration's phase changes.
     pub(crate) phase_changed: Notify,
+    /// The sessions in which its MQTT sources have subscribed.
+    pub(crate) mqtt_sessions: Mutex<BTreeSet<String>>,
 }
 
 impl Context {

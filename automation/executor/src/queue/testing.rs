@@ -84,7 +84,8 @@ impl Server {
         let (host, settings) = (Arc::clone(&server) as Arc<dyn Host>, Settings::default());
         let (events, write_events) = Events::new(Arc::clone(&host), &settings).unwrap();
         tokio::spawn(write_events);
-        let context = Context { host, settings, events, phase_changed: Notify::new() };
+        let context =
+            Context { host, settings, events, phase_changed: Notify::new(), mqtt_sessions: Mutex::default() };
         (server, Arc::new(Shared::new(Arc::new(context), Handle::current())))
     }
 }

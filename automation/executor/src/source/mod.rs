@@ -48,6 +48,9 @@ pub(crate) trait Owner: Send + Sync {
     fn failed(&self, error: &Error);
     /// Records an ERROR event about messages that the broker no longer has.
     fn lost(&self, error: &Error);
+    /// Notes whether the broker is known to hold the MQTT session `name`, and returns the previous note. It outlasts a stop
+    /// of the source, but not of the executor.
+    fn note_session(&self, name: &str, is_held: bool) -> bool;
 }
 
 /// The messages of one attempt at a pack, by outcome.

@@ -74,6 +74,10 @@ impl Owner for Server {
     fn failed(&self, _: &Error) {}
 
     fn lost(&self, _: &Error) {}
+
+    fn note_session(&self, _: &str, _: bool) -> bool {
+        false
+    }
 }
 
 #[async_trait]

@@ -60,7 +60,13 @@ impl Executor {
         let (events, write_events) = Events::new(Arc::clone(&host), &settings)?;
         let (statistics, print_interval_ms) =
             (Arc::clone(&events.statistics), settings.stats.print_interval_ms);
-        let context = Arc::new(Context { host, settings, events, phase_changed: Notify::new() });
+        let context = Arc::new(Context {
+            host,
+            settings,
+            events,
+            phase_changed: Notify::new(),
+            mqtt_sessions: parking_lot::Mutex::default(),
+        });
         let mut event_writer = JoinSet::new();
         event_writer.spawn(write_events);
         let (stop, stopped) = oneshot::channel();

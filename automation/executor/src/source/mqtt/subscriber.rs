@@ -35,7 +35,8 @@ pub(super) struct Subscriber {
     /// It outlives the connections. A broker does not repeat a QoS 0 message, or any after it has lost the session.
     writer: Writer<Acks>,
     outage: Problem,
-    has_subscribed: bool,
+    /// The broker's address and the client id.
+    session_name: String,
 }
 
 impl Subscriber {
@@ -54,7 +55,7 @@ impl Subscriber {
             stop,
             writer: Writer::new(reading),
             outage: reading.health.problem(),
-            has_subscribed: false,
+            session_name: format!("{} {}", source.connector.address(), source.session_id(session)),
         })
     }
 
@@ -135,8 +136,7 @@ impl Subscriber {
     /// returns the bytes that remain to be written.
     async fn exchange(&mut self, connection: &mut Connection) -> Result<Vec<u8>, Fault> {
         let (source, stop) = (Arc::clone(&self.source), self.stop.clone());
-        if self.has_subscribed && !connection.is_session_present {
-            self.has_subscribed = false;
+        if !connection.is_session_present && self.reading.owner.note_session(&self.session_name, false) {
             self.reading.owner.lost(&session_lost(&source));
         }
         let keep_alive = connection.keep_alive(&source.broker);
@@ -184,8 +184,8 @@ impl Subscriber {
         }
     }
 
-    fn subscribed(&mut self, downgraded: &[&str]) {
-        self.has_subscribed = true;
+    fn subscribed(&self, downgraded: &[&str]) {
+        self.reading.owner.note_session(&self.session_name, true);
         self.outage.clear();
         self.reading.health.set_started();
         for filter in downgraded {
