@@ -172,7 +172,7 @@ impl<'a> Router<'a> {
             let chain = compiled.map_or_else(|| node.chain.to_string(), |found| found.source.name.clone());
             let text = "the rule node at which the message goes on was renamed or removed";
             let error = Error::text(Code::RuleNotExist, text)
-                .hint("give the chain a node of that name and type again, and run RETRY DEAD LETTERS");
+                .hint("give the chain a node of the old name and type, and run RETRY DEAD LETTERS");
             // The failure of a chain that is not initialized has come first, and counts.
             self.end(Outcome::Failed(Box::new(Failure { chain, node: String::new(), error })), is_detached);
         }
