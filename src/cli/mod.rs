@@ -90,7 +90,7 @@ enum Command {
     /// Import, export and test rule chains
     #[command(disable_help_flag = true)]
     Chain(ChainArgs),
-    /// Run a tour of the product, or with --keep a server with live data for the web console
+    /// Run a tour of the product; with --keep, run a server with live data for the web console
     #[command(disable_help_flag = true)]
     Demo(DemoArgs),
     /// Benchmark a server

@@ -10,6 +10,8 @@ use super::config::Role;
 #[derive(Debug, Default, Args)]
 #[command(
     after_help = "Prints `ready grpc=ADDR http=ADDR` on stdout when it accepts requests, and logs to stderr.\n\
+                  That line also names each other listener that is on: postgres=ADDR, kafka=ADDR, mqtt=ADDR,\n\
+                  mqtts=ADDR, mqtt-ws=ADDR and mqtt-wss=ADDR.\n\
                   SIGTERM and Ctrl-C shut down cleanly. Acknowledged writes survive SIGKILL.\n\
                   SIGHUP reloads the files of certificates, keys and cluster secrets.\n\n\
                   Flags override environment variables, which override the configuration file. Each flag that\n\
@@ -28,43 +30,45 @@ pub struct ServeArgs {
     /// HTTP and WebSocket listen address, or `off` [default: 127.0.0.1:6041]
     #[arg(long, value_name = "ADDR")]
     pub http: Option<String>,
-    /// PostgreSQL protocol listen address, or `off`; the ready line gains postgres=ADDR [default: off]
+    /// PostgreSQL protocol listen address, or `off` [default: off]
     #[arg(long, value_name = "ADDR")]
     pub postgres: Option<String>,
-    /// Kafka protocol listen address, or `off`; the ready line gains kafka=ADDR [default: off]
+    /// Kafka protocol listen address, or `off` [default: off]
     #[arg(long, value_name = "ADDR")]
     pub kafka: Option<String>,
     /// HOST or HOST:PORT at which Kafka clients reach this node [default: the Kafka address]
     #[arg(long, value_name = "ADDR")]
     pub kafka_advertise: Option<String>,
-    /// MQTT listen address, or `off`; the ready line gains mqtt=ADDR [default: off]
+    /// MQTT listen address, or `off` [default: off]
     #[arg(long, value_name = "ADDR")]
     pub mqtt: Option<String>,
-    /// Listen address for MQTT over TLS, or `off`; needs --tls-cert; the ready line gains mqtts=ADDR [default: off]
+    /// Listen address for MQTT over TLS, or `off`; needs --tls-cert [default: off]
     #[arg(long, value_name = "ADDR")]
     pub mqtt_tls: Option<String>,
-    /// Listen address for MQTT over WebSocket, or `off`; the ready line gains mqtt-ws=ADDR [default: off]
+    /// Listen address for MQTT over WebSocket, or `off` [default: off]
     #[arg(long, value_name = "ADDR")]
     pub mqtt_ws: Option<String>,
-    /// The same with TLS; needs --tls-cert; the ready line gains mqtt-wss=ADDR [default: off]
+    /// Listen address for MQTT over WebSocket with TLS, or `off`; needs --tls-cert [default: off]
     #[arg(long, value_name = "ADDR")]
     pub mqtt_wss: Option<String>,
     /// Configuration file (TOML)
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Allow a non-loopback address while root has the default password
+    /// Allow listening on a non-loopback address while the user root has the default password
     #[arg(long)]
     pub insecure: bool,
     /// Memory budget for memtables, caches and queries [default: half of the machine's memory]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub memory_bytes: Option<usize>,
-    /// Share of that budget for all queries; beyond it a query spills or fails [default: half, up to 1 GiB]
+    /// Part of --memory-bytes that all queries share; a query that needs more spills to disk or fails
+    /// [default: half of --memory-bytes, up to 1 GiB]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub query_memory_bytes: Option<usize>,
-    /// Disk space for queries that exceed their memory; 0 for none [default: 100 GiB]
+    /// Disk space for queries that exceed their memory; 0 turns spilling off [default: 100 GiB]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub query_spill_bytes: Option<usize>,
-    /// Disk space for WAL that is kept only because it is unread [default: a quarter of the disk]
+    /// Disk space for WAL that is past its retention period, but is kept for readers that are behind
+    /// [default: a quarter of the disk]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub wal_unread_bytes: Option<usize>,
     /// Cancel queries whose results stay unread this long [default: 600000]
@@ -73,28 +77,32 @@ pub struct ServeArgs {
     /// End sessions that are unused for this long; 0 for never [default: 86400000]
     #[arg(long, value_name = "MS")]
     pub session_idle_timeout_ms: Option<u64>,
-    /// Delete nothing by age for this long after the clock has jumped; 0 for no wait [default: 86400000]
+    /// Pause the deletion of expired data for this long after a clock jump; 0 for no pause
+    /// [default: 86400000]
     #[arg(long, value_name = "MS")]
     pub clock_grace_ms: Option<u64>,
-    /// Read every stored file within this time, to find damage; 0 for never [default: 604800000]
+    /// Time in which the background scrub reads every stored file to find damage; 0 turns the scrub off
+    /// [default: 604800000]
     #[arg(long, value_name = "MS")]
     pub scrub_period_ms: Option<u64>,
-    /// The most that this reads in a second; 0 for no limit [default: 16777216]
+    /// Maximum bytes per second that the scrub reads; 0 for no limit [default: 16777216]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub scrub_rate_bytes: Option<usize>,
-    /// Time zone of connections that name none: a name such as Europe/Berlin, or `system` [default: UTC]
+    /// Time zone for connections that do not set one: a name such as Europe/Berlin, or `system`
+    /// [default: UTC]
     #[arg(long, value_name = "ZONE")]
     pub timezone: Option<String>,
-    /// Let users with WRITE load the CSV files in this directory with INSERT .. FILE [default: none]
+    /// Directory from which users with the WRITE privilege may load CSV files with INSERT .. FILE
+    /// [default: none]
     #[arg(long, value_name = "DIR")]
     pub insert_file_dir: Option<PathBuf>,
     /// Read sealed WAL segments with pread or mmap; with mmap a disk error can crash the server [default: pread]
     #[arg(long, value_name = "MODE")]
     pub wal_read_mode: Option<String>,
-    /// Largest HTTP body or WebSocket message, also after decompression [default: 67108864]
+    /// Maximum size of an HTTP body or WebSocket message, before and after decompression [default: 67108864]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub http_body_bytes_max: Option<usize>,
-    /// Most open HTTP and WebSocket connections [default: 10000]
+    /// Maximum number of open HTTP and WebSocket connections [default: 10000]
     #[arg(long, value_name = "N")]
     pub http_connections_max: Option<usize>,
     /// Disconnect HTTP clients that are idle or stalled this long [default: 60000]
@@ -103,10 +111,10 @@ pub struct ServeArgs {
     /// Origins of web pages that may call the server and use MQTT without a password, separated by commas
     #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
     pub http_allowed_origins: Option<Vec<String>>,
-    /// Most open connections on the PostgreSQL port [default: 10000]
+    /// Maximum number of open connections on the PostgreSQL port [default: 10000]
     #[arg(long, value_name = "N")]
     pub postgres_connections_max: Option<usize>,
-    /// Most open connections on the Kafka port [default: 10000]
+    /// Maximum number of open connections on the Kafka port [default: 10000]
     #[arg(long, value_name = "N")]
     pub kafka_connections_max: Option<usize>,
     /// Serve /metrics without credentials on a non-loopback address
@@ -130,7 +138,8 @@ pub struct ServeArgs {
     /// File with the secret that all nodes of a cluster share; or set TIDEMARK_CLUSTER_SECRET
     #[arg(long, value_name = "FILE")]
     pub cluster_secret_file: Option<PathBuf>,
-    /// File with a secret that is also accepted, while the secret changes; or set TIDEMARK_CLUSTER_SECOND_SECRET
+    /// File with a second secret that the node accepts while you rotate the cluster secret; or set
+    /// TIDEMARK_CLUSTER_SECOND_SECRET
     #[arg(long, value_name = "FILE")]
     pub cluster_second_secret_file: Option<PathBuf>,
     /// Advance the clock only by the milliseconds read from stdin (for tests)
@@ -139,7 +148,7 @@ pub struct ServeArgs {
     /// Shut down when stdout is a pipe that has lost its reader (for a server that must not outlive its parent)
     #[arg(long, hide = true)]
     pub stop_with_parent: bool,
-    /// Print the effective settings with their sources and exit
+    /// Print the effective settings and where each value comes from, then exit
     #[arg(long)]
     pub print_config: bool,
     /// Roles of this process, separated by commas [default: all]

@@ -16,7 +16,7 @@ pub enum Role {
     Vnode,
     /// Serve clients
     Gateway,
-    /// Run integrations; alone, it needs --join and the cluster secret
+    /// Run integrations; a process with only this role needs --join and the cluster secret
     Executor,
 }
 

@@ -19,10 +19,10 @@ pub struct BenchArgs {
     /// What to measure
     #[command(subcommand)]
     pub command: BenchCommand,
-    /// Start a temporary server and measure that
+    /// Start a temporary server and benchmark it instead of --host
     #[arg(long, global = true)]
     pub embedded: bool,
-    /// `json` also prints an object on stdout
+    /// Output format; `json` also prints the results as a JSON object on stdout
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_parser = ["table", "json"], default_value = "table")]
     #[arg(global = true)]
     pub output: String,

@@ -13,13 +13,13 @@ use clap::Args;
                   a rule chain and a stream until Ctrl-C, and the command prints the address of the web console."
 )]
 pub struct DemoArgs {
-    /// Stay up with live data for the web console, and keep the data directory afterwards
+    /// Skip the tour, run a server with live data for the web console, and keep its data directory afterwards
     #[arg(long)]
     pub keep: bool,
     /// Run the tour, and keep its data directory afterwards
     #[arg(long, conflicts_with = "keep")]
     pub keep_data: bool,
-    /// Start three nodes instead; the tour then kills a leader under load
+    /// Start a cluster of three nodes instead of one server; the tour then kills a leader under load
     #[arg(long)]
     pub cluster: bool,
     /// With --keep: gRPC listen address [default: 127.0.0.1:6030, or a free port if that is taken]

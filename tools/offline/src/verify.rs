@@ -18,7 +18,7 @@ use crate::wal::verify_segments;
 #[derive(Debug, Args)]
 #[command(after_help = "PATH is a data directory, a vgroup directory, or a copy of either.\n\
                   Prints one line per WAL segment and data file, and one for any other damaged file.\n\
-                  Of a file in the cold store, only the local stub is checked.\n\n\
+                  For a data file that was moved to the cold store, only its local stub file is checked.\n\n\
                   Exit status: 0 intact, 1 damage found.")]
 pub struct VerifyArgs {
     /// Data directory or vgroup directory

@@ -19,7 +19,8 @@ use crate::replicas::{self, vgroup_of};
 #[derive(Debug, Args)]
 #[command(after_help = "PATH is a segment file, a WAL directory, a data directory, or a copy of one.\n\
                   verify and dump are safe while the server is running; repair requires it to be stopped.\n\
-                  repair does not change a WAL that has replicas on other nodes: the node rebuilds it from those.\n\
+                  repair does not change a WAL that has replicas on other nodes, because the node rebuilds\n\
+                  that WAL from the replicas.\n\
                   See docs/recovery.md.\n\n\
                   Exit status: 0 intact or repaired, 1 damage found.")]
 pub struct WalArgs {

@@ -13,16 +13,16 @@ use tool_common::output::Format;
 #[derive(Debug, Args)]
 #[command(after_help = "Run it again with the same DEST to add an incremental backup. See docs/backup.md.")]
 pub struct BackupArgs {
-    /// After the backup, remove all but the newest N
+    /// After the backup, remove all but the newest N backups
     #[arg(long, value_name = "N", conflicts_with_all = ["list", "verify"])]
     pub(super) keep: Option<NonZeroUsize>,
-    /// Read every file again, and do not rely on stored copies that are damaged
+    /// Read every file from the server again, and rewrite the copies in DEST that differ
     #[arg(long, conflicts_with_all = ["list", "verify"])]
     pub(super) full: bool,
     /// List the backups in DEST instead of taking one
     #[arg(long, conflicts_with = "verify")]
     pub(super) list: bool,
-    /// Format of the list
+    /// Output format of --list
     #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT", requires = "list")]
     pub(super) output: Format,
     /// Check every file in DEST instead of taking a backup

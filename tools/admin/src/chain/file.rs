@@ -12,13 +12,15 @@ use tool_common::{note, print_error, text_file};
 
 #[derive(Debug, Args)]
 pub(super) struct FileArgs {
-    /// JSON files, which may link to each other; `-` is stdin
+    /// JSON files with rule chains, which may call each other; `-` is stdin
     #[arg(value_name = "FILE", required = true)]
     paths: Vec<String>,
-    /// For unsupported nodes and unknown links
+    /// How to handle an unsupported node or a link to an unknown chain: `error` fails, and `stub` keeps the
+    /// node, which then sends every message to `Failure`
     #[arg(long, value_name = "ACTION", value_parser = ["error", "stub"], default_value = "stub")]
     pub unsupported: String,
-    /// Map a foreign id, or its node, to a chain or to a generator's DATABASE.TABLE
+    /// Map an id in the file, or the name of the node that uses the id, to NAME. NAME is the chain that the
+    /// node calls, or DATABASE.TABLE for the originator of a generator node
     #[arg(long = "link", value_name = "ID=NAME", value_parser = parse_link)]
     links: Vec<(String, String)>,
 }

@@ -36,10 +36,10 @@ pub struct ChainArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Create the chains in files, and link them
+    /// Create rule chains from files, and resolve the links between the chains
     #[command(disable_help_flag = true)]
     Import(ImportArgs),
-    /// List the problems of files, without a server
+    /// Check rule chain files and list their problems; needs no server
     #[command(disable_help_flag = true)]
     Validate(FileArgs),
     /// List the chains with their state
@@ -49,7 +49,7 @@ enum Command {
         #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum, default_value_t)]
         format: Format,
     },
-    /// Print the file of a chain
+    /// Print a chain as JSON that `tidemark chain import` reads
     #[command(disable_help_flag = true)]
     Export(Name),
     /// Delete a chain
@@ -60,14 +60,14 @@ enum Command {
     SetRoot {
         #[command(flatten)]
         name: Name,
-        /// The queue
+        /// Queue whose root chain is set
         #[arg(long, value_name = "QUEUE", default_value = model::rules::MAIN)]
         queue: String,
     },
     /// Run a script on a sample message, without a server
     #[command(disable_help_flag = true)]
     TestScript(script::ScriptArgs),
-    /// Run a file over the retained history of a topic, without side effects
+    /// Run the chain in a file on the retained history of a topic, without side effects
     #[command(disable_help_flag = true)]
     Test(test::TestArgs),
 }
@@ -85,10 +85,10 @@ struct ImportArgs {
     /// Use this name instead of the one in the file
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Make it the root chain of Main, or of --queue
+    /// Make the imported chain the root chain of the queue Main, or of the queue that --queue names
     #[arg(long)]
     root: bool,
-    /// The queue of --root
+    /// Queue whose root chain --root sets
     #[arg(long, value_name = "QUEUE", requires = "root")]
     queue: Option<String>,
     /// Replace a chain of the same name

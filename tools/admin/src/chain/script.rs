@@ -15,11 +15,11 @@ pub(super) struct ScriptArgs {
     /// File with the script; `-` is stdin
     #[arg(value_name = "FILE")]
     path: String,
-    /// What it returns: filter, switch, update, generate, json or string
+    /// Kind of script, which decides what it must return: filter, switch, update, generate, json or string
     #[arg(long = "type", value_name = "TYPE", default_value = "filter", hide_possible_values = true)]
     #[arg(value_parser = ["filter", "switch", "update", "generate", "json", "string"])]
     kind: String,
-    /// Its language
+    /// Language of the script
     #[arg(long, value_name = "LANG", value_parser = ["JS", "TBEL"], ignore_case = true, default_value = "JS")]
     lang: String,
     /// The message's data

@@ -64,40 +64,40 @@ impl SourceArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List them with their state and lag
+    /// List the integrations or sources with their state and lag
     #[command(disable_help_flag = true)]
     List(Output),
-    /// Print one as JSON, with its id and state
+    /// Print an integration or source as JSON, with its id and state
     #[command(disable_help_flag = true)]
     Show(Name),
-    /// Print a definition as JSON, to create it elsewhere
+    /// Print a definition as JSON without its id and state, for `create` on another server
     #[command(disable_help_flag = true)]
     Export(Name),
-    /// Create the entries of a file, and update those that have an id
+    /// Create integrations or sources from a JSON file; an entry with an id updates the existing one
     #[command(disable_help_flag = true)]
     Create {
         #[command(flatten)]
         file: File,
-        /// Save only if the other system can be reached
+        /// Save an entry only if its external system can be reached
         #[arg(long)]
         check: bool,
     },
-    /// Check the entries of a file and their connections, without saving them
+    /// Validate the definitions in a JSON file and test their connections, without saving them
     #[command(disable_help_flag = true)]
     Check(File),
-    /// Resume one where it stopped
+    /// Resume an integration or source where it stopped
     #[command(disable_help_flag = true)]
     Enable(Name),
-    /// Stop one and keep its position
+    /// Stop an integration or source, and keep its read position
     #[command(disable_help_flag = true)]
     Disable(Name),
-    /// Stop one and start it again
+    /// Stop an integration or source, and start it again
     #[command(disable_help_flag = true)]
     Restart(Name),
-    /// Delete one and its position
+    /// Delete an integration or source, and its read position
     #[command(disable_help_flag = true)]
     Drop(Name),
-    /// Print the events of one, newest first
+    /// Print the events of an integration or source, newest first
     #[command(disable_help_flag = true)]
     Events {
         #[command(flatten)]
@@ -105,7 +105,7 @@ enum Command {
         /// Only events of this type
         #[arg(long = "type", value_name = "TYPE", value_parser = ["LC_EVENT", "STATS", "ERROR"], ignore_case = true)]
         kind: Option<String>,
-        /// Most events to print
+        /// Maximum number of events to print
         #[arg(long, value_name = "N", default_value_t = 100)]
         limit: u32,
         #[command(flatten)]
@@ -115,7 +115,7 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct Name {
-    /// Its name
+    /// Name of the integration or source
     name: String,
 }
 

@@ -15,13 +15,13 @@ pub struct RestoreArgs {
     /// Data directory to create; it must be missing or empty
     #[arg(long, value_name = "DIR")]
     pub(super) data_dir: PathBuf,
-    /// Leave out what the server received after this time, which is UTC unless it has an offset
+    /// Leave out changes that the server received after this time; a time without an offset is UTC
     #[arg(long, value_name = "TIME", value_parser = parse_time_ns)]
     pub(super) until: Option<i64>,
     /// Id or number of the backup to restore [default: the newest]
     #[arg(long, value_name = "ID")]
     pub(super) backup: Option<String>,
-    /// Restore a backup that lacks vgroups; they are offline afterwards
+    /// Restore a backup even if it lacks some vgroups; the missing vgroups are offline afterwards
     #[arg(long)]
     pub(super) allow_partial: bool,
     #[command(flatten)]

@@ -60,7 +60,8 @@ pub struct SqlArgs {
     /// Continue after an error; the exit status is still 1
     #[arg(long = "continue")]
     pub go_on: bool,
-    /// Time zone for output and for timestamps without an offset [default: the server's in scripts, else local]
+    /// Time zone for output and for timestamps without an offset
+    /// [default: the local zone in the interactive shell, the server's zone in scripts]
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true)]
     pub zone: Option<String>,
     /// Server and user

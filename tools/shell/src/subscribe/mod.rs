@@ -62,7 +62,8 @@ pub enum Commit {
                   JSON output is {\"topic\":..,\"vgroup\":..,\"version\":..,\"row\":{..}}. A vgroup is a partition, and the\n\
                   version is the offset of the row's WAL record in it. Rows of one write to a vgroup share a version.\n\
                   Records no longer in the WAL are reported as {..,\"skipped\":{\"from\":6,\"to\":10}}, both ends inclusive.\n\
-                  Stored rows that --snapshot delivers have \"snapshot\":true and the last version that it covers.\n\
+                  Stored rows that --snapshot delivers have \"snapshot\":true. Their version is the last WAL\n\
+                  version that the snapshot includes.\n\
                   See docs/subscriptions.md.\n\n\
                   Examples:\n\
                   tidemark subscribe alarms -g mail --from earliest --limit 10\n\
@@ -84,10 +85,11 @@ pub struct SubscribeArgs {
     /// Start a vgroup at this version instead of its committed offset; repeatable
     #[arg(long = "seek", value_name = "VGROUP:VERSION", value_parser = parse_seek)]
     pub seeks: Vec<Seek>,
-    /// Start at this write time, ignoring commits: '2026-01-31 12:00:00' in --tz, or an age such as 15m
+    /// Start at the first write that the server received at or after this time, ignoring committed offsets.
+    /// Give a time in --tz, such as '2026-01-31 12:00:00', or an age, such as 15m
     #[arg(long, value_name = "TIME", value_parser = SinceTime::parse, conflicts_with_all = ["seeks", "snapshot"])]
     pub since: Option<SinceTime>,
-    /// Where the group has no committed offset, deliver all stored rows before following the WAL
+    /// For each vgroup without a committed offset, deliver all stored rows first, then follow the WAL
     #[arg(long, conflicts_with = "seeks")]
     pub snapshot: bool,
     /// Deliver rows at the pace they were written (query topics only); never commits

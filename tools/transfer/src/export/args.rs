@@ -27,7 +27,7 @@ pub struct ExportArgs {
     /// Export the result of this query
     #[arg(short, long, value_name = "SQL", group = "what")]
     pub(super) query: Option<String>,
-    /// File, or directory for a database; `-` is stdout
+    /// Output file, or output directory if a whole database is exported; `-` is stdout
     #[arg(long, value_name = "PATH")]
     pub(super) to: PathBuf,
     /// File format [default: by the extension]
@@ -42,7 +42,8 @@ pub struct ExportArgs {
     /// SQL mode of the query: tdengine or standard
     #[arg(long, value_name = "MODE", value_parser = parse_dialect, default_value_t)]
     pub(super) dialect: SqlDialect,
-    /// Time zone of the query, CSV and xlsx [default: the server's, but CSV prints UTC]
+    /// Time zone for the query and for times in CSV and xlsx files
+    /// [default: the server's zone, but times in CSV are written in UTC]
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true)]
     pub(super) zone: Option<String>,
     /// In CSV, do not put an apostrophe before text that a spreadsheet would run as a formula

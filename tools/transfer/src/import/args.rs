@@ -19,7 +19,9 @@ numbers DOUBLE, true and false BOOL, the rest VARCHAR, as do identifiers such as
 first to choose other types. Column names keep their case, so SQL may need `Name` in backticks.
 
 If a timestamp repeats within a table, the later line wins and `repeats=N` counts the overwritten lines.
-If that would happen to most lines of a new table, the import takes the only possible tags, or stops and names some.
+If most lines of a new table would overwrite each other, the import looks for columns that tell the
+devices apart. If exactly one choice of columns does, they become tags. Otherwise the import stops and
+suggests --tags.
 A time with more digits than the database's precision makes its line invalid; it is never truncated.
 
 InfluxDB line protocol goes into a database, and gets the same tables as live writes. The unit of its
@@ -43,10 +45,12 @@ cat events.jsonl | tidemark import - --into plant.events";
 #[derive(Clone, Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct ImportArgs {
-    /// CSV, xlsx, JSON, Parquet or line protocol, also gzip; `-` is stdin; an exported directory; an InfluxDB URL
+    /// A CSV, xlsx, JSON, Parquet or line protocol file (gzip is accepted), `-` for stdin, a directory that
+    /// `tidemark export` wrote, or an InfluxDB URL
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// Destination table, or super table with --tags; for line protocol, a directory or a URL, the database
+    /// Destination table, which is a super table if --tags is given. For line protocol, a directory or a URL,
+    /// give only the database
     #[arg(long, value_name = "DB[.TABLE]", value_parser = parse_into)]
     pub into: Destination,
     /// How the file is read
