@@ -46,9 +46,9 @@ pub enum Start {
     after_help = "Requires a database topic with metadata events: CREATE TOPIC t WITH META AS DATABASE d.\n\
                   Creates the target database with the source's options if it is missing. Replicates rows, deletes,\n\
                   super tables, tables, tags and schema changes, but not COMMENT or TTL. A new group first copies\n\
-                  the stored data, so the source's WAL need not reach back to the start.\n\n\
+                  the stored data, so it also gets rows that are no longer in the source's WAL.\n\n\
                   Progress is stored as the group's committed offsets on the source. Run one process per group.\n\
-                  After a crash, run the command again: it resumes once the old session times out (6 s).\n\
+                  After a crash, run the command again: it resumes once the crashed process's session times out (6 s).\n\
                   Applying a record twice is harmless.\n\n\
                   Replicated writes are marked in the target's WAL and are not replicated further, so two servers can\n\
                   replicate to each other. If both change the same row or table, each keeps the change it applied last,\n\
