@@ -33,13 +33,14 @@ pub struct Options {
     /// The table that gets the rows.
     #[arg(skip)]
     pub into: TableName,
-    /// Column with the time, or DATE,TIME [default: detected]
+    /// Column with the time, or two columns with a comma between them, such as DATE,TIME [default: detected]
     #[arg(long, value_name = "COL", value_delimiter = ',')]
     pub ts: Vec<String>,
     /// Columns that identify a device; they become tags
     #[arg(long, value_name = "COL,..", value_delimiter = ',')]
     pub tags: Vec<String>,
-    /// Name of a device's child table, such as 'h_{host}' [default: column tbname, else table and tags joined by _]
+    /// Template for the name of a device's child table, such as 'h_{host}' [default: the column tbname, or else the
+    /// table name and the tag values, joined by _]
     #[arg(long, value_name = "TEMPLATE", requires = "tags")]
     pub name: Option<String>,
     /// Sheet of an Excel workbook [default: the first that has cells]
@@ -57,7 +58,7 @@ pub struct Options {
     /// Decimal mark: . or , [default: detected]
     #[arg(long, value_name = "CHAR", value_parser = parse_decimal)]
     pub decimal: Option<DecimalMark>,
-    /// A pattern such as '%d/%m/%Y %H:%M', or unix, unix_ms, unix_us, unix_ns, excel [default: detected]
+    /// Format of the time: a pattern such as '%d/%m/%Y %H:%M', or unix, unix_ms, unix_us, unix_ns, excel [default: detected]
     #[arg(long, value_name = "FORMAT")]
     pub time_format: Option<TimeFormat>,
     /// Precision of a new database: ms, us or ns [default: the coarsest that loses no digits]
@@ -75,16 +76,18 @@ pub struct Options {
     /// Whose zone that is for the user, if it is not the server's.
     #[arg(skip)]
     pub zone_owner: Option<&'static str>,
-    /// Which occurrence to use when daylight saving repeats a local time and line order is ambiguous [default: fail]
+    /// Which occurrence is meant if a local time occurs twice at the end of daylight saving, and the order of the lines
+    /// does not decide it [default: fail]
     #[arg(long, value_enum, value_name = "WHICH")]
     pub repeated_hour: Option<Occurrence>,
-    /// Keep the apostrophe in CSV text such as '=1+1, which `-o csv` adds for spreadsheets
+    /// Keep the leading apostrophe in CSV text such as '=1+1. By default it is removed, because `-o csv` adds it for
+    /// spreadsheets
     #[arg(long)]
     pub raw_text: bool,
-    /// Create the table even if most lines overwrite each other
+    /// Create the table even if most lines would overwrite each other, because they have the same timestamp
     #[arg(long)]
     pub allow_repeats: bool,
-    /// Check every line and report, but create and write nothing
+    /// Check every line and print the report, without creating tables or writing rows
     #[arg(long)]
     pub dry_run: bool,
     /// How to handle an invalid line
