@@ -27,12 +27,15 @@ pub struct RecoverArgs {
     /// Only print what would be recovered and what may be missing
     #[arg(long)]
     dry_run: bool,
+    /// Recover a vgroup even if data files of it are damaged; queries of their time ranges then fail
+    #[arg(long)]
+    keep_damaged_files: bool,
 }
 
 /// Runs `tidemark recover`.
 pub fn run(args: &RecoverArgs) -> Result<ExitCode> {
     check_paths(&args.survivors, args.data_dir.as_deref())?;
-    let survey = Survey::of(&args.survivors)?;
+    let survey = Survey::of(&args.survivors, args.keep_damaged_files)?;
     describe(&survey).iter().try_for_each(|line| print_line(line))?;
     let Some(target) = args.data_dir.as_ref().filter(|_| !args.dry_run) else {
         return print_line("dry run: nothing was recovered").map(|()| ExitCode::SUCCESS);
@@ -105,6 +108,14 @@ fn describe(survey: &Survey) -> Vec<String> {
     }
     for (vgroup, replica) in &survey.unused {
         lines.push(format!("vgroup {vgroup}: LEFT OUT, because no database has it; {}", position(replica)));
+    }
+    for (vgroup, file) in &survey.damaged_files {
+        let name = file.file_name().unwrap_or_default().display();
+        lines.push(format!(
+            "vgroup {vgroup}: DAMAGED FILE {}; to give up its rows, run on the new server: \
+             DROP DAMAGED FILE '{name}' ON VGROUP {vgroup}",
+            file.display()
+        ));
     }
     if survey.has_remote_files {
         lines.push(

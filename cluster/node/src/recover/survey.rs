@@ -59,16 +59,19 @@ pub struct Survey {
     pub groups: BTreeMap<String, Vec<String>>,
     /// Whether the recovered vgroups have files in a cold store. Only their stubs are checked and copied.
     pub has_remote_files: bool,
+    /// The damaged data files that are kept, by vgroup.
+    pub damaged_files: Vec<(VgroupId, PathBuf)>,
     _locks: Vec<Lock>,
 }
 
 impl Survey {
-    /// Locks and reads the data directories of stopped nodes.
+    /// Locks and reads the data directories of stopped nodes. With `keeps_damaged_files`, a vgroup whose newest replicas
+    /// all have damaged data files comes from the one with the fewest.
     ///
     /// # Errors
     /// [`Code::DataDirLocked`] if one is in use; [`Code::ClusterMismatch`] unless all belong to one cluster;
     /// [`Code::Damaged`] without readable metadata, or if all newest replicas of a vgroup are damaged; I/O errors.
-    pub fn of(data_dirs: &[PathBuf]) -> Result<Self> {
+    pub fn of(data_dirs: &[PathBuf], keeps_damaged_files: bool) -> Result<Self> {
         let disk: Arc<dyn Disk> = Arc::new(StdDisk);
         let locks = lock_all(&disk, data_dirs)?;
         let mut replicas = newest_replicas(&disk, data_dirs)?;
@@ -86,10 +89,18 @@ impl Survey {
         // A replacement can have the id of a vgroup that the metadata does not know.
         let replacements = BTreeSet::from_iter(lost.iter().filter_map(|lost| lost.replacement));
         let (mut vgroups, mut unused) = (BTreeMap::new(), BTreeMap::new());
+        let mut damaged_files = Vec::new();
         for (vgroup, newest) in replicas {
             match state.catalog().database_of(vgroup).filter(|_| !replacements.contains(&vgroup)) {
                 Some(database) => {
-                    let replica = newest.intact(&|replica| verify_files(&disk, replica, vgroup))?;
+                    let replica = if keeps_damaged_files {
+                        let (replica, files) =
+                            newest.least_damaged(&|replica| find_damaged_files(&disk, replica, vgroup))?;
+                        damaged_files.extend(files.into_iter().map(|file| (vgroup, file)));
+                        replica
+                    } else {
+                        newest.intact(&|replica| verify_files(&disk, replica, vgroup))?
+                    };
                     vgroups.insert(vgroup, SurvivingVgroup { database: database.info.name.clone(), replica });
                 }
                 None => drop(unused.insert(vgroup, newest.first)),
@@ -102,7 +113,17 @@ impl Survey {
             has_remote_files |= data_dir::has_stubs(&*disk, &replica.data_dir.join(directory_of(vgroup.0)))?;
         }
         let groups = consumer_groups(&state);
-        Ok(Self { mnode, vgroups, rescued, lost, unused, groups, has_remote_files, _locks: locks })
+        Ok(Self {
+            mnode,
+            vgroups,
+            rescued,
+            lost,
+            unused,
+            groups,
+            has_remote_files,
+            damaged_files,
+            _locks: locks,
+        })
     }
 }
 
@@ -215,13 +236,50 @@ impl Newest {
             Err(error) => self.equals.into_iter().find(|other| verify(other).is_ok()).ok_or(error),
         }
     }
+
+    /// The one for which `find` returns the fewest files, and those files. An older replica never stands in.
+    fn least_damaged(
+        self,
+        find: &dyn Fn(&Replica) -> Result<Vec<PathBuf>>,
+    ) -> Result<(Replica, Vec<PathBuf>)> {
+        let mut best = find(&self.first).map(|files| (self.first, files));
+        for other in self.equals {
+            if let Ok(files) = find(&other)
+                && best.as_ref().map_or(usize::MAX, |(_, known)| known.len()) > files.len()
+            {
+                best = Ok((other, files));
+            }
+        }
+        best
+    }
+}
+
+/// The data files of a replica that differ from their checksums.
+fn find_damaged_files(disk: &Arc<dyn Disk>, replica: &Replica, vgroup: VgroupId) -> Result<Vec<PathBuf>> {
+    let dir = replica.data_dir.join(directory_of(vgroup.0));
+    let mut damaged = Vec::new();
+    for report in vnode::verify_files(disk, &dir).map_err(|error| unusable(&dir, error))? {
+        match report.fault {
+            Some(fault) if fault.code() == Code::Damaged => damaged.push(report.file),
+            Some(fault) => return Err(unusable(&dir, fault)),
+            None => {}
+        }
+    }
+    Ok(damaged)
 }
 
 /// Compares a replica's data files with their checksums. They are linked, so nothing else would read them.
 fn verify_files(disk: &Arc<dyn Disk>, replica: &Replica, vgroup: VgroupId) -> Result<()> {
     let dir = replica.data_dir.join(directory_of(vgroup.0));
     let files = vnode::verify_files(disk, &dir).map_err(|error| unusable(&dir, error))?;
-    files.into_iter().find_map(|file| file.fault).map_or(Ok(()), |fault| Err(unusable(&dir, fault)))
+    let Some(fault) = files.into_iter().find_map(|file| file.fault) else { return Ok(()) };
+    let error = unusable(&dir, fault);
+    Err(match error.code() {
+        Code::Damaged => error.hint(
+            "try --keep-damaged-files, move that directory elsewhere to recover without it, or restore a backup",
+        ),
+        _ => error,
+    })
 }
 
 fn consumer_groups(state: &MnodeState) -> BTreeMap<String, Vec<String>> {
@@ -271,5 +329,32 @@ mod tests {
         assert_eq!(choose(&[]), Ok("a".into()));
         assert_eq!(choose(&["a"]), Ok("b".into()));
         assert_eq!(choose(&["a", "b"]), Err(Code::Damaged));
+    }
+
+    #[test]
+    fn the_newest_replica_with_the_fewest_damaged_files_is_kept() {
+        let replica = |name: &str, version| Replica {
+            data_dir: name.into(),
+            last: Some(LastRecord { version: Version(version), term: 1, time_ns: 0 }),
+        };
+        // `None` is a replica that cannot be read.
+        let choose = |in_a: Option<usize>, in_b: Option<usize>| {
+            let mut newest = Newest::of(replica("old", 5));
+            newest.offer(replica("a", 9));
+            newest.offer(replica("b", 9));
+            let find = |replica: &Replica| {
+                let count = match replica.data_dir.to_str() {
+                    Some("a") => in_a,
+                    Some("b") => in_b,
+                    _ => Some(0),
+                };
+                count.map(|count| vec![PathBuf::new(); count]).ok_or_else(|| Error::of(Code::Damaged))
+            };
+            newest.least_damaged(&find).ok().map(|(replica, files)| (replica.data_dir, files.len()))
+        };
+        assert_eq!(choose(Some(1), Some(1)), Some((PathBuf::from("a"), 1)));
+        assert_eq!(choose(Some(2), Some(0)), Some((PathBuf::from("b"), 0)));
+        assert_eq!(choose(None, Some(3)), Some((PathBuf::from("b"), 3)));
+        assert_eq!(choose(None, None), None);
     }
 }
