@@ -54,8 +54,8 @@ impl fmt::Display for Gap {
         if *truncated {
             return write!(
                 f,
-                "vgroup {vgroup}: the log was truncated by a power loss or a repair: versions {from} to {to}, already read, \
-                 are no longer in the database; every later row is delivered"
+                "vgroup {vgroup}: the log was truncated by a power loss, a repair or a restore: versions {from} to {to}, \
+                 already read, are no longer in the database; every later row is delivered"
             );
         }
         let records =
