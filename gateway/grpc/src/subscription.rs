@@ -14,23 +14,12 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::call::{Reply, reply, session, with_statuses};
 use crate::memory::Caller;
 
-/// As `OffsetsRequest::since_ns`, this stands for the time of the last restore, if there was one. `tidemark replicate`
-/// sends it, so it must never change. Earlier releases take it for a time before all records.
-const LAST_RESTORE_NS: i64 = -1_380_275_028;
-
 #[derive(Debug)]
 pub(super) struct SubscriptionService(pub Arc<Engine>);
 
 impl SubscriptionService {
     fn of<T>(&self, request: &Request<T>) -> Result<Subscriptions, Status> {
         Ok(self.0.subscriptions(session(&self.0, request)?, request.remote_addr()))
-    }
-
-    /// When this server was last restored or recovered. Until then, its origin is the creation of root.
-    fn restored_ns(&self) -> Option<i64> {
-        let metadata = self.0.metadata();
-        let created_ns = metadata.user("root")?.create_time_ns;
-        (metadata.origin_ns() != created_ns).then_some(metadata.origin_ns())
     }
 }
 
@@ -88,10 +77,7 @@ impl v1::subscription_server::Subscription for SubscriptionService {
         reply(self.of(&request)?.release(request.into_inner()).await.map(|()| v1::ReleaseResponse {}))
     }
 
-    async fn offsets(&self, mut request: Request<v1::OffsetsRequest>) -> Reply<v1::OffsetsResponse> {
-        if request.get_ref().since_ns == Some(LAST_RESTORE_NS) {
-            request.get_mut().since_ns = Some(self.restored_ns().unwrap_or(LAST_RESTORE_NS));
-        }
+    async fn offsets(&self, request: Request<v1::OffsetsRequest>) -> Reply<v1::OffsetsResponse> {
         reply(self.of(&request)?.offsets(request.into_inner()).await)
     }
 }

@@ -27,7 +27,6 @@ use tool_common::Signals;
 use super::barrier::Barrier;
 use super::event::{self, Event};
 use super::layout::Layout;
-use super::restore::Marks;
 use super::source::{COMMIT_PERIOD, POLL_TIMEOUT, Source};
 use super::target::TargetDatabase;
 
@@ -59,10 +58,6 @@ pub(super) struct Replication {
     commit_at_end: BTreeSet<u32>,
     /// Where the first message of each vgroup began. A vgroup without a committed offset resumes there.
     first_read: BTreeMap<u32, i64>,
-    /// Where the source's last restore lay in the WALs at the last check.
-    restore_marks: Option<Marks>,
-    /// The consumer's number of connections at that check.
-    checked_connections: u64,
     interruptions: u32,
     /// Snapshots were requested and do not form a cut yet, so the group's offsets are no progress.
     is_starting_snapshots: bool,
@@ -87,8 +82,6 @@ impl Replication {
             reading: BTreeSet::new(),
             commit_at_end: BTreeSet::new(),
             first_read: BTreeMap::new(),
-            restore_marks: None,
-            checked_connections: 0,
             interruptions: 0,
             is_starting_snapshots: false,
             barrier: Barrier::new(0),
@@ -157,7 +150,6 @@ impl Replication {
                 () = signals.next() => return self.flush_and_commit().await,
             };
             self.check_assignment(message.as_ref())?;
-            self.check_restore_after_reconnect().await?;
             match message {
                 Some(message) => {
                     self.apply_message(message).await?;

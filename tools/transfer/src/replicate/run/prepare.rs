@@ -10,7 +10,6 @@ use tool_common::note;
 use super::{FIRST_OFFSET, Replication, barrier_event};
 use crate::replicate::barrier::{Barrier, Neighbors, StableChange, partly_committed};
 use crate::replicate::cut::{self, Offsets};
-use crate::replicate::restore::{self, Marks};
 use crate::replicate::snapshot::InitialCopy;
 
 /// How long to wait for all vgroups. It exceeds the session timeout of a crashed member.
@@ -23,8 +22,6 @@ impl Replication {
         // Reading the WAL of a vgroup would discard its unread snapshot.
         self.consumer.pause_new_vgroups(true);
         self.await_vgroups().await?;
-        let found = self.find_restore().await?;
-        let was_restored = self.check_restore(found)?;
         let has_copied = Box::pin(self.copy_snapshots()).await?;
         if has_copied {
             // Retired vgroups may have been drained and removed meanwhile.
@@ -33,64 +30,9 @@ impl Replication {
         self.reading = self.layout.oldest(&self.assigned);
         self.barrier = Barrier::new(self.reading.len());
         self.check_retention(is_first && !has_copied).await?;
-        if was_restored {
-            self.commit_at_end.extend(&self.reading);
-        }
         self.recover().await?;
         self.consumer.pause_new_vgroups(false);
         self.reading.iter().try_for_each(|vgroup| self.consumer.resume(&self.source.topic, *vgroup))
-    }
-
-    /// A restored source can come back at the same address while the command runs.
-    pub(super) async fn check_restore_after_reconnect(&mut self) -> Result<()> {
-        let membership = self.consumer.membership();
-        if membership.connections == self.checked_connections || membership.lost.is_some() {
-            return Ok(());
-        }
-        // The source may be unavailable again. The next poll is followed by another try.
-        if let Ok(found) = self.find_restore().await
-            && self.check_restore(found)?
-        {
-            self.commit_at_end.extend(&self.reading);
-        }
-        Ok(())
-    }
-
-    /// `None` if the source cannot tell, or no vgroup is assigned.
-    async fn find_restore(&mut self) -> Result<Option<(Marks, Offsets)>> {
-        let connections = self.consumer.membership().connections;
-        let found = match restore::fetch_marks(&self.consumer, &self.source.topic).await {
-            Ok(marks) if marks.is_empty() => return Ok(None),
-            Ok(marks) => Some((marks, self.source.offsets(&self.consumer, &self.layout).await?)),
-            Err(error) if error.code() == Code::NotSupported => None,
-            Err(error) if matches!(error.code(), Code::ClockUncertain | Code::Damaged) => {
-                note(&format!("cannot check whether the source was restored: {}", error.message()));
-                None
-            }
-            Err(error) => return Err(error),
-        };
-        self.checked_connections = connections;
-        Ok(found)
-    }
-
-    /// Reports a restore that the group has not seen. Returns whether there was any restore: the vgroups must then be
-    /// committed at their ends, which shows to a later run that it was seen.
-    fn check_restore(&mut self, found: Option<(Marks, Offsets)>) -> Result<bool> {
-        let Some((marks, offsets)) = found else { return Ok(false) };
-        if restore::is_unseen(&marks, self.restore_marks.as_ref(), &offsets) {
-            let text =
-                "the source was restored or recovered, and the target may have changes that it has lost";
-            if !self.source.accept_loss {
-                return Err(Error::text(Code::OffsetOutOfRange, text).hint(format!(
-                    "run once with --accept-loss to keep them, or export what you need, {}",
-                    self.source.rebuild_hint(&self.consumer)
-                )));
-            }
-            note(&format!("{text}; the target keeps them"));
-        }
-        let was_restored = restore::restored(&marks, &offsets).next().is_some();
-        self.restore_marks.get_or_insert_default().extend(marks);
-        Ok(was_restored)
     }
 
     /// Leaves all vgroups paused.
