@@ -82,7 +82,7 @@ fn a_tag_that_the_table_lacks_is_noted_once_and_the_point_is_kept() {
         assert!(database.write("m,h=a,k=x v=1 1").unset_tags.is_empty());
         for child in database.children.values_mut() {
             let TableKind::Child { tags, .. } = &mut child.kind else { panic!("no child") };
-            tags[1] = stored.clone();
+            *tags = [tags[0].clone(), stored.clone()].into();
         }
         let written = database.write("m,h=a,k=x v=2 2");
         assert_eq!(written.unset_tags, expected);
