@@ -247,6 +247,7 @@ mod tests {
             "replicate",
             "backup",
             "restore",
+            "recover",
             "integration",
             "integration create",
             "integration events",

@@ -62,14 +62,14 @@ pub struct ServeArgs {
     pub memory_bytes: Option<usize>,
     /// Part of --memory-bytes that all queries share; a query that needs more spills to disk or fails
     /// [default: half of --memory-bytes, up to 1 GiB]
-    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, verbatim_doc_comment)]
     pub query_memory_bytes: Option<usize>,
     /// Disk space for queries that exceed their memory; 0 turns spilling off [default: 100 GiB]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub query_spill_bytes: Option<usize>,
     /// Disk space for WAL that is past its retention period, but is kept for readers that are behind
     /// [default: a quarter of the disk]
-    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, verbatim_doc_comment)]
     pub wal_unread_bytes: Option<usize>,
     /// Cancel queries whose results stay unread this long [default: 600000]
     #[arg(long, value_name = "MS")]
@@ -83,7 +83,7 @@ pub struct ServeArgs {
     pub clock_grace_ms: Option<u64>,
     /// Time in which the background scrub reads every stored file to find damage; 0 turns the scrub off
     /// [default: 604800000]
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", verbatim_doc_comment)]
     pub scrub_period_ms: Option<u64>,
     /// Maximum bytes per second that the scrub reads; 0 for no limit [default: 16777216]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
@@ -140,7 +140,7 @@ pub struct ServeArgs {
     pub cluster_secret_file: Option<PathBuf>,
     /// File with a second secret that the node accepts while you rotate the cluster secret; or set
     /// TIDEMARK_CLUSTER_SECOND_SECRET
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", verbatim_doc_comment)]
     pub cluster_second_secret_file: Option<PathBuf>,
     /// Advance the clock only by the milliseconds read from stdin (for tests)
     #[arg(long, hide = true)]

@@ -39,9 +39,9 @@ pub struct Options {
     /// Columns that identify a device; they become tags
     #[arg(long, value_name = "COL,..", value_delimiter = ',')]
     pub tags: Vec<String>,
-    /// Template for the name of a device's child table, such as 'h_{host}' [default: the column tbname, or else the
-    /// table name and the tag values, joined by _]
-    #[arg(long, value_name = "TEMPLATE", requires = "tags")]
+    /// Template for the name of a device's child table, such as 'h_{host}'
+    /// [default: the column tbname, or else the table name and the tag values, joined by _]
+    #[arg(long, value_name = "TEMPLATE", requires = "tags", verbatim_doc_comment)]
     pub name: Option<String>,
     /// Sheet of an Excel workbook [default: the first that has cells]
     #[arg(long, value_name = "NAME")]
@@ -58,8 +58,9 @@ pub struct Options {
     /// Decimal mark: . or , [default: detected]
     #[arg(long, value_name = "CHAR", value_parser = parse_decimal)]
     pub decimal: Option<DecimalMark>,
-    /// Format of the time: a pattern such as '%d/%m/%Y %H:%M', or unix, unix_ms, unix_us, unix_ns, excel [default: detected]
-    #[arg(long, value_name = "FORMAT")]
+    /// Format of the time: a pattern such as '%d/%m/%Y %H:%M', or unix, unix_ms, unix_us, unix_ns, excel
+    /// [default: detected]
+    #[arg(long, value_name = "FORMAT", verbatim_doc_comment)]
     pub time_format: Option<TimeFormat>,
     /// Precision of a new database: ms, us or ns [default: the coarsest that loses no digits]
     #[arg(long, value_name = "PRECISION", value_parser = parse_precision)]
@@ -76,13 +77,14 @@ pub struct Options {
     /// Whose zone that is for the user, if it is not the server's.
     #[arg(skip)]
     pub zone_owner: Option<&'static str>,
-    /// Which occurrence is meant if a local time occurs twice at the end of daylight saving, and the order of the lines
-    /// does not decide it [default: fail]
-    #[arg(long, value_enum, value_name = "WHICH")]
+    /// Which occurrence is meant if a local time occurs twice at the end of daylight saving, and the order of
+    /// the lines does not decide it
+    /// [default: fail]
+    #[arg(long, value_enum, value_name = "WHICH", verbatim_doc_comment)]
     pub repeated_hour: Option<Occurrence>,
-    /// Keep the leading apostrophe in CSV text such as '=1+1. By default it is removed, because `-o csv` adds it for
-    /// spreadsheets
-    #[arg(long)]
+    /// Keep the leading apostrophe in CSV text such as '=1+1.
+    /// By default it is removed, because `-o csv` adds it for spreadsheets
+    #[arg(long, verbatim_doc_comment)]
     pub raw_text: bool,
     /// Create the table even if most lines would overwrite each other, because they have the same timestamp
     #[arg(long)]

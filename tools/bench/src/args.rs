@@ -22,7 +22,7 @@ pub struct BenchArgs {
     /// Start a temporary server and benchmark it instead of --host
     #[arg(long, global = true)]
     pub embedded: bool,
-    /// Output format; `json` also prints the results as a JSON object on stdout
+    /// `json` also prints the results as JSON
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_parser = ["table", "json"], default_value = "table")]
     #[arg(global = true)]
     pub output: String,

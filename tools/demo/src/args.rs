@@ -13,7 +13,7 @@ use clap::Args;
                   a rule chain and a stream until Ctrl-C, and the command prints the address of the web console."
 )]
 pub struct DemoArgs {
-    /// Skip the tour, run a server with live data for the web console, and keep its data directory afterwards
+    /// Skip the tour, run a server with live data for the console, and keep its data directory
     #[arg(long)]
     pub keep: bool,
     /// Run the tour, and keep its data directory afterwards

@@ -27,7 +27,7 @@ pub struct RecoverArgs {
     /// Only print what would be recovered and what may be missing
     #[arg(long)]
     dry_run: bool,
-    /// Recover a vgroup even if data files of it are damaged; queries of their time ranges then fail
+    /// Recover a vgroup even if it has damaged data files; queries of their time ranges fail
     #[arg(long)]
     keep_damaged_files: bool,
 }

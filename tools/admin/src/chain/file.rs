@@ -15,13 +15,15 @@ pub(super) struct FileArgs {
     /// JSON files with rule chains, which may call each other; `-` is stdin
     #[arg(value_name = "FILE", required = true)]
     paths: Vec<String>,
-    /// How to handle an unsupported node or a link to an unknown chain: `error` fails, and `stub` keeps the
-    /// node, which then sends every message to `Failure`
+    /// How to handle an unsupported node or a link to an unknown chain: `error` fails,
+    /// and `stub` keeps the node, which then sends every message
+    /// to `Failure`
     #[arg(long, value_name = "ACTION", value_parser = ["error", "stub"], default_value = "stub")]
+    #[arg(verbatim_doc_comment)]
     pub unsupported: String,
-    /// Map an id in the file, or the name of the node that uses the id, to NAME. NAME is the chain that the
-    /// node calls, or DATABASE.TABLE for the originator of a generator node
-    #[arg(long = "link", value_name = "ID=NAME", value_parser = parse_link)]
+    /// Map an id in the file, or the name of the node that uses the id, to NAME. NAME is the
+    /// chain that the node calls, or DATABASE.TABLE for the originator of a generator node
+    #[arg(long = "link", value_name = "ID=NAME", value_parser = parse_link, verbatim_doc_comment)]
     links: Vec<(String, String)>,
 }
 

@@ -85,7 +85,7 @@ struct ImportArgs {
     /// Use this name instead of the one in the file
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Make the imported chain the root chain of the queue Main, or of the queue that --queue names
+    /// Make the imported chain the root chain of the queue Main, or of the one in --queue
     #[arg(long)]
     root: bool,
     /// Queue whose root chain --root sets

@@ -15,8 +15,10 @@ pub(super) struct ScriptArgs {
     /// File with the script; `-` is stdin
     #[arg(value_name = "FILE")]
     path: String,
-    /// Kind of script, which decides what it must return: filter, switch, update, generate, json or string
+    /// Kind of script, which decides what it must return:
+    /// filter, switch, update, generate, json or string
     #[arg(long = "type", value_name = "TYPE", default_value = "filter", hide_possible_values = true)]
+    #[arg(verbatim_doc_comment)]
     #[arg(value_parser = ["filter", "switch", "update", "generate", "json", "string"])]
     kind: String,
     /// Language of the script

@@ -63,6 +63,7 @@ pub struct SqlArgs {
     /// Time zone for output and for timestamps without an offset
     /// [default: the local zone in the interactive shell, the server's zone in scripts]
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true)]
+    #[arg(verbatim_doc_comment)]
     pub zone: Option<String>,
     /// Server and user
     #[command(flatten)]

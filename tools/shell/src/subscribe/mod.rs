@@ -85,9 +85,10 @@ pub struct SubscribeArgs {
     /// Start a vgroup at this version instead of its committed offset; repeatable
     #[arg(long = "seek", value_name = "VGROUP:VERSION", value_parser = parse_seek)]
     pub seeks: Vec<Seek>,
-    /// Start at the first write that the server received at or after this time, ignoring committed offsets.
-    /// Give a time in --tz, such as '2026-01-31 12:00:00', or an age, such as 15m
+    /// Start at the first write that the server received at or after this time, ignoring committed offsets. Give
+    /// a time in --tz, such as '2026-01-31 12:00:00', or an age, such as 15m
     #[arg(long, value_name = "TIME", value_parser = SinceTime::parse, conflicts_with_all = ["seeks", "snapshot"])]
+    #[arg(verbatim_doc_comment)]
     pub since: Option<SinceTime>,
     /// For each vgroup without a committed offset, deliver all stored rows first, then follow the WAL
     #[arg(long, conflicts_with = "seeks")]

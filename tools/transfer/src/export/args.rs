@@ -45,6 +45,7 @@ pub struct ExportArgs {
     /// Time zone for the query and for times in CSV and xlsx files
     /// [default: the server's zone, but times in CSV are written in UTC]
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true)]
+    #[arg(verbatim_doc_comment)]
     pub(super) zone: Option<String>,
     /// In CSV, do not put an apostrophe before text that a spreadsheet would run as a formula
     #[arg(long)]

@@ -47,11 +47,11 @@ cat events.jsonl | tidemark import - --into plant.events";
 pub struct ImportArgs {
     /// A CSV, xlsx, JSON, Parquet or line protocol file (gzip is accepted), `-` for stdin, a directory that
     /// `tidemark export` wrote, or an InfluxDB URL
-    #[arg(value_name = "FILE")]
+    #[arg(value_name = "FILE", verbatim_doc_comment)]
     pub file: PathBuf,
-    /// Destination table, which is a super table if --tags is given. For line protocol, a directory or a URL,
-    /// give only the database
-    #[arg(long, value_name = "DB[.TABLE]", value_parser = parse_into)]
+    /// Destination table, which is a super table if --tags is given.
+    /// For line protocol, a directory or a URL, give only the database
+    #[arg(long, value_name = "DB[.TABLE]", value_parser = parse_into, verbatim_doc_comment)]
     pub into: Destination,
     /// How the file is read
     #[command(flatten)]
