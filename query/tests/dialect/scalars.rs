@@ -258,6 +258,8 @@ fn lengths_and_casts() {
         ("LENGTH(b)", json!(2)),
         ("LENGTH(CAST(n AS VARCHAR))", json!(9)),
         ("CRC32(n) = CRC32('日本語')", json!(true)),
+        ("LENGTH(REPEAT(v, 21845))", json!(65_535)),
+        ("REPEAT('', 9223372036854775807)", json!("")),
         ("CAST(REPEAT('ab', i) AS VARCHAR(3))", json!("aba")),
         ("CAST(REPLACE('aa', 'a', v) AS VARCHAR(4))", json!("abca")),
         ("CAST(CONCAT_WS('--', 'a', 'b', 'c') AS VARCHAR(5))", json!("a--b-")),
@@ -268,6 +270,7 @@ fn lengths_and_casts() {
         ("-5.9 | 0", json!(-5)),
     ]);
     check_refused(Code::ParameterType, &["CAST(n AS VARBINARY)", "CAST(b AS VARBINARY)"]);
+    check_refused(Code::ValueTooLong, &["REPEAT(v, 21846)", "REPEAT(n, 9223372036854775807)"]);
     check_refused(Code::InvalidOperation, &["b + 1", "b & 1"]);
     assert_eq!(store().query("SELECT MD5(v) FROM a").unwrap().columns[0].data_type, DataType::Varchar(32));
     let decoded = store().query("SELECT FROM_BASE64(n) FROM a").unwrap();
@@ -296,6 +299,14 @@ fn time_formats_are_lenient() {
     check([(r#"TO_CHAR(ts, '"d\\"d"dd')"#, json!("d\"d01"))]);
     check([("TO_TIMESTAMP('1970-01-01 00:00:01+08', 'yyyy-mm-dd hh24:mi:ss.ms')", json!(1000))]);
     check_refused(Code::ParameterType, &["TIMETRUNCATE(ts, 1)", "TIMEDIFF(ts, ts, 1000)"]);
+}
+
+#[test]
+fn to_iso8601_names_the_instant_in_local_mean_time() {
+    check([
+        ("TO_ISO8601(ts, 'Africa/Monrovia')", json!("1969-12-31T23:16:00.001-0044")),
+        ("TO_ISO8601(2640000, 'Africa/Monrovia')", json!("1970-01-01T00:00:00.000-0044")),
+    ]);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array as _, StringBuilder};
 use chrono::Timelike as _;
-use model::{Code, DataType, Error, Precision, Result};
+use model::{Code, DataType, Error, Precision, Result, Zone};
 use sql::literal::iso_zone;
 
 use super::call::{Call, type_error};
@@ -60,9 +60,16 @@ fn iso8601((calendar, suffix): &(Calendar, Option<String>), args: &Args<'_>) -> 
             rows.for_each(|_| texts.append_option(first.map(|ticks| ticks.to_string())));
             continue;
         };
+        let offset_s = zone.offset_at(first.div_euclid(per_second));
+        let offset = suffix.clone().unwrap_or_else(|| offset_text(offset_s));
+        if offset_s % 60 != 0 {
+            for row in rows {
+                let clock = times.is_valid(row).then(|| mean_time(times.value(row), precision, offset_s));
+                texts.append_option(clock.flatten().map(|clock| clock + offset.as_str()));
+            }
+            continue;
+        }
         let date = time.format("%Y-%m-%dT").to_string();
-        let offset =
-            suffix.clone().unwrap_or_else(|| offset_text(zone.offset_at(first.div_euclid(per_second))));
         let first_in_day =
             i64::from(time.num_seconds_from_midnight()) * per_second + first.rem_euclid(per_second);
         for row in rows {
@@ -81,6 +88,18 @@ fn iso8601((calendar, suffix): &(Calendar, Option<String>), args: &Args<'_>) -> 
         }
     }
     Ok(Arc::new(texts.finish()))
+}
+
+/// ISO 8601 has no seconds in an offset, so local mean time is shown at the whole minutes of its offset.
+fn mean_time(ticks: i64, precision: Precision, offset_s: i32) -> Option<String> {
+    let time = local(ticks, precision, Zone::Fixed(offset_s / 60 * 60))?;
+    let mut text = time.format("%Y-%m-%dT%H:%M:%S.").to_string();
+    push_digits(
+        &mut text,
+        ticks.rem_euclid(precision.ticks_per_second()).cast_unsigned(),
+        precision.digits(),
+    );
+    Some(text)
 }
 
 fn offset_text(seconds: i32) -> String {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{Int64Array, UInt8Array};
 use arrow_schema::DataType as Arrow;
-use model::{DataType, Result};
+use model::{Code, DataType, Error, Result};
 
 use super::blob;
 use super::call::{Call, count_error, type_error, value_error};
@@ -13,6 +13,7 @@ use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
 use super::text_rows::{Required, map_rows, write_texts};
 use super::vector::{text, widen};
+use crate::error::to_datafusion;
 use crate::expr::{Ty, Typed};
 
 pub(super) fn register(registry: &mut Registry) {
@@ -54,9 +55,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.scalar("replace", 3..=3, bind_replace, |(), args| {
         write_texts(args, Required::strings(3), replace_row)
     });
-    registry.scalar("repeat", 2..=2, bind_repeat, |(), args| {
-        write_texts(args, Required::strings(1).integers(1), repeat_row)
-    });
+    registry.scalar("repeat", 2..=2, bind_repeat, |(), args| repeat_rows(args));
     registry.scalar("position", 2..=2, bind_bigint, |(), args| {
         integers(args, Required::strings(2), |s| Some(position(s[0], s[1])))
     });
@@ -233,11 +232,21 @@ fn replace_row(strings: &[&str], _: &[i64], out: &mut String) -> Option<()> {
 }
 
 /// The result is limited to the size of the widest possible column.
-fn repeat_row(strings: &[&str], numbers: &[i64], out: &mut String) -> Option<()> {
-    let (text, times) = (strings[0], usize::try_from(numbers[0]).unwrap_or(0));
-    let times_max = usize::from(u16::MAX).checked_div(text.len()).unwrap_or(0);
-    out.extend(std::iter::repeat_n(text, times.min(times_max)));
-    Some(())
+fn repeat_rows(args: &Args<'_>) -> Output {
+    let mut excess = None;
+    let texts = write_texts(args, Required::strings(1).integers(1), |strings, numbers, out| {
+        let (text, times) = (strings[0], usize::try_from(numbers[0]).unwrap_or(0));
+        let bytes = text.len().saturating_mul(times);
+        if bytes > usize::from(u16::MAX) {
+            excess = Some(bytes);
+        } else if bytes > 0 {
+            out.extend(std::iter::repeat_n(text, times));
+        }
+        Some(())
+    })?;
+    let Some(bytes) = excess else { return Ok(texts) };
+    let message = format!("The result of REPEAT is too long: bytes={bytes} limit={}", u16::MAX);
+    Err(to_datafusion(Error::text(Code::ValueTooLong, message).hint("repeat the text fewer times")))
 }
 
 fn find_in_set_row(strings: &[&str]) -> Option<i64> {

@@ -67,12 +67,12 @@ pub(super) fn within_limit(texts: ArrayRef) -> DfResult<ArrayRef> {
 
 fn timestamp(nanos: i128, zone: Option<Zone>) -> DfResult<String> {
     let wall = zone.map_or(nanos, |zone| time::wall_clock(nanos, zone));
-    let minutes = (wall - nanos) / SECOND_NS / 60;
-    let sign = if minutes < 0 { '-' } else { '+' };
-    let offset = match (zone, minutes.abs() / 60, minutes.abs() % 60) {
+    let (sign, seconds) = (if wall < nanos { '-' } else { '+' }, (wall - nanos).abs() / SECOND_NS);
+    let offset = match (zone, seconds / 3_600, seconds / 60 % 60, seconds % 60) {
         (None, ..) => String::new(),
-        (_, hours, 0) => format!("{sign}{hours:02}"),
-        (_, hours, minutes) => format!("{sign}{hours:02}:{minutes:02}"),
+        (_, hours, 0, 0) => format!("{sign}{hours:02}"),
+        (_, hours, minutes, 0) => format!("{sign}{hours:02}:{minutes:02}"),
+        (_, hours, minutes, seconds) => format!("{sign}{hours:02}:{minutes:02}:{seconds:02}"),
     };
     Ok(format!("{}{}{offset}", time::date_time(wall)?.format("%Y-%m-%d %H:%M:%S"), fraction(wall)))
 }
@@ -116,4 +116,22 @@ fn list(items: &ArrayRef, zone: Zone) -> DfResult<String> {
     };
     let elements: Vec<String> = print(items, zone)?.as_string::<i32>().iter().map(element).collect();
     Ok(format!("{{{}}}", elements.join(",")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_of_a_time_names_its_instant() {
+        let zone = |name: &str| Zone::parse(name).unwrap();
+        assert_eq!(timestamp(0, Some(zone("Africa/Monrovia"))).unwrap(), "1969-12-31 23:15:30-00:44:30");
+        for name in ["Africa/Monrovia", "Europe/Berlin", "America/New_York", "Asia/Kolkata"] {
+            for step in -40..20_i128 {
+                let nanos = step * 100_000_007 * SECOND_NS + 5;
+                let text = timestamp(nanos, Some(zone(name))).unwrap();
+                assert_eq!(time::parse_instant(&text, Zone::UTC).unwrap(), nanos, "{text}");
+            }
+        }
+    }
 }

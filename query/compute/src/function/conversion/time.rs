@@ -67,14 +67,29 @@ pub fn parse_instant(text: &str, zone: Zone) -> DfResult<i128> {
         .rsplit_once(' ')
         .and_then(|(time, name)| Some((time.trim_end(), Zone::parse_standard(name)?)));
     let (time, zone) = zoned.unwrap_or((trimmed, zone));
+    let (time, offset_ns) = split_offset_seconds(time).unwrap_or((time, 0));
     let nanos = [Precision::Ns, Precision::Us].into_iter().find_map(|precision| {
-        Some(i128::from(parse_timestamp(time, precision, zone)?) * i128::from(precision.ns_per_tick()))
+        Some(
+            i128::from(parse_timestamp(time, precision, zone)?) * i128::from(precision.ns_per_tick())
+                - offset_ns,
+        )
     });
     nanos.ok_or_else(|| {
         let hint =
             "write a time as 'YYYY-MM-DD HH:MM:SS', optionally with a fraction and an offset such as +02:00";
         to_datafusion(Error::with(Code::InvalidTimestamp, format_args!("'{text}'")).hint(hint))
     })
+}
+
+/// Splits the seconds off a final offset such as `-00:44:30`, and returns them as nanoseconds east of UTC.
+fn split_offset_seconds(text: &str) -> Option<(&str, i128)> {
+    let [.., sign @ (b'+' | b'-'), _, _, b':', _, _, b':', tens @ b'0'..=b'5', ones @ b'0'..=b'9'] =
+        *text.as_bytes()
+    else {
+        return None;
+    };
+    let nanos = i128::from((tens - b'0') * 10 + (ones - b'0')) * SECOND_NS;
+    Some((text.rsplit_once(':')?.0, if sign == b'-' { -nanos } else { nanos }))
 }
 
 /// Whether `text` is a time with an offset or a zone name.
