@@ -102,7 +102,7 @@ impl Import<'_> {
                 Err(reason) => self.reporter.note(&report::unchecked_children(self.args, &reason)),
             }
         }
-        if let Some(note) = other_device::note(&job, stored, &self.target) {
+        if let Some(note) = other_device::check(&job, stored, &self.target)? {
             reporter.note(&note);
         }
         let added = table.columns.get(stored.columns.len()..).unwrap_or_default();
@@ -134,7 +134,8 @@ impl Import<'_> {
         let existing = target.database()?;
         let database = existing.map_or_else(|| new_table::database(detected, args, now_s), Ok)?;
         let table = new_table::table(detected, args, database, now_s)?;
-        let job = self.plan_and_report(&table)?;
+        let mut job = self.plan_and_report(&table)?;
+        job.children = StoredChildren::new(hashbrown::HashMap::new());
         reporter.planned(&|rows| Sample::of_job(&job, rows));
         load::check_first_row(&job)?;
         load::overwrites::check(&job, detected, &|tags| reporter.needs_tags(tags))?;

@@ -33,14 +33,14 @@ pub struct Options {
     /// The table that gets the rows.
     #[arg(skip)]
     pub into: TableName,
-    /// Column with the time, or two columns with a comma between them, such as DATE,TIME [default: detected]
+    /// Column with the time, or two columns separated by a comma, such as DATE,TIME [default: detected]
     #[arg(long, value_name = "COL", value_delimiter = ',')]
     pub ts: Vec<String>,
     /// Columns that identify a device; they become tags
     #[arg(long, value_name = "COL,..", value_delimiter = ',')]
     pub tags: Vec<String>,
     /// Template for the name of a device's child table, such as 'h_{host}'
-    /// [default: the column tbname, or else the table name and the tag values, joined by _]
+    /// [default: the value of the column tbname, or else the table name and the tag values joined by _]
     #[arg(long, value_name = "TEMPLATE", requires = "tags", verbatim_doc_comment)]
     pub name: Option<String>,
     /// Sheet of an Excel workbook [default: the first that has cells]
@@ -58,7 +58,8 @@ pub struct Options {
     /// Decimal mark: . or , [default: detected]
     #[arg(long, value_name = "CHAR", value_parser = parse_decimal)]
     pub decimal: Option<DecimalMark>,
-    /// Format of the time: a pattern such as '%d/%m/%Y %H:%M', or unix, unix_ms, unix_us, unix_ns, excel
+    /// Format of the time column: a pattern such as '%d/%m/%Y %H:%M', or one of unix, unix_ms, unix_us,
+    /// unix_ns and excel
     /// [default: detected]
     #[arg(long, value_name = "FORMAT", verbatim_doc_comment)]
     pub time_format: Option<TimeFormat>,
@@ -77,7 +78,7 @@ pub struct Options {
     /// Whose zone that is for the user, if it is not the server's.
     #[arg(skip)]
     pub zone_owner: Option<&'static str>,
-    /// Which occurrence is meant if a local time occurs twice at the end of daylight saving, and the order of
+    /// Which occurrence is meant if a local time occurs twice at the end of daylight saving and the order of
     /// the lines does not decide it
     /// [default: fail]
     #[arg(long, value_enum, value_name = "WHICH", verbatim_doc_comment)]
@@ -86,8 +87,9 @@ pub struct Options {
     /// By default it is removed, because `-o csv` adds it for spreadsheets
     #[arg(long, verbatim_doc_comment)]
     pub raw_text: bool,
-    /// Create the table even if most lines would overwrite each other, because they have the same timestamp
-    #[arg(long)]
+    /// Import even if most lines would overwrite each other because they have the same timestamp, or would
+    /// replace the stored rows of another device
+    #[arg(long, verbatim_doc_comment)]
     pub allow_repeats: bool,
     /// Check every line and print the report, without creating tables or writing rows
     #[arg(long)]

@@ -20,16 +20,20 @@ fn overwritten_lines_are_counted_in_an_existing_table() {
 }
 
 #[test]
-fn a_file_that_replaces_the_rows_of_another_device_gets_a_note() {
+fn a_file_that_replaces_the_rows_of_another_device_is_refused_or_gets_a_note() {
     let f = Fixture::new();
-    for (column, data_type) in [("device", "VARCHAR(8)"), ("meter_id", "INT")] {
+    for (column, data_type) in [("device", "VARCHAR(8)"), ("meter_id", "INT"), ("status", "VARCHAR(8)")] {
         let table = f.create(&format!("(ts TIMESTAMP, {column} {data_type}, v INT)"));
-        for (device, day, has_note) in [(1, 25, false), (1, 25, false), (2, 26, false), (2, 25, true)] {
+        for (device, day, replaces) in [(1, 25, false), (1, 25, false), (2, 26, false), (2, 25, true)] {
             let file =
                 format!("ts,{column},v\n2026-01-{day} 08:00,{device},1\n2026-01-{day} 09:00,{device},2\n");
-            let loaded = f.load_into(&table, file, &[]);
+            let mut loaded = f.load_into(&table, file.clone(), &[]);
+            assert_eq!(loaded.stderr.contains("replace stored rows"), replaces, "{}", loaded.stderr);
+            if replaces && column != "status" {
+                assert!(loaded.stderr.contains("would replace"), "{}", loaded.stderr);
+                loaded = f.load_into(&table, file, &["--allow-repeats"]);
+            }
             loaded.says(&["written=2"]);
-            assert_eq!(loaded.stderr.contains("replace stored rows"), has_note, "{}", loaded.stderr);
         }
     }
 }

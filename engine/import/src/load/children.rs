@@ -13,6 +13,7 @@ use super::spellings::Spellings;
 use super::stored::are_same;
 use crate::message::{excerpt, list};
 use crate::plan::Plan;
+use crate::plan::child_name::Naming;
 use crate::read::block::Block;
 use crate::read::words::Words;
 
@@ -220,8 +221,12 @@ impl<'a> Children<'a> {
         let missing = || Error::internal("a row without a table");
         let spelling =
             spelling.and_then(|(spellings, number)| spellings.get_mut(*number)).ok_or_else(missing)?;
-        let Spelling::Unchecked(child) = &*spelling else { return Err(missing()) };
-        let known = self.names.find(child.name.as_bytes());
+        let Spelling::Unchecked(child) = &mut *spelling else { return Err(missing()) };
+        let mut known = self.names.find(child.name.as_bytes());
+        if let Some(name) = second_name(self.job, child, known.and_then(|number| self.all.get(number))) {
+            known = self.names.find(name.as_bytes());
+            child.name = name;
+        }
         check_child(self.job, child, known.and_then(|number| self.all.get(number)), line)?;
         let number = known.unwrap_or(self.all.len());
         if let (Spelling::Unchecked(child), None) =
@@ -240,6 +245,22 @@ impl<'a> Children<'a> {
         };
         self.all.iter().filter_map(twin).collect()
     }
+}
+
+/// Another name for a child whose tags give the same name as those of another, such as `a.b` and `a_b`. Later imports
+/// find it by its tags, so it needs the list of the stored children.
+fn second_name(job: &Job<'_>, child: &Child, earlier: Option<&Child>) -> Option<String> {
+    if job.plan.name.naming != Naming::Tags || !job.children.is_listed {
+        return None;
+    }
+    let taken = earlier.map(|earlier| &earlier.tags).or_else(|| job.children.tags(&child.name))?;
+    let table = &job.args.into.table;
+    let joined = |tags: &[Value]| ingest::points::imported_table_name(table, tags);
+    (!are_same(taken, &child.tags) && joined(taken) == joined(&child.tags)).then(|| {
+        let names = job.plan.tags.iter().map(|field| field.column.name.as_str());
+        let named: Vec<_> = names.zip(&child.tags).collect();
+        ingest::points::series_table_name(table, &named)
+    })
 }
 
 fn check_child(job: &Job<'_>, child: &Child, earlier: Option<&Child>, line: u64) -> Result<()> {

@@ -8,6 +8,7 @@ use model::{Code, Error, Result, Value, Zone, format_timestamp};
 use super::cells::{Cells, Misfit, pick, ticks};
 use super::children::{Child, ChildCache, ChildRefs};
 use super::column::Column;
+use super::fractions::Fraction;
 use super::job::Job;
 use crate::message::excerpt;
 use crate::parse::local_time::Instant;
@@ -156,7 +157,7 @@ impl Rules<'_> {
             }
             Instant::Repeated { first, second } => {
                 let mut table = String::new();
-                job.plan.name.fill(row, &mut table);
+                job.plan.name.fill_series(row, &mut table);
                 pick(job.occurrence(&table, row.line, first), first, second)
             }
         });
@@ -190,9 +191,17 @@ impl Rules<'_> {
         if plan.name.naming == Naming::Given || stored.has(&self.name, &tags) {
             return Ok(Child { name: self.name.clone(), tags });
         }
+        let fraction = |(field, tag): (&Field, &Value)| Fraction::of(tag, row.cell(field.source).trimmed());
+        let fractions: Vec<_> = plan.tags.iter().zip(&tags).filter_map(fraction).collect();
+        let mut others = stored
+            .others(&self.name, &tags)
+            .iter()
+            .filter(|name| fractions.iter().all(|fraction| fraction.fits(name)));
         // Tags that several children share identify none of them.
-        let name = match stored.others(&self.name, &tags) {
-            [name] if !is_respelled(name, &self.name, &tags) => name.clone(),
+        let name = match (others.next(), others.next()) {
+            (Some(name), None) => name.clone(),
+            // Only the template's name keeps the spelling.
+            _ if !fractions.iter().all(Fraction::is_plain) => self.name.clone(),
             _ => self.new_name(&tags),
         };
         Ok(Child { name, tags })
@@ -233,11 +242,4 @@ impl Rules<'_> {
             value => Ok(value),
         }
     }
-}
-
-/// Whether two names differ only by zeros that a fractional tag drops. `1.1` and `1.10` may be two devices.
-fn is_respelled(stored: &str, name: &str, tags: &[Value]) -> bool {
-    let significant = |name: &str| name.replace(['0', '_', '+'], "");
-    tags.iter().any(|tag| matches!(tag, Value::Float(_) | Value::Double(_)))
-        && significant(stored) == significant(name)
 }

@@ -153,7 +153,11 @@ fn another_spelling_of_a_fractional_tag_gets_its_own_child() {
         ("t_1_1", "1.10", "t_1_10", r#"[("t_1_10", "t_1_1")] []"#),
         ("t_1_10", "1.1", "t_1_1", r#"[("t_1_1", "t_1_10")] []"#),
         ("t_1_10", "1.10", "t_1_10", "[] []"),
-        ("pump", "1.10", "pump", "[] []"),
+        ("pump", "1.1", "pump", "[] []"),
+        ("pump", "1.10", "t_1_10", r#"[("t_1_10", "pump")] []"#),
+        ("n1_10", "1.10", "n1_10", "[] []"),
+        ("n1_10", "1.1", "t_1_1", r#"[("t_1_1", "n1_10")] []"#),
+        ("t_1_1", "11e-1", "t_11e-1", r#"[("t_11e-1", "t_1_1")] []"#),
     ] {
         let children = [Child { name: name.into(), tags: vec![Value::Double(1.1)] }];
         let said = load(&stored, &children, &format!("ts,id,v\n2026-01-01,{cell},1\n"), "--tags id");
@@ -175,4 +179,20 @@ fn a_new_child_has_the_name_that_points_look_for_and_a_stored_one_keeps_its_own(
     has(&said, "t_x_a [");
     has(&said, "t_b_y [");
     has(&load(&stored(ingest::POINT_TIME), &children, file, "--tags host,site"), "t_x_a [");
+}
+
+#[test]
+fn devices_whose_tags_give_the_same_name_get_a_child_each() {
+    let stored = table(&[("ts", Timestamp), ("v", Int)], &[("site", NChar(8))]);
+    let child = |name: &str, site: &str| Child { name: name.into(), tags: vec![Value::Text(site.into())] };
+    let hashed = ingest::points::series_table_name("t", &[("site", &Value::Text("a_b".into()))]);
+    let file = "ts,site,v\n2026-10-25 02:30,a.b,1\n2026-10-25 02:30,a_b,2\n";
+    let children = [child("t_a_b", "a.b"), child(&hashed, "a_b")];
+    for count in 0..=children.len() {
+        let said = load(&stored, &children[..count], file, "");
+        has(&said, r#"t_a_b [Text(\"a.b\")]"#);
+        has(&said, &format!(r#"{hashed} [Text(\"a_b\")]"#));
+        assert!(said.ends_with("[] []"), "{said}");
+    }
+    has(&load(&stored, &[child("t_a_b", "moved")], file, ""), "exists with other tags");
 }

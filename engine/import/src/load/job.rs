@@ -103,7 +103,7 @@ impl<'a> Job<'a> {
         while reader.next(&mut block)? {
             for row in (0..block.rows()).map(|row| block.row(row)) {
                 if let Ok(instant) = cells.instant(row.cell(time.source).trimmed(), time) {
-                    self.plan.name.fill(row, &mut table);
+                    self.plan.name.fill_series(row, &mut table);
                     visit(row, &table, instant)?;
                 }
             }

@@ -7,6 +7,7 @@ mod column;
 mod convert;
 #[cfg(test)]
 mod existing_table_tests;
+mod fractions;
 mod job;
 #[cfg(test)]
 mod layout_tests;

@@ -10,7 +10,7 @@ pub struct StoredChildren {
     by_name: HashMap<String, Vec<Value>>,
     /// Built for the first child that is not found by its name.
     by_tags: OnceLock<HashMap<String, Vec<String>>>,
-    /// Whether the server has listed them. It has not for a new table, or for a user without READ.
+    /// Whether they are known. They are not for a user without READ.
     pub is_listed: bool,
 }
 

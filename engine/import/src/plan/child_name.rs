@@ -71,6 +71,16 @@ impl ChildName {
             .filter_map(|part| if let Part::Column(column) = part { Some(*column) } else { None })
     }
 
+    /// Writes a text that differs between the rows of different children, even if their template gives the same name.
+    pub fn fill_series(&self, row: Row<'_>, series: &mut String) {
+        if self.naming == Naming::Given {
+            self.fill(row, series);
+        } else {
+            series.clear();
+            series.extend(self.columns().flat_map(|column| [row.cell(column).text, "\0"]));
+        }
+    }
+
     /// Writes the name to `name`. Except in an export, dots become `_`, so that it finds the tables of
     /// earlier imports.
     pub fn fill(&self, row: Row<'_>, name: &mut String) {

@@ -15,6 +15,8 @@ use parquet::errors::ParquetError;
 
 /// The footer keys of Spark, whose INT96 values are microseconds in UTC.
 const SPARK_KEY_PREFIX: &str = "org.apache.spark.";
+/// A footer key of Hive, whose INT96 values are nanoseconds in UTC.
+const HIVE_KEY: &str = "writer.time.zone";
 /// The seconds whose nanoseconds fit 64 bits. The decoder wraps others, such as those of 9999-12-31.
 const NANOSECOND_SECONDS: Range<i64> = -9_223_372_036..9_223_372_036;
 
@@ -33,12 +35,13 @@ pub(super) fn with_exact_times(
     }
     let retyped = |unit: TimeUnit, zone: Option<&str>| {
         let fields = Vec::from_iter(metadata.schema().fields().iter().map(|field| {
-            let field = Field::clone(field);
-            if names.contains(field.name()) && matches!(field.data_type(), Arrow::Timestamp(..)) {
-                field.with_data_type(Arrow::Timestamp(unit, zone.map(Arc::<str>::from)))
-            } else {
-                field
-            }
+            let data_type = match field.data_type() {
+                Arrow::Timestamp(_, own) if names.contains(field.name()) => {
+                    Arrow::Timestamp(unit, zone.map(Arc::<str>::from).or_else(|| own.clone()))
+                }
+                other => other.clone(),
+            };
+            Field::clone(field).with_data_type(data_type)
         }));
         let options = ArrowReaderOptions::new().with_schema(Arc::new(Schema::new(fields)));
         ArrowReaderMetadata::try_new(Arc::clone(metadata.metadata()), options)
@@ -47,6 +50,7 @@ pub(super) fn with_exact_times(
     if entries.into_iter().flatten().any(|entry| entry.key.starts_with(SPARK_KEY_PREFIX)) {
         return retyped(TimeUnit::Microsecond, Some("UTC"));
     }
+    let zone = entries.into_iter().flatten().any(|entry| entry.key == HIVE_KEY).then_some("UTC");
     let in_seconds = retyped(TimeUnit::Second, None)?;
     let reader = ParquetRecordBatchReaderBuilder::new_with_metadata(file.try_clone()?, in_seconds)
         .with_projection(ProjectionMask::leaves(metadata.parquet_schema(), leaves))
@@ -56,10 +60,10 @@ pub(super) fn with_exact_times(
         let times =
             batch.columns().iter().filter_map(|array| array.as_primitive_opt::<TimestampSecondType>());
         if times.flatten().flatten().any(|seconds| !NANOSECOND_SECONDS.contains(&seconds)) {
-            return retyped(TimeUnit::Microsecond, None);
+            return retyped(TimeUnit::Microsecond, zone);
         }
     }
-    Ok(metadata)
+    if zone.is_some() { retyped(TimeUnit::Nanosecond, zone) } else { Ok(metadata) }
 }
 
 #[cfg(test)]
@@ -93,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn the_unit_holds_every_time_and_spark_means_utc() {
+    fn the_unit_holds_every_time_and_spark_and_hive_mean_utc() {
         let days = [
             (1_721_426, TimeUnit::Microsecond),
             (JULIAN_DAY_OF_1970 - 106_752, TimeUnit::Microsecond),
@@ -105,6 +109,7 @@ mod tests {
         for (day, unit) in days {
             for (key, expected) in [
                 ("other", Arrow::Timestamp(unit, None)),
+                (HIVE_KEY, Arrow::Timestamp(unit, Some("UTC".into()))),
                 ("org.apache.spark.version", Arrow::Timestamp(TimeUnit::Microsecond, Some("UTC".into()))),
             ] {
                 let file = written(day, key);

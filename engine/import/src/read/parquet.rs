@@ -7,7 +7,7 @@ use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Arc, Once};
 
 use arrow::array::{Array, ArrayRef, AsArray as _, RecordBatch, RecordBatchOptions, StringArray};
-use arrow::datatypes::{DataType as Arrow, Int64Type, Schema};
+use arrow::datatypes::{DataType as Arrow, Int64Type, Schema, TimestampNanosecondType};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use model::{BLOB_BYTES_MAX, Code, DataType, Error, Precision, Result, Zone, format_timestamp};
@@ -315,6 +315,9 @@ fn format_column<'a>(
     }
     let formatter = ArrayFormatter::try_new(array, &FormatOptions::new())?;
     let nulls = array.logical_nulls();
+    // The calendar has a date for every nanosecond, also for those that stand for infinity.
+    let nanos = array.as_primitive_opt::<TimestampNanosecondType>();
+    let is_infinite = |row: usize| nanos.is_some_and(|nanos| nanos.value(row).saturating_abs() == i64::MAX);
     let (kind, prefix) = match array.data_type() {
         Arrow::Boolean => (Kind::Bool, ""),
         Arrow::Binary | Arrow::FixedSizeBinary(_) => (Kind::String, "\\x"),
@@ -328,7 +331,11 @@ fn format_column<'a>(
         let start = text.len();
         text.push_str(prefix);
         match formatter.value(row).write(text) {
-            Err(_) if matches!(array.data_type(), Arrow::Timestamp(..) | Arrow::Date32) => {
+            written
+                if is_infinite(row)
+                    || (written.is_err()
+                        && matches!(array.data_type(), Arrow::Timestamp(..) | Arrow::Date32)) =>
+            {
                 text.truncate(start);
                 text.push_str(infinity(array, row)?);
             }
@@ -423,7 +430,9 @@ mod tests {
     fn a_time_beyond_the_calendar_is_infinite() {
         let times = arrow::array::TimestampMicrosecondArray::from(vec![i64::MAX, -i64::MAX]);
         let dates = arrow::array::Date32Array::from(vec![i32::MAX, -i32::MAX]);
-        let arrays: [&dyn Array; 2] = [&times, &dates];
+        let nanos = arrow::array::TimestampNanosecondArray::from(vec![i64::MAX, -i64::MAX]);
+        assert!(Typed::of(&nanos.slice(0, 1), false).is_none());
+        let arrays: [&dyn Array; 3] = [&times, &dates, &nanos];
         for array in arrays {
             let mut spans = [Span::new(0, 0, Kind::String), Span::new(0, 0, Kind::String)];
             let (mut lengths, mut text) = ([0_usize; 2], String::new());

@@ -63,7 +63,9 @@ impl Typed {
                     TimeUnit::Microsecond => (6, 1_000),
                     TimeUnit::Nanosecond => (9, 1),
                 };
-                let to_ns = |ticks: i64| ticks.checked_mul(ns_per_tick).filter(|ns| *ns >= 0).ok_or(());
+                let to_ns = |ticks: i64| {
+                    ticks.checked_mul(ns_per_tick).filter(|ns| (0..i64::MAX).contains(ns)).ok_or(())
+                };
                 Self::Times(Times {
                     ns: integers(array)?.try_unary::<_, Int64Type, ()>(to_ns).ok()?,
                     is_utc: is_exported || zone.is_some(),
