@@ -83,6 +83,9 @@ pub enum Feature {
     /// The change feed says which timestamps the server has generated.
     GeneratedChanges,
 
+    /// The change feed says which tags have changed.
+    ChangedTags,
+
     /// A vnode's checkpoint has the last message of each topic before the ends of its WAL segments.
     TopicTails,
 
@@ -188,6 +191,8 @@ impl Feature {
             Self::SessionQueueBytes => (11, "session_queue_bytes_max"),
 
             Self::GeneratedChanges => (11, "telling streams about generated timestamps"),
+
+            Self::ChangedTags => (11, "telling streams which tags have changed"),
 
             Self::TopicTails => (11, "remembering the last deleted message of a topic"),
 

@@ -4,7 +4,7 @@ use compute::calendar::grid::Grid;
 use compute::session::Session;
 use compute::source::{RelationKind, Relations};
 use model::{Error, Precision, Result};
-use sql::ast::{CreateStream, Select, Window, WindowDuration, any};
+use sql::ast::{CreateStream, Expr, Select, Window, WindowDuration, any};
 
 use super::neighbours::Series;
 use super::outputs::Outputs;
@@ -66,8 +66,12 @@ pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) 
     let values = outputs.list.iter().map(|output| output.expr.clone());
     let keys = partitions.keys.iter().map(|key| key.expr.clone());
     let complete = values.chain(outputs.hidden.clone()).chain(keys).chain(partitions.subtable.clone());
-    let reads_tags = complete.clone().any(|expr| any(&expr, |part| source.is_tag(part)))
-        || select.expressions().into_iter().any(|expr| any(expr, |part| source.is_tag(part)));
+    let is_read = |tag: &String| {
+        let is_tag = |part: &Expr| matches!(part, Expr::Column { name, .. } if name == tag);
+        complete.clone().any(|expr| any(&expr, is_tag))
+            || select.expressions().into_iter().any(|expr| any(expr, is_tag))
+    };
+    let read_tags = Vec::from_iter(source.schema.tags.iter().map(|tag| tag.name.clone()).filter(is_read));
     // Reports now what would otherwise fail each time the stream runs.
     plan(&query(select.clone(), complete), relations, session)?;
 
@@ -83,7 +87,7 @@ pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) 
         precision,
         outputs,
         partitions,
-        reads_tags,
+        read_tags,
         target: create.target.clone(),
         column_names: create.columns.clone(),
         has_composite_key: create.has_composite_key,

@@ -95,14 +95,9 @@ impl FittedPlan {
     /// Whether a stream gave this name to a child of the target. Other children hold the user's own rows.
     #[must_use]
     pub fn owns_child(&self, name: &str) -> bool {
-        let digits = name.strip_prefix("t_").and_then(|rest| rest.get(..HASH_DIGITS));
-        if digits.is_some_and(|digits| self.default_name(digits) == name) {
-            return true;
-        }
-        self.partitions.subtable.is_some()
-            && name
-                .rsplit_once('_')
-                .is_some_and(|(_, id)| id.parse().is_ok_and(|id| name.ends_with(&self.suffix(id))))
+        let target = &self.plan.target.name;
+        is_default_name(target, name)
+            || (self.partitions.subtable.is_some() && group_id_in(target, name).is_some())
     }
 
     /// Whether partitions are tables, and a changed tag can give a table another child.
@@ -143,21 +138,39 @@ impl FittedPlan {
             && !prefix.is_empty()
         {
             let prefix = prefix.replace(|c: char| c == '.' || c == '`' || c.is_control(), "_");
-            let suffix = self.suffix(hash.group_id);
+            let suffix = suffix(&self.plan.target.name, hash.group_id);
             return Ok(format!("{}{suffix}", clip(&prefix, NAME_BYTES_MAX - suffix.len())));
         }
-        Ok(self.default_name(&format!("{:016x}{:08x}", hash.group_id, hash.extra)))
+        Ok(default_name(&self.plan.target.name, &format!("{:016x}{:08x}", hash.group_id, hash.extra)))
     }
+}
 
-    /// The checksum keeps the children of different targets apart, and tells the name from that of a schemaless table.
-    fn default_name(&self, digits: &str) -> String {
-        let checksum = crc32fast::hash(format!("{digits}{}", self.plan.target.name).as_bytes());
-        format!("t_{digits}{checksum:08x}")
-    }
+/// Whether any stream into the super table `target` has named this child, even one that was dropped since.
+#[must_use]
+pub fn is_stream_child(target: &str, name: &str) -> bool {
+    // A group id is a hash. Small numbers, as in `west_meters_1`, are the user's.
+    is_default_name(target, name) || group_id_in(target, name).is_some_and(|id| id > u64::from(u32::MAX))
+}
 
-    fn suffix(&self, group_id: u64) -> String {
-        format!("_{}_{group_id}", clip(&self.plan.target.name, TARGET_BYTES_MAX))
-    }
+fn is_default_name(target: &str, name: &str) -> bool {
+    let digits = name.strip_prefix("t_").and_then(|rest| rest.get(..HASH_DIGITS));
+    digits.is_some_and(|digits| default_name(target, digits) == name)
+}
+
+/// The group id at the end of a name that SUBTABLE has given.
+fn group_id_in(target: &str, name: &str) -> Option<u64> {
+    let id: u64 = name.rsplit_once('_')?.1.parse().ok()?;
+    name.ends_with(&suffix(target, id)).then_some(id)
+}
+
+/// The checksum keeps the children of different targets apart, and tells the name from that of a schemaless table.
+fn default_name(target: &str, digits: &str) -> String {
+    let checksum = crc32fast::hash(format!("{digits}{target}").as_bytes());
+    format!("t_{digits}{checksum:08x}")
+}
+
+fn suffix(target: &str, group_id: u64) -> String {
+    format!("_{}_{group_id}", clip(target, TARGET_BYTES_MAX))
 }
 
 /// Hashes a kind and a length with each value, so that different lists of keys give different input.

@@ -23,7 +23,7 @@ mod target;
 mod value;
 
 pub use analyze::analyze;
-pub use child::Child;
+pub use child::{Child, is_stream_child};
 pub use ranges::{Cover, Reach, Segment};
 pub use value::value_at;
 
@@ -52,7 +52,8 @@ pub struct StreamPlan {
     outputs: Outputs,
     partitions: Partitions,
     series: Series,
-    reads_tags: bool,
+    /// The names of the source's tags that results depend on.
+    read_tags: Vec<String>,
     target: ObjectName,
     /// The names in `INTO t (a, b)`.
     column_names: Vec<String>,
@@ -148,7 +149,13 @@ impl StreamPlan {
     /// Whether changing a tag of a source table can change results.
     #[must_use]
     pub const fn reads_tags(&self) -> bool {
-        self.reads_tags
+        !self.read_tags.is_empty()
+    }
+
+    /// The same for the tag with this name.
+    #[must_use]
+    pub fn reads_tag(&self, name: &str) -> bool {
+        self.read_tags.iter().any(|tag| tag == name)
     }
 }
 

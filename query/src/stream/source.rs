@@ -32,9 +32,4 @@ impl Source<'_> {
             value.expr.column_refs().into_iter().all(|column| self.scope.role(column) != Some(Role::Data))
         })
     }
-
-    /// Whether `expr` is the name of a tag.
-    pub(super) fn is_tag(&self, expr: &Expr) -> bool {
-        matches!(expr, Expr::Column { name, .. } if self.schema.tag(name).is_some())
-    }
 }

@@ -1,7 +1,7 @@
 //! Turns one WAL record into changes. Of the rows, only the timestamps are decoded.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,7 +13,9 @@ use wal::Kind;
 
 use super::{Change, ChangesRequest, Spacing};
 use crate::propose::ticks;
-use crate::record::{BlockHeader, DataHeader, DeleteRecord, DeleteScope, MetaRecord, NewTableKind};
+use crate::record::{
+    BlockHeader, DataHeader, DeleteRecord, DeleteScope, MetaRecord, NewTableKind, TagChange,
+};
 use crate::replica::Replica;
 use crate::state::VnodeState;
 
@@ -27,18 +29,20 @@ pub(super) struct Decoder<'a> {
     names: HashMap<TableUid, Arc<str>>,
     has_missed_table: bool,
     marks_generated: bool,
+    names_tags: bool,
 }
 
 impl<'a> Decoder<'a> {
     pub(super) fn new(request: &'a ChangesRequest, replica: &'a Replica) -> Self {
-        let marks_generated =
-            replica.authority.as_ref().is_none_or(|source| source.level().has(Feature::GeneratedChanges));
+        let has =
+            |feature: Feature| replica.authority.as_ref().is_none_or(|source| source.level().has(feature));
         Self {
             request,
             state: &replica.state,
             names: HashMap::new(),
             has_missed_table: false,
-            marks_generated,
+            marks_generated: has(Feature::GeneratedChanges),
+            names_tags: has(Feature::ChangedTags),
         }
     }
 
@@ -143,6 +147,19 @@ impl<'a> Decoder<'a> {
         }
     }
 
+    /// `children` has the name and the changes of each child.
+    fn tag_changes(&self, children: Vec<(String, Vec<TagChange>)>) -> Vec<Change> {
+        let (mut changes, mut tags) = (Vec::new(), BTreeSet::new());
+        for (name, changed) in children {
+            changes.push(Change::Table { name: name.into(), dropped: false });
+            tags.extend(changed.into_iter().map(|tag| tag.name));
+        }
+        if self.names_tags && !tags.is_empty() {
+            changes.insert(0, Change::Tags(Vec::from_iter(tags)));
+        }
+        changes
+    }
+
     fn table_changes(&self, record: MetaRecord) -> Vec<Change> {
         let relation = self.request.relation;
         match record {
@@ -153,14 +170,13 @@ impl<'a> Decoder<'a> {
             {
                 vec![Change::Schema]
             }
-            MetaRecord::SetTags { uid, name, stable, .. } if self.follows(stable, uid) => {
-                vec![Change::Table { name: name.into(), dropped: false }]
+            MetaRecord::SetTags { uid, name, stable, changes, .. } if self.follows(stable, uid) => {
+                self.tag_changes(vec![(name, changes)])
             }
-            MetaRecord::SetTagsOfMany { children, .. } => children
-                .into_iter()
-                .filter(|child| self.follows(child.stable, child.uid))
-                .map(|child| Change::Table { name: child.name.into(), dropped: false })
-                .collect(),
+            MetaRecord::SetTagsOfMany { children, .. } => {
+                let followed = children.into_iter().filter(|child| self.follows(child.stable, child.uid));
+                self.tag_changes(followed.map(|child| (child.name, child.changes)).collect())
+            }
             MetaRecord::CreateTables(tables) => tables
                 .into_iter()
                 .filter(|table| match table.kind {

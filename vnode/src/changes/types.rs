@@ -106,4 +106,7 @@ pub enum Change {
     /// The server has generated the timestamps of this many [`Change::Rows`], which follow.
     /// Needs [`model::Feature::GeneratedChanges`].
     Generated(usize),
+    /// The names of the tags that have changed in the [`Change::Table`]s which follow in this record.
+    /// Needs [`model::Feature::ChangedTags`].
+    Tags(Vec<String>),
 }

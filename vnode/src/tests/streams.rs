@@ -40,6 +40,7 @@ async fn the_feed_names_the_tables_and_times_that_changed() {
         Change::Rows { table: "b".into(), time: ticks(5, 5), spacing: Spacing::Even { rows: 1 } },
         Change::Deleted { table: Some("a".into()), time: ticks(1, 11) },
         Change::Deleted { table: None, time: ticks(5, 5) },
+        Change::Tags(vec!["zone".into()]),
         Change::Table { name: "b".into(), dropped: false },
         Change::Table { name: "a".into(), dropped: true },
     ];
@@ -47,7 +48,7 @@ async fn the_feed_names_the_tables_and_times_that_changed() {
     assert!(batch.is_caught_up() && !batch.lost);
     assert_eq!((vnode.change_lag(from).await.unwrap(), vnode.change_lag(batch.next).await.unwrap()), (5, 0));
     assert_eq!(changes(batch), all);
-    assert_eq!(changes(read(&vnode, Some("b"), from).await), [2, 4, 5].map(|at| all[at].clone()));
+    assert_eq!(changes(read(&vnode, Some("b"), from).await), [2, 4, 5, 6].map(|at| all[at].clone()));
 
     let beyond = read(&vnode, None, Version(1_000_000)).await;
     assert!(beyond.lost && beyond.next == vnode.positions().end());

@@ -378,3 +378,20 @@ async fn a_restore_replays_the_expiry_of_a_child_and_its_ranges() {
     assert_eq!(Vec::from_iter(found.tables.unwrap().iter().map(|table| table.deleted)), [lost, None]);
     vnode.close().await.unwrap();
 }
+
+#[tokio::test]
+async fn the_digest_shows_a_keep_that_the_shortest_one_conceals() {
+    let (dir, mut database) = (tempfile::tempdir().unwrap(), database(1));
+    let vnode = try_open(dir.path(), &clock(), database.clone()).await.unwrap();
+    with_meter(&vnode).await;
+    vnode.write(rows(&[("a", 1, 0), ("b", 1, 0)], Some(1))).await.unwrap();
+    set_keep(&mut database, &vnode, "a", 2);
+    for (name, days) in [("", 5), ("", 9), ("b", 3), ("b", 4)] {
+        let lagging = retention(&vnode);
+        set_keep(&mut database, &vnode, name, days);
+        let (current, digest) = (retention(&vnode), Some(Retention::digest_of(&database.options, METER)));
+        assert_eq!((current.keep_minutes, current.keep_digest), (lagging.keep_minutes, digest));
+        assert_ne!(lagging.keep_digest, digest, "{name} {days}");
+    }
+    vnode.close().await.unwrap();
+}

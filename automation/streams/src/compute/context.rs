@@ -42,6 +42,8 @@ pub(super) struct Context<'a> {
     pub created_ns: i64,
     pub expiry: Expiry,
     pub finals: FinalWindows,
+    /// Whether the KEEP of the source, and not only that of the target, may have left work undone.
+    pub awaits_source_keep: bool,
     /// The latest final window that was reported since the stream last had no work.
     pub last_final: Option<i64>,
     pub causes: Causes,
@@ -121,8 +123,13 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Notes that work was left undone that another KEEP may allow.
+    /// Notes that work was left undone that another KEEP of the source may allow.
     pub fn note_hidden(&mut self) {
+        self.awaits_source_keep = true;
+        self.await_keep();
+    }
+
+    fn await_keep(&mut self) {
         self.finals.keep_digest = Some(self.expiry.keep.digest_with(self.target_keep));
         self.finals.hidden_at_ns = self.finals.hidden_at_ns.max(Some(self.statement.now_ns));
     }
@@ -132,7 +139,7 @@ impl<'a> Context<'a> {
         let minutes = self.target_keep.shortest_minutes;
         let kept = self.target_database.options.accepted_ticks_within(minutes, self.statement.now_ns);
         if minutes < self.expiry.keep.longest_minutes && first_key < *kept.start() {
-            self.note_hidden();
+            self.await_keep();
         }
     }
 

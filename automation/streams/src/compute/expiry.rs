@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use model::stream::{FinalWindows, Stream};
-use model::{CLOCK_TOLERANCE_NS, Clock as _, DatabaseInfo, Feature, Result, TableKeeps, VgroupId};
+use model::{CLOCK_TOLERANCE_NS, Clock as _, DatabaseInfo, Feature, Result, TableKeeps, TableUid, VgroupId};
 use query::source::TimeRange;
+use query::stream::is_stream_child;
 use routing::layout::vgroup_for;
 use vnode::{Retention, RetentionRequest, Unrecorded};
 
@@ -217,11 +218,24 @@ async fn follow_target(cx: &mut Context<'_>) -> Result<()> {
         (Arc::clone(&cx.target_database), RetentionRequest::summary(cx.target_uid, None));
     let requests = Vec::from_iter(database.vgroups.iter().map(|vgroup| (*vgroup, request.clone())));
     let answers = ask(cx, database, requests).await?;
-    if answers.iter().any(|answer| answer.keep_minutes < cx.target_keep.shortest_minutes) {
+    if has_other_keep(&answers, &cx.target_database, cx.target_uid, cx.target_keep) {
         return Err(cx.repeat());
     }
     (cx.expiry.target_keep, cx.expiry.searched) = (Some(cx.target_keep), Searched::Nothing);
     Ok(())
+}
+
+/// Whether a vgroup does not apply the KEEP that `database` has for the tables of `relation`.
+fn has_other_keep(
+    answers: &[Retention],
+    database: &DatabaseInfo,
+    relation: TableUid,
+    keep: SourceKeep,
+) -> bool {
+    let digest = Retention::digest_of(&database.options, relation);
+    answers.iter().any(|answer| {
+        answer.keep_minutes < keep.shortest_minutes || answer.keep_digest.is_some_and(|known| known != digest)
+    })
 }
 
 /// Finds out whether new drops leave results that a longer KEEP must not delete.
@@ -252,7 +266,7 @@ pub(super) async fn summary(cx: &mut Context<'_>) -> Result<Loss> {
     let requests = Vec::from_iter(vgroups.into_iter().map(|vgroup| (vgroup, request.clone())));
     let database = Arc::clone(database);
     let answers = ask(cx, database, requests).await?;
-    if answers.iter().any(|answer| answer.keep_minutes < cx.expiry.keep.shortest_minutes) {
+    if has_other_keep(&answers, &cx.expiry.database, cx.expiry.stream.source_relation(), cx.expiry.keep) {
         return Err(cx.repeat());
     }
     cx.expiry.answers = Some(answers.into());
@@ -294,10 +308,13 @@ pub(super) async fn of_partitions(
     tables: &[&str],
 ) -> Result<HashMap<String, Loss>> {
     // Any table may have results in such a child, so the same windows must be final for all.
-    if !children.untraced().is_empty() || is_chained(cx) {
+    if !children.untraced().is_empty() {
         return Ok(HashMap::new());
     }
-    let mut losses = of_tables(cx, tables).await?;
+    // So must they for the tables that another stream has written, because it moves rows between them.
+    let source = &cx.expiry.stream.source_table;
+    let tables = Vec::from_iter(tables.iter().copied().filter(|table| !is_stream_child(source, table)));
+    let mut losses = of_tables(cx, &tables).await?;
     let summary = cx.expiry.summary();
     losses.retain(|_, loss| *loss != summary);
     if losses.is_empty() {
@@ -321,14 +338,6 @@ pub(super) async fn of_partitions(
         }
     }
     Ok(losses)
-}
-
-/// Whether another stream writes the source. It moves rows between the tables, so the same windows must be final for all.
-fn is_chained(cx: &Context<'_>) -> bool {
-    let (stream, metadata) = (&cx.expiry.stream, cx.engine.metadata());
-    let mut others = metadata.streams();
-    others
-        .any(|other| other.target_uid == stream.source_uid && other.target_database == stream.source_database)
 }
 
 /// Repeats the step if the source's database has changed or the clock has jumped since it began.

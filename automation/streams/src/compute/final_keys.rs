@@ -16,6 +16,7 @@ use super::finality::{Around, Loss, Remainder, end_of_moved_sessions, keys_withi
 use super::first_steps;
 use super::followers;
 use super::fragments::{Evidence, Fragments, Occasion};
+use super::lost_starts;
 use super::nearest::{Goal, Point, Side};
 use super::neighbours::{Neighbours, by_table};
 use super::ranges::{before, hull, range};
@@ -126,11 +127,13 @@ pub(super) async fn find(
     for (index, run) in runs.iter_mut().enumerate() {
         let loss = run.table.and_then(|table| own.get(&**table)).copied().unwrap_or(summary);
         apply_loss(cx, run, loss)?;
+        lost_starts::report_event(cx, run, loss);
         remainders
             .extend(Remainder::find(plan.window(), loss, run.scope, &run.stored).map(|found| (index, found)));
         fragments
             .extend(find_fragments(cx, children, open, run, loss, &all_stored).map(|found| (index, found)));
     }
+    Box::pin(lost_starts::report_counts(cx, runs)).await?;
     if !fragments.is_empty() {
         exclude_fragments(cx, open, runs, &fragments).await?;
     }

@@ -14,6 +14,7 @@
 //!    and `lapses` those that a current window loses.
 //! 4. `finality` decides which windows are final, from what `expiry` and `unrecorded` learn about missing rows.
 //!    `fragments` adds the parts that a change has cut off those, and `overlaps` reports the results that may be such parts.
+//!    `lost_starts` reports the EVENT and COUNT windows whose start is among the missing rows.
 //!
 //! `ranges`, `dirty`, `piece`, `watermark`, `future`, `history`, `schedule`, `search`, `nearest`, `scope`, `gather`,
 //! `diff`, `finality`, `fragments` and `clock_guard` do no I/O.
@@ -39,6 +40,7 @@ mod gather;
 mod history;
 mod job;
 mod lapses;
+mod lost_starts;
 mod nearest;
 mod neighbours;
 mod overlaps;
@@ -123,6 +125,8 @@ pub(crate) struct Computation {
     awaits_search: bool,
     is_search_due: bool,
     finals: FinalWindows,
+    /// See [`Context::awaits_source_keep`].
+    awaits_source_keep: bool,
     /// See [`Context::last_final`].
     last_final: Option<i64>,
     causes: Causes,
@@ -209,6 +213,7 @@ impl Computation {
                 awaits_search: stream.progress.min_time.is_some(),
                 is_search_due: false,
                 finals: stream.progress.finals.clone(),
+                awaits_source_keep: stream.progress.finals.keep_digest.is_some(),
                 last_final: None,
                 causes: Causes { has_resumed_pass, has_replay: true, ..Causes::default() },
                 changed: Arc::default(),
@@ -250,6 +255,7 @@ impl Computation {
         let has_new_keep = self.finals.keep_digest.is_some_and(|digest| digest != current);
         if has_new_keep || self.finals.hidden_at_ns > Some(now_ns.saturating_add(expiry::MARGIN_NS)) {
             (self.finals.keep_digest, self.finals.hidden_at_ns) = (None, None);
+            self.awaits_source_keep = false;
             self.recompute_results();
         }
         Ok(())
@@ -287,6 +293,7 @@ impl Computation {
             child.map_or(usual, |child| edge(target.table_keep_minutes(Some(uid), &child.name)))
         };
         self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, &kept_from, now_ns);
+        let mut has_read_tag = self.definition.plan.reads_tags();
         for change in &record.changes {
             match change {
                 Change::Rows { table, time, .. } => {
@@ -306,9 +313,16 @@ impl Computation {
                         record.received_ns,
                     );
                 }
-                Change::Table { name, dropped } => self.note_table(name, *dropped, record.received_ns),
+                // An outdated definition may have other names.
+                Change::Tags(tags) => {
+                    has_read_tag &=
+                        self.needs_reload || tags.iter().any(|tag| self.definition.plan.reads_tag(tag));
+                }
+                Change::Table { name, dropped } if *dropped || has_read_tag => {
+                    self.note_table(name, *dropped, record.received_ns);
+                }
                 Change::Schema => self.needs_reload = true,
-                Change::Created(_) | Change::Generated(_) => {}
+                Change::Table { .. } | Change::Created(_) | Change::Generated(_) => {}
             }
         }
     }
@@ -327,9 +341,6 @@ impl Computation {
     /// The table's rows are gone, or may belong to another partition.
     fn note_table(&mut self, name: &Arc<str>, is_dropped: bool, received_ns: i64) {
         let plan = &self.definition.plan;
-        if !is_dropped && !plan.reads_tags() {
-            return;
-        }
         self.causes.has_table_change = true;
         if is_dropped {
             self.expiry.drops = Drops::New;
@@ -373,7 +384,7 @@ impl Computation {
         let (ignored, finals) = (self.ignored_before_pass, &mut cx.finals);
         finals.applied_late_rows = finals.applied_late_rows.max(ignored.expired_rows);
         finals.applied_untreated_rows = finals.applied_untreated_rows.max(ignored.untreated_rows);
-        if finals.keep_digest.is_none() && cx.expiry.summary().end().is_none() {
+        if !cx.awaits_source_keep && cx.expiry.summary().end().is_none() {
             (finals.table, finals.time) = (None, None);
         }
     }
@@ -456,6 +467,7 @@ impl Computation {
             created_ns: self.stream.created_ns,
             expiry: self.expiry.clone(),
             finals: std::mem::take(&mut self.finals),
+            awaits_source_keep: self.awaits_source_keep,
             last_final: self.last_final,
             causes: self.causes,
             changed: Arc::clone(&self.changed),
@@ -477,7 +489,7 @@ impl Computation {
         };
         let report = self.work(&mut cx, now_ns).await;
         (self.expiry, self.finals) = (cx.expiry.clone(), std::mem::take(&mut cx.finals));
-        self.last_final = cx.last_final;
+        (self.last_final, self.awaits_source_keep) = (cx.last_final, cx.awaits_source_keep);
         if cx.must_repeat {
             tokio::time::sleep(REPEAT_PAUSE).await;
             return Ok(Step { rows: 0, skipped: None });

@@ -40,6 +40,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Action::RetainedEnd", Some(Feature::QueuedRetained)),
     ("Answer::RetainedEnd", Some(Feature::QueuedRetained)),
     ("Change::Generated", Some(Feature::GeneratedChanges)),
+    ("Change::Tags", Some(Feature::ChangedTags)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("HostRequest::StartScrub", Some(Feature::Scrub)),
     ("HostRequest::ScrubStatus", Some(Feature::Scrub)),

@@ -1,6 +1,7 @@
 //! Streams whose source rows expire. Each run continues from the checkpoints, as after a restart.
 
 mod cuts;
+mod reports;
 mod steps;
 
 use std::sync::Arc;
