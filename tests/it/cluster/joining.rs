@@ -61,19 +61,18 @@ async fn a_wiped_first_node_rejoins_with_its_original_command_line() {
         cluster.await_healthy().await;
     }
 
-    // With its peers silent, it starts a new cluster, and reports them once they call.
+    // With its peers silent, it starts a new cluster, and stops once they call.
     cluster.kill(1);
     cluster.wipe(1);
     [2, 3].into_iter().for_each(|id| cluster.pause(id));
     cluster.try_restart_joining(1, "", Some(SECRET)).unwrap();
     [2, 3].into_iter().for_each(|id| cluster.resume(id));
-    let reports = || cluster.node(1).log().matches("another cluster expects its dnode 1").count();
-    wait_for("the old cluster is reported", || async { reports() > 0 }).await;
-    wait_for("more calls are refused", || async {
-        super::metric(cluster.node(1), "peer_refused_total") > Some(3.0)
-    })
-    .await;
-    assert_eq!(reports(), 1);
+    let contested = "this node has a cluster of its own";
+    wait_for("the node stops", || async { cluster.node(1).log().contains(contested) }).await;
+    assert_eq!(cluster.node(1).log().matches("another cluster expects its dnode 1").count(), 1);
+    cluster.kill(1);
+    let refusal = cluster.try_restart_joining(1, "", Some(SECRET)).unwrap_err();
+    assert!(refusal.contains(contested) && refusal.contains("CONTESTED"), "{refusal}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use model::{ClusterLevel, Code, DnodeId, Error, Result, SharedLevel};
 use parking_lot::Mutex;
 use proto::status::to_status;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::codegen::http::HeaderMap;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
@@ -122,11 +123,19 @@ pub struct PeerGuard {
     id: DnodeId,
     level: SharedLevel,
     foreign_logged_at: Arc<Mutex<Option<Instant>>>,
+    /// Gets the address of a node of another cluster that expects a dnode here, whenever that is logged.
+    foreign_caller: watch::Sender<String>,
 }
 
 impl PeerGuard {
     pub(super) fn new(secret: ClusterSecret, cluster: u64, id: DnodeId, level: SharedLevel) -> Self {
-        Self { secret, cluster, id, level, foreign_logged_at: Arc::default() }
+        let foreign_caller = watch::Sender::new(String::new());
+        Self { secret, cluster, id, level, foreign_logged_at: Arc::default(), foreign_caller }
+    }
+
+    /// Changes to the address of a node of another cluster that expects a dnode here, at most once a minute.
+    pub(super) fn foreign_callers(&self) -> watch::Receiver<String> {
+        self.foreign_caller.subscribe()
     }
 
     /// Whether a call is signed with the cluster secret, whichever node it is for.
@@ -174,6 +183,7 @@ impl PeerGuard {
              otherwise run DROP DNODE {dnode} FORCE in that cluster"
         );
         tracing::error!(error = %Error::text(Code::ClusterMismatch, detail), hint, "refusing a peer");
+        self.foreign_caller.send_replace(origin.to_owned());
     }
 }
 
@@ -223,6 +233,24 @@ mod tests {
         assert_eq!(admit(signed(SECRET, Claim { to: Some(DnodeId(3)), ..claim })), Err(Code::Unreachable));
         let edited = signed(SECRET, claim).unwrap().to_str().unwrap().replacen(".2.", ".3.", 1);
         assert_eq!(admit(edited.parse().ok()), Err(Code::ClusterMismatch));
+    }
+
+    #[test]
+    fn only_a_signed_call_of_another_cluster_to_one_of_its_dnodes_contests_the_address() {
+        let foreign = Claim { cluster: Some(8), from: Some(DnodeId(2)), to: Some(DnodeId(3)) };
+        for (secret, claim, contests) in [
+            (SECRET, foreign, true),
+            (SECRET, Claim { to: None, ..foreign }, false),
+            (SECRET, Claim { cluster: Some(7), ..foreign }, false),
+            ("another secret of this length", foreign, false),
+        ] {
+            let level = SharedLevel::new(ClusterLevel::PREVIOUS);
+            let guard = PeerGuard::new(ClusterSecret::new(SECRET).unwrap(), 7, DnodeId(1), level);
+            let (callers, mut metadata) = (guard.foreign_callers(), MetadataMap::new());
+            metadata.insert(HEADER, signed(secret, claim).unwrap());
+            guard.admit(&metadata).unwrap_err();
+            assert_eq!(callers.has_changed().unwrap(), contests, "{claim:?}");
+        }
     }
 
     #[test]

@@ -22,6 +22,7 @@ use wal::Disk;
 
 use super::backup::ClusterSnapshots;
 use super::connection::{ChannelFactory, Connector, Dialer};
+use super::contest::{await_contest, check_uncontested};
 use super::control::{ClusterControl, ControlService};
 use super::credentials::{ClusterSecret, PeerGuard};
 use super::cut_off::renew_write_lease;
@@ -92,6 +93,7 @@ pub struct ClusterOptions {
 pub struct ClusterNode {
     host: Host,
     dispatcher: Dispatcher,
+    guard: PeerGuard,
     mqtt_relay: Arc<MqttRelay>,
     leaders: Arc<ClusterLeaders>,
     endpoint: String,
@@ -230,11 +232,16 @@ impl ClusterNode {
             let mut tasks = JoinSet::new();
             let (following, until) = (host.clone(), stopped(stop.clone()));
             tasks.spawn(async move { opener.follow(&following, until).await });
+            let links = &host.peers.links;
+            let guard = PeerGuard::new(links.connector.secret.clone(), links.cluster, links.id, level);
+            let foreign_callers = guard.foreign_callers();
             let (vnodes, until) = (Arc::clone(&host.vnodes), stopped(stop.clone()));
             tasks.spawn(async move {
                 let dropped = registrar.run(&joins, &vnodes, &set_current);
+                let contested = await_contest(foreign_callers, &joins.peers.links, &vnodes);
                 tokio::select! {
                     error = dropped => drop(set_dropped.send_replace(Some(error))),
+                    error = contested => drop(set_dropped.send_replace(Some(error))),
                     () = until => {}
                 }
             });
@@ -254,6 +261,7 @@ impl ClusterNode {
             Ok(Self {
                 host,
                 dispatcher,
+                guard,
                 mqtt_relay,
                 leaders,
                 endpoint,
@@ -290,10 +298,7 @@ impl ClusterNode {
     /// The gRPC service for peers, and its guard, for other services that only peers may call.
     #[must_use]
     pub fn peer_service(&self) -> (PeerService, PeerGuard) {
-        let links = &self.host.peers.links;
-        let Connector { secret, level, .. } = &links.connector;
-        let guard = PeerGuard::new(secret.clone(), links.cluster, links.id, level.clone());
-        (PeerService::new(self.dispatcher.clone(), guard.clone()), guard)
+        (PeerService::new(self.dispatcher.clone(), self.guard.clone()), self.guard.clone())
     }
 
     /// This node's replica of the mnode.
@@ -336,7 +341,8 @@ impl ClusterNode {
         })
     }
 
-    /// Returns if the cluster has dropped this node, or refuses its settings.
+    /// Returns if the cluster has dropped this node or refuses its settings, or if this node is alone and another
+    /// cluster claims its address.
     #[inline(never)]
     pub fn dropped(&self) -> BoxFuture<'_, Error> {
         Box::pin(async move {
@@ -428,12 +434,16 @@ fn identify<'a>(
 ) -> BoxFuture<'a, Result<Identity>> {
     Box::pin(async move {
         if let Some(identity) = Identity::read(disk, &data_dir.identity())? {
+            check_uncontested(disk, data_dir)?;
             return Ok(identity);
         }
         let has_data = data_dir.mnode().exists() || !data_dir.vnodes()?.is_empty();
         let identity = if join.is_empty() {
             data_dir.check_mnode()?;
             check_never_joined(data_dir)?;
+            tracing::info!(
+                "starting a new cluster, because there is no --join and the directory belongs to none"
+            );
             Identity { cluster: random_id(), dnode: DnodeId::FIRST, peers: [].into() }
         } else if has_data {
             let hint = "join with an empty --data-dir; to grow this database, start it without --join and let the \
