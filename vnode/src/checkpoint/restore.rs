@@ -42,6 +42,8 @@ pub struct VnodeRestore {
     pub used_next: Version,
     /// The consumer groups that have an owner lose it in this epoch.
     pub epoch: Epoch,
+    /// Whether a data file may be missing, or have a wrong length or footer. It then stays listed, as after a start.
+    pub keeps_damaged_files: bool,
 }
 
 /// What a restored vnode holds.
@@ -60,9 +62,9 @@ pub struct RestoredVnode {
 /// # Errors
 /// I/O errors; [`Code::Damaged`]; [`Code::TimeNotCovered`] if a split took the rows away before they were backed up.
 pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<RestoredVnode> {
-    let VnodeRestore { vgroup, database, source, used_next, epoch } = restore;
+    let VnodeRestore { vgroup, database, source, used_next, epoch, keeps_damaged_files } = restore;
     let loaded = load(disk, restore)?;
-    if let Some(damage) = loaded.state.store.damage() {
+    if let Some(damage) = loaded.state.store.damage().filter(|_| !keeps_damaged_files) {
         return Err(damage);
     }
     let is_released = loaded.state.split.seal.as_ref().is_some_and(|seal| seal.rows_released);

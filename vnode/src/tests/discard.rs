@@ -69,6 +69,50 @@ async fn a_lone_replica_loses_only_the_file_even_if_it_crashes() {
 }
 
 #[tokio::test]
+async fn a_restore_keeps_a_file_that_cannot_be_opened_only_if_asked() {
+    for damage in ["missing", "length", "footer"] {
+        let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+        let vnode = open(dir.path(), &time).await;
+        with_meter(&vnode).await;
+        write_file(&vnode, &[("a", 1, 1)]).await;
+        write_file(&vnode, &[("a", 2, 2)]).await;
+        vnode.write(rows(&[("a", 3, 3)], Some(1))).await.unwrap();
+        let path = dir.path().join("data").join(&vnode.data_files()[1].name);
+        crash(vnode).await;
+        let mut bytes = std::fs::read(&path).unwrap();
+        match damage {
+            "length" => bytes.truncate(10),
+            _ => *bytes.last_mut().unwrap() ^= 1,
+        }
+        if damage == "missing" { std::fs::remove_file(&path) } else { std::fs::write(&path, &bytes) }
+            .unwrap();
+
+        let disk: Arc<dyn wal::Disk> = Arc::new(wal::StdDisk);
+        let request = |keeps_damaged_files| crate::VnodeRestore {
+            vgroup: model::VgroupId(2),
+            database: Arc::new(database(1)),
+            source: raft::RestoreSource {
+                dir: dir.path().to_owned(),
+                later_logs: Vec::new(),
+                until: None,
+                now_ns: START_NS,
+            },
+            used_next: model::Version::ZERO,
+            epoch: model::Epoch(9),
+            keeps_damaged_files,
+        };
+        assert_eq!(crate::restore(&disk, &request(false)).unwrap_err().code(), Code::Damaged, "{damage}");
+        crate::restore(&disk, &request(true)).unwrap();
+
+        let vnode = open(dir.path(), &time).await;
+        let file = inspect(&vnode).await.into_iter().find(|file| file.lost.is_some()).unwrap().file;
+        vnode.discard_files(Discard { owner: METER, file, deleted_tables: None }).await.unwrap();
+        assert_eq!(scan(&vnode).await, [row("a", 1, 1), row("a", 3, 3)], "{damage}");
+        vnode.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn replicas_with_different_files_lose_the_same_rows() {
     let cluster = Cluster::start(database(1)).await;
     let (leader_node, leader) = cluster.leader().await;

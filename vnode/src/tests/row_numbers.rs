@@ -198,6 +198,7 @@ async fn a_restore_jumps_further_the_older_its_backup_is() {
             source: raft::RestoreSource { dir: path, later_logs: Vec::new(), until: None, now_ns },
             used_next: Version::ZERO,
             epoch: Epoch(9),
+            keeps_damaged_files: false,
         };
         restore(&(Arc::new(StdDisk) as Arc<dyn wal::Disk>), &request).unwrap();
 

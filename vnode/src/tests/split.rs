@@ -531,6 +531,7 @@ async fn lost_descendants_are_rescued_from_a_parent_that_has_its_rows() {
             source: raft::RestoreSource { dir, later_logs: Vec::new(), until: None, now_ns: START_NS },
             used_next: Version::ZERO,
             epoch: Epoch(9),
+            keeps_damaged_files: false,
         };
         for vgroup in node.database.vgroups.clone() {
             rescue_child(&disk, &ancestor, vgroup, &node.dir(vgroup)).unwrap();

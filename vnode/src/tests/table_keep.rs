@@ -368,6 +368,7 @@ async fn a_restore_replays_the_expiry_of_a_child_and_its_ranges() {
         },
         used_next: model::Version::ZERO,
         epoch: Epoch(9),
+        keeps_damaged_files: false,
     };
     restore(&(Arc::new(StdDisk) as Arc<dyn wal::Disk>), &request).unwrap();
     let vnode = open(&path, &clock()).await;

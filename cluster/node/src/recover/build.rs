@@ -58,6 +58,7 @@ impl Survey {
                     source,
                     used_next: Version::ZERO,
                     epoch,
+                    keeps_damaged_files: self.damaged_files.iter().any(|(damaged, _)| *damaged == vgroup),
                 };
                 if let Some(rescued) = self.rescued.get(&vgroup) {
                     rescue(&disk, rescued, &restore, &staged.join(RESCUE_DIR))?;

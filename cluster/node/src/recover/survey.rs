@@ -12,6 +12,11 @@ use wal::{Disk, LastRecord, StdDisk};
 
 use crate::local::data_dir::{self, Lock};
 
+const DO_WITHOUT: &str = "move that directory elsewhere to recover without it, or restore a backup";
+/// Not for a vgroup that is split again, because a split reads all its files.
+const KEEP_OR_DO_WITHOUT: &str =
+    "try --keep-damaged-files, move that directory elsewhere to recover without it, or restore a backup";
+
 /// The newest surviving replica of a group.
 #[derive(Clone, Debug)]
 pub struct Replica {
@@ -99,7 +104,7 @@ impl Survey {
                         damaged_files.extend(files.into_iter().map(|file| (vgroup, file)));
                         replica
                     } else {
-                        newest.intact(&|replica| verify_files(&disk, replica, vgroup))?
+                        newest.intact(&|replica| verify_files(&disk, replica, vgroup, KEEP_OR_DO_WITHOUT))?
                     };
                     vgroups.insert(vgroup, SurvivingVgroup { database: database.info.name.clone(), replica });
                 }
@@ -179,7 +184,7 @@ fn find_rescues(
             {
                 let Some(surviving) = replicas.get(&ancestor) else { continue };
                 let Some(newest) = surviving.with_rows(disk, ancestor)? else { continue };
-                let replica = newest.intact(&|replica| verify_files(disk, replica, ancestor))?;
+                let replica = newest.intact(&|replica| verify_files(disk, replica, ancestor, DO_WITHOUT))?;
                 rescued.insert(vgroup, RescuedVgroup { database: database.name.clone(), ancestor, replica });
                 break;
             }
@@ -269,15 +274,13 @@ fn find_damaged_files(disk: &Arc<dyn Disk>, replica: &Replica, vgroup: VgroupId)
 }
 
 /// Compares a replica's data files with their checksums. They are linked, so nothing else would read them.
-fn verify_files(disk: &Arc<dyn Disk>, replica: &Replica, vgroup: VgroupId) -> Result<()> {
+fn verify_files(disk: &Arc<dyn Disk>, replica: &Replica, vgroup: VgroupId, remedy: &str) -> Result<()> {
     let dir = replica.data_dir.join(directory_of(vgroup.0));
     let files = vnode::verify_files(disk, &dir).map_err(|error| unusable(&dir, error))?;
     let Some(fault) = files.into_iter().find_map(|file| file.fault) else { return Ok(()) };
     let error = unusable(&dir, fault);
     Err(match error.code() {
-        Code::Damaged => error.hint(
-            "try --keep-damaged-files, move that directory elsewhere to recover without it, or restore a backup",
-        ),
+        Code::Damaged => error.hint(remedy),
         _ => error,
     })
 }
@@ -295,9 +298,7 @@ fn consumer_groups(state: &MnodeState) -> BTreeMap<String, Vec<String>> {
 pub(super) fn unusable(dir: &Path, error: Error) -> Error {
     let error = error.about(format_args!("replica={}", dir.display()));
     match error.code() {
-        Code::Damaged => {
-            error.hint("move that directory elsewhere to recover without it, or restore a backup")
-        }
+        Code::Damaged => error.hint(DO_WITHOUT),
         _ => error,
     }
 }

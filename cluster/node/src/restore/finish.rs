@@ -47,8 +47,14 @@ fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreRepor
     let mut ends = BTreeMap::new();
     for (vgroup, database) in vgroups(mnode.state(), plan)? {
         let used_next = plan.groups.get(&vgroup.0).map(|group| group.used_next).unwrap_or_default();
-        let restore =
-            VnodeRestore { vgroup, database, source: source(vgroup.0), used_next, epoch: mnode.epoch() };
+        let restore = VnodeRestore {
+            vgroup,
+            database,
+            source: source(vgroup.0),
+            used_next,
+            epoch: mnode.epoch(),
+            keeps_damaged_files: false,
+        };
         step_note = step_note.or(note_on_steps(&disk, &restore.source)?);
         let restored = vnode::restore(&disk, &restore).map_err(|error| match error.code() {
             Code::TimeNotCovered => plan.not_covered(&format!("vgroup {vgroup} was being split")),
