@@ -40,6 +40,8 @@ pub struct InspectedFile {
     pub owner: String,
     /// `None` if it is intact. Otherwise the existing tables with rows in it, or all that may have some if its index is lost.
     pub lost: Option<Vec<LostRows>>,
+    /// The rows that those tables have in its time range in intact files and in memory. See [`Discard::deleted_tables`].
+    pub intact_rows: u64,
 }
 
 /// The rows of one table in a damaged file.

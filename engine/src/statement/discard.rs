@@ -97,7 +97,7 @@ fn consequences(found: &InspectedFile, replicas: &[Replica], time_text: &dyn Fn(
     let span = |of: &InspectedFile| {
         format!("from {} to {}", time_text(of.file.time.first), time_text(of.file.time.last_inclusive))
     };
-    let InspectedFile { file, owner, rows, generation, lost } = found;
+    let InspectedFile { file, owner, rows, generation, lost, intact_rows } = found;
     let (name, times) = (&file.name, span(found));
     let mut lines = vec![format!("{name} held {rows} rows of {owner} {times}")];
     if lost.iter().flatten().any(|rows| rows.count.is_none()) {
@@ -110,7 +110,8 @@ fn consequences(found: &InspectedFile, replicas: &[Replica], time_text: &dyn Fn(
     };
     if replicas.len() > 1 {
         lines.push(format!(
-            "to keep the replicas equal, the listed tables lose all rows {times}, also intact ones"
+            "to keep the replicas equal, the listed tables lose all rows {times}, also intact ones: \
+             {intact_rows} rows in other files and in memory, which row_count does not include"
         ));
     } else if replicas.iter().flat_map(|(_, files)| files).any(is_overwritten) {
         lines.push(format!("rows that {name} had overwritten get their older values back"));
@@ -163,6 +164,7 @@ mod tests {
             rows: 5,
             owner: "m".into(),
             lost: is_damaged.then(Vec::new),
+            intact_rows: 4,
         };
         (DnodeId(dnode), files.iter().map(file).collect())
     }
@@ -194,7 +196,7 @@ mod tests {
         assert_eq!(note(&[replica(1, &[(2, true), (3, false)])]), "f2 held 5 rows of m from 1 to 9");
         assert!(note(&[replica(1, &[(1, false), (2, true)])]).contains("older values"));
         let note = note(&[replica(1, &[(1, false), (2, true)]), replica(2, &[(4, true)])]);
-        assert!(note.contains("also intact ones") && !note.contains("older values"), "{note}");
+        assert!(note.contains("also intact ones: 4 rows") && !note.contains("older values"), "{note}");
         assert!(note.contains("not given up: f4 on dnode 2"), "{note}");
     }
 }

@@ -198,13 +198,33 @@ impl ScanPlanner {
     /// Counts the visible rows that a DELETE matches. The time range also includes those that KEEP hides, which would
     /// otherwise return with a longer KEEP or a corrected clock.
     pub(crate) async fn count_rows(&self, plan: &DeletePlan, time: TimeRange) -> Result<RowCount> {
+        self.count(plan.owner, plan.tables.as_deref(), time, false).await
+    }
+
+    /// Counts the visible rows of `tables` that are in memory or in files without known damage.
+    pub(crate) async fn count_intact_rows(
+        &self,
+        owner: TableUid,
+        tables: &[TableUid],
+        time: TimeRange,
+    ) -> Result<u64> {
+        Ok(self.count(owner, Some(tables), time, true).await?.rows)
+    }
+
+    async fn count(
+        &self,
+        owner: TableUid,
+        tables: Option<&[TableUid]>,
+        time: TimeRange,
+        skips_damage: bool,
+    ) -> Result<RowCount> {
         let (database, now_ns) = (self.replica.database(), self.replica.clock.hiding_now_ns());
-        let (snapshot, scan, cut_offs) = {
+        let (mut snapshot, scan, cut_offs) = {
             let state = self.replica.state.read();
-            let Some(schema) = state.current_schema(plan.owner) else { return Ok(RowCount::default()) };
+            let Some(schema) = state.current_schema(owner) else { return Ok(RowCount::default()) };
             let ts = schema.columns.first().map(|column| column.data_type.arrow(database.options.precision));
             let field = Field::new("ts", ts.unwrap_or(DataType::Null), true);
-            let tables = match &plan.tables {
+            let tables = match tables {
                 None => Selection::All(None),
                 Some(uids) => {
                     let found = uids.iter().copied().filter(|uid| state.tables.exists(*uid));
@@ -212,7 +232,7 @@ impl ScanPlanner {
                 }
             };
             let scan = ScanPlan {
-                owner: plan.owner,
+                owner,
                 schema: Arc::clone(schema),
                 has_older_types: false,
                 tables,
@@ -226,8 +246,13 @@ impl ScanPlanner {
                 top: None,
                 memory: QueryMemory::default(),
             };
-            (state.store.snapshot(), scan, state.cut_offs(&database.options, plan.owner, None, Some(now_ns)))
+            (state.store.snapshot(), scan, state.cut_offs(&database.options, owner, None, Some(now_ns)))
         };
+        if skips_damage {
+            let intact =
+                snapshot.files.iter().filter(|file| file.damage().is_none() && file.lost().is_none());
+            snapshot.files = Arc::new(intact.cloned().collect());
+        }
         let visible = scan.clone().hiding(cut_offs);
         let mut found = RowCount::of(&snapshot, scan, visible.time.first).await?;
         if visible.cut_offs.is_some() {

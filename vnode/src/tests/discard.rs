@@ -47,8 +47,10 @@ async fn a_lone_replica_loses_only_the_file_even_if_it_crashes() {
         assert_eq!(lost(&files[1]), expected);
         assert!(files[0].lost.is_none() && vnode.damage().is_some());
         assert_eq!((files[1].owner.as_str(), files[1].rows), ("meter", 3));
+        assert_eq!(files[1].intact_rows, 1, "the older file has one row in its time range");
 
         vnode.write(rows(&[("b", 4, 3)], Some(1))).await.unwrap();
+        assert_eq!(inspect(&vnode).await[1].intact_rows, 2, "rows in memory count too");
         let discard = Discard { owner: METER, file: files[1].file.clone(), deleted_tables: None };
         vnode.discard_files(discard.clone()).await.unwrap();
         if crashes {

@@ -24,10 +24,20 @@ impl Vnode {
             self.replica.until_closing(Box::pin(pinned.check_objects())).await?;
             let disk = UncachedDisk::over(&self.replica.disk, None);
             let verified = blocking(move || pinned.verify(&disk)).await?;
-            let state = self.replica.state.read();
-            let files = Vec::from_iter(verified.iter().map(|file| describe(&state, file)));
-            // They lack a table that could not be read.
-            state.tables.check()?;
+            let mut files = {
+                let state = self.replica.state.read();
+                let files = Vec::from_iter(verified.iter().map(|file| describe(&state, file)));
+                // They lack a table that could not be read.
+                state.tables.check()?;
+                files
+            };
+            for found in &mut files {
+                let tables = Vec::from_iter(found.lost.iter().flatten().map(|rows| rows.uid));
+                if !tables.is_empty() {
+                    found.intact_rows =
+                        self.planner.count_intact_rows(key.0, &tables, found.file.time).await?;
+                }
+            }
             Ok(files)
         })
     }
@@ -59,6 +69,7 @@ fn describe(state: &VnodeState, file: &VerifiedFile) -> InspectedFile {
         rows: *rows,
         owner: stable.or_else(|| state.tables.name(*owner)).unwrap_or_default().to_owned(),
         lost: file.is_damaged.then(|| lost_rows(state, file)),
+        intact_rows: 0,
     }
 }
 
