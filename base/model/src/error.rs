@@ -366,7 +366,7 @@ codes! {
     OutcomeUnknown = 0x0903, Unavailable, true, "the leader was lost before it answered",
         "the request may have been applied; docs/errors.md lists what is safe to retry";
     NotLeader = 0x090C, Unavailable, true, "no leader is available",
-        "try again; a majority of the replicas must be running and connected (SHOW DNODES)";
+        "try again; a majority of the replicas must be running and connected, and have disk space (SHOW DNODES)";
     RedistributeDnodes = 0x2656, Invalid, false, "The REDISTRIBUTE VGROUP statement only support 1 to 3 dnodes", "";
     ClusterMismatch = 0x6F30, Denied, false, "node does not belong to this cluster",
         "give every node the same cluster secret, and join with an empty data directory";

@@ -273,6 +273,18 @@ impl Network {
         self.state.lock().peer_disks.get(&peer).is_some_and(|disk| disk.is_full)
     }
 
+    /// Those of `nodes`, which may include this one, that answer and have no space for new rows.
+    #[must_use]
+    pub fn with_full_disks(&self, nodes: &[DnodeId]) -> Vec<DnodeId> {
+        let is_full = |node: &DnodeId| {
+            if *node == self.node {
+                return self.state.lock().disk.is_full;
+            }
+            self.is_reachable(*node) && self.is_disk_full(*node)
+        };
+        nodes.iter().copied().filter(is_full).collect()
+    }
+
     /// How long the disk of `node`, which may be this one, has been stalled, as far as the heartbeats tell.
     #[must_use]
     pub fn disk_stall(&self, node: DnodeId) -> Option<Duration> {

@@ -424,8 +424,10 @@ impl ClusterView for Host {
         if *self.opened.borrow() {
             return Ok(());
         }
-        Err(Error::text(Code::NotLeader, "the node has not opened its replicas yet")
-            .hint("it opens them once a majority of the mnodes is running"))
+        Err(Error::text(Code::NotLeader, "the node has not opened its replicas yet").hint(
+            "it opens them once the mnode has a leader; for that, more than half of the nodes in SHOW MNODES \
+                   must be running and connected, and have disk space",
+        ))
     }
 
     async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool> {

@@ -325,7 +325,14 @@ impl ClusterNode {
             let mut opened = self.host.opened.clone();
             let settled = async { drop(opened.wait_for(|opened| *opened).await) };
             if !self.expects_quorum || timeout(SETTLE_TIMEOUT, settled).await.is_err() {
-                tracing::warn!("this node serves its vgroups once a majority of the mnodes is running");
+                if self.host.peers.network.leader_of(MNODE_GROUP).is_some() {
+                    tracing::warn!("this node is still fetching the metadata or opening its vgroups");
+                } else {
+                    tracing::warn!(
+                        "this node opens its vgroups once the mnode has a leader; for that, more than half of the \
+                         nodes in SHOW MNODES must be running and connected, and have disk space"
+                    );
+                }
                 return;
             }
             // The mnode's leader places replicas only on the nodes that have answered its heartbeats.

@@ -178,12 +178,16 @@ impl Peers {
         }
     }
 
-    /// Adds the cause to an error of an unavailable `group`, if the certificate of one of its replicas is refused.
+    /// Adds the cause to an error of an unavailable `group`, if the certificate of one of its replicas is refused, or if
+    /// it has no leader while disks are full.
     pub fn explain(&self, group: u32, error: Error) -> Error {
-        match self.replicas(group) {
-            Ok(replicas) => self.links.explain(error, &replicas),
-            Err(_) => error,
+        let Ok(replicas) = self.replicas(group) else { return error };
+        let full = Vec::from_iter(self.network.with_full_disks(&replicas).iter().map(ToString::to_string));
+        if error.code() != Code::NotLeader || full.is_empty() {
+            return self.links.explain(error, &replicas);
         }
+        let error = error.about(format_args!("(the disk is full on dnode {})", full.join(", ")));
+        self.links.explain(error, &replicas)
     }
 
     /// The hinted node, else the leader that the heartbeats name, else each replica in turn.

@@ -22,6 +22,10 @@ async fn the_leader_knows_whether_a_majority_has_space() {
     for (full, expected) in [(vec![2, 3], [false, false]), (vec![], [true, true]), (vec![2], [true, false])] {
         set_full(&cluster, &full).await;
         assert_eq!([true, false].map(|own| cluster.group(1).has_quorum_with_space(own)), expected);
+        for node in cluster.nodes.values() {
+            let named = node.network.with_full_disks(&[1, 2, 3].map(DnodeId));
+            assert_eq!(named, Vec::from_iter(full.iter().copied().map(DnodeId)));
+        }
     }
     cluster.isolate(3);
     pass(5).await;
