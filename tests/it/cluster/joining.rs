@@ -73,6 +73,16 @@ async fn a_wiped_first_node_rejoins_with_its_original_command_line() {
     cluster.kill(1);
     let refusal = cluster.try_restart_joining(1, "", Some(SECRET)).unwrap_err();
     assert!(refusal.contains(contested) && refusal.contains("CONTESTED"), "{refusal}");
+
+    // An old peer that starts later is refused, and stops it too.
+    [2, 3].into_iter().for_each(|id| cluster.kill(id));
+    cluster.wipe(1);
+    cluster.try_restart_joining(1, "", Some(SECRET)).unwrap();
+    let reports = cluster.node(1).log().matches(contested).count();
+    let refusal = cluster.try_restart(2, Some(SECRET)).unwrap_err();
+    assert!(refusal.contains("keep this directory"), "{refusal}");
+    wait_for("the node stops again", || async { cluster.node(1).log().matches(contested).count() > reports })
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

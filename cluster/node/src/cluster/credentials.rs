@@ -153,7 +153,8 @@ impl PeerGuard {
             }
             let detail = format!("its data directory is of cluster {cluster}, not {}", self.cluster);
             return Err(Error::with(Code::ClusterMismatch, detail)
-                .hint("check --data-dir and --join; a new node needs an empty data directory"));
+                .hint("check --data-dir and --join; if the peer has lost its disk, keep this directory, and start this node \
+                 again once the peer has stopped; only a new node needs an empty data directory"));
         }
         // Another node has taken over the address.
         if let Some(to) = claim.to.filter(|to| *to != self.id) {

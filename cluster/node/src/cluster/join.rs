@@ -161,6 +161,17 @@ async fn explain_failed_join(connector: &Connector, endpoint: &str, error: Error
     }
 }
 
+/// Calls `dnode` by its id.
+pub(super) async fn is_running(links: &Links, dnode: DnodeId, endpoint: &str) -> bool {
+    let probe = |connection: Connection| async move {
+        timeout(PROBE_TIMEOUT, connection.call(Service::Host, Version::ZERO, Bytes::new())).await
+    };
+    match links.connector.connect(endpoint, links.claim(Some(dnode))) {
+        Ok(connection) => matches!(probe(connection).await, Ok(Ok(_))),
+        Err(_) => false,
+    }
+}
+
 /// Answers registrations.
 #[derive(Debug)]
 pub(super) struct JoinService {
@@ -188,7 +199,7 @@ impl JoinService {
         known.insert(self.peers.id(), self.endpoint.clone());
         let clashes = known.into_iter().filter(|(id, known)| (Some(*id) == *dnode) != (known == endpoint));
         for (id, known) in clashes {
-            if id == self.peers.id() || self.is_running(id, &known).await {
+            if id == self.peers.id() || is_running(&self.peers.links, id, &known).await {
                 let text = format!("dnode {id} is already running at {known}");
                 return Err(Error::text(Code::InvalidConfig, text).hint(
                     "give each node its own data directory, not a copy, and its own --advertise address",
@@ -196,17 +207,6 @@ impl JoinService {
             }
         }
         Ok(())
-    }
-
-    async fn is_running(&self, dnode: DnodeId, endpoint: &str) -> bool {
-        let links = &self.peers.links;
-        let probe = |connection: Connection| async move {
-            timeout(PROBE_TIMEOUT, connection.call(Service::Host, Version::ZERO, Bytes::new())).await
-        };
-        match links.connector.connect(endpoint, links.claim(Some(dnode))) {
-            Ok(connection) => matches!(probe(connection).await, Ok(Ok(_))),
-            Err(_) => false,
-        }
     }
 
     /// Registers on the local mnode. Fails with [`Code::NotLeader`] unless that leads.

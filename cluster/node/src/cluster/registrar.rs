@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use model::{Code, DnodeId, Error, Result, Version};
 use routing::MNODE_GROUP;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::join::{Attempt, JoinService, Registration, register};
+use super::join::{Attempt, JoinService, Registration, is_running, register};
 use super::links::Links;
 use super::refusals::Refusals;
 use crate::local::identity::Identity;
@@ -41,7 +42,17 @@ impl Registrar {
             Attempt::NoLeader { answered, .. } => {
                 Ok(!answered.is_empty() || self.links.identity().peers.is_empty())
             }
-            Attempt::Refused(error) => Err(error),
+            Attempt::Refused(error) => {
+                if error.code() == Code::ClusterMismatch {
+                    // A registration names no callee. This call tells a stranger that it has the address of a peer.
+                    let peers = self.links.identity().peers;
+                    let calls = Vec::from_iter(
+                        peers.iter().map(|(id, endpoint)| is_running(&self.links, *id, endpoint)),
+                    );
+                    join_all(calls).await;
+                }
+                Err(error)
+            }
         }
     }
 
