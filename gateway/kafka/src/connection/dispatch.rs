@@ -64,7 +64,7 @@ pub(super) async fn serve(shared: &Shared, client: &Arc<Client>, socket: &mut So
         pipeline,
         link,
         deadline: None,
-        fetcher: Fetcher::new(),
+        fetcher: Fetcher::new(Arc::clone(&shared.last_logs)),
         fetched_at: None,
         stop,
     };

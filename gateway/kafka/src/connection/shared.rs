@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
 use crate::api::Api;
+use crate::fetch::LastLogs;
 use crate::groups::Groups;
 use crate::produce::Producers;
 
@@ -19,6 +20,7 @@ pub(crate) struct Shared {
     pub engine: Arc<Engine>,
     pub groups: Arc<Groups>,
     pub producers: Arc<Producers>,
+    pub last_logs: Arc<LastLogs>,
     pub tls: Option<watch::Receiver<TlsAcceptor>>,
     pub address: Option<KafkaAddress>,
     pub metrics: Metrics,
@@ -48,7 +50,7 @@ impl Shared {
         };
         let engine = Arc::clone(&services.engine);
         let (groups, producers) = (Groups::new(services), Producers::new(services));
-        Self { engine, groups, producers, tls, address, metrics }
+        Self { engine, groups, producers, last_logs: Arc::default(), tls, address, metrics }
     }
 }
 

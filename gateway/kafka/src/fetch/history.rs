@@ -3,11 +3,14 @@
 //! Requests name topics, and a name can pass to a topic of another database. The client's offset means nothing there.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use model::VgroupId;
+use parking_lot::Mutex;
 
 /// Beyond this many names, those without a topic are forgotten.
 const NAMES_MAX: usize = 4_096;
+const LAST_LOGS_MAX: usize = 65_536;
 
 #[derive(Default)]
 pub(super) struct History(BTreeMap<String, BTreeMap<i32, Log>>);
@@ -64,9 +67,41 @@ impl History {
     }
 }
 
+/// The log that each client has last read on this node, over all its connections.
+///
+/// It cannot prove that an offset is old: several clients may have the same id, or one may have chosen the offset in the
+/// new log. A refusal would make such a client reset its offset, so this only leads to a warning.
+#[derive(Default)]
+pub(crate) struct LastLogs(Mutex<BTreeMap<u64, VgroupId>>);
+
+/// A user, a client id, a topic's name and a partition's index.
+pub(super) type Reading<'a> = (&'a str, &'a str, &'a str, i32);
+
+impl LastLogs {
+    /// Notes the first fetch of a connection from `vgroup`. Returns whether `offset` may come from another log.
+    pub(super) fn may_be_stale(&self, reading: Reading<'_>, vgroup: VgroupId, offset: i64) -> bool {
+        let key = BuildHasherDefault::<DefaultHasher>::default().hash_one(reading);
+        let mut logs = self.0.lock();
+        let last = logs.insert(key, vgroup);
+        if logs.len() > LAST_LOGS_MAX {
+            logs.pop_first();
+        }
+        offset > 0 && last.is_some_and(|last| last != vgroup)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_client_that_enters_a_replaced_log_after_its_start_is_reported_once() {
+        let (logs, old, new) = (LastLogs::default(), VgroupId(2), VgroupId(3));
+        let fetch = |id: &str, vgroup, offset| logs.may_be_stale(("root", id, "t", 0), vgroup, offset);
+        assert!(!fetch("a", old, 7) && !fetch("a", old, 9) && !fetch("b", old, 7));
+        assert!(!fetch("b", new, 0) && !fetch("b", new, 9) && !fetch("c", new, 9));
+        assert!(fetch("a", new, 9) && !fetch("a", new, 9));
+    }
 
     #[test]
     fn an_offset_of_a_replaced_log_is_refused_until_the_client_resets() {

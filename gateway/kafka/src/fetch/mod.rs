@@ -17,7 +17,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
@@ -29,6 +29,7 @@ use tokio::time::Instant;
 
 use self::cursor::{Cursor, Wanted};
 use self::history::History;
+pub(crate) use self::history::LastLogs;
 use self::message::{Asked, Fetch};
 use self::poll::{LongPoll, Partition};
 use self::source::{READ_BYTES_MIN, TopicSource};
@@ -52,6 +53,9 @@ pub(crate) struct Fetcher {
     /// Each with the time of the last fetch that asked for it.
     partitions: BTreeMap<Key, (Partition, Instant)>,
     history: History,
+    last_logs: Arc<LastLogs>,
+    /// The partitions that this connection has entered in `last_logs`.
+    entered: BTreeSet<Key>,
     /// Counts the fetches.
     turn: u64,
     /// Whether the client of the current fetch needs backdated markers.
@@ -70,8 +74,8 @@ enum Slot {
 }
 
 impl Fetcher {
-    pub fn new() -> Self {
-        Self::default()
+    pub fn new(last_logs: Arc<LastLogs>) -> Self {
+        Self { last_logs, ..Self::default() }
     }
 
     /// Answers Fetch or ListOffsets.
@@ -88,6 +92,7 @@ impl Fetcher {
         }
         self.delivers_markers = fetch.delivers_markers(*version, client_id);
         let slots = self.gather(client, &fetch).await;
+        self.warn_of_stale_offsets(client, client_id, &fetch, &slots);
         self.divide(fetch.max_bytes.min(RESPONSE_BYTES_MAX), memory, out);
         self.respond(*version, &fetch, &slots, client.engine.clock().now_ns() / 1_000_000, out);
         Ok(())
@@ -97,6 +102,28 @@ impl Fetcher {
     pub fn release(&mut self) {
         for (partition, _) in self.partitions.values_mut() {
             partition.cursor = Cursor::default();
+        }
+    }
+
+    fn warn_of_stale_offsets(&mut self, client: &Client, client_id: &str, fetch: &Fetch<'_>, slots: &[Slot]) {
+        let (user, mut slots) = (&*client.session.user, slots.iter());
+        for (name, partitions) in &fetch.topics {
+            for (asked, slot) in partitions.iter().zip(&mut slots) {
+                if let Slot::Read(key) = *slot
+                    && self.entered.insert(key)
+                    && self.last_logs.may_be_stale((user, client_id, *name, asked.index), key.1, asked.offset)
+                {
+                    tracing::warn!(
+                        peer = %client.peer,
+                        client_id,
+                        topic = *name,
+                        partition = asked.index,
+                        offset = asked.offset,
+                        "a Kafka consumer may skip rows, because its topic was recreated on another database: \
+                         if its offset is from the old topic, seek to the beginning"
+                    );
+                }
+            }
         }
     }
 
