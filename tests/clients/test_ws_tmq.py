@@ -297,3 +297,30 @@ def test_a_replay_returns_the_writes_of_all_vgroups_in_their_order(http, sql, ne
     assert values == list(range(12))
     assert len(vgroups) > 1
     sql(f"DROP TOPIC FORCE {name}")
+
+
+@pytest.mark.parametrize("reset", ["earliest", "none"])
+def test_expired_rows_are_counted_and_fail_one_poll_without_a_reset_policy(http, sql, db, reset):
+    sql(f"ALTER DATABASE {db} WAL_RETENTION_PERIOD 1 WAL_UNREAD_PERIOD 0")
+    socket = subscribe(http, db, offset_rest=reset)
+
+    def assigned():
+        return socket.ok("assignment", topic=db)["assignment"][0]
+
+    start = assigned()
+    socket.ok("seek", topic=db, vgroup_id=start["vgroup_id"], offset=start["begin"])
+    write(sql, db, ["a"])
+    end = assigned()["end"]
+    sql(f"FLUSH DATABASE {db}")
+
+    def has_expired():
+        sql(f"TRIM DATABASE {db} WAL")
+        return assigned()["begin"] >= end
+
+    eventually(has_expired)
+    write(sql, db, ["bb"])
+    if reset == "none":
+        assert socket.call("poll", blocking_time=30_000)["code"] & 0xFFFF == 0x4007
+    assert read_tables(socket, 1) == ["bb"]
+    skipped = f"SELECT skipped FROM information_schema.ins_subscriptions WHERE topic_name = '{db}'"
+    assert Socket(http).log_in().rows(skipped)[0][0] > 0

@@ -64,9 +64,14 @@ impl Delivery {
 
     /// Announces the first part of a message, unless the message is empty.
     pub fn start(&mut self, consumer: &Consumer, message: Message) -> Result<Option<Reply>> {
+        self.keep(consumer, message);
+        self.announce_next()
+    }
+
+    /// Keeps a message for the next poll.
+    pub fn keep(&mut self, consumer: &Consumer, message: Message) {
         // A seek may have overtaken the message.
         self.rest = consumer.is_relaying(&message).then(|| Splitter::new(message, self.format));
-        self.announce_next()
     }
 
     fn announce_next(&mut self) -> Result<Option<Reply>> {

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Consumer, Skipped};
+use client::{AutoOffsetReset, Consumer, Skipped};
 use engine::{ClientAccount, Engine};
 use futures::FutureExt as _;
-use model::Result;
+use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::watch;
@@ -82,7 +82,7 @@ impl Member {
                 None if wait > POLL_SLICE => continue,
                 None => return Ok(no_message()),
             };
-            // The protocol cannot tell the client.
+            // The protocol can tell the client only by an error, which would end a program that has chosen to go on.
             if let Some(Skipped { from, to }) = message.skipped() {
                 let (group, topic, vgroup) =
                     (&self.consumer.config().group, message.topic(), message.vgroup());
@@ -94,6 +94,16 @@ impl Member {
                     to,
                     "a WebSocket consumer passed a gap in the WAL"
                 );
+                if self.consumer.config().auto_offset_reset == AutoOffsetReset::None
+                    && !message.is_truncation()
+                {
+                    let detail = format!(
+                        "retention has deleted unread records: topic={topic} vgroup={vgroup} from={from} to={to}"
+                    );
+                    self.delivery.lock().keep(&self.consumer, message);
+                    return Err(Error::with(Code::OffsetOutOfRange, detail)
+                        .hint("poll again to continue after the gap, and raise WAL_UNREAD_PERIOD"));
+                }
             }
             if let Some(reply) = self.delivery.lock().start(&self.consumer, message)? {
                 return Ok(reply);
