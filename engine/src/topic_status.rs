@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use futures::future::BoxFuture;
 use mnode::{SubscriptionRow, TopicInfo, TopicKind};
 use model::{DataType, TopicId};
+use query::topic::Failures;
 use routing::{GroupPosition, GroupProgress};
 
 use crate::engine::Engine;
@@ -18,6 +19,7 @@ pub(crate) struct SourceStatus {
     pub dropped_columns: BTreeSet<String>,
     /// The columns of a query topic, if a type has changed since it was defined.
     pub retyped_columns: Option<Vec<(String, DataType)>>,
+    failures: Failures,
 }
 
 impl SourceStatus {
@@ -27,7 +29,7 @@ impl SourceStatus {
     }
 }
 
-/// How to fix a topic that has lost a column or tag.
+/// How to fix a topic that has lost a column or tag, or whose expressions fail.
 pub(crate) const fn remedy(topic: &TopicInfo) -> &'static str {
     match topic.kind {
         TopicKind::Query { .. } => "use RELOAD TOPIC to update its query",
@@ -35,13 +37,31 @@ pub(crate) const fn remedy(topic: &TopicInfo) -> &'static str {
     }
 }
 
-/// A warning for a topic whose table has changed since it was defined.
-pub(crate) fn note(topic: &TopicInfo, source: &SourceStatus) -> Option<String> {
+/// A warning for a topic whose table has changed since it was defined, or whose expressions have failed. A row that has
+/// failed may have values that the topic hides, so it is shown only with `shows_values`.
+pub(crate) fn note(topic: &TopicInfo, source: &SourceStatus, shows_values: bool) -> Option<String> {
     if source.is_dropped() {
         return Some("its table was dropped, so it delivers nothing more".to_owned());
     }
+    let mut parts = Vec::new();
     let columns = Vec::from_iter(source.dropped_columns.iter().map(String::as_str)).join(", ");
-    (!columns.is_empty()).then(|| format!("dropped columns read as NULL: {columns}; {}", remedy(topic)))
+    if !columns.is_empty() {
+        parts.push(format!("dropped columns read as NULL: {columns}"));
+    }
+    let Failures { in_columns, in_filter, example } = &source.failures;
+    if *in_columns > 0 {
+        parts.push(format!("expressions have failed and given NULL: failures={in_columns}"));
+    }
+    if *in_filter > 0 {
+        parts.push(format!("rows were skipped because WHERE has failed: failures={in_filter}"));
+    }
+    if source.failures.count() > 0 {
+        parts.push(match shows_values {
+            true => format!("for example, {example}"),
+            false => "the server's log has an example".to_owned(),
+        });
+    }
+    (!parts.is_empty()).then(|| format!("{}; {}", parts.join("; "), remedy(topic)))
 }
 
 /// `[{"name":"ts","type":"TIMESTAMP","length":8},...]`
@@ -90,6 +110,7 @@ impl Engine {
                         status.vgroups_with_table += usize::from(source.has_table);
                         status.dropped_columns.extend(source.dropped_columns);
                         status.retyped_columns = status.retyped_columns.take().or(source.retyped_columns);
+                        status.failures.add(source.failures);
                     }
                     Err(_) => status.vgroups_offline += 1,
                 }

@@ -367,6 +367,23 @@ async fn columns_that_a_topic_has_lost_are_named() {
     assert_eq!(note(&connection, "hot").await, None);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_on_which_a_topic_fails_is_named_and_stops_nothing() {
+    let server = Server::start();
+    let connection = children(&server, 1).await;
+    query(&connection, "RELOAD TOPIC t AS SELECT ts, v FROM d.s WHERE CAST(v AS DECIMAL(2,1)) >= 0").await;
+    spread(&connection, 8..11).await;
+    spread(&connection, 0..1).await;
+    let consumer = consumer(&connection, "g", &[("auto.offset.reset", "earliest")]);
+    consumer.subscribe(["t"]).await.expect("subscribe");
+    assert_eq!(BTreeSet::from_iter(rows(&consumer, 3).await), BTreeSet::from([0, 8, 9]));
+    let told = note(&connection, "t").await.expect("a note");
+    assert!(told.contains("WHERE failed on") && told.contains(" v=10"), "{told}");
+    query(&connection, "RELOAD TOPIC t AS SELECT ts, v FROM d.s").await;
+    assert_eq!(note(&connection, "t").await, None);
+    consumer.close().await.expect("close");
+}
+
 async fn lags(connection: &Connection, group: &str) -> Vec<Option<i64>> {
     let rows = query(connection, "SHOW SUBSCRIPTIONS").await;
     let of_group = |row: &client::Row<'_>| row.by_name::<String>("consumer_group").expect("a group") == group;

@@ -10,6 +10,7 @@ use model::{
     Version,
 };
 use query::source::{TableListRequest, TimeRange, VnodeSource};
+use query::topic::Failures;
 use serde::{Deserialize, Serialize};
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{BucketKey, CompactionProgress, FileMeta};
@@ -233,6 +234,9 @@ pub struct TopicSource {
     pub dropped_columns: Vec<String>,
     /// The columns of a query topic, if a type has changed since it was defined.
     pub retyped_columns: Option<Vec<(String, DataType)>>,
+    /// How often the topic's expressions have failed. Between nodes, it follows the reply.
+    #[serde(skip)]
+    pub failures: Failures,
 }
 
 /// What SHOW VGROUPS reports about a vnode.

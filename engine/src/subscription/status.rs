@@ -107,12 +107,13 @@ impl Engine {
         topic_status(&metadata, session, topic).ok_or_else(|| Error::with(Code::TopicNotExist, name))
     }
 
-    /// A warning if the topic's table or columns were dropped. `None` also if the vgroups do not answer in time.
+    /// A warning if the topic's table or columns were dropped, or its expressions have failed. `None` also if the
+    /// vgroups do not answer in time.
     #[inline(never)]
     pub fn topic_warning<'a>(&'a self, topic: &'a TopicStatus) -> BoxFuture<'a, Option<String>> {
         Box::pin(async move {
             let sources = timeout(STATUS_TIMEOUT, self.source_statuses(vec![topic.info.id])).await.ok()?;
-            note(&topic.info, sources.get(&topic.info.id)?)
+            note(&topic.info, sources.get(&topic.info.id)?, false)
         })
     }
 

@@ -27,12 +27,13 @@ impl Engine {
         let topics =
             catalog.topics().filter(|topic| !is_internal_topic(&topic.name)).map(|topic| topic.id).collect();
         let sources = self.source_statuses(topics).await;
+        let is_super = metadata.privileges(&session.user).is_super();
         for topic in
             metadata.show_topics(&session.user).into_iter().filter(|topic| !is_internal_topic(&topic.name))
         {
             let source =
                 catalog.topic(&topic.name).ok().and_then(|topic| Some((topic, sources.get(&topic.id)?)));
-            let note = source.and_then(|(topic, source)| note(topic, source));
+            let note = source.and_then(|(topic, source)| note(topic, source, is_super));
             let retyped = source.and_then(|(_, source)| source.retyped_columns.as_ref());
             let schema = retyped.map_or(topic.schema, |columns| {
                 schema_json(columns.iter().map(|(name, data_type)| (name.as_str(), *data_type)))

@@ -44,6 +44,7 @@ const COUNTERS: &[&str] = &[
     "tidemark_stream_errors_total",
     "tidemark_subscribe_gaps_total",
     "tidemark_subscribe_skipped_versions_total",
+    "tidemark_topic_expression_failures_total",
     "tidemark_vgroup_moves_total",
     "tidemark_wal_compression_failures_total",
     "tidemark_wal_fsync_failures_total",

@@ -6,7 +6,7 @@ use arrow::array::{Array, AsArray, BooleanArray};
 use arrow::record_batch::RecordBatch;
 use arrow_schema::SchemaRef;
 use compute::error::from_datafusion;
-use compute::expr::{evaluate, physical_expr};
+use compute::expr::physical_expr;
 use compute::session::Session;
 use compute::source::{Relation, RelationKind, ScanColumn};
 use datafusion::common::DFSchema;
@@ -18,6 +18,7 @@ use sql::ast::Expr;
 use crate::binder::scope::Role;
 use crate::binder::visit::{has_aggregate, walk};
 use crate::binder::{BindContext, Binder, Clause};
+use crate::topic::failures::{Failures, Part};
 use crate::topic::{Parsed, TopicDefinition, parse, required};
 
 /// The condition of `AS STABLE s WHERE ..`, ready to evaluate over children.
@@ -94,11 +95,12 @@ impl ChildFilter {
         self.predicate.is_none()
     }
 
-    /// Which of the children, one a row, belong to the topic. Never NULL.
-    pub fn matches(&self, children: &RecordBatch) -> Result<BooleanArray> {
+    /// Which of the children, one a row, belong to the topic. Never NULL. A child on which the condition fails does not
+    /// belong to it, and is counted in `failures`.
+    pub fn matches(&self, children: &RecordBatch, failures: &mut Failures) -> Result<BooleanArray> {
         let rows = children.num_rows();
         let Some(predicate) = &self.predicate else { return Ok(BooleanArray::from(vec![true; rows])) };
-        let mask = evaluate(predicate.as_ref(), children).map_err(from_datafusion)?;
+        let mask = failures.evaluate(Part::Filter, predicate, &self.schema, children)?;
         let mask = mask.as_boolean();
         Ok(if mask.null_count() == 0 { mask.clone() } else { arrow::compute::prep_null_mask_filter(mask) })
     }

@@ -6,7 +6,7 @@ use arrow::array::{Array as _, ArrayRef, AsArray as _, BooleanArray};
 use arrow::compute::cast;
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{DataType as Arrow, Field, Schema, SchemaRef};
-use compute::error::{catch_panic, from_datafusion};
+use compute::error::from_datafusion;
 use compute::expr::physical_expr;
 use compute::source::ScanColumn;
 use datafusion::common::DFSchema;
@@ -17,6 +17,7 @@ use sql::ast::{Expr, Query};
 
 use crate::binder::{BindContext, Binder, Clause};
 use crate::plan::name_alert_inputs;
+use crate::topic::failures::evaluate_or_null;
 use crate::topic::numbers::{Strict, strict};
 use crate::topic::query::topic_select;
 use crate::topic::{Parsed, TopicColumn, TopicDefinition, alert, parse, standard};
@@ -117,7 +118,7 @@ impl AlertCondition {
 }
 
 fn booleans(expr: &Arc<dyn PhysicalExpr>, batch: &RecordBatch) -> Result<BooleanArray> {
-    let values = catch_panic(|| standard::evaluate_or_null(expr, batch)).map_err(from_datafusion)?;
+    let values = evaluate_or_null(expr, batch, &mut |_, _| {})?;
     // The literal NULL has a type of its own.
     Ok(values.as_boolean_opt().cloned().unwrap_or_else(|| BooleanArray::new_null(batch.num_rows())))
 }

@@ -7,12 +7,14 @@
 mod alert;
 mod children;
 mod condition;
+mod failures;
 mod numbers;
 mod query;
 mod standard;
 
 pub use children::ChildFilter;
 pub use condition::{AlertCondition, AlertInput};
+pub use failures::Failures;
 pub use query::CompiledTopic;
 
 use std::sync::Arc;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
+use arrow::array::{Array, AsArray, BooleanArray};
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{DataType as Arrow, Field, Schema, SchemaRef};
-use compute::error::{catch_panic, from_datafusion};
-use compute::expr::{evaluate, physical_expr};
+use compute::error::from_datafusion;
+use compute::expr::physical_expr;
 use compute::function::{self, json};
 use compute::source::{RelationKind, ScanColumn};
 use datafusion::common::DFSchema;
@@ -21,6 +21,7 @@ use crate::binder::items::expand;
 use crate::binder::visit::any;
 use crate::binder::{BindContext, Binder, Clause};
 use crate::plan::{OutputColumn, Relations, Session, no_table, plan};
+use crate::topic::failures::{Failures, Part};
 use crate::topic::{AlertCondition, Parsed, TopicColumn, TopicDefinition, alert, parse, required, standard};
 
 /// A topic over a SELECT, ready to evaluate.
@@ -202,26 +203,32 @@ impl CompiledTopic {
 
     /// The rows of `batch` that pass, as consumers get them.
     ///
-    /// `batch` has the columns of [`Self::required`] in order; names do not matter.
-    pub fn evaluate(&self, batch: &RecordBatch) -> Result<RecordBatch> {
-        self.project(&filtered(batch, self.mask(batch)?.as_ref())?)
+    /// `batch` has the columns of [`Self::required`] in order; names do not matter. An expression that fails on a row
+    /// gives NULL, and is counted in `failures`.
+    pub fn evaluate(&self, batch: &RecordBatch, failures: &mut Failures) -> Result<RecordBatch> {
+        let mask = self.mask(batch, failures)?;
+        self.project(&filtered(batch, mask.as_ref())?, failures)
     }
 
     /// As [`Self::evaluate`], with the position in `batch` of each row that passes, in ascending order.
-    pub fn evaluate_with_positions(&self, batch: &RecordBatch) -> Result<(RecordBatch, Vec<usize>)> {
-        let mask = self.mask(batch)?;
+    pub fn evaluate_with_positions(
+        &self,
+        batch: &RecordBatch,
+        failures: &mut Failures,
+    ) -> Result<(RecordBatch, Vec<usize>)> {
+        let mask = self.mask(batch, failures)?;
         let positions = match &mask {
             Some(mask) => mask.values().set_indices().filter(|row| mask.is_valid(*row)).collect(),
             None => (0..batch.num_rows()).collect(),
         };
-        Ok((self.project(&filtered(batch, mask.as_ref())?)?, positions))
+        Ok((self.project(&filtered(batch, mask.as_ref())?, failures)?, positions))
     }
 
-    fn project(&self, passed: &RecordBatch) -> Result<RecordBatch> {
+    fn project(&self, passed: &RecordBatch, failures: &mut Failures) -> Result<RecordBatch> {
         let rows = passed.num_rows();
         let mut columns = Vec::with_capacity(self.projection.len());
         for (expr, field) in self.projection.iter().zip(self.schema.fields()) {
-            let value = self.values(expr, passed)?;
+            let value = failures.evaluate(Part::Column(field.name()), expr, &self.input, passed)?;
             let value = if value.data_type() == field.data_type() {
                 value
             } else {
@@ -234,19 +241,10 @@ impl CompiledTopic {
             .map_err(Error::internal)
     }
 
-    fn values(&self, expr: &Arc<dyn PhysicalExpr>, batch: &RecordBatch) -> Result<ArrayRef> {
-        let values = match self.definition.dialect {
-            SqlDialect::Tdengine => evaluate(expr.as_ref(), batch),
-            // A panic is a bug, and must not become NULL like the error of a row.
-            SqlDialect::Standard => catch_panic(|| standard::evaluate_or_null(expr, batch)),
-        };
-        values.map_err(from_datafusion)
-    }
-
     /// The filter's verdict on each row, or `None` if all pass.
-    fn mask(&self, batch: &RecordBatch) -> Result<Option<BooleanArray>> {
+    fn mask(&self, batch: &RecordBatch, failures: &mut Failures) -> Result<Option<BooleanArray>> {
         let Some(filter) = &self.filter else { return Ok(None) };
-        let mask = self.values(filter, batch)?;
+        let mask = failures.evaluate(Part::Filter, filter, &self.input, batch)?;
         let mask = mask.as_boolean();
         Ok((mask.null_count() > 0 || mask.true_count() < mask.len()).then(|| mask.clone()))
     }

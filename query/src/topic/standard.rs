@@ -1,18 +1,14 @@
-//! Topics in standard SQL, whose expressions can fail on a single row.
+//! Topics in standard SQL.
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, new_null_array};
-use arrow::compute::concat;
-use arrow::record_batch::RecordBatch;
 use arrow_schema::{DataType as Arrow, Field, Schema};
 use compute::error::from_datafusion;
 use compute::source::ScanColumn;
 use compute::tree::Tree as _;
+use datafusion::common::Column;
 use datafusion::common::tree_node::Transformed;
-use datafusion::common::{Column, Result as DfResult};
 use datafusion::logical_expr::{Expr, cast};
-use datafusion::physical_expr::PhysicalExpr;
 use model::Result;
 use sql::ast::StandardQuery;
 
@@ -57,20 +53,4 @@ pub(super) fn plan(
         Ok((output, over_sources(value)?))
     });
     Ok(RowQuery { filter: filter.map(over_sources).transpose()?, items: items.collect::<Result<_>>()? })
-}
-
-/// Evaluates `expr`, with NULL for each row on which it fails. An error would stop the topic at that row forever.
-///
-/// A failing batch is halved until the bad rows are found, which takes at most two evaluations for each row.
-pub(super) fn evaluate_or_null(expr: &Arc<dyn PhysicalExpr>, batch: &RecordBatch) -> DfResult<ArrayRef> {
-    let rows = batch.num_rows();
-    match expr.evaluate(batch).and_then(|values| values.into_array(rows)) {
-        Ok(values) => Ok(values),
-        Err(_) if rows <= 1 => Ok(new_null_array(&expr.data_type(batch.schema_ref())?, rows)),
-        Err(_) => {
-            let first = evaluate_or_null(expr, &batch.slice(0, rows / 2))?;
-            let second = evaluate_or_null(expr, &batch.slice(rows / 2, rows - rows / 2))?;
-            Ok(concat(&[&first, &second])?)
-        }
-    }
 }

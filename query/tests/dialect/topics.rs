@@ -8,7 +8,7 @@ use arrow::record_batch::RecordBatch;
 use model::{Code, DataType, Result, Value, Zone};
 use query::ast::TopicSource;
 use query::source::{RelationKind, ScanColumn};
-use query::topic::{ChildFilter, CompiledTopic, TopicDefinition};
+use query::topic::{ChildFilter, CompiledTopic, Failures, TopicDefinition};
 
 use crate::store::Store;
 use crate::vnode::array;
@@ -122,7 +122,7 @@ fn filters_and_projects_and_outlives_renames() {
         ScanColumn::Tag(_) => vec![Value::Int(1), Value::Int(1), Value::Int(1), Value::Int(2)],
         ScanColumn::Tbname => vec![Value::Text("d1".into()); 4],
     };
-    let rows = topic.evaluate(&batch(&topic, &values)).unwrap();
+    let rows = topic.evaluate(&batch(&topic, &values), &mut Failures::default()).unwrap();
     assert_eq!(rows.num_rows(), 1);
     assert_eq!(
         arrow::compute::cast(rows.column(0), &arrow_schema::DataType::Int64)
@@ -141,7 +141,7 @@ fn filters_and_projects_and_outlives_renames() {
         ScanColumn::Tag(_) => vec![Value::Int(1); 2],
         ScanColumn::Tbname => vec![Value::Text("d1".into()); 2],
     };
-    assert_eq!(topic.evaluate(&batch(&topic, &none)).unwrap().num_rows(), 0);
+    assert_eq!(topic.evaluate(&batch(&topic, &none), &mut Failures::default()).unwrap().num_rows(), 0);
 }
 
 #[test]
@@ -157,11 +157,43 @@ fn positions_name_the_rows_that_pass() {
     ] {
         let topic = create(&store, &format!("create topic t as select c1 from m {filter}")).unwrap();
         let input = batch(&topic, &values);
-        let (rows, positions) = topic.evaluate_with_positions(&input).unwrap();
+        let (rows, positions) = topic.evaluate_with_positions(&input, &mut Failures::default()).unwrap();
         assert_eq!(positions, expected, "{filter}");
         assert_eq!(rows.num_rows(), expected.len(), "{filter}");
-        assert_eq!(rows, topic.evaluate(&input).unwrap(), "{filter}");
+        assert_eq!(rows, topic.evaluate(&input, &mut Failures::default()).unwrap(), "{filter}");
     }
+}
+
+/// Tries every placement of values that do not fit among six rows.
+#[test]
+fn a_failing_row_is_counted_and_leaves_its_neighbours() {
+    let store = store();
+    let column = create(&store, "create topic t as select cast(c1 as decimal(2,1)) d from m").unwrap();
+    let filter =
+        create(&store, "create topic t as select c1 from m where cast(c1 as decimal(2,1)) > 0").unwrap();
+    for placement in 0..64_u32 {
+        let is_bad = |row: usize| placement & (1 << row) != 0;
+        let values = |_| Vec::from_iter((0..6).map(|row| Value::Int(if is_bad(row) { 10 } else { 1 })));
+        let (good, bad) = (Vec::from_iter((0..6).filter(|row| !is_bad(*row))), placement.count_ones());
+        let mut failures = Failures::default();
+        let rows = column.evaluate(&batch(&column, &values), &mut failures).unwrap();
+        assert_eq!(rows.num_rows(), 6);
+        assert_eq!(Vec::from_iter((0..6).filter(|row| rows.column(0).is_valid(*row))), good);
+        assert_eq!(failures.example.starts_with("column d failed on c1=10: "), bad > 0, "{failures:?}");
+        let (_, passed) = filter.evaluate_with_positions(&batch(&filter, &values), &mut failures).unwrap();
+        assert_eq!(passed, good);
+        assert_eq!((failures.in_columns, failures.in_filter), (u64::from(bad), u64::from(bad)));
+    }
+}
+
+#[test]
+fn a_child_on_which_the_condition_fails_is_counted() {
+    let filter = children(&store(), "create topic t as stable m where cast(g as decimal(2,1)) > 0").unwrap();
+    let tags = array(&[1, 10, 2].map(Value::Int), filter.schema().field(0).data_type());
+    let (tags, mut failures) =
+        (RecordBatch::try_new(filter.schema(), vec![tags]).unwrap(), Failures::default());
+    assert_eq!(filter.matches(&tags, &mut failures).unwrap(), vec![true, false, true].into());
+    assert_eq!(failures.in_filter, 1);
 }
 
 #[test]
@@ -170,7 +202,7 @@ fn filters_take_nan_for_the_greatest_value() {
     let values = [-f64::NAN, f64::NAN, f64::INFINITY, -0.0, -1.0].map(Value::Double);
     for (condition, count) in [("c2 > 1", 3), ("c2 < 0", 1), ("c2 IN (0, 5, 6, 7)", 1), ("c2 >= -c2", 4)] {
         let topic = create(&store, &format!("create topic t as select c2 from m where {condition}")).unwrap();
-        let rows = topic.evaluate(&batch(&topic, &|_| values.to_vec())).unwrap();
+        let rows = topic.evaluate(&batch(&topic, &|_| values.to_vec()), &mut Failures::default()).unwrap();
         assert_eq!(rows.num_rows(), count, "{condition}");
     }
 }
@@ -183,7 +215,9 @@ fn names_with_dots_work_in_backticks() {
     let sql = "SELECT `host.name`, MAX(d.`io.read`) FROM (SELECT * FROM disk) d WHERE `io.read` > 1 GROUP BY `host.name`";
     crate::acceptance::answer(&store, sql, serde_json::json!([["a", 5]]));
     let topic = create(&store, "create topic t as select `io.read` from disk where `io.read` > 1").unwrap();
-    let rows = topic.evaluate(&batch(&topic, &|_| vec![Value::Int(1), Value::Int(5)])).unwrap();
+    let rows = topic
+        .evaluate(&batch(&topic, &|_| vec![Value::Int(1), Value::Int(5)]), &mut Failures::default())
+        .unwrap();
     assert_eq!(rows.num_rows(), 1);
 }
 
@@ -192,7 +226,7 @@ fn passes_whole_batches_untouched() {
     let store = store();
     let topic = create(&store, "create topic t as select c1 from m where c1 > 0").unwrap();
     let input = batch(&topic, &|_| (1..=3).map(Value::Int).collect());
-    let output = topic.evaluate(&input).unwrap();
+    let output = topic.evaluate(&input, &mut Failures::default()).unwrap();
     assert_eq!(output.column(0).as_primitive::<Int32Type>().values(), &[1, 2, 3]);
     let shared =
         input.column(0).to_data().buffers()[0].as_ptr() == output.column(0).to_data().buffers()[0].as_ptr();
@@ -236,7 +270,8 @@ fn conditions_on_children() {
         tables.sort_by_key(|t| t.uid);
         let ids: Vec<_> = stable.schema.tags.iter().map(|t| t.id).collect();
         let batch = query::operator::table_batch(&tables, &ids, filter.required(), &filter.schema()).unwrap();
-        let found: Vec<bool> = filter.matches(&batch).unwrap().iter().map(|v| v.unwrap()).collect();
+        let found: Vec<bool> =
+            filter.matches(&batch, &mut Failures::default()).unwrap().iter().map(|v| v.unwrap()).collect();
         assert_eq!(found, expected, "{condition}");
         let _ = Arc::clone(&filter.schema());
     }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use model::{Code, DataType, Error, Result, SchemaVersion, TableSchema, TableUid, TopicId};
 use parking_lot::Mutex;
 use query::source::ScanColumn;
-use query::topic::{ChildFilter, CompiledTopic, TopicColumn, TopicTable};
+use query::topic::{ChildFilter, CompiledTopic, Failures, TopicColumn, TopicTable};
 
 use super::BlockSchema;
+use super::failure_log::FailureLog;
 use crate::record::{TopicDefinition, TopicKind, TopicMeta};
 use crate::state::VnodeState;
 
@@ -21,6 +22,7 @@ pub(super) struct Compiled {
     pub(super) retyped_for: Option<SchemaVersion>,
     pub(super) meta: TopicMeta,
     pub(super) source: Source,
+    pub(super) failures: Arc<FailureLog>,
 }
 
 /// What a topic reads.
@@ -102,7 +104,8 @@ impl Compiled {
             TopicKind::Query => QueryTopic::source(CompiledTopic::compile(read(definition)?)?),
         };
         let TopicDefinition { definition_version, meta, .. } = *definition;
-        Ok(Self { definition_version, retyped_for: None, meta, source })
+        let failures = Arc::new(FailureLog::new(&definition.name));
+        Ok(Self { definition_version, retyped_for: None, meta, source, failures })
     }
 
     /// Whether the topic's table is on this vnode. A query topic whose table was dropped does not advance, so that it
@@ -162,7 +165,12 @@ impl TopicCache {
         let current = match retyped {
             Some(topic) => {
                 let (retyped_for, source) = (Some(schema.version), QueryTopic::source(topic));
-                Arc::new(Compiled { retyped_for, source, ..*declared })
+                Arc::new(Compiled {
+                    retyped_for,
+                    source,
+                    failures: Arc::clone(&declared.failures),
+                    ..*declared
+                })
             }
             None => Arc::clone(&declared),
         };
@@ -210,6 +218,11 @@ impl TopicCache {
             }
             _ => Vec::new(),
         }
+    }
+
+    /// How often the expressions of this version of the definition have failed.
+    pub(crate) fn failures(&self, definition: &TopicDefinition) -> Failures {
+        self.cached(definition).map(|topic| topic.declared.failures.total()).unwrap_or_default()
     }
 
     pub(super) fn forget(&self, id: TopicId) {

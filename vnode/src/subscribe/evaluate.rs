@@ -183,7 +183,7 @@ impl Evaluator<'_> {
             return Ok(vec![false; tables.len()]);
         }
         let batch = rows::label_batch(&children, filter.required(), &filter.schema())?;
-        let verdict = filter.matches(&batch)?;
+        let verdict = self.topic.failures.record(|failures| filter.matches(&batch, failures))?;
         invariant::ensure(verdict.len() == children.len(), "a filter has a result for each table")?;
         let mut verdicts = verdict.iter();
         Ok(tables.iter().map(|table| is_child(table) && verdicts.next().flatten() == Some(true)).collect())
@@ -297,7 +297,7 @@ impl Evaluator<'_> {
             }
             rows::query_input(&query.topic, &decode()?, &tables, |uid| query.reads(uid))?
         };
-        let batch = query.topic.evaluate(&input)?;
+        let batch = self.topic.failures.record(|failures| query.topic.evaluate(&input, failures))?;
         if batch.num_rows() > 0 {
             shown.batches.push(batch);
         }

@@ -9,7 +9,8 @@
 //! between groups, `batch_builder` builds batches, and `read_tracker` tracks lag, gaps and corruption. `unread` finds
 //! a group's next message without a reader, and `hidden` remembers what it has passed. `backlog` tells
 //! whether a group has drained the parent of a split. `snapshot` delivers the stored data before the WAL, and
-//! `since` finds the version for a write time. `numbered` reads by row number instead of by version.
+//! `since` finds the version for a write time. `numbered` reads by row number instead of by version. `failure_log`
+//! reports the rows on which an expression has failed.
 
 mod backlog;
 mod batch_builder;
@@ -18,6 +19,7 @@ mod compiled;
 mod core;
 mod counters;
 mod evaluate;
+mod failure_log;
 mod hidden;
 mod json;
 mod meta;

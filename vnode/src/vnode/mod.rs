@@ -553,6 +553,13 @@ impl Vnode {
         found.unwrap_or_default()
     }
 
+    /// How often the expressions of a topic have failed on this replica, since it was opened or the topic was reloaded.
+    #[must_use]
+    pub fn failures_of(&self, topic: TopicId) -> query::topic::Failures {
+        let state = self.replica.state.read();
+        state.topics.get(topic).map(|definition| self.topics.failures(definition)).unwrap_or_default()
+    }
+
     /// The columns of a query topic, if MODIFY COLUMN has changed a type since it was defined.
     #[must_use]
     pub fn retyped_columns_of(&self, topic: TopicId) -> Option<Vec<(String, model::DataType)>> {

@@ -235,6 +235,7 @@ impl VnodeClient for LocalVnode {
             has_table: vnode.has_table_of(topic),
             dropped_columns: vnode.dropped_columns_of(topic),
             retyped_columns: vnode.retyped_columns_of(topic),
+            failures: vnode.failures_of(topic),
         };
         Ok(topics.iter().map(source).collect())
     }

@@ -9,7 +9,7 @@ use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use model::{Code, DataType, Result, SqlDialect};
 use query::ast::{Statement, TopicSource};
 use query::source::ScanColumn;
-use query::topic::{ChildFilter, CompiledTopic, TopicDefinition};
+use query::topic::{ChildFilter, CompiledTopic, Failures, TopicDefinition};
 
 use super::{lines, store};
 use crate::store::{Layout, Store};
@@ -34,6 +34,10 @@ fn stored(definition: &TopicDefinition) -> TopicDefinition {
 
 /// What the topic delivers of five rows.
 fn deliver(topic: &CompiledTopic) -> String {
+    deliver_counting(topic, &mut Failures::default())
+}
+
+fn deliver_counting(topic: &CompiledTopic, failures: &mut Failures) -> String {
     let values = |column: &ScanColumn| -> ArrayRef {
         let (ScanColumn::Column(id) | ScanColumn::Tag(id)) = column else {
             return Arc::new(DictionaryArray::<Int32Type>::from_iter(["1", "1", "x", "2", "2"]));
@@ -51,7 +55,7 @@ fn deliver(topic: &CompiledTopic) -> String {
     let columns = columns.map(|(column, field)| cast(&values(column), field.data_type()).unwrap()).collect();
     let options = RecordBatchOptions::new().with_row_count(Some(5));
     let batch = RecordBatch::try_new_with_options(schema, columns, &options).unwrap();
-    lines(&topic.evaluate(&batch).unwrap()).join(";")
+    lines(&topic.evaluate(&batch, failures).unwrap()).join(";")
 }
 
 #[track_caller]
@@ -98,6 +102,23 @@ fn a_failing_expression_is_null_for_its_row_only() {
 }
 
 #[test]
+fn failures_are_counted_and_name_their_row() {
+    let store = store("UTC", Layout::Local);
+    for (select, counts, example) in [
+        ("i FROM m", (0, 0), ""),
+        ("10 / i AS q FROM m", (1, 0), "column q failed on i=0: "),
+        ("tbname::int AS n FROM m", (1, 0), "column n failed on tbname=x: "),
+        ("s::int FROM m WHERE 10 / i > 1", (2, 1), "WHERE failed on "),
+    ] {
+        let topic = create(&store, &format!("CREATE TOPIC x AS SELECT {select}")).unwrap();
+        let mut failures = Failures::default();
+        deliver_counting(&topic, &mut failures);
+        assert_eq!((failures.in_columns, failures.in_filter), counts, "{select}");
+        assert!(failures.example.starts_with(example), "{select}: {}", failures.example);
+    }
+}
+
+#[test]
 fn reloading_keeps_names_and_types() {
     let store = store("UTC", Layout::Local);
     let topic = create(&store, "RELOAD TOPIC x AS SELECT * FROM m").unwrap();
@@ -139,7 +160,7 @@ fn a_stable_topic_keeps_its_quoted_identifiers() {
         ChildFilter::create_in(store.dialect, filter.as_ref(), sql, &relation, &store.session).unwrap();
     let filter = ChildFilter::compile(stored(filter.definition())).unwrap();
     let tags = RecordBatch::try_new(filter.schema(), vec![Arc::new(Int32Array::from(vec![1, 2]))]).unwrap();
-    assert_eq!(filter.matches(&tags).unwrap(), vec![false, true].into());
+    assert_eq!(filter.matches(&tags, &mut Failures::default()).unwrap(), vec![false, true].into());
 }
 
 #[test]

@@ -169,7 +169,7 @@ impl<'a> Collector<'a> {
         let Some(mut chunk) = self.chunk.take() else { return Ok(()) };
         let (block, count) = (chunk.take_block()?, chunk.numbers.len());
         let rows = match &self.evaluator.topic.source {
-            Source::Query(query) => chunk.select(query, &block)?,
+            Source::Query(query) => chunk.select(&self.evaluator, query, &block)?,
             Source::Stable { .. } | Source::Database => chunk.filter_tables(&self.evaluator, &block)?,
         };
         let Chunk { numbers, received_ns, .. } = chunk;
@@ -229,7 +229,12 @@ impl Chunk {
     }
 
     /// Runs a topic's query, and keeps the numbers of its output.
-    fn select(&mut self, query: &QueryTopic, block: &RowBlock) -> Result<Option<Block>> {
+    fn select(
+        &mut self,
+        evaluator: &Evaluator<'_>,
+        query: &QueryTopic,
+        block: &RowBlock,
+    ) -> Result<Option<Block>> {
         let runs = run_rows(block).zip(&self.tables);
         let read = runs.filter(|((uid, _), table)| table.is_some() && query.reads(*uid));
         let read: Vec<_> = read.map(|((_, rows), _)| rows).collect();
@@ -238,7 +243,10 @@ impl Chunk {
             return Ok(None);
         }
         let input = rows::query_input(&query.topic, block, &self.tables, |uid| query.reads(uid))?;
-        let (batch, positions) = query.topic.evaluate_with_positions(&input)?;
+        let (batch, positions) = evaluator
+            .topic
+            .failures
+            .record(|failures| query.topic.evaluate_with_positions(&input, failures))?;
         self.keep(positions.into_iter())?;
         let values = Values::Columns(batch.columns().to_vec());
         let rows = Block { tables: Tables::default(), schema: Arc::clone(&self.schema), values };

@@ -302,7 +302,7 @@ fn evaluate(view: &View, block: &RowBlock, block_schema: &Arc<BlockSchema>) -> R
     }
     if let Source::Query(query) = &view.topic.source {
         let input = rows::query_input(&query.topic, block, &tables, |uid| query.reads(uid))?;
-        write.batches.push(query.topic.evaluate(&input)?);
+        write.batches.push(view.topic.failures.record(|failures| query.topic.evaluate(&input, failures))?);
         return Ok(write);
     }
     let (mut part, mut start) = (RunSelection::default(), 0);

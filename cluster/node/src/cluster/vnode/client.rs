@@ -34,7 +34,7 @@ use super::request::Call;
 use super::router::no_vgroup;
 use super::row_reader::ClusterRowReader;
 use super::service::{catch_up, inspect_bucket};
-use super::{compaction, migration, remote_sizes};
+use super::{compaction, migration, remote_sizes, topic_failures};
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, decode, encode};
 use crate::local::vnode_client::LocalVnode;
@@ -277,8 +277,15 @@ impl VnodeClient for ClusterVnode {
     }
 
     async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.topic_sources(topics).await };
-        self.report(self.on_leader(|| Ok(Call::TopicSources(topics.to_vec())), local)).await
+        let attempt = |leader| async move {
+            if leader == self.peers.id() {
+                self.vnodes.client(self.vgroup)?.topic_sources(topics).await
+            } else {
+                let call = Call::TopicSources(topics.to_vec());
+                topic_failures::decode_sources(&self.exchange(leader, &call).await?)
+            }
+        };
+        self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
     }
 
     async fn misfits(&self, check: &model::TypeCheck) -> Result<Vec<model::ColumnId>> {

@@ -18,6 +18,7 @@ mod router;
 mod row_reader;
 mod row_stream;
 mod service;
+mod topic_failures;
 mod topic_stream;
 mod write_queue;
 mod write_stream;

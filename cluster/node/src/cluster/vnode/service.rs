@@ -15,7 +15,7 @@ use vnode::store::BucketKey;
 use super::failover::Messages;
 use super::request::{Call, Open};
 use super::write_stream::Fences;
-use super::{compaction, remote_sizes, row_stream, topic_stream, write_stream};
+use super::{compaction, remote_sizes, row_stream, topic_failures, topic_stream, write_stream};
 use crate::cluster::wire::{PeerHandler, decode, encode};
 use crate::local::scratch::blocking;
 use crate::local::vnode_client::LocalVnode;
@@ -70,7 +70,9 @@ impl PeerHandler for VnodeService {
             Call::RowOffsets { group, topics } => encode(&vnode.row_offsets(&group, &topics).await?),
             Call::Progress(groups) => encode(&vnode.progress(groups).await?),
             Call::UnreadHolds => encode(&vnode.unread_holds().await?),
-            Call::TopicSources(topics) => encode(&vnode.topic_sources(&topics).await?),
+            Call::TopicSources(topics) => {
+                topic_failures::encode_sources(&vnode.topic_sources(&topics).await?)
+            }
             Call::HasTopicTable(topic) => encode(&vnode.has_topic_table(topic).await?),
             Call::Misfits(check) => encode(&vnode.misfits(&check).await?),
             Call::LogEnd => encode(&vnode.log_end().await?),
