@@ -10,7 +10,7 @@ use crate::cursor::Block;
 use crate::format::record::{BlockType, HEADER_BYTES, RecordHeader, body_crc};
 use crate::format::{ALIGN, block_bytes};
 use crate::record::NewRecord;
-use crate::{SchemaKey, Version};
+use crate::{SchemaKey, Version, jump};
 
 /// Bodies up to this size are copied next to their headers. Larger ones are written without a copy.
 const COPY_BYTES_MAX: usize = 4096;
@@ -57,7 +57,12 @@ impl Batch {
                 }
             }
             let block_type = BlockType::Record { term: record.term, kind: record.kind, flags: record.flags };
-            self.push(&mut position, block_type, record.time_ns, &record.body);
+            if let Some(versions) = jump::length(record) {
+                position.version = Version(position.version.0.saturating_add(versions));
+                self.push(&mut position, block_type, record.time_ns, &Bytes::new());
+            } else {
+                self.push(&mut position, block_type, record.time_ns, &record.body);
+            }
             position.version = position.version.next();
         }
     }

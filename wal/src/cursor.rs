@@ -132,7 +132,7 @@ impl Cursor {
         if self.at.chain.is_some_and(|chain| chain != header.chain) {
             return Err(ReadError::Invalid(Fault::Chain));
         }
-        if self.at.version.is_some_and(|version| version != header.version) {
+        if self.at.version.is_some_and(|version| version != header.version && !header.jumps_over(version)) {
             return Err(ReadError::Invalid(Fault::Version));
         }
         if header.block_bytes() > limit - offset {

@@ -7,7 +7,7 @@ use crate::error::{Result, WalError};
 use crate::format::marker::EndMarker;
 use crate::format::segment::file_name;
 use crate::rewind::end_before;
-use crate::{NewRecord, Reader, SchemaBlock, SchemaKey, Version, Wal, retained};
+use crate::{NewRecord, Reader, SchemaBlock, SchemaKey, Version, Wal, jump, retained};
 
 /// Reads records in the form in which another log can append them.
 ///
@@ -27,6 +27,7 @@ impl CopyReader {
     /// # Errors
     /// As [`Reader::next`].
     pub fn next_record(&mut self) -> Result<Option<NewRecord>> {
+        let at = self.reader.position();
         let Some(record) = self.reader.next()? else { return Ok(None) };
         if self.segment.replace(record.segment_first()) != Some(record.segment_first()) {
             self.schemas = record.segment.with_index(crate::index::Index::schemas_by_offset)?.into();
@@ -36,7 +37,7 @@ impl CopyReader {
             schemas.extend(record.schema(key)?.map(|bytes| SchemaBlock { key, bytes }));
         }
         let (term, time_ns, kind, flags) = (record.term, record.time_ns, record.kind, record.flags);
-        Ok(Some(NewRecord { term, time_ns, kind, flags, body: record.body, schemas }))
+        Ok(Some(NewRecord { term, time_ns, kind, flags, body: jump::body_to_copy(&record, at), schemas }))
     }
 }
 

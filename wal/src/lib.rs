@@ -16,7 +16,7 @@
 //! 1. `fuzz`, `scrub`, `exported`, `dump`, `last`, `verify`, [`repair`], `find`: tools that work on a log's files without opening it.
 //! 2. `compress`, `export`, `padding`, `rewind`, `log`: the methods of [`Wal`].
 //! 3. `open`, `suspect`, `scan`: recovery.
-//! 4. `time`, `reader`, `writer`, `reservation`, `batch`, `shared`: the two sides of an open log, and what they share.
+//! 4. `time`, `reader`, `writer`, `reservation`, `batch`, `jump`, `shared`: the two sides of an open log, and what they share.
 //! 5. `retention`, `retained`, `marker`: which segments the log must have.
 //! 6. `record`, `segment`, `index`, `cursor`, `content`: one segment.
 //! 7. `options`, `error`, [`disk`], `format`: settings, files and bytes.
@@ -68,6 +68,9 @@ mod format;
 #[doc(hidden)]
 pub mod fuzz;
 mod index;
+mod jump;
+mod jump;
+mod jump;
 mod last;
 mod log;
 mod marker;

@@ -4,15 +4,18 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use model::backup::RESTORED_VERSION_MIN;
 
 use crate::error::Result;
 use crate::format::marker::EndMarker;
 use crate::log::Wal;
 use crate::reservation::VERSIONS_MAX;
-use crate::{Kind, NewRecord, Version};
+use crate::{Kind, NewRecord, Version, jump};
 
 /// Padded ranges that the `end` file remembers. Older ones read as plain no-op records.
 const PADDED_RANGES_MAX: usize = 256;
+/// Longer padding of a restored log is not written out, and ends with a [jump].
+const WRITTEN_MAX: u64 = 1 << 20;
 
 impl Wal {
     /// Stops reserving versions and cancels pending padding. Use it for a replicated log: its records are durable
@@ -53,6 +56,12 @@ impl Wal {
         let time_ns = writer.last.map_or(now_ns, |last| last.time_ns);
         let noop =
             NewRecord { term, time_ns, kind: Kind::Noop, flags: 0, body: Bytes::new(), schemas: vec![] };
+        // Only a restored log has such versions, and release 0.3.0 never opens or replicates one.
+        if unpadded.end >= RESTORED_VERSION_MIN && is_long(&unpadded) {
+            let first = NewRecord { body: std::mem::take(&mut note), ..noop.clone() };
+            let last = jump::over(unpadded.end.0 - unpadded.start.0 - 2, term, time_ns);
+            self.append_locked(&mut writer, unpadded.start, &[first, last], now_ns)?;
+        }
         while self.shared.next() < unpadded.end {
             let count = (unpadded.end.0 - self.shared.next().0).min(VERSIONS_MAX);
             let records: Vec<_> =
@@ -63,7 +72,7 @@ impl Wal {
     }
 
     /// [Pads](Self::pad) the log up to `next`, regardless of the reservation. Use it for a restored log whose original
-    /// continued after the backup.
+    /// continued after the backup. From [`RESTORED_VERSION_MIN`] on, long padding takes only two records.
     ///
     /// # Errors
     /// As [`pad`](Self::pad).
@@ -107,5 +116,13 @@ fn add_padding(padding: &mut Vec<Range<Version>>, mut new: Range<Version>) {
         new.start = new.start.min(old.start);
     }
     padding.push(new);
-    padding.drain(..padding.len().saturating_sub(PADDED_RANGES_MAX));
+    while padding.len() > PADDED_RANGES_MAX {
+        // The padding of a restore stays longest, because it would count as lag.
+        let short = padding.iter().take(PADDED_RANGES_MAX).position(|range| !is_long(range));
+        padding.remove(short.unwrap_or(0));
+    }
+}
+
+fn is_long(range: &Range<Version>) -> bool {
+    range.end.0.saturating_sub(range.start.0) > WRITTEN_MAX
 }

@@ -165,7 +165,8 @@ impl Reader {
         }
     }
 
-    /// The next record, or `None` at the end of the log. Blocks only for disk reads.
+    /// The next record, or `None` at the end of the log. Blocks only for disk reads. Within the padding of a
+    /// [restore](crate::Wal::pad_to), it is the padding's last record, whose version is beyond the position.
     ///
     /// # Errors
     /// [`WalError::Purged`] if retention has deleted the version; I/O errors; damage; a record kind of a later release.
@@ -225,11 +226,13 @@ impl Reader {
             let Some(block) = block else { continue }; // truncated meanwhile: retry
             match block.header.block_type {
                 BlockType::Unknown(kind) => return Err(position.segment.unknown_kind(&block, kind)),
-                BlockType::Record { .. } if block.header.version == self.at => {
+                BlockType::Record { .. }
+                    if block.header.version == self.at || block.header.jumps_over(self.at) =>
+                {
                     let taken = take(&mut position, &block, limit)?;
                     position.cursor.skip(&block);
                     self.position = Some(position);
-                    self.at = self.at.next();
+                    self.at = block.header.version.next();
                     return Ok(taken);
                 }
                 BlockType::Record { .. } | BlockType::Schema(_) => position.cursor.skip(&block),

@@ -16,7 +16,7 @@ use crate::segment::Segment;
 use crate::shared::Shared;
 use crate::sync_queue::SyncPermit;
 use crate::writer::{End, Tail, Writer, open_for_writing};
-use crate::{LastRecord, Version};
+use crate::{LastRecord, Version, jump};
 
 impl Wal {
     /// Removes all versions from `from` on. Durable when it returns.
@@ -99,7 +99,7 @@ impl Wal {
     /// which ones a record needs.
     fn read_back(&self, from: Version) -> Result<Vec<NewRecord>> {
         let mut reader = self.reader(from);
-        let mut records = Vec::new();
+        let (mut records, mut at) = (Vec::new(), from);
         while let Some(record) = reader.next()? {
             let mut schemas = Vec::new();
             if records.is_empty() {
@@ -108,7 +108,15 @@ impl Wal {
                 }
             }
             let (term, time_ns, kind, flags) = (record.term, record.time_ns, record.kind, record.flags);
-            records.push(NewRecord { term, time_ns, kind, flags, body: record.body, schemas });
+            records.push(NewRecord {
+                term,
+                time_ns,
+                kind,
+                flags,
+                body: jump::body_to_copy(&record, at),
+                schemas,
+            });
+            at = reader.position();
         }
         Ok(records)
     }

@@ -68,7 +68,7 @@ impl WalReader {
                 let mut reader = self.reader(segment.version_before_time(time_ns)?);
                 let mut found = reader.position();
                 while found < end && reader.next_identity()?.is_some_and(|record| record.time_ns < time_ns) {
-                    found = found.next();
+                    found = reader.position();
                 }
                 if index == 0 || !may_fall || found > segment.first() {
                     return Ok(found);

@@ -35,8 +35,6 @@ impl Context<'_> {
 pub(crate) struct OpenContext<'a> {
     /// All zeros in a validation or a connection check.
     pub id: IntegrationId,
-    /// 0 in a validation or a connection check.
-    pub revision: u64,
     pub name: &'a str,
     pub service_id: &'a str,
     pub settings: &'a Settings,

@@ -5,10 +5,40 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClockHistory, Code, Error, Result};
+use crate::{ClockHistory, Code, Error, Result, Version};
 
 /// The group number of the mnode. Every other number is a vgroup.
 pub const MNODE_GROUP: u32 = 1;
+
+/// No vgroup reaches this version without a restore. The bits from this one up hold the day of the last restore.
+pub const RESTORED_VERSION_MIN: Version = Version(1 << 40);
+/// Days count from 2026, so that versions are exact as JSON numbers until 2048.
+const FIRST_DAY_S: i64 = 1_767_225_600;
+const DAY_S: u64 = 86_400;
+/// A later restore on the same day jumps further by this many versions per second.
+const JUMP_VERSIONS_PER_S: u64 = 1 << 14;
+
+/// The part of `version` without the day of a restore. It keeps rising across restores, and has 40 bits.
+#[must_use]
+pub const fn version_without_day(version: Version) -> u64 {
+    version.0 % RESTORED_VERSION_MIN.0
+}
+
+/// The lowest version at which any vgroup continues after a restore at `restored_ns`.
+#[must_use]
+pub fn version_of_restore(restored_ns: i64) -> Version {
+    let time_s = u64::try_from(restored_ns / 1_000_000_000 - FIRST_DAY_S).unwrap_or(0);
+    Version((time_s / DAY_S + 1) * RESTORED_VERSION_MIN.0 + time_s % DAY_S * JUMP_VERSIONS_PER_S)
+}
+
+/// Where a vgroup continues after a restore at `restored_ns`, if it is known to have used the versions below `used_next`.
+#[must_use]
+pub fn version_after_restore(used_next: Version, restored_ns: i64) -> Version {
+    let (by_time, used) = (version_of_restore(restored_ns), version_without_day(used_next));
+    let time_of_day = version_without_day(by_time);
+    let day = (by_time.0 - time_of_day).max((used_next.0 - used).saturating_add(RESTORED_VERSION_MIN.0));
+    Version(day.saturating_add(used + time_of_day))
+}
 
 /// The directory of a group's files, relative to the data directory.
 #[must_use]

@@ -32,7 +32,7 @@ fn assignment(revoked: &[u32], hand_over: Option<u64>, offline: &[u32]) -> v1::A
         offline: offline.collect(),
         ..Default::default()
     };
-    v1::Assignment { consumer_epoch: 1, ready: true, topics: vec![topic], has_history: true }
+    v1::Assignment { consumer_epoch: 1, ready: true, topics: vec![topic], has_history: true, origin_ns: 0 }
 }
 
 fn revoke(rig: &mut Rig, revoked: &[u32], hand_over: Option<u64>) {

@@ -209,6 +209,7 @@ impl Message {
 
     /// Returns the consumer lag: the number of WAL versions after this message when it was sent. It is at least 1 in
     /// a snapshot.
+    /// It includes the versions that a crash or a restore has skipped.
     #[must_use]
     pub fn lag(&self) -> u64 {
         self.log_end.saturating_sub(self.next).max(self.is_snapshot().into())

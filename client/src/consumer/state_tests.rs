@@ -86,7 +86,9 @@ impl Rig {
             ..Default::default()
         };
         let topics = topics.iter().map(topic).collect();
-        self.state.assign(v1::Assignment { consumer_epoch: 1, ready, topics, has_history: true }).unwrap();
+        self.state
+            .assign(v1::Assignment { consumer_epoch: 1, ready, topics, has_history: true, origin_ns: 0 })
+            .unwrap();
         self.pump();
     }
 
@@ -810,5 +812,17 @@ fn a_fault_of_the_cold_store_is_reported_and_fails_no_poll() {
         let mut rig = Rig::reading(settings(), &[2]);
         assert!(rig.event_reports_offline(2, Event::Fault(Error::of(code))), "{code:?}");
         assert!(rig.poll().is_none(), "{code:?}");
+    }
+}
+
+#[test]
+fn one_poll_reports_that_the_server_was_restored() {
+    let mut rig = Rig::reading(settings(), &[2]);
+    for (origin_ns, is_reported) in [(5, false), (5, false), (0, false), (9, true), (9, false)] {
+        let topics = vec![v1::AssignedTopic { id: TOPIC, name: "t".into(), ..Default::default() }];
+        rig.state.assign(v1::Assignment { ready: true, topics, origin_ns, ..Default::default() }).unwrap();
+        let code = rig.poll_full().1.err().map(|error| error.code());
+        assert_eq!(code, is_reported.then_some(Code::OffsetOutOfRange));
+        assert!(rig.poll().is_none());
     }
 }

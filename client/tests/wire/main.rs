@@ -171,8 +171,13 @@ impl Subscription for Fake {
             vgroups: vec![v1::AssignedVgroup { vgroup: VGROUP, epoch: 1, revoked: false }],
             ..Default::default()
         };
-        let first =
-            v1::Assignment { consumer_epoch: 1, ready: true, topics: vec![topic], has_history: false };
+        let first = v1::Assignment {
+            consumer_epoch: 1,
+            ready: true,
+            topics: vec![topic],
+            has_history: false,
+            origin_ns: 0,
+        };
         // The assignment, then the end of the membership.
         let gone = async move {
             while disk.lock().members.contains(&consumer) {

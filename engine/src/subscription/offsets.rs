@@ -103,6 +103,10 @@ pub(super) async fn fetch(
         .router
         .scatter(parts, |vnode, topics| async move { vnode.offsets(group, &topics).await })
         .await;
-    let offsets = offsets.into_iter().zip(since).map(|(offsets, since)| Ok(wire::offsets(offsets?, since)));
+    let restored_ns = metadata.restored_ns();
+    let offsets = offsets
+        .into_iter()
+        .zip(since)
+        .map(|(offsets, since)| Ok(wire::offsets(offsets?, since, restored_ns)));
     Ok(v1::OffsetsResponse { offsets: offsets.collect::<Result<_>>()? })
 }

@@ -87,7 +87,11 @@ impl SubscriptionService for Subscriptions {
         let assignments = futures::stream::try_unfold(merged, |mut merged| async move {
             merged.try_next().await.map(|next| next.map(|assignment| (assignment, merged)))
         });
-        Ok(assignments.map_ok(move |assignment| wire::assignment(&cache.catalog(), &assignment)).boxed())
+        Ok(assignments
+            .map_ok(move |assignment| {
+                wire::assignment(&cache.catalog(), &assignment, cache.metadata().origin_ns())
+            })
+            .boxed())
     }
 
     async fn consume(

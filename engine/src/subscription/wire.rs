@@ -67,7 +67,7 @@ pub(super) fn snapshot_commit(offset: &v1::CommitOffset) -> Result<Option<Snapsh
     Ok(cursor(&offset.snapshot)?.map(SnapshotCommit::At))
 }
 
-pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>) -> v1::Offsets {
+pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>, restored_ns: Option<i64>) -> v1::Offsets {
     let GroupOffsets { committed, log_first, log_end, snapshot, .. } = offsets;
     v1::Offsets {
         committed: committed.map(|version| version.0),
@@ -80,6 +80,11 @@ pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>) -> v1::Offset
         snapshot_version: snapshot.map_or(0, |snapshot| snapshot.version.0),
         snapshot_is_unread: snapshot.is_some_and(|snapshot| snapshot.is_unread),
         stables_digest: snapshot.map_or(0, |snapshot| snapshot.stables_digest),
+        // A vgroup that was created later has not jumped.
+        restore_version: restored_ns
+            .map(model::backup::version_of_restore)
+            .filter(|at| *at <= log_end)
+            .map(|at| at.0),
     }
 }
 
@@ -99,7 +104,11 @@ pub(super) fn position_report(offset_reset: OffsetReset, progress: &v1::Progress
 }
 
 /// A consumer's assignment, as its watch sends it.
-pub(super) fn assignment(catalog: &Catalog, assignment: &ConsumerAssignment) -> v1::Assignment {
+pub(super) fn assignment(
+    catalog: &Catalog,
+    assignment: &ConsumerAssignment,
+    origin_ns: i64,
+) -> v1::Assignment {
     let topics = assignment.topics.iter().map(|assigned| {
         let topic = &assigned.topic;
         let kind = match topic.kind {
@@ -135,6 +144,7 @@ pub(super) fn assignment(catalog: &Catalog, assignment: &ConsumerAssignment) -> 
         ready: assignment.state == ConsumerState::Ready,
         topics: topics.collect(),
         has_history: true,
+        origin_ns,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::integration::{Direction, SinkType, StartOffset};
+use model::integration::{Direction, StartOffset};
 use model::{ClusterLevel, DatabaseInfo, Epoch, Version, VgroupId};
 
 use super::{Cluster, IntentKind, MnodeState, ROOT, SweepToken};
@@ -15,9 +15,6 @@ const VERSION_GAP: u64 = 1 << 24;
 /// A vgroup whose clock was behind the mnode's may hold super tables and topics that this state does not know. Their ids
 /// are skipped, so the vgroup drops them when it is opened.
 const ID_GAP: u64 = 1_000;
-/// The bits of a PostgreSQL integration's revision above these hold the time of the last restore, in milliseconds. The sink
-/// keeps its positions under that time, because those of the original can be ahead of the restored WAL.
-const REVISION_BITS: u32 = 20;
 
 /// What a restore has changed that the user must know about.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -102,10 +99,6 @@ impl MnodeState {
                 names.push(integration.name.clone());
             }
             integration.revision = integration.revision.saturating_add(1);
-            if integration.sink == SinkType::Postgresql {
-                let earliest_ms = (integration.revision >> REVISION_BITS) + 1;
-                integration.revision = u64::try_from(now_ms).unwrap_or(0).max(earliest_ms) << REVISION_BITS;
-            }
             limit_starts(&mut integration.start, ends);
         }
         names

@@ -7,7 +7,35 @@ use client::{Code, ConnectOptions, Connection};
 use futures::TryStreamExt as _;
 
 use super::restored::{Backups, consume, prepare, stored, write};
-use crate::support::{Server, connect, query, wait_for};
+use crate::support::{Server, connect, query, tidemark, wait_for};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replication_from_a_restored_source_stops_until_the_loss_is_accepted() {
+    let (server, target, backups) = (Server::start(), Server::start(), Backups::new());
+    let replicate = |from: &Server, flags: &[&str]| {
+        let mut command = tidemark();
+        command.args(["replicate", "--from", from.address(), "--to", target.address()]);
+        let output = command.args(["--topic", "whole", "--until-end"]).args(flags).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stderr);
+        (output.status.success(), text.contains("the source was restored"))
+    };
+    let connection = connect(&server).await;
+    prepare(&server, "VGROUPS 2");
+    server.sql("CREATE TOPIC whole WITH META AS DATABASE d");
+    write(&connection, 0..10).await;
+    assert_eq!(replicate(&server, &[]), (true, false));
+    backups.take(&server);
+    write(&connection, 10..20).await;
+    assert_eq!(replicate(&server, &[]), (true, false));
+
+    let (restored, _) = backups.restore(None);
+    write(&connect(&restored).await, 20..30).await;
+    assert_eq!(replicate(&restored, &[]), (false, true));
+    assert_eq!(replicate(&restored, &[]), (false, true));
+    assert_eq!(replicate(&restored, &["--accept-loss"]), (true, true));
+    assert_eq!(replicate(&restored, &[]), (true, false));
+    assert_eq!(query(&connect(&target).await, "SELECT v FROM d.m").await.iter().count(), 30);
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn data_catalog_and_offsets_come_back_without_the_consumers() {

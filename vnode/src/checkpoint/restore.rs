@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::backup::version_after_restore;
 use model::{Code, DatabaseInfo, Epoch, Error, Result, StableInfo, Version, VgroupId};
 use parking_lot::RwLock;
 use raft::{RestoreSource, RestoredLog};
@@ -18,10 +19,6 @@ use crate::store::VnodeMemory;
 
 /// The replay flushes whenever its rows approach this size.
 const MEMORY_BYTES: usize = 512 << 20;
-/// Padding for the versions that the original used after its last backup. It takes 1 MiB.
-const PADDING_MIN: u64 = 1 << 14;
-/// The most padding for versions that later backups show to be used. It takes 64 MiB.
-const PADDING_MAX: u64 = 1 << 20;
 /// The least jump of the row numbers. It covers this many crashes of the original after its last restored record.
 const JUMP_ROWS_MIN: u64 = 256 * JUMP_ROWS;
 /// The jump also grows with the age of that record, faster than a vgroup takes rows.
@@ -89,11 +86,10 @@ pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<RestoredV
         state.apply_record(appended.version, appended.time_ns, Kind::Offset, &body);
     }
     let end = log.next_version();
-    let padding = used_next.0.saturating_sub(end.0).min(PADDING_MAX) + PADDING_MIN;
     let received_ns = state.received_ns();
     let age_s = u64::try_from(source.now_ns.saturating_sub(received_ns) / 1_000_000_000).unwrap_or(0);
     let jump = state.jump_by(JUMP_ROWS_MIN + JUMP_ROWS_PER_S * age_s.min(AGE_S_MAX));
-    log.pad_to(Version(end.0.saturating_add(padding)), jump.clone())?;
+    log.pad_to(version_after_restore(end.max(*used_next), source.now_ns), jump.clone())?;
     state.apply_record(end, received_ns, Kind::Noop, &jump);
     remove_owners(&mut state, &log, *epoch)?;
     let header = Header {

@@ -204,6 +204,8 @@ async fn a_restore_jumps_further_the_older_its_backup_is() {
 
         let vnode = try_open(dir.path(), &Arc::new(ManualClock::at(now_ns)), database(1)).await.unwrap();
         nexts.push(vnode.next_row());
+        let padding = vnode.replica.group.log().padding_at(Version(1 << 39)).unwrap();
+        assert_eq!(padding.end, model::backup::version_after_restore(padding.start, now_ns));
         write_each(&vnode, 7..9).await;
         // This reader had passed rows that the backup lacks, and a crash of the original.
         assert_eq!(values_from(&vnode, JUMP_ROWS + 500).await.0, [7, 8]);

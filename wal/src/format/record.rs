@@ -8,6 +8,9 @@ const _: () = assert!(HEADER_BYTES == ALIGN);
 
 pub(crate) const MAGIC: u32 = u32::from_le_bytes(*b"TWR1");
 
+/// The flags of a no-op whose version may be beyond the next one.
+pub(crate) const JUMP_FLAGS: u8 = 0x80;
+
 const AT_BODY_LEN: usize = 4;
 const AT_BODY_CRC: usize = 8;
 const AT_CHAIN: usize = 12;
@@ -145,6 +148,12 @@ pub(crate) enum BadRecord {
 }
 
 impl RecordHeader {
+    /// Whether this is a jump over `version`, provided that all earlier blocks are below `version`.
+    pub(crate) fn jumps_over(&self, version: Version) -> bool {
+        self.version > version
+            && matches!(self.block_type, BlockType::Record { kind: Kind::Noop, flags: JUMP_FLAGS, .. })
+    }
+
     pub(crate) fn encode(&self, seed: u32) -> EncodedHeader {
         let mut out = Fields([0; HEADER_BYTES]);
         out.put_u32(0, MAGIC);

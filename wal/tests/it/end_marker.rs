@@ -153,3 +153,41 @@ fn versions_are_skipped_even_if_the_end_file_is_lost_too() {
         assert!(reserving(&disk).unpadded().contains(&Version(6)));
     }
 }
+
+#[test]
+fn the_padding_of_a_restore_is_read_copied_and_compressed_as_two_records() {
+    const NEXT: u64 = 1 << 50;
+    for before in 1..24 {
+        let disk = SimDisk::new();
+        let wal = reserving(&disk);
+        append(&wal, 0, before);
+        wal.pad_to(Version(NEXT), 1, "note".into(), 0).unwrap();
+        append(&wal, NEXT, NEXT + 3);
+        wal.release_versions().unwrap();
+        disk.crash(before);
+        let expected = Vec::from_iter((0..=before).chain(NEXT - 1..NEXT + 3));
+        let check = |wal: &Wal| {
+            assert_eq!(
+                Vec::from_iter(read_all(wal).unwrap().iter().map(|record| record.version.0)),
+                expected
+            );
+            let log = wal.handle();
+            for inside in [before + 1, before + 40_000, NEXT - 1] {
+                let record = log.get(Version(inside)).unwrap().unwrap();
+                assert_eq!((record.version.0, record.kind, record.body.len()), (NEXT - 1, Kind::Noop, 0));
+                assert_eq!(log.padding_at(Version(inside)), Some(Version(before)..Version(NEXT)));
+            }
+            assert_eq!(log.count_records(Version(0)..wal.next_version()), before + 3);
+            assert_eq!(log.version_at_time(1).unwrap(), Version(NEXT + 3));
+        };
+        let wal = reserving(&disk);
+        check(&wal);
+        let (copy, _) = open(&SimDisk::new());
+        copy.extend_from(&wal, 0).unwrap();
+        check(&copy);
+        wal.roll(0).unwrap();
+        compress_all(&wal).unwrap();
+        check(&wal);
+        assert!(!is_damaged(&disk));
+    }
+}

@@ -262,7 +262,6 @@ fn open(integration: &Integration, settings: &Settings) -> Result<(Arc<dyn Sink>
     let config = Config::parse(integration.sink, &integration.configuration, input, settings)?;
     let sink = config.sink.open(&OpenContext {
         id: integration.id,
-        revision: integration.revision,
         name: &integration.name,
         service_id: &settings.service_id,
         settings,

@@ -38,7 +38,7 @@ pub(crate) fn open_sink(
     let configuration = SecretJson(serde_json::json!({"clientConfiguration": client}).to_string());
     let config = Config::parse(kind, &configuration, Input::default(), settings)?;
     let (id, metadata) = (IntegrationId([0; 16]), &config.metadata);
-    config.sink.open(&OpenContext { id, revision: 0, name: "out", service_id: "e1", settings, metadata })
+    config.sink.open(&OpenContext { id, name: "out", service_id: "e1", settings, metadata })
 }
 
 /// Makes one call, in which every item must get a result.

@@ -92,7 +92,6 @@ async fn run(check: Check, context: Arc<Context>, deadline: Instant) -> Answer {
     // Opening uses no network, and finds unusable certificates and keys.
     let sink = config.sink.open(&OpenContext {
         id: IntegrationId([0; 16]),
-        revision: 0,
         name: "check",
         service_id: &settings.service_id,
         settings,

@@ -13,14 +13,8 @@ use crate::sink_context::{Metadata, OpenContext};
 
 fn renderer(is_missing_empty: bool) -> Renderer {
     let (settings, metadata) = (&Settings::default(), &Metadata::from([("line".into(), "7".into())]));
-    let context = OpenContext {
-        id: IntegrationId([0; 16]),
-        revision: 0,
-        name: "hook",
-        service_id: "e1",
-        settings,
-        metadata,
-    };
+    let context =
+        OpenContext { id: IntegrationId([0; 16]), name: "hook", service_id: "e1", settings, metadata };
     Renderer::new(is_missing_empty, &context)
 }
 

@@ -10,13 +10,15 @@ use serde_json::{Map, Value as Json};
 pub(super) const HISTORY_AGE_MS: i64 = 600_000;
 const ROW_BITS: u32 = 24;
 
-/// A version and a row of that WAL record. It rises for each table, also across splits.
+/// A version and a row of that WAL record. It rises for each table, also across splits and restores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Position(pub u64);
 
 impl Position {
     pub fn new(version: Version, row: usize) -> Self {
-        Self(version.0.saturating_mul(1 << ROW_BITS) | (row as u64).min((1 << ROW_BITS) - 1))
+        Self(
+            (model::backup::version_without_day(version) << ROW_BITS) | (row as u64).min((1 << ROW_BITS) - 1),
+        )
     }
 }
 
@@ -42,5 +44,25 @@ pub(super) struct Transition {
 impl Transition {
     pub const fn is_history(&self) -> bool {
         self.age_ms > HISTORY_AGE_MS
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::backup::{version_after_restore, version_of_restore};
+
+    use super::*;
+
+    #[test]
+    fn versions_and_positions_rise_across_restores() {
+        let mut last = Version(70_000);
+        // Twice on one day, much later, and with a clock that is behind.
+        for at_s in [1_800_000_000, 1_800_000_060, 2_000_000_000, 5] {
+            let next = version_after_restore(last.next(), at_s * 1_000_000_000);
+            assert!(next >= version_of_restore(at_s * 1_000_000_000));
+            assert!(next.0 - last.0 >= 1 << 40 && next.0 < 1 << 53, "{next}");
+            assert!(Position::new(last, 9) < Position::new(next, 0));
+            last = next;
+        }
     }
 }

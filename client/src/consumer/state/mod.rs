@@ -149,6 +149,8 @@ pub(crate) struct State {
     pub(super) relay_host: Option<String>,
     /// Whether the server supports snapshot mode, as of the latest assignment.
     pub(super) has_history: bool,
+    /// When the server was created or restored, as of the latest assignment that told it; 0 before that.
+    origin_ns: i64,
     /// Newly assigned vgroups start paused.
     pub(super) pauses_new: bool,
 }
@@ -185,6 +187,7 @@ impl State {
             positions_at_removal: BTreeMap::new(),
             relay_host: None,
             has_history: false,
+            origin_ns: 0,
             pauses_new: false,
         }
     }

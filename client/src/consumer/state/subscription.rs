@@ -136,6 +136,7 @@ impl State {
             return Ok(Vec::new());
         }
         self.has_history = assignment.has_history;
+        self.note_origin(assignment.origin_ns);
         let mut unavailable = UnavailableVgroups::default();
         let mut topics = BTreeMap::new();
         let mut owned = BTreeMap::new();
@@ -169,6 +170,25 @@ impl State {
         }
         self.grant_credit();
         Ok(offline)
+    }
+
+    /// Makes one poll report that the server was restored since the last assignment. Nothing read from the original stays.
+    fn note_origin(&mut self, origin_ns: i64) {
+        if origin_ns == 0 {
+            return;
+        }
+        let known = std::mem::replace(&mut self.origin_ns, origin_ns);
+        if known == 0 || known == origin_ns {
+            return;
+        }
+        self.queue.clear();
+        self.requests.extend(std::mem::take(&mut self.vgroups).into_keys().map(Request::Stop));
+        let text = "the server was restored, recovered or replaced: messages that were already read may no longer be in the \
+                    database";
+        let error = Error::text(Code::OffsetOutOfRange, text)
+            .hint("poll or start again to continue at the group's restored offsets");
+        // No topic has the id 0.
+        self.errors.push_front((Key::of_topic(0), error));
     }
 
     /// Ends the subscription to a topic of the previous assignment if the current one lacks it although the application

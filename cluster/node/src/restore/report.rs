@@ -56,7 +56,7 @@ impl RestoreReport {
         if has_groups {
             notes.push(
                 "consumer groups resume at the restored offsets, and are not told that later writes are gone; \
-                 a target of `tidemark replicate` keeps those writes, so rebuild it if it must equal this server"
+                 `tidemark replicate` stops until you rebuild its target, which keeps those writes, or pass --accept-loss"
                     .to_owned(),
             );
         }

@@ -4,12 +4,13 @@
 //! turns them into SQL, and `target` applies events and rows. `barrier` synchronizes the vgroups at changes of super
 //! tables, `layout` maps tables to vgroups, and `source_schema` fetches definitions that are no longer in the WAL. A
 //! new group first copies the stored data: `cut` checks that the snapshots are consistent, `snapshot` applies them, and
-//! `width` fits their values to their schema.
+//! `width` fits their values to their schema. `restore` notices that the source was restored.
 
 mod barrier;
 mod cut;
 mod event;
 mod layout;
+mod restore;
 mod run;
 mod snapshot;
 mod source;
@@ -78,7 +79,7 @@ pub struct ReplicateArgs {
     /// Exit after applying everything that was in the WAL at startup
     #[arg(long)]
     pub until_end: bool,
-    /// Continue if records are missing from the source's WAL; the target may then differ from the source
+    /// Continue if records are missing from the source's WAL, or it was restored; the target may then differ from the source
     #[arg(long)]
     pub accept_loss: bool,
     /// User name for both servers

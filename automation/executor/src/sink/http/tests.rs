@@ -17,14 +17,8 @@ fn sink_with(url: &str, mut client: Value, settings: &Settings) -> HttpSink {
     let text = json!({"clientConfiguration": client, "metadata": {"line": "7"}}).to_string();
     let config = Config::parse(SinkType::Http, &SecretJson(text), Input::default(), settings).unwrap();
     let (SinkConfig::Http(http), metadata) = (&config.sink, &config.metadata) else { panic!("not HTTP") };
-    let context = OpenContext {
-        id: IntegrationId([0; 16]),
-        revision: 0,
-        name: "hook",
-        service_id: "e1",
-        settings,
-        metadata,
-    };
+    let context =
+        OpenContext { id: IntegrationId([0; 16]), name: "hook", service_id: "e1", settings, metadata };
     HttpSink::open(http, &context).unwrap()
 }
 

@@ -37,7 +37,6 @@ fn open(config: &KafkaConfig) -> Result<KafkaSink> {
     settings.integrations.connection_timeout_sec = 4;
     let context = OpenContext {
         id: IntegrationId([0; 16]),
-        revision: 0,
         name: "k",
         service_id: "s",
         settings: &settings,

@@ -205,7 +205,6 @@ fn a_payload_template_replaces_the_payload_and_its_properties() {
     let SinkConfig::Mqtt(config) = sink else { panic!("another sink") };
     let context = OpenContext {
         id: IntegrationId([0; 16]),
-        revision: 0,
         name: "out",
         service_id: "e1",
         settings,

@@ -72,7 +72,7 @@ impl PostgresqlSink {
         let settings = &context.settings.integrations;
         let guard = AddressGuard { allows_local: settings.allow_local_network_hosts };
         let connect_timeout = u64::from(config.connect_timeout_sec).min(settings.connection_timeout_sec);
-        let offsets = Offsets::new(&config.offset_table, context.id, context.revision);
+        let offsets = Offsets::new(&config.offset_table, context.id);
         let connector =
             Connector::new(config, offsets.application_name(), guard, Duration::from_secs(connect_timeout))?;
         let renderer = Renderer::new(config.is_missing_empty, context);
@@ -149,6 +149,17 @@ impl Sink for PostgresqlSink {
 
 impl Database {
     async fn write(&self, mut rows: Remaining<'_>, results: &Results) -> Result<()> {
+        // Dead letters have one position, whatever their versions.
+        let era = |item: &Item| if item.is_retry() { 0 } else { offsets::era(item.position().version) };
+        while let Some(first) = rows.first().map(|(_, item)| era(item)) {
+            let count = rows.iter().take_while(|(_, item)| era(item) == first).count();
+            let later = rows.split_off(count);
+            self.write_era(std::mem::replace(&mut rows, later), results).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_era(&self, mut rows: Remaining<'_>, results: &Results) -> Result<()> {
         let Some(first_version) = rows.first().map(|(_, item)| item.position().version) else {
             return Ok(());
         };

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use futures::future::{try_join, try_join3};
 use model::Result;
+use model::backup::RESTORED_VERSION_MIN;
 use model::integration::IntegrationId;
 
 use super::connection::{Connection, describe};
 use super::position::{Position, hash};
 
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
-/// The mnode puts the time of a restore into the bits of the integration's revision above these.
-const REVISION_BITS: u32 = 20;
+/// The versions of one era differ only in these bits.
+const ERA_BITS: u32 = 24;
 
 /// With READ COMMITTED, the position is read in a snapshot that is taken after the lock. Deferred constraints would refuse
 /// a row only at the commit.
@@ -40,16 +41,21 @@ pub(super) struct Offsets {
 pub(super) struct Partition<'a> {
     pub(super) topic: &'a str,
     pub(super) vgroup: u32,
+    /// The [`era`] of the records.
+    pub(super) era: u64,
+}
+
+/// Each range of versions after a restore has a position of its own, and 0 is that of the versions before any restore. A
+/// restored server thus shares the original's position for the records that both have, and never moves it past the others.
+pub(super) fn era(version: u64) -> u64 {
+    if version < RESTORED_VERSION_MIN.0 { 0 } else { version >> ERA_BITS }
 }
 
 impl Offsets {
-    /// `table` is quoted. A restored server has rows of its own, because it may use the original's versions for other records.
-    pub(super) fn new(table: &str, integration: IntegrationId, revision: u64) -> Self {
+    /// `table` is quoted.
+    pub(super) fn new(table: &str, integration: IntegrationId) -> Self {
         Self {
-            integration: match revision >> REVISION_BITS {
-                0 => integration.to_string(),
-                restored_ms => format!("{integration} restored {restored_ms}"),
-            },
+            integration: integration.to_string(),
             application_name: format!("tidemark {integration}"),
             select: format!(
                 "SELECT next_version, pending FROM {table} WHERE integration = $1 AND topic = $2 AND vgroup = $3"
@@ -58,6 +64,14 @@ impl Offsets {
                 "INSERT INTO {table} (integration, topic, vgroup, next_version, pending) VALUES ($1, $2, $3, $4, $5) \
                  ON CONFLICT (integration, topic, vgroup) DO UPDATE SET next_version = $4, pending = $5"
             ),
+        }
+    }
+
+    /// The column `integration` of a position.
+    fn owner(&self, era: u64) -> String {
+        match era {
+            0 => self.integration.clone(),
+            _ => format!("{} from {}", self.integration, era << ERA_BITS),
         }
     }
 
@@ -83,6 +97,7 @@ impl Offsets {
     ) -> Result<Position> {
         let (topic, vgroup) = (partition.topic, i64::from(partition.vgroup));
         let key = hash(format!("{} {vgroup} {topic}", self.integration).as_bytes()).cast_signed();
+        let owner = self.owner(partition.era);
         let (try_lock, select) =
             (connection.statement(TRY_LOCK).await?, connection.statement(&self.select).await?);
         let client = &connection.client;
@@ -91,7 +106,7 @@ impl Offsets {
             let ((), lock, stored) = try_join3(
                 client.batch_execute(BEGIN),
                 client.query_one(&try_lock, &[&key]),
-                client.query_opt(&select, &[&self.integration, &topic, &vgroup]),
+                client.query_opt(&select, &[&owner, &topic, &vgroup]),
             )
             .await
             .map_err(describe)?;
@@ -114,11 +129,12 @@ impl Offsets {
         position: &Position,
     ) -> Result<()> {
         let upsert = connection.statement(&self.upsert).await?;
+        let owner = self.owner(partition.era);
         let (vgroup, (next_version, pending)) = (i64::from(partition.vgroup), position.encode());
         let client = &connection.client;
         // If the first fails, the second rolls back.
         try_join(
-            client.execute(&upsert, &[&self.integration, &partition.topic, &vgroup, &next_version, &pending]),
+            client.execute(&upsert, &[&owner, &partition.topic, &vgroup, &next_version, &pending]),
             client.batch_execute("COMMIT"),
         )
         .await
@@ -129,15 +145,17 @@ impl Offsets {
 
 #[cfg(test)]
 mod tests {
+    use model::backup::version_of_restore;
+
     use super::*;
 
     #[test]
-    fn only_a_restore_changes_the_key_of_the_positions() {
+    fn a_restored_server_shares_only_the_position_of_the_original_records() {
         let id = IntegrationId([7; 16]);
-        let key = |revision| Offsets::new("t", id, revision).integration;
-        assert_eq!([key(1), key(1_000)], [id.to_string(), id.to_string()]);
-        for changes in [0, 1_000] {
-            assert_eq!(key((7_000 << 20) + changes), format!("{id} restored 7000"));
-        }
+        let owner = |version| Offsets::new("t", id).owner(era(version));
+        assert_eq!([owner(1), owner(1 << 39)], [id.to_string(), id.to_string()]);
+        let [first, second] =
+            [1_800_000_000, 1_800_003_600].map(|at_s| owner(version_of_restore(at_s * 1_000_000_000).0));
+        assert!(first != second && first != owner(1), "{first} {second}");
     }
 }

@@ -25,7 +25,7 @@ const COLUMNS_LIFETIME: Duration = Duration::from_secs(1);
 const STREAM_CHUNK_ROWS: usize = 250;
 
 /// Where the position of retried dead letters is stored. No vgroup has the id 0.
-const LETTERS: Partition<'static> = Partition { topic: "dead letters", vgroup: 0 };
+const LETTERS: Partition<'static> = Partition { topic: "dead letters", vgroup: 0, era: 0 };
 
 /// What to write where. The table names are quoted.
 pub(super) struct Writer {
@@ -95,7 +95,7 @@ impl Writer {
             return Ok(false);
         }
         let (first_version, last) = (first.position().version, last.position());
-        let partition = Partition { topic: last.topic, vgroup: last.vgroup };
+        let partition = Partition { topic: last.topic, vgroup: last.vgroup, era: offsets::era(last.version) };
         self.refresh_columns(session).await?;
         let Session { connection, columns, .. } = session;
         let mut runs = rows.chunks(STREAM_CHUNK_ROWS).map(|chunk| {
@@ -126,7 +126,11 @@ impl Writer {
     ) -> Result<()> {
         let Some(last) = remaining.last().map(|(_, item)| item.position()) else { return Ok(()) };
         let is_retry = remaining.first().is_some_and(|(_, item)| item.is_retry());
-        let partition = if is_retry { LETTERS } else { Partition { topic: last.topic, vgroup: last.vgroup } };
+        let partition = if is_retry {
+            LETTERS
+        } else {
+            Partition { topic: last.topic, vgroup: last.vgroup, era: offsets::era(last.version) }
+        };
         // Encoding comes first, because it may have to alter the table.
         let mut encoded = self.encode(session, remaining).await?;
         let mut position = self.offsets.begin(&mut session.connection, partition).await?;
@@ -183,7 +187,7 @@ impl Writer {
     fn take_due<'a>(
         &self,
         position: &mut Position,
-        Partition { topic, vgroup }: Partition<'_>,
+        Partition { topic, vgroup, .. }: Partition<'_>,
         items: &Remaining<'a>,
     ) -> (Remaining<'a>, Remaining<'a>) {
         let (mut due, mut done, mut lost) = (Vec::with_capacity(items.len()), Vec::new(), Vec::new());

@@ -55,13 +55,3 @@ fn a_restore_disables_a_source_and_changes_its_origin() {
     assert_eq!(db.stored(1).disabled_ms, Some(7_000));
     assert_eq!(db.stored(1).inbound.unwrap().origin_ns, 7_000_000_000);
 }
-
-#[test]
-fn each_restore_leaves_another_time_in_the_revision_of_a_postgresql_sink() {
-    let mut db = Fixture::new();
-    db.create(ROOT, Integration { sink: SinkType::Postgresql, ..integration(1) }).unwrap();
-    for (now_ms, expected) in [(7_000, 7_000), (7_000, 7_001), (5, 7_002), (9_000, 9_000)] {
-        db.0.restore(&BTreeMap::new(), now_ms * 1_000_000);
-        assert_eq!(db.stored(1).revision >> 20, expected);
-    }
-}

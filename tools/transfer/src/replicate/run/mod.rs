@@ -58,6 +58,8 @@ pub(super) struct Replication {
     commit_at_end: BTreeSet<u32>,
     /// Where the first message of each vgroup began. A vgroup without a committed offset resumes there.
     first_read: BTreeMap<u32, i64>,
+    /// Whether the source was checked for a restore. The consumer reports a later one.
+    has_checked_restore: bool,
     interruptions: u32,
     /// Snapshots were requested and do not form a cut yet, so the group's offsets are no progress.
     is_starting_snapshots: bool,
@@ -82,6 +84,7 @@ impl Replication {
             reading: BTreeSet::new(),
             commit_at_end: BTreeSet::new(),
             first_read: BTreeMap::new(),
+            has_checked_restore: false,
             interruptions: 0,
             is_starting_snapshots: false,
             barrier: Barrier::new(0),

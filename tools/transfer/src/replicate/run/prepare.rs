@@ -10,6 +10,7 @@ use tool_common::note;
 use super::{FIRST_OFFSET, Replication, barrier_event};
 use crate::replicate::barrier::{Barrier, Neighbors, StableChange, partly_committed};
 use crate::replicate::cut::{self, Offsets};
+use crate::replicate::restore;
 use crate::replicate::snapshot::InitialCopy;
 
 /// How long to wait for all vgroups. It exceeds the session timeout of a crashed member.
@@ -22,6 +23,7 @@ impl Replication {
         // Reading the WAL of a vgroup would discard its unread snapshot.
         self.consumer.pause_new_vgroups(true);
         self.await_vgroups().await?;
+        self.check_restore().await?;
         let has_copied = Box::pin(self.copy_snapshots()).await?;
         if has_copied {
             // Retired vgroups may have been drained and removed meanwhile.
@@ -33,6 +35,26 @@ impl Replication {
         self.recover().await?;
         self.consumer.pause_new_vgroups(false);
         self.reading.iter().try_for_each(|vgroup| self.consumer.resume(&self.source.topic, *vgroup))
+    }
+
+    /// Reports a restore of the source that the group has not seen.
+    async fn check_restore(&mut self) -> Result<()> {
+        if self.has_checked_restore {
+            return Ok(());
+        }
+        if restore::is_unseen(&self.source.offsets(&self.consumer, &self.layout).await?) {
+            let text =
+                "the source was restored or recovered, and the target may have changes that it has lost";
+            if !self.source.accept_loss {
+                return Err(Error::text(Code::OffsetOutOfRange, text).hint(format!(
+                    "run once with --accept-loss to keep them, or export what you need, {}",
+                    self.source.rebuild_hint(&self.consumer)
+                )));
+            }
+            note(&format!("{text}; the target keeps them"));
+        }
+        self.has_checked_restore = true;
+        Ok(())
     }
 
     /// Leaves all vgroups paused.
@@ -131,8 +153,10 @@ impl Replication {
         }
         self.commit_at_end.clear();
         for (&vgroup, at) in &offsets {
-            let needs_commit =
-                self.layout.is_retired(vgroup) || (self.layout.was_split() && at.committed.is_none());
+            // A commit beyond a restore shows to a later run that the restore was seen.
+            let needs_commit = at.committed < at.restore_version
+                || self.layout.is_retired(vgroup)
+                || (self.layout.was_split() && at.committed.is_none());
             if needs_commit && self.reading.contains(&vgroup) {
                 self.commit_at_end.insert(vgroup);
             }
