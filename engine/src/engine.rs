@@ -31,6 +31,7 @@ use crate::session::{Session, StatementContext};
 use crate::stored_text;
 use crate::stream_registry::StreamRegistry;
 use crate::text_samples::TextSamples;
+use crate::turns::Turns;
 
 /// A running database without listeners.
 #[derive(Debug)]
@@ -53,6 +54,8 @@ pub struct Engine {
     pub(crate) streams: Arc<StreamRegistry>,
     pub(crate) schemaless: SchemalessState,
     pub(crate) text_samples: TextSamples,
+    /// Held from the check of a table's guessed key until the rows are written.
+    pub(crate) key_checks: Turns<(model::DatabaseId, model::TableUid)>,
     pub(crate) hooks: Hooks,
     requests: RequestBudget,
     client_memory: ClientMemory,
@@ -111,6 +114,7 @@ impl Engine {
             streams: Arc::default(),
             schemaless: SchemalessState::new(limits.queries.memory_bytes),
             text_samples: TextSamples::default(),
+            key_checks: Turns::new(),
             hooks: Hooks::default(),
             shutdown: watch::Sender::new(false),
         });

@@ -15,7 +15,8 @@
 //! 5. `resolve`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
 //! 7. `hooks`, `execution`, `auth`, `session`, `connections`, `compactions`, `running_backups`, `stream_registry`,
-//!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`, `config`: its parts.
+//!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`, `turns`,
+//!    `config`: its parts.
 
 mod auth;
 mod backfill;
@@ -50,6 +51,7 @@ mod system_query;
 mod system_stable;
 mod text_samples;
 mod topic_status;
+mod turns;
 mod warm_up;
 mod write;
 

@@ -1,12 +1,13 @@
 //! What concurrent schemaless writes share.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ingest::SchemaCache;
 use ingest::points::SeriesCache;
 use model::{Error, Result};
-use tokio::sync::{Mutex, OwnedMutexGuard, Semaphore};
+use tokio::sync::{OwnedMutexGuard, Semaphore};
+
+use crate::turns::Turns;
 
 const SERIES_CACHE_BYTES_MAX: usize = 256 << 20;
 
@@ -16,7 +17,7 @@ pub(crate) struct SchemalessState {
     pub schemas: Arc<SchemaCache>,
     /// One permit for each core, so that decoding leaves blocking threads for the WAL and flushes.
     threads: Arc<Semaphore>,
-    ddl_queues: parking_lot::Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
+    ddl_queues: Turns<String>,
 }
 
 impl SchemalessState {
@@ -25,7 +26,7 @@ impl SchemalessState {
             series: Arc::new(SeriesCache::new((query_memory_bytes / 8).min(SERIES_CACHE_BYTES_MAX))),
             schemas: Arc::default(),
             threads: Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from))),
-            ddl_queues: parking_lot::Mutex::default(),
+            ddl_queues: Turns::new(),
         }
     }
 
@@ -42,11 +43,6 @@ impl SchemalessState {
     /// Queues for one DDL statement in a database. The mnode also runs one at a time, but in no order, so among many
     /// writers some would time out. Writes that need no DDL never wait here.
     pub async fn ddl_turn(&self, database: &str) -> OwnedMutexGuard<()> {
-        let queue = {
-            let mut queues = self.ddl_queues.lock();
-            queues.retain(|_, queue| Arc::strong_count(queue) > 1);
-            Arc::clone(queues.entry(database.to_owned()).or_default())
-        };
-        queue.lock_owned().await
+        self.ddl_queues.take(database.to_owned()).await
     }
 }

@@ -119,6 +119,9 @@ pub enum Feature {
     /// A super table or table has its own KEEP.
     TableKeep,
 
+    /// The mnode records whose tags SQL has changed, so that points look for their table by its tags.
+    RetaggedSeries,
+
     /// A text column becomes a number.
     TextToNumber,
 
@@ -213,6 +216,8 @@ impl Feature {
             Self::StreamNeighbours => (11, "a stream that reads the rows next to its windows"),
 
             Self::Scrub => (11, "SCRUB"),
+
+            Self::RetaggedSeries => (11, "finding a series by its changed tags"),
 
             Self::TableKeep => (11, "KEEP of a table"),
 

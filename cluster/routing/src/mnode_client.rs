@@ -239,6 +239,11 @@ pub enum MetadataChange {
         database: String,
         changes: Vec<model::KeepChange>,
     },
+    /// Precedes the first change of a super table's tags. Needs [`Feature::RetaggedSeries`].
+    MarkRetagged {
+        database: String,
+        stable: model::TableUid,
+    },
 }
 
 impl MetadataChange {
@@ -264,6 +269,7 @@ impl MetadataChange {
                 require(&changes)?;
                 Ok(Self::AlterDatabase { name, changes })
             }
+            change @ Self::MarkRetagged { .. } => level.require(Feature::RetaggedSeries).map(|()| change),
             change @ Self::SetTableKeeps { .. } => level.require(Feature::TableKeep).map(|()| change),
             change => Ok(change),
         }

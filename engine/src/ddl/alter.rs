@@ -1,8 +1,9 @@
 //! ALTER TABLE and ALTER STABLE.
 
 use futures::future::BoxFuture;
+use ingest::points::is_series_name;
 use mnode::StableChange;
-use model::{Code, ColumnDef, Error, Result, StableInfo};
+use model::{Code, ColumnDef, Error, Feature, Result, StableInfo};
 use query::ast::{self, AlterTable, ObjectName};
 use query::literal::{LiteralContext, parse_tag};
 use routing::MetadataChange;
@@ -50,7 +51,10 @@ impl Engine {
             );
             match found {
                 Some(Found::Stable { .. }) if sets_only_keep => Ok(()),
-                Some(Found::Stable { .. }) => {
+                Some(Found::Stable { stable, .. }) => {
+                    if matches!(change, AlterTable::RenameTag { .. } | AlterTable::DropTag(_)) {
+                        self.mark_retagged(session, database, &stable, None).await?;
+                    }
                     let (database, name, change) =
                         (database.to_owned(), name.name.clone(), stable_change(change)?);
                     self.change_metadata(session, MetadataChange::AlterStable { database, name, change })
@@ -63,11 +67,34 @@ impl Engine {
                 Some(Found::Table(_)) if sets_only_keep => Ok(()),
                 Some(Found::Table(found)) => {
                     let change = self.table_change(cx, &found, change)?;
+                    if let (TableChange::SetTags(_), Some(uid)) = (&change, found.table.stable()) {
+                        let stable = self.stable_of(&found, uid)?;
+                        self.mark_retagged(session, database, &stable, Some(name.name.as_str())).await?;
+                    }
                     let ddl = TableDdl::Alter { name: name.name.clone(), change };
                     self.define_table(session, found.database, &name.name, ddl).await
                 }
             }
         })
+    }
+
+    /// Call this before the tags of `child`, or of all children, change. Points then look for new series by their tags, which
+    /// is too slow to do for every super table.
+    pub(crate) async fn mark_retagged(
+        &self,
+        session: &Session,
+        database: &str,
+        stable: &StableInfo,
+        child: Option<&str>,
+    ) -> Result<()> {
+        let is_needed = child.is_none_or(|child| is_series_name(stable, child))
+            && self.cache.metadata().level().has(Feature::RetaggedSeries)
+            && !self.cache.catalog().database(database)?.retagged.contains(&stable.uid);
+        if !is_needed {
+            return Ok(());
+        }
+        let change = MetadataChange::MarkRetagged { database: database.to_owned(), stable: stable.uid };
+        self.change_metadata(session, change).await
     }
 
     fn table_change(

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use ingest::points::is_series_name;
 use model::{
     Code, DataType, DatabaseId, DatabaseInfo, Error, Precision, Result, Retry, StableInfo, TableInfo,
     TableKind, TableUid, Value, Zone,
@@ -82,6 +83,7 @@ impl Engine {
             let stable = database
                 .stable_by_uid(*stable)
                 .ok_or_else(|| Error::with(Code::TableNotExist, &name.name))?;
+            self.mark_retagged(session, &database.info.name, stable, Some(table.name.as_str())).await?;
             let literals = LiteralContext::new(database.info.options.precision, cx.zone, cx.now_ns);
             let child = children.entry((database.info.id, table.uid)).or_insert_with(|| ChildTags {
                 name: table.name.clone(),
@@ -131,6 +133,9 @@ impl Engine {
                     Err(error) => layout = self.await_new_layout(&layout, error).await?,
                 }
             };
+        }
+        if children.iter().any(|(_, child)| is_series_name(stable, &child.name)) {
+            self.mark_retagged(session, &relation.database.name, stable, None).await?;
         }
         let using = TagsUsing { stable: stable.name.clone(), replacements };
         let is_empty = children.is_empty();

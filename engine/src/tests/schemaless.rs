@@ -124,3 +124,42 @@ async fn children_with_few_of_many_tags_read_back_and_take_later_changes() {
     assert_eq!(db.sql("SELECT b99 FROM m WHERE b99 IS NOT NULL ORDER BY v").await, ["y99", "z"]);
     assert_eq!(db.sql("SELECT v FROM m WHERE a1 = 'x' OR v > 100 ORDER BY v").await, ["1", "100", "101"]);
 }
+
+#[tokio::test]
+async fn a_series_keeps_one_table_through_every_change_of_its_tags() {
+    for (change, tags) in [
+        ("ALTER STABLE m RENAME TAG h host", "host=a,k=1"),
+        ("ALTER STABLE m DROP TAG k", "h=a"),
+        ("ALTER TABLE # SET TAG h = 'b'", "h=b,k=1"),
+        ("ALTER TABLE # SET TAG k = NULL", "h=a"),
+        ("ALTER TABLE # SET TAG h = 'b' # SET TAG k = '2'", "h=b,k=2"),
+        ("ALTER TABLE USING m SET TAG k = '2' WHERE h = 'a'", "h=a,k=2"),
+    ] {
+        let db = Fixture::new().await;
+        db.lines("m,h=a,k=1 v=1i 1\nm,h=z,k=1 v=0i 1").await.unwrap();
+        let table = db.sql("SELECT tbname FROM m WHERE v = 1").await.remove(0);
+        db.sql(&change.replace('#', &table)).await;
+        for v in 2..5 {
+            db.lines(&format!("m,{tags} v={v}i 1")).await.unwrap();
+            assert_eq!(db.sql("SELECT v FROM m WHERE v > 0").await, [v.to_string()], "{change}");
+        }
+        // Another series that gets the name of the table does not get these points.
+        db.sql(&format!("DROP TABLE {table}")).await;
+        db.lines("m,h=a,k=1 v=5i 1").await.unwrap();
+        db.lines(&format!("m,{tags} v=6i 1")).await.unwrap();
+        assert_eq!(db.sql("SELECT v FROM m WHERE v > 0 ORDER BY v").await, ["5", "6"], "{change}");
+    }
+}
+
+#[tokio::test]
+async fn a_point_sets_a_null_tag_unless_it_was_renamed() {
+    let db = Fixture::new().await;
+    db.lines("m,h=a,k=1 v=1i 1").await.unwrap();
+    db.sql("ALTER STABLE m DROP TAG k").await;
+    db.lines("m,h=a,k=1 v=2i 1").await.unwrap();
+    assert_eq!(db.sql("SELECT v FROM m WHERE k = '1'").await, ["2"]);
+    db.sql("ALTER STABLE m RENAME TAG h host").await;
+    db.lines("m,h=a,k=1 v=3i 1").await.unwrap();
+    db.lines("m,host=a,k=1 v=4i 1").await.unwrap();
+    assert_eq!(db.sql("SELECT v FROM m").await, ["4"]);
+}

@@ -190,3 +190,20 @@ async fn a_guessed_key_lets_no_device_replace_another() {
     fixture.sql("ALTER TABLE t1 COMMENT ''").await;
     assert_eq!(copy().await, None);
 }
+
+#[tokio::test]
+async fn of_concurrent_devices_with_one_guessed_key_only_one_is_stored() {
+    let fixture = Fixture::new().await;
+    let mut cx = fixture.engine.context(Some("d".into()), Zone::UTC).with_dialect(SqlDialect::Standard);
+    cx.is_postgres = true;
+    let (fixture, cx) = (&fixture, &cx);
+    let run = |sql: String| async move {
+        fixture.engine.execute(&fixture.root, cx, &sql).await.err().map(|error| error.code())
+    };
+    assert_eq!(run("CREATE TABLE t (ts timestamptz, site text, sensor text, v int)".into()).await, None);
+    let insert = |n: usize| run(format!("INSERT INTO t VALUES ('2024-01-01', 'a', 's{n}', {n})"));
+    let errors = futures::future::join_all((0..8).map(insert)).await;
+    assert_eq!(errors.iter().filter(|error| **error == Some(Code::RowsCollide)).count(), 7);
+    let stored = errors.iter().position(Option::is_none).unwrap();
+    assert_eq!(fixture.sql("SELECT v FROM t").await, [stored.to_string()]);
+}

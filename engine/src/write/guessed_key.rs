@@ -18,6 +18,7 @@ use proto::keys::RowKeys;
 use query::insert::{InsertPlan, MergedRows, VgroupWrite};
 use query::parser::{GUESSED_KEY_COMMENT, parse_query};
 use routing::TableLookup;
+use tokio::sync::OwnedMutexGuard;
 
 use super::device_columns::may_name_device;
 use super::written::Written;
@@ -44,36 +45,50 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Written>> {
         Box::pin(async move {
             let merged = std::mem::take(&mut plan.merged);
-            if cx.is_postgres {
-                for write in &plan.writes {
-                    Box::pin(self.check_devices(session, write, &merged)).await?;
-                }
-            }
+            let _turns = match cx.is_postgres {
+                true => Box::pin(self.check_devices(session, &plan.writes, &merged)).await?,
+                false => Vec::new(),
+            };
             drop(merged);
             self.write_plan(session, plan, cx.now_ns, is_server_timed).await
         })
     }
 
+    /// Until the result is dropped, no other session of this node checks the same tables.
     async fn check_devices(
         &self,
         session: &Session,
-        write: &VgroupWrite,
+        writes: &[VgroupWrite],
         merged: &[MergedRows],
-    ) -> Result<()> {
-        for block in &write.blocks {
-            let (None, Some(run)) = (block.stable, block.runs.first()) else { continue };
-            let Some(info) = self.written_table(write, &run.table.name).await? else { continue };
-            let Some(table) = Table::of(&info) else { continue };
-            for rows in merged {
-                if rows.database == write.database.id && rows.table == info.name {
-                    table.check_merged(&rows.batches)?;
+    ) -> Result<Vec<OwnedMutexGuard<()>>> {
+        let (mut checks, mut tables) = (Vec::new(), BTreeSet::new());
+        for write in writes {
+            for block in &write.blocks {
+                let (None, Some(run)) = (block.stable, block.runs.first()) else { continue };
+                let Some(info) = self.written_table(write, &run.table.name).await? else { continue };
+                let Some(table) = Table::of(&info) else { continue };
+                for rows in merged {
+                    if rows.database == write.database.id && rows.table == info.name {
+                        table.check_merged(&rows.batches)?;
+                    }
+                }
+                if !table.labels(&block.columns).is_empty() {
+                    tables.insert((write.database.id, info.uid));
+                    checks.push((write.database.name.as_str(), Arc::clone(&info), &block.columns));
                 }
             }
-            if self.require_read(session, &write.database.name).is_ok() {
-                self.check_stored(session, &write.database.name, &table, &block.columns).await?;
+        }
+        let mut turns = Vec::with_capacity(tables.len());
+        for table in tables {
+            turns.push(self.key_checks.take(table).await);
+        }
+        for (database, info, columns) in checks {
+            let Some(table) = Table::of(&info) else { continue };
+            if self.require_read(session, database).is_ok() {
+                self.check_stored(session, database, &table, columns).await?;
             }
         }
-        Ok(())
+        Ok(turns)
     }
 
     /// Planning has just confirmed the table, so a leader's own answer is enough.

@@ -155,6 +155,23 @@ impl Mnode {
         })
     }
 
+    /// Records that the tags of a super table or its children are about to change. No vnode takes part.
+    ///
+    /// # Errors
+    /// 0x0388.
+    #[inline(never)]
+    pub fn mark_retagged<'a>(
+        &'a self,
+        by: &'a str,
+        database: &'a str,
+        stable: model::TableUid,
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            let command = Command::MarkRetagged { by: by.into(), database: database.into(), stable };
+            self.inner.statement(self.change, Box::pin(self.inner.submit_command(self.change, command))).await
+        })
+    }
+
     /// DROP STABLE with all its children.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! Databases, super tables, views and topics: what statements look names up in. Copied on write, so that a reader's snapshot
 //! costs one reference count and never blocks a change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableUid, TopicId, VgroupId};
@@ -23,6 +23,8 @@ pub struct Database {
     pub views: BTreeMap<String, Arc<View>>,
     /// The first of its super tables that was created in format 10 or later. Uids ascend.
     pub first_exact_stable: Option<TableUid>,
+    /// The super tables in which the name of a child may no longer stand for its tags.
+    pub retagged: BTreeSet<TableUid>,
 }
 
 impl Database {

@@ -75,6 +75,8 @@ pub enum Command {
     AlterStable { by: String, database: String, name: String, change: StableChange },
     /// KEEP of CREATE and ALTER of super tables and tables, and its removal after DROP TABLE.
     SetTableKeeps { by: String, database: String, changes: Vec<KeepChange> },
+    /// Precedes the first change of a super table's tags in SQL.
+    MarkRetagged { by: String, database: String, stable: model::TableUid },
     /// Creates and extends super tables for the rows of a write.
     ExtendStables { by: String, database: String, tables: Vec<NeededTable> },
     /// DROP STABLE

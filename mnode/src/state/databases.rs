@@ -1,6 +1,6 @@
 //! CREATE, ALTER and DROP DATABASE.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
@@ -183,6 +183,7 @@ impl MnodeState {
             stables: Stables::default(),
             views: BTreeMap::new(),
             first_exact_stable: None,
+            retagged: BTreeSet::new(),
         };
         self.catalog_mut().put_database(database);
     }

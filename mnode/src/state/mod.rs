@@ -294,6 +294,7 @@ impl MnodeState {
             Command::DropStable { by, database, name, if_exists } => self
                 .check_drop_stable(by, database, name, *if_exists)
                 .map_err(|error| self.with_log_remedy(database, error)),
+            Command::MarkRetagged { by, database, .. } => self.writable_database(by, database).map(drop),
             Command::SetTableKeeps { by, database, changes } => self.check_table_keeps(by, database, changes),
             Command::CreateTopic { by, spec } => self.check_create_topic(by, spec),
             Command::ReloadTopic { by, spec } => self.check_reload_topic(by, spec),
@@ -374,6 +375,7 @@ impl MnodeState {
             Command::DropStable { database, name, .. } => {
                 self.apply_drop_stable(database, name, origin, time_ns)
             }
+            Command::MarkRetagged { database, stable, .. } => self.apply_mark_retagged(database, *stable),
             Command::SetTableKeeps { database, changes, .. } => {
                 self.apply_table_keeps(database, changes, time_ns)
             }

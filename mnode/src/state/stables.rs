@@ -116,6 +116,18 @@ impl MnodeState {
         self.log_intent(database.info.id, IntentKind::stable(ddl, origin), time_ns)
     }
 
+    pub(super) fn apply_mark_retagged(&mut self, database: &str, stable: TableUid) -> Vec<Event> {
+        let Ok(database) = self.catalog.database(database) else { return Vec::new() };
+        if database.stable_by_uid(stable).is_none() || database.retagged.contains(&stable) {
+            return vec![Event::Unchanged];
+        }
+        let id = database.info.id;
+        self.catalog_mut().edit_database(id, |d| {
+            d.retagged.insert(stable);
+        });
+        vec![Event::Catalog]
+    }
+
     pub(super) fn check_drop_stable(
         &self,
         by: &str,
@@ -145,7 +157,10 @@ impl MnodeState {
         let Ok(database) = self.catalog.database(database).cloned() else { return Vec::new() };
         let Ok(stable) = database.stable(name) else { return vec![Event::Unchanged] };
         let ddl = StableDdl::Drop { uid: stable.uid, name: stable.name.clone() };
-        self.catalog_mut().edit_database(database.info.id, |d| d.stables.remove(name));
+        self.catalog_mut().edit_database(database.info.id, |d| {
+            d.retagged.remove(&stable.uid);
+            d.stables.remove(name)
+        });
         self.forget_table_keeps(&database.info, stable.uid);
         if database.info.name == model::mqtt::DATABASE && name == model::mqtt::SESSIONS_STABLE {
             self.end_all_mqtt_sessions();

@@ -26,6 +26,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("DatabaseChange::SsKeepLocalMinutes", Some(Feature::Tiering)),
     ("SnapshotCursor::RowInPeriod", Some(Feature::Tiering)),
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
+    ("MetadataChange::MarkRetagged", Some(Feature::RetaggedSeries)),
     ("MetadataChange::SetTableKeeps", Some(Feature::TableKeep)),
     ("StoredLevel::WasText", Some(Feature::TextToNumber)),
     ("OffsetRecord::ExpireTables", Some(Feature::ExpiredRanges)),

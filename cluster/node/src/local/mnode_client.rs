@@ -49,6 +49,9 @@ impl MnodeClient for LocalMnode {
             Change::AlterStable { database, name, change } => {
                 mnode.alter_stable(by, &database, &name, change, origin).await.map(drop)
             }
+            Change::MarkRetagged { database, stable } => {
+                mnode.mark_retagged(by, &database, stable).await.map(drop)
+            }
             Change::SetTableKeeps { database, changes } => {
                 mnode.set_table_keeps(by, &database, changes).await.map(drop)
             }

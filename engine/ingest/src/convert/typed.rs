@@ -24,6 +24,27 @@ pub(crate) fn convert<'a>(value: &Scalar<'a>, column: DataType) -> Result<(DataT
     Ok((at_least(column, converted.data_type.length().into()), converted))
 }
 
+/// As [`convert`], but text is also read as a number or a BOOL, because most protocols have only text tags.
+pub(crate) fn convert_tag<'a>(
+    value: &Scalar<'a>,
+    column: DataType,
+) -> Result<(DataType, Scalar<'a>), Misfit> {
+    let Data::Text(text) = &value.data else { return convert(value, column) };
+    let other_kind = || Misfit::Kind(value.data_type.name());
+    let read = if column == DataType::Bool {
+        match text.to_ascii_lowercase().as_str() {
+            "t" | "true" | "1" => Scalar::bits(column, 1),
+            "f" | "false" | "0" => Scalar::bits(column, 0),
+            _ => return Err(other_kind()),
+        }
+    } else if column.is_numeric() && !column.is_decimal() {
+        fit_number(Number::parse(text).map_err(|_| other_kind())?, column, other_kind())?
+    } else {
+        return convert(value, column);
+    };
+    Ok((read.data_type, read))
+}
+
 fn convert_number(value: &Scalar<'_>, column: DataType) -> Result<Scalar<'static>, Misfit> {
     let other_kind = Misfit::Kind(value.data_type.name());
     let number = match value.to_value() {
@@ -33,6 +54,10 @@ fn convert_number(value: &Scalar<'_>, column: DataType) -> Result<Scalar<'static
         Value::Float(float) => Number::Float(as_written(float)),
         _ => return Err(other_kind),
     };
+    fit_number(number, column, other_kind)
+}
+
+fn fit_number(number: Number, column: DataType, other_kind: Misfit) -> Result<Scalar<'static>, Misfit> {
     let (data_type, converted) = number.fit(column)?;
     let bits = match (converted, number) {
         // The writer asked for a DOUBLE's digits, and may not have chosen this column.

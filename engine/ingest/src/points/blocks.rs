@@ -199,8 +199,9 @@ fn new_target(
         let (ids, values) = tags.unzip();
         TableName::with_tags(table.name, ids, values)
     };
-    let target = context.cache.target(&context.database, stable, series.folded_from, name)?;
-    if table.exists && table.is_exclusive {
+    let target =
+        context.cache.target(&context.database, stable, series.folded_from, name, table.is_by_tags)?;
+    if table.exists && (table.is_exclusive || table.is_by_tags) {
         context.cache.insert(series.key, Arc::clone(&target));
     }
     Ok(target)

@@ -29,6 +29,8 @@ pub(super) struct Target {
     pub measurement: Box<str>,
     /// Whether the super table has another name. It loses the series once a table has the exact name.
     pub is_folded: bool,
+    /// Whether the table was found by its tags. They can change, so each chunk compares them again.
+    pub is_by_tags: bool,
     pub stable: TableUid,
     pub schema_version: SchemaVersion,
 }
@@ -76,6 +78,7 @@ impl SeriesCache {
         stable: &StableInfo,
         folded_from: Option<Box<str>>,
         table: TableName,
+        is_by_tags: bool,
     ) -> Result<Arc<Target>> {
         Ok(Arc::new(Target {
             name_hash: self.name_hasher.hash_one(&table.name),
@@ -86,6 +89,7 @@ impl SeriesCache {
             table: Arc::new(table),
             is_folded: folded_from.is_some(),
             measurement: folded_from.unwrap_or_else(|| stable.name.as_str().into()),
+            is_by_tags,
             stable: stable.uid,
             schema_version: stable.schema.version,
         }))

@@ -1,21 +1,21 @@
 //! Collects and validates a bounded number of points.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
 use model::limits::check_table_name;
-use model::{Code, DatabaseInfo, Error, Result, TableInfo, TableKind, TableUid, Value};
+use model::{Code, DatabaseInfo, Error, Result, TableInfo, TableUid, Value};
 
 use super::cache::{SeriesCache, Target};
+use super::changed_tags::{MissingTags, TagSearch, has_tags};
 use super::measurement::{Measurement, duplicate};
 use super::point::{Field, PointError, PointResult};
 use super::rejections::Rejections;
 use super::rows::{Cells, Row};
 use super::series::TableSearch;
 use crate::names::{FoundStable, stored_policy};
-use crate::rejected::RejectedValue;
 use crate::schema::{NeededSchema, SchemaCache, SchemaRules, Style};
 
 // Estimates of the memory that each item takes until the chunk is written.
@@ -90,6 +90,8 @@ pub(super) struct UncachedSeries {
     /// The measurement, if the super table has another name.
     pub folded_from: Option<Box<str>>,
     pub search: TableSearch,
+    /// The table that had its tags at an earlier write. It is looked up before the search begins.
+    pub last_table: Option<Arc<Target>>,
     /// The position of its first point in the request.
     pub offset: usize,
 }
@@ -104,6 +106,8 @@ pub struct Chunk {
     pub(super) rejections: Rejections,
     /// Values of accepted points that are not stored as they were sent.
     notes: Vec<PointError>,
+    /// By the name of the table.
+    missing_tags: BTreeMap<String, MissingTags>,
     accepted_ticks: RangeInclusive<i64>,
     /// By the name as it is written. Several names can fold to one super table.
     measurement_by_name: HashMap<String, usize>,
@@ -227,7 +231,7 @@ impl Chunk {
             return None;
         }
         let target = self.context.cache.get(&self.key)?;
-        if target.vgroup_count != self.context.database.vgroups.len() {
+        if target.is_by_tags || target.vgroup_count != self.context.database.vgroups.len() {
             return None;
         }
         let measurement = match self.measurement_by_uid.get(&target.stable) {
@@ -259,7 +263,9 @@ impl Chunk {
         let folded_from = (self.measurements[index].needed.name() != measurement).then(|| measurement.into());
         self.bytes += SERIES_BYTES + 4 * self.key.len() + TAG_BYTES * values.len();
         self.uncached_by_key.insert(self.key.clone(), self.series.len());
-        let series = UncachedSeries { key: self.key.clone(), tags: values, folded_from, search, offset };
+        let last_table = self.context.cache.get(&self.key).filter(|target| target.is_by_tags);
+        let series =
+            UncachedSeries { key: self.key.clone(), tags: values, folded_from, search, last_table, offset };
         self.series.push(Series { measurement: index, table: SeriesTable::Uncached(Box::new(series)) });
         Ok(SeriesId(self.series.len() - 1))
     }
@@ -272,7 +278,7 @@ impl Chunk {
     ) -> PointResult<(Vec<(usize, Value)>, TableSearch)> {
         let measurement = &mut self.measurements[index];
         let (mut values, mut named) = (Vec::<(usize, Value)>::with_capacity(tags.len()), None);
-        for tag in &*tags {
+        for tag in &mut *tags {
             if self.context.table_name_key.as_deref() == Some(&*tag.name) {
                 let search = TableSearch::named(&tag.value.text(), measurement.folds_names);
                 named = Some(search.map_err(|error| tag.reject(error))?);
@@ -448,6 +454,7 @@ impl Chunk {
             cells: Cells::default(),
             rejections: Rejections::default(),
             notes: Vec::new(),
+            missing_tags: BTreeMap::new(),
             measurement_by_name: HashMap::new(),
             measurement_by_uid: HashMap::new(),
             uncached_by_key: HashMap::new(),
@@ -539,7 +546,11 @@ impl Chunk {
         for (index, Series { measurement, table }) in self.series.iter().enumerate() {
             if let SeriesTable::Uncached(series) = table
                 && let Some(stable) = self.measurements[*measurement].needed.stored()
-                && let Some(name) = series.search.lookup()
+                && let Some(name) = series
+                    .last_table
+                    .as_ref()
+                    .map(|last| last.table.name.as_str())
+                    .or_else(|| series.search.lookup())
             {
                 lookups.push((SeriesId(index), name));
                 values += stable.schema.tags.len();
@@ -551,23 +562,64 @@ impl Chunk {
         lookups
     }
 
-    /// Takes the answer to one lookup. A tag that the series has and its table lacks becomes a note.
+    /// Takes the answer to one lookup.
     pub fn resolve(&mut self, SeriesId(index): SeriesId, found: Option<&TableInfo>) {
         if let Some(Series { measurement, table: SeriesTable::Uncached(series) }) = self.series.get_mut(index)
             && let Some(stable) = self.measurements[*measurement].needed.stored()
         {
+            if series.last_table.take().is_some() {
+                if let Some(table) = found.filter(|table| has_tags(stable, table, &series.tags)) {
+                    series.search.end_by_tags(table.name.clone());
+                }
+                return;
+            }
             series.search.advance(stable, found);
             let Some(table) = found.filter(|_| series.search.is_found()) else { return };
-            let TableKind::Child { tags: stored, .. } = &table.kind else { return };
-            for (position, value) in &series.tags {
-                if let Some(tag) = stable.schema.tags.get(*position)
-                    && !value.is_null()
-                    && stored.get(*position).is_none_or(Value::is_null)
-                {
-                    let lost = RejectedValue::unset_tag(&table.name, &tag.name, &value.to_string());
-                    self.notes.push(PointError::of_value(lost, series.offset).in_table(&stable.name));
-                }
+            if let Some(missing) =
+                MissingTags::of(stable, table, &series.tags, series.offset, &mut self.notes)
+            {
+                self.missing_tags
+                    .entry(table.name.clone())
+                    .or_insert_with(|| MissingTags::none(table))
+                    .add(missing);
             }
         }
+    }
+
+    /// After the lookups: a search for the new series of each super table whose tags SQL has changed. Pass each to
+    /// [`Self::resolve_by_tags`].
+    #[must_use]
+    pub fn tag_searches(&self, retagged: &BTreeSet<TableUid>) -> Vec<TagSearch> {
+        if retagged.is_empty() {
+            return Vec::new();
+        }
+        let mut searches = BTreeMap::new();
+        for (index, Series { measurement, table }) in self.series.iter().enumerate() {
+            if let SeriesTable::Uncached(series) = table
+                && series.search.is_new()
+                && let Some(stable) = self.measurements[*measurement].needed.stored()
+                && retagged.contains(&stable.uid)
+            {
+                searches
+                    .entry(*measurement)
+                    .or_insert_with(|| TagSearch::new(stable))
+                    .add(index, &series.tags);
+            }
+        }
+        searches.into_values().collect()
+    }
+
+    /// Gives series the tables that a search has found.
+    pub fn resolve_by_tags(&mut self, search: &TagSearch) {
+        for (index, name) in search.found() {
+            if let Some(Series { table: SeriesTable::Uncached(series), .. }) = self.series.get_mut(index) {
+                series.search.end_by_tags(name.to_owned());
+            }
+        }
+    }
+
+    /// After the lookups: removes the tags that the writer must set.
+    pub fn take_missing_tags(&mut self) -> Vec<MissingTags> {
+        std::mem::take(&mut self.missing_tags).into_values().collect()
     }
 }

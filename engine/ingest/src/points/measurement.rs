@@ -45,10 +45,17 @@ impl Measurement {
     }
 
     /// Returns the position of a tag, and its value there. `tag` stays as it was written, because that names the series.
-    pub fn admit_tag(&mut self, tag: &Field<'_>, guess: usize) -> PointResult<Option<(usize, Value)>> {
+    /// Only text that is stored as a number or BOOL becomes that, so that all its spellings name one series.
+    pub fn admit_tag(&mut self, tag: &mut Field<'_>, guess: usize) -> PointResult<Option<(usize, Value)>> {
         let mut value = tag.value.clone();
         match self.needed.admit_scalar(Role::Tag, &tag.name, &mut value, guess) {
-            Ok(position) => Ok(position.map(|position| (position, value.to_value()))),
+            Ok(position) => {
+                let admitted = position.map(|position| (position, value.to_value()));
+                if matches!((&tag.value.data, &value.data), (Data::Text(_), Data::Bits(..))) {
+                    tag.value = value;
+                }
+                Ok(admitted)
+            }
             Err(error) => Err(self.reject(tag, error)),
         }
     }

@@ -6,6 +6,7 @@
 
 mod blocks;
 mod cache;
+mod changed_tags;
 mod chunk;
 mod decode;
 mod measurement;
@@ -16,13 +17,14 @@ mod series;
 
 pub use blocks::{ChunkPlan, VgroupPart};
 pub use cache::SeriesCache;
+pub use changed_tags::{MissingTags, TagSearch};
 pub use chunk::{Chunk, ChunkContext, SeriesId};
 pub use decode::{
     Cursor, Decoder, LineMessages, LinePrecision, Protocol, ScannedLine, ScannedPoint, Sender, scan_line,
 };
 pub use point::{Field, PointError, PointResult};
 pub use rejections::Rejections;
-pub use series::{imported_table_name, series_table_name};
+pub use series::{imported_table_name, is_series_name, series_table_name};
 
 pub use crate::value::Scalar;
 

@@ -12,6 +12,8 @@
 //!
 //! A super table that points did not create may have the series under the *imported* name, which `tidemark import` gives:
 //! the super table and the tags, joined by `_`. That table is used if neither hashed name exists and it has the same tags.
+//!
+//! If no name finds a table, SQL may have given another table the tags of the series: see `changed_tags`.
 
 use md5::{Digest as _, Md5};
 use model::limits::{NAME_BYTES_MAX, check_table_name};
@@ -36,6 +38,8 @@ pub(super) struct TableSearch {
     second: SecondName,
     imported: Option<Box<Imported>>,
     step: Step,
+    /// Whether the client chose the name.
+    is_named: bool,
 }
 
 /// The table that an import would have created for the series.
@@ -72,6 +76,7 @@ enum Step {
     Imported { creates_alternate: bool },
     Done { is_alternate: bool, exists: bool },
     FoundImported,
+    FoundByTags,
     NameTaken,
 }
 
@@ -81,6 +86,8 @@ pub(super) struct ChosenTable {
     pub exists: bool,
     /// False if another series could get the name after DROP TABLE.
     pub is_exclusive: bool,
+    /// Whether the table has the series only as long as it has its tags.
+    pub is_by_tags: bool,
 }
 
 impl TableSearch {
@@ -91,7 +98,7 @@ impl TableSearch {
             true => SecondName::Folded(name.replace('.', "_")),
             false => SecondName::None,
         };
-        Ok(Self { name: name.to_owned(), second, imported: None, step: Step::Primary })
+        Ok(Self { name: name.to_owned(), second, imported: None, step: Step::Primary, is_named: true })
     }
 
     /// The names that the table may have if it is not the first one.
@@ -126,19 +133,29 @@ impl TableSearch {
         }
         if let Some(policy) = retention_policy {
             let name = hashed_name(alternate.chain_update(POLICY_MARK).chain_update(policy));
-            return Self { name, second: SecondName::None, imported: None, step: Step::Primary };
+            return Self {
+                name,
+                second: SecondName::None,
+                imported: None,
+                step: Step::Primary,
+                is_named: false,
+            };
         }
         let name = hashed_name(Md5::new().chain_update(&text));
         let is_plain = ambiguous_tags.is_empty() && !looks_like_tags(measurement);
         let identity = Identity { text, alternate: hashed_name(alternate), ambiguous_tags, is_plain };
-        Self { name, second: SecondName::Alternate(identity), imported: None, step: Step::Primary }
+        Self {
+            name,
+            second: SecondName::Alternate(identity),
+            imported: None,
+            step: Step::Primary,
+            is_named: false,
+        }
     }
 
     /// Also looks for the imported name. `given` are the tags of the series, with their positions in `stable`.
     pub fn or_imported(self, stable: Option<&StableInfo>, given: &[(usize, Value)]) -> Self {
-        let is_foreign =
-            |stable: &&StableInfo| stable.schema.columns.first().is_some_and(|time| time.name != POINT_TIME);
-        let Some(stable) = stable.filter(is_foreign) else { return self };
+        let Some(stable) = stable.filter(|stable| is_foreign(stable)) else { return self };
         let last = given.iter().map(|(position, _)| *position).max().unwrap_or(0);
         let mut tags = vec![Value::Null; last + 1];
         for (position, value) in given {
@@ -206,9 +223,27 @@ impl TableSearch {
         matches!(self.step, Step::Done { exists: true, .. } | Step::FoundImported)
     }
 
+    /// Whether the tags identify the series, and none of its names has a table.
+    pub const fn is_new(&self) -> bool {
+        !self.is_named && matches!(self.step, Step::Done { exists: false, .. })
+    }
+
+    /// Ends the search with a table that has the tags of the series.
+    pub fn end_by_tags(&mut self, name: String) {
+        (self.name, self.step) = (name, Step::FoundByTags);
+    }
+
     pub fn finish(self) -> Result<ChosenTable> {
+        if matches!(self.step, Step::FoundByTags) {
+            return Ok(ChosenTable { name: self.name, exists: true, is_exclusive: false, is_by_tags: true });
+        }
         if let (Step::FoundImported, Some(imported)) = (self.step, self.imported) {
-            return Ok(ChosenTable { name: imported.name, exists: true, is_exclusive: true });
+            return Ok(ChosenTable {
+                name: imported.name,
+                exists: true,
+                is_exclusive: true,
+                is_by_tags: false,
+            });
         }
         let Step::Done { is_alternate, exists } = self.step else { return Err(name_taken(&self.name)) };
         let (name, is_exclusive) = match self.second {
@@ -217,7 +252,7 @@ impl TableSearch {
             SecondName::Alternate(identity) => (self.name, identity.is_plain),
             SecondName::Folded(_) | SecondName::None => (self.name, true),
         };
-        Ok(ChosenTable { name, exists, is_exclusive })
+        Ok(ChosenTable { name, exists, is_exclusive, is_by_tags: false })
     }
 }
 
@@ -248,7 +283,20 @@ pub fn imported_table_name(stable: &str, tags: &[Value]) -> String {
     tags.iter().map(tag_text).fold(stable.to_owned(), |name, part| name + "_" + &part).replace('.', "_")
 }
 
-fn tag_text(tag: &Value) -> String {
+/// Whether a child of `stable` has the form of a hashed or imported name, so that it can be the table of a series.
+#[must_use]
+pub fn is_series_name(stable: &StableInfo, child: &str) -> bool {
+    let is_hash = |hash: &str| hash.len() == 32 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    child.strip_prefix("t_").is_some_and(is_hash)
+        || (is_foreign(stable) && child.starts_with(&(stable.name.replace('.', "_") + "_")))
+}
+
+/// Whether points did not create the super table.
+fn is_foreign(stable: &StableInfo) -> bool {
+    stable.schema.columns.first().is_some_and(|time| time.name != POINT_TIME)
+}
+
+pub(super) fn tag_text(tag: &Value) -> String {
     match tag {
         Value::Null => String::new(),
         // `Value` pads and rounds floats for display.

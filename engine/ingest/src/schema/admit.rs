@@ -154,7 +154,10 @@ impl NeededSchema {
             Place::Missing(_) => value.data_type,
         };
         let null = Scalar::NULL_DOUBLE;
-        let (data_type, converted) = typed::convert(if is_null { &null } else { &*value }, column)
+        let given = if is_null { &null } else { &*value };
+        let converted =
+            if role == Role::Tag { typed::convert_tag(given, column) } else { typed::convert(given, column) };
+        let (data_type, converted) = converted
             .map_err(|misfit| self.subject(role, name, &place, column).misfit(misfit, self.rules.style))?;
         let demand = Demand {
             data_type,

@@ -1,5 +1,6 @@
 //! Schemaless writes. Missing super tables, columns, tags and child tables are created on the way.
 
+mod changed_tags;
 mod rejected;
 mod request;
 mod writer;

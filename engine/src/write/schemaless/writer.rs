@@ -197,6 +197,13 @@ impl<'a> Writer<'a> {
         }
         let _memory = self.reserve(&chunk);
         self.look_up_tables(&mut chunk).await?;
+        let missing = chunk.take_missing_tags();
+        if !missing.is_empty() {
+            let database = chunk.database().id;
+            let refused = Box::pin(self.engine.set_missing_tags(self.session, database, &missing)).await?;
+            self.log.values(&refused);
+        }
+        self.engine.find_by_tags(&mut chunk).await?;
         self.log.values(&chunk.take_notes());
         let layout = Arc::clone(chunk.database());
         let mut plan = self.compute(move || chunk.into_plan()).await??;

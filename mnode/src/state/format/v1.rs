@@ -53,7 +53,7 @@ frozen!(struct Database => state::Database {
     info: DatabaseInfo,
     creator: String,
     stables: BTreeMap<String, StableInfo>,
-} with { views: BTreeMap::new(), first_exact_stable: None });
+} with { views: BTreeMap::new(), first_exact_stable: None, retagged: std::collections::BTreeSet::new() });
 frozen!(struct Catalog => state::Catalog {
     databases: BTreeMap<String, Database>,
     topics: BTreeMap<u64, TopicInfo>,

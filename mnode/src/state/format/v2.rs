@@ -41,7 +41,7 @@ message!(state::changes::Changes = pb::Changes { recent, forgotten } or default)
 message!(state::changes::Change = pb::Change { random, attempt, version, is_applied, is_unchanged, intent });
 message!(state::ChangeId = pb::ChangeId { random, after, attempt });
 message!(state::Identified = pb::Identified { id, command });
-message!(state::Database = pb::Database { info, creator, stables, views, first_exact_stable });
+message!(state::Database = pb::Database { info, creator, stables, views, first_exact_stable, retagged });
 message!(state::View = pb::View { definition, creator, create_time_ns });
 message!(state::ViewDefinition = pb::ViewDefinition { sql, dialect, sources });
 message!(state::ViewSource = pb::ViewSource { database, name });
@@ -61,6 +61,7 @@ oneof!(state::Command = pb::Command in command {
     CreateStable { by, spec, has_exact_names },
     ExtendStables { by, database, tables },
     AlterStable { by, database, name, change },
+    MarkRetagged { by, database, stable },
     SetTableKeeps { by, database, changes },
     DropStable { by, database, name, if_exists },
     CreateTopic { by, spec },

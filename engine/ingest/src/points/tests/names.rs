@@ -149,3 +149,24 @@ fn a_float_tag_is_spelled_as_points_spell_it() {
     let name = series_table_name("m", &[("depth", &Value::Double(1.5))]);
     assert_eq!(write("m,depth=1.5 v=1 1").tables(), [name.as_str()]);
 }
+
+#[test]
+fn a_number_tag_takes_text_and_its_spellings_are_one_series() {
+    for (data_type, spellings, misfits) in [
+        (DataType::Int, ["3", "03", "3.0"], ["x", "1.5", "3000000000"]),
+        (DataType::UBigInt, ["3", "+3", "3e0"], ["-1", "3u", "nan"]),
+        (DataType::Float, ["0.1", "0.10", ".1"], ["x", "1e99", "0.123456789012"]),
+        (DataType::Bool, ["true", "T", "1"], ["x", "2", "yes"]),
+    ] {
+        let mut database = Database::new();
+        let columns = vec![("_ts".to_owned(), DataType::Timestamp), ("v".to_owned(), DataType::Double)];
+        database.put("m", TableSchema::new(columns, vec![("t".to_owned(), data_type)]));
+        for text in spellings {
+            assert_eq!(database.write(format!("m,t={text} v=1 1")).rows().len(), 1, "{text}");
+        }
+        for text in misfits {
+            assert_eq!(database.write(format!("m,t={text} v=1 1")).errors.len(), 1, "{text}");
+        }
+        assert_eq!(database.children.len(), 1, "{data_type}");
+    }
+}

@@ -76,7 +76,7 @@ fn a_refused_change_rejects_only_the_points_that_need_it() {
 }
 
 #[test]
-fn a_tag_that_the_table_lacks_is_noted_once_and_the_point_is_kept() {
+fn a_tag_that_the_table_lacks_is_reported_once_and_the_point_is_kept() {
     for (stored, expected) in [(Value::Null, vec!["k"]), (Value::Text("other".into()), Vec::new())] {
         let mut database = Database::new();
         assert!(database.write("m,h=a,k=x v=1 1").unset_tags.is_empty());

@@ -1,0 +1,166 @@
+//! Series whose table has other tags than its name stands for, as after SET TAG, RENAME TAG or DROP TAG.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::{ColumnDef, StableInfo, TableInfo, TableKind, TableUid, Value};
+
+use super::point::PointError;
+use super::series::{is_series_name, tag_text};
+use crate::rejected::RejectedValue;
+
+/// The ascending positions and the texts of the tags that are neither NULL nor empty.
+type TagSet = Vec<(usize, String)>;
+
+fn tag_set<'a>(tags: impl Iterator<Item = (usize, &'a Value)>) -> TagSet {
+    let texts = tags.map(|(position, value)| (position, tag_text(value)));
+    let mut set: TagSet = texts.filter(|(_, text)| !text.is_empty()).collect();
+    set.sort_unstable();
+    set
+}
+
+fn of_series(tags: &[(usize, Value)]) -> TagSet {
+    tag_set(tags.iter().map(|(position, value)| (*position, value)))
+}
+
+/// `None` if `table` cannot hold a series of `stable`.
+fn of_table(stable: &StableInfo, table: &TableInfo) -> Option<TagSet> {
+    let TableKind::Child { stable: uid, tags } = &table.kind else { return None };
+    (*uid == stable.uid && is_series_name(stable, &table.name)).then(|| tag_set(tags.iter().enumerate()))
+}
+
+/// Whether `table` has exactly the `tags` of a series.
+pub(super) fn has_tags(stable: &StableInfo, table: &TableInfo, tags: &[(usize, Value)]) -> bool {
+    of_table(stable, table).is_some_and(|set| set == of_series(tags))
+}
+
+/// The search for the children of one super table that have exactly the tags of some series.
+#[derive(Debug)]
+pub struct TagSearch {
+    stable: Arc<StableInfo>,
+    wanted: BTreeMap<TagSet, Wanted>,
+    /// By position and text.
+    values: BTreeMap<usize, BTreeMap<String, Value>>,
+}
+
+#[derive(Debug, Default)]
+struct Wanted {
+    /// Indexes in the chunk.
+    series: Vec<usize>,
+    table: Option<String>,
+}
+
+impl TagSearch {
+    pub(super) fn new(stable: &Arc<StableInfo>) -> Self {
+        Self { stable: Arc::clone(stable), wanted: BTreeMap::new(), values: BTreeMap::new() }
+    }
+
+    pub(super) fn add(&mut self, series: usize, tags: &[(usize, Value)]) {
+        self.wanted.entry(of_series(tags)).or_default().series.push(series);
+        for (position, value) in tags {
+            self.values.entry(*position).or_default().insert(tag_text(value), value.clone());
+        }
+    }
+
+    /// The super table.
+    #[must_use]
+    pub fn stable(&self) -> TableUid {
+        self.stable.uid
+    }
+
+    /// The tags that all the series have, with their values. A child with another value need not be offered.
+    #[must_use]
+    pub fn conditions(&self) -> Vec<(&ColumnDef, Vec<&Value>)> {
+        let mut conditions = Vec::new();
+        for (position, values) in &self.values {
+            if self.wanted.keys().all(|set| set.iter().any(|(given, _)| given == position))
+                && let Some(tag) = self.stable.schema.tags.get(*position)
+            {
+                conditions.push((tag, values.values().collect()));
+            }
+        }
+        conditions
+    }
+
+    /// Considers a table. Of several with the same tags, every writer chooses the one with the first name.
+    pub fn offer(&mut self, table: &TableInfo) {
+        let Some(set) = of_table(&self.stable, table) else { return };
+        if let Some(wanted) = self.wanted.get_mut(&set)
+            && wanted.table.as_ref().is_none_or(|name| table.name < *name)
+        {
+            wanted.table = Some(table.name.clone());
+        }
+    }
+
+    /// Each series that has a table, and its name.
+    pub(super) fn found(&self) -> Vec<(usize, &str)> {
+        let mut found = Vec::new();
+        for Wanted { series, table } in self.wanted.values() {
+            if let Some(name) = table {
+                found.extend(series.iter().map(|index| (*index, name.as_str())));
+            }
+        }
+        found
+    }
+}
+
+/// Tags that points have, and that are NULL in their table.
+#[derive(Debug)]
+pub struct MissingTags {
+    /// The table.
+    pub table: String,
+    /// Its uid.
+    pub uid: TableUid,
+    /// By stored name.
+    pub values: BTreeMap<String, Value>,
+    /// For the rejected log, if the table does not take them.
+    pub notes: Vec<PointError>,
+}
+
+impl MissingTags {
+    pub(super) fn none(table: &TableInfo) -> Self {
+        Self { table: table.name.clone(), uid: table.uid, values: BTreeMap::new(), notes: Vec::new() }
+    }
+
+    /// What `table` lacks of the `tags` of the series at `offset`.
+    ///
+    /// A value that the table has in a tag that the series lacks was renamed, and only goes to `renamed`. With both names,
+    /// the table would no longer have the tags of the points that use the new one.
+    pub(super) fn of(
+        stable: &StableInfo,
+        table: &TableInfo,
+        tags: &[(usize, Value)],
+        offset: usize,
+        renamed: &mut Vec<PointError>,
+    ) -> Option<Self> {
+        let TableKind::Child { tags: stored, .. } = &table.kind else { return None };
+        let is_given = |position: usize| tags.iter().any(|(given, _)| *given == position);
+        let mut missing = None;
+        for (position, value) in tags {
+            if let Some(tag) = stable.schema.tags.get(*position)
+                && !value.is_null()
+                && stored.get(*position).is_none_or(Value::is_null)
+            {
+                let text = tag_text(value);
+                let note = RejectedValue::unset_tag(&table.name, &tag.name, &text);
+                let note = PointError::of_value(note, offset).in_table(&stable.name);
+                if stored.iter().enumerate().any(|(other, held)| !is_given(other) && tag_text(held) == text) {
+                    renamed.push(note);
+                } else {
+                    let missing = missing.get_or_insert_with(|| Self::none(table));
+                    missing.values.insert(tag.name.clone(), value.clone());
+                    missing.notes.push(note);
+                }
+            }
+        }
+        missing
+    }
+
+    /// Adds those of a later series of the same table. The first value of a tag stays.
+    pub(super) fn add(&mut self, later: Self) {
+        for (name, value) in later.values {
+            self.values.entry(name).or_insert(value);
+        }
+        self.notes.extend(later.notes);
+    }
+}
