@@ -280,7 +280,8 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// If the vgroup does not serve.
     async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState>;
 
-    /// Whether a retired vgroup retains records that `group` has yet to read.
+    /// Whether a retired vgroup retains records that `group` has yet to read. No group has the empty name, so that asks
+    /// whether the topic shows any retained record.
     ///
     /// # Errors
     /// If the vgroup does not serve.

@@ -18,9 +18,13 @@ async fn with_topic() -> Fixture {
 }
 
 async fn join(db: &Fixture, reset: &str, auto_commit: bool) -> Consumer {
+    join_group(db, "g", reset, auto_commit).await
+}
+
+async fn join_group(db: &Fixture, group: &str, reset: &str, auto_commit: bool) -> Consumer {
     let mut config = ConsumerConfig::default();
     for (key, value) in [
-        ("group.id", "g"),
+        ("group.id", group),
         ("auto.offset.reset", reset),
         ("enable.auto.commit", &auto_commit.to_string()),
         ("auto.commit.interval.ms", "1"),
@@ -123,4 +127,23 @@ async fn a_running_consumer_follows_a_split() {
     await_vgroups(&consumer, &[2, 3, 5, 6]).await;
     write(&db, 20..21).await;
     expect(&consumer, 20..21).await;
+}
+
+#[tokio::test]
+async fn a_group_without_commits_keeps_the_parent_that_its_member_has_skipped() {
+    let db = with_topic().await;
+    write(&db, 0..3).await;
+    db.sql("SPLIT VGROUP 2").await;
+    write(&db, 3..5).await;
+    let skipping = join(&db, "latest", false).await;
+    assert!(skipping.poll(Duration::from_millis(20)).await.unwrap().is_none());
+
+    // The mnode asks about the parents of all groups at once.
+    let other = join_group(&db, "other", "earliest", true).await;
+    expect(&other, 0..5).await;
+    await_vgroups(&other, &[3, 4, 5, 6]).await;
+    assert!(vgroups(&skipping).contains(&2));
+
+    skipping.close().await.unwrap();
+    expect(&join(&db, "earliest", false).await, 0..5).await;
 }

@@ -1,13 +1,11 @@
 //! Decides when the vnodes are asked to forget a group without members: after a grace period, or at once if its topic has
-//! no room for a new group or a new member needs the parent of a split. A group that some vnode keeps is not asked about
-//! again until it has had another member.
+//! no room for a new group. A group that some vnode keeps is not asked about again until it has had another member.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{DatabaseId, Epoch, Feature, TopicId, VgroupId};
 
 use super::Coordinator;
-use super::lineage::database_of;
 use crate::state::settings::REBALANCE_INTERVAL_S;
 use crate::state::{Command, GroupKey, MnodeState};
 use crate::vnode_control::IdleGroup;
@@ -136,25 +134,6 @@ impl Coordinator {
         }
         let wanted = state.wanted_members();
         state.groups_of(topic).any(|(key, group)| group.is_used() && !wanted.contains_key(key))
-    }
-
-    /// Ends the grace period of a group that a consumer is about to join with `earliest`, if its database has retired
-    /// vgroups. Former members may have skipped those without committing anything, and only a new group gets them back.
-    /// Returns whether to wait: false if the group is gone, has members or a position, or cannot be removed now.
-    pub(crate) fn hasten_fresh_start(&mut self, state: &MnodeState, key: &GroupKey) -> bool {
-        let (Some(group), Some(database)) = (state.group(key), database_of(state, key)) else { return false };
-        if database.splits.retired.is_empty()
-            || !state.level().has(Feature::EmptyGroupRemoval)
-            || !self.is_reachable(&database.log_vgroups())
-        {
-            return false;
-        }
-        if group.is_used() {
-            return !state.wanted_members().contains_key(key);
-        }
-        self.idle_groups.refresh(state, 0);
-        self.schedule_removals(state, |idle, _| idle == key)
-            && self.idle_groups.due.contains_key(&database.id)
     }
 
     /// Returns whether any `selected` group may be empty, also if its removal has to wait.

@@ -97,17 +97,23 @@ impl Coordinator {
     pub fn backlog_probes(&self, state: &MnodeState) -> Vec<(GroupKey, Epoch, VgroupId)> {
         let mut probes = Vec::new();
         for (key, group) in state.groups() {
-            let was_split =
-                || database_of(state, key).is_some_and(|database| !database.splits.retired.is_empty());
-            if group.members.is_empty() || group.pending.is_some() || !was_split() || state.is_leased(key) {
-                continue;
+            if !group.members.is_empty() && group.pending.is_none() {
+                let parents = self.oldest_parents(state, key, group);
+                probes.extend(parents.into_iter().map(|parent| (key.clone(), group.epoch, parent)));
             }
-            let lineage = self.lineage(state, key, group);
-            let oldest = lineage.roots(&lineage.parents.values().copied().collect());
-            let online = oldest.into_iter().filter(|parent| !self.is_down(*parent));
-            probes.extend(online.map(|parent| (key.clone(), group.epoch, parent)));
         }
         probes
+    }
+
+    /// The online retired vgroups that the group can leave next.
+    pub(crate) fn oldest_parents(&self, state: &MnodeState, key: &GroupKey, group: &Group) -> Vec<VgroupId> {
+        let was_split = database_of(state, key).is_some_and(|database| !database.splits.retired.is_empty());
+        if !was_split || state.is_leased(key) {
+            return Vec::new();
+        }
+        let lineage = self.lineage(state, key, group);
+        let oldest = lineage.roots(&lineage.parents.values().copied().collect());
+        oldest.into_iter().filter(|parent| !self.is_down(*parent)).collect()
     }
 
     /// Records the answer to a [backlog probe](Self::backlog_probes): the group has nothing left to read in `parent`.
@@ -122,7 +128,7 @@ impl Coordinator {
     }
 }
 
-pub(super) fn database_of<'a>(state: &'a MnodeState, key: &GroupKey) -> Option<&'a DatabaseInfo> {
+pub(crate) fn database_of<'a>(state: &'a MnodeState, key: &GroupKey) -> Option<&'a DatabaseInfo> {
     let topic = state.catalog().topic_by_id(key.topic)?;
     Some(&state.catalog().database_by_id(topic.database)?.info)
 }

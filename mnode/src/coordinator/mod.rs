@@ -31,6 +31,7 @@ use crate::state::{Command, GroupKey, MnodeState, Place, ReportedOffset};
 
 pub use assignment::{ConsumerAssignment, HandOver, OfflineVgroup, TopicAssignment};
 pub(crate) use empty_groups::Removal;
+pub(crate) use lineage::database_of;
 pub use progress::{OwnerCommit, PlaceReport};
 pub use work::Work;
 

@@ -1,5 +1,4 @@
 //! Removes groups without members and offsets, and makes room that way for a subscription to a full topic.
-//! A subscription also waits for the removal of its own group, if that may have skipped the parent of a split.
 
 use std::time::Duration;
 
@@ -11,15 +10,13 @@ use super::jobs::bounded;
 use super::machine::Outcome;
 use super::{GROUP, Inner};
 use crate::coordinator::Removal;
-use crate::spec::{ConsumerSpec, GroupKey, OffsetReset};
+use crate::spec::{ConsumerSpec, OffsetReset};
 use crate::state::{ChangeId, Command, MnodeState};
 use crate::vnode_control::IdleGroup;
 
 /// How long a subscription waits while room is being made. A removal may queue behind a rebalance of every group of the
 /// topic. The SDK waits twice as long for its answer.
 const ROOM_WAIT: Duration = Duration::from_secs(60);
-/// How long a subscription waits for the removal of its own group. It then joins the group as it is.
-const FRESH_START_WAIT: Duration = Duration::from_secs(20);
 
 impl Inner {
     /// Carries out the removal that is due in a database.
@@ -67,8 +64,7 @@ impl Inner {
     ) -> Result<Outcome> {
         let (group, deadline) = (consumer.group.clone(), Instant::now() + ROOM_WAIT);
         if consumer.parameters.offset_reset == OffsetReset::Earliest {
-            let until = Instant::now() + FRESH_START_WAIT;
-            timeout_at(until, self.start_afresh(term, &group, &topics)).await.unwrap_or(Ok(()))?;
+            self.leave_skipped_parents(&group, &topics).await;
         }
         let command = Command::Subscribe { consumer, topics: topics.clone() }.identified(change);
         // Another subscription may take the room first.
@@ -79,31 +75,6 @@ impl Inner {
             };
             if !timeout_at(deadline, self.make_room(term, &group, &topics)).await.unwrap_or(Ok(false))? {
                 return Err(refusal);
-            }
-        }
-    }
-
-    /// Removes `group` from those of `topics` that have retired vgroups, if it has neither members nor offsets there.
-    async fn start_afresh(&self, term: u64, group: &str, topics: &[String]) -> Result<()> {
-        let (applied, mut changes) = (self.group.applied(), self.notices.changes());
-        loop {
-            let seen = applied.get();
-            changes.mark_unchanged();
-            let must_wait = self.read(|state| {
-                let mut coordinator = self.notices.coordinator.lock();
-                topics.iter().filter_map(|name| state.catalog().topic(name).ok()).any(|topic| {
-                    let key = GroupKey { topic: topic.id, group: group.to_owned() };
-                    coordinator.hasten_fresh_start(state, &key)
-                })
-            });
-            if !must_wait {
-                return Ok(());
-            }
-            self.check_unsubmitted(term)?;
-            self.notices.wake.notify_one();
-            tokio::select! {
-                () = applied.passed(seen) => {}
-                _ = changes.changed() => {}
             }
         }
     }

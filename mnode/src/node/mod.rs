@@ -21,6 +21,7 @@ mod missed_drops;
 mod mqtt_sessions;
 mod notify;
 mod once;
+mod parents;
 mod password;
 mod pending_ddl;
 mod probes;

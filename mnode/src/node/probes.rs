@@ -76,18 +76,16 @@ impl Inner {
                 let ready = bounded(self.vnodes.ready(*vgroup)).await;
                 self.notices.update_availability(|coordinator| coordinator.probed(*vgroup, ready));
             }
-            Probe::Backlog(key, epoch, parent) => {
-                match bounded(self.vnodes.has_backlog(*parent, key.topic, &key.group)).await {
-                    Ok(true) => {}
-                    Ok(false) => {
-                        self.notices.coordinator.lock().drained(key, *epoch, *parent);
-                        self.notices.look_at_membership();
-                    }
-                    Err(error) => {
-                        tracing::debug!(vgroup = %parent, group = key.group, %error, "cannot check the backlog");
-                    }
+            Probe::Backlog(key, epoch, parent) => match self.needs_parent(key, *parent).await {
+                Ok(true) => {}
+                Ok(false) => {
+                    self.notices.coordinator.lock().drained(key, *epoch, *parent);
+                    self.notices.look_at_membership();
                 }
-            }
+                Err(error) => {
+                    tracing::debug!(vgroup = %parent, group = key.group, %error, "cannot check the backlog");
+                }
+            },
         }
         self.probes.running.lock().remove(&probe);
     }

@@ -294,7 +294,7 @@ impl MnodeState {
 
     /// Whether the group belongs to an existing or recently dropped integration or queue. Any other `_ie.UUID` is a
     /// client's.
-    pub(super) fn is_managed_group(&self, group: &str) -> bool {
+    pub(crate) fn is_managed_group(&self, group: &str) -> bool {
         self.is_queue_group(group)
             || IntegrationId::of_group(group).is_some_and(|id| {
                 self.integrations.iter().any(|integration| integration.id == id)

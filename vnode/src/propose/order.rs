@@ -48,15 +48,10 @@ pub(crate) fn check(
 pub(crate) fn is_empty_group(state: &VnodeState, topic: TopicId, group: &str, epoch: Epoch) -> bool {
     state.groups.get(topic, group).is_none_or(|held| {
         // A snapshot that begins after the seal stores only the end. `is_uncommitted` does not know that after a restart.
-        let has_only_skipped = held
-            .committed
-            .as_ref()
-            .zip(state.sealed_at())
-            .is_some_and(|(last, seal)| last.sequence == 0 && last.rows.is_none() && last.offset > seal);
         held.epoch <= epoch
             && (held.is_new(state.split.origin)
                 || state.groups.is_uncommitted(topic, group)
-                || has_only_skipped)
+                || held.has_only_skipped(state.sealed_at()))
     })
 }
 

@@ -39,6 +39,12 @@ pub enum SnapshotStep {
     Forget,
     /// The group has caught up, so retention no longer waits for it.
     ReleaseHold,
+    /// Finishes the snapshot of `version`, which had no message, for a group that has never committed. Needs
+    /// [`model::Feature::EmptyGroupRemoval`].
+    EndEmpty {
+        /// The version of the snapshot's `Begin`.
+        version: Version,
+    },
 }
 
 /// The last item of a snapshot that was delivered. Items come in the order of these variants, and then by uid.

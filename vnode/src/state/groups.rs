@@ -29,6 +29,8 @@ pub struct GroupState {
     pub was_new_at_split: bool,
     /// Records that retention need not keep for the group.
     pub pass: Option<GroupPass>,
+    /// The server has finished a snapshot without messages, and no consumer has ever committed.
+    pub had_only_empty_snapshot: bool,
 }
 
 /// Records in which the leader has found no message for a group.
@@ -123,8 +125,8 @@ pub struct Groups {
     pub(super) has_had_snapshot: bool,
     /// Whether a [`GroupPass::to`] may be `None`.
     has_open_pass: bool,
-    /// Groups whose offset only marks the start of a snapshot: no consumer has ever committed for them. A checkpoint shows
-    /// this only for unfinished snapshots, so after it is loaded the offset of an empty snapshot counts as committed.
+    /// Groups whose offset only marks the start of a snapshot: no consumer has ever committed for them. The offset of an
+    /// empty snapshot from before cluster level 11 counts as committed once a checkpoint is loaded.
     pub(super) uncommitted: BTreeSet<GroupKey>,
 }
 
@@ -166,7 +168,7 @@ impl Groups {
     pub(crate) fn restore(&mut self, key: GroupKey, state: GroupState) {
         self.has_had_snapshot |= state.hold_ns.is_some();
         self.has_open_pass |= state.pass.is_some_and(|pass| pass.to.is_none());
-        if state.has_only_begun_snapshot() {
+        if state.has_only_begun_snapshot() || state.had_only_empty_snapshot {
             self.uncommitted.insert(key.clone());
         } else {
             self.uncommitted.remove(&key);
@@ -218,6 +220,7 @@ impl Groups {
             state.committed = Some(committed);
             state.start = None;
             state.snapshot = None;
+            state.had_only_empty_snapshot = false;
             self.uncommitted.remove(&(topic, group.to_owned()));
         }
     }

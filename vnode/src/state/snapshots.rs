@@ -36,11 +36,25 @@ impl GroupState {
         self.committed.is_none() && (self.start.is_none() || self.start != origin || self.was_new_at_split)
     }
 
+    /// Whether its offset is only the end of a vnode with this `seal`, which a snapshot has left to the children.
+    pub(crate) fn has_only_skipped(&self, seal: Option<Version>) -> bool {
+        let last = self.committed.as_ref().zip(seal);
+        last.is_some_and(|(last, seal)| last.sequence == 0 && last.rows.is_none() && last.offset > seal)
+    }
+
+    /// Whether a reader without snapshot mode disregards the offset: its snapshot is unread, or has skipped a sealed vnode.
+    pub(crate) fn has_unread_offset(&self, seal: Option<Version>) -> bool {
+        match &self.snapshot {
+            Some(snapshot) => snapshot.cursor == SnapshotCursor::Start,
+            None => self.has_only_skipped(seal),
+        }
+    }
+
     /// Whether the record comes from the owner, is no late retry, and fits the group's snapshot.
     pub(crate) fn accepts(&self, record: &SnapshotRecord) -> bool {
         let fits = match &record.step {
             SnapshotStep::Begin => true,
-            SnapshotStep::Commit { version, .. } => {
+            SnapshotStep::Commit { version, .. } | SnapshotStep::EndEmpty { version } => {
                 self.snapshot.as_ref().is_some_and(|snapshot| snapshot.version == *version)
             }
             SnapshotStep::Forget => self.snapshot.is_some(),
@@ -67,6 +81,7 @@ impl VnodeState {
             self.groups.uncommitted.insert((topic, group.clone()));
         }
         let held = self.groups.entry(topic, &group);
+        held.had_only_empty_snapshot &= sequence.is_none();
         let last = held.committed.as_ref().filter(|last| last.consumer == consumer);
         let sequence = sequence.or(last.map(|last| last.sequence)).unwrap_or_default();
         match step {
@@ -85,6 +100,12 @@ impl VnodeState {
                 held.hold_ns = Some(time_ns);
                 let unfinished = held.snapshot.take().filter(|_| cursor != SnapshotCursor::End);
                 held.snapshot = unfinished.map(|snapshot| SnapshotState { cursor, ..snapshot });
+            }
+            SnapshotStep::EndEmpty { version } => {
+                held.committed = Some(Committed { offset: version, consumer, sequence, rows: None });
+                (held.snapshot, held.hold_ns) = (None, Some(time_ns));
+                // A consumer's commit may have come between the proposal and this record.
+                held.had_only_empty_snapshot = sequence == 0;
             }
             SnapshotStep::Forget => (held.committed, held.snapshot, held.hold_ns) = (None, None, None),
             SnapshotStep::ReleaseHold => held.hold_ns = None,

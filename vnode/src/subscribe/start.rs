@@ -40,8 +40,11 @@ pub(crate) fn resolve(
     let origin = state.split.origin.unwrap_or_default();
     // A start there was inherited from the parent of a split, and holds for every policy.
     let inherited = || stored_position(state, request).filter(|start| Some(*start) == state.split.origin);
+    let group_state = state.groups.get(request.topic, &request.group);
+    let is_offset_unread = group_state.is_some_and(|held| held.has_unread_offset(state.sealed_at()));
     let committed_or_start = || match request.reset {
         OffsetReset::Latest => stored_position(state, request),
+        OffsetReset::Earliest if is_offset_unread && !request.options.snapshot => None,
         OffsetReset::Earliest | OffsetReset::None => committed(state, request).or_else(inherited),
     };
     if let Some(position) = request.position.or_else(committed_or_start) {

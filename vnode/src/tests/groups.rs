@@ -149,6 +149,44 @@ async fn a_checkpoint_tells_whether_a_consumer_has_committed_in_a_snapshot() {
 }
 
 #[tokio::test]
+async fn an_empty_snapshot_is_no_commit_and_begins_again_after_expiry() {
+    for (has_committed, is_restarted) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+        let mut vnode = open(dir.path(), &time).await;
+        with_meter(&vnode).await;
+        with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
+        let mut snapshot = request(OffsetReset::Earliest);
+        snapshot.options.snapshot = true;
+        let mut reader = vnode.subscribe(snapshot.clone()).await.unwrap();
+        while matches!(reader.next_read(i64::MAX).await.unwrap(), Read::Timeout(_)) {}
+        drop(reader);
+        // The reader releases the hold in the background.
+        while vnode.replica.state.read().retain_from(START_NS).is_some() {
+            tokio::task::yield_now().await;
+        }
+        if has_committed {
+            vnode.commit(commit(ME, 1, 1, committed(&vnode).unwrap())).await.unwrap();
+        }
+        vnode.write(rows(&[("a", 1, 1)], Some(1))).await.unwrap();
+        let mut expiring = database(1);
+        expiring.options.wal.retention_period_s = 0;
+        vnode.alter(Arc::new(expiring));
+        vnode.flush().await.unwrap();
+        vnode.tick().await.unwrap();
+        assert!(vnode.positions().retained >= vnode.shown_end());
+        if is_restarted {
+            crash(vnode).await;
+            vnode = open(dir.path(), &time).await;
+        }
+        let asked = [(T, "g".to_owned(), Epoch(1))];
+        assert_eq!(vnode.empty_groups(&asked).await.unwrap().is_empty(), has_committed);
+        drop(vnode.subscribe(snapshot).await.unwrap());
+        assert_eq!(vnode.offsets(T, "g").snapshot.is_none(), has_committed);
+        vnode.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn a_commit_in_flight_keeps_its_group_or_is_refused() {
     for is_commit_first in [true, false] {
         let dir = tempfile::tempdir().unwrap();

@@ -344,6 +344,35 @@ async fn a_group_whose_snapshot_has_only_skipped_the_parent_is_still_empty_after
 }
 
 #[tokio::test]
+async fn an_uncommitted_snapshot_hides_nothing_of_a_parent_from_other_readers() {
+    for (is_before_split, is_restarted) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut node = Node::start().await;
+        let mut parent = Arc::clone(&node.vnodes[&PARENT]);
+        parent.write(rows(&[("a", 1, 1)], Some(1))).await.unwrap();
+        let mut snapshot = request(OffsetReset::Earliest);
+        snapshot.options.snapshot = true;
+        if is_before_split {
+            drop(parent.subscribe(snapshot.clone()).await.unwrap());
+        }
+        node.split(PARENT, CHILDREN).await;
+        drop(parent.subscribe(snapshot).await.unwrap());
+        if is_restarted {
+            parent.flush().await.unwrap();
+            parent = node.open(PARENT).await;
+        }
+        assert_eq!(resumes_at(&parent).await, None);
+        let messages = drain(&mut subscribe(&parent, OffsetReset::Earliest).await);
+        assert_eq!(Vec::from_iter(messages.into_iter().flat_map(|(_, rows)| rows)), [row("a", 1, 1)]);
+        assert_eq!(parent.offsets(T, "g").snapshot.is_some(), is_before_split, "a later reader resumes it");
+
+        commit(&parent, parent.shown_end(), 1, false).await;
+        assert!(!parent.has_backlog(T, "g"));
+        assert_eq!(drain(&mut subscribe(&parent, OffsetReset::Earliest).await), []);
+        node.stop().await;
+    }
+}
+
+#[tokio::test]
 async fn a_parent_keeps_its_backlog_until_it_is_read_and_expired() {
     let mut node = Node::start().await;
     let parent = Arc::clone(&node.vnodes[&PARENT]);

@@ -5,7 +5,6 @@ use model::{Code, Error, Result, TopicId, Version};
 
 use super::Vnode;
 use crate::propose::{self, RowCommit};
-use crate::record::SnapshotCursor;
 use crate::state::{GroupState, VnodeState};
 use crate::status::{GroupOffsets, RowOffset};
 use crate::subscribe::RowSearch;
@@ -66,13 +65,15 @@ impl Vnode {
         Box::pin(async move {
             let held = self.replica.state.read().groups.get(topic, group).cloned();
             let Some(version) = held.as_ref().and_then(GroupState::resume_point) else { return Ok(None) };
-            let GroupState { committed, snapshot, .. } = held.unwrap_or_default();
-            if let Some(snapshot) = snapshot {
-                // The same rule as for a reader that is not in snapshot mode.
-                let is_unread = snapshot.cursor == SnapshotCursor::Start && self.sealed_at().is_none();
-                return if is_unread { Ok(None) } else { Err(Error::of(Code::SnapshotUnfinished)) };
+            let held = held.unwrap_or_default();
+            // The same rules as for a reader that is not in snapshot mode.
+            if held.has_unread_offset(self.sealed_at()) {
+                return Ok(None);
             }
-            let rows = committed.and_then(|committed| committed.rows);
+            if held.snapshot.is_some() {
+                return Err(Error::of(Code::SnapshotUnfinished));
+            }
+            let rows = held.committed.and_then(|committed| committed.rows);
             let row = match rows.as_ref().and_then(|rows| rows.row) {
                 Some(row) => {
                     let row = self.skip_hidden_rows(topic, group, row).await?;

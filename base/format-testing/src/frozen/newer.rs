@@ -53,6 +53,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     // Its sender asks for the feature of each option.
     ("MetadataChange::CreateDatabaseWithOptions", Some(Feature::UnreadPeriod)),
     ("Order::EmptyGroups", Some(Feature::EmptyGroupRemoval)),
+    ("SnapshotStep::EndEmpty", Some(Feature::EmptyGroupRemoval)),
     ("Order::ForgetGroups", Some(Feature::EmptyGroupRemoval)),
     ("OffsetRecord::PassGroups", Some(Feature::UnreadPeriod)),
     ("OffsetRecord::StreamFence", Some(Feature::LastingOrderFence)),

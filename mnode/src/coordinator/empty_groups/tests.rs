@@ -178,50 +178,6 @@ fn a_split_voids_a_removal_and_the_next_one_asks_the_parent_too() {
     assert_eq!(model.world.coordinator.removal(DATABASE).unwrap().vgroups, [2, 3, 4].map(VgroupId));
 }
 
-/// Members pass the parents of splits with or without a commit, and the next one joins with `earliest`.
-#[test]
-fn exactly_the_groups_without_offsets_return_to_the_parents_of_splits() {
-    for seed in 0..40 {
-        let (mut random, mut model) = (StdRng::seed_from_u64(seed), Model::new(1).upgraded());
-        let key = model.world.key("g", "t");
-        // Vgroup 2 splits into 3 and 4, then 4 into 5 and 6, and so on.
-        let mut newest = 2;
-        for id in 1..6 {
-            if id == 1 || random.random_bool(0.3) {
-                model.cluster(ClusterCommand::Split { vgroup: VgroupId(newest) });
-                model.world.drive();
-                newest += 2;
-            }
-            if random.random_bool(0.3) {
-                model.world.restart();
-            }
-            for _ in 0..2 {
-                if model.world.coordinator.hasten_fresh_start(&model.world.state, &key) {
-                    model.world.drive();
-                    while model.step() {}
-                }
-            }
-            assert!(!model.world.coordinator.hasten_fresh_start(&model.world.state, &key), "seed {seed}");
-            model.world.subscribe(id, &["t"]).unwrap();
-            model.world.drive();
-            let owners = &model.world.group("t").owners;
-            let has_parent = owners.get(&VgroupId(2)).is_some_and(|owner| owner.consumer.is_some());
-            assert_eq!(has_parent, model.offsets.is_empty(), "seed {seed}");
-            assert!(!model.world.coordinator.hasten_fresh_start(&model.world.state, &key), "it has a member");
-
-            for (_, epoch, parent) in model.world.coordinator.backlog_probes(&model.world.state) {
-                model.world.coordinator.drained(&key, epoch, parent);
-            }
-            model.world.drive();
-            if random.random_bool(0.2) {
-                model.offsets.insert((VgroupId(3), key.clone()));
-            }
-            model.world.subscribe(id, &[]).unwrap();
-            model.world.drive();
-        }
-    }
-}
-
 #[test]
 fn a_group_stays_if_only_the_kafka_catalog_knows_of_its_commit() {
     let mut model = Model::new(1).upgraded();

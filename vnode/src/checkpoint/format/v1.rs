@@ -55,7 +55,7 @@ frozen!(struct GroupState => state::GroupState {
     epoch: u64,
     committed: Option<Committed>,
     start: Option<u64>,
-} with { snapshot: None, hold_ns: None, was_new_at_split: false, pass: None });
+} with { snapshot: None, hold_ns: None, was_new_at_split: false, pass: None, had_only_empty_snapshot: false });
 frozen!(struct Committed => state::Committed { offset: u64, consumer: u64, sequence: u64 } with { rows: None });
 frozen!(struct StableEntry => state::StableEntry {
     info: StableInfo,

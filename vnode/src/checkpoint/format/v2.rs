@@ -66,8 +66,17 @@ oneof!(state::ChangeOutcome = pb::ChangeOutcome in change_outcome {
 });
 message!(state::AppliedWrite = pb::AppliedWrite { sequence, version });
 message!(
-    state::GroupState =
-        pb::GroupState { owner, epoch, committed, start, snapshot, hold_ns, was_new_at_split, pass }
+    state::GroupState = pb::GroupState {
+        owner,
+        epoch,
+        committed,
+        start,
+        snapshot,
+        hold_ns,
+        was_new_at_split,
+        pass,
+        had_only_empty_snapshot
+    }
 );
 message!(state::GroupPass = pb::GroupPass { from, row, to, definition_version });
 message!(state::SnapshotState = pb::SnapshotState { version, cursor, schemas });

@@ -14,7 +14,7 @@ mod view;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Result, Version};
+use model::{Feature, Result, Version};
 use tokio::sync::mpsc;
 
 use self::producer::Produced;
@@ -131,7 +131,13 @@ impl SnapshotReader {
         if view.snapshot(&view.state().read()).is_none_or(|stored| stored.cursor != self.cursor) {
             return Ok(());
         }
-        let end = SnapshotStep::Commit { version: view.version, cursor: SnapshotCursor::End };
+        let is_uncommitted =
+            view.state().read().groups.is_uncommitted(view.request.topic, &view.request.group);
+        let end = if is_uncommitted && view.shared.replica.level().has(Feature::EmptyGroupRemoval) {
+            SnapshotStep::EndEmpty { version: view.version }
+        } else {
+            SnapshotStep::Commit { version: view.version, cursor: SnapshotCursor::End }
+        };
         let record = record_of(&view.request, end);
         view.shared.replica.proposer.pipelined(|state, _, _| control::snapshot(state, record)).await.map(drop)
     }

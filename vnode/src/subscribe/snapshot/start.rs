@@ -39,10 +39,16 @@ pub(super) fn decide(state: &VnodeState, retained: Version, request: &SubscribeR
     if request.reset == OffsetReset::Earliest && group_state.is_new(state.split.origin) {
         return Ok(Start::Begin { lost_from: None });
     }
+    let lost_from = group_state
+        .resume_point()
+        .filter(|from| state.sealed_at().is_none() && *from < retained.min(state.shown_end()));
+    // Its earlier snapshot was empty, so the group has read as little as a new one.
+    let is_uncommitted = state.groups.is_uncommitted(request.topic, &request.group);
+    if lost_from.is_some() && is_uncommitted && request.reset == OffsetReset::Earliest {
+        return Ok(Start::Begin { lost_from: None });
+    }
     // A group that never caught up after its snapshot has no complete copy yet.
-    let may_restart = group_state.hold_ns.is_some() && state.sealed_at().is_none();
-    let lost_from =
-        group_state.resume_point().filter(|from| may_restart && *from < retained.min(state.shown_end()));
+    let lost_from = lost_from.filter(|_| group_state.hold_ns.is_some());
     Ok(if lost_from.is_some() { Start::Begin { lost_from } } else { Start::Wal })
 }
 
@@ -54,13 +60,10 @@ fn resume(
 ) -> Result<Start> {
     let version = stored.version;
     if request.position.is_none() && !request.options.snapshot {
-        // The children of a sealed vnode already count the group as one with a position.
         return match (&stored.cursor, state.sealed_at()) {
             (SnapshotCursor::Start, None) => Ok(Start::Forget),
-            (SnapshotCursor::Start, Some(_)) => {
-                let what = "the group began a snapshot before its vgroup was split, and has not finished it";
-                Err(Error::with(Code::SnapshotUnfinished, what))
-            }
+            // The children serve no snapshot to this group, so this one stays until a commit replaces it.
+            (SnapshotCursor::Start, Some(_)) => Ok(Start::Wal),
             _ => Err(Error::of(Code::SnapshotUnfinished)),
         };
     }
