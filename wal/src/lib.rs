@@ -69,8 +69,6 @@ mod format;
 pub mod fuzz;
 mod index;
 mod jump;
-mod jump;
-mod jump;
 mod last;
 mod log;
 mod marker;
