@@ -118,7 +118,11 @@ pub(super) fn at_last_node(error: Error, version: &Version, progress: &Progress)
     }
 }
 
+/// `node` is empty if the failure is that of the whole chain.
 fn blame(error: Error, chain: &str, node: &str) -> Error {
+    if node.is_empty() {
+        return error.about(format_args!("chain={chain:?}"));
+    }
     error.about(format_args!("chain={chain:?} node={node:?}"))
 }
 
@@ -155,5 +159,14 @@ impl Detached {
             }
             drop(permit);
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_failure_without_a_node_names_only_its_chain() {
+        let error = super::blame(model::Error::internal("failed"), "c", "");
+        assert!(error.message().ends_with(r#"chain="c""#), "{error}");
     }
 }
