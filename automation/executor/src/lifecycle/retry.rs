@@ -123,14 +123,19 @@ fn partition() -> PartitionId {
     PartitionId { topic: String::new(), vgroup: 0 }
 }
 
-/// The verdicts of the letters that precede the first unsettled one.
+/// The verdicts of the letters that are delivered or given up. The others stay marked.
 fn verdicts(pack: &[(&DeadLetter, Item)], settled: &Settled) -> Vec<(i64, Verdict)> {
     let mut given_up = settled.given_up.iter().peekable();
-    let letters = pack.iter().take(settled.first_unsettled.unwrap_or(usize::MAX)).enumerate();
-    let verdicts = letters.map(|(index, (letter, _))| match given_up.next_if(|next| next.index == index) {
-        Some(given_up) => (letter.id, letter.failed(given_up.attempts, &given_up.error)),
-        None => (letter.id, Verdict::Delivered),
-    });
+    let is_delivered = |index: usize| {
+        settled.first_unsettled.is_none_or(|first| index < first)
+            || settled.delivered_later.binary_search(&index).is_ok()
+    };
+    let letters = pack.iter().enumerate();
+    let verdicts =
+        letters.filter_map(|(index, (letter, _))| match given_up.next_if(|next| next.index == index) {
+            Some(given_up) => Some((letter.id, letter.failed(given_up.attempts, &given_up.error))),
+            None => is_delivered(index).then_some((letter.id, Verdict::Delivered)),
+        });
     verdicts.collect()
 }
 
@@ -166,16 +171,19 @@ mod tests {
     use crate::pack::GivenUp;
 
     #[test]
-    fn an_interrupted_pack_settles_only_the_letters_before_its_first_open_one() {
+    fn an_interrupted_pack_settles_all_letters_but_the_open_ones() {
         let letter = |id| {
             let (topic, content) = ("t".to_owned(), Content::Body(Vec::new()));
             DeadLetter { id, topic, vgroup: 2, version: 7, attempts: 3, retries: 1, content }
         };
-        let (letters, error) = ([10, 11, 12, 13].map(letter), Error::of(Code::DeliveryFailed));
+        let (letters, error) = ([10, 11, 12, 13, 14, 15].map(letter), Error::of(Code::DeliveryFailed));
         let pack = Vec::from_iter(letters.iter().map(|letter| (letter, reading(None))));
         let given_up = [1, 3].map(|index| GivenUp { index, attempts: 2, error: error.clone() }).into();
-        let settled = Settled { given_up, first_unsettled: Some(2), problem: None };
-        let failed = Verdict::Failed { attempts: 5, retries: 2, error: error.to_string() };
-        assert_eq!(verdicts(&pack, &settled), [(10, Verdict::Delivered), (11, failed)]);
+        let settled = Settled { given_up, first_unsettled: Some(2), delivered_later: vec![5], problem: None };
+        let failed = || Verdict::Failed { attempts: 5, retries: 2, error: error.to_string() };
+        assert_eq!(
+            verdicts(&pack, &settled),
+            [(10, Verdict::Delivered), (11, failed()), (13, failed()), (15, Verdict::Delivered)]
+        );
     }
 }

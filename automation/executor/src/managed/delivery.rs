@@ -74,7 +74,7 @@ pub(super) async fn deliver<H: Handler>(
     Cut { items, offset, .. }: Cut<H::Item>,
 ) -> Outcome<H::Item> {
     let items = Arc::new(items);
-    let Settled { given_up, first_unsettled, problem } =
+    let Settled { given_up, first_unsettled, problem, .. } =
         managed.handler.settle(&id, &items, &managed.stop).await;
     let unsettled = first_unsettled.and_then(|index| items.get(index)).map(|item| item.version());
     // What lies past the commit is delivered again, so it is not a dead letter yet.

@@ -71,7 +71,12 @@ impl Attempts {
             }
             pause = pause.saturating_add(waited).min(self.retry_pause_max);
         }
-        Settled { given_up: pack.given_up().collect(), first_unsettled: pack.first_unsettled(), problem }
+        Settled {
+            given_up: pack.given_up().collect(),
+            first_unsettled: pack.first_unsettled(),
+            delivered_later: pack.delivered_later(),
+            problem,
+        }
     }
 }
 

@@ -66,6 +66,8 @@ pub(crate) struct Settled {
     pub(crate) given_up: Vec<GivenUp>,
     /// The position of the first item that is neither delivered nor given up.
     pub(crate) first_unsettled: Option<usize>,
+    /// The positions of the items behind that one which a sink has taken, in order.
+    pub(crate) delivered_later: Vec<usize>,
     /// An error of the last attempt.
     pub(crate) problem: Option<Error>,
 }
@@ -271,6 +273,12 @@ impl Pack {
     /// The position of the first message that is neither delivered nor given up. A commit must not pass it.
     pub(crate) fn first_unsettled(&self) -> Option<usize> {
         (self.settled < self.slots.len()).then_some(self.settled)
+    }
+
+    /// The positions of the delivered messages behind the first unsettled one.
+    pub(crate) fn delivered_later(&self) -> Vec<usize> {
+        let later = self.slots.iter().enumerate().skip(self.settled);
+        later.filter(|(_, slot)| matches!(slot.state, State::Delivered)).map(|(index, _)| index).collect()
     }
 
     /// The messages that were given up, in order.

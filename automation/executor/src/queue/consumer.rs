@@ -132,7 +132,12 @@ impl Handler for Processor {
             let calls = self.calls.lock().entry(partition.clone()).or_insert_with(new).clone();
             self.runner.run(&[part], &calls, stop).await.pop()
         };
-        settled.unwrap_or(Settled { given_up: Vec::new(), first_unsettled: Some(0), problem: None })
+        settled.unwrap_or(Settled {
+            given_up: Vec::new(),
+            first_unsettled: Some(0),
+            delivered_later: Vec::new(),
+            problem: None,
+        })
     }
 
     async fn dead_letters(&self, partition: &PartitionId, letters: &[(Entry, GivenUp)]) -> Result<()> {

@@ -124,6 +124,7 @@ impl Runner {
             Settled {
                 given_up: own.map(|given_up| GivenUp { index: given_up.index - start, ..given_up }).collect(),
                 first_unsettled: first_unsettled(&plan, start, part).map(|(index, _)| index),
+                delivered_later: Vec::new(),
                 problem: None,
             }
         };
