@@ -1,5 +1,6 @@
 //! Connects a managed consumer to a sink, and to the integration's events and metrics.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -133,14 +134,16 @@ impl Handler for Forwarder {
         recorded.map_err(|error| error.about("recording dead letters"))
     }
 
+    async fn refused_rows(&self, partition: &PartitionId) -> BTreeMap<u64, usize> {
+        self.sink.refused_rows(partition).await
+    }
+
     fn take_loss(&self, partition: &PartitionId) -> Option<Error> {
-        let loss = self.sink.take_loss(partition);
-        loss.inspect(
-            |error| tracing::warn!(integration = %self.id, %error, "integration cannot retry some rows"),
-        )
+        self.sink.take_loss(partition)
     }
 
     async fn record_loss(&self, loss: &Error) -> Result<()> {
+        tracing::warn!(integration = %self.id, error = %loss, "integration cannot retry some rows");
         let event = EventKind::Error { error: loss.to_string() };
         self.context
             .record(self.id, vec![event])

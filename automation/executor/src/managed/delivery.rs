@@ -1,6 +1,8 @@
 //! The life of one pack: attempts, then dead letters, then the commit.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use client::Consumer;
 use model::{Code, Error, Result};
@@ -40,7 +42,32 @@ pub(super) async fn run<H: Handler>(
     consumer: Arc<Consumer>,
     id: PartitionId,
     cut: Cut<H::Item>,
+    is_past_refused: Arc<AtomicBool>,
 ) -> Result<PackEnd> {
+    if !is_past_refused.load(Ordering::Relaxed) {
+        let (asked, partition) = (Arc::clone(&managed), id.clone());
+        let ask = async move {
+            tokio::select! {
+                biased;
+                refused = asked.handler.refused_rows(&partition) => Some(refused),
+                () = asked.stop.requested() => None,
+            }
+        };
+        let Some(mut refused) = on_workers(&managed.workers, ask).await? else {
+            return Ok(PackEnd::Abandoned);
+        };
+        is_past_refused.store(refused.split_off(&cut.offset).is_empty(), Ordering::Relaxed);
+        for item in &cut.items {
+            refused.remove(&item.version());
+        }
+        if !refused.is_empty() {
+            let start = managed.options.start.get(&id).copied().max(cut.committed).unwrap_or(0);
+            if !persist(&managed, &id, || report_hidden(&managed, &consumer, &id, &refused, start)).await {
+                return Ok(PackEnd::Abandoned);
+            }
+            managed.handler.set_problem(Some(&id), None);
+        }
+    }
     if cut.items.is_empty() {
         // A failure is not retried: the next pack commits a later offset.
         if let Err(error) = commit_if_ahead(&consumer, &id, cut.offset).await {
@@ -65,6 +92,36 @@ pub(super) async fn run<H: Handler>(
         || persist(&managed, &id, || commit(&consumer, &id, outcome.offset)).await;
     managed.handler.set_problem(Some(&id), outcome.problem);
     Ok(if is_committed && outcome.is_complete { PackEnd::Committed } else { PackEnd::Abandoned })
+}
+
+/// Records the loss of the `hidden` rows, which the receiver has refused and whose records the topic no longer shows. Those
+/// before `start` or the committed offset are dead letters, or were skipped.
+async fn report_hidden<H: Handler>(
+    managed: &Managed<H>,
+    consumer: &Consumer,
+    id: &PartitionId,
+    hidden: &BTreeMap<u64, usize>,
+    start: u64,
+) -> Result<()> {
+    let committed = match consumer.committed(&id.topic, id.vgroup).await {
+        Err(error) if error.code() == Code::NoCommitted => 0,
+        committed => u64::try_from(committed?).unwrap_or(0),
+    };
+    let Some(loss) = hidden_loss(id, hidden, start.max(committed)) else { return Ok(()) };
+    managed.handler.record_loss(&loss).await
+}
+
+/// Describes the `hidden` rows from the version `start` on, if there are any.
+pub(super) fn hidden_loss(id: &PartitionId, hidden: &BTreeMap<u64, usize>, start: u64) -> Option<Error> {
+    let lost = hidden.range(start..);
+    let ((first, _), (last, _)) = (lost.clone().next()?, lost.clone().next_back()?);
+    let rows: usize = lost.map(|(_, rows)| rows).sum();
+    let PartitionId { topic, vgroup } = id;
+    let text = format!(
+        "rows that awaited a retry have left the topic, and are not written: rows={rows} topic={topic} \
+         vgroup={vgroup} first_version={first} last_version={last}"
+    );
+    Some(Error::with(Code::DeliveryFailed, text).hint("insert the missing rows, if you still need them"))
 }
 
 /// Has the handler settle the items, and derives the offset to commit.

@@ -51,6 +51,10 @@ pub(crate) trait Handler: Send + Sync + 'static {
     async fn settle(&self, partition: &PartitionId, items: &Arc<Vec<Self::Item>>, stop: &Stop) -> Settled;
     /// Stores items that were given up. It is called until it succeeds.
     async fn dead_letters(&self, partition: &PartitionId, letters: &[(Self::Item, GivenUp)]) -> Result<()>;
+    /// How many rows of each WAL record the receiver remembers to have refused. It may wait for the receiver.
+    async fn refused_rows(&self, _partition: &PartitionId) -> BTreeMap<u64, usize> {
+        BTreeMap::new()
+    }
     /// Describes items that failed in an earlier pack and can no longer be delivered.
     fn take_loss(&self, _partition: &PartitionId) -> Option<Error> {
         None

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use client::{Consumer, ConsumerState, Message};
@@ -32,6 +33,8 @@ struct Assigned<I> {
     is_held: bool,
     is_paused: bool,
     pack: Option<AbortHandle>,
+    /// Whether its packs have passed all rows that the receiver had refused before it was assigned.
+    is_past_refused: Arc<AtomicBool>,
 }
 
 pub(super) struct Session<H: Handler> {
@@ -127,7 +130,9 @@ impl<H: Handler> Session<H> {
             }
             if let Some(cut) = assigned.queue.cut(is_stopping || is_revoked) {
                 let (managed, consumer) = (Arc::clone(&self.managed), Arc::clone(&self.consumer));
-                assigned.pack = Some(self.packs.spawn(delivery::run(managed, consumer, id.clone(), cut)));
+                let pack =
+                    delivery::run(managed, consumer, id.clone(), cut, Arc::clone(&assigned.is_past_refused));
+                assigned.pack = Some(self.packs.spawn(pack));
             }
             if let Some(message) = message.filter(|_| assigned.is_held != assigned.queue.is_running()) {
                 assigned.is_held = !assigned.is_held;
@@ -195,6 +200,7 @@ impl<H: Handler> Session<H> {
             is_held: false,
             is_paused: false,
             pack: None,
+            is_past_refused: Arc::default(),
         })
     }
 

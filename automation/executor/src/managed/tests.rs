@@ -289,3 +289,13 @@ async fn a_panic_in_the_sink_becomes_an_error_without_its_text() {
         "{error}"
     );
 }
+
+#[test]
+fn hidden_rows_are_lost_unless_delivery_had_passed_them() {
+    let id = PartitionId { topic: "t".to_owned(), vgroup: 2 };
+    let hidden = std::collections::BTreeMap::from([(4, 1), (7, 2), (9, 3)]);
+    let loss = |start| super::delivery::hidden_loss(&id, &hidden, start);
+    let error = loss(7).unwrap();
+    assert!(error.message().contains("rows=5 topic=t vgroup=2 first_version=7 last_version=9"), "{error}");
+    assert!(loss(10).is_none());
+}

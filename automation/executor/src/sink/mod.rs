@@ -14,6 +14,7 @@ mod redis;
 pub(crate) mod testing;
 pub(crate) mod tls;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -56,6 +57,11 @@ pub(crate) trait Sink: Send + Sync {
     ///
     /// Dropping the future cancels it. Items without a result have then timed out.
     async fn send(&self, items: &[Item], results: &Results);
+
+    /// How many rows of each WAL record it remembers to have refused, also before a restart. It waits during an outage.
+    async fn refused_rows(&self, _partition: &PartitionId) -> BTreeMap<u64, usize> {
+        BTreeMap::new()
+    }
 
     /// Describes messages of `partition` that failed earlier and can no longer be delivered. It is called before each
     /// commit, and its result becomes an ERROR event.

@@ -19,6 +19,7 @@ mod position;
 mod table;
 mod writer;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -119,6 +120,18 @@ impl Sink for PostgresqlSink {
         }
     }
 
+    async fn refused_rows(&self, partition: &PartitionId) -> BTreeMap<u64, usize> {
+        let mut outage = self.database.outage.subscribe();
+        loop {
+            // The database has the sender, so this cannot fail.
+            let _ = outage.wait_for(Option::is_none).await.is_ok();
+            match self.database.pending_rows(partition).await {
+                Ok(rows) => return rows,
+                Err(error) => drop(self.database.report(error)),
+            }
+        }
+    }
+
     fn take_loss(&self, partition: &PartitionId) -> Option<Error> {
         self.database.writer.losses.lock().remove(partition)
     }
@@ -194,6 +207,26 @@ impl Database {
                     tracing::debug!(%error, "trying a new PostgreSQL connection")
                 }
                 Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn pending_rows(&self, partition: &PartitionId) -> Result<BTreeMap<u64, usize>> {
+        let _permit = self.permits.acquire().await;
+        let (mut idle, deadline) = (self.idle.lock().pop(), Instant::now() + self.timeout);
+        loop {
+            let is_reused = idle.is_some();
+            let mut session = match idle.take() {
+                Some(session) => session,
+                None => self.until(deadline, self.connect()).await?,
+            };
+            let read = self.until(deadline, self.writer.pending_rows(&mut session, partition)).await;
+            if read.is_ok() {
+                self.keep(session);
+            }
+            // The server may have closed an idle connection.
+            if read.is_ok() || !is_reused || Instant::now() >= deadline {
+                return read;
             }
         }
     }

@@ -94,13 +94,19 @@ impl Position {
         version >= self.next_version
     }
 
+    /// The number of pending rows in each record that has some.
+    pub(super) fn pending_rows(&self) -> BTreeMap<u64, usize> {
+        let records = self.pending.iter().filter(|(_, ids)| !ids.is_empty());
+        records.map(|(version, ids)| (*version, ids.len())).collect()
+    }
+
     /// Notes a row that is covered but not inserted.
     pub(super) fn add_pending(&mut self, version: u64, id: RowId) {
         self.pending.entry(version).or_default().insert(id);
     }
 
     /// Covers the records up to `last`. Pending rows before `first` are forgotten: delivery has moved past them, so they
-    /// are dead letters, were skipped or reported, or are no longer in the topic.
+    /// are dead letters, or were skipped or reported.
     pub(super) fn cover(&mut self, first: u64, last: u64) {
         self.next_version = self.next_version.max(last.saturating_add(1));
         self.pending = self.pending.split_off(&first);
@@ -167,6 +173,7 @@ mod tests {
         assert_eq!(deliver(&mut position, 9, &[3, 14], &[14]), (vec![3], 0));
         assert_eq!(deliver(&mut position, 7, &[1, 2], &[]), (vec![], 0));
         assert_eq!(position.encode(), (10, vec![9, 2, 1, 14, 4]));
+        assert_eq!(position.pending_rows(), BTreeMap::from([(9, 1)]));
     }
 
     #[test]

@@ -175,6 +175,18 @@ impl Writer {
         Ok(())
     }
 
+    /// See [`Position::pending_rows`].
+    pub(super) async fn pending_rows(
+        &self,
+        session: &mut Session,
+        id: &PartitionId,
+    ) -> Result<BTreeMap<u64, usize>> {
+        let partition = Partition { topic: &id.topic, vgroup: id.vgroup };
+        let position = self.offsets.begin(&mut session.connection, partition).await?;
+        session.connection.client.batch_execute("ROLLBACK").await.map_err(describe)?;
+        Ok(position.pending_rows())
+    }
+
     /// PostgreSQL reads binary values as the column's present type. That is settled once COPY has locked the table.
     async fn check_columns(&self, session: &Session) -> Result<()> {
         if table::columns(&session.connection, &self.table).await? == session.columns {
