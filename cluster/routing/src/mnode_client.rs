@@ -244,6 +244,11 @@ pub enum MetadataChange {
         database: String,
         stable: model::TableUid,
     },
+    /// Drops an alert that is being replaced, if it still has this definition. Needs [`Feature::AlertOptions`].
+    DropAlert {
+        topic: TopicId,
+        definition_version: u32,
+    },
 }
 
 impl MetadataChange {

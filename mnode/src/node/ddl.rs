@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::future::try_join_all;
-use model::{Code, DatabaseChange, Error, KeepChange, Origin, Result, VgroupId};
+use model::{Code, DatabaseChange, Error, KeepChange, Origin, Result, TopicId, VgroupId};
 use tokio::time::timeout;
 
 use super::machine::Outcome;
@@ -261,6 +261,22 @@ impl Mnode {
         Box::pin(async move {
             self.inner.release_idle_leases(&spec.name, None).await?;
             self.command(Command::DropTopic { by: by.into(), spec }).await
+        })
+    }
+
+    /// Drops the topic of an alert if it still has this definition.
+    ///
+    /// # Errors
+    /// [`Code::RuleExists`] if another statement has changed or dropped it; 0x0303.
+    #[inline(never)]
+    pub fn drop_alert<'a>(
+        &'a self,
+        by: &'a str,
+        topic: TopicId,
+        definition_version: u32,
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            self.command(Command::DropAlert { by: by.into(), topic, definition_version }).await
         })
     }
 

@@ -75,11 +75,21 @@ impl MnodeState {
     pub(super) fn drop_alerts_with(&mut self, by: &str, database: DatabaseId, time_ns: i64) -> Vec<Event> {
         let alerts = self.catalog.topics_of(database).filter(|topic| self.is_dropped_with_database(topic));
         let mut events = Vec::new();
-        for name in Vec::from_iter(alerts.map(|topic| topic.name.clone())) {
-            let spec = DropTopicSpec { name, if_exists: true, force: true, keeps_other_topics: true };
-            events.extend(self.apply_drop_topic(by, &spec, time_ns));
+        for topic in Vec::from_iter(alerts.map(|topic| topic.id)) {
+            events.extend(self.apply_drop_alert(by, topic, time_ns));
         }
         events
+    }
+
+    pub(super) fn check_drop_alert(&self, by: &str, topic: TopicId, definition_version: u32) -> Result<()> {
+        let found = self.catalog.topic_by_id(topic).filter(|it| it.definition_version == definition_version);
+        self.check_drop_topic(by, &drop_spec(found.ok_or_else(changed_meanwhile)?))
+    }
+
+    pub(super) fn apply_drop_alert(&mut self, by: &str, topic: TopicId, time_ns: i64) -> Vec<Event> {
+        let Some(found) = self.catalog.topic_by_id(topic) else { return vec![Event::Unchanged] };
+        let spec = drop_spec(found);
+        self.apply_drop_topic(by, &spec, time_ns)
     }
 
     /// Checks that `by` may add an alert on `database` to those among `topics`.
@@ -151,5 +161,13 @@ pub(super) fn check_unchanged(topic: &TopicInfo, definition: &str) -> Result<()>
     if replaced == Some(u64::from(topic.definition_version)) && id(definition) == id(&topic.definition) {
         return Ok(());
     }
-    Err(Error::text(Code::RuleExists, "another statement has changed the alert").hint("repeat the statement"))
+    Err(changed_meanwhile())
+}
+
+fn changed_meanwhile() -> Error {
+    Error::text(Code::RuleExists, "another statement has changed the alert").hint("repeat the statement")
+}
+
+fn drop_spec(topic: &TopicInfo) -> DropTopicSpec {
+    DropTopicSpec { name: topic.name.clone(), if_exists: true, force: true, keeps_other_topics: true }
 }

@@ -87,6 +87,8 @@ pub enum Command {
     ReloadTopic { by: String, spec: ReloadSpec },
     /// DROP TOPIC
     DropTopic { by: String, spec: DropTopicSpec },
+    /// Drops the topic of an alert that is being replaced, unless another statement has changed it.
+    DropAlert { by: String, topic: TopicId, definition_version: u32 },
     /// DROP CONSUMER GROUP
     DropGroup { by: String, spec: DropGroupSpec },
     /// Every vgroup has applied the intent.

@@ -299,6 +299,9 @@ impl MnodeState {
             Command::CreateTopic { by, spec } => self.check_create_topic(by, spec),
             Command::ReloadTopic { by, spec } => self.check_reload_topic(by, spec),
             Command::DropTopic { by, spec } => self.check_drop_topic(by, spec),
+            Command::DropAlert { by, topic, definition_version } => {
+                self.check_drop_alert(by, *topic, *definition_version)
+            }
             Command::DropGroup { by, spec } => self.check_drop_group(by, spec),
             Command::FinishIntent { id } => self.check_intent(*id, false),
             Command::UndoIntent { id } => self.check_intent(*id, true),
@@ -382,6 +385,7 @@ impl MnodeState {
             Command::CreateTopic { by, spec } => self.apply_create_topic(by, spec, time_ns),
             Command::ReloadTopic { by, spec } => self.apply_reload_topic(by, spec, time_ns),
             Command::DropTopic { by, spec } => self.apply_drop_topic(by, spec, time_ns),
+            Command::DropAlert { by, topic, .. } => self.apply_drop_alert(by, *topic, time_ns),
             Command::DropGroup { by, spec } => self.apply_drop_group(by, spec, time_ns),
             Command::FinishIntent { id } => self.finish_intent(*id, time_ns),
             Command::UndoIntent { id } => self.undo_intent(*id),

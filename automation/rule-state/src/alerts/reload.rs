@@ -71,6 +71,32 @@ impl RuleState {
         Err(keeps_changing(name))
     }
 
+    /// Drops the alert, and returns the hold that it had at that moment.
+    pub(super) async fn drop_replaced(&self, session: &Session, name: &str) -> Result<Option<Hold>> {
+        for _ in 0..ATTEMPTS_MAX {
+            self.engine.await_metadata().await?;
+            let metadata = self.engine.metadata();
+            let Ok(old) = visible(&metadata, session, name) else { return Ok(None) };
+            if !metadata.level().has(Feature::AlertOptions) {
+                return self.drop_alert(session, name, true).await.map(|()| None);
+            }
+            let (topic, definition_version) = (old.topic.id, old.topic.definition_version);
+            match self
+                .engine
+                .change_metadata(session, MetadataChange::DropAlert { topic, definition_version })
+                .await
+            {
+                Err(error) if error.code() == Code::RuleExists => continue,
+                dropped => dropped?,
+            }
+            if let Err(error) = self.clear_orphaned_alarms().await {
+                tracing::debug!(%error, "cannot clear the alarms of a replaced alert yet");
+            }
+            return Ok(old.alert.hold);
+        }
+        Err(keeps_changing(name))
+    }
+
     /// PAUSE ALERT or SILENCE ALERT. It replaces an earlier hold.
     pub(crate) async fn hold_alert(
         &self,
@@ -123,7 +149,7 @@ impl RuleState {
         Err(keeps_changing(name))
     }
 
-    /// Keeps the statements on this node from changing the hold of an alert while it is dropped and created again.
+    /// Makes a hold on this node wait while its alert is dropped and created again. On other nodes it finds no alert then.
     pub(super) async fn hold_turn(&self, name: &str) -> OwnedMutexGuard<()> {
         let turn = format!("hold of alert {name}");
         self.engine.ddl_turn(&turn).await

@@ -83,10 +83,8 @@ impl RuleState {
         let _turn = self.hold_turn(name).await;
         if replaces {
             // The hold is read last, because the first checkpoint can take long.
-            self.engine.await_metadata().await?;
-            let hold = visible(&self.engine.metadata(), session, name).ok().and_then(|old| old.alert.hold);
+            let hold = self.drop_replaced(session, name).await?;
             spec.definition = edited(&spec.definition, None, |alert| alert.hold = hold)?;
-            self.drop_alert(session, name, true).await?;
         }
         match self.engine.change_metadata(session, MetadataChange::CreateTopic(spec)).await {
             Err(error) if error.code() == Code::TopicExists && create.if_not_exists => Ok(None),

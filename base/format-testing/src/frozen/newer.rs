@@ -28,6 +28,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Call::UnreadHolds", Some(Feature::UnreadPeriod)),
     ("MetadataChange::MarkRetagged", Some(Feature::RetaggedSeries)),
     ("MetadataChange::SetTableKeeps", Some(Feature::TableKeep)),
+    ("MetadataChange::DropAlert", Some(Feature::AlertOptions)),
     ("StoredLevel::WasText", Some(Feature::TextToNumber)),
     ("OffsetRecord::ExpireTables", Some(Feature::ExpiredRanges)),
     ("Call::Retention", Some(Feature::ExpiredRanges)),

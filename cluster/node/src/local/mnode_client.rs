@@ -68,6 +68,9 @@ impl MnodeClient for LocalMnode {
             Change::CreateTopic(spec) => mnode.create_topic(by, spec).await.map(drop),
             Change::ReloadTopic(spec) => mnode.reload_topic(by, spec).await.map(drop),
             Change::DropTopic(spec) => mnode.drop_topic(by, spec).await.map(drop),
+            Change::DropAlert { topic, definition_version } => {
+                mnode.drop_alert(by, topic, definition_version).await.map(drop)
+            }
             Change::DropConsumerGroup(spec) => mnode.drop_group(by, spec).await.map(drop),
             Change::CreateUser { name, password, sysinfo, createdb } => {
                 mnode.create_user(by, &name, &password, sysinfo, createdb).await

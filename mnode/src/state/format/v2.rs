@@ -67,6 +67,7 @@ oneof!(state::Command = pb::Command in command {
     CreateTopic { by, spec },
     ReloadTopic { by, spec },
     DropTopic { by, spec },
+    DropAlert { by, topic, definition_version },
     DropGroup { by, spec },
     FinishIntent { id },
     UndoIntent { id },

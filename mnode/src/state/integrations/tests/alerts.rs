@@ -166,3 +166,16 @@ fn alerts_have_their_own_limit_and_keep_their_database() {
     (1..ALERTS_MAX).for_each(|number| db.finish(alert(number)).unwrap());
     assert_eq!(code(db.finish(alert(ALERTS_MAX))), Code::RuleLimit);
 }
+
+#[test]
+fn a_replaced_alert_is_dropped_only_with_the_definition_that_was_read() {
+    let mut db = with_reader(ClusterLevel::NEWEST);
+    db.finish(create_alert("ann", TOPIC, &definition("ann"))).unwrap();
+    let topic = db.0.catalog.topic(TOPIC).unwrap().id;
+    let drop_alert = |definition_version| Command::DropAlert { by: "ann".into(), topic, definition_version };
+    db.finish(reload_alert("ann", "ann", 1)).unwrap();
+    assert_eq!(code(db.run(drop_alert(1))), Code::RuleExists);
+    db.finish(drop_alert(2)).unwrap();
+    db.finish(create_alert("ann", TOPIC, &definition("ann"))).unwrap();
+    assert_eq!(code(db.run(drop_alert(1))), Code::RuleExists, "it is another alert");
+}
