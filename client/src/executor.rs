@@ -60,6 +60,19 @@ impl Connection {
         })
     }
 
+    /// Makes an encoded call about a session of an MQTT source.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn source_session(&self, call: Body) -> BoxFuture<'_, Result<Body>> {
+        Box::pin(async move {
+            self.call(Repeat::Always, |session| {
+                let request = session.request(call.clone());
+                async move { session.executor().source_session(request).await.map(tonic::Response::into_inner) }
+            })
+            .await
+        })
+    }
+
     /// Makes an encoded call about dead letters.
     #[doc(hidden)]
     #[inline(never)]

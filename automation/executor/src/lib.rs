@@ -52,6 +52,7 @@ use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Report};
 use model::integration::IntegrationId;
 use model::rules::{CallId, Reply, Request};
+use model::source::SessionCall;
 use model::source_pack::{Outcome, Pack, WalEpoch};
 
 pub use compiler::compiler;
@@ -86,6 +87,11 @@ pub trait Host: Debug + Send + Sync {
     /// Makes the stored rows and the dead letters of a source survive a power loss. If the result differs from that of the
     /// previous call, those that were stored since then may already be lost.
     async fn make_durable(&self, source: IntegrationId) -> Result<WalEpoch>;
+
+    /// Returns whether an MQTT source has subscribed in a session before, and stores that it has if the call says so.
+    async fn source_session(&self, _call: SessionCall) -> Result<bool> {
+        Ok(false)
+    }
 
     /// Creates a consumer that may join the group of an integration or a queue.
     ///

@@ -2,11 +2,14 @@
 
 use engine::Session;
 use futures::future::BoxFuture;
+use mnode::IntegrationChange;
 use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Process, Report};
 use model::integration::IntegrationId;
+use model::source::SessionCall;
 use model::source_pack::{Outcome, Pack, WalEpoch};
-use model::{Code, Error, Release, Result};
+use model::{Code, Error, Feature, Release, Result};
+use routing::MetadataChange;
 
 use crate::service::Integrations;
 
@@ -65,6 +68,33 @@ impl Integrations {
         Box::pin(async move {
             require_executor(session)?;
             self.sources_writer.make_durable(source).await
+        })
+    }
+
+    /// Returns whether an MQTT source has subscribed in a session before, and stores that it has if the call says so.
+    ///
+    /// # Errors
+    /// [`Code::NoPrivilege`] for any other session, or if the mnode has no leader.
+    #[inline(never)]
+    pub fn source_session<'a>(
+        &'a self,
+        session: &'a Session,
+        call: SessionCall,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            require_executor(session)?;
+            self.engine.await_metadata().await?;
+            let SessionCall { source: id, name, has_subscribed } = call;
+            let metadata = self.engine.metadata();
+            let Some(inbound) = metadata.integration_by_id(id).and_then(|it| it.inbound.as_ref()) else {
+                return Ok(false);
+            };
+            let is_known = inbound.sessions.contains(&name);
+            if has_subscribed && !is_known && metadata.level().has(Feature::SourceSessions) {
+                let change = MetadataChange::Integration(IntegrationChange::AddSession { id, name });
+                self.engine.change_metadata(session, change).await?;
+            }
+            Ok(is_known)
         })
     }
 

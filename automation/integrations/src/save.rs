@@ -414,7 +414,7 @@ impl Integrations {
 /// The target of `definition` with what the server keeps for a source. `None` for an integration.
 fn updated_inbound(stored: &Integration, definition: &Definition) -> Result<Option<Inbound>> {
     let (Some(old), Some(new)) = (&stored.inbound, definition.inbound()) else { return Ok(None) };
-    let mut inbound = Inbound { origin_ns: old.origin_ns, ..new.clone() };
+    let mut inbound = Inbound { origin_ns: old.origin_ns, sessions: old.sessions.clone(), ..new.clone() };
     if stored.sink == SinkType::Mqtt {
         if stored.is_spread && !definition.is_spread()? {
             return Err(invalid(

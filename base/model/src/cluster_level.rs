@@ -71,6 +71,9 @@ pub enum Feature {
     /// An executor commits the start of a new Kafka source.
     KafkaSourceStart,
 
+    /// The mnode remembers the sessions of MQTT sources.
+    SourceSessions,
+
     /// A Kafka mapping and a topic have the same name.
     SharedKafkaNames,
 
@@ -186,6 +189,8 @@ impl Feature {
             Self::PayloadTemplate => (11, "payloadTemplate"),
 
             Self::KafkaSourceStart => (11, "committing the start of a Kafka source"),
+
+            Self::SourceSessions => (11, "remembering the sessions of MQTT sources"),
 
             Self::SharedKafkaNames => (11, "a Kafka mapping with a topic's name"),
 

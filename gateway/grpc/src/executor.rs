@@ -65,6 +65,14 @@ impl executor_server::Executor for ExecutorService {
         reply(synced.await)
     }
 
+    async fn source_session(&self, request: Request<Body>) -> Reply<Body> {
+        let session = session(&self.0.engine, &request)?;
+        let answered = async {
+            encode_body(&self.0.integrations.source_session(&session, decode_body(request.get_ref())?).await?)
+        };
+        reply(answered.await)
+    }
+
     async fn retry_dead_letters(&self, request: Request<Body>) -> Reply<Body> {
         refuse_if_stopping(&self.0.engine)?;
         let session = session(&self.0.engine, &request)?;

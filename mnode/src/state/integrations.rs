@@ -49,7 +49,17 @@ pub enum IntegrationChange {
         /// [`Code::Conflict`] unless it is still disabled at this revision.
         revision: u64,
     },
+    /// Adds a name to the [`Inbound::sessions`] of a source. The revision stays, so the source is not restarted.
+    AddSession {
+        /// Which.
+        id: IntegrationId,
+        /// The session's name.
+        name: String,
+    },
 }
+
+/// A source forgets its oldest sessions beyond this number.
+const SESSIONS_MAX: usize = 256;
 
 impl MnodeState {
     fn integration(&self, id: IntegrationId) -> Result<&Arc<Integration>> {
@@ -80,6 +90,7 @@ impl MnodeState {
             }
             IntegrationChange::Update(new) => self.check_update_integration(by, new),
             IntegrationChange::Drop { id } => self.owned_integration(by, *id).map(drop),
+            IntegrationChange::AddSession { id, .. } => self.integration(*id).map(drop),
             IntegrationChange::DropBacklog { id, revision } => {
                 let stored = self.owned_integration(by, *id)?;
                 let is_current = stored.revision == *revision && stored.disabled_ms.is_some();
@@ -121,8 +132,10 @@ impl MnodeState {
         if new.name != stored.name && self.is_integration_name_taken(&new.name) {
             return Err(exists(new));
         }
-        let is_redefined = (&new.configuration, &new.topics, &new.filters, new.is_spread, &new.inbound)
-            != (&stored.configuration, &stored.topics, &stored.filters, stored.is_spread, &stored.inbound);
+        let target =
+            |it: &Integration| it.inbound.clone().map(|inbound| Inbound { sessions: Vec::new(), ..inbound });
+        let is_redefined = (&new.configuration, &new.topics, &new.filters, new.is_spread, target(new))
+            != (&stored.configuration, &stored.topics, &stored.filters, stored.is_spread, target(stored));
         if is_redefined || (stored.disabled_ms.is_some() && new.disabled_ms.is_none()) {
             self.require_create_integration(by)?;
         }
@@ -245,7 +258,8 @@ impl MnodeState {
                     stored.configuration.clone_from(&new.configuration);
                     stored.additional_info.clone_from(&new.additional_info);
                     if let (Some(stored), Some(new)) = (&mut stored.inbound, &new.inbound) {
-                        *stored = Inbound { origin_ns: stored.origin_ns, ..new.clone() };
+                        let sessions = std::mem::take(&mut stored.sessions);
+                        *stored = Inbound { origin_ns: stored.origin_ns, sessions, ..new.clone() };
                     }
                 });
                 self.drop_managed_groups(&new.id.group(), &new.topics, "ALTER INTEGRATION", time_ns)
@@ -257,6 +271,16 @@ impl MnodeState {
                 }
                 self.dropped_integrations.push(*id);
                 self.drop_managed_groups(&id.group(), &[], "DROP INTEGRATION", time_ns)
+            }
+            IntegrationChange::AddSession { id, name } => {
+                if let Some(stored) = self.integrations.iter_mut().find(|stored| stored.id == *id)
+                    && let Some(Inbound { sessions, .. }) = &mut Arc::make_mut(stored).inbound
+                    && !sessions.contains(name)
+                {
+                    sessions.push(name.clone());
+                    sessions.drain(..sessions.len().saturating_sub(SESSIONS_MAX));
+                }
+                Vec::new()
             }
             IntegrationChange::DropBacklog { id, .. } => {
                 self.revise_integration(*id, |stored| stored.is_backlog_dropped = true);

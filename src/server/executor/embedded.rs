@@ -12,6 +12,7 @@ use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Report};
 use model::integration::IntegrationId;
 use model::rules::{CallId, Reply, Request};
+use model::source::SessionCall;
 use model::source_pack::{Outcome, Pack, WalEpoch};
 use services::Services;
 
@@ -70,6 +71,10 @@ impl Host for EngineHost {
 
     async fn make_durable(&self, source: IntegrationId) -> Result<WalEpoch> {
         self.services.integrations.make_durable(&self.session, source).await
+    }
+
+    async fn source_session(&self, call: SessionCall) -> Result<bool> {
+        self.services.integrations.source_session(&self.session, call).await
     }
 
     fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {

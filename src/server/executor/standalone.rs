@@ -13,6 +13,7 @@ use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{EXECUTOR_USER, Event, Orders, Report};
 use model::integration::IntegrationId;
 use model::rules::{CallId, Reply, Request};
+use model::source::SessionCall;
 use model::source_pack::{Outcome, Pack, WalEpoch};
 use model::{ClusterLevel, Code, Error, Feature, Result, SharedLevel};
 use rand::Rng as _;
@@ -152,6 +153,13 @@ impl Host for RemoteHost {
 
     async fn make_durable(&self, source: IntegrationId) -> Result<WalEpoch> {
         decode_body(&self.connection.make_source_durable(encode_body(&source)?).await?)
+    }
+
+    async fn source_session(&self, call: SessionCall) -> Result<bool> {
+        if !self.level.get().has(Feature::SourceSessions) {
+            return Ok(false);
+        }
+        decode_body(&self.connection.source_session(encode_body(&call)?).await?)
     }
 
     fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {

@@ -1,22 +1,47 @@
 //! Connects a source to the server, and to its events and metrics.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use metrics::gauge;
 use model::executor::{EventKind, Phase};
-use model::source::Inbound;
+use model::source::{Inbound, SessionCall};
 use model::{Error, Result};
+use tokio::runtime::Handle;
+use tokio::time::timeout;
 
 use super::Lifecycle;
 use super::forwarder::{Exported, exported, label};
 use super::monitor::Counters;
 use crate::Host;
+use crate::managed::on_workers;
 use crate::source::{Counts, Identity, Owner, Run, Source, panicked};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause before a failed call is repeated.
+const CALL_PAUSE: Duration = Duration::from_secs(1);
 
 struct SourceOwner {
     lifecycle: Lifecycle,
     exported: Vec<Exported>,
+    /// The runtime on which the server is called.
+    server: Handle,
+}
+
+/// Repeats a [`SessionCall`] until it succeeds, and returns its reply. Returns `false` if a stop comes first.
+async fn call_session(lifecycle: Lifecycle, name: String, has_subscribed: bool) -> bool {
+    let call = SessionCall { source: lifecycle.integration.id, name, has_subscribed };
+    loop {
+        match timeout(CALL_TIMEOUT, lifecycle.context.host.source_session(call.clone())).await {
+            Ok(Ok(is_known)) => return is_known,
+            Ok(Err(error)) => lifecycle.monitor.error_event(&error.about("looking up the MQTT session")),
+            Err(_) => {}
+        }
+        if timeout(CALL_PAUSE, lifecycle.stop.requested()).await.is_ok() {
+            return false;
+        }
+    }
 }
 
 /// Opens the source and reads until stopped.
@@ -39,7 +64,7 @@ pub(super) async fn read(lifecycle: &Lifecycle, inbound: &Inbound) -> Result<()>
     let exported =
         exported(&label(&integration.name), integration.sink.name(), &lifecycle.context.events.statistics);
     let run = Run {
-        owner: Arc::new(SourceOwner { lifecycle: lifecycle.clone(), exported }),
+        owner: Arc::new(SourceOwner { lifecycle: lifecycle.clone(), exported, server: Handle::current() }),
         revision: integration.revision,
         workers: workers.clone(),
         lease: lease.clone(),
@@ -99,8 +124,24 @@ impl Owner for SourceOwner {
     }
 
     fn note_session(&self, name: &str, is_held: bool) -> bool {
-        let key = format!("{} {name}", self.lifecycle.integration.id);
+        if is_held {
+            self.server.spawn(call_session(self.lifecycle.clone(), name.to_owned(), true));
+        }
+        let key = self.session_key(name);
         let mut sessions = self.lifecycle.context.mqtt_sessions.lock();
         if is_held { !sessions.insert(key) } else { sessions.remove(&key) }
+    }
+
+    async fn recall_session(&self, name: &str) {
+        let ask = call_session(self.lifecycle.clone(), name.to_owned(), false);
+        if matches!(on_workers(&self.server, ask).await, Ok(true)) {
+            self.lifecycle.context.mqtt_sessions.lock().insert(self.session_key(name));
+        }
+    }
+}
+
+impl SourceOwner {
+    fn session_key(&self, name: &str) -> String {
+        format!("{} {name}", self.lifecycle.integration.id)
     }
 }

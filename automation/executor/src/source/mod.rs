@@ -48,9 +48,11 @@ pub(crate) trait Owner: Send + Sync {
     fn failed(&self, error: &Error);
     /// Records an ERROR event about messages that the broker no longer has.
     fn lost(&self, error: &Error);
-    /// Notes whether the broker is known to hold the MQTT session `name`, and returns the previous note. It outlasts a stop
-    /// of the source, but not of the executor.
+    /// Notes whether the broker is known to hold the MQTT session `name`, and returns the previous note. The server is told of
+    /// a held one.
     fn note_session(&self, name: &str, is_held: bool) -> bool;
+    /// Notes the session as held if the server has been told so, perhaps by another executor. Waits for the server.
+    async fn recall_session(&self, name: &str);
 }
 
 /// The messages of one attempt at a pack, by outcome.

@@ -78,6 +78,8 @@ impl Owner for Server {
     fn note_session(&self, _: &str, _: bool) -> bool {
         false
     }
+
+    async fn recall_session(&self, _: &str) {}
 }
 
 #[async_trait]

@@ -29,6 +29,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("MetadataChange::MarkRetagged", Some(Feature::RetaggedSeries)),
     ("MetadataChange::SetTableKeeps", Some(Feature::TableKeep)),
     ("MetadataChange::DropAlert", Some(Feature::AlertOptions)),
+    ("IntegrationChange::AddSession", Some(Feature::SourceSessions)),
     ("StoredLevel::WasText", Some(Feature::TextToNumber)),
     ("OffsetRecord::ExpireTables", Some(Feature::ExpiredRanges)),
     ("Call::Retention", Some(Feature::ExpiredRanges)),

@@ -110,6 +110,7 @@ oneof!(state::IntegrationChange = pb::IntegrationChange in integration_change {
     Update(value),
     Drop { id },
     DropBacklog { id, revision },
+    AddSession { id, name },
 });
 oneof!(state::ClusterCommand = pb::ClusterCommand in cluster_command {
     Init { id, endpoint },

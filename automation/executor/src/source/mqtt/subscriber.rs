@@ -69,6 +69,11 @@ impl Subscriber {
     }
 
     async fn stay_connected(&mut self) -> Result<()> {
+        tokio::select! {
+            biased;
+            () = self.reading.owner.recall_session(&self.session_name) => {}
+            () = self.stop.requested() => return Ok(()),
+        }
         let period = self.source.reconnect_period.unwrap_or_default().max(RECONNECT_PAUSE_FIRST);
         let (mut pauses, mut pause) = (backoff(RECONNECT_PAUSE_FIRST..=period), Duration::ZERO);
         while let Some(connected) = self.connect_after(pause).await? {

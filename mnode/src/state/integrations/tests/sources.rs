@@ -55,3 +55,15 @@ fn a_restore_disables_a_source_and_changes_its_origin() {
     assert_eq!(db.stored(1).disabled_ms, Some(7_000));
     assert_eq!(db.stored(1).inbound.unwrap().origin_ns, 7_000_000_000);
 }
+
+#[test]
+fn a_session_is_stored_once_without_a_restart_and_outlasts_an_update() {
+    let mut db = Fixture::new();
+    db.create(ROOT, source(1, "d")).unwrap();
+    for name in ["a", "b", "a"] {
+        db.change(ROOT, IntegrationChange::AddSession { id: id(1), name: name.into() }).unwrap();
+    }
+    assert_eq!(db.stored(1).revision, 1);
+    db.update(ROOT, 1, |stored| stored.inbound = source(1, "d").inbound).unwrap();
+    assert_eq!(db.stored(1).inbound.unwrap().sessions, ["a", "b"]);
+}
