@@ -117,7 +117,7 @@ impl Attempt {
         if self.dropped_columns.is_none() {
             self.evaluator.set_tables(&Tables::new(), engine.clock().now_ns())?;
         } else {
-            seed(engine, definition.topic.database, &mut self.evaluator).await?;
+            seed(engine, definition.topic.database, self.cursors.offsets(), &mut self.evaluator).await?;
             if std::mem::take(&mut self.is_unlisted) {
                 let tables = list_tables(engine, definition, self.evaluator.needs_tags()).await?;
                 self.evaluator.set_tables(&tables, engine.clock().now_ns())?;

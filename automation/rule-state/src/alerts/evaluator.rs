@@ -373,6 +373,16 @@ impl Evaluator {
         self.latest.seed(table, column, (ticks, value), read_until.min(Some(ticks)));
     }
 
+    /// As [`Self::seed`], if the row may be one that it has yet to read. It makes no row late.
+    pub fn seed_unproven(&mut self, table: &str, column: ColumnId, stored: (i64, Value)) {
+        self.latest.seed(table, column, stored, None);
+    }
+
+    /// Whether it is new and has not been seeded yet.
+    pub const fn is_first(&self) -> bool {
+        self.first_ns.is_some()
+    }
+
     pub fn note_seeded(&mut self) {
         (self.seed_until_ns, self.first_ns, self.is_unsaved) = (None, None, true);
         self.seed_tables = None;

@@ -14,7 +14,8 @@
 //! - `publisher` stores each `transition`. History waits in its `backlog`, and `announcing` reports it after `settling`.
 //!   `recency` tells which of it is a table's present state.
 //! - `activity_events` tells the queue Main when a table falls silent or is back.
-//! - `evaluator` turns `rows` into transitions, and `seed` gives it stored values. `latest` has each column's latest value.
+//! - `evaluator` turns `rows` into transitions, and `seed` gives it the stored values that are not `unread`. `latest` has
+//!   each column's latest value.
 //! - `machine` decides what to raise and clear, and `activity` which of those events are due. Both are synchronous.
 //! - `definition` reads an alert from the catalog, `waits` waits for writes, and `offsets` tells WAL retention where it resumes.
 
@@ -54,6 +55,7 @@ mod tables;
 mod task;
 mod topic_rows;
 mod transition;
+mod unread;
 mod uptime;
 mod waits;
 

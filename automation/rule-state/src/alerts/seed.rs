@@ -1,10 +1,11 @@
 //! Gives an alert what its table has stored: the schema, and the last value of each column.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::Engine;
 use mnode::TopicSpec;
-use model::{Clock as _, DatabaseId, Error, Result, TableKind, TableSchema, Value};
+use model::{Clock as _, DatabaseId, Error, Result, TableKind, TableSchema, Value, Version, VgroupId};
 use query::ast::ObjectName;
 use query::stream::value_at;
 use query::topic::{TopicDefinition, TopicTable};
@@ -12,11 +13,19 @@ use query::topic::{TopicDefinition, TopicTable};
 use super::checkpoint::Checkpoint;
 use super::evaluator::Evaluator;
 use super::feed::log_ends;
+use super::unread::Unread;
 use crate::service::RuleState;
 
 const LAST_VALUES: &str = "SELECT tbname, _rowts, LAST(v) FROM t WHERE _rowts <= ? GROUP BY tbname";
 const LAST_VALUE: &str =
     "SELECT tbname, _rowts, LAST(v) FROM t WHERE _rowts <= ? AND tbname = ? GROUP BY tbname";
+const VALUES_BETWEEN: &str =
+    "SELECT tbname, _rowts, v FROM t WHERE _rowts >= ? AND _rowts < ? AND tbname = ?";
+/// How often a value is looked up while writes of older rows keep taking its place.
+const LOOKUPS_MAX: usize = 3;
+
+/// A value and its timestamp for each table.
+type Values = BTreeMap<String, (i64, Value)>;
 
 impl RuleState {
     /// Makes a new alert start with the next write, from the stored values of its table.
@@ -33,14 +42,20 @@ impl RuleState {
         let now_ns = self.engine.clock().now_ns();
         let stored = Checkpoint::empty(offsets.clone(), now_ns);
         let mut evaluator = Evaluator::new(&definition, stored, Vec::new(), now_ns)?;
-        seed(&self.engine, layout.id, &mut evaluator).await?;
+        seed(&self.engine, layout.id, offsets.clone(), &mut evaluator).await?;
         let bytes = evaluator.checkpoint(&offsets, now_ns)?;
         self.save_checkpoint(alert.id, &bytes).await
     }
 }
 
-/// Gives `evaluator` the stored values that it lacks, if any.
-pub(super) async fn seed(engine: &Engine, database: DatabaseId, evaluator: &mut Evaluator) -> Result<()> {
+/// Gives `evaluator` the stored values that it lacks, if any. It leaves out those of the rows from `offsets` on, which
+/// would make the rows before them late.
+pub(super) async fn seed(
+    engine: &Engine,
+    database: DatabaseId,
+    offsets: BTreeMap<VgroupId, Version>,
+    evaluator: &mut Evaluator,
+) -> Result<()> {
     if !evaluator.needs_seed() {
         return Ok(());
     }
@@ -53,11 +68,61 @@ pub(super) async fn seed(engine: &Engine, database: DatabaseId, evaluator: &mut 
         ),
         None => vec![(LAST_VALUES, vec![until])],
     };
-    let reads = Vec::from_iter(columns.iter().flat_map(|id| queries.iter().map(move |query| (*id, query))));
-    for (id, (sql, values)) in reads {
+    let mut unread = Unread::new(evaluator.definition(), offsets, until_ticks);
+    for id in columns {
         let Some((table, schema)) = &found else { break };
         let Some((_, column)) = schema.column_by_id(id) else { continue };
-        let mut rows = engine.select_column(sql, table.clone(), &column.name, values.clone()).await?;
+        let (stored, mut open) = (Stored { engine, table, column: &column.name }, Values::new());
+        for (sql, parameters) in &queries {
+            open.extend(stored.last(sql, parameters.clone(), None).await?);
+        }
+        for lookup in 1..=LOOKUPS_MAX {
+            // The log is read after the storage, so it has every row that the queries have found.
+            let (layout, names) = (engine.cache().layout(database)?, Vec::from_iter(open.keys().cloned()));
+            if !evaluator.is_first() && !unread.catch_up(engine, &layout, &names).await? {
+                break;
+            }
+            for (name, (ticks, value)) in std::mem::take(&mut open) {
+                if !unread.contains(&name, ticks) {
+                    evaluator.seed(&name, id, (ticks, value));
+                } else if lookup == LOOKUPS_MAX {
+                    open.insert(name, (ticks, value));
+                } else {
+                    open.extend(stored.last_read_before(&name, ticks, &unread).await?);
+                }
+            }
+        }
+        for (name, value) in open {
+            evaluator.seed_unproven(&name, id, value);
+        }
+    }
+    evaluator.note_seeded();
+    Ok(())
+}
+
+/// The stored values of one column.
+struct Stored<'a> {
+    engine: &'a Engine,
+    table: &'a ObjectName,
+    column: &'a str,
+}
+
+impl Stored<'_> {
+    /// The last value of the table `name` before `ticks` that is not `unread`, if it has one.
+    async fn last_read_before(&self, name: &str, ticks: i64, unread: &Unread) -> Result<Values> {
+        let (first, name) = (unread.first(name).unwrap_or(ticks), Value::Text(name.to_owned()));
+        let between = vec![Value::Int(first), Value::Int(ticks), name.clone()];
+        let found = self.last(VALUES_BETWEEN, between, Some(unread)).await?;
+        if !found.is_empty() {
+            return Ok(found);
+        }
+        self.last(LAST_VALUE, vec![Value::Int(first.saturating_sub(1)), name], None).await
+    }
+
+    /// The last value of each table among the rows of `sql` that are not `skipped`.
+    async fn last(&self, sql: &str, parameters: Vec<Value>, skipped: Option<&Unread>) -> Result<Values> {
+        let mut rows = self.engine.select_column(sql, self.table.clone(), self.column, parameters).await?;
+        let mut last = Values::new();
         while let Some(batch) = rows.next().await {
             let batch = batch?;
             let [names, times, values] = batch.columns() else {
@@ -67,14 +132,15 @@ pub(super) async fn seed(engine: &Engine, database: DatabaseId, evaluator: &mut 
                 let [name, time, value] = [names, times, values].map(|array| value_at(array.as_ref(), row));
                 if let (Value::Text(name), Value::Timestamp(ticks), value) = (name?, time?, value?)
                     && !value.is_null()
+                    && !skipped.is_some_and(|skipped| skipped.contains(&name, ticks))
+                    && last.get(&name).is_none_or(|(known, _)| *known < ticks)
                 {
-                    evaluator.seed(&name, id, (ticks, value));
+                    last.insert(name, (ticks, value));
                 }
             }
         }
+        Ok(last)
     }
-    evaluator.note_seeded();
-    Ok(())
 }
 
 /// `None` if the alert's table was dropped.

@@ -373,3 +373,15 @@ fn checkpoints_pass_between_this_release_and_0_3_0() {
         [&first[..], &condition, &columns, &cells, &counts_pause_and_seed, &details].concat()
     );
 }
+
+#[test]
+fn a_value_that_may_be_unread_makes_no_row_late() {
+    let mut d = driver("a > 5", 0);
+    d.evaluator.note_seeded();
+    assert_eq!(d.write(10, &[a(9, 1)]), "");
+    d.evaluator.delete(Some("t"), &(9_000..=9_000), 11 * SECOND);
+    d.evaluator.seed_unproven("t", A, (3_000, Value::Int(1)));
+    d.evaluator.note_seeded();
+    d.write(12, &[a(2, 9), a(3, 1)]);
+    assert_eq!((d.history.get("t").map(Vec::len), d.evaluator.ignored_rows()), (Some(1), 0));
+}

@@ -1,0 +1,130 @@
+//! The rows that are stored, but that an alert has yet to read. Their values must not [seed](super::seed) it.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use engine::Engine;
+use model::{DatabaseInfo, Result, TableUid, Version, VgroupId};
+use query::topic::TopicDefinition;
+use vnode::changes::{Change, ChangesRequest, Spacing};
+
+/// These bound the work for an alert with a backlog.
+const READS_MAX: usize = 8;
+const ROWS_MAX: usize = 1 << 20;
+
+/// The timestamps of such rows, up to a time.
+pub(super) struct Unread {
+    relation: TableUid,
+    child: Option<TableUid>,
+    until_ticks: i64,
+    /// The next version to look at.
+    offsets: BTreeMap<VgroupId, Version>,
+    tables: HashMap<Arc<str>, BTreeSet<i64>>,
+    rows: usize,
+}
+
+impl Unread {
+    /// `offsets` are those of the alert.
+    pub fn new(definition: &TopicDefinition, offsets: BTreeMap<VgroupId, Version>, until_ticks: i64) -> Self {
+        let (relation, child) = (definition.relation, definition.child);
+        Self { relation, child, until_ticks, offsets, tables: HashMap::new(), rows: 0 }
+    }
+
+    /// Reads the vgroups of `tables` up to their present end. Returns `false` if that is too far.
+    pub async fn catch_up(
+        &mut self,
+        engine: &Engine,
+        layout: &DatabaseInfo,
+        tables: &[String],
+    ) -> Result<bool> {
+        let mut vgroups = BTreeSet::new();
+        for table in tables {
+            // The alert may still be in the parent of a split.
+            let mut next = layout.vgroup_of(table);
+            while let Some(vgroup) = next {
+                vgroups.insert(vgroup);
+                next = layout.parent_of(vgroup).filter(|_| !self.offsets.contains_key(&vgroup));
+            }
+        }
+        for vgroup in vgroups {
+            if !self.read(engine, vgroup).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    pub fn contains(&self, table: &str, ticks: i64) -> bool {
+        self.tables.get(table).is_some_and(|times| times.contains(&ticks))
+    }
+
+    pub fn first(&self, table: &str) -> Option<i64> {
+        self.tables.get(table)?.first().copied()
+    }
+
+    async fn read(&mut self, engine: &Engine, vgroup: VgroupId) -> Result<bool> {
+        let (vnode, relation, child) = (engine.vnode(vgroup)?, self.relation, self.child);
+        for _ in 0..READS_MAX {
+            if self.rows >= ROWS_MAX {
+                break;
+            }
+            let from = self.offsets.get(&vgroup).copied().unwrap_or_default();
+            let batch =
+                vnode.read_changes(ChangesRequest { relation, child, from, gap_ticks: i64::MAX }).await?;
+            for change in batch.records.iter().flat_map(|record| &record.changes) {
+                self.add(change);
+            }
+            self.offsets.insert(vgroup, batch.next);
+            if batch.is_caught_up() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn add(&mut self, change: &Change) {
+        let Change::Rows { table, time, spacing } = change else { return };
+        let step = time.last_inclusive.abs_diff(time.first) / spacing.rows().saturating_sub(1).max(1);
+        let mut ticks = time.first;
+        for index in 0..spacing.rows() {
+            if ticks > self.until_ticks {
+                break;
+            }
+            self.rows += usize::from(self.tables.entry(Arc::clone(table)).or_default().insert(ticks));
+            let gap = match spacing {
+                Spacing::Even { .. } => Some(step),
+                Spacing::Gaps(gaps) => usize::try_from(index).ok().and_then(|index| gaps.get(index)).copied(),
+            };
+            ticks = ticks.saturating_add_unsigned(gap.unwrap_or(0));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use query::source::TimeRange;
+
+    use super::*;
+
+    #[test]
+    fn exactly_the_written_times_up_to_the_limit_are_unread() {
+        let (offsets, tables) = (BTreeMap::new(), HashMap::new());
+        let mut unread =
+            Unread { relation: TableUid(1), child: None, until_ticks: 20, offsets, tables, rows: 0 };
+        let rows = [
+            (3, 3, Spacing::Even { rows: 1 }),
+            (10, 25, Spacing::Even { rows: 4 }),
+            (-2, 7, Spacing::Gaps([1, 8].into())),
+        ];
+        for (first, last_inclusive, spacing) in rows {
+            unread.add(&Change::Rows {
+                table: "t".into(),
+                time: TimeRange { first, last_inclusive },
+                spacing,
+            });
+        }
+        let found = Vec::from_iter((-5..30).filter(|ticks| unread.contains("t", *ticks)));
+        assert_eq!(found, [-2, -1, 3, 7, 10, 15, 20]);
+        assert_eq!((unread.first("t"), unread.first("u")), (Some(-2), None));
+    }
+}
