@@ -52,8 +52,7 @@ use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Report};
 use model::integration::IntegrationId;
 use model::rules::{CallId, Reply, Request};
-use model::source::SessionCall;
-use model::source_pack::{Outcome, Pack, WalEpoch};
+use model::source_pack::{Outcome, Pack, SessionCall, WalEpoch};
 
 pub use compiler::compiler;
 pub use rules::serve_if_script_process;

@@ -6,8 +6,7 @@ use mnode::IntegrationChange;
 use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Process, Report};
 use model::integration::IntegrationId;
-use model::source::SessionCall;
-use model::source_pack::{Outcome, Pack, WalEpoch};
+use model::source_pack::{Outcome, Pack, SessionCall, WalEpoch};
 use model::{Code, Error, Feature, Release, Result};
 use routing::MetadataChange;
 

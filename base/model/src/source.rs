@@ -3,8 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::integration::IntegrationId;
-
 /// What makes an [`Integration`](crate::integration::Integration) a source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inbound {
@@ -20,20 +18,9 @@ pub struct Inbound {
     /// MQTT filters that the source once had, and that the broker's session may still have. Oldest first.
     pub retired_filters: Vec<String>,
     /// The names of the MQTT sessions in which it has subscribed. Oldest first. The mnode keeps them, and executors ask
-    /// for them with a [`SessionCall`].
+    /// for them with a [`SessionCall`](crate::source_pack::SessionCall).
     #[serde(skip)]
     pub sessions: Vec<String>,
-}
-
-/// An executor's call about a session of an MQTT source. The reply tells whether the session was known before.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct SessionCall {
-    /// Whose session it is.
-    pub source: IntegrationId,
-    /// The broker's address and the client id.
-    pub name: String,
-    /// Whether to store the name. Otherwise the call only asks.
-    pub has_subscribed: bool,
 }
 
 /// Turns messages into rows of a super table.

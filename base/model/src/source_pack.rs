@@ -217,6 +217,17 @@ impl Messages {
     }
 }
 
+/// An executor's call about a session of an MQTT source. The reply tells whether the session was known before.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SessionCall {
+    /// Whose session it is.
+    pub source: IntegrationId,
+    /// The broker's address and the client id.
+    pub name: String,
+    /// Whether to store the name. Otherwise the call only asks.
+    pub has_subscribed: bool,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

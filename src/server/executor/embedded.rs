@@ -12,8 +12,7 @@ use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Report};
 use model::integration::IntegrationId;
 use model::rules::{CallId, Reply, Request};
-use model::source::SessionCall;
-use model::source_pack::{Outcome, Pack, WalEpoch};
+use model::source_pack::{Outcome, Pack, SessionCall, WalEpoch};
 use services::Services;
 
 /// The dnode id makes the default service id unique in the cluster, and stable for a data directory.

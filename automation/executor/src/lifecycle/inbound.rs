@@ -6,7 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use metrics::gauge;
 use model::executor::{EventKind, Phase};
-use model::source::{Inbound, SessionCall};
+use model::source::Inbound;
+use model::source_pack::SessionCall;
 use model::{Error, Result};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -35,7 +36,7 @@ async fn call_session(lifecycle: Lifecycle, name: String, has_subscribed: bool) 
     loop {
         match timeout(CALL_TIMEOUT, lifecycle.context.host.source_session(call.clone())).await {
             Ok(Ok(is_known)) => return is_known,
-            Ok(Err(error)) => lifecycle.monitor.error_event(&error.about("looking up the MQTT session")),
+            Ok(Err(error)) => tracing::debug!(%error, "the call about an MQTT session has failed"),
             Err(_) => {}
         }
         if timeout(CALL_PAUSE, lifecycle.stop.requested()).await.is_ok() {

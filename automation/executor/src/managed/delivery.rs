@@ -121,7 +121,7 @@ pub(super) fn hidden_loss(id: &PartitionId, hidden: &BTreeMap<u64, usize>, start
         "rows that awaited a retry have left the topic, and are not written: rows={rows} topic={topic} \
          vgroup={vgroup} first_version={first} last_version={last}"
     );
-    Some(Error::with(Code::DeliveryFailed, text).hint("insert the missing rows, if you still need them"))
+    Some(Error::text(Code::DeliveryFailed, text).hint("insert the missing rows, if you still need them"))
 }
 
 /// Has the handler settle the items, and derives the offset to commit.
