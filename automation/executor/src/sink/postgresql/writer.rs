@@ -180,8 +180,9 @@ impl Writer {
         &self,
         session: &mut Session,
         id: &PartitionId,
+        version: u64,
     ) -> Result<BTreeMap<u64, usize>> {
-        let partition = Partition { topic: &id.topic, vgroup: id.vgroup };
+        let partition = Partition { topic: &id.topic, vgroup: id.vgroup, era: offsets::era(version) };
         let position = self.offsets.begin(&mut session.connection, partition).await?;
         session.connection.client.batch_execute("ROLLBACK").await.map_err(describe)?;
         Ok(position.pending_rows())
