@@ -65,7 +65,7 @@ pub struct Message {
     pub(crate) json: Option<String>,
     pub(crate) skipped: Option<Skipped>,
     pub(crate) truncated: bool,
-    pub(crate) log_end: u64,
+    pub(crate) lag: u64,
     pub(crate) written_ns: i64,
     pub(crate) records: Vec<RecordRun>,
     pub(crate) snapshot: Option<SnapshotSpan>,
@@ -208,11 +208,10 @@ impl Message {
     }
 
     /// Returns the consumer lag: the number of WAL versions after this message when it was sent. It is at least 1 in
-    /// a snapshot.
-    /// It includes the versions that a crash or a restore has skipped.
+    /// a snapshot. The jump of the versions at a restore does not count.
     #[must_use]
     pub fn lag(&self) -> u64 {
-        self.log_end.saturating_sub(self.next).max(self.is_snapshot().into())
+        self.lag.max(self.is_snapshot().into())
     }
 
     /// When the server received the last write in it, in nanoseconds since the epoch.

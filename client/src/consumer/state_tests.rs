@@ -167,6 +167,7 @@ pub(super) fn message(begin: u64, next: u64) -> Event {
         skipped: None,
         truncated: false,
         log: LogRange { first: 1, end: next },
+        lag: None,
         written_ns: 0,
         records: Vec::new(),
         cursor: Vec::new(),
@@ -668,6 +669,15 @@ fn a_gap_shows_in_the_message() {
     let message = rig.poll().unwrap();
     assert_eq!(message.skipped(), Some(Skipped { from: 5, to: 40 }));
     assert_eq!(message.lag(), 59);
+}
+
+#[test]
+fn the_jump_of_a_restore_is_no_lag() {
+    let mut rig = Rig::reading(settings(), &[2]);
+    let Event::Message(mut received) = message(40, 41) else { unreachable!() };
+    (received.log.end, received.lag) = (1 << 50, Some(7));
+    rig.event(2, Event::Message(received));
+    assert_eq!(rig.poll().unwrap().lag(), 7);
 }
 
 #[test]

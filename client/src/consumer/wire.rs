@@ -100,6 +100,7 @@ impl Decoder {
             skipped: (from < to).then_some(Skipped { from, to }),
             truncated: message.truncated,
             log: LogRange { first: message.log_first, end: message.log_end },
+            lag: message.lag,
             written_ns: i64::try_from(message.written_ns).unwrap_or(i64::MAX),
             records,
             cursor: message.snapshot.to_vec(),

@@ -103,10 +103,6 @@ pub(super) async fn fetch(
         .router
         .scatter(parts, |vnode, topics| async move { vnode.offsets(group, &topics).await })
         .await;
-    let restored_ns = metadata.restored_ns();
-    let offsets = offsets
-        .into_iter()
-        .zip(since)
-        .map(|(offsets, since)| Ok(wire::offsets(offsets?, since, restored_ns)));
+    let offsets = offsets.into_iter().zip(since).map(|(offsets, since)| Ok(wire::offsets(offsets?, since)));
     Ok(v1::OffsetsResponse { offsets: offsets.collect::<Result<_>>()? })
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::backup::RESTORED_VERSION_MIN;
 use model::{Clock as _, Code, ConsumerId, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::convert::precision_to_wire;
 use proto::status::to_detail;
@@ -141,6 +142,7 @@ impl Reader<'_> {
                 self.memory.as_ref().map_or(*fetch_max_wait_ns, |memory| memory.read_ns(*fetch_max_wait_ns));
             match source.read(engine.clock.now_ns().saturating_add(read_ns)).await? {
                 Read::Batch(batch) => {
+                    let lag = self.lag_across_restore(batch.next, batch.range.end).await?;
                     self.wait_until_due(&batch).await;
                     let permit = match permit {
                         Some(permit) => permit,
@@ -151,7 +153,7 @@ impl Reader<'_> {
                         return Ok(());
                     }
                     let range = batch.range;
-                    self.send(*batch).await?;
+                    self.send(*batch, lag).await?;
                     if range.position >= range.end {
                         self.release_children(range);
                     }
@@ -208,6 +210,15 @@ impl Reader<'_> {
             self.retired_end = offsets.first().map(|offsets| offsets.log_end);
         }
         Ok(())
+    }
+
+    /// The lag at `next` if a restore lies before `end`. Only the vnode knows how far the versions have jumped.
+    async fn lag_across_restore(&self, next: Version, end: Version) -> Result<Option<u64>> {
+        if end.0.saturating_sub(next.0) < RESTORED_VERSION_MIN.0 {
+            return Ok(None);
+        }
+        let vnode = self.stream.engine.router.route(VgroupId(self.start.vgroup))?;
+        vnode.change_lag(next).await.map(Some)
     }
 
     /// Called when everything up to the end of `range` has been queued.
@@ -293,7 +304,7 @@ impl Reader<'_> {
         }
     }
 
-    async fn send(&mut self, mut batch: Batch) -> Result<()> {
+    async fn send(&mut self, mut batch: Batch, lag: Option<u64>) -> Result<()> {
         // A message that reaches the end of the WAL also tells the client that it has caught up.
         self.reported = (batch.range.position == batch.range.end).then_some((batch.range, Idle::CaughtUp));
         let mut blocks = Vec::with_capacity(batch.blocks.len());
@@ -309,6 +320,6 @@ impl Reader<'_> {
         if let Some(memory) = &mut self.memory {
             memory.count(&mut blocks);
         }
-        self.stream.outbox.send(Event::Message(wire::message(&self.start, batch, blocks))).await
+        self.stream.outbox.send(Event::Message(wire::message(&self.start, batch, blocks, lag))).await
     }
 }

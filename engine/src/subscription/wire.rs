@@ -67,7 +67,7 @@ pub(super) fn snapshot_commit(offset: &v1::CommitOffset) -> Result<Option<Snapsh
     Ok(cursor(&offset.snapshot)?.map(SnapshotCommit::At))
 }
 
-pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>, restored_ns: Option<i64>) -> v1::Offsets {
+pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>) -> v1::Offsets {
     let GroupOffsets { committed, log_first, log_end, snapshot, .. } = offsets;
     v1::Offsets {
         committed: committed.map(|version| version.0),
@@ -80,11 +80,6 @@ pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>, restored_ns: 
         snapshot_version: snapshot.map_or(0, |snapshot| snapshot.version.0),
         snapshot_is_unread: snapshot.is_some_and(|snapshot| snapshot.is_unread),
         stables_digest: snapshot.map_or(0, |snapshot| snapshot.stables_digest),
-        // A vgroup that was created later has not jumped.
-        restore_version: restored_ns
-            .map(model::backup::version_of_restore)
-            .filter(|at| *at <= log_end)
-            .map(|at| at.0),
     }
 }
 
@@ -149,7 +144,12 @@ pub(super) fn assignment(
 }
 
 /// `blocks` are the batch's blocks, already encoded.
-pub(super) fn message(start: &v1::ConsumeStart, batch: Batch, blocks: Vec<v1::RowBlock>) -> v1::Message {
+pub(super) fn message(
+    start: &v1::ConsumeStart,
+    batch: Batch,
+    blocks: Vec<v1::RowBlock>,
+    lag: Option<u64>,
+) -> v1::Message {
     let kind = match batch.kind {
         BatchKind::Data => v1::MessageKind::Data,
         BatchKind::TableMeta => v1::MessageKind::TableMeta,
@@ -167,6 +167,7 @@ pub(super) fn message(start: &v1::ConsumeStart, batch: Batch, blocks: Vec<v1::Ro
         json: batch.json,
         log_first: batch.range.first.0,
         log_end: batch.range.end.0,
+        lag,
         skipped_from: skipped_from.0,
         skipped_to: skipped_to.0,
         truncated: batch.truncated,

@@ -80,15 +80,6 @@ impl Metadata {
         self.cluster_id
     }
 
-    /// When this server was last restored or recovered.
-    #[must_use]
-    pub fn restored_ns(&self) -> Option<i64> {
-        self.users
-            .get(super::ROOT)
-            .filter(|root| root.create_time_ns != self.origin_ns)
-            .map(|_| self.origin_ns)
-    }
-
     /// As [`MnodeState::origin_ns`].
     #[must_use]
     pub const fn origin_ns(&self) -> i64 {

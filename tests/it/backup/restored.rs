@@ -114,7 +114,7 @@ pub(super) async fn consume(connection: &Connection) -> (Consumer, Vec<i64>) {
     let consumer = consumer(connection, "g", &settings);
     consumer.subscribe(["t"]).await.unwrap();
     let messages = read_to_the_end(&consumer).await.unwrap();
-    assert!(messages.iter().all(|message| message.skipped().is_none()));
+    assert!(messages.iter().all(|message| message.skipped().is_none() && message.lag() < 1 << 20));
     let mut values =
         Vec::from_iter(messages.iter().flat_map(|m| m.rows().map(|row| row.get::<i64>(0).unwrap())));
     values.sort_unstable();

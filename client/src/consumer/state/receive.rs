@@ -19,6 +19,8 @@ pub(crate) struct Received {
     pub(crate) skipped: Option<Skipped>,
     pub(crate) truncated: bool,
     pub(crate) log: LogRange,
+    /// Set if the distance from `next` to the end of the log is not the lag.
+    pub(crate) lag: Option<u64>,
     pub(crate) written_ns: i64,
     pub(crate) records: Vec<RecordRun>,
     /// The snapshot cursor after the message; empty for a message from the WAL.

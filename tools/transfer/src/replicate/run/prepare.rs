@@ -154,7 +154,7 @@ impl Replication {
         self.commit_at_end.clear();
         for (&vgroup, at) in &offsets {
             // A commit beyond a restore shows to a later run that the restore was seen.
-            let needs_commit = at.committed < at.restore_version
+            let needs_commit = at.committed < restore::jump(at)
                 || self.layout.is_retired(vgroup)
                 || (self.layout.was_split() && at.committed.is_none());
             if needs_commit && self.reading.contains(&vgroup) {
