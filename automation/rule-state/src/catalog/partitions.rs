@@ -10,6 +10,7 @@ use mnode::QueueChange;
 use model::integration::IntegrationId;
 use model::rules::Queue;
 use model::{Code, Error, Result, Version, VgroupId};
+use tokio::time::{Instant, timeout_at};
 
 use crate::service::RuleState;
 
@@ -49,17 +50,13 @@ impl RuleState {
         })
     }
 
-    /// The version after the backlog in each online vgroup of the queue's log.
-    pub(super) async fn log_ends(&self, queue: &Queue) -> BTreeMap<VgroupId, Version> {
-        let partitions =
-            self.engine.partition_backlogs(&[managed(queue)], &|_| true).await.into_iter().flatten();
-        let ends = partitions.filter(|partition| partition.topic == queue.log()).filter_map(|partition| {
-            Some((
-                partition.vgroup,
-                Version(partition.position.0.saturating_add(partition.backlog?.versions)),
-            ))
-        });
-        ends.collect()
+    /// The next version of each vgroup of the queue's log. Empty if one of them has not answered by `deadline`.
+    pub(super) async fn log_ends(&self, queue: &Queue, deadline: Instant) -> BTreeMap<VgroupId, Version> {
+        let topics = [queue.log()];
+        let Ok(Ok(ends)) = timeout_at(deadline, self.engine.latest_offsets(&topics)).await else {
+            return BTreeMap::new();
+        };
+        ends.into_iter().map(|end| (end.vgroup, Version(end.version))).collect()
     }
 
     /// The number and topic of each partition that has a backlog or is offline.

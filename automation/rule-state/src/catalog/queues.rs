@@ -99,7 +99,7 @@ impl RuleState {
         // Closing diverts messages to Main, where they lose their order and retries. So a queue that cannot process
         // its present backlog is never closed. The mnode refuses to close Main.
         if queue.name != MAIN {
-            let ends = self.log_ends(queue).await;
+            let ends = self.log_ends(queue, deadline).await;
             let is_old = |partition: &PartitionBacklog| {
                 partition.backlog.is_none()
                     || ends.get(&partition.vgroup).is_none_or(|end| partition.position < *end)
