@@ -104,7 +104,7 @@ impl Display for Windows<'_> {
     }
 
     fn finish(self: Box<Self>) -> Option<Markup> {
-        let Setting { panel, zone, period, shape, .. } = self.setting;
+        let Setting { panel, zone, .. } = self.setting;
         let windows_max = BARS_MAX.checked_div(self.series.len())?;
         let times = BTreeSet::from_iter(self.series.values().flat_map(|bars| bars.keys().copied()));
         let groups = Vec::from_iter(times.iter().skip(times.len().saturating_sub(windows_max)).map(|ms| {
@@ -127,13 +127,10 @@ impl Display for Windows<'_> {
                     .to_owned(),
             ),
         ];
-        let first_ms = period.or(shape.own_period).map(|period| period.first_ms);
-        let cut_ms = first_ms.filter(|first_ms| groups.first().is_some_and(|(ms, _)| ms < first_ms));
+        let partial = self.setting.partial_note("The first bar", groups.first().map(|(ms, _)| *ms));
         Some(html! {
             (chart.over_time(zone))
-            @if let Some(ms) = cut_ms {
-                p.panel-note { "The first bar covers only part of its window, from " (format::time(ms, zone)) "." }
-            }
+            (partial)
             @if let Some(note) = self.census.note(series.len(), 1) {
                 p.panel-note.warning { (note) " Choose a tag value, or group by a tag." }
             }

@@ -10,7 +10,7 @@ mod tiles;
 use std::collections::BTreeSet;
 
 use arrow::array::ArrayRef;
-use maud::Markup;
+use maud::{Markup, html};
 use model::{DataType, Error, Precision, Result, Value, Zone};
 use query::plan::OutputColumn;
 use text::{Style, cell};
@@ -20,6 +20,7 @@ use super::filter::Shape;
 use super::range::Period;
 use super::tables::GROUP_TAG;
 use crate::ui::chart::{Signal, number};
+use crate::ui::format;
 
 /// A chart or tiles read at most this many values of a result.
 const VALUES_MAX: usize = 2_000_000;
@@ -43,6 +44,17 @@ impl Setting<'_> {
     /// The colour that the panel's thresholds give to a cell.
     fn signal(self, value: &Value, column: usize) -> Option<Signal> {
         self.panel.thresholds.signal(numeric(value, self.columns.get(column)?)?)
+    }
+
+    /// A note on `subject`, if its window starts at `start_ms` and the query reads only later rows.
+    fn partial_note(self, subject: &str, start_ms: Option<i64>) -> Markup {
+        let first_ms = self.period.or(self.shape.own_period).map(|period| period.first_ms);
+        let cut_ms = first_ms.filter(|first_ms| start_ms.is_some_and(|ms| ms < *first_ms));
+        html! {
+            @if let Some(ms) = cut_ms {
+                p.panel-note { (subject) " covers only part of its window, from " (format::time(ms, self.zone)) "." }
+            }
+        }
     }
 }
 
@@ -94,7 +106,10 @@ impl Roles {
         for (index, OutputColumn { name, data_type, .. }) in columns.iter().enumerate() {
             if *data_type == DataType::Timestamp {
                 roles.time.get_or_insert(index);
-            } else if shape.keys.contains(name) || (data_type.is_string() && !shape.has_wildcard) {
+            } else if shape.keys.contains(name)
+                || shape.unnamed_keys.contains(&index)
+                || (data_type.is_string() && !shape.has_wildcard)
+            {
                 roles.keys.push(index);
             } else if data_type.is_numeric() || *data_type == DataType::Bool {
                 roles.values.push(index);

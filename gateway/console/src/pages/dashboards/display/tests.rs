@@ -110,6 +110,19 @@ fn tiles_show_the_newest_value_of_each_series_or_else_every_row() {
 }
 
 #[test]
+fn tiles_say_if_a_newest_value_has_a_twin_or_covers_a_part_of_its_window() {
+    let times = [PERIOD.first_ms - 1, PERIOD.first_ms, 5_000];
+    for (choice, has_windows) in (0..27_usize).flat_map(|choice| [(choice, false), (choice, true)]) {
+        let rows = [1, 3, 9].map(|digit| (times[choice / digit % 3], String::new(), Some(1.0)));
+        let newest = rows.iter().map(|row| row.0).max().unwrap();
+        let has_twin = rows.iter().filter(|row| row.0 == newest).count() > 1;
+        let markup = show(Kind::Value, &[0, 2], &Shape { has_windows, ..Shape::default() }, &rows).unwrap();
+        assert_eq!(markup.contains("only one of them"), has_twin, "{rows:?}");
+        assert_eq!(markup.contains("only part"), has_windows && newest < PERIOD.first_ms, "{rows:?}");
+    }
+}
+
+#[test]
 fn bars_over_time_say_what_they_leave_out_in_any_order_of_the_rows() {
     let mut rows =
         Vec::from_iter((0..13 * 200).map(|n| (n / 13 * 1_000, format!("r{:02}", n % 13), Some(1.0))));

@@ -27,7 +27,9 @@ struct Tile {
     arrival: usize,
     column: usize,
     value: Value,
-    time_ms: Option<i64>,
+    ticks: Option<i64>,
+    /// Whether its series has another value at the same time.
+    has_twin: bool,
 }
 
 impl<'a> Tiles<'a> {
@@ -49,8 +51,8 @@ impl<'a> Tiles<'a> {
     fn add(&mut self, label: &str, tile: Tile) {
         let key = (label.to_owned(), if self.roles.time.is_some() { 0 } else { tile.arrival });
         if let Some(known) = self.tiles.get_mut(&key) {
-            if tile.time_ms >= known.time_ms {
-                *known = Tile { arrival: known.arrival, ..tile };
+            if tile.ticks >= known.ticks {
+                *known = Tile { arrival: known.arrival, has_twin: tile.ticks == known.ticks, ..tile };
             }
             return;
         }
@@ -76,8 +78,8 @@ impl Display for Tiles<'_> {
         let values = Vec::from_iter(self.roles.values.iter().copied().filter_map(column));
         let (time, mut label) = (self.roles.time.and_then(column), String::new());
         for row in 0..rows {
-            let time_ms = time.and_then(|(_, column, array)| match value_at(array, row) {
-                Value::Timestamp(ticks) => Some(milliseconds(ticks, column.precision)),
+            let ticks = time.and_then(|(_, _, array)| match value_at(array, row) {
+                Value::Timestamp(ticks) => Some(ticks),
                 _ => None,
             });
             self.roles.write_keys(&mut label, arrays, row);
@@ -88,7 +90,10 @@ impl Display for Tiles<'_> {
                     label.truncate(keys_end);
                     self.roles.write_column(&mut label, &column.name, arrays, row);
                     self.arrivals += 1;
-                    self.add(&label, Tile { arrival: self.arrivals, column: index, value, time_ms });
+                    self.add(
+                        &label,
+                        Tile { arrival: self.arrivals, column: index, value, ticks, has_twin: false },
+                    );
                 }
             }
         }
@@ -114,6 +119,12 @@ impl Display for Tiles<'_> {
                 .map(|of| value_text(&tile.value, of, zone, DECIMALS))
                 .unwrap_or_default(),
         };
+        let time = self.roles.time.and_then(|time| columns.get(time));
+        let time_ms =
+            |tile: &Tile| tile.ticks.zip(time).map(|(ticks, time)| milliseconds(ticks, time.precision));
+        let earliest_ms = self.tiles.values().filter_map(time_ms).min();
+        let partial = self.setting.partial_note("A value", earliest_ms.filter(|_| shape.has_windows));
+        let has_twins = self.tiles.values().any(|tile| tile.has_twin);
         (!tiles.is_empty()).then(|| {
             html! {
                 div.tiles {
@@ -125,8 +136,15 @@ impl Display for Tiles<'_> {
                                 @if let Some(signal) = signal { (signal) }
                                 (text(tile)) @if !panel.unit.is_empty() { " " small { (panel.unit) } }
                             }
-                            @if let Some(ms) = tile.time_ms { div.tile-time { (format::time(ms, zone)) } }
+                            @if let Some(ms) = time_ms(tile) { div.tile-time { (format::time(ms, zone)) } }
                         }
+                    }
+                }
+                (partial)
+                @if has_twins {
+                    p.panel-note.warning {
+                        "Some rows share their time and series, and only one of them is shown. "
+                        "Aggregate them, or select what tells them apart."
                     }
                 }
                 @if self.has_more {

@@ -5,7 +5,7 @@ use query::ast::{
 };
 use query::function::is_non_scalar;
 
-use super::{ColumnName, Conditions, Filter, Shape, Source, outer_joined};
+use super::{ColumnName, Conditions, Filter, Shape, Source, TIME_ALIASES, outer_joined};
 use crate::pages::dashboards::tables::{TBNAME, Table};
 
 pub(super) fn apply(filter: Filter<'_>, query: &mut Query, shape: &mut Shape) {
@@ -58,6 +58,7 @@ impl<'a> Walker<'a, '_> {
 
     fn select(&mut self, select: &mut Select) {
         self.shape.has_fill |= select.fill.is_some();
+        self.shape.has_windows |= select.window.is_some();
         add_conditions(&mut self.shape.own, select, self.filter.tables);
         let Some(from) = &mut select.from else { return };
         self.shape.has_from = true;
@@ -161,6 +162,7 @@ impl<'a> Walker<'a, '_> {
             }
         }
         let keys = Vec::from_iter(select.partition_by.iter().map(|key| &key.expr).chain(&select.group_by));
+        let mut computed = Vec::new();
         for (item, position) in select.items.iter().zip(1..) {
             let SelectItem::Expr { expr, alias, text } = item else { continue };
             let column = column_name(expr);
@@ -174,8 +176,12 @@ impl<'a> Walker<'a, '_> {
             let is_tag = self.shape.keys.iter().any(|tag| Some(tag.as_str()) == column);
             if is_tag || is_alias || keys.iter().any(is_item) {
                 self.shape.keys.push(name.to_owned());
+            } else if !has_wildcard {
+                computed.push(name);
             }
         }
+        // A value may have the name of a tag, as in `SUM(capacity) AS capacity`.
+        self.shape.keys.retain(|key| !computed.contains(&key.as_str()));
     }
 }
 
@@ -206,10 +212,11 @@ fn mixes_children(select: &Select, table: &Table, has_wildcard: bool) -> bool {
         Expr::Function { name, .. } => is_non_scalar(name),
         other => matches!(other, Expr::Over { .. }),
     };
+    let has_time = table.time().into_iter().chain(TIME_ALIASES).any(|time| selects(select, time));
     table.has_tbname()
         && select.group_by.is_empty()
         && select.window.is_none()
-        && (has_wildcard || table.time().is_some_and(|time| selects(select, time)))
+        && (has_wildcard || has_time)
         && !selects(select, TBNAME)
         && !select.expressions().into_iter().any(|expr| any(expr, combines_rows))
 }

@@ -61,6 +61,8 @@ pub(super) struct Shape {
     pub ends_now: bool,
     /// The names of the result columns that tell series apart.
     pub keys: Vec<String>,
+    /// The positions of the grouping keys whose names the query does not give.
+    pub unnamed_keys: Vec<usize>,
     /// Whether `tbname` was added as the last column, because the other keys may not tell the tables apart.
     pub adds_tbname: bool,
     /// Whether it selects `*` from a table.
@@ -68,6 +70,8 @@ pub(super) struct Shape {
     pub is_ordered: bool,
     /// Whether NULL marks a window without rows.
     pub has_fill: bool,
+    /// Whether it puts rows into windows or buckets of time.
+    pub has_windows: bool,
 }
 
 /// Where the range or the tag applies.

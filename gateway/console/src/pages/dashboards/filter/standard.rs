@@ -15,7 +15,9 @@ use crate::pages::dashboards::tables::{TBNAME, Table};
 
 pub(super) fn apply(filter: Filter<'_>, query: &mut StandardQuery, shape: &mut Shape) {
     shape.is_ordered = query.query.order_by.is_some();
-    shape.has_fill = query.text.to_ascii_lowercase().contains("time_bucket_gapfill");
+    let text = query.text.to_ascii_lowercase();
+    shape.has_fill = text.contains("time_bucket_gapfill");
+    shape.has_windows = ["time_bucket", "date_bin", "date_trunc"].into_iter().any(|name| text.contains(name));
     let mut walker = Walker { filter, written: &query.tables, shape };
     if let SetExpr::Select(select) = &mut *query.query.body {
         walker.outermost(select);
@@ -185,11 +187,11 @@ impl<'a> Walker<'a, '_> {
         let table = sole_factor(select).and_then(|factor| self.source(factor)).map(|source| source.table);
         let has_wildcard = select.projection.iter().any(|item| named(item).is_none());
         self.shape.has_wildcard = has_wildcard && table.is_some();
-        let keys = match &select.group_by {
-            GroupByExpr::Expressions(keys, _) => keys.clone(),
-            GroupByExpr::All(_) => return,
+        let (keys, selects_all_keys) = match &select.group_by {
+            GroupByExpr::Expressions(keys, _) => (keys.clone(), false),
+            GroupByExpr::All(_) => (items_without_calls(select), true),
         };
-        if self.filter.adds_keys && select.distinct.is_none() {
+        if self.filter.adds_keys && select.distinct.is_none() && !selects_all_keys {
             self.shape.adds_tbname =
                 keys.is_empty() && table.is_some_and(|table| mixes_children(select, table, has_wildcard));
             let mut wanted = if has_wildcard { Vec::new() } else { keys.clone() };
@@ -197,17 +199,38 @@ impl<'a> Walker<'a, '_> {
             wanted.retain(|key| column_name(key).is_some_and(|name| !selects(select, &name)));
             select.projection.extend(wanted.into_iter().map(SelectItem::UnnamedExpr));
         }
-        for (item, position) in select.projection.iter().zip(1..) {
-            let Some((expr, Some(name))) = named(item) else { continue };
+        let mut computed = Vec::new();
+        for ((index, item), position) in select.projection.iter().enumerate().zip(1..) {
+            let Some((expr, name)) = named(item) else { continue };
             let ordinal = literal(model::Value::Int(position));
+            let Some(name) = name else {
+                if !has_wildcard && (keys.contains(expr) || keys.contains(&ordinal)) {
+                    self.shape.unnamed_keys.push(index);
+                }
+                continue;
+            };
             let is_item =
                 |key: &Expr| key == expr || *key == ordinal || column_name(key).as_ref() == Some(&name);
             let is_tag = column_name(expr).is_some_and(|column| self.shape.keys.contains(&column));
             if is_tag || keys.iter().any(is_item) {
                 self.shape.keys.push(name);
+            } else if !has_wildcard {
+                computed.push(name);
             }
         }
+        // A value may have the name of a tag, as in `sum(capacity) AS capacity`.
+        self.shape.keys.retain(|key| !computed.contains(key));
     }
+}
+
+/// The items that read rows and call no function, so they are certain to be keys of `GROUP BY ALL`.
+fn items_without_calls(select: &Select) -> Vec<Expr> {
+    let mut items = Vec::from_iter(select.projection.iter().filter_map(named).map(|(expr, _)| expr.clone()));
+    items.retain_mut(|item| {
+        let uses = Uses::of(NodeMut::Expr(item));
+        uses.reads_rows && !uses.has_call
+    });
+    items
 }
 
 /// The conditions of a SELECT that can limit its tables.
@@ -257,6 +280,7 @@ pub(super) struct Uses {
     columns: Vec<ColumnName>,
     pub reads_rows: bool,
     has_window: bool,
+    has_call: bool,
 }
 
 impl Uses {
@@ -275,6 +299,7 @@ impl VisitorMut for Uses {
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        self.has_call |= matches!(expr, Expr::Function(_));
         self.has_window |= matches!(expr, Expr::Function(function) if function.over.is_some());
         if let Some(column) = column(expr) {
             self.reads_rows = true;

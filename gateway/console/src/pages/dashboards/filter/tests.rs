@@ -369,6 +369,31 @@ fn grouping_keys_and_renamed_tags_are_keys() {
 }
 
 #[test]
+fn a_value_with_the_name_of_a_tag_is_no_key() {
+    for dialect in [Tdengine, Standard] {
+        for value in ["sum(floor)", "floor * t", "t"] {
+            let sql = format!("SELECT room, {value} AS floor FROM s");
+            assert!(!filtered(&sql, dialect, None).1.keys.contains(&"floor".to_owned()), "{sql}");
+        }
+    }
+}
+
+#[test]
+fn grouping_keys_need_no_name() {
+    for keys in ["1", "floor + 1", "ALL"] {
+        let sql = format!("SELECT floor + 1, sum(t) FROM s GROUP BY {keys}");
+        assert_eq!(filtered(&sql, Standard, None).1.unnamed_keys, [0], "{sql}");
+    }
+}
+
+#[test]
+fn each_name_of_the_time_keeps_child_tables_apart() {
+    for time in ["ts", "_rowts", "_c0"] {
+        assert!(filtered(&format!("SELECT {time}, t FROM s"), Tdengine, None).1.adds_tbname, "{time}");
+    }
+}
+
+#[test]
 fn only_one_query_is_accepted() {
     for dialect in [Tdengine, Standard] {
         for sql in [
