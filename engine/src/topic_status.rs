@@ -46,7 +46,9 @@ pub(crate) fn note(topic: &TopicInfo, source: &SourceStatus, shows_values: bool)
     let mut parts = Vec::new();
     let columns = Vec::from_iter(source.dropped_columns.iter().map(String::as_str)).join(", ");
     if !columns.is_empty() {
-        parts.push(format!("dropped columns read as NULL: {columns}"));
+        parts.push(format!(
+            "dropped columns read as NULL, and so do dropped tags of new tables and after SET TAG: {columns}"
+        ));
     }
     let Failures { in_columns, in_filter, example } = &source.failures;
     if *in_columns > 0 {

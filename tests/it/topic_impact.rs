@@ -60,6 +60,26 @@ fn dropping_a_tag_column_or_table_names_the_topics_that_read_it() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn renaming_or_dropping_a_tag_names_the_mappings_that_write_it() {
+    let server = start();
+    server.sql(
+        "CREATE KAFKA MAPPING k INTO d.t TABLE 'k_${key}' TAGS (bay = '${key}') COLUMNS (*);
+         CREATE KAFKA MAPPING other INTO d.u TABLE 'u_${key}' TAGS (bay = '${key}') COLUMNS (*);
+         CREATE MQTT MAPPING m FOR 'a/+' INTO d.t TABLE 'm_${topic[1]}' TAGS (bay = '${topic[1]}') COLUMNS (*)",
+    );
+    let named = "mappings still write the tag bay: k (Kafka), m (MQTT);";
+    assert_has(&notes(&server, "ALTER STABLE d.t RENAME TAG bay dock"), named);
+    assert!(!notes(&server, "ALTER STABLE d.t RENAME TAG dock bay").contains("mappings"));
+    let dropped = notes(&server, "ALTER STABLE d.t DROP TAG bay");
+    assert_has(&dropped, named);
+    assert_has(&dropped, "topic alarms: bay was dropped and keeps its last value");
+    server.sql("ALTER STABLE d.t ADD TAG bay INT");
+    let ann = ann(&server).await;
+    let result = ann.sql("ALTER STABLE d.t DROP TAG bay").await.unwrap();
+    assert_has(&result.summary().unwrap().note, "the tag bay: 2 not visible to you;");
+}
+
 #[test]
 fn a_refusal_names_every_topic_in_the_way() {
     let server = start();

@@ -23,7 +23,7 @@ type Subscription = (String, String);
 /// The state before a statement.
 pub(super) enum Watch {
     /// It drops tables, columns or tags.
-    Sources(BTreeMap<TopicId, SourceStatus>),
+    Sources { before: BTreeMap<TopicId, SourceStatus>, drops_tag: bool },
     /// DROP DATABASE, with the alerts that it may drop.
     Alerts(Vec<Arc<TopicInfo>>),
     /// RELOAD TOPIC.
@@ -64,14 +64,15 @@ impl Engine {
             Some(match statement {
                 Statement::DropTables(tables) => {
                     let names = tables.iter().map(|table| &table.name).collect();
-                    self.watch_sources(cx, names).await
+                    self.watch_sources(cx, names, false).await
                 }
                 Statement::DropStable { name, .. }
-                | Statement::AlterTable {
-                    name,
-                    change: AlterTable::DropColumn(_) | AlterTable::DropTag(_),
-                    ..
-                } => self.watch_sources(cx, vec![name]).await,
+                | Statement::AlterTable { name, change: AlterTable::DropColumn(_), .. } => {
+                    self.watch_sources(cx, vec![name], false).await
+                }
+                Statement::AlterTable { name, change: AlterTable::DropTag(_), .. } => {
+                    self.watch_sources(cx, vec![name], true).await
+                }
                 Statement::DropDatabase { name, .. } => {
                     self.require_owner(session, name).ok()?;
                     let metadata = self.cache.metadata();
@@ -123,7 +124,7 @@ impl Engine {
         outcome: Result<Outcome>,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
-            if outcome.is_err() && !matches!(watch, Watch::Sources(_) | Watch::Retention(..)) {
+            if outcome.is_err() && !matches!(watch, Watch::Sources { .. } | Watch::Retention(..)) {
                 return outcome;
             }
             let catalog = self.cache.catalog();
@@ -152,7 +153,7 @@ impl Engine {
     async fn notes(&self, watch: Watch) -> Vec<Note> {
         let subscription = |row: ConsumerRow| (row.topic, row.group);
         match watch {
-            Watch::Sources(sources) => self.source_notes(&sources).await,
+            Watch::Sources { before, drops_tag } => self.source_notes(&before, drops_tag).await,
             Watch::Alerts(alerts) => {
                 let text = "dropped with the database, because its owner lacks WRITE on it";
                 Vec::from_iter(
@@ -191,16 +192,16 @@ impl Engine {
         }
     }
 
-    async fn watch_sources(&self, cx: &StatementContext, tables: Vec<&ObjectName>) -> Watch {
+    async fn watch_sources(&self, cx: &StatementContext, tables: Vec<&ObjectName>, drops_tag: bool) -> Watch {
         let databases: BTreeSet<_> =
             tables.into_iter().filter_map(|name| cx.database_of(name).ok()).collect();
         let catalog = self.cache.catalog();
         let topics = catalog.topics().filter(|topic| databases.contains(topic.database_name.as_str()));
         let topics = topics.map(|topic| topic.id).collect();
-        Watch::Sources(self.source_statuses(topics).await)
+        Watch::Sources { before: self.source_statuses(topics).await, drops_tag }
     }
 
-    async fn source_notes(&self, before: &BTreeMap<TopicId, SourceStatus>) -> Vec<Note> {
+    async fn source_notes(&self, before: &BTreeMap<TopicId, SourceStatus>, drops_tag: bool) -> Vec<Note> {
         let now = self.source_statuses(before.keys().copied().collect()).await;
         let catalog = self.cache.catalog();
         let note = |(id, now): (TopicId, SourceStatus)| {
@@ -215,7 +216,12 @@ impl Engine {
                     .to_owned()
             } else {
                 let column = now.dropped_columns.difference(&before.dropped_columns).next()?;
-                format!("{column} was dropped and is now NULL in its output and filter; {}", remedy(topic))
+                let effect = if drops_tag {
+                    "keeps its last value in its output and filter, but is NULL for new tables and after any SET TAG"
+                } else {
+                    "is now NULL in its output and filter"
+                };
+                format!("{column} was dropped and {effect}; {}", remedy(topic))
             };
             Some(Note { topic: topic.name.clone(), text })
         };

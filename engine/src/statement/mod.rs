@@ -15,6 +15,7 @@ mod impact;
 mod index;
 mod kill_query;
 mod maintenance;
+mod mapping_impact;
 mod migrate;
 mod scrub;
 mod set_tags;
@@ -151,6 +152,7 @@ impl Engine {
             }
             let watch = self.watch_impact(session, cx, &statement).await;
             let views = self.dependent_views(session, cx, &statement);
+            let mapping_note = self.mapping_note(session, cx, &statement);
             let keep_notes = self.watch_keep(session, &statement);
             let mut outcome = match needs_admission(&statement) {
                 true => self.cache.guard(self.dispatch(session, cx, statement)).await,
@@ -161,6 +163,9 @@ impl Engine {
             }
             if let Some(before) = keep_notes {
                 outcome = outcome.map(|outcome| self.with_keep_notes(session, &before, outcome));
+            }
+            if let Some(note) = mapping_note {
+                outcome = outcome.map(|outcome| outcome.with_note(&note));
             }
             outcome.map(|outcome| view_impact::with_view_note(outcome, &views))
         })
