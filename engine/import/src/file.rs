@@ -102,6 +102,12 @@ impl Import<'_> {
                 Err(reason) => self.reporter.note(&report::unchecked_children(self.args, &reason)),
             }
         }
+        if job.children.is_listed && stored.tags.iter().any(|tag| tag.name == ingest::RETENTION_POLICY) {
+            job.default_policy_names = match self.target.default_policy()? {
+                Some(name) => vec![name],
+                None => vec!["'autogen'".to_owned(), "'default'".to_owned()],
+            };
+        }
         if let Some(note) = other_device::check(&job, stored, &self.target)? {
             reporter.note(&note);
         }

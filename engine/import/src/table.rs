@@ -19,6 +19,12 @@ pub struct Table {
 }
 
 impl Table {
+    /// Whether line protocol added this tag by itself, so that a file need not have it.
+    pub(super) fn is_hidden(&self, tag: &Column) -> bool {
+        [ingest::RETENTION_POLICY, ingest::NO_TAG].contains(&tag.name.as_str())
+            && self.columns.first().is_some_and(|time| time.name == ingest::POINT_TIME)
+    }
+
     /// Gives the column or tag with the name of `changed` its type.
     pub(super) fn change(&mut self, changed: &Column) {
         let named = self.columns.iter_mut().chain(&mut self.tags).find(|column| column.name == changed.name);

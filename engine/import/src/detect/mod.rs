@@ -93,11 +93,11 @@ fn in_layout(
     notes: &mut Vec<String>,
 ) -> Result<Detected> {
     header_names::keep_known(&mut input, args, table);
-    let tags = table.map(|table| table.tags.as_slice()).unwrap_or_default();
-    if args.tags.is_empty()
-        && !tags.is_empty()
-        && tags.iter().all(|tag| names::position(input.names.iter(), &tag.name).is_some())
-    {
+    let has = |name: &str| names::position(input.names.iter(), name).is_some();
+    let tags: Vec<&client::Column> = table.map_or_else(Vec::new, |table| {
+        table.tags.iter().filter(|tag| has(&tag.name) || !table.is_hidden(tag)).collect()
+    });
+    if args.tags.is_empty() && !tags.is_empty() && tags.iter().all(|tag| has(&tag.name)) {
         args.tags = tags.iter().map(|tag| tag.name.clone()).collect();
         notes.push(format!("tags={}, as in {}", list(&args.tags, ","), args.into));
     }

@@ -284,6 +284,9 @@ fn check_child(job: &Job<'_>, child: &Child, earlier: Option<&Child>, line: u64)
         };
         return Err(job.error(line, first_tag, &what).hint(hint));
     }
+    if job.plan.name.naming == Naming::Points && job.children.tags(&child.name).is_none() {
+        check_policy(job, child, line)?;
+    }
     if check_table_name(&child.name).is_err() {
         let what = format!("produces an invalid table name: \"{}\"", excerpt(&child.name));
         return Err(job
@@ -291,6 +294,17 @@ fn check_child(job: &Job<'_>, child: &Child, earlier: Option<&Child>, line: u64)
             .hint(format!("--name must produce 1 to {NAME_BYTES_MAX} bytes")));
     }
     Ok(())
+}
+
+/// The default policy's series have no `_rp`. A new child with that policy's name would hold their points a second time.
+fn check_policy(job: &Job<'_>, child: &Child, line: u64) -> Result<()> {
+    match job.plan.given_tags(&child.tags).find(|(field, _)| field.column.name == ingest::RETENTION_POLICY) {
+        Some((field, Value::Text(policy))) if job.default_policy_names.contains(&quote_text(policy)) => {
+            let what = format!("value={} names the default retention policy", excerpt(policy));
+            Err(job.error(line, field, &what).hint("leave the cell empty for the default policy"))
+        }
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]

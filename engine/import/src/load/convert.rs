@@ -186,13 +186,16 @@ impl Rules<'_> {
         for field in &plan.tags {
             tags.push(self.tag(row, field)?);
         }
+        for &at in &plan.absent_tags {
+            tags.insert(at, Value::Null);
+        }
         plan.name.fill(row, &mut self.name);
         let stored = &self.job.children;
         if plan.name.naming == Naming::Given || stored.has(&self.name, &tags) {
             return Ok(Child { name: self.name.clone(), tags });
         }
         let fraction = |(field, tag): (&Field, &Value)| Fraction::of(tag, row.cell(field.source).trimmed());
-        let fractions: Vec<_> = plan.tags.iter().zip(&tags).filter_map(fraction).collect();
+        let fractions: Vec<_> = plan.given_tags(&tags).filter_map(fraction).collect();
         let mut others = stored
             .others(&self.name, &tags)
             .iter()
@@ -211,8 +214,8 @@ impl Rules<'_> {
     fn new_name(&self, tags: &[Value]) -> String {
         let (plan, table) = (&self.job.plan, &self.job.args.into.table);
         if plan.name.naming == Naming::Points {
-            let names = plan.tags.iter().map(|field| field.column.name.as_str());
-            let named: Vec<_> = names.zip(tags).collect();
+            let named: Vec<_> =
+                plan.given_tags(tags).map(|(field, tag)| (field.column.name.as_str(), tag)).collect();
             return ingest::points::series_table_name(table, &named);
         }
         // Without the list, an earlier import may have stored the series under the template's name.

@@ -42,6 +42,7 @@ fn load(stored: &Table, children: &[Child], content: &str, flags: &str) -> Strin
     let mut job = Job::new(&detected.input, &args, Plan::new(&detected, &table, &args).unwrap()).unwrap();
     job.children =
         StoredChildren::new(children.iter().map(|child| (child.name.clone(), child.tags.clone())).collect());
+    job.default_policy_names = vec!["'autogen'".to_owned()];
     let (mut report, errors) = (super::tests::Report::default(), RefCell::new(Vec::<String>::new()));
     let outcome = run(&job, Some(&mut report.rows), &errors);
     let names = Vec::from_iter(report.rows.keys().map(|(child, _)| child));
@@ -60,6 +61,30 @@ fn a_table_keeps_the_names_that_it_got_from_one_header_row() {
     for [first, second, third] in [["Out", "column_3", "Wind"], ["Out_T", "Out_H", "Wind_kmh"]] {
         let stored = table(&[("Time", Timestamp), (first, BigInt), (second, BigInt), (third, BigInt)], &[]);
         has(&load(&stored, &[], file, ""), &stored.definition(99));
+    }
+}
+
+#[test]
+fn a_file_finds_the_series_of_its_retention_policy() {
+    for at in 0..3 {
+        let mut tags = vec![("host", NChar(8)), ("_tag_null", NChar(1))];
+        tags.insert(at, ("_rp", NChar(8)));
+        let stored = table(&[("_ts", Timestamp), ("v", BigInt)], &tags);
+        let child = |name: &str, policy: Value| {
+            let mut tags = vec![Value::Text("a".into()), Value::Null];
+            tags.insert(at, policy);
+            Child { name: name.into(), tags }
+        };
+        let children = [child("usual", Value::Null), child("other", Value::Text("long".into()))];
+        let new = ingest::points::series_table_name("t", &[("host", &Value::Text("b".into()))]);
+        for (file, expected) in [
+            ("time,host,v\n2026-01-01,a,1\n", r#"["usual "#),
+            ("time,host,v\n2026-01-01,b,1\n", new.as_str()),
+            ("time,host,_rp,v\n2026-01-01,a,long,1\n", r#"["other "#),
+            ("time,host,_rp,v\n2026-01-01,a,autogen,1\n", "names the default retention policy"),
+        ] {
+            has(&load(&stored, &children, file, ""), expected);
+        }
     }
 }
 

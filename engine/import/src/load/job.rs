@@ -23,6 +23,8 @@ pub struct Job<'a> {
     pub args: &'a Options,
     pub plan: Plan,
     pub children: StoredChildren,
+    /// The quoted names of the database's default retention policy, if the table exists and has the tag `_rp`.
+    pub default_policy_names: Vec<String>,
     /// Whether the rows of some tables may be written long after later rows of others.
     pub may_delay_tables: bool,
     hours: RepeatedHours,
@@ -36,6 +38,7 @@ impl<'a> Job<'a> {
             args,
             plan,
             children: StoredChildren::default(),
+            default_policy_names: Vec::new(),
             may_delay_tables: false,
             hours: RepeatedHours::default(),
         };

@@ -6,7 +6,7 @@ pub(super) mod new_table;
 mod readings;
 
 use client::Column;
-use model::{AcceptedTimes, Code, Error, Result};
+use model::{AcceptedTimes, Code, Error, Result, Value};
 
 use super::detect::{Detected, names};
 use super::message::{excerpt, list};
@@ -22,6 +22,8 @@ pub(super) struct Plan {
     pub values: Vec<Field>,
     /// In the super table's order; empty for a normal table.
     pub tags: Vec<Field>,
+    /// The ascending positions of the super table's hidden tags that the file lacks. They are NULL, and not in `tags`.
+    pub absent_tags: Vec<usize>,
     /// The position in `values` of the second column of a composite key.
     pub key: Option<usize>,
     pub name: ChildName,
@@ -42,7 +44,7 @@ impl Plan {
             table.columns.split_first().ok_or_else(|| Error::internal("a table without columns"))?;
         let time = readings.field(detected.time, primary)?;
         let (mut values, mut untyped) = (Vec::<Field>::new(), Vec::new());
-        let tags = tags(&readings, table)?;
+        let (tags, absent_tags) = tags(&readings, table)?;
         for &source in &detected.values {
             let label = names::label(&detected.input, source);
             match find(columns, &label) {
@@ -67,13 +69,29 @@ impl Plan {
             detected.profile.column(detected.time)?.times.extent(&time.times).has_repeated_hour;
         let mut notes = readings.notes(&values);
         notes.extend(readings.numbers_as_text_note(&values));
+        if absent_tags
+            .iter()
+            .filter_map(|at| table.tags.get(*at))
+            .any(|tag| tag.name == ingest::RETENTION_POLICY)
+        {
+            notes.push(
+                "the rows go to the default retention policy; a column _rp can name another one".to_owned(),
+            );
+        }
         if !untyped.is_empty() {
             notes.push(format!(
                 "no column for {} until a file has a value to choose its type; it then comes last in the table",
                 list(untyped, ", ")
             ));
         }
-        Ok(Self { time, values, tags, key, name, times: table.times.clone(), has_repeated_hour, notes })
+        let times = table.times.clone();
+        Ok(Self { time, values, tags, absent_tags, key, name, times, has_repeated_hour, notes })
+    }
+
+    /// Those of a child's `tags` that come from the file, with their fields.
+    pub fn given_tags<'a>(&'a self, tags: &'a [Value]) -> impl Iterator<Item = (&'a Field, &'a Value)> {
+        let given = tags.iter().enumerate().filter(|(at, _)| !self.absent_tags.contains(at));
+        self.tags.iter().zip(given.map(|(_, tag)| tag))
     }
 
     /// The table's columns that the rows have.
@@ -99,7 +117,8 @@ fn key_position(values: &[Field], key: &str) -> Result<usize> {
     })
 }
 
-fn tags(readings: &Readings<'_>, table: &Table) -> Result<Vec<Field>> {
+/// [`Plan::tags`] and [`Plan::absent_tags`].
+fn tags(readings: &Readings<'_>, table: &Table) -> Result<(Vec<Field>, Vec<usize>)> {
     let (detected, into) = (readings.detected, &readings.args.into);
     let labels: Vec<_> = detected.tags.iter().map(|tag| names::label(&detected.input, *tag)).collect();
     let field = |tag: &Column| match names::position(labels.iter(), &tag.name)
@@ -109,10 +128,17 @@ fn tags(readings: &Readings<'_>, table: &Table) -> Result<Vec<Field>> {
         None => Err(Error::with(Code::InvalidTag, format!("--tags does not name {} of {into}", tag.name))
             .hint("name every tag of the super table")),
     };
-    let fields = table.tags.iter().map(field).collect::<Result<Vec<_>>>()?;
+    let (mut fields, mut absent) = (Vec::<Field>::new(), Vec::new());
+    for (at, tag) in table.tags.iter().enumerate() {
+        if table.is_hidden(tag) && names::position(detected.input.names.iter(), &tag.name).is_none() {
+            absent.push(at);
+        } else {
+            fields.push(field(tag)?);
+        }
+    }
     match labels.iter().find(|label| fields.iter().all(|field| field.label != **label)) {
         Some(unknown) => Err(Error::with(Code::InvalidTag, format!("{} in {into}", excerpt(unknown)))),
-        None => Ok(fields),
+        None => Ok((fields, absent)),
     }
 }
 
