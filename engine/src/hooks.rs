@@ -79,8 +79,9 @@ impl Hooks {
 
     /// Fails if the engine has no services, or they have been dropped.
     pub fn get(&self) -> Result<Arc<dyn ServiceHooks>> {
-        let hooks =
-            self.0.get().ok_or_else(|| Error::not_supported("this statement without the services"))?;
+        let hooks = self.0.get().ok_or_else(|| {
+            Error::not_supported("this statement in an engine that was started without its services")
+        })?;
         hooks.upgrade().ok_or_else(|| Error::of(Code::ShuttingDown))
     }
 

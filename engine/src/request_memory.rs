@@ -93,7 +93,7 @@ fn units(bytes: usize, bytes_max: usize) -> Result<u32> {
 }
 
 fn exhausted() -> Error {
-    Error::with(Code::Overloaded, "they hold half of query_memory_bytes")
+    Error::with(Code::Overloaded, "together they use half of query_memory_bytes")
         .hint("try again in a moment, send smaller batches, or raise query_memory_bytes")
 }
 

@@ -36,7 +36,9 @@ impl SecretSources {
         let hint = "set TIDEMARK_CLUSTER_SECRET or cluster_secret_file, to the same secret on every node";
         match first {
             Some(first) => Ok(Some(Self { first, second })),
-            None if second.is_some() => Err(invalid("a second cluster secret needs a first", hint)),
+            None if second.is_some() => {
+                Err(invalid("a second cluster secret is set, but the first is not", hint))
+            }
             None if config.join.value.is_empty() && config.advertise.value.is_none() => Ok(None),
             None => Err(invalid("join and advertise need a cluster secret", hint)),
         }

@@ -96,7 +96,7 @@ def test_handles_keep_their_sql_mode_and_server_info_follows_it(root):
         info = root.get(root.ticket("GetSqlInfo"))
         return info["value"][info["info_name"].index(504)]
 
-    with pytest.raises(pa.ArrowInvalid, match="needs a handshake"):
+    with pytest.raises(pa.ArrowInvalid, match="only after a handshake"):
         root.query("SET sql_dialect = 'tdengine'")
     [result] = root.action("CreatePreparedStatement", field(1, "SELECT 7 / 2 AS a"))
     handle = field(1, result.body.to_pybytes().split(b"\x0a\x10", 1)[1][:16])

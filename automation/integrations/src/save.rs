@@ -421,7 +421,7 @@ fn updated_inbound(stored: &Integration, definition: &Definition) -> Result<Opti
                 "delivery.spread",
                 "cannot be turned off, because the broker has several sessions for it",
             )
-            .hint("drop the source, which clears them, and create it again"));
+            .hint("drop the source, which ends those sessions, and create it again"));
         }
         let configuration = configuration_of(stored)?;
         inbound.retired_filters =

@@ -143,7 +143,8 @@ codes! {
         "set WAL_RETENTION_PERIOD above 0 with ALTER DATABASE";
     PrimaryTimestampDrop = 0x03C2, Invalid, false, "Primary timestamp column cannot be dropped",
         "drop the table instead";
-    SingleStableMode = 0x03C5, Limit, false, "Database is single stable mode", "";
+    SingleStableMode = 0x03C5, Limit, false, "Database is single stable mode",
+        "a database with SINGLE_STABLE 1 holds one super table: use another database";
     Conflict = 0x03D3, Busy, true, "Conflict transaction not completed", "try again";
     // views
     ViewExists = 0x04A0, Exists, false, "View already exists", "use CREATE OR REPLACE VIEW or another name";
@@ -152,11 +153,12 @@ codes! {
     ViewNameConflict = 0x266E, Exists, false, "View name conflicts with a table", "a view and a table cannot share a name: choose another";
     ViewLimit = 0x6F40, Limit, false, "view limit reached", "docs/sql/views.md lists the limits";
     NotATable = 0x6F41, Invalid, false, "a view cannot be used as a table here",
-        "name the table that it reads; change a view with CREATE OR REPLACE VIEW or DROP VIEW";
+        "use the table that the view reads; change a view with CREATE OR REPLACE VIEW or DROP VIEW";
     // backups
     BackupExpired = 0x6F70, State, false, "the server has released the snapshots of the backup", "run the backup again";
     BackupLimit = 0x6F71, Busy, false, "too many backups are running", "wait for one to finish";
-    TimeNotCovered = 0x6F72, Invalid, false, "the backups do not cover this time", "choose a time in one of the ranges, or omit --until";
+    TimeNotCovered = 0x6F72, Invalid, false, "the backups do not cover this time",
+        "choose a time that the backups cover, or omit --until";
     BackupDamaged = 0x6F78, Damaged, false, "the backup is damaged",
         "tidemark backup DEST --verify lists the damage, and tidemark restore --backup ID chooses an intact backup";
     BackupDestination = 0x6F79, Invalid, false, "invalid backup destination", "use a directory or s3://BUCKET/PREFIX";
@@ -221,7 +223,8 @@ codes! {
     IntervalTooSmall = 0x2615, Invalid, false, "Interval cannot be less than 1 tick", "";
     DatabaseNotSpecified = 0x2616, Invalid, false, "Database not specified", "USE a database or write db.table";
     InvalidIdentifier = 0x2617, Invalid, false, "Invalid identifier name", "";
-    OtherDatabase = 0x2618, Invalid, false, "Corresponding super table not in this db", "";
+    OtherDatabase = 0x2618, Invalid, false, "Corresponding super table not in this db",
+        "create the child table in the database of its super table";
     InvalidDatabaseOption = 0x2619, Invalid, false, "Invalid option", "";
     InvalidTableOption = 0x261A, Invalid, false, "Invalid table option", "";
     GroupByWithWindow = 0x2624, Invalid, false, "GROUP BY and WINDOW-clause can't be used together", "use PARTITION BY";
@@ -257,11 +260,13 @@ codes! {
     FirstColumn = 0x2641, Invalid, false, "First column must be timestamp",
         "begin the column list with a TIMESTAMP, the primary key";
     ColumnLength = 0x2642, Invalid, false, "Invalid binary/nchar column length", "";
-    TagCount = 0x2643, Invalid, false, "Invalid number of tag columns", "a super table needs a tag; further values can be columns";
+    TagCount = 0x2643, Invalid, false, "Invalid number of tag columns",
+        "a super table needs at least one tag; if there are too many, make some of them columns";
     PermissionDenied = 0x2644, Denied, false, "Permission denied or target object not exist",
         "ask root to grant the privilege; SHOW DATABASES lists the databases you can use";
     CountWindow = 0x2645, Invalid, false, "Size of Count window must exceed 1", "";
-    RowTs = 0x2646, Invalid, false, "Invalid _c0 or _rowts expression", "";
+    RowTs = 0x2646, Invalid, false, "Invalid _c0 or _rowts expression",
+        "select the primary timestamp in the subquery";
     Timeline = 0x2647, Invalid, false, "Invalid timeline function", "";
     InvalidPassword = 0x2648, Invalid, false, "Invalid password", "";
     InvalidAlter = 0x2649, Invalid, false, "Invalid alter table statement", "";
@@ -273,7 +278,8 @@ codes! {
     CommentTooLong = 0x264E, Limit, false, "Comment too long", "at most 1024 bytes";
     SelectListOnly = 0x264F, Invalid, false, "function(s) only allowed in SELECT list, cannot be mixed with non scalar functions or columns", "";
     WindowSubquery = 0x2650, Invalid, false, "Window query not supported, since no valid timestamp column included in the result of subquery", "";
-    NothingLeft = 0x2651, Invalid, false, "No columns can be dropped", "";
+    NothingLeft = 0x2651, Invalid, false, "No columns can be dropped",
+        "a table needs a column besides its timestamp: add another first, or drop the table";
     OnlyTagJson = 0x2652, Invalid, false, "Only tag can be json type", "";
     ValueTooLong = 0x2653, Invalid, false, "Value too long for column/tag", "shorten it or widen the column";
     DeleteWhere = 0x2655, Invalid, false, "The DELETE statement must only have a definite time window range",
@@ -344,17 +350,20 @@ codes! {
     ConsumerError = 0x4003, Internal, false, "Consumer error, to see log", "";
     TopicLimit = 0x4004, Limit, false, "Topic num out of range", "drop a topic or raise tmqMaxTopicNum";
     GroupLimit = 0x4005, Limit, false, "Group num out of range", "drop an unused consumer group of the topic";
-    SnapshotMode = 0x4006, State, false, "Can not operate in snapshot mode", "";
+    SnapshotMode = 0x4006, State, false, "Can not operate in snapshot mode",
+        "poll and commit messages until the snapshot ends";
     OffsetOutOfRange = 0x4007, Invalid, false, "Offset out of range", "assignment() returns the valid range";
     SnapshotUnfinished = 0x6F60, State, false, "the consumer group is in the middle of a snapshot",
         "set experimental.snapshot.enable to true to finish it, or use another group";
     VgroupNotAssigned = 0x4008, State, false, "VgId does not belong to this consumer", "assignment() lists the assigned vgroups";
     TopicNotAssigned = 0x4009, State, false, "Topic does not belong to this consumer", "subscription() lists the subscribed topics";
-    NeedAssignment = 0x4010, State, false, "Assignment or poll interface need to be called first", "";
+    NeedAssignment = 0x4010, State, false, "Assignment or poll interface need to be called first",
+        "call poll() or assignment() first";
     NoCommitted = 0x4011, State, false, "No committed info", "";
     ReplayVgroups = 0x4013, Invalid, false, "Replay need only one vgroup if subscribe super table",
         "finish the cluster's upgrade with FINALIZE UPGRADE, or create the topic on one child table";
-    ReplayKind = 0x4014, Invalid, false, "Replay is disabled if subscribe db or stable", "";
+    ReplayKind = 0x4014, Invalid, false, "Replay is disabled if subscribe db or stable",
+        "use a topic that is defined with AS SELECT";
     SubscribeFirst = 0x4017, State, false, "Invalid status, please subscribe topic first", "";
     FetchTimeout = 0x401A, State, true, "fetch timeout", "poll again";
     // cluster
@@ -398,7 +407,8 @@ codes! {
     NodeConfig = 0x7122, Invalid, false, "invalid rule node configuration", "docs/rule-nodes.md lists the keys";
     ScriptSyntax = 0x7123, Invalid, false, "script does not compile", "docs/rule-scripts.md describes the languages";
     ScriptFailed = 0x7124, Invalid, false, "script failed", "try it with tidemark chain test-script";
-    ChainLoop = 0x7125, Invalid, false, "rule chains call each other in a loop", "remove one of the rule chain nodes";
+    ChainLoop = 0x7125, Invalid, false, "rule chains call each other in a loop",
+        "remove one of the nodes that call another chain";
     TooManyNodes = 0x7126, Limit, false, "message passed too many rule nodes", "remove the loop, or raise executor.rules.max_node_executions";
     RuleNotExist = 0x7127, NotFound, false, "queue or rule chain does not exist", "SHOW QUEUES and SHOW RULE CHAINS list them";
     RuleExists = 0x7128, Exists, false, "queue or rule chain already exists or is in use", "SHOW QUEUES and SHOW RULE CHAINS list them";
@@ -445,12 +455,13 @@ codes! {
     ColdStoreUnavailable = 0x6F0D, Unavailable, true, "the cold store is unavailable",
         "check the table [tiering] of the configuration, the credentials and the network; information_schema.ins_tiering has the last error";
     ColdObjectLost = 0x6F0E, State, false, "an object in the cold store is lost",
-        "put the object back, wait for the repair from another replica, or give its rows up with DROP DAMAGED FILE";
+        "restore it, wait for its repair from another replica, or discard its rows with DROP DAMAGED FILE";
     TieringNotConfigured = 0x6F0F, State, false, "tiering is not configured",
         "add the table [tiering] to the configuration of every node, and restart them";
     LossyTypeChange = 0x6F80, Invalid, false, "stored values do not fit the new type", "change the column to VARCHAR, which keeps every value";
     TypeChanged = 0x6F81, Busy, true, "the type of a column has changed", "run the statement again, or prepare it again";
-    RowsCollide = 0x6F1F, Invalid, false, "most rows would overwrite each other", "make the columns that identify a device tags";
+    RowsCollide = 0x6F1F, Invalid, false, "most rows would overwrite each other",
+        "turn the columns that identify a device into tags";
 }
 
 impl Code {

@@ -80,8 +80,11 @@ impl CatalogCache {
 }
 
 fn no_lease() -> Error {
-    Error::text(Code::NotLeader, "this node reaches no mnode leader, so it may lack MQTT subscriptions")
-        .hint("try again, or connect to another node; SHOW MNODES shows whether the metadata has a leader")
+    Error::text(
+        Code::NotLeader,
+        "this node cannot reach the mnode's leader, so it may not know all MQTT subscriptions",
+    )
+    .hint("try again, or connect to another node; SHOW MNODES shows whether the metadata has a leader")
 }
 
 #[cfg(test)]

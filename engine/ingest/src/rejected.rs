@@ -60,8 +60,11 @@ impl RejectedValue {
     /// For a placeholder that was written as text, and is left out because its key has no column.
     #[must_use]
     pub fn placeholder(key: &str, text: &str) -> Self {
-        let reason = Error::text(Code::LineFormat, format!("a placeholder creates no column: key={key}"))
-            .hint("to store it as text, create the column first; any other value creates it too");
+        let reason = Error::text(
+            Code::LineFormat,
+            format!("the text stands for a missing reading, so no column is created: key={key}"),
+        )
+        .hint("to store it as text, create the column first; any other value creates it too");
         Self::new(key, text.as_bytes(), reason)
     }
 }

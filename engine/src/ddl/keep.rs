@@ -119,7 +119,7 @@ impl Engine {
             outcome.and(applied.map_err(|error| {
                 error
                     .about("(the tables are created or dropped, but their KEEP may not be)")
-                    .hint("after CREATE, run ALTER TABLE .. KEEP; after DROP, repeat it with IF EXISTS")
+                    .hint("after CREATE, set it with ALTER TABLE .. KEEP; repeat a DROP with IF EXISTS")
             }))
         })
     }

@@ -82,7 +82,7 @@ fn choose<'a>(name: &str, replicas: &'a [Replica]) -> Result<(DnodeId, &'a Inspe
     let Some((_, dnode, found)) = named.into_iter().min_by_key(|(count, _, found)| (*count, found.rows))
     else {
         return Err(Error::with(Code::InvalidParameters, format_args!("data file {name} is intact"))
-            .hint("if you have put it back, restart the server; DELETE removes rows"));
+            .hint("if you have restored the file, restart the server; to remove intact rows, use DELETE"));
     };
     if let Some((dnode, _)) = replicas.iter().find(|(_, files)| damaged(files).next().is_none()) {
         let detail = format!("dnode={dnode} has a good copy of the rows in data file {name}");

@@ -230,7 +230,8 @@ impl<'a> Table<'a> {
         let what = format!("a row of {table} would replace one with the same time{key}, but another {label}");
         let quoted = quote_name(table);
         Err(Error::text(Code::RowsCollide, what).hint(format!(
-            "{remedy}; if {label} names no device, allow this with ALTER TABLE {quoted} COMMENT ''"
+            "{remedy}; if {label} does not identify a device, turn this check off with \
+             ALTER TABLE {quoted} COMMENT ''"
         )))
     }
 }

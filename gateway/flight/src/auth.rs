@@ -87,7 +87,7 @@ async fn hold_body<T>(
         start.extend_from_slice(&data);
         if start.len() > UNVERIFIED_BYTES_MAX {
             let _permit = permits.try_acquire().map_err(|_| {
-                Error::with(Code::Overloaded, "large calls are waiting for authentication")
+                Error::with(Code::Overloaded, "too many large calls are waiting for authentication")
                     .hint("try again, or log in with a handshake first")
             })?;
             break verify.await?;

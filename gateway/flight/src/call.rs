@@ -69,7 +69,7 @@ impl Call {
             None => {
                 return Err(Error::with(
                     Code::InvalidOperation,
-                    "USE needs a handshake, and no database header",
+                    "USE works only after a handshake, and without the database header",
                 )
                 .hint("set the database header, or write db.table"));
             }
@@ -82,7 +82,7 @@ impl Call {
             Some(settings) => *settings.dialect.lock() = Some(dialect),
             None if self.cx.dialect == dialect => {}
             None => {
-                let detail = "SET sql_dialect needs a handshake, and no dialect header";
+                let detail = "SET sql_dialect works only after a handshake, and without the dialect header";
                 return Err(Error::with(Code::InvalidOperation, detail)
                     .hint(format!("set the dialect header to {dialect}")));
             }
@@ -95,7 +95,7 @@ impl Call {
             Some(settings) => *settings.zone.lock() = Some(zone),
             None if self.cx.zone == zone => {}
             None => {
-                let detail = "SET TIMEZONE needs a handshake, and no timezone header";
+                let detail = "SET TIMEZONE works only after a handshake, and without the timezone header";
                 return Err(Error::with(Code::InvalidOperation, detail).hint("set the timezone header"));
             }
         }

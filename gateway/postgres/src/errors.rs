@@ -4,7 +4,7 @@ use std::fmt;
 
 use model::{Code, Error, ErrorKind, Place, truncate};
 
-const KEY_NULL_HINT: &str = "give it a value in every row; if the column need not keep rows of one time apart, create \
+const KEY_NULL_HINT: &str = "give it a value in every row; if each row has a unique time, create \
     the table with the time alone as PRIMARY KEY";
 
 /// A result with [`PgError`].

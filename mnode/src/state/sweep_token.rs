@@ -27,7 +27,7 @@ impl MnodeState {
         if self.sweep_token == expected {
             return Ok(());
         }
-        Err(Error::with(Code::Conflict, "another sweep has replaced the token"))
+        Err(Error::with(Code::Conflict, "another sweep of the cold store has run in the meantime"))
     }
 
     pub(super) fn apply_sweep_token(&mut self, next: SweepToken) -> Vec<Event> {

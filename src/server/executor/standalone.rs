@@ -66,7 +66,7 @@ fn connect_options(config: &Config, credentials: &Credentials) -> Result<(Connec
     let Some(secret) = credentials.secret.clone().filter(|_| !config.join.value.is_empty()) else {
         return Err(Error::with(
             Code::InvalidConfig,
-            "the role executor alone needs join and the cluster secret",
+            "a process that only runs an executor needs join and the cluster secret",
         )
         .hint("add --join HOST:PORT, and set TIDEMARK_CLUSTER_SECRET here and on the server"));
     };

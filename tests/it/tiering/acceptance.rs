@@ -218,7 +218,7 @@ pub async fn sweeps_delete_unused_objects_unless_a_copy_has_swept(store: Store) 
     site.start().await;
     query(&site.db, "DROP DATABASE d").await;
     wait_for("the stubs are gone", || async { stubs(&site.server).is_empty() }).await;
-    await_sweep(&site.db, "a copy of this server has swept").await;
+    await_sweep(&site.db, "a copy of this server also uses").await;
     assert_eq!(site.store.parts(), parts);
 
     let marker = site.store.keys().into_iter().find(|key| key.ends_with("/sweeps-stopped"));

@@ -134,7 +134,8 @@ impl Mover {
                 }
                 self.replica.level().require(Feature::Tiering)?;
                 let buckets = self.movable_buckets(self.tier()?.options());
-                let paused = || Error::with(Code::ExpiryPaused, "no file moves to the cold store meanwhile");
+                let paused =
+                    || Error::with(Code::ExpiryPaused, "moving files to the cold store is paused too");
                 let now_ns = self.replica.clock.expiry_now_ns().ok_or_else(paused)?;
                 let keys = buckets.into_iter().map(|(key, _)| key);
                 Work::Upload(keys.filter(|key| is_old(&options, *key, now_ns)).collect())
@@ -357,7 +358,7 @@ impl Run {
         // No bucket would move out again, so together they could fill the disk.
         let is_tiered = self.mover.replica.database().options.ss_keep_local_minutes.is_some();
         if is_tiered && self.mover.replica.clock.expiry_now_ns().is_none() {
-            return Err(Error::with(Code::ExpiryPaused, "no remote file is compacted meanwhile"));
+            return Err(Error::with(Code::ExpiryPaused, "compaction of remote files is paused too"));
         }
         let names = self.mover.replica.state.read().store.remote_files(Some(key));
         for name in names {

@@ -40,8 +40,8 @@ impl Checkpoints {
         let _jobs = self.lock().await?;
         let seal = seal_of(replica)?;
         if seal.rows_released {
-            let what = format_args!("vgroup={} has already released its rows", replica.vgroup);
-            return Err(Error::with(Code::VgroupSplit, what).hint("copy the child from another replica"));
+            let what = format_args!("vgroup={} has already deleted its data files", replica.vgroup);
+            return Err(Error::with(Code::VgroupSplit, what).hint("copy the new vgroup from another replica"));
         }
         let (replica, file) = (Arc::clone(replica), self.file.in_dir(&child.dir));
         blocking(move || {

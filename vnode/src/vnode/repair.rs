@@ -79,7 +79,7 @@ impl Vnode {
             let fault = self.replica.state.read().store.bucket_fault(key);
             match fault {
                 Some(lost) if lost.code() == Code::ColdObjectLost => return Err(lost),
-                Some(_) => return Err(Error::text(Code::Damaged, "the time bucket is damaged there too")),
+                Some(_) => return Err(Error::text(Code::Damaged, "the other replica's copy is damaged too")),
                 None => {}
             }
             self.checkpoint_through(request.version_min).await?;

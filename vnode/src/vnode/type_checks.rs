@@ -155,7 +155,7 @@ async fn in_time<T>(search: BoxFuture<'_, Result<T>>, has_remote_files: bool) ->
         Err(_) if has_remote_files => {
             let cause = format!("{}, because files must be downloaded from the cold store", too_long());
             Err(unchecked(&cause).hint(
-                "try again, which uses what the cache has kept, or first bring the files back with SSMIGRATE DATABASE db TO LOCAL",
+                "try again, since downloaded parts are cached, or first run SSMIGRATE DATABASE db TO LOCAL",
             ))
         }
         Err(_) => Err(unchecked(&too_long())),

@@ -149,8 +149,10 @@ fn item_of(integration: &Integration, letter: &DeadLetter, topics: &[TopicShape]
     let item = Item::of_text(letter, text, topic, is_mqtt).ok_or(Verdict::Incomplete)?;
     // The receiver could not tell whose row it is.
     if topic.schema_json.is_none() && item.rows().len() > 0 && !is_payload_only(integration) {
-        let error =
-            Error::text(Code::DeliveryFailed, "an earlier release has stored this row without its table");
+        let error = Error::text(
+            Code::DeliveryFailed,
+            "this dead letter is from an earlier release, and does not name its table",
+        );
         return Err(letter.failed(0, &error.hint("to send it without an envelope, set sendOnlyMsgPayload")));
     }
     Ok(item)

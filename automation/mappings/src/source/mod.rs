@@ -162,7 +162,10 @@ fn authorize(
 ) -> Result<(&Arc<Integration>, &Inbound, &User)> {
     let (source, inbound) = find(metadata, id)?;
     if source.revision < revision {
-        return Err(Error::text(Code::Conflict, "this node has yet to learn of the source's last change"));
+        return Err(Error::text(
+            Code::Conflict,
+            "this node has not received the source's latest settings yet",
+        ));
     }
     check_source_database(&inbound.database)?;
     let owner = metadata.user(&source.owner).ok_or_else(|| Error::with(Code::UserNotExist, &source.owner))?;

@@ -166,7 +166,7 @@ pub(super) fn mapping_of(create: CreateMqttMapping, database: String) -> Result<
         name, filter, stable, table, tags, columns, takes_all_keys, format, options, ..
     } = create;
     if is_device_api(filter.as_str()) || filter.as_str().starts_with('$') {
-        return Err(Error::with(Code::MqttDefinition, "the filter matches no free topic")
+        return Err(Error::with(Code::MqttDefinition, "the filter matches only reserved topics")
             .hint("mappings do not apply to the device API or to topics that start with $"));
     }
     let format = match format {

@@ -128,7 +128,10 @@ impl Batcher {
                 return Ok(applied.outcomes.clone());
             }
         }
-        Err(Error::with(Code::OutcomeUnknown, "other changes of MQTT sessions from this node came first"))
+        Err(Error::with(
+            Code::OutcomeUnknown,
+            "cannot confirm that the mnode stored the change of an MQTT session",
+        ))
     }
 
     fn finish(

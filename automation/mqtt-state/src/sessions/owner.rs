@@ -422,10 +422,7 @@ impl Task {
     async fn admit(&self, attempt: ChangeAttempt) -> Result<bool> {
         let written = self.shared.node.leaders.admit(self.shared.vgroup, attempt).await?;
         if written.iter().any(|sequence| *sequence != attempt.id.sequence) {
-            return Err(Error::text(
-                Code::OutcomeUnknown,
-                "a change of MQTT sessions arrived after later ones",
-            ));
+            return Err(Error::text(Code::OutcomeUnknown, "a change of MQTT sessions arrived out of order"));
         }
         Ok(!written.is_empty())
     }

@@ -60,7 +60,7 @@ impl RowWriter {
         }
         if rejected.omitted() > 0 {
             let reason = bad_payload(format_args!("more values are rejected: count={}", rejected.omitted()))
-                .hint("see the entries before this one");
+                .hint("the preceding entries of this log show the first rejected values");
             self.engine.record_rejected(source, &RejectedValue::new("", &[], reason));
         }
     }

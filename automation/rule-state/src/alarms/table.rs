@@ -301,7 +301,7 @@ impl Alarms {
             && found.as_ref().is_none_or(|alarm| alarm.clear_ms.is_some());
         if creates && self.counts.get(owner).is_some_and(|count| *count >= ACTIVE_MAX) {
             return Err(Error::with(Code::RuleLimit, format_args!("{ACTIVE_MAX} alarms are active"))
-                .hint("clear alarms, and keep values that change out of the alarm type"));
+                .hint("clear some alarms, and do not put changing values into the alarm type"));
         }
         let key = now_ns.saturating_add(KEY_OFFSET_NS).max(self.last_key.saturating_add(1));
         call.apply(found, now_ns / NS_PER_MS, || id_of(key, call.cause))

@@ -317,7 +317,10 @@ impl Attempt {
 
     fn note_loss(&mut self) {
         tracing::warn!(alert = self.task.definition.name, "rows left the WAL before the alert read them");
-        self.warning = Some(Error::text(Code::BacklogLost, "some rows left the WAL unread").to_string());
+        self.warning = Some(
+            Error::text(Code::BacklogLost, "WAL retention deleted rows before the alert read them")
+                .to_string(),
+        );
         (self.is_altered, self.is_unlisted) = (true, true);
     }
 }

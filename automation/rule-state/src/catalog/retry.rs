@@ -90,9 +90,8 @@ impl RuleState {
                 };
                 match self.start_requeue(&queue.name, &queued).await {
                     Err(error) if error.code() == Code::RuleLimit => {
-                        let error = error.hint(
-                            "the log of this queue is from an earlier release, and takes no larger one",
-                        );
+                        let error =
+                            error.hint("an earlier release created this queue's log with a lower size limit");
                         done.verdicts.push((letter.id, letter.failed(0, &error)));
                     }
                     write => writes.push((letter.id, write?)),

@@ -168,7 +168,10 @@ impl<'a, T: StateTable> Round<'a, T> {
             Ok(table.recall(self.rules, operation, &self.changes).await?)
         } else if call.is_some() && self.receipts_stable.is_none() {
             // This node's catalog may lag, so there may be a receipt that it has not loaded.
-            Err(Error::with(Code::Conflict, "the receipts of rule-state calls are not available yet"))
+            Err(Error::with(
+                Code::Conflict,
+                "this node cannot check yet whether a rule node's call was already applied",
+            ))
         } else {
             let before = self.changes.len();
             let answer = table.apply(self.rules, operation, &mut self.changes).await;
@@ -210,8 +213,9 @@ impl<'a, T: StateTable> Round<'a, T> {
 /// Fails if a write of a later batch is applied. The sender has then given this one up.
 fn applied_positions(batch: WriteId, sequences: &[u64]) -> Result<Vec<RangeInclusive<u8>>> {
     let positions: Option<_> = sequences.iter().map(|sequence| positions_of(batch, *sequence)).collect();
-    positions
-        .ok_or_else(|| Error::text(Code::OutcomeUnknown, "a change of rule state arrived after later ones"))
+    positions.ok_or_else(|| {
+        Error::text(Code::OutcomeUnknown, "a change of a rule node's stored state arrived out of order")
+    })
 }
 
 /// A second change of a row starts a new block, so that a topic delivers both.

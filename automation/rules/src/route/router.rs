@@ -170,9 +170,9 @@ impl<'a> Router<'a> {
         if found.is_none() {
             let compiled = self.chains.chain(node.chain);
             let chain = compiled.map_or_else(|| node.chain.to_string(), |found| found.source.name.clone());
-            let text = "the rule node at which the message goes on was renamed or removed";
+            let text = "the next rule node for this message was renamed or removed";
             let error = Error::text(Code::RuleNotExist, text)
-                .hint("give the chain a node of the old name and type, and run RETRY DEAD LETTERS");
+                .hint("add a node with the old name and type to the chain, and run RETRY DEAD LETTERS");
             // The failure of a chain that is not initialized has come first, and counts.
             self.end(Outcome::Failed(Box::new(Failure { chain, node: String::new(), error })), is_detached);
         }

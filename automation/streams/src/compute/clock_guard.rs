@@ -27,7 +27,10 @@ impl ClockGuard {
     pub fn before_step(&mut self, clock: &ClockStatus, keep_ms: u64) -> Result<Verdict> {
         let is_large = |error_ms: i64| error_ms.unsigned_abs() >= keep_ms / 2;
         if is_large(clock.agreement.offset_ms()) || is_large(clock.unchecked_jump_ms) {
-            return Err(Error::with(Code::ClockUncertain, "the nodes disagree on which rows are past KEEP"));
+            return Err(Error::with(
+                Code::ClockUncertain,
+                "the nodes' clocks disagree on which rows are older than KEEP",
+            ));
         }
         self.has_run_ahead |= clock.jump_ms > 0 && is_large(clock.jump_ms);
         let was_set_back = clock.jump_ms < 0 && std::mem::take(&mut self.has_run_ahead);

@@ -107,9 +107,12 @@ impl<'a> Context<'a> {
 
     /// Reports a window that gets no result for its new rows, because its first ones have expired.
     pub fn skip_outgrown_window(&mut self) {
-        let error = Error::with(Code::TimestampOutOfRange, "the window began before the source's KEEP");
+        let error = Error::with(
+            Code::TimestampOutOfRange,
+            "the window's first rows are older than the source's KEEP",
+        );
         self.skip(
-            error.hint("give the source a KEEP that is longer than the windows; deleted rows do not return"),
+            error.hint("make the source's KEEP longer than the windows; this does not restore deleted rows"),
             1,
         );
     }
@@ -156,7 +159,7 @@ impl<'a> Context<'a> {
     /// The error that ends the step, and makes the stream take it again.
     pub fn repeat(&mut self) -> Error {
         self.must_repeat = true;
-        Error::text(Code::Unreachable, "KEEP has changed during a step")
+        Error::text(Code::Unreachable, "KEEP changed while the stream was computing results")
     }
 
     /// The timestamps that the KEEP of a target child allows, or that of any child.

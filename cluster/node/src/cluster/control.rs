@@ -96,7 +96,10 @@ async fn verify_move(host: &Host, vgroup: VgroupId, target: &[DnodeId]) -> Resul
     let metadata = peers.metadata();
     let placement = metadata.placement(vgroup);
     let Some(placement) = placement.filter(|placement| placement.target.as_deref() == Some(target)) else {
-        return Err(Error::text(Code::Conflict, format!("the move was replaced: vgroup={vgroup}")));
+        return Err(Error::text(
+            Code::Conflict,
+            format!("the move has ended or has a new target: vgroup={vgroup}"),
+        ));
     };
     let is_online = |dnode: DnodeId| dnode == peers.id() || peers.network.is_reachable(dnode);
     // An abandoned move may have left a voter that the placement does not list, and that is deleted too.
@@ -139,7 +142,10 @@ async fn confirm_move<T>(
         return Err(Error::not_leader(vgroup.0, None));
     }
     if !is_planned() {
-        return Err(Error::text(Code::Conflict, format!("the move was replaced: vgroup={vgroup}")));
+        return Err(Error::text(
+            Code::Conflict,
+            format!("the move has ended or has a new target: vgroup={vgroup}"),
+        ));
     }
     Ok(caught_up)
 }

@@ -290,7 +290,7 @@ impl Peers {
         let reached = async { updates.wait_for(|metadata| metadata.version() >= version).await.is_ok() };
         match timeout(METADATA_TIMEOUT, reached).await {
             Ok(true) => Ok(()),
-            _ => Err(Error::text(Code::NotLeader, format!("dnode {} is behind on the metadata", self.id()))),
+            _ => Err(Error::text(Code::NotLeader, format!("dnode {} has outdated metadata", self.id()))),
         }
     }
 

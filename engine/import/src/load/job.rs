@@ -13,8 +13,9 @@ use crate::plan::field::Field;
 use crate::read::Input;
 use crate::read::block::{Block, Row};
 
-const HINT_FOR_PAIRS: &str = "give --repeated-hour first if the upper of two lines with the same time is summer time, \
-    or else second; if they belong to different devices, pass --tags";
+const HINT_FOR_PAIRS: &str = "two lines have this time: give --repeated-hour \
+    first if the line that comes first is in summer time, or else --repeated-hour second; \
+    if they belong to different devices, pass --tags";
 const HINT_FOR_DEVICES: &str = "more than two lines have this time: name the columns that identify a device with --tags, \
     or write the time with its offset";
 

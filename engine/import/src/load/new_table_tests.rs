@@ -65,7 +65,7 @@ fn two_lines_of_a_repeated_time_are_its_two_occurrences() {
     assert_eq!(values(sorted, "--repeated-hour second"), "145236");
     assert_eq!(values("03:00,6 02:30,5 02:30,3 02:00,4 02:00,2 01:30,1", ""), "123456");
     let with_gap = "01:30,1 02:00,2 02:00,4 02:30,3 03:00,6";
-    says(night(with_gap), "--tz Europe/Brussels", "first if the upper of two lines");
+    says(night(with_gap), "--tz Europe/Brussels", "first if the line that comes first");
     assert_eq!(values(with_gap, "--repeated-hour first"), "12346");
     says(night("01:30,1 02:00,2 02:00,3 02:00,4"), "--tz Europe/Brussels", "more than two lines");
     // Equal readings are no duplicates if only the repeated hour has pairs.

@@ -88,7 +88,7 @@ impl<'a> Reader<'a> {
                 Some(key) => {
                     let value = self.member(depth)?;
                     if let Some(earlier) = members.get(&key).filter(|old| !old.is_null() && **old != value) {
-                        let reason = bad_payload("the key comes again, and only its last value counts")
+                        let reason = bad_payload("the key is repeated, and only its last value is stored")
                             .hint("send each key once, and several readings as an array");
                         self.reject(earlier.to_string().as_bytes(), reason);
                     }

@@ -63,7 +63,8 @@ impl<'a> PointLog<'a> {
     pub fn finish(&self) {
         if self.entries > ENTRIES_MAX {
             let text = format!("more values are rejected: count={}", self.entries - ENTRIES_MAX);
-            let reason = Error::text(Code::LineFormat, text).hint("see the entries before this one");
+            let reason = Error::text(Code::LineFormat, text)
+                .hint("the preceding entries of this log show the first rejected values");
             self.record(0, "", &RejectedValue::new("", &[], reason));
         }
     }

@@ -92,7 +92,7 @@ fn collect_names<'a>(condition: &'a Expr, names: &mut Names<'a>) -> Result<()> {
     let key = match &condition.kind {
         // InfluxDB reads this OR as AND, and so deletes other points than the statement says.
         ExprKind::Or(_) if tests_time(condition) => {
-            return Err(Error::text(Code::DeleteWhere, "a condition on time cannot stand under OR")
+            return Err(Error::text(Code::DeleteWhere, "a condition on time cannot be combined with OR")
                 .at(condition.place.into())
                 .hint("send one DELETE for each time range"));
         }

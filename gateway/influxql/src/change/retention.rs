@@ -97,7 +97,7 @@ pub(super) async fn create_policy(cx: &Context, database: &str, policy: &Policy)
         || source::has_points(cx, &database.name, name).await?
     {
         return Err(Error::not_supported(
-            "another default retention policy, if it or the old one has points",
+            "changing the default retention policy while the old or the new one has points",
         )
         .hint(RENAME));
     }

@@ -223,6 +223,6 @@ pub(super) fn error(problem: impl Display, place: Place, hint: &str) -> Error {
 }
 
 pub(super) fn too_deep(place: Place) -> Error {
-    let hint = "nest less; each arithmetic operator is a level, but a chain of AND or of OR is only one";
+    let hint = "simplify it; each arithmetic operator counts as a level, and a chain of AND or of OR as one";
     error(format_args!("the statement has more than {LEVELS_MAX} levels"), place, hint)
 }

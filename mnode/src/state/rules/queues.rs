@@ -200,7 +200,8 @@ fn check_settings(queue: &Queue, old: &QueueSettings, new: &QueueSettings) -> Re
         return Err(Error::with(Code::QueueConfig, "topic cannot be changed").hint("create another queue"));
     }
     if queue.has_log && new.partitions < old.partitions {
-        let detail = format!("partitions can only grow once the log exists: partitions={}", old.partitions);
+        let detail =
+            format!("partitions cannot be lowered once the queue has a log: partitions={}", old.partitions);
         return Err(Error::with(Code::QueueConfig, detail).hint("create another queue"));
     }
     Ok(())

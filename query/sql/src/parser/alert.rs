@@ -60,8 +60,11 @@ impl Parser<'_> {
         let (token, name) = (self.peek(), self.name_or_string()?);
         let bytes_max = NameKind::Topic.bytes_max() - TOPIC_PREFIX.len();
         if name.trim().is_empty() || name.len() > bytes_max || name.contains(char::is_control) {
-            let error = Error::with(Code::InvalidIdentifier, "the name of the alert")
-                .hint(format!("use 1 to {bytes_max} bytes without control characters"));
+            let error = Error::with(
+                Code::InvalidIdentifier,
+                "the alert's name is empty, too long or has a control character",
+            )
+            .hint(format!("use 1 to {bytes_max} bytes without control characters"));
             return Err(self.placed_at(error, token));
         }
         Ok(name)
@@ -242,7 +245,7 @@ impl Parser<'_> {
         self.expect_words(&["AND"], HOURS_USAGE)?;
         let (token, end_minute) = (self.peek(), self.minute_of_day(DAY_MINUTES)?);
         if start_minute == end_minute {
-            let error = Error::text(Code::Syntax, "the hours end when they start")
+            let error = Error::text(Code::Syntax, "the start and the end of BETWEEN are the same time")
                 .hint("leave out BETWEEN to watch the whole day");
             return Err(self.placed_at(error, token));
         }

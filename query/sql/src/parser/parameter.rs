@@ -53,7 +53,7 @@ pub fn count_parameters_in(sql: &str, sql_bytes_max: usize, dialect: SqlDialect)
             Code::ParameterCount,
             format!("parameters={count} parameters_max={PARAMETERS_MAX}"),
         )
-        .hint("bind many rows to a statement with one row"));
+        .hint("write parameters for one row only, and bind many rows to them"));
     }
     Ok(count)
 }

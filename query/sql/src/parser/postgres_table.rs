@@ -200,8 +200,10 @@ impl Parser<'_> {
         let begins_with_time = columns.first().is_some_and(|column| column.data_type == DataType::Timestamp);
         if at > 0 && begins_with_time && !columns.iter().any(|column| ROW_IDS.contains(&column.name.as_str()))
         {
-            return Err(Error::of(Code::FirstColumn)
-                .hint("put the time of the row before other dates and times, or make the first column the PRIMARY KEY"));
+            return Err(Error::of(Code::FirstColumn).hint(
+                "put the primary timestamp before other date and time columns, \
+                     or make the first column the PRIMARY KEY",
+            ));
         }
         let mut time = columns.remove(at);
         let (is_moved, is_time_key) = (at > 0, std::mem::take(&mut time.is_key));
@@ -215,8 +217,9 @@ impl Parser<'_> {
             columns.insert(0, key);
         }
         if columns.iter().skip(1).any(|column| column.is_key) {
-            return Err(Error::of(Code::KeyPosition)
-                .hint("the primary key is the time, and at most the first of the other columns"));
+            return Err(Error::of(Code::KeyPosition).hint(
+                "the primary key must be the time column, alone or with the first of the other columns",
+            ));
         }
         if is_moved || row_id.is_some() {
             let key = columns.first().filter(|column| column.is_key);

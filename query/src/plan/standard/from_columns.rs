@@ -182,7 +182,7 @@ fn take(columns: &mut Vec<Named>, key: &Ident) -> Result<Expr> {
         (None, _) => Error::with(Code::InvalidColumn, &name),
     };
     Err(error
-        .hint("USING needs the column once in `*` of each side; otherwise use ON")
+        .hint("USING needs exactly one column of this name on each side; otherwise use ON")
         .or_at(span_place(key.span)))
 }
 

@@ -146,7 +146,8 @@ impl Select {
             .filter(|(_, key)| calls(from_ref(*key), &[GAPFILL]).unwrap_or(true));
         let plain = found.next().and_then(|(position, key)| Some((position, call_of(key, &[GAPFILL])?)));
         let (Some((position, call)), None) = (plain, found.next()) else {
-            let hint = "group by exactly one plain call, and compute with its result in the select list";
+            let hint =
+                "use it once in GROUP BY, not inside an expression; compute with it in the select list";
             return Err(misplaced("this use of time_bucket_gapfill in GROUP BY", hint));
         };
         let mut columns: Vec<Expr> = schema.columns().into_iter().map(Expr::Column).collect();

@@ -60,7 +60,7 @@ fn calendar_steps(start: i64, end: i64, step: IntervalMonthDayNano, zone: Zone) 
     let (mut instants, mut next) = (Vec::new(), Some(start));
     while let Some(instant) = next.filter(|instant| range.contains(instant)) {
         if instants.last() == Some(&instant) {
-            return Err(invalid("a step leads into a day that the time zone skips"));
+            return Err(invalid("the series reaches a date that does not exist in the time zone"));
         }
         instants.push(instant);
         next = i64::try_from(shifted(instant.into(), step, 1, zone)?).ok();

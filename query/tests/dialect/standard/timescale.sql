@@ -137,7 +137,7 @@ error ParameterValue: the time is NULL
 
 SELECT time_bucket_gapfill(1, k, 0, 9) + 1 FROM u GROUP BY 1
 ----
-error FillNotAllowed: exactly one plain call
+error FillNotAllowed: use it once in GROUP BY
 
 SELECT time_bucket_gapfill(1, k, 0, 9), avg(locf(v)) FROM u GROUP BY 1
 ----

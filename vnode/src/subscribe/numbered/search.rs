@@ -221,5 +221,5 @@ pub(super) fn out_of_range(replica: &Replica, number: u64, RowBounds { first, ne
         Code::OffsetOutOfRange,
         format_args!("vgroup={vgroup} row={number} first={first} next={next}"),
     )
-    .hint("start at a row number from first to next")
+    .hint("choose a row number between the values of first and next")
 }

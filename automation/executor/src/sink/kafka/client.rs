@@ -194,7 +194,7 @@ impl KafkaClient {
         let error = self.refused(producer, Code::DeliveryFailed, code);
         match code {
             RDKafkaErrorCode::InvalidTimestamp => {
-                error.hint("correct the message's time, or set recordTime to sending")
+                error.hint("correct the message's time, or set recordTime to sending to use the current time")
             }
             _ => error,
         }

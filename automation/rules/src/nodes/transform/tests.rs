@@ -106,7 +106,7 @@ async fn only_a_placeholder_that_stands_alone_can_add_recipients() {
     for to in
         ["$[a]@example.com", "ops@$[a]", "Ops <$[b]>", "b@example.com, $[a] <c@example.com>", "$[a]$[a]"]
     {
-        email(to).assert_fails(message(data), &services, "would end its address").await;
+        email(to).assert_fails(message(data), &services, "a comma, semicolon, quote").await;
     }
     for (to, expected) in [
         ("b@example.com, $[a] ,$[a] ", "b@example.com, x@other.example,ops ,x@other.example,ops "),

@@ -115,7 +115,7 @@ fn address(template: &Template, message: &Message) -> Result<String> {
             Some(Place::Entry) => text.push_str(value),
             Some(Place::Quoted) => text.push_str(&value.replace('\\', r"\\").replace('"', "\\\"")),
             _ if value.contains([',', ';', '<', '>', '"', '\\']) => {
-                return Err("has a value that would end its address");
+                return Err("has a value with a comma, semicolon, quote, backslash or angle bracket");
             }
             _ => text.push_str(value),
         }

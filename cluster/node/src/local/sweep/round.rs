@@ -174,7 +174,7 @@ impl Round<'_> {
         self.delete_tokens(listing).await?;
         Ok(Error::text(
             Code::Conflict,
-            "a copy of this server has swept the cold store too, or uses its objects",
+            "a copy of this server also uses or deletes this server's objects in the cold store",
         )
         .hint(format!("stop one of the two for good, and then delete {}/{key}", self.store.url)))
     }

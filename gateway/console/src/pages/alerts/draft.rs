@@ -116,7 +116,7 @@ impl Draft {
         let is_faithful = matches!(&statement, Statement::Rules(RuleStatement::CreateAlert(alert))
             if alert.severity == Some(self.severity) && alert.notify == self.notify && alert.hours.is_some() == self.has_hours);
         is_faithful.then_some(statement).ok_or_else(|| {
-            Error::with(Code::InvalidParameters, "the condition runs into the other clauses")
+            Error::with(Code::InvalidParameters, "the condition contains other parts of CREATE ALERT")
                 .hint("write only the condition, such as temperature > 30")
         })
     }

@@ -40,8 +40,10 @@ pub(super) async fn csv(
         (None, _) => Rows::Kept { kept: Arc::clone(&kept), next: 0 },
         (Some(_), Some(source)) => Rows::Running(Box::new(repeat(&operator, source).await?), VecDeque::new()),
         (Some(_), None) => {
-            let error =
-                Error::text(Code::InvalidOperation, "the result is incomplete, and its statement writes");
+            let error = Error::text(
+                Code::InvalidOperation,
+                "the result is incomplete, and the statement cannot be run again because it changes data",
+            );
             return Err(error.hint("query the data with SELECT or SHOW, and download that result").into());
         }
     };

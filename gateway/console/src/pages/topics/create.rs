@@ -150,7 +150,7 @@ impl Draft {
             _ => false,
         };
         is_faithful.then_some(draft).ok_or_else(|| {
-            Error::with(Code::InvalidParameters, "the text does not fit the chosen source")
+            Error::with(Code::InvalidParameters, "the text is not valid for the chosen kind of source")
                 .hint("write a SELECT statement, or choose another source")
         })
     }

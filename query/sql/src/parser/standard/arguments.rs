@@ -175,7 +175,7 @@ fn too_many_elements() -> Error {
 
 pub(super) fn too_many_repeats() -> Error {
     let detail = format_args!("repeated parameters have more than {REPEATED_BYTES_MAX} bytes");
-    Error::with(Code::SqlTooLong, detail).hint("use long values fewer times")
+    Error::with(Code::SqlTooLong, detail).hint("refer to long parameters less often in the statement")
 }
 
 /// Rewrites `x = ANY ('{1,2}')` and `x <> ALL ('{1,2}'::int[])`, which drivers that bind on the client send.

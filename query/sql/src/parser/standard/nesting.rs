@@ -20,7 +20,7 @@ pub(super) const fn reads_max(tokens: usize) -> usize {
 
 /// The error for a query that takes more than [`reads_max`].
 pub(super) fn too_complex(place: Option<Place>) -> Error {
-    Error::not_supported("nesting that takes too long to parse")
+    Error::not_supported("a query that is nested so deeply that parsing takes too long")
         .or_at(place)
         .hint("check the syntax here, remove redundant parentheses, or move subqueries to WITH")
 }

@@ -127,7 +127,10 @@ impl Parser<'_> {
         // The tag's name would hide the key in SUBTABLE.
         if key.as_ref() != Some(&name) && keys.iter().any(|key| key.name == name) {
             return Err(self
-                .unsupported_at("a tag with the name of a key of PARTITION BY and another value", token)
+                .unsupported_at(
+                    "a tag that is named like a PARTITION BY key but has a different value",
+                    token,
+                )
                 .hint("give the tag another name"));
         }
         let is_integer = matches!(expr, Expr::Literal(Value::Int(_)));
@@ -142,7 +145,7 @@ impl Parser<'_> {
         Writer::new(self, keys).row_expression(&span)?;
         if any(&expr, |part| matches!(part, Expr::Column { .. }) && Key::of_expr(keys, part).is_none()) {
             return Err(self
-                .unsupported_at("a column in TAGS or OUTPUT_SUBTABLE that is no key of PARTITION BY", first)
+                .unsupported_at("a column in TAGS or OUTPUT_SUBTABLE that is not in PARTITION BY", first)
                 .hint("add it to PARTITION BY"));
         }
         Ok((expr, span))

@@ -106,7 +106,7 @@ impl Parser<'_> {
             };
         if !is_start {
             return Err(self
-                .unsupported_at("a first result other than _twstart in the query of a trigger", first)
+                .unsupported_at("a trigger's query whose first column is not _twstart", first)
                 .hint("select _twstart first; _twend and aggregates such as LAST(ts) can follow"));
         }
         let text = self.expr_text(first.start);
@@ -178,7 +178,7 @@ impl Parser<'_> {
                 Ok([first, last].into_iter().filter(|(name, _)| name != "_c0" && name != "_rowts").collect())
             }
             _ => Err(self
-                .unsupported_at("a query on other rows than those of the window", at)
+                .unsupported_at("a query that reads rows other than those of the trigger's window", at)
                 .hint(READ_TROWS)),
         }
     }

@@ -59,7 +59,7 @@ pub(in crate::ws::stmt) fn by_table(body: &[u8], budget: &mut Budget) -> Result<
     let mut section = |width| Section::open(data, header.u32()?, tables, width);
     let (mut names, mut tags, mut columns) = (section(2)?, section(4)?, section(4)?);
     if tables > data.0.len() {
-        return Err(malformed("more tables than bytes"));
+        return Err(malformed("the data is too short for its number of tables"));
     }
     let mut groups: Vec<Group> = Vec::new();
     for _ in 0..tables {

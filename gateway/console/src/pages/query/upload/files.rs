@@ -88,7 +88,7 @@ impl Files {
             }
             self.0.grow(lease, bytes.len() as u64).map_err(|cut| match cut {
                 Cut::Bytes(_) => too_large(),
-                _ => Error::text(Code::Overloaded, "other uploads fill the space for them")
+                _ => Error::text(Code::Overloaded, "other uploads are using all the space for uploads")
                     .hint("nothing was imported: try again when they have finished"),
             })?;
             let written = tokio::task::spawn_blocking(move || file.write_all(&bytes).map(|()| file));
