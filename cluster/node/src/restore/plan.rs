@@ -123,7 +123,16 @@ fn chains_at(listings: &[Listing], plan: &RestorePlan) -> Result<BTreeMap<u32, C
             None if time_ns < group.created_ns => {}
             None => {
                 let path = directory_of(group.id);
-                return Err(plan.not_covered(&format!("no backup has the WAL of {path} for that time")));
+                let is_new = earlier.iter().all(|before| before.group(group.id).is_none());
+                let reason = if is_new {
+                    format!(
+                        "the first backup of {path} reaches back only to a flush after that time, \
+                         because a split created it or its first WAL records were deleted"
+                    )
+                } else {
+                    format!("no backup has the WAL of {path} for that time")
+                };
+                return Err(plan.not_covered(&reason));
             }
         }
     }
@@ -283,6 +292,25 @@ mod tests {
         let listings = [Listing { taken_ns: 400 * S, clocks: vec![history], ..base }];
         let code = |until_s: i64| plan_restore(&listings, Some(until_s * S)).err().map(|error| error.code());
         assert_eq!([199, 250, 300].map(code), [None, Some(Code::TimeNotCovered), None]);
+    }
+
+    #[test]
+    fn a_child_of_a_split_is_covered_from_the_checkpoint_of_its_first_backup() {
+        let [base] = listing(DATA_FORMAT, "mnode/wal/end");
+        let with_child = |taken_ns, checkpoint_ns| {
+            let mut later = Listing { taken_ns, ..base.clone() };
+            let child =
+                Group { id: 5, created_ns: 150, first_version: 7, next_version: 9, ..Group::default() };
+            later.groups.push(Group { checkpoint_ns, ..child });
+            later
+        };
+        let listings =
+            [Listing { taken_ns: 100, ..base.clone() }, with_child(200, 180), with_child(300, 290)];
+        for time_ns in 101..=300 {
+            let refusal = plan_restore(&listings, Some(time_ns)).err();
+            assert_eq!(refusal.is_some(), (150..180).contains(&time_ns), "{time_ns}");
+            assert!(refusal.is_none_or(|error| error.to_string().contains("a split")), "{time_ns}");
+        }
     }
 
     #[test]
