@@ -10,7 +10,7 @@ use arrow_schema::{DataType as Arrow, Schema};
 use compute::error::{catch_panic, from_datafusion};
 use datafusion::common::{DataFusionError, Result as DfResult};
 use datafusion::physical_expr::PhysicalExpr;
-use model::Result;
+use model::{Error, ErrorKind, Result};
 use serde::{Deserialize, Serialize};
 
 const SHOWN_COLUMNS_MAX: usize = 16;
@@ -100,12 +100,24 @@ fn bisect(
     let row = without_unused_values(batch)?;
     match evaluate(&row) {
         Ok(values) => Ok(values),
+        Err(error) if is_fault_of_server(&error) => Err(error),
         Err(error) => {
             if rows == 1 {
                 on_failure(&row, error);
             }
             Ok(new_null_array(&expr.data_type(batch.schema_ref())?, rows))
         }
+    }
+}
+
+/// Whether the error says nothing about the row. Functions also use `Internal` and `Plan` of DataFusion for bad values.
+fn is_fault_of_server(error: &DataFusionError) -> bool {
+    match error.find_root() {
+        DataFusionError::ResourcesExhausted(_) | DataFusionError::IoError(_) => true,
+        DataFusionError::External(inner) => inner.downcast_ref::<Error>().is_some_and(|ours| {
+            matches!(ours.code().kind(), ErrorKind::Busy | ErrorKind::Unavailable | ErrorKind::Internal)
+        }),
+        _ => false,
     }
 }
 
@@ -134,7 +146,7 @@ fn describe(part: Part<'_>, input: &Schema, row: &RecordBatch, error: DataFusion
     for (field, column) in input.fields().iter().zip(row.columns()).take(SHOWN_COLUMNS_MAX) {
         // The fields are called `name#id` and `#tbname`.
         let name = match field.name().rsplit_once('#') {
-            Some(("", name)) | Some((name, _)) => name,
+            Some(("", name) | (name, _)) => name,
             None => field.name().as_str(),
         };
         let value = match column.is_null(0) {
@@ -147,4 +159,21 @@ fn describe(part: Part<'_>, input: &Schema, row: &RecordBatch, error: DataFusion
     text.push_str(": ");
     text.extend(from_datafusion(error).message().chars().take(SHOWN_ERROR_CHARS_MAX));
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use compute::error::to_datafusion;
+    use model::Code;
+
+    use super::*;
+
+    #[test]
+    fn only_the_error_of_a_value_becomes_null() {
+        let ours = |code| to_datafusion(Error::of(code));
+        assert!(is_fault_of_server(&ours(Code::OutOfMemory)) && is_fault_of_server(&ours(Code::Internal)));
+        assert!(is_fault_of_server(&DataFusionError::ResourcesExhausted(String::new()).context("a cast")));
+        assert!(!is_fault_of_server(&ours(Code::DecimalOverflow)));
+        assert!(!is_fault_of_server(&DataFusionError::Execution(String::new())));
+    }
 }
