@@ -118,6 +118,7 @@ impl Reader<'_> {
         if let Some(replay) = &self.replay {
             replay.set_ancestors(&ancestors);
         }
+        self.check_unread_snapshot(&ancestors).await?;
         // Opened before its turn, so that `latest` means now.
         let mut source = self.open().await?;
         self.note_start();
@@ -198,6 +199,24 @@ impl Reader<'_> {
         }
         let (epoch, position) = (Epoch(self.start.epoch), self.start.position.map(Version));
         starts.add(self.key(), ReaderStart { epoch, is_earliest, position, is_settled: false });
+    }
+
+    /// A reader of the WAL discards an unread snapshot. Once the group has passed an ancestor, that would lose its rows.
+    async fn check_unread_snapshot(&self, ancestors: &[VgroupId]) -> Result<()> {
+        let (StreamContext { engine, group, options, split_order, .. }, key) = (self.stream, self.key());
+        let is_earliest = self.start.reset() == v1::ResetPolicy::Earliest;
+        if ancestors.is_empty() || options.snapshot || !is_earliest || self.start.position.is_some() {
+            return Ok(());
+        }
+        let offsets = engine.router.route(key.1)?.offsets(group, &[key.0]).await?;
+        if offsets.iter().all(|offsets| offsets.snapshot.is_none())
+            || split_order.has_all(key, Epoch(self.start.epoch), ancestors).await
+        {
+            return Ok(());
+        }
+        let what =
+            "the group has left the parent of a split, and gets its rows only in the snapshot of this vgroup";
+        Err(Error::with(Code::SnapshotUnfinished, what))
     }
 
     /// Asks the leader where a retired vgroup ends. The reader's own view could be that of a deposed leader.

@@ -57,6 +57,13 @@ impl SplitOrder {
         });
     }
 
+    /// Waits for the assignment that gives the consumer `key` under `epoch`, and tells whether it has all of `ancestors`.
+    pub(super) async fn has_all(&self, key: Key, epoch: Epoch, ancestors: &[VgroupId]) -> bool {
+        let mut changes = self.0.subscribe();
+        let state = changes.wait_for(|state| state.assigned.get(&key) == Some(&epoch)).await;
+        state.is_ok_and(|state| ancestors.iter().all(|&parent| state.assigned.contains_key(&(key.0, parent))))
+    }
+
     /// Waits until each of `ancestors` is finished or no longer assigned. Only an assignment that gives the consumer `key`
     /// under `epoch` counts: an earlier one may not list the ancestors yet, and a later one may withhold the whole family.
     pub(super) async fn wait_for_turn(&self, key: Key, epoch: Epoch, ancestors: &[VgroupId]) {
@@ -109,6 +116,17 @@ mod tests {
         assert!(child_may_read(&order));
         assign(&order, &[]);
         assert!(!child_may_read(&order), "the family is offline");
+    }
+
+    #[test]
+    fn only_the_assignment_of_a_child_tells_whether_an_ancestor_was_passed() {
+        let order = SplitOrder::default();
+        let has_all = || order.has_all(CHILD, Epoch(7), &[PARENT.1, GRANDPARENT.1]).now_or_never();
+        assert_eq!(has_all(), None);
+        assign(&order, &[GRANDPARENT, PARENT, CHILD]);
+        assert_eq!(has_all(), Some(true));
+        assign(&order, &[PARENT, CHILD]);
+        assert_eq!(has_all(), Some(false));
     }
 
     #[test]
