@@ -280,10 +280,15 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// If the vgroup does not serve.
     async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState>;
 
-    /// Whether a retired vgroup retains records that `group` has yet to read. No group has the empty name, so that asks
-    /// whether the topic shows any retained record.
+    /// Whether a retired vgroup retains records that `group` has yet to read.
     ///
     /// # Errors
     /// If the vgroup does not serve.
     async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool>;
+
+    /// Whether a retired vgroup retains records that `topic` shows. Needs [`model::Feature::EmptyGroupRemoval`].
+    ///
+    /// # Errors
+    /// If the vgroup does not serve.
+    async fn shows_records(&self, vgroup: VgroupId, topic: TopicId) -> Result<bool>;
 }

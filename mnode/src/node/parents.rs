@@ -26,7 +26,7 @@ impl Inner {
         }
         if !self.read(|state| keeps_skipped_parents(state, key))
             || self.has_committed(key, parent).await?
-            || !bounded(self.vnodes.has_backlog(parent, key.topic, "")).await?
+            || !bounded(self.vnodes.shows_records(parent, key.topic)).await?
         {
             // A first commit may have moved the group back meanwhile.
             return has_backlog().await;

@@ -214,6 +214,10 @@ impl VnodeControl for TestVnodes {
         self.call(vgroup, |_| crate::FinalState::default())
     }
 
+    async fn shows_records(&self, vgroup: VgroupId, _: TopicId) -> Result<bool> {
+        self.call(vgroup, |_| false)
+    }
+
     async fn has_backlog(&self, vgroup: VgroupId, _: TopicId, _: &str) -> Result<bool> {
         self.call(vgroup, |_| false)
     }

@@ -5,7 +5,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use model::{Result, Version};
+use model::{Result, TopicId, Version};
 use wal::{Record, WalError};
 
 use super::ReadOptions;
@@ -20,6 +20,8 @@ use crate::state::GroupKey;
 
 /// A search reads past this many commits and other internal records, whatever its deadline.
 const INTERNAL_RECORDS_MIN: usize = 256;
+/// How long one call of [`UnreadSearch::shows_any`] searches.
+const ANY_BUDGET_NS: i64 = 20_000_000;
 
 /// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +51,12 @@ impl UnreadSearch {
             let share_ns = deadline_ns.saturating_sub(now_ns).min(budget_ns) / left;
             self.find(key, range.clone(), now_ns.saturating_add(share_ns))
         }))
+    }
+
+    /// Whether a reader without a group may get a message before `end`. Blocks.
+    pub(crate) fn shows_any(&self, topic: TopicId, end: Version) -> bool {
+        let deadline_ns = self.replica.clock.now_ns().saturating_add(ANY_BUDGET_NS);
+        self.find(&(topic, String::new()), Version(0)..end, deadline_ns).next < end
     }
 
     /// Checks at least one record, so that a group with a message right at its position never depends on the deadline.

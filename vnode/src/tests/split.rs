@@ -366,7 +366,7 @@ async fn an_uncommitted_snapshot_hides_nothing_of_a_parent_from_other_readers() 
         assert_eq!(parent.offsets(T, "g").snapshot.is_some(), is_before_split, "a later reader resumes it");
 
         commit(&parent, parent.shown_end(), 1, false).await;
-        assert!(!parent.has_backlog(T, "g"));
+        assert!(!parent.has_backlog(T, "g") && parent.shows_records(T));
         assert_eq!(drain(&mut subscribe(&parent, OffsetReset::Earliest).await), []);
         node.stop().await;
     }

@@ -115,4 +115,11 @@ impl Vnode {
         self.refresh_tracker();
         subscribe::has_backlog(&self.replica, &self.topics, &self.tracker, &(topic, group.to_owned()))
     }
+
+    /// Whether the topic may show a retained record. True if a short search does not settle it; the next call continues there.
+    #[must_use]
+    pub fn shows_records(&self, topic: TopicId) -> bool {
+        self.refresh_tracker();
+        self.unread_search().shows_any(topic, self.shown_end())
+    }
 }

@@ -57,6 +57,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Order::EmptyGroups", Some(Feature::EmptyGroupRemoval)),
     ("SnapshotStep::EndEmpty", Some(Feature::EmptyGroupRemoval)),
     ("Order::ForgetGroups", Some(Feature::EmptyGroupRemoval)),
+    ("Order::ShowsRecords", Some(Feature::EmptyGroupRemoval)),
     ("OffsetRecord::PassGroups", Some(Feature::UnreadPeriod)),
     ("OffsetRecord::StreamFence", Some(Feature::LastingOrderFence)),
     ("OffsetRecord::Passed", Some(Feature::ServiceHolds)),

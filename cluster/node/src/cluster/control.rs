@@ -39,6 +39,8 @@ pub(super) enum Order {
     ForgetGroups(Vec<(TopicId, String, Epoch)>),
     /// Needs [`model::Feature::EmptyGroupRemoval`].
     EmptyGroups(Vec<(TopicId, String, Epoch)>),
+    /// Needs [`model::Feature::EmptyGroupRemoval`].
+    ShowsRecords(TopicId),
 }
 
 /// The leader's side.
@@ -81,6 +83,7 @@ async fn execute(host: &Host, vgroup: VgroupId, order: &Order, issued_at: Option
         Order::IsDrained => encode(&vnodes.is_drained(vgroup).await?),
         Order::FinalState => encode(&vnodes.final_state(vgroup).await?),
         Order::HasBacklog(topic, group) => encode(&vnodes.has_backlog(vgroup, *topic, group).await?),
+        Order::ShowsRecords(topic) => encode(&vnodes.shows_records(vgroup, *topic).await?),
         Order::Fenced(order) => encode(&vnodes.carry_out(vgroup, (**order).clone(), issued_at).await?),
         Order::EmptyGroups(groups) => encode(&vnodes.get(vgroup)?.empty_groups(groups).await?),
         Order::ForgetGroups(groups) => encode(&vnodes.get(vgroup)?.forget_groups(groups, issued_at).await?),
@@ -293,6 +296,10 @@ impl VnodeControl for ClusterControl {
 
     async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState> {
         self.order(vgroup, Order::FinalState).await
+    }
+
+    async fn shows_records(&self, vgroup: VgroupId, topic: TopicId) -> Result<bool> {
+        self.order(vgroup, Order::ShowsRecords(topic)).await
     }
 
     async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool> {

@@ -176,6 +176,12 @@ impl VnodeControl for Vnodes {
         Ok(FinalState { next_row: vnode.next_row(), groups: group_keys(vnode.committed_groups()) })
     }
 
+    async fn shows_records(&self, vgroup: VgroupId, topic: TopicId) -> Result<bool> {
+        let vnode = self.get(vgroup)?;
+        vnode.read_barrier().await?;
+        Ok(vnode.shows_records(topic))
+    }
+
     async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool> {
         let vnode = self.get(vgroup)?;
         vnode.read_barrier().await?;

@@ -230,6 +230,10 @@ impl VnodeControl for FakeVnodes {
         Ok(Vec::new())
     }
 
+    async fn shows_records(&self, vgroup: VgroupId, _: TopicId) -> Result<bool> {
+        Ok(!self.is_drained(vgroup).await?)
+    }
+
     async fn has_backlog(&self, vgroup: VgroupId, _: TopicId, _: &str) -> Result<bool> {
         Ok(!self.is_drained(vgroup).await?)
     }
