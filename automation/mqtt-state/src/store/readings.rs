@@ -30,7 +30,7 @@ pub(super) struct Times<'a> {
     pub received_ns: i64,
 }
 
-/// Entries without values are left out.
+/// Adds the readings of one payload in time order. Entries without values are left out.
 pub(super) fn push_readings(
     payload: &[u8],
     times: Times<'_>,
@@ -63,6 +63,8 @@ pub(super) fn push_document(
             None => readings.push((ts_ns, values.collect())),
         }
     }
+    // They are saved in several writes, so an alert would ignore those that follow a newer one. The sort is stable.
+    readings.sort_by_key(|(ts_ns, _)| ts_ns.unwrap_or(times.received_ns));
     // A map with string keys always has a JSON form.
     let text = |values| serde_json::to_string(&values).unwrap_or_default().into();
     all.extend(readings.into_iter().map(|(ts_ns, values)| Reading { ts_ns, values: text(values) }));
@@ -91,12 +93,14 @@ mod tests {
 
     use super::*;
 
+    const RECEIVED_NS: i64 = 2_500_000;
+
     /// The readings, and the rejected values.
     fn read(document: &Json) -> (Vec<(Option<i64>, Json)>, Vec<String>) {
         let (mut all, mut rejected) = (Vec::new(), Rejections::default());
         push_readings(
             document.to_string().as_bytes(),
-            Times { rules: &TimeRules::in_zone(Zone::UTC), oldest_ns: 0, received_ns: 0 },
+            Times { rules: &TimeRules::in_zone(Zone::UTC), oldest_ns: 0, received_ns: RECEIVED_NS },
             &mut all,
             &mut rejected,
         );
@@ -116,19 +120,33 @@ mod tests {
             {"a": 5},
         ]);
         let expected = vec![
+            (Some(1_000_000), json!({"a": 3})),
             (Some(2_000_000), json!({"a": 4, "b": 1})),
             (None, json!({"a": 2, "values": 3})),
-            (Some(1_000_000), json!({"a": 3})),
             (None, json!({"a": 5})),
         ];
         assert_eq!(read(&document), (expected, vec![]));
     }
 
     #[test]
+    fn the_order_of_an_upload_does_not_matter() {
+        let entries =
+            [json!({"ts": 1, "a": 1}), json!({"ts": 2, "a": 2}), json!({"a": 3}), json!({"ts": 4, "a": 4})];
+        let (expected, _) = read(&json!(entries));
+        assert_eq!(expected.len(), entries.len());
+        for keys in 0..256_u32 {
+            let mut shuffled = Vec::from_iter((0..4_u32).zip(&entries));
+            shuffled.sort_by_key(|(place, _)| (keys >> (2 * *place)) & 3);
+            let document = Json::Array(shuffled.into_iter().map(|(_, entry)| entry.clone()).collect());
+            assert_eq!(read(&document).0, expected, "{document}");
+        }
+    }
+
+    #[test]
     fn a_bad_entry_or_time_costs_only_itself() {
         let (readings, rejected) =
             read(&json!([7, {"ts": "soon", "values": {"a": 1}}, {"ts": 1, "values": {"ts": 2, "a": 2}}]));
-        assert_eq!(readings, [(None, json!({"a": 1})), (Some(1_000_000), json!({"a": 2}))]);
+        assert_eq!(readings, [(Some(1_000_000), json!({"a": 2})), (None, json!({"a": 1}))]);
         assert_eq!(rejected, ["7", "soon", "2"]);
     }
 
@@ -136,9 +154,9 @@ mod tests {
     fn a_key_ts_that_cannot_be_the_time_is_a_value() {
         let document = json!([{"ts": -1, "a": 1}, {"ts": "soon"}, {"ts": 1, "values": {"ts": 1, "a": 2}, "metadata": {}}]);
         let expected = vec![
+            (Some(1_000_000), json!({"a": 2})),
             (None, json!({"ts": -1, "a": 1})),
             (None, json!({"ts": "soon"})),
-            (Some(1_000_000), json!({"a": 2})),
         ];
         assert_eq!(read(&document), (expected, vec![]));
     }
