@@ -86,6 +86,25 @@ async fn a_wiped_first_node_rejoins_with_its_original_command_line() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_lone_node_that_started_with_data_only_reports_a_cluster_that_expects_its_address() {
+    let mut cluster = Cluster::start().await;
+    (1..=3).for_each(|id| cluster.kill(id));
+    cluster.wipe(1);
+    // Like a restored directory, it has data and belongs to no cluster.
+    cluster.try_restart_joining(1, "", None).unwrap();
+    cluster.node(1).sql("CREATE DATABASE d VGROUPS 1");
+    for starts in 1..=2 {
+        cluster.terminate(1);
+        cluster.try_restart_joining(1, "", Some(SECRET)).unwrap();
+        let refusal = cluster.try_restart(2, Some(SECRET)).unwrap_err();
+        assert!(refusal.contains("leave this node stopped"), "{refusal}");
+        cluster.node(1).await_log("another cluster expects its dnode 1");
+        cluster.node(1).sql(&format!("CREATE TABLE d.t{starts} (ts TIMESTAMP, v INT)"));
+        assert!(!cluster.node(1).data_dir().join("CONTESTED").exists());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn joining_needs_the_same_secret_on_both_sides() {
     let cluster = one_node().await;
     let standalone = Server::start();

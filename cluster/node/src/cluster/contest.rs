@@ -2,6 +2,7 @@
 //!
 //! Such a node has usually lost its disk, and started a new cluster while its peers were silent. Clients that know the
 //! address would take it for the old cluster. A node with peers goes on, because its cluster was built on purpose.
+//! So does one that started with data: it may be the restored or recovered successor of the cluster that calls it.
 
 use std::path::Path;
 use std::sync::Arc;

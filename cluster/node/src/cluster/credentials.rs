@@ -154,7 +154,8 @@ impl PeerGuard {
             let detail = format!("its data directory is of cluster {cluster}, not {}", self.cluster);
             return Err(Error::with(Code::ClusterMismatch, detail)
                 .hint("check --data-dir and --join; if the peer has lost its disk, keep this directory, and start this node \
-                 again once the peer has stopped; only a new node needs an empty data directory"));
+                 again once the peer has stopped; if the peer was restored or recovered, leave this node stopped; only a \
+                 new node needs an empty data directory"));
         }
         // Another node has taken over the address.
         if let Some(to) = claim.to.filter(|to| *to != self.id) {
@@ -180,7 +181,8 @@ impl PeerGuard {
             self.cluster
         );
         let hint = format!(
-            "to rejoin it, stop this node, move its data directory away and start it with --join {origin}; \
+            "if this node replaces that cluster, stop the peer; \
+             to rejoin it, stop this node, move its data directory away and start it with --join {origin}; \
              otherwise run DROP DNODE {dnode} FORCE in that cluster"
         );
         tracing::error!(error = %Error::text(Code::ClusterMismatch, detail), hint, "refusing a peer");

@@ -149,7 +149,8 @@ impl ClusterNode {
             let disk_watch = DiskWatch::new(disk);
             let disk = disk_watch.disk();
             let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
-            let identity = identify(&*disk, &data_dir, &connector, &endpoint, &zone, &join).await?;
+            let (identity, is_new_cluster) =
+                identify(&*disk, &data_dir, &connector, &endpoint, &zone, &join).await?;
             let links = Arc::new(Links::new(&identity, connector));
             let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), zone.clone(), join);
             // Before this node sends Raft messages: a copy of another node's directory is refused here.
@@ -241,7 +242,7 @@ impl ClusterNode {
                 let contested = await_contest(foreign_callers, &joins.peers.links, &vnodes);
                 tokio::select! {
                     error = dropped => drop(set_dropped.send_replace(Some(error))),
-                    error = contested => drop(set_dropped.send_replace(Some(error))),
+                    error = contested, if is_new_cluster => drop(set_dropped.send_replace(Some(error))),
                     () = until => {}
                 }
             });
@@ -348,8 +349,8 @@ impl ClusterNode {
         })
     }
 
-    /// Returns if the cluster has dropped this node or refuses its settings, or if this node is alone and another
-    /// cluster claims its address.
+    /// Returns if the cluster has dropped this node or refuses its settings, or if this node started empty, is alone,
+    /// and another cluster claims its address.
     #[inline(never)]
     pub fn dropped(&self) -> BoxFuture<'_, Error> {
         Box::pin(async move {
@@ -431,6 +432,7 @@ fn dispatcher(
 }
 
 /// The directory's identity. A directory without one joins the cluster, or starts one as its first node.
+/// Also returns whether it has just started one without any data.
 fn identify<'a>(
     disk: &'a dyn Disk,
     data_dir: &'a DataDir,
@@ -438,11 +440,11 @@ fn identify<'a>(
     endpoint: &'a str,
     zone: &'a str,
     join: &'a [String],
-) -> BoxFuture<'a, Result<Identity>> {
+) -> BoxFuture<'a, Result<(Identity, bool)>> {
     Box::pin(async move {
         if let Some(identity) = Identity::read(disk, &data_dir.identity())? {
             check_uncontested(disk, data_dir)?;
-            return Ok(identity);
+            return Ok((identity, false));
         }
         let has_data = data_dir.mnode().exists() || !data_dir.vnodes()?.is_empty();
         let identity = if join.is_empty() {
@@ -471,7 +473,7 @@ fn identify<'a>(
             endpoints.remove(&dnode);
             Identity { cluster, dnode, peers: endpoints }
         };
-        identity.write(disk, &data_dir.identity()).map(|()| identity)
+        identity.write(disk, &data_dir.identity()).map(|()| (identity, join.is_empty() && !has_data))
     })
 }
 
