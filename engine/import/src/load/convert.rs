@@ -61,11 +61,12 @@ impl<'a> Converter<'a> {
         Self { rules, children: ChildCache::new(&job.plan, thread), zone: job.args.zone() }
     }
 
-    /// The time, the tags and the other values of one row.
+    /// The time, the file's tags and the other values of one row.
     pub fn row(&mut self, block: &Block, index: usize) -> Result<Vec<Value>> {
         let (rules, row) = (&mut self.rules, block.row(index));
         let (job, mut values) = (rules.job, vec![Value::Timestamp(rules.time(block, index)?)]);
-        values.append(&mut rules.child(row)?.tags);
+        let tags = rules.child(row)?.tags;
+        values.extend(job.plan.given_tags(&tags).map(|(_, tag)| tag.clone()));
         for field in &job.plan.values {
             values.push(rules.value(row, field)?);
         }
