@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use mnode::Metadata;
-use model::{DnodeId, VgroupId};
+use model::backup::{RESTORED_VERSION_MIN, version_of_restore, version_without_day};
+use model::{DnodeId, Version, VgroupId};
 use raft::Role;
 use routing::{DnodeReport, ReplicaReport};
 
@@ -69,10 +70,37 @@ impl Topology {
     /// The records that some replica has committed and this one has not applied.
     pub fn lag(&self, replica: &ReplicaReport) -> u64 {
         let peers = self.reports.iter().filter_map(|node| find(node, replica.group));
-        peers.map(|peer| peer.committed.0.saturating_sub(replica.applied.0)).max().unwrap_or(0)
+        let committed = peers.map(|peer| peer.committed).max().unwrap_or_default();
+        distance(replica.applied, committed, self.metadata.origin_ns())
     }
+}
+
+/// The versions between `from` and `to`, without the jump of the last restore, which was at `restored_ns`.
+fn distance(from: Version, to: Version, restored_ns: i64) -> u64 {
+    let versions = to.0.saturating_sub(from.0);
+    if versions < RESTORED_VERSION_MIN.0 {
+        return versions;
+    }
+    let jump = version_without_day(version_of_restore(restored_ns));
+    version_without_day(to).saturating_sub(version_without_day(from) + jump).max(1)
 }
 
 fn find(node: &DnodeReport, group: u32) -> Option<&ReplicaReport> {
     node.replicas.get(node.replicas.binary_search_by_key(&group, |replica| replica.group).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::backup::version_after_restore;
+
+    use super::*;
+
+    #[test]
+    fn the_jump_of_a_restore_is_no_lag() {
+        let restored_ns = 1_800_000_000_000_000_000;
+        let first = version_after_restore(Version(100), restored_ns);
+        let end = Version(first.0 + 7);
+        let lags = [Version::ZERO, Version(90), first, end].map(|from| distance(from, end, restored_ns));
+        assert_eq!(lags, [107, 17, 7, 0]);
+    }
 }

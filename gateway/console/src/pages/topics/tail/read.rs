@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use engine::{TailStart, TopicBatch, TopicBlock, TopicRead};
+use model::backup::RESTORED_VERSION_MIN;
 use model::{Clock as _, Error, Result, TopicId, Version, VgroupId};
 
 use super::entry::{ENTRIES_MAX, Entries, READ_ENTRIES_MAX, View, entry_count};
@@ -75,7 +76,13 @@ async fn read(
             break (range.position, skip_ahead(range.position, range.end, BEHIND_VERSIONS_MAX));
         }
     };
-    let jumped_versions = next.0.saturating_sub(position.0);
+    let mut jumped_versions = next.0.saturating_sub(position.0);
+    if jumped_versions >= RESTORED_VERSION_MIN.0 {
+        // Only the vnode knows how far the versions have jumped at a restore.
+        let vnode = operator.engine.vnode(vgroup)?;
+        let behind = vnode.change_lag(position).await?;
+        jumped_versions = behind.saturating_sub(vnode.change_lag(next).await?);
+    }
     Ok((backlog, Found { entries: Entries::default(), next, jumped_versions, has_gap }))
 }
 
