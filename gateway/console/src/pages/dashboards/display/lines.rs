@@ -95,7 +95,8 @@ impl Display for Lines<'_> {
     }
 
     fn finish(self: Box<Self>) -> Option<Markup> {
-        let Self { setting: Setting { panel, shape, period, zone, .. }, roles, lines, census, .. } = *self;
+        let Self { setting, roles, lines, census, .. } = *self;
+        let Setting { panel, shape, period, zone, .. } = setting;
         let names = roles.shown(&Vec::from_iter(lines.keys().map(String::as_str)));
         let series =
             Vec::from_iter(lines.into_values().zip(names).map(|(Line { readings, is_float }, name)| {
@@ -114,6 +115,9 @@ impl Display for Lines<'_> {
             true => (period.first_ms, period.end_ms),
             false => (earliest.min(period.first_ms), times().fold(period.end_ms, i64::max)),
         });
+        // With rows in the range, an earlier point is not drawn.
+        let partial =
+            setting.partial_note("The first point", (shape.has_windows && !shows_rows).then_some(earliest));
         let guides = panel.thresholds.guides();
         let chart = Chart {
             guides: &guides,
@@ -126,6 +130,7 @@ impl Display for Lines<'_> {
         };
         Some(html! {
             (chart)
+            (partial)
             @if let Some(note) = census.note(series.len(), 1) {
                 p.panel-note.warning { (note) " Choose a tag value, or group by a tag." }
             }

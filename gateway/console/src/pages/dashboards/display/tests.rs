@@ -140,6 +140,15 @@ fn bars_over_time_say_what_they_leave_out_in_any_order_of_the_rows() {
 }
 
 #[test]
+fn a_chart_that_draws_a_window_from_before_the_range_calls_it_partial() {
+    let shape = Shape { has_windows: true, ..Shape::default() };
+    let rows = [PERIOD.first_ms - 1, 50_000].map(|ms| (ms, String::new(), Some(1.0)));
+    let has_note =
+        |count: usize| show(Kind::Chart, &[0, 2], &shape, &rows[..count]).unwrap().contains("only part");
+    assert_eq!([1, 2].map(has_note), [true, false]);
+}
+
+#[test]
 fn a_first_bar_that_begins_before_the_range_is_called_partial() {
     for (first_ms, is_partial) in [(PERIOD.first_ms - 1, true), (PERIOD.first_ms, false)] {
         let rows = [50_000, first_ms].map(|ms| (ms, String::new(), Some(1.0)));
