@@ -8,7 +8,7 @@ use metrics::gauge;
 use model::executor::{EventKind, Phase};
 use model::source::Inbound;
 use model::source_pack::SessionCall;
-use model::{Error, Result};
+use model::{Code, Error, Result};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
@@ -30,17 +30,19 @@ struct SourceOwner {
     server: Handle,
 }
 
-/// Repeats a [`SessionCall`] until it succeeds, and returns its reply. Returns `false` if a stop comes first.
-async fn call_session(lifecycle: Lifecycle, name: String, has_subscribed: bool) -> bool {
+/// Makes a [`SessionCall`], and returns its reply.
+async fn call_session(lifecycle: Lifecycle, name: String, has_subscribed: bool) -> Result<bool> {
     let call = SessionCall { source: lifecycle.integration.id, name, has_subscribed };
-    loop {
-        match timeout(CALL_TIMEOUT, lifecycle.context.host.source_session(call.clone())).await {
-            Ok(Ok(is_known)) => return is_known,
-            Ok(Err(error)) => tracing::debug!(%error, "the call about an MQTT session has failed"),
-            Err(_) => {}
-        }
+    let answered = timeout(CALL_TIMEOUT, lifecycle.context.host.source_session(call)).await;
+    answered.unwrap_or_else(|_| Err(Error::text(Code::Unreachable, "the server does not answer")))
+}
+
+/// Tells the server of a session, until that succeeds or the source stops.
+async fn store_session(lifecycle: Lifecycle, name: String) {
+    while let Err(error) = call_session(lifecycle.clone(), name.clone(), true).await {
+        tracing::debug!(%error, "cannot store an MQTT session yet");
         if timeout(CALL_PAUSE, lifecycle.stop.requested()).await.is_ok() {
-            return false;
+            break;
         }
     }
 }
@@ -126,18 +128,19 @@ impl Owner for SourceOwner {
 
     fn note_session(&self, name: &str, is_held: bool) -> bool {
         if is_held {
-            self.server.spawn(call_session(self.lifecycle.clone(), name.to_owned(), true));
+            self.server.spawn(store_session(self.lifecycle.clone(), name.to_owned()));
         }
         let key = self.session_key(name);
         let mut sessions = self.lifecycle.context.mqtt_sessions.lock();
         if is_held { !sessions.insert(key) } else { sessions.remove(&key) }
     }
 
-    async fn recall_session(&self, name: &str) {
+    async fn recall_session(&self, name: &str) -> Result<()> {
         let ask = call_session(self.lifecycle.clone(), name.to_owned(), false);
-        if matches!(on_workers(&self.server, ask).await, Ok(true)) {
+        if on_workers(&self.server, ask).await?? {
             self.lifecycle.context.mqtt_sessions.lock().insert(self.session_key(name));
         }
+        Ok(())
     }
 }
 

@@ -51,8 +51,8 @@ pub(crate) trait Owner: Send + Sync {
     /// Notes whether the broker is known to hold the MQTT session `name`, and returns the previous note. The server is told of
     /// a held one.
     fn note_session(&self, name: &str, is_held: bool) -> bool;
-    /// Notes the session as held if the server has been told so, perhaps by another executor. Waits for the server.
-    async fn recall_session(&self, name: &str);
+    /// Notes the session as held if the server has been told so, perhaps by another executor.
+    async fn recall_session(&self, name: &str) -> Result<()>;
 }
 
 /// The messages of one attempt at a pack, by outcome.

@@ -79,7 +79,9 @@ impl Owner for Server {
         false
     }
 
-    async fn recall_session(&self, _: &str) {}
+    async fn recall_session(&self, _: &str) -> Result<()> {
+        Ok(())
+    }
 }
 
 #[async_trait]

@@ -22,6 +22,8 @@ use crate::stop::Stop;
 const TICK: Duration = Duration::from_millis(250);
 /// Leaves an executor that has lost its session to another the time to learn why.
 const RECONNECT_PAUSE_FIRST: Duration = Duration::from_secs(1);
+/// The pause before the server is asked about the session again.
+const RECALL_PAUSE: Duration = Duration::from_secs(1);
 /// Reading pauses while the broker leaves this many bytes of acknowledgements unread.
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 
@@ -69,10 +71,18 @@ impl Subscriber {
     }
 
     async fn stay_connected(&mut self) -> Result<()> {
-        tokio::select! {
-            biased;
-            () = self.reading.owner.recall_session(&self.session_name) => {}
-            () = self.stop.requested() => return Ok(()),
+        // A connection makes a new session, so the loss of the old one could not be told afterwards.
+        loop {
+            let recalled = tokio::select! {
+                biased;
+                recalled = self.reading.owner.recall_session(&self.session_name) => recalled,
+                () = self.stop.requested() => return Ok(()),
+            };
+            let Err(error) = recalled else { break };
+            self.outage.set(error.about("(while looking up the MQTT session)"));
+            if timeout(RECALL_PAUSE, self.stop.requested()).await.is_ok() {
+                return Ok(());
+            }
         }
         let period = self.source.reconnect_period.unwrap_or_default().max(RECONNECT_PAUSE_FIRST);
         let (mut pauses, mut pause) = (backoff(RECONNECT_PAUSE_FIRST..=period), Duration::ZERO);
