@@ -13,18 +13,28 @@ const ROWS_MAX: usize = 500;
 /// Each takes a query.
 const COLUMNS_MAX: usize = 4;
 
-/// Refuses the file if the column that differs is named like an identifier. Other text, such as a status, may be a
-/// correction, and gets a note.
+/// A column that is constant in the first rows, while a stored row with one of their times has another value.
+struct Difference {
+    name: String,
+    /// The file's value, as a literal.
+    own: String,
+    other: Value,
+    /// Whether the column names a device, and a reading differs too. Anything else may be a correction.
+    is_loss: bool,
+}
+
+/// Refuses a file that would replace the readings of another device. One that may be a correction gets a note.
 pub(super) fn check(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Result<Option<String>> {
-    let Some((name, own, other)) = difference(job, stored, target) else { return Ok(None) };
-    let is_identifier = names_device(&name);
+    let Some(Difference { name, own, other, is_loss }) = difference(job, stored, target) else {
+        return Ok(None);
+    };
     let (name, own, other) = (excerpt(&name), excerpt(&own), excerpt(&other.to_string()));
     let what = format!("replace stored rows with {name}={other}, because their times are the same");
     let remedy = format!(
         "if these are different devices, import all files into a new table with --tags {}",
         shell_word(&name)
     );
-    if !is_identifier {
+    if !is_loss {
         return Ok(Some(format!("lines with {name}={own} {what}; {remedy}")));
     }
     Err(Error::text(
@@ -34,14 +44,15 @@ pub(super) fn check(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Resul
     .hint(format!("{remedy}; --allow-repeats replaces the stored rows")))
 }
 
+/// Other identifiers, such as `run_id`, can change when a file is produced again.
 fn names_device(column: &str) -> bool {
-    const WORDS: &[&str] = &["device", "dev", "sensor", "host", "hostname", "site", "station"];
-    names::is_identifier(column) || WORDS.iter().any(|word| word.eq_ignore_ascii_case(column))
+    const WORDS: &[&str] = &["device", "dev", "sensor", "meter", "host", "site", "station"];
+    let name = column.to_ascii_lowercase().replace(['_', ' ', '-'], "");
+    WORDS.contains(&name.strip_suffix("id").or_else(|| name.strip_suffix("name")).unwrap_or(&name))
 }
 
-/// A text or an id that is constant in the first rows, while a stored row with one of their times has another: the
-/// column, the file's literal and the stored value. `None` also if the file or the table cannot be read.
-fn difference(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Option<(String, String, Value)> {
+/// Looks at text and ids. `None` also if the file or the table cannot be read.
+fn difference(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Option<Difference> {
     if !stored.tags.is_empty() || stored.key.is_some() || job.args.allow_repeats {
         return None;
     }
@@ -60,7 +71,21 @@ fn difference(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Option<(Str
         Some(Value::Timestamp(ticks)) => Some(ticks.to_string()),
         _ => None,
     }));
-    let times = format!("{} IN ({})", quote_name(&stored.columns.first()?.name), times.join(", "));
+    let time = quote_name(&stored.columns.first()?.name);
+    let times = format!("{time} IN ({})", times.join(", "));
+    // Compares one of the stored rows that meet `condition` with the line that replaces it.
+    let has_other_reading = |label: &str, condition: &str| {
+        let Some(Value::Timestamp(ticks)) = target.first_value(&time, condition) else { return false };
+        let line = rows.iter().rfind(|(_, row)| row.first() == Some(&Value::Timestamp(ticks)));
+        let Some((_, row)) = line else { return false };
+        let readings = job.plan.values.iter().zip(row.iter().skip(1)).filter(|(field, value)| {
+            field.column.name != label && field.column.data_type.is_numeric() && !value.is_null()
+        });
+        readings.take(COLUMNS_MAX).any(|(field, value)| {
+            let old = target.first_value(&quote_name(&field.column.name), &format!("{time} = {ticks}"));
+            old.is_some_and(|old| !old.is_null() && old != *value)
+        })
+    };
     let constants = fields.into_iter().filter_map(|(at, field)| {
         let value = rows.first()?.1.get(at + 1)?;
         let literal = match value {
@@ -72,7 +97,9 @@ fn difference(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Option<(Str
     });
     constants.take(COLUMNS_MAX).find_map(|(name, literal)| {
         let column = quote_name(name);
-        let other = target.first_value(&column, &format!("{times} AND {column} <> {literal}"))?;
-        Some((name.clone(), literal, other))
+        let condition = format!("{times} AND {column} <> {literal}");
+        let other = target.first_value(&column, &condition)?;
+        let is_loss = names_device(name) && has_other_reading(name.as_str(), condition.as_str());
+        Some(Difference { name: name.clone(), own: literal, other, is_loss })
     })
 }

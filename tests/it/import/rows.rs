@@ -22,14 +22,23 @@ fn overwritten_lines_are_counted_in_an_existing_table() {
 #[test]
 fn a_file_that_replaces_the_rows_of_another_device_is_refused_or_gets_a_note() {
     let f = Fixture::new();
-    for (column, data_type) in [("device", "VARCHAR(8)"), ("meter_id", "INT"), ("status", "VARCHAR(8)")] {
+    for (column, data_type, is_device) in [
+        ("device", "VARCHAR(8)", true),
+        ("meter_id", "INT", true),
+        ("run_id", "INT", false),
+        ("status", "VARCHAR(8)", false),
+    ] {
         let table = f.create(&format!("(ts TIMESTAMP, {column} {data_type}, v INT)"));
-        for (device, day, replaces) in [(1, 25, false), (1, 25, false), (2, 26, false), (2, 25, true)] {
-            let file =
-                format!("ts,{column},v\n2026-01-{day} 08:00,{device},1\n2026-01-{day} 09:00,{device},2\n");
+        // The same readings under another name, then other readings under the same name, then both.
+        for (device, day, v, replaces) in
+            [(1, 25, 1, false), (2, 26, 1, false), (3, 25, 1, true), (3, 25, 2, false), (2, 25, 3, true)]
+        {
+            let file = format!(
+                "ts,{column},v\n2026-01-{day} 08:00,{device},{v}\n2026-01-{day} 09:00,{device},{v}\n"
+            );
             let mut loaded = f.load_into(&table, file.clone(), &[]);
             assert_eq!(loaded.stderr.contains("replace stored rows"), replaces, "{}", loaded.stderr);
-            if replaces && column != "status" {
+            if is_device && v == 3 {
                 assert!(loaded.stderr.contains("would replace"), "{}", loaded.stderr);
                 loaded = f.load_into(&table, file, &["--allow-repeats"]);
             }

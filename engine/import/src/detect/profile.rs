@@ -45,8 +45,6 @@ pub struct ColumnProfile {
     pub null_words: u64,
     /// How many of `values` are a word for true or false.
     pub booleans: u64,
-    /// How many of `values` are `t`, and how many are `f`.
-    letters: [u64; 2],
     pub has_infinity: bool,
     /// How many of `values` are of each [`Kind`].
     kinds: [u64; Kind::COUNT],
@@ -132,7 +130,6 @@ impl ColumnProfile {
             values: 0,
             null_words: 0,
             booleans: 0,
-            letters: [0; 2],
             has_infinity: false,
             kinds: [0; Kind::COUNT],
             has_text_string: false,
@@ -215,7 +212,7 @@ impl ColumnProfile {
         for ((cell, count), other) in cells.into_iter().zip(counts).zip(&mut others) {
             let text = cell.bytes();
             if is_surely_text(text) || self.words.contains(text) {
-                self.count_booleans(text, count);
+                self.booleans += count * u64::from(boolean_word(text).is_some());
                 self.count_values(Kind::String, count, text.len());
             } else if !text.is_empty() {
                 *other = Some(cell);
@@ -273,17 +270,18 @@ impl ColumnProfile {
     #[inline(never)]
     fn take_words(&mut self, block: &Block, rows: &mut Range<usize>) {
         let kind = if self.has_text_string { Kind::String } else { Kind::Bare };
-        let (mut count, mut bytes_max) = (0, 0);
+        let (mut count, mut booleans, mut bytes_max) = (0, 0, 0);
         for (_, cell) in block.column(self.index, rows.clone()) {
             let text = cell.bytes();
             if cell.kind() != kind || !is_surely_text(text) {
                 break;
             }
             count += 1;
-            self.count_booleans(text, 1);
+            booleans += u64::from(boolean_word(text).is_some());
             bytes_max = bytes_max.max(text.len());
         }
         rows.start += count;
+        self.booleans += booleans;
         self.count_values(kind, count as u64, bytes_max);
     }
 
@@ -301,7 +299,7 @@ impl ColumnProfile {
             if !is_surely_text(text) {
                 return false;
             }
-            self.count_booleans(text, 1);
+            self.booleans += u64::from(boolean_word(text).is_some());
         } else if let Some(digits) = cell.digits() {
             if !(TimeStats::takes_digits(digits, text) && self.numbers.add_digits(cell, digits)) {
                 return false;
@@ -325,21 +323,6 @@ impl ColumnProfile {
         self.kinds[kind as usize] += 1;
     }
 
-    #[inline(always)]
-    fn count_booleans(&mut self, text: &[u8], count: u64) {
-        match text {
-            b"t" => self.letters[0] += count,
-            b"f" => self.letters[1] += count,
-            _ => self.booleans += count * u64::from(boolean_word(text).is_some()),
-        }
-    }
-
-    /// Whether the values are PostgreSQL's `t` and `f`. One of the letters alone may be a unit or a code.
-    pub fn has_boolean_letters(&self) -> bool {
-        let [trues, falses] = self.letters;
-        trues > 0 && falses > 0 && trues + falses == self.values
-    }
-
     /// How many of the values are of this kind.
     pub fn count(&self, kind: Kind) -> u64 {
         self.kinds[kind as usize]
@@ -358,7 +341,6 @@ impl ColumnProfile {
         self.values += other.values;
         self.null_words += other.null_words;
         self.booleans += other.booleans;
-        self.letters.iter_mut().zip(other.letters).for_each(|(own, other)| *own += other);
         self.has_infinity |= other.has_infinity;
         self.kinds.iter_mut().zip(other.kinds).for_each(|(own, other)| *own += other);
         self.has_text_string |= other.has_text_string;
@@ -388,7 +370,7 @@ impl ColumnProfile {
             return;
         }
         self.count_value(cell.kind);
-        self.count_booleans(text.as_bytes(), 1);
+        self.booleans += u64::from(boolean_word(text.as_bytes()).is_some());
         if self.first.is_none() {
             (self.first, self.is_first_trimmed) =
                 (Some(Example::new(line, text)), text.len() < cell.text.len());
@@ -407,7 +389,6 @@ impl ColumnProfile {
                     !is_formatted
                         && !is_number(text)
                         && boolean_word(text.as_bytes()).is_none()
-                        && !matches!(text, "t" | "f")
                         && TimeStats::ignores(text)
                 }),
             },

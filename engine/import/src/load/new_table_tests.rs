@@ -27,21 +27,14 @@ fn column(cells: &[&str]) -> String {
 
 #[test]
 fn true_and_false_are_booleans_in_any_spelling() {
-    for cells in [
-        ["true", "false", "true"],
-        ["True", " FALSE ", "\"tRue\""],
-        ["WAHR", "FALSCH", "WAHR"],
-        ["t", "f", "t"],
-    ] {
+    for cells in [["true", "false", "true"], ["True", " FALSE ", "\"tRue\""], ["WAHR", "FALSCH", "WAHR"]] {
         let rows = says(column(&[cells[0], cells[1], cells[2], "NA", ""]), "", "`v` BOOL");
         let values: Vec<_> = rows.iter().map(|row| row.rsplit(' ').next().unwrap()).collect();
         assert_eq!(values, ["true", "false", "true", "NULL", "NULL"]);
     }
     says("ts,on,v\n2026-01-01,True,1\n2026-01-01,False,2\n", "--tags on", "TAGS (`on` BOOL)");
     says(column(&["true", "false", "maybe"]), "", "v stored as text: true and false are");
-    for cells in [["on", "off", "on"], ["f", "f", "f"], ["t", "f", "m"]] {
-        says(column(&cells), "", "`v` VARCHAR");
-    }
+    says(column(&["on", "off"]), "", "`v` VARCHAR");
 }
 
 #[test]

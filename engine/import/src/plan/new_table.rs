@@ -104,8 +104,7 @@ fn column(readings: &Readings<'_>, source: usize, precision: Precision) -> Resul
 }
 
 fn is_boolean(stats: &ColumnProfile, is_tag: bool) -> bool {
-    let are_letters = !is_tag && stats.has_boolean_letters();
-    let is_all_words = (are_letters || stats.booleans == stats.values) && !stats.has_infinity;
+    let is_all_words = stats.booleans == stats.values && !stats.has_infinity;
     // As NULL, `unknown` and `NA` would be one device.
     is_all_words && stats.count(Kind::String) < stats.values && !(is_tag && stats.null_words > 0)
 }
