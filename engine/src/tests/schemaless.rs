@@ -152,6 +152,16 @@ async fn a_series_keeps_one_table_through_every_change_of_its_tags() {
 }
 
 #[tokio::test]
+async fn a_point_does_not_undo_set_tag_null() {
+    let db = Fixture::new().await;
+    db.lines("m,h=a,k=1 v=1i 1").await.unwrap();
+    let table = db.sql("SELECT tbname FROM m").await.remove(0);
+    db.sql(&format!("ALTER TABLE {table} SET TAG k = NULL")).await;
+    db.lines("m,k=1,h=a v=2i 1").await.unwrap();
+    assert_eq!(db.sql("SELECT v FROM m WHERE k IS NULL").await, ["2"]);
+}
+
+#[tokio::test]
 async fn a_point_sets_a_null_tag_unless_it_was_renamed() {
     let db = Fixture::new().await;
     db.lines("m,h=a,k=1 v=1i 1").await.unwrap();

@@ -104,6 +104,12 @@ impl TagSearch {
     }
 }
 
+/// Whether `tag` may have been dropped and added again. Ids count from 1 and are not reused, so a drop leaves a gap.
+fn follows_drop(stable: &StableInfo, tag: &ColumnDef) -> bool {
+    let all = stable.schema.columns.iter().chain(&stable.schema.tags);
+    all.filter(|other| other.id.0 <= tag.id.0).count() < usize::from(tag.id.0)
+}
+
 /// Tags that points have, and that are NULL in their table.
 #[derive(Debug)]
 pub struct MissingTags {
@@ -124,14 +130,16 @@ impl MissingTags {
 
     /// What `table` lacks of the `tags` of the series at `offset`.
     ///
-    /// A value that the table has in a tag that the series lacks was renamed, and only goes to `renamed`. With both names,
-    /// the table would no longer have the tags of the points that use the new one.
+    /// Two kinds of tags stay NULL, and only go to `unset`:
+    /// - A tag that named the table, and was not dropped since. SQL has set it to NULL, or has renamed it.
+    /// - A value that the table has in a tag that the series lacks. It was renamed, and with both names, the table would no
+    ///   longer have the tags of the points that use the new one.
     pub(super) fn of(
         stable: &StableInfo,
         table: &TableInfo,
         tags: &[(usize, Value)],
         offset: usize,
-        renamed: &mut Vec<PointError>,
+        unset: &mut Vec<PointError>,
     ) -> Option<Self> {
         let TableKind::Child { tags: stored, .. } = &table.kind else { return None };
         let is_given = |position: usize| tags.iter().any(|(given, _)| *given == position);
@@ -144,8 +152,14 @@ impl MissingTags {
                 let text = tag_text(value);
                 let note = RejectedValue::unset_tag(&table.name, &tag.name, &text);
                 let note = PointError::of_value(note, offset).in_table(&stable.name);
-                if stored.iter().enumerate().any(|(other, held)| !is_given(other) && tag_text(held) == text) {
-                    renamed.push(note);
+                let is_cleared = is_series_name(stable, &table.name) && !follows_drop(stable, tag);
+                if is_cleared
+                    || stored
+                        .iter()
+                        .enumerate()
+                        .any(|(other, held)| !is_given(other) && tag_text(held) == text)
+                {
+                    unset.push(note);
                 } else {
                     let missing = missing.get_or_insert_with(|| Self::none(table));
                     missing.values.insert(tag.name.clone(), value.clone());

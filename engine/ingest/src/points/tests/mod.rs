@@ -142,9 +142,7 @@ impl Database {
             written.lookups += found.len();
             found.into_iter().for_each(|(series, table)| chunk.resolve(series, table));
         }
-        written
-            .unset_tags
-            .extend(chunk.take_missing_tags().into_iter().flat_map(|missing| missing.values.into_keys()));
+        written.unset_tags.extend(chunk.take_notes().iter().map(|note| note.value().key.clone()));
         (written.points, written.chunks) = (written.points + chunk.empty_points(), written.chunks + 1);
         let plan = chunk.into_plan()?;
         rejections.merge(plan.rejections, usize::MAX);
