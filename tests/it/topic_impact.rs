@@ -80,6 +80,26 @@ async fn renaming_or_dropping_a_tag_names_the_mappings_that_write_it() {
     assert_has(&result.summary().unwrap().note, "the tag bay: 2 not visible to you;");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn renaming_or_dropping_a_tag_names_the_sources_that_write_it() {
+    let server = start();
+    // The sources are disabled, so they connect to nothing.
+    for (name, stable, tag) in [("src", "t", "bay"), ("other_tag", "t", "site"), ("other_table", "u", "bay")]
+    {
+        server.sql(&format!(
+            "CREATE SOURCE {name} TYPE KAFKA DISABLED WITH ('bootstrapServers' = '127.0.0.1:1', 'topics' = 't') \
+             INTO d.{stable} TABLE 's_$[id]' TAGS ({tag} = '$[id]') COLUMNS (*)"
+        ));
+    }
+    let renamed = notes(&server, "ALTER STABLE d.t RENAME TAG bay dock");
+    assert_has(&renamed, "sources still write the tag bay: src;");
+    assert!(!renamed.contains("mappings"), "{renamed}");
+    assert!(!notes(&server, "ALTER STABLE d.t RENAME TAG dock bay").contains("sources"));
+    let ann = ann(&server).await;
+    let result = ann.sql("ALTER STABLE d.t DROP TAG bay").await.unwrap();
+    assert_has(&result.summary().unwrap().note, "sources still write the tag bay: 1 not visible to you;");
+}
+
 #[test]
 fn a_refusal_names_every_topic_in_the_way() {
     let server = start();

@@ -1,4 +1,4 @@
-//! The note that names the mappings which still write a tag that a statement renames or drops.
+//! The notes that name the mappings and sources which still write a tag that a statement renames or drops.
 
 use query::ast::{AlterTable, Statement};
 
@@ -6,7 +6,8 @@ use crate::engine::Engine;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
-    /// `None` if no Kafka or MQTT mapping writes the tag. Only super users may list mappings, so others get their number.
+    /// One line for the Kafka and MQTT mappings that write the tag, and one for the sources. `None` if there are none.
+    /// Only super users see the names of mappings and of other users' sources. Others get their number.
     pub(super) fn mapping_note(
         &self,
         session: &Session,
@@ -34,14 +35,49 @@ impl Engine {
                 names.push(format!("{} (MQTT)", mapping.name));
             }
         }
-        if names.is_empty() {
-            return None;
+        let user: &str = &session.user;
+        let is_super = metadata.privileges(user).is_super();
+        let (mut visible_sources, mut hidden_sources) = (Vec::new(), 0);
+        for source in metadata.integrations() {
+            let Some(inbound) = &source.inbound else { continue };
+            let Some(mapping) = &inbound.mapping else { continue };
+            if !writes_tag(&inbound.database, &mapping.stable, &mapping.tags) {
+                continue;
+            }
+            if is_super || source.owner == user {
+                visible_sources.push(source.name.clone());
+            } else {
+                hidden_sources += 1;
+            }
         }
-        let is_super = metadata.privileges(&session.user).is_super();
-        let named = if is_super { names.join(", ") } else { format!("{} not visible to you", names.len()) };
-        Some(format!(
-            "mappings still write the tag {tag}: {named}; they will add a new tag of that name for new child tables, \
-             which existing topics do not read; have a super user drop these mappings and create them with the current tags"
-        ))
+        let mappings = if is_super { list(names, 0) } else { list(Vec::new(), names.len()) };
+        let line = |kind: &str, named: Option<String>, remedy: &str| {
+            named.map(|named| format!(
+                "{kind} still write the tag {tag}: {named}; they will add a new tag of that name for new child tables, \
+                 which existing topics do not read; {remedy}"
+            ))
+        };
+        let lines = [
+            line(
+                "mappings",
+                mappings,
+                "have a super user drop these mappings and create them with the current tags",
+            ),
+            line(
+                "sources",
+                list(visible_sources, hidden_sources),
+                "give them the current tags with ALTER SOURCE name INTO ..",
+            ),
+        ];
+        let lines = Vec::from_iter(lines.into_iter().flatten());
+        (!lines.is_empty()).then(|| lines.join("\n"))
     }
+}
+
+/// The visible names and the number of hidden ones. `None` if there are neither.
+fn list(mut names: Vec<String>, hidden: usize) -> Option<String> {
+    if hidden > 0 {
+        names.push(format!("{hidden} not visible to you"));
+    }
+    (!names.is_empty()).then(|| names.join(", "))
 }
