@@ -200,7 +200,10 @@ fn warn_if_unknown(old: &ClusterSecret, new: &ClusterSecret) {
     if !accepted.contains(&Some(new.executor_password())) {
         let hint =
             "check that cluster_secret_file is complete, and see docs/cluster.md for the steps of a change";
-        tracing::warn!(hint, "the new cluster secret was not the second one, so other nodes may refuse it");
+        tracing::warn!(
+            hint,
+            "the new cluster secret was not set as the second secret first, so other nodes may refuse it"
+        );
     }
 }
 

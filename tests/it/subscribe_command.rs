@@ -190,8 +190,7 @@ fn a_write_that_was_cut_is_not_committed() {
         let said = stderr(&first);
         assert_eq!(
             said,
-            "--limit printed 2 of the 5 rows of the last write, so it is not committed; the group gets past it \
-             only with a limit of at least 5\n"
+            "--limit printed 2 of the 5 rows of the last write, so it is not committed; the group receives the same rows again until you use a limit of at least 5\n"
         );
         let rest = server.run("subscribe", &["t", "-g", group, "--timeout", "1s"]);
         assert_eq!(numbers(&rest), (2..9).collect::<Vec<_>>(), "{commit}");

@@ -165,7 +165,7 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
     if !twins.is_empty() {
         let pairs = list(twins.iter().map(|(new, stored)| format!("{new} beside {stored}")), ", ");
         notes.push(format!(
-            "new children with the tags of an existing one: {pairs}; to write to that one, give its name \
+            "new child tables have the same tags as an existing one: {pairs}; to write to that one, give its name \
              with --name or in a column tbname"
         ));
     }
@@ -181,8 +181,8 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
     }
     if error.as_ref().is_some_and(|error| error.code() == Code::OtherStable) {
         notes.push(
-            "the name of a child is taken in this database: import into another one, or give the children \
-             other names, for an export with --tags and --name 'copy_{tbname}'"
+            "a child table's name is taken by another super table's child: import into another database, \
+             or choose other names; for an exported file, use --tags and --name 'copy_{tbname}'"
                 .into(),
         );
     }

@@ -279,7 +279,7 @@ impl Drop for HolderWatch {
 
 fn evicted(bytes: usize, limit_bytes: usize) -> Error {
     let text = format!(
-        "the memory for clients is full, and this one is too slow: held_bytes={bytes} limit_bytes={limit_bytes}"
+        "the memory for clients is full, and this client is too slow: held_bytes={bytes} limit_bytes={limit_bytes}"
     );
     Error::text(Code::Overloaded, text).hint("send and read without pauses, or raise memory_bytes")
 }

@@ -151,7 +151,7 @@ impl Reader {
             };
             if let Some(word) = query.zip(name).and_then(|(query, name)| query.word_compared_with(name)) {
                 let text =
-                    format!("it compares {} with {}, which is no number", column.name, quote_text(&word));
+                    format!("it compares {} with {}, which is not a number", column.name, quote_text(&word));
                 return Err(Error::text(Code::InvalidOperation, text));
             }
         }

@@ -67,7 +67,7 @@ async fn a_rollback_restores_tags_exactly() {
     fixture.sql("INSERT INTO e USING g TAGS (52.123456789) VALUES ('2024-01-01', 1)").await;
     run(&fixture, &mut block, "DROP TABLE c, e; SELECT 1").await.unwrap();
     let warnings = fixture.engine.roll_back_block(&fixture.root, block).await;
-    assert!(warnings.concat().contains("DELETE from its super table did not reach c"), "{warnings:?}");
+    assert!(warnings.concat().contains("ran on the super table while c was dropped"), "{warnings:?}");
     assert_eq!(fixture.sql("SELECT v FROM j WHERE k->'a' = 'b'").await, ["1"]);
     assert_eq!(fixture.sql("SELECT lat FROM g").await, ["52.123456789"]);
 }

@@ -78,7 +78,7 @@ async fn a_topic_that_compares_the_column_with_a_word_blocks_the_change() {
     ] {
         f.sql(&format!("CREATE TOPIC words AS SELECT {query}")).await;
         let error = f.try_sql(&f.root, REMEDY).await.unwrap_err();
-        assert!(error.message().contains("which is no number"), "{query}: {error}");
+        assert!(error.message().contains("which is not a number"), "{query}: {error}");
         f.sql("DROP TOPIC words").await;
     }
     f.sql("CREATE TOPIC numbers AS SELECT t FROM m WHERE t > '9.5' AND id <> 'x'").await;

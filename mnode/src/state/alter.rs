@@ -89,7 +89,7 @@ pub(super) fn altered(schema: &TableSchema, change: &StableChange) -> Result<Tab
         StableChange::ModifyTag { name, data_type } => {
             let (_, tag) = tag_at(schema, name)?;
             if !tag.data_type.widens_to(*data_type) {
-                let hint = "a tag can only get a greater length: add a tag of the other type";
+                let hint = "only the length of a tag can be increased: add a tag of the other type";
                 return Err(Error::of(Code::AlterLength).hint(hint));
             }
             next.replace(ColumnDef { data_type: *data_type, ..tag.clone() }, true);

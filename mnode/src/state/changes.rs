@@ -87,7 +87,9 @@ impl MnodeState {
         let problem = match self.changes.recent.iter().rfind(|change| change.random == id.random) {
             Some(change) if change.is_applied => return Ok(Some(*change)),
             Some(change) if id.attempt <= change.attempt => "the change was refused or rolled back",
-            None if id.after < self.changes.forgotten => "the change is too old to be recognized",
+            None if id.after < self.changes.forgotten => {
+                "the change is too old to tell whether it was applied"
+            }
             _ => return Ok(None),
         };
         Err(Error::with(Code::OutcomeUnknown, format_args!("mnode: {problem}")))

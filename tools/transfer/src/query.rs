@@ -24,7 +24,7 @@ pub(crate) async fn use_server_zone(connection: &Connection) -> Result<String> {
 pub(crate) fn default_policy(definition: &str) -> Result<String> {
     match sql::parser::parse(definition)? {
         Statement::CreateDatabase { options, .. } => Ok(options.default_policy_name().to_owned()),
-        _ => Err(Error::internal("the definition of a database is another statement")),
+        _ => Err(Error::internal("the definition of a database is not a CREATE DATABASE statement")),
     }
 }
 

@@ -443,8 +443,10 @@ impl Run {
         if was_retired || replica.state.read().sealed_at().is_none() {
             return Ok(());
         }
-        let text =
-            format!("vgroup={} is being split, and its children may still need objects", replica.vgroup);
+        let text = format!(
+            "vgroup={} is being split, and the new vgroups may still need its objects in the cold store",
+            replica.vgroup
+        );
         Err(Error::text(Code::VgroupSplit, text)
             .hint("keep the bucket, and run the statement again after the split"))
     }

@@ -246,7 +246,7 @@ fn refuse_hidden_targets(imported: &[Chain], own: &RuleCatalog, all: &RuleCatalo
         let mut stubs =
             nodes.filter_map(|node| node.pointer("/configuration/unresolvedRuleChainId")?.as_str());
         if let Some(id) = stubs.find(|id| id.parse::<Uuid>().is_ok_and(|id| hidden.contains(&id))) {
-            let text = format!("rule chain {} enters id={id}, which is none of your chains", chain.name);
+            let text = format!("rule chain {} enters id={id}, which is not a chain that you own", chain.name);
             return Err(
                 Error::text(Code::RuleNotExist, text).hint("import a copy of that chain as the same user")
             );

@@ -82,8 +82,8 @@ impl<'a> Job<'a> {
     /// Says how a repeated hour that is sorted by local time is read.
     pub fn pairs_note(&self) -> Option<&'static str> {
         (self.hours.has_pairs() && self.args.repeated_hour.is_none()).then_some(
-            "the hour that a clock change repeats has each time twice: both are read in the order of the file's \
-             times; --repeated-hour first or second says which one the upper line is",
+            "the hour that a clock change repeats has each time twice: both are read in the order of the file's times; \
+             to choose, give --repeated-hour first if the line that comes first is in summer time, or else second",
         )
     }
 

@@ -90,7 +90,7 @@ fn the_old_excel_format_is_read_and_markup_is_named() {
     // The second sheet starts at B2, and has a merged cell.
     let file = include_bytes!("two_rows.xls.gz");
     assert_eq!(rows(file, "", "written=2"), ["08:00 Süd|1.5|true", "09:00 Süd|2.0|false"]);
-    says(b"\xd0\xcf\x11\xe0 cut off", "", "no readable Excel workbook (xls)");
+    says(b"\xd0\xcf\x11\xe0 cut off", "", "not a readable Excel workbook (xls)");
     says(dated("<HTML><table>\n<tr><td>{8}</td></tr>\n"), "", "is HTML or XML");
 }
 

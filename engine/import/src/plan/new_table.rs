@@ -129,7 +129,7 @@ pub fn notes(detected: &Detected, plan: &Plan) -> Vec<String> {
         })
     };
     let numbers =
-        note("the numbers are in quotes, and may be identifiers or are among other values", |stats| {
+        note("the numbers are in quotes, and either look like identifiers or are mixed with text", |stats| {
             stats.count(Kind::String) == stats.values && stats.is_majority(stats.numbers.count(None))
         });
     let booleans =

@@ -121,7 +121,7 @@ fn open(source: &Source) -> Result<Workbook> {
 
 fn unreadable_xls(name: &str, cause: &str) -> Error {
     let text =
-        format!("file={name} has a password, or is no readable Excel workbook (xls): {}", excerpt(cause));
+        format!("file={name} has a password, or is not a readable Excel workbook (xls): {}", excerpt(cause));
     Error::text(Code::CsvCell, text).hint("save it as xlsx without a password, or as CSV")
 }
 

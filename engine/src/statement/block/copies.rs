@@ -121,7 +121,7 @@ impl Engine {
             warnings.push(format!("table {} was restored from a copy, as a new table", object.name));
             if original.is_child {
                 warnings.push(format!(
-                    "a DELETE from its super table did not reach {} while it was dropped: if one has run, repeat it",
+                    "if a DELETE ran on the super table while {} was dropped, repeat it: it did not delete this table's rows",
                     object.name
                 ));
             }

@@ -185,7 +185,7 @@ impl Select {
         let keys: Vec<_> =
             keys.filter(|(_, key)| call_of(key, &[GAPFILL]).is_none()).map(|(key, _)| key).collect();
         if rest.iter().flat_map(Expr::column_refs).any(|column| !keys.contains(column)) {
-            let what = format!("an aggregate or the bucket as a neighbour in {name}");
+            let what = format!("an aggregate or the time bucket in the prev or next argument of {name}");
             return Err(misplaced(
                 &what,
                 "use a constant, or a subquery that refers to the other keys of GROUP BY",

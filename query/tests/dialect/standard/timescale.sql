@@ -145,7 +145,7 @@ error FillNotAllowed: locf(avg(v))
 
 SELECT time_bucket_gapfill(1, k, 0, 9), locf(max(v), min(v)) FROM u GROUP BY 1
 ----
-error FillNotAllowed: as a neighbour
+error FillNotAllowed: in the prev or next argument
 
 SELECT time_bucket_gapfill(1, k, 0, 9), interpolate(max(s)) FROM t GROUP BY 1
 ----

@@ -44,7 +44,8 @@ pub(super) async fn create(repository: &Repository, args: &BackupArgs) -> Result
     } else {
         let text = format!("the backup lacks {}", counted(missing.len(), "vgroup"));
         Err(Error::text(Code::Damaged, text)
-            .hint("it has everything else; bring them back or give them up, and take another backup"))
+            .hint("it has everything else; bring the missing vgroups online or drop them with DROP VGROUP id UNSAFE, \
+                 and take another backup"))
     };
     match created.lock_error {
         // Credentials that may only add objects are enough for a backup, but not for pruning.

@@ -32,7 +32,7 @@ impl Cut {
     pub(super) fn note(&self, unit: &str, limit: u64) -> Option<String> {
         let Self { shown, rows, .. } = *self;
         let remedy = if rows > limit {
-            format!("; the group gets past it only with a limit of at least {rows}")
+            format!("; the group receives the same rows again until you use a limit of at least {rows}")
         } else {
             String::new()
         };

@@ -91,7 +91,7 @@ impl Sheet {
                 self.cells.long_numbers,
                 "numbers of more than 15 digits are text, which a spreadsheet does not round",
             ),
-            (self.cells.cut_times, "times were cut to milliseconds, which CSV and Parquet avoid"),
+            (self.cells.cut_times, "times were cut to milliseconds (CSV and Parquet keep all digits)"),
             (
                 self.cells.repeated_times,
                 "local times occur twice because the clocks go back, which --tz UTC avoids",

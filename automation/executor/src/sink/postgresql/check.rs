@@ -43,7 +43,7 @@ pub(super) async fn columns(
             .hint(format!("run GRANT USAGE ON SEQUENCE {sequence}")));
         } else if is_required && !mapped.is_empty() {
             warnings.push(format!(
-                "column {name} of {table} needs a value, which only a trigger can now give it"
+                "column {name} of {table} needs a value, but the integration does not write it, so inserts fail unless a trigger sets it"
             ));
         }
     }

@@ -65,7 +65,8 @@ async fn confirm_everywhere(client: &ClusterVnode, database: DatabaseId, replica
     let metadata = peers.metadata();
     let placement = metadata.placement(vgroup).ok_or_else(|| no_vgroup(vgroup))?;
     if placement.target.is_some() || placement.replicas != replicas {
-        let text = format!("a replica has been moving, and may need the cold store: vgroup={vgroup}");
+        let text =
+            format!("a replica is moving or has just moved, and may need the cold store: vgroup={vgroup}");
         return Err(
             Error::text(Code::Conflict, text).hint("run the statement again once SHOW TRANSACTIONS is empty")
         );

@@ -68,8 +68,7 @@ impl StoreAddress {
     /// # Errors
     /// [`Code::InvalidConfig`]. It does not repeat the values, because a wrong one may hold a password.
     pub fn parse(url: &str, endpoint: &str) -> Result<Self> {
-        const URL_HINT: &str = "write s3://BUCKET/PREFIX or the absolute path of a directory; credentials \
-                                belong into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+        const URL_HINT: &str = "write s3://BUCKET/PREFIX or the absolute path of a directory; put credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
         let invalid = |key: &str, problem: &str, hint: &str| {
             Error::with(Code::InvalidConfig, format_args!("tiering.{key}: {problem}")).hint(hint)
         };

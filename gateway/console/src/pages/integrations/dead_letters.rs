@@ -61,7 +61,9 @@ pub(super) async fn retry(operator: Operator, form: Form) -> Reply {
 async fn list(operator: &Operator, stored: &Stored, total: u64) -> Result<Markup> {
     if total == 0 {
         let next_step = match stored.direction {
-            Direction::Sink => "A message appears here once it is given up. Set its retries under Edit.",
+            Direction::Sink => {
+                "A message appears here when its last retry has failed. Set its retries under Edit."
+            }
             Direction::Source => "A message that gives no row appears here.",
         };
         return Ok(ui::empty("No dead letters", next_step));

@@ -135,7 +135,7 @@ pub(super) fn bar(kept: &Kept, path: &str, controls: &Markup) -> Markup {
                 @match cut {
                     Cut::Bytes(limit) => { "the console keeps at most " (format::bytes(*limit)) " of a result" }
                     Cut::Rows(limit) => { "the console keeps at most " (rows_text(*limit as u64)) }
-                    Cut::NoRoom => "other results that are in use fill the console's limit",
+                    Cut::NoRoom => "other open results use all of the console's memory for results",
                     Cut::Disk(cause) => { "the server cannot write to its TMPDIR: " (cause) }
                 }
                 ". Narrow the query or aggregate its rows."

@@ -145,7 +145,8 @@ impl Parser<'_> {
         }
         let skips_rows = matches!(&trigger.window, Window::Count { columns, .. } if !columns.is_empty());
         if skips_rows || options.filter.is_some() {
-            let construct = format!("a query on {table}, which has rows that the trigger leaves out");
+            let construct =
+                format!("a query on {table}, which would also read the rows that the trigger filters out");
             return Err(self.unsupported_at(construct, from).hint(READ_TROWS));
         }
         let at = self.peek();

@@ -153,8 +153,11 @@ fn what_has_no_translation_is_refused_at_its_place() {
         (from(MINUTES, &format!("m ^{range} AND v IS NULL")), "rows other than"),
         (from(MINUTES, "m ^WHERE ts >= _twstart AND ts <= _twend"), "<= _twend"),
         (from("SESSION(ts, 1s) FROM m", &format!("m ^{range}")), "rows other than"),
-        (from("COUNT_WINDOW(2, v) FROM m", &format!("^m {range}")), "leaves out"),
-        (from(&format!("{MINUTES} STREAM_OPTIONS(PRE_FILTER(v > 0))"), &format!("^m {range}")), "leaves out"),
+        (from("COUNT_WINDOW(2, v) FROM m", &format!("^m {range}")), "filters out"),
+        (
+            from(&format!("{MINUTES} STREAM_OPTIONS(PRE_FILTER(v > 0))"), &format!("^m {range}")),
+            "filters out",
+        ),
         (from(&format!("{MINUTES} PARTITION BY g"), &format!("^m {range}")), "of the partition"),
     ] {
         let marked = format!("CREATE STREAM s {rest}");

@@ -73,8 +73,8 @@ impl Comparison {
             self.expired.note("values that were read, and have since expired or been deleted in InfluxDB"),
             self.extra.note("values in Tidemark that are not from this copy, and could hide missing ones"),
             self.named.note(
-                "points that count twice if they were copied too, because Tidemark got them under the name of the \
-                 default policy before it had that name (in SQL, they have it in _rp)",
+                "points that count twice if they were copied too, because they were written with a retention policy name \
+                 that later became the default (in SQL, the tag _rp has that name)",
             ),
             self.newer.note("newer values that InfluxDB got during the copy, and that need another run"),
         ];
@@ -124,7 +124,7 @@ impl Comparison {
             self.extra.add(target - copied.written, place);
         // The counts still agree if the writers send to both servers.
         } else if source != target + copied.skipped {
-            let hint = "if points were written meanwhile, repoint their writers and run the command again";
+            let hint = "if points were written meanwhile, make their writers send to Tidemark, and run the command again";
             self.mismatches.push(mismatch("InfluxDB has more values than were read").hint(hint));
         }
     }
@@ -177,7 +177,7 @@ impl Stored {
 }
 
 fn count_of(value: &Value) -> Result<u64> {
-    let Value::Int(value) = value else { return Err(Error::internal("a count is no integer")) };
+    let Value::Int(value) = value else { return Err(Error::internal("a count is not an integer")) };
     u64::try_from(*value).map_err(Error::internal)
 }
 

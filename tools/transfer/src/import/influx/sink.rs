@@ -240,7 +240,7 @@ fn misfit(noun: &str, column: &ColumnDef, value: &Value) -> Error {
     let (name, value) = (excerpt(&column.name), excerpt(&spelling(value)));
     let error = Error::with(Code::CsvCell, format!("{noun}={name} type={} value={value}", column.data_type));
     error.hint(if column.data_type.has_length() {
-        "no longer text can be stored; --on-error skip leaves such points out"
+        "the text exceeds the maximum length; --on-error skip leaves such points out"
     } else {
         "give it a type that holds the value, such as VARCHAR, or pass --on-error skip"
     })

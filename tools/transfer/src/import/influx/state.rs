@@ -128,7 +128,7 @@ fn name_of(part: &Part) -> PartName {
 fn load(path: &Path, header: &str) -> io::Result<(File, BTreeMap<PartName, Copied>)> {
     let mut file = OpenOptions::new().read(true).append(true).create(true).open(path)?;
     if !file.metadata()?.is_file() {
-        return Err(io::Error::other("it is no regular file"));
+        return Err(io::Error::other("it is not a regular file"));
     }
     if matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock)) {
         return Err(io::Error::other("another copy is using it"));

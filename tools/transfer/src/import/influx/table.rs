@@ -57,7 +57,7 @@ impl Table {
         };
         let target = writer.target();
         if !target.is_super() || target.key_column().is_some() {
-            let text = "a table has this name, and is no super table or has a composite key";
+            let text = "a table with this name exists, but is not a super table or has a composite key";
             return Err(Error::text(Code::InvalidParameters, text).hint("drop it, or choose another --into"));
         }
         let named = |column: &Column| (column.name.clone(), column.data_type);

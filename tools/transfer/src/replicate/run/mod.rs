@@ -221,7 +221,7 @@ impl Replication {
             self.progressed_at = Instant::now();
         } else if self.progressed_at.elapsed() >= BARRIER_TIMEOUT {
             if self.are_others_at_end().await {
-                let text = "only some vgroups deliver a change of a super table";
+                let text = "a change of a super table arrived from only some of the source's vgroups";
                 let hint = format!("if this repeats, {}", self.source.rebuild_hint(&self.consumer));
                 return Err(Error::text(Code::OffsetOutOfRange, text).hint(hint));
             }
