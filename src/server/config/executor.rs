@@ -62,7 +62,7 @@ pub(super) fn from_environment(lookup: &impl Fn(&str) -> Option<String>) -> Resu
         let value = match default {
             Value::Boolean(_) => super::layer::boolean(lookup, &name)?.map(Value::Boolean),
             Value::Integer(_) => {
-                super::layer::number(lookup, &name, "the unit of this setting, in digits only")?
+                super::layer::number(lookup, &name, "digits only, without a unit or separators")?
                     .map(Value::Integer)
             }
             _ => lookup(&name).map(Value::String),
