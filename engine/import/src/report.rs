@@ -181,7 +181,7 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
     }
     if error.as_ref().is_some_and(|error| error.code() == Code::OtherStable) {
         notes.push(
-            "a child table's name is taken by another super table's child: import into another database, \
+            "a child table's name is already used in this database: import into another database, \
              or choose other names; for an exported file, use --tags and --name 'copy_{tbname}'"
                 .into(),
         );
