@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use model::{Code, DnodeId, Error, Result, VgroupId};
+use tokio::time::Instant;
 use vnode::Vnode;
 
 use crate::cluster::peers::{LEADER_TIMEOUT, Peers};
@@ -31,6 +32,28 @@ pub(super) fn is_leader_lost(error: &Error) -> bool {
             // A replica that has moved away is discarded like one of a dropped database.
             | Code::DatabaseDropping
     )
+}
+
+/// Decides whether a failed read is repeated on the next leader.
+#[derive(Default)]
+pub(super) struct ReadRetries {
+    first_failure: Option<Instant>,
+}
+
+impl ReadRetries {
+    /// Returns when the next attempt is due. The first retry has no pause.
+    ///
+    /// # Errors
+    /// `error`, if another leader would not help, or the first failure was [`TIMEOUT`] ago.
+    pub(super) async fn after(&mut self, error: Error) -> Result<()> {
+        match self.first_failure {
+            _ if !is_leader_lost(&error) => return Err(error),
+            None => self.first_failure = Some(Instant::now()),
+            Some(since) if since.elapsed() < TIMEOUT => tokio::time::sleep(BACKOFF).await,
+            Some(_) => return Err(error),
+        }
+        Ok(())
+    }
 }
 
 /// Returns once `vnode` no longer leads in `term`.

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use model::{Result, VgroupId};
 use routing::TopicReader;
-use tokio::time::Instant;
 use vnode::subscribe::{Read, SubscribeRequest};
 
-use super::failover::{BACKOFF, TIMEOUT, is_leader_lost};
+use super::failover::ReadRetries;
 use super::topic_stream::{LeaderReader, RemoteReader};
 use crate::cluster::peers::Peers;
 use crate::local::vnodes::Vnodes;
@@ -55,7 +54,7 @@ impl ClusterReader {
 #[async_trait]
 impl TopicReader for ClusterReader {
     async fn read(&mut self, deadline_ns: i64) -> Result<Read> {
-        let mut first_failure = None;
+        let mut retries = ReadRetries::default();
         loop {
             let source = match &mut self.source {
                 Some(source) => source,
@@ -67,12 +66,7 @@ impl TopicReader for ClusterReader {
                 Err(error) => error,
             };
             self.source = None;
-            match first_failure {
-                _ if !is_leader_lost(&error) => return Err(error),
-                None => first_failure = Some(Instant::now()),
-                Some(since) if since.elapsed() < TIMEOUT => tokio::time::sleep(BACKOFF).await,
-                Some(_) => return Err(error),
-            }
+            retries.after(error).await?;
         }
     }
 

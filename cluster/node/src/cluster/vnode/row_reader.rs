@@ -5,10 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use model::{Result, TopicId, VgroupId};
 use routing::{RowReader, VnodeClient as _};
-use tokio::time::Instant;
 use vnode::subscribe::{RowBatch, RowRequest};
 
-use super::failover::{BACKOFF, TIMEOUT, is_leader_lost};
+use super::failover::ReadRetries;
 use super::row_stream::RemoteRowReader;
 use crate::cluster::peers::Peers;
 use crate::local::vnodes::Vnodes;
@@ -46,7 +45,7 @@ impl ClusterRowReader {
 #[async_trait]
 impl RowReader for ClusterRowReader {
     async fn read(&mut self, request: RowRequest) -> Result<RowBatch> {
-        let mut first_failure = None;
+        let mut retries = ReadRetries::default();
         loop {
             let source = match &mut self.source {
                 Some(source) => source,
@@ -57,12 +56,7 @@ impl RowReader for ClusterRowReader {
                 Err(error) => error,
             };
             self.source = None;
-            match first_failure {
-                _ if !is_leader_lost(&error) => return Err(error),
-                None => first_failure = Some(Instant::now()),
-                Some(since) if since.elapsed() < TIMEOUT => tokio::time::sleep(BACKOFF).await,
-                Some(_) => return Err(error),
-            }
+            retries.after(error).await?;
         }
     }
 
