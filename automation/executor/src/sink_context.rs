@@ -40,3 +40,11 @@ pub(crate) struct OpenContext<'a> {
     pub settings: &'a Settings,
     pub metadata: &'a Metadata,
 }
+
+#[cfg(test)]
+impl<'a> OpenContext<'a> {
+    /// On the executor `e1`.
+    pub(crate) const fn for_test(name: &'a str, settings: &'a Settings, metadata: &'a Metadata) -> Self {
+        Self { id: IntegrationId([0; 16]), name, service_id: "e1", settings, metadata }
+    }
+}

@@ -11,7 +11,7 @@ use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
-use model::integration::{IntegrationId, SecretJson, SinkType};
+use model::integration::{SecretJson, SinkType};
 use pkcs8::pkcs5::pbes2::Parameters;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -37,8 +37,7 @@ pub(crate) fn open_sink(
 ) -> model::Result<Arc<dyn Sink>> {
     let configuration = SecretJson(serde_json::json!({"clientConfiguration": client}).to_string());
     let config = Config::parse(kind, &configuration, Input::default(), settings)?;
-    let (id, metadata) = (IntegrationId([0; 16]), &config.metadata);
-    config.sink.open(&OpenContext { id, name: "out", service_id: "e1", settings, metadata })
+    config.sink.open(&OpenContext::for_test("out", settings, &config.metadata))
 }
 
 /// Makes one call, in which every item must get a result.

@@ -1,5 +1,4 @@
 use model::Code;
-use model::integration::IntegrationId;
 use model::mqtt::Message;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -13,8 +12,7 @@ use crate::sink_context::{Metadata, OpenContext};
 
 fn renderer(is_missing_empty: bool) -> Renderer {
     let (settings, metadata) = (&Settings::default(), &Metadata::from([("line".into(), "7".into())]));
-    let context =
-        OpenContext { id: IntegrationId([0; 16]), name: "hook", service_id: "e1", settings, metadata };
+    let context = OpenContext::for_test("hook", settings, metadata);
     Renderer::new(is_missing_empty, &context)
 }
 

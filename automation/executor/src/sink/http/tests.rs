@@ -1,6 +1,6 @@
 use http::Request;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use model::integration::{IntegrationId, SecretJson, SinkType};
+use model::integration::{SecretJson, SinkType};
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
@@ -17,8 +17,7 @@ fn sink_with(url: &str, mut client: Value, settings: &Settings) -> HttpSink {
     let text = json!({"clientConfiguration": client, "metadata": {"line": "7"}}).to_string();
     let config = Config::parse(SinkType::Http, &SecretJson(text), Input::default(), settings).unwrap();
     let (SinkConfig::Http(http), metadata) = (&config.sink, &config.metadata) else { panic!("not HTTP") };
-    let context =
-        OpenContext { id: IntegrationId([0; 16]), name: "hook", service_id: "e1", settings, metadata };
+    let context = OpenContext::for_test("hook", settings, metadata);
     HttpSink::open(http, &context).unwrap()
 }
 

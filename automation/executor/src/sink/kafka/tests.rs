@@ -2,7 +2,7 @@ use std::io;
 use std::sync::Arc;
 
 use model::Error;
-use model::integration::{IntegrationId, SecretJson, SinkType};
+use model::integration::{SecretJson, SinkType};
 use rdkafka::mocking::MockCluster;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use serde_json::{Value, json};
@@ -35,13 +35,7 @@ fn parse(mut client: Value, delivery: &Value) -> Result<KafkaConfig> {
 fn open(config: &KafkaConfig) -> Result<KafkaSink> {
     let (mut settings, metadata) = (Settings::default(), Metadata::new());
     settings.integrations.connection_timeout_sec = 4;
-    let context = OpenContext {
-        id: IntegrationId([0; 16]),
-        name: "k",
-        service_id: "s",
-        settings: &settings,
-        metadata: &metadata,
-    };
+    let context = OpenContext { service_id: "s", ..OpenContext::for_test("k", &settings, &metadata) };
     KafkaSink::open(config, &context)
 }
 

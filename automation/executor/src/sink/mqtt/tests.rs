@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use model::integration::{IntegrationId, SecretJson, SinkType};
+use model::integration::{SecretJson, SinkType};
 use model::mqtt::{Message, Properties};
 use mqtt_protocol_core::mqtt::packet::Qos::{self, AtLeastOnce, AtMostOnce, ExactlyOnce};
 use proptest::prelude::*;
@@ -203,13 +203,7 @@ fn a_payload_template_replaces_the_payload_and_its_properties() {
     let input = Input { filters: &filters, ..Input::default() };
     let Config { sink, metadata, .. } = Config::parse(SinkType::Mqtt, &text, input, settings).unwrap();
     let SinkConfig::Mqtt(config) = sink else { panic!("another sink") };
-    let context = OpenContext {
-        id: IntegrationId([0; 16]),
-        name: "out",
-        service_id: "e1",
-        settings,
-        metadata: &metadata,
-    };
+    let context = OpenContext::for_test("out", settings, &metadata);
     let item = published(&Message {
         topic: "a/\"".into(),
         payload: br#"{"v": [1]}"#.as_slice().into(),
