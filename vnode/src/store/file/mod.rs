@@ -24,6 +24,8 @@ mod remote;
 mod remote_tests;
 mod sparse_block;
 #[cfg(test)]
+mod testing;
+#[cfg(test)]
 mod tests;
 mod writer;
 

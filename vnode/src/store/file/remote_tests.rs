@@ -8,17 +8,16 @@ use std::sync::Arc;
 use arrow_array::{Int64Array, RecordBatch};
 use arrow_schema::{DataType, Field, Schema};
 use bytes::{Bytes, BytesMut};
-use model::{Code, Result, TableUid, Version};
+use model::{Code, Result};
 use parquet::arrow::{ArrowWriter, PARQUET_FIELD_ID_META_KEY};
-use parquet::file::metadata::KeyValue;
 use parquet::file::properties::WriterProperties;
 use wal::Disk;
 use wal_sim::{Op, SimDisk, SimFault};
 
+use super::testing::{file_meta, finish};
 use super::{DataFile, check_manifest_is_current, data_files, open_remote, verify_file};
 use crate::cold::{ColdTier, MemoryStore, StoreFault, TierOptions};
 use crate::store::cache::PageCache;
-use crate::store::format::table_index::{self, TableIndex};
 use crate::store::manifest::{FileMeta, Manifest};
 
 const ROWS: u64 = 5_000;
@@ -35,14 +34,7 @@ fn parquet() -> Vec<u8> {
     let properties = WriterProperties::builder().set_dictionary_enabled(false).build();
     let mut writer = ArrowWriter::try_new(Vec::new(), schema, Some(properties)).unwrap();
     writer.write(&batch).unwrap();
-    writer.flush().unwrap();
-    let mut tables = TableIndex::default();
-    tables.push(TableUid(1), ROWS, 0, 0);
-    let index = tables.encode().unwrap();
-    let place = format!("{},{},{}", writer.bytes_written(), index.len(), crc32fast::hash(&index));
-    writer.write_all(&index).unwrap();
-    writer.append_key_value_metadata(KeyValue::new(table_index::KEY.to_owned(), place));
-    writer.into_inner().unwrap()
+    finish(writer, ROWS)
 }
 
 struct Fixture {
@@ -68,24 +60,9 @@ impl Fixture {
         let length = self.content[self.content.len() - 8..].first_chunk().unwrap();
         let footer_bytes = u32::from_le_bytes(*length) + 8;
         let meta = FileMeta {
-            name: NAME.to_owned(),
-            owner: TableUid(1),
-            bucket: 0,
-            generation: 1,
-            rows: ROWS,
-            tables: 1,
-            first_table: TableUid(1),
-            last_table: TableUid(1),
-            first_version: Version(1),
-            last_version: Version(1),
-            first_tick: 0,
-            last_tick_inclusive: 0,
-            partial: false,
-            bytes: self.content.len() as u64,
-            checksum: crc32fast::hash(&self.content),
             footer_bytes,
             footer_checksum: crc32fast::hash(&self.content[self.content.len() - footer_bytes as usize..]),
-            remote: None,
+            ..file_meta(NAME, &self.content, ROWS)
         };
         self.handle(meta, Some(Arc::clone(&self.tier)))
     }

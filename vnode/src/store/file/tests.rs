@@ -12,22 +12,20 @@ use arrow_array::*;
 use arrow_schema::{DataType, Field, Schema, TimeUnit};
 use arrow_select::concat::concat;
 use bytes::Bytes;
-use model::{Code, TableUid, Version};
+use model::Code;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::arrow::{ArrowWriter, PARQUET_FIELD_ID_META_KEY};
 use parquet::basic::{Compression, Encoding};
-use parquet::file::metadata::KeyValue;
 use parquet::file::properties::{WriterProperties, WriterPropertiesBuilder, WriterVersion};
 use rand::prelude::*;
 use rand_chacha::ChaCha8Rng;
 use wal::disk::StdDisk;
 
 use super::column_reader::BLOCK_ROWS;
+use super::testing::{file_meta, finish};
 use super::*;
 use crate::store::cache::PageCache;
-use crate::store::format::table_index::{self, TableIndex};
-use crate::store::manifest::FileMeta;
 
 const CACHINGS: [Caching; 3] = [Caching::Bypass, Caching::Fill, Caching::Read];
 /// The field id of the exceptions of column 1, for integers that are divided.
@@ -45,14 +43,7 @@ fn write(columns: &[ArrayRef], is_nullable: bool, properties: WriterPropertiesBu
         ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
     let mut writer = ArrowWriter::try_new_with_options(Vec::new(), schema, options).unwrap();
     writer.write(&batch).unwrap();
-    writer.flush().unwrap();
-    let mut tables = TableIndex::default();
-    tables.push(TableUid(1), batch.num_rows() as u64, 0, 0);
-    let index = tables.encode().unwrap();
-    let place = format!("{},{},{}", writer.bytes_written(), index.len(), crc32fast::hash(&index));
-    writer.write_all(&index).unwrap();
-    writer.append_key_value_metadata(KeyValue::new(table_index::KEY.to_owned(), place));
-    writer.into_inner().unwrap()
+    finish(writer, batch.num_rows() as u64)
 }
 
 /// An open file and its directory, which must outlive it because descriptors may be closed and reopened.
@@ -73,26 +64,7 @@ impl Deref for TestFile {
 fn open(bytes: &[u8], rows: usize) -> TestFile {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("f"), bytes).unwrap();
-    let meta = FileMeta {
-        name: "f".to_owned(),
-        owner: TableUid(1),
-        bucket: 0,
-        generation: 1,
-        rows: rows as u64,
-        tables: 1,
-        first_table: TableUid(1),
-        last_table: TableUid(1),
-        first_version: Version(1),
-        last_version: Version(1),
-        first_tick: 0,
-        last_tick_inclusive: 0,
-        partial: false,
-        bytes: bytes.len() as u64,
-        checksum: crc32fast::hash(bytes),
-        footer_bytes: 0,
-        footer_checksum: 0,
-        remote: None,
-    };
+    let meta = file_meta("f", bytes, rows as u64);
     let file = DataFile::new(Arc::new(StdDisk), dir.path(), meta, &Arc::new(PageCache::new(1 << 30)), None);
     TestFile { file: file.open().unwrap(), _dir: dir }
 }
