@@ -5,13 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::{Connection, Consumer, Error, Message, MessageKind, Row, Value};
 
 use crate::support::one_table::{START_MS, reading, values, write};
-use crate::support::{Server, connect, consumer, query, read_to_the_end, tidemark};
-
-async fn run(connection: &Connection, statements: &[&str]) {
-    for statement in statements {
-        query(connection, statement).await;
-    }
-}
+use crate::support::{Server, connect, consumer, query, read_to_the_end, run, tidemark};
 
 async fn refused(connection: &Connection, sql: &str) -> Error {
     match connection.sql(sql).await {

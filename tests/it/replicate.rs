@@ -7,7 +7,7 @@ use client::{Connection, Rows};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use crate::support::{Server, connect, number, query, tidemark, wait_for};
+use crate::support::{Server, connect, number, query, run, tidemark, wait_for};
 
 const START_MS: i64 = 1_700_000_000_000;
 
@@ -35,12 +35,6 @@ fn spawn(from: &Server, to: &Server, args: &[&str]) -> Child {
 fn end(mut child: Child) {
     child.kill().expect("killed");
     child.wait().expect("waited for");
-}
-
-async fn run(connection: &Connection, statements: &[&str]) {
-    for statement in statements {
-        query(connection, statement).await;
-    }
 }
 
 fn lines(rows: &Rows) -> Vec<String> {

@@ -1,9 +1,9 @@
 //! Views: the statements, names, limits, privileges, restarts and a cluster.
 
-use client::{Code, Connection, Error, Value};
+use client::{Code, Connection, Value};
 
-use crate::rights::people::{PASSWORD, connect_as, refused};
-use crate::support::{Server, connect, number, query};
+use crate::rights::people::{PASSWORD, connect_as, fails};
+use crate::support::{Server, connect, number, query, run};
 
 const SETUP: [&str; 6] = [
     "CREATE DATABASE d VGROUPS 3 KEEP 36500",
@@ -14,23 +14,11 @@ const SETUP: [&str; 6] = [
     "CREATE VIEW w AS SELECT ts, v FROM s",
 ];
 
-async fn run(connection: &Connection, statements: &[&str]) {
-    for sql in statements {
-        query(connection, sql).await;
-    }
-}
-
 async fn prepared() -> (Server, Connection) {
     let server = Server::start();
     let root = connect(&server).await;
     run(&root, &SETUP).await;
     (server, root)
-}
-
-async fn fails(connection: &Connection, sql: &str, code: Code) -> Error {
-    let error = refused(connection, sql).await.unwrap_or_else(|| panic!("{sql} succeeded"));
-    assert_eq!(error.code(), code, "{sql}: {error}");
-    error
 }
 
 /// One text column of a result.

@@ -1,6 +1,6 @@
 //! Who comes: one user for each kind of right, on one database with one topic.
 
-use client::{ConnectOptions, Connection, Error};
+use client::{Code, ConnectOptions, Connection, Error};
 
 use crate::support::{Server, connect, query};
 
@@ -34,6 +34,13 @@ pub async fn refused(connection: &Connection, sql: &str) -> Option<Error> {
         Ok(result) => result.rows().await.err(),
         Err(error) => Some(error),
     }
+}
+
+/// The error of a statement that must be refused with `code`.
+pub async fn fails(connection: &Connection, sql: &str, code: Code) -> Error {
+    let error = refused(connection, sql).await.unwrap_or_else(|| panic!("{sql} succeeded"));
+    assert_eq!(error.code(), code, "{sql}: {error}");
+    error
 }
 
 /// A server with all of them: `reader` may read, `writer` may write, `subscriber` may subscribe to the topic of `owner`, who

@@ -1,19 +1,13 @@
 //! The statements on streams: syntax, targets, listings, guards and privileges.
 
-use client::{Code, Connection, Error};
+use client::{Code, Connection};
 
 use super::{caught_up, sorted_rows};
-use crate::rights::people::{PASSWORD, connect_as, refused};
-use crate::support::{Server, connect, consumer, number, query, read_to_the_end, wait_for};
+use crate::rights::people::{PASSWORD, connect_as, fails};
+use crate::support::{Server, connect, consumer, number, query, read_to_the_end, run, wait_for};
 
 const ROLLUP: &str = "CREATE STREAM rollup1 TRIGGER AT_ONCE IGNORE EXPIRED 0 INTO d.sums \
     AS SELECT _wstart, SUM(v) AS total FROM d.s PARTITION BY g INTERVAL(1s)";
-
-async fn run(connection: &Connection, statements: &[&str]) {
-    for sql in statements {
-        query(connection, sql).await;
-    }
-}
 
 async fn prepared() -> (Server, Connection) {
     let server = Server::start();
@@ -27,12 +21,6 @@ async fn prepared() -> (Server, Connection) {
     ];
     run(&root, &setup).await;
     (server, root)
-}
-
-async fn fails(connection: &Connection, sql: &str, code: Code) -> Error {
-    let error = refused(connection, sql).await.unwrap_or_else(|| panic!("{sql} succeeded"));
-    assert_eq!(error.code(), code, "{sql}: {error}");
-    error
 }
 
 async fn listed(connection: &Connection, columns: &str) -> Vec<String> {

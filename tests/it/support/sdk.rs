@@ -20,6 +20,13 @@ pub async fn query(connection: &Connection, sql: &str) -> Rows {
     result.rows().await.unwrap_or_else(|e| panic!("{sql}: {e}"))
 }
 
+/// Runs statements that must succeed, in order.
+pub async fn run(connection: &Connection, statements: &[&str]) {
+    for sql in statements {
+        query(connection, sql).await;
+    }
+}
+
 /// What `sql` is refused with; `None` where it is not.
 pub async fn sql_refusal(connection: &Connection, sql: &str) -> Option<Code> {
     match connection.sql(sql).await {

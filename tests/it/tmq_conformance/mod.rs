@@ -17,7 +17,7 @@ mod topics;
 
 use client::{Connection, Consumer, FromValue, Message};
 
-use crate::support::{Server, connect, consumer, query, read_to_the_end, sql_refusal};
+use crate::support::{Server, connect, consumer, query, read_to_the_end, run, sql_refusal};
 
 const START_MS: i64 = 1_700_000_000_000;
 
@@ -40,12 +40,6 @@ async fn prepared(server: &Server, options: &str) -> Connection {
     query(&connection, &format!("CREATE DATABASE d {options}")).await;
     run(&connection, &SCHEMA).await;
     connection
-}
-
-async fn run(connection: &Connection, statements: &[&str]) {
-    for statement in statements {
-        query(connection, statement).await;
-    }
 }
 
 /// The number of the code that a statement ends with: 0 is success.
