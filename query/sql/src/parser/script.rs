@@ -10,12 +10,8 @@ use crate::lexer::{Lexer, TokenKind};
 /// Splits a script at the semicolons that stand outside quotes and comments. Pieces without a token are left out.
 ///
 /// A piece whose quote or comment does not end reaches to the end of the script.
-#[must_use]
-pub fn split_statements(script: &str) -> Vec<&str> {
-    split_statements_in(script, SqlDialect::Tdengine)
-}
-
-/// As [`split_statements`], for a script that begins in `dialect`. `SET sql_dialect` applies to what follows it.
+///
+/// The script begins in `dialect`. `SET sql_dialect` applies to what follows it.
 #[must_use]
 pub fn split_statements_in(script: &str, mut dialect: SqlDialect) -> Vec<&str> {
     let mut statements = Vec::new();

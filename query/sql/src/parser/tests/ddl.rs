@@ -67,7 +67,7 @@ fn the_unread_period_is_an_option_and_no_reserved_word() {
         ("WAL_RETENTION_SIZE 0 /*!40100 DEFAULT CHARACTER SET utf8 */", None),
     ] {
         let script = format!("CREATE DATABASE d {sql}\n; SHOW DATABASES");
-        let statements = crate::parser::split_statements(&script);
+        let statements = crate::parser::split_statements_in(&script, model::SqlDialect::Tdengine);
         assert_eq!(statements.len(), 2, "{sql}");
         for text in [statements[0], format!("CREATE DATABASE d {sql}").as_str()] {
             let Ok(Statement::CreateDatabase { implied_unread_period_s, .. }) = parse(text) else {

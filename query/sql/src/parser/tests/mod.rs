@@ -47,9 +47,12 @@ fn unsupported(sql: &str) -> String {
 #[test]
 fn scripts_split_at_semicolons_outside_quotes_and_comments() {
     let script = "SELECT ';' ; -- one; two\n/* ; */ INSERT INTO t VALUES (1, \"a;b\");;\n `x;y` ; -- end";
-    assert_eq!(split_statements(script), ["SELECT ';'", "INSERT INTO t VALUES (1, \"a;b\")", "`x;y`"],);
-    assert_eq!(split_statements(" ;; -- nothing"), [""; 0]);
-    assert_eq!(split_statements("SELECT 'a; b"), ["SELECT 'a; b"]);
+    assert_eq!(
+        split_statements_in(script, model::SqlDialect::Tdengine),
+        ["SELECT ';'", "INSERT INTO t VALUES (1, \"a;b\")", "`x;y`"],
+    );
+    assert_eq!(split_statements_in(" ;; -- nothing", model::SqlDialect::Tdengine), [""; 0]);
+    assert_eq!(split_statements_in("SELECT 'a; b", model::SqlDialect::Tdengine), ["SELECT 'a; b"]);
 }
 
 #[test]
