@@ -18,7 +18,7 @@ pub struct ChildRows {
     pub name: String,
     /// Values by their tag's position in the schema, ascending. They apply if the table does not exist.
     pub tags: Vec<(usize, Value)>,
-    /// In arrival order.
+    /// In arrival order, except that the rows of a series are sorted if all have their own time.
     pub rows: Vec<Row>,
 }
 
@@ -154,7 +154,7 @@ impl<'a> Binder<'a> {
     }
 
     fn push_rows(&mut self, series: &Series<'_>, rows: &mut Vec<Row>) {
-        let table = &*series.table;
+        let (table, first) = (&*series.table, rows.len());
         for point in &series.points {
             match self.row(table, point) {
                 Ok(row) => {
@@ -166,6 +166,13 @@ impl<'a> Binder<'a> {
                     self.reject_row(table, point, reason);
                 }
             }
+        }
+        // Each step back in time begins a block of the write, and every reader of the WAL pays for each block. The sort is
+        // stable, so the last value for a timestamp still wins.
+        if let Some(added) = rows.get_mut(first..)
+            && added.iter().all(|row| row.tick.is_some() && !row.is_generated)
+        {
+            added.sort_by_key(|row| row.tick);
         }
     }
 

@@ -117,6 +117,21 @@ fn a_backdated_message_gives_its_time_to_rows_without_one_within_keep() {
 }
 
 #[test]
+fn rows_with_their_own_times_are_sorted_and_equal_times_keep_their_order() {
+    for digits in 0..81_i64 {
+        let ticks = [1, 3, 9, 27].map(|weight: i64| digits / weight % 3 + 1);
+        let rows = Vec::from_iter(ticks.into_iter().zip(0_i64..));
+        let document = Json::from_iter(rows.iter().map(|(tick, a)| json!({"ts": tick, "a": a})));
+        let mut expected = Vec::new();
+        for wanted in 1..=3_i64 {
+            let equal = rows.iter().filter(|(tick, _)| *tick == wanted);
+            expected.extend(equal.map(|(tick, a)| format!("{tick} 1={a}")));
+        }
+        assert_eq!(bind(&mut binder(false), &document), expected);
+    }
+}
+
+#[test]
 fn a_lone_placeholder_is_a_string() {
     assert_eq!(parse(b"unavailable\n"), (Some(json!("unavailable")), vec![]));
 }
