@@ -5,7 +5,7 @@
 //! 1. `auth`: authenticates a call before its body is read.
 //! 2. `service`: dispatches the commands.
 //! 3. `statement`, `ingest`, `catalog`, `server_info`: the commands.
-//! 4. `upload`, `result`, `call`, `registry`, `schema`, `ipc`: streams, state and encodings.
+//! 4. `upload`, `result`, `ipc`, `call`, `registry`, `schema`: streams, state and encodings.
 
 mod auth;
 mod call;
@@ -32,4 +32,12 @@ use self::auth::FlightSqlServer;
 #[must_use]
 pub fn flight_routes(engine: Arc<Engine>) -> Routes {
     Routes::new(FlightSqlServer::new(engine))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
 }

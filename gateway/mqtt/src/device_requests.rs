@@ -6,8 +6,9 @@ use serde_json::json;
 use services::ApiRequest;
 use tokio::time::timeout;
 
+use super::peer::Peer;
 use super::settings::MqttSettings;
-use super::state::{Peer, State};
+use super::state::State;
 
 /// The SDKs divide telemetry by the announced size. This much stays within the limits of a decoded message.
 const ANNOUNCED_PAYLOAD_BYTES_MAX: u32 = 512 << 10;

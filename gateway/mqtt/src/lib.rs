@@ -4,14 +4,14 @@
 //!
 //! Each layer imports only those below it:
 //!
-//! 1. `server`: accepts sockets. `greeting` reads CONNECT, and `handshake` starts a `connection`, the task that drives a
-//!    session. `http_api` is the device API on the HTTP port.
-//! 2. `opening`, `subscribe`, `subscriptions`, `memberships`, `persistent`, `will`, `presence`, `device_requests`,
-//!    `writes`, `socket`, `upload`, `websocket`: the parts of a connection that do I/O.
+//! 1. `server`, `handshake`, `greeting`, `connection`, `http_api`: accept sockets, read CONNECT, and start the task that
+//!    drives a session. The last is the device API on the HTTP port.
+//! 2. `opening`, `subscribe`, `subscriptions`, `memberships`, `will`, `persistent`, `presence`, `device_requests`,
+//!    `writes`, `websocket`, `socket`, `upload`: the parts of a connection that do I/O.
 //! 3. `state`, `hub`, `subscribers`, `balancer`, `shared`, `devices`, `attributes`, `device_link`, `resends`, `interner`,
-//!    `lost_wills`: what connections share.
-//! 4. `session`: the protocol state, without I/O.
-//! 5. `packet`, `mailbox`, `settings` and the limits.
+//!    `lost_wills`, `refusals`: what connections share.
+//! 4. `session`, `device_api`: the protocol state, without I/O.
+//! 5. `peer`, `certificate`, `mailbox`, `packet`, `settings`, `rate`, `throttle`: clients, messages and limits.
 
 mod attributes;
 mod balancer;
@@ -31,6 +31,7 @@ mod mailbox;
 mod memberships;
 mod opening;
 mod packet;
+mod peer;
 mod persistent;
 mod presence;
 mod rate;
@@ -55,3 +56,11 @@ pub use greeting::MqttTransport;
 pub use http_api::http_routes;
 pub use server::MqttServer;
 pub use settings::{HttpDevices, MqttIngest, MqttNumbers, MqttSettings};
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

@@ -3,8 +3,8 @@
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::peer::Peer;
 use super::refusals::{Limit, shortened};
-use super::state::Peer;
 
 #[derive(Debug, Default)]
 pub(super) struct LostWills(Mutex<Limit>);

@@ -13,7 +13,8 @@ use services::{MqttClient, OpenSession, SessionTerms};
 use tokio::time::timeout;
 
 use super::packet::{Reason, Refusal};
-use super::state::{Peer, State};
+use super::peer::Peer;
+use super::state::State;
 
 /// How long a CONNECT waits for the lease. It covers a few heartbeats, and delays each CONNECT while there is no leader.
 const LEASE_WAIT: Duration = Duration::from_secs(1);

@@ -2,7 +2,8 @@
 
 use tokio::time::timeout;
 
-use super::state::{Peer, State};
+use super::peer::Peer;
+use super::state::State;
 
 /// Waits until the event is durable, so that it keeps its place among the device's messages. A failure is logged.
 pub(super) async fn report(state: &State, peer: &Peer, is_connected: bool) {

@@ -1,6 +1,5 @@
 //! The settings and services that all MQTT connections of a node share.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use engine::{ClientMemory, Engine};
@@ -8,7 +7,7 @@ use metrics::{Counter, counter};
 use model::mqtt::Message;
 use model::{Clock as _, Error};
 use parking_lot::Mutex;
-use services::{MqttClient, MqttState, MqttStore, Publisher, Services};
+use services::{MqttState, MqttStore, Publisher, Services};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
@@ -18,6 +17,7 @@ use super::interner::Interner;
 use super::lost_wills::LostWills;
 use super::mailbox::{Mailbox, UNCOUNTED_BYTES_MAX, message_bytes};
 use super::packet::Refusal;
+use super::peer::Peer;
 use super::refusals::RefusalLog;
 use super::resends::Resends;
 use super::session::Now;
@@ -53,15 +53,6 @@ pub(super) struct State {
     pub delivered: Counter,
     log_limit: Mutex<LogLimit>,
     loaded: Interner,
-}
-
-/// An authenticated client.
-pub(super) struct Peer {
-    pub client: MqttClient,
-    pub publisher: Arc<Publisher>,
-    pub address: SocketAddr,
-    /// Names it in the log, and as the sender of a resend. It omits an assigned client id, which changes with each connection.
-    pub name: String,
 }
 
 impl State {

@@ -16,9 +16,10 @@ use tokio::time::{Instant, timeout_at};
 
 use super::mailbox::{Delivery, UNCOUNTED_BYTES_MAX, message_bytes};
 use super::packet::{Options, Reason, Refusal, SendRetained};
+use super::peer::Peer;
 use super::persistent::{Fingerprint, Persistent, session_refusal};
 use super::settings::LISTENER;
-use super::state::{Peer, State};
+use super::state::State;
 use super::subscriptions::{Subscriptions, refusal_of};
 
 /// One change of a connection's subscriptions.

@@ -14,9 +14,10 @@ use super::devices::DeviceSubscription;
 use super::mailbox::{Delivery, Mailbox, UNCOUNTED_BYTES_MAX};
 use super::memberships::{Memberships, is_shared};
 use super::packet::{Options, Reason, Refusal};
+use super::peer::Peer;
 use super::persistent::{Dequeued, Persistent};
 use super::session::{Sent, Session};
-use super::state::{Peer, State};
+use super::state::State;
 
 /// Dropping it unsubscribes the connection. It leaves the catalog of persistent sessions alone.
 pub(super) struct Subscriptions {

@@ -13,9 +13,10 @@ use super::hub::{Registration, Successor};
 use super::lost_wills::PendingWill;
 use super::mailbox::message_bytes;
 use super::packet::{Reason, Refusal, Will};
+use super::peer::Peer;
 use super::persistent::Kept;
 use super::session::refusal_of;
-use super::state::{Peer, State, count_refused};
+use super::state::{State, count_refused};
 
 /// A waiting will takes one permit for each started part of this size.
 const PERMIT_BYTES: usize = 64 << 10;

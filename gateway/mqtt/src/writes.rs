@@ -19,9 +19,10 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::packet::{Connect, Version};
+use super::peer::Peer;
 use super::resends::{FirstCopy, store_missing};
 use super::session::{Effects, Unacknowledged};
-use super::state::{Peer, State};
+use super::state::State;
 
 /// How long after its deadline a client waits for queued messages. The limit lets it leave a node whose disk hangs.
 pub(super) const GRACE: Duration = Duration::from_secs(60);
