@@ -100,6 +100,22 @@ async fn renaming_or_dropping_a_tag_names_the_sources_that_write_it() {
     assert_has(&result.summary().unwrap().note, "sources still write the tag bay: 1 not visible to you;");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn renaming_or_dropping_a_tag_names_the_devices_that_write_it() {
+    let server = start();
+    server.sql("CREATE MQTT DEVICE 'a' INTO d.u TAGS (bay = '1'); CREATE MQTT DEVICE 'b' INTO d.t");
+    for n in 10..22 {
+        server.sql(&format!("CREATE MQTT DEVICE 'p{n}' INTO d.t TAGS (bay = '1')"));
+    }
+    let renamed = notes(&server, "ALTER STABLE d.t RENAME TAG bay dock");
+    assert_has(&renamed, "MQTT devices still write the tag bay: p10, p11,");
+    assert_has(&renamed, "p19, 2 more in SHOW MQTT DEVICES;");
+    assert!(!notes(&server, "ALTER STABLE d.t RENAME TAG dock bay").contains("devices"));
+    let ann = ann(&server).await;
+    let result = ann.sql("ALTER STABLE d.t DROP TAG bay").await.unwrap();
+    assert_has(&result.summary().unwrap().note, "devices still write the tag bay: 12 not visible to you;");
+}
+
 #[test]
 fn a_refusal_names_every_topic_in_the_way() {
     let server = start();

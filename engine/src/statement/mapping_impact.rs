@@ -1,13 +1,17 @@
-//! The notes that name the mappings and sources which still write a tag that a statement renames or drops.
+//! The notes that name the mappings, sources and devices which still write a tag that a statement renames or drops.
 
 use query::ast::{AlterTable, Statement};
 
 use crate::engine::Engine;
 use crate::session::{Session, StatementContext};
 
+/// A fleet can have many thousands of devices.
+const NAMED_DEVICES_MAX: usize = 10;
+
 impl Engine {
-    /// One line for the Kafka and MQTT mappings that write the tag, and one for the sources. `None` if there are none.
-    /// Only super users see the names of mappings and of other users' sources. Others get their number.
+    /// One line for the Kafka and MQTT mappings that write the tag, one for the sources, and one for the MQTT devices.
+    /// `None` if there are none. Only super users see the names of mappings, devices and other users' sources. Others
+    /// get their number.
     pub(super) fn mapping_note(
         &self,
         session: &Session,
@@ -51,6 +55,15 @@ impl Engine {
             }
         }
         let mappings = if is_super { list(names, 0) } else { list(Vec::new(), names.len()) };
+        let mut devices = Vec::from_iter(
+            metadata
+                .mqtt()
+                .devices()
+                .filter(|device| writes_tag(&device.database, &device.stable, &device.tags))
+                .map(|device| device.name.as_str()),
+        );
+        devices.sort_unstable();
+        let devices = if is_super { first_names(&devices) } else { list(Vec::new(), devices.len()) };
         let line = |kind: &str, named: Option<String>, remedy: &str| {
             named.map(|named| format!(
                 "{kind} still write the tag {tag}: {named}; they will add a new tag of that name for new child tables, \
@@ -68,10 +81,24 @@ impl Engine {
                 list(visible_sources, hidden_sources),
                 "give them the current tags with ALTER SOURCE name INTO ..",
             ),
+            line(
+                "MQTT devices",
+                devices,
+                "have a super user drop these devices and create them with their tokens and the current tags",
+            ),
         ];
         let lines = Vec::from_iter(lines.into_iter().flatten());
         (!lines.is_empty()).then(|| lines.join("\n"))
     }
+}
+
+/// The first names and the number of the others. `None` if there are none.
+fn first_names(names: &[&str]) -> Option<String> {
+    let mut shown = Vec::from_iter(names.iter().take(NAMED_DEVICES_MAX).map(|name| (*name).to_owned()));
+    if names.len() > NAMED_DEVICES_MAX {
+        shown.push(format!("{} more in SHOW MQTT DEVICES", names.len() - NAMED_DEVICES_MAX));
+    }
+    list(shown, 0)
 }
 
 /// The visible names and the number of hidden ones. `None` if there are neither.
