@@ -88,6 +88,9 @@ struct Definition {
 struct Progress {
     /// Where `latest` was resolved.
     start: Option<u64>,
+    /// The end of the written records when `latest` was last about to be resolved. Whatever the group has processed below
+    /// it, it got under a start that it has forgotten.
+    fresh_from: u64,
     committed: Option<u64>,
     processed: BTreeSet<u64>,
 }
@@ -208,6 +211,14 @@ impl Oracle {
         self.positions.insert((member, generation), position);
     }
 
+    /// A reader with `latest` and no position is about to open, and the offsets have just been noted.
+    pub fn note_latest_reader(&mut self, partition: Partition) {
+        let progress = self.progress.entry(partition).or_default();
+        if progress.start.is_none() && progress.committed.is_none() {
+            progress.fresh_from = self.logs.get(&partition.vgroup).map_or(0, |log| log.next_version);
+        }
+    }
+
     /// The server sends `read`.
     pub fn note_read(&mut self, member: Member, partition: Partition, read: &Read) {
         let position = self.positions.insert((member, read.generation), read.next);
@@ -269,10 +280,11 @@ impl Oracle {
         let progress = self.progress.entry(partition).or_default();
         let before = std::mem::replace(&mut progress.committed, committed);
         self.counts.commits += usize::from(committed > before);
+        let has_processed = progress.processed.last().is_some_and(|last| *last >= progress.fresh_from);
         // The first commit clears the start.
         if committed.is_none() {
             progress.start = start;
-        } else if before.is_none() && progress.start.is_none() && progress.processed.is_empty() {
+        } else if before.is_none() && progress.start.is_none() && !has_processed {
             // The server has committed the start before its reader sent anything.
             progress.start = committed;
         }
@@ -338,5 +350,49 @@ impl Oracle {
         if is_alive && polls {
             self.report(Violation::RemovedEarly(member));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PARTITION: Partition = Partition { topic: "t", group: LATE, vgroup: VgroupId(2) };
+
+    fn write(oracle: &mut Oracle, version: u64) {
+        let numbers = oracle.next_numbers(1);
+        oracle.note_write(PARTITION.vgroup, version, numbers, version);
+    }
+
+    /// The group starts at 10, processes that record and misses 20. Its next reader finds `start` and no commit.
+    fn reopened_with(start: Option<u64>) -> Oracle {
+        let mut oracle = Oracle::default();
+        oracle.begin_definition(PARTITION.topic, Filter::All);
+        write(&mut oracle, 5);
+        oracle.note_latest_reader(PARTITION);
+        oracle.note_offsets(PARTITION, Some(10), None);
+        write(&mut oracle, 10);
+        oracle.note_processed(PARTITION, &[(10, 1)]);
+        write(&mut oracle, 20);
+        oracle.note_offsets(PARTITION, start, None);
+        oracle.note_latest_reader(PARTITION);
+        oracle
+    }
+
+    #[test]
+    fn a_group_that_forgot_its_start_is_owed_the_records_from_the_new_one() {
+        let mut oracle = reopened_with(None);
+        oracle.note_offsets(PARTITION, None, Some(30));
+        assert!(oracle.violation.is_none(), "{:?}", oracle.violation);
+        write(&mut oracle, 30);
+        oracle.note_offsets(PARTITION, None, Some(31));
+        assert!(matches!(oracle.violation, Some(Violation::CommitCoversUnprocessed { version: 30, .. })));
+    }
+
+    #[test]
+    fn a_group_that_kept_its_start_is_owed_the_records_from_there() {
+        let mut oracle = reopened_with(Some(10));
+        oracle.note_offsets(PARTITION, None, Some(30));
+        assert!(matches!(oracle.violation, Some(Violation::CommitCoversUnprocessed { version: 20, .. })));
     }
 }

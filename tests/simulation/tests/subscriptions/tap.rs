@@ -13,7 +13,7 @@ use proto::v1::consume_response::Event;
 
 use crate::oracle::Read;
 use crate::planted::{Requests, Responses};
-use crate::schema::{Member, Partition};
+use crate::schema::{LATE, Member, Partition};
 use crate::server::Server;
 use crate::world::World;
 
@@ -98,20 +98,31 @@ impl Tap {
 
     fn tap_requests(self, requests: Requests) -> Requests {
         let planted = self.world.planted;
-        let tap = move |request: &v1::ConsumeRequest| match &request.action {
+        let requests = requests.then(move |request| self.clone().tap_request(request)).boxed();
+        match planted {
+            Some(planted) => planted.change_requests(requests),
+            None => requests,
+        }
+    }
+
+    async fn tap_request(self, request: v1::ConsumeRequest) -> v1::ConsumeRequest {
+        match &request.action {
             Some(Action::Start(v1::ConsumeStart { generation, position: Some(position), .. })) => {
                 self.world.oracle.lock().note_reader(self.member, *generation, *position);
+            }
+            Some(Action::Start(start)) if self.member.group == LATE => {
+                if let Some(partition) = self.partition(start.topic, start.vgroup) {
+                    // The oracle must see that the group has forgotten a start before it gets the next.
+                    self.world.observe(&self.server, partition).await;
+                    self.world.oracle.lock().note_latest_reader(partition);
+                }
             }
             Some(Action::Heartbeat(heartbeat)) => {
                 self.world.oracle.lock().note_heartbeat(self.member, heartbeat.polled);
             }
             _ => {}
-        };
-        let requests = requests.inspect(tap).boxed();
-        match planted {
-            Some(planted) => planted.change_requests(requests),
-            None => requests,
         }
+        request
     }
 
     fn tap_responses(self, responses: Responses) -> Responses {
