@@ -51,6 +51,16 @@ fn names_device(column: &str) -> bool {
     WORDS.contains(&name.strip_suffix("id").or_else(|| name.strip_suffix("name")).unwrap_or(&name))
 }
 
+/// The types differ if the file widens the column.
+fn is_other_number(old: &Value, new: &Value) -> bool {
+    let digits = |value: &Value| match value {
+        Value::Float(number) => number.to_string(),
+        Value::Double(number) => number.to_string(),
+        other => other.to_string(),
+    };
+    !old.is_null() && !new.is_null() && old != new && digits(old) != digits(new)
+}
+
 /// Looks at text and ids. `None` also if the file or the table cannot be read.
 fn difference(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Option<Difference> {
     if !stored.tags.is_empty() || stored.key.is_some() || job.args.allow_repeats {
@@ -73,17 +83,20 @@ fn difference(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Option<Diff
     }));
     let time = quote_name(&stored.columns.first()?.name);
     let times = format!("{time} IN ({})", times.join(", "));
-    // Compares one of the stored rows that meet `condition` with the line that replaces it.
+    // Compares the stored rows that meet `condition` with the lines that replace them.
     let has_other_reading = |label: &str, condition: &str| {
-        let Some(Value::Timestamp(ticks)) = target.first_value(&time, condition) else { return false };
-        let line = rows.iter().rfind(|(_, row)| row.first() == Some(&Value::Timestamp(ticks)));
-        let Some((_, row)) = line else { return false };
-        let readings = job.plan.values.iter().zip(row.iter().skip(1)).filter(|(field, value)| {
-            field.column.name != label && field.column.data_type.is_numeric() && !value.is_null()
-        });
-        readings.take(COLUMNS_MAX).any(|(field, value)| {
-            let old = target.first_value(&quote_name(&field.column.name), &format!("{time} = {ticks}"));
-            old.is_some_and(|old| !old.is_null() && old != *value)
+        let readings = Vec::from_iter(job.plan.values.iter().enumerate().filter(|(_, field)| {
+            field.column.name != label
+                && field.column.data_type.is_numeric()
+                && stored.columns.iter().any(|column| column.name == field.column.name)
+        }));
+        let mut columns = vec![time.clone()];
+        columns.extend(readings.iter().map(|(_, field)| quote_name(&field.column.name)));
+        target.rows(&columns.join(", "), condition).iter().any(|old| {
+            rows.iter().rfind(|(_, row)| row.first() == old.first()).is_some_and(|(_, row)| {
+                let mut pairs = readings.iter().zip(old.iter().skip(1));
+                pairs.any(|((at, _), old)| row.get(at + 1).is_some_and(|new| is_other_number(old, new)))
+            })
         })
     };
     let constants = fields.into_iter().filter_map(|(at, field)| {

@@ -144,6 +144,12 @@ impl<'a> Target<'a> {
         self.server.query(&sql).ok()?.pop()?.pop()
     }
 
+    /// `columns` of the rows that meet `condition`; none if the query fails.
+    pub fn rows(&self, columns: &str, condition: &str) -> Vec<Vec<Value>> {
+        let sql = format!("SELECT {columns} FROM {} WHERE {condition}", self.name());
+        self.server.query(&sql).unwrap_or_default()
+    }
+
     pub fn dnodes(&self) -> Result<Dnodes> {
         Dnodes::of(self.server.query(Dnodes::QUERY))
     }

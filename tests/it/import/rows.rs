@@ -30,12 +30,12 @@ fn a_file_that_replaces_the_rows_of_another_device_is_refused_or_gets_a_note() {
     ] {
         let table = f.create(&format!("(ts TIMESTAMP, {column} {data_type}, v INT)"));
         // The same readings under another name, then other readings under the same name, then both.
+        // The first reading is always 0, as with solar meters at night.
         for (device, day, v, replaces) in
             [(1, 25, 1, false), (2, 26, 1, false), (3, 25, 1, true), (3, 25, 2, false), (2, 25, 3, true)]
         {
-            let file = format!(
-                "ts,{column},v\n2026-01-{day} 08:00,{device},{v}\n2026-01-{day} 09:00,{device},{v}\n"
-            );
+            let file =
+                format!("ts,{column},v\n2026-01-{day} 08:00,{device},0\n2026-01-{day} 09:00,{device},{v}\n");
             let mut loaded = f.load_into(&table, file.clone(), &[]);
             assert_eq!(loaded.stderr.contains("replace stored rows"), replaces, "{}", loaded.stderr);
             if is_device && v == 3 {
