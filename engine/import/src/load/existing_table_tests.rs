@@ -47,7 +47,9 @@ fn load(stored: &Table, children: &[Child], content: &str, flags: &str) -> Strin
     let outcome = run(&job, Some(&mut report.rows), &errors);
     let names = Vec::from_iter(report.rows.keys().map(|(child, _)| child));
     let notes = &job.plan.notes;
-    format!("{} {names:?} {notes:?} {:?} {:?}", table.definition(99), outcome.twins, errors.into_inner())
+    let (definition, spelled, twins) = (table.definition(99), outcome.spelled, outcome.twins);
+    let spelled = if spelled.is_empty() { String::new() } else { format!("spelled={spelled:?} ") };
+    format!("{spelled}{definition} {names:?} {notes:?} {twins:?} {:?}", errors.into_inner())
 }
 
 #[track_caller]
@@ -189,6 +191,28 @@ fn another_spelling_of_a_fractional_tag_gets_its_own_child() {
         has(&said, &format!("[\"{written} ["));
         assert!(said.ends_with(twins), "{said}");
     }
+}
+
+#[test]
+fn points_find_a_new_child_however_its_tag_is_spelled_or_a_note_says_so() {
+    for (data_type, tag, cells) in [
+        (Int, Value::Int(17), &["17", "17.0", "+17"][..]),
+        (DataType::Bool, Value::Bool(true), &["true", "True", "WAHR"][..]),
+        (Double, Value::Double(2.0), &["2", "2.0", "2,0"][..]),
+        (Double, Value::Double(1.5), &["1.5", "1,5"][..]),
+    ] {
+        let stored = table(&[("ts", Timestamp), ("v", Int)], &[("id", data_type)]);
+        let name = ingest::points::imported_table_name("t", std::slice::from_ref(&tag));
+        let children = [Child { name: name.clone(), tags: vec![tag] }];
+        for (cell, count) in cells.iter().flat_map(|cell| [(cell, 0), (cell, 1)]) {
+            let file = format!("ts;id;v\n2026-01-01;{cell};1\n");
+            let said = load(&stored, &children[..count], &file, "--tags id");
+            has(&said, &format!("[\"{name} ["));
+            assert!(said.ends_with("[] []") && !said.starts_with("spelled"), "{said}");
+        }
+    }
+    let stored = table(&[("ts", Timestamp), ("v", Int)], &[("id", Double)]);
+    has(&load(&stored, &[], "ts,id,v\n2026-01-01,2.50,1\n", "--tags id"), r#"spelled=["t_2_50"]"#);
 }
 
 #[test]
