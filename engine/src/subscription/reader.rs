@@ -208,9 +208,12 @@ impl Reader<'_> {
         if ancestors.is_empty() || options.snapshot || !is_earliest || self.start.position.is_some() {
             return Ok(());
         }
-        let offsets = engine.router.route(key.1)?.offsets(group, &[key.0]).await?;
-        if offsets.iter().all(|offsets| offsets.snapshot.is_none())
-            || split_order.has_all(key, Epoch(self.start.epoch), ancestors).await
+        if !engine.has_snapshot(group, key.0, key.1).await? {
+            return Ok(());
+        }
+        // A parent stays assigned for a while after the group has committed its end.
+        if split_order.has_all(key, Epoch(self.start.epoch), ancestors).await
+            && !engine.has_passed_any(group, key.0, ancestors).await?
         {
             return Ok(());
         }

@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 use mnode::OwnerCommit;
 use model::{Result, TopicId, VgroupId};
+use vnode::subscribe::RowSearch;
 use vnode::{RowCommit, RowOffset};
 
 use crate::engine::Engine;
@@ -43,6 +44,41 @@ impl Engine {
                 .scatter(parts, |vnode, topics| async move { vnode.row_offsets(group, &topics).await })
                 .await;
             offsets.into_iter().map(Result::flatten).collect()
+        })
+    }
+
+    /// Whether a group has an unfinished snapshot in a vgroup, read or not.
+    ///
+    /// # Errors
+    /// If the vgroup does not serve.
+    pub async fn has_snapshot(&self, group: &str, topic: TopicId, vgroup: VgroupId) -> Result<bool> {
+        let offsets = self.router.route(vgroup)?.offsets(group, &[topic]).await?;
+        Ok(offsets.iter().any(|offsets| offsets.snapshot.is_some()))
+    }
+
+    /// Whether a group resumes after the last row in one of the retired vgroups `parents`. A consumer in snapshot mode
+    /// commits there without reading them, so the group may get their rows only in the snapshots of their children.
+    ///
+    /// # Errors
+    /// If one of them does not serve, or the group is in the middle of its snapshot.
+    #[inline(never)]
+    pub fn has_passed_any<'a>(
+        &'a self,
+        group: &'a str,
+        topic: TopicId,
+        parents: &'a [VgroupId],
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let parts: Vec<_> = parents.iter().map(|&parent| (parent, topic)).collect();
+            let offsets = self.row_offsets(group, parts).await;
+            for (&parent, offset) in parents.iter().zip(offsets) {
+                let Some(offset) = offset? else { continue };
+                let end = self.router.route(parent)?.find_row(RowSearch::Next).await?;
+                if offset.row >= end.number {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use client::Code;
 
-use super::{Mirror, ROWS, TABLES, create, lag, subscribe, trim, write};
+use super::{Mirror, ROWS, TABLES, create, lag, split, subscribe, trim, write};
 use crate::support::{
     ByHand, POLL_INTERVAL, Server, connect, consumer, next_message, query, read_to_the_end, refusal, wait_for,
 };
@@ -39,6 +39,32 @@ async fn a_group_resumes_after_its_last_committed_row() {
     write(&connection, 0, 0..1, 1).await;
     let message = next_message(&subscribe(&connection, "g", "t").await).await;
     assert_eq!((message.is_snapshot(), message.rows_len()), (false, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reader_of_the_wal_leaves_the_only_copy_of_a_parents_rows() {
+    for later_splits in [0, 2] {
+        let server = Server::start();
+        let connection = connect(&server).await;
+        create(&connection, "VGROUPS 1").await;
+        split(&connection).await;
+        // One message has the whole snapshot of a child, so the other child's stays unread.
+        let settings = [("auto.offset.reset", "earliest"), ("experimental.snapshot.enable", "true")];
+        let (mut mirror, first) = (Mirror::default(), consumer(&connection, "g", &settings));
+        first.subscribe(["t"]).await.unwrap();
+        mirror.take(&first, 1).await;
+        wait_for("the other child's snapshot", || async { lag(&connection).await > 0 }).await;
+        first.close().await.unwrap();
+        for _ in 0..later_splits {
+            split(&connection).await;
+        }
+
+        let plain = consumer(&connection, "g", &settings[..1]);
+        plain.subscribe(["t"]).await.unwrap();
+        assert_eq!(refusal(&plain).await.code(), Code::SnapshotUnfinished);
+        plain.close().await.unwrap();
+        mirror.converge(&connection, &subscribe(&connection, "g", "t").await).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

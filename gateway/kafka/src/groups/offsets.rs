@@ -439,7 +439,7 @@ pub(super) async fn positions(
         match topic.and_then(|topic| Ok((topic, partition_of(topic, index)?))) {
             Ok((topic, partition)) => {
                 known.push(index);
-                lookups.push(in_time(position(engine, group, topic, partition)));
+                lookups.push(in_time(checked_position(engine, group, topic, partition)));
             }
             // Its commits are not stored, and without one a client that may not reset its position would fail.
             Err(_) if is_empty && index == 0 => {
@@ -450,6 +450,36 @@ pub(super) async fn positions(
     }
     found.extend(known.into_iter().zip(join_all(lookups).await));
     found
+}
+
+/// Like [`position`], but refuses a child of a split if only its unread snapshot has the parent's rows for the group.
+async fn checked_position(
+    engine: &Engine,
+    group: &str,
+    topic: &Topic,
+    partition: &KafkaPartition,
+) -> model::Result<Option<RowOffset>> {
+    let found = position(engine, group, topic, partition).await?;
+    let (id, vgroup) = (topic.info.id, partition.vgroup);
+    let is_served = matches!(partition.state, KafkaPartitionState::Served);
+    let is_start_of_child = partition.parent.is_some() && found.as_ref().is_some_and(|found| found.row == 0);
+    if !(is_served && is_start_of_child && engine.has_snapshot(group, id, vgroup).await?) {
+        return Ok(found);
+    }
+    let key = GroupKey { topic: id, group: group.to_owned() };
+    let ancestors = served_ancestors(topic, vgroup);
+    if topic.metadata.kafka().has_followed(topic.info.database, vgroup, &key)
+        || engine.has_passed_any(group, id, &ancestors).await?
+    {
+        return Err(Error::of(Code::SnapshotUnfinished));
+    }
+    Ok(found)
+}
+
+fn served_ancestors(topic: &Topic, vgroup: VgroupId) -> Vec<VgroupId> {
+    let ancestors = topic.metadata.kafka().ancestors(topic.info.database, vgroup);
+    let served = ancestors.filter(|ancestor| matches!(ancestor.state, KafkaPartitionState::Served));
+    served.map(|ancestor| ancestor.vgroup).collect()
 }
 
 /// A group that has read the parent of a split starts at the first row of each child, whatever its reset policy.
@@ -475,12 +505,8 @@ async fn position(
     if kafka.has_followed(database, partition.vgroup, &key) {
         return Ok(Some(at(0)));
     }
-    let ancestors = Vec::from_iter(
-        kafka
-            .ancestors(database, partition.vgroup)
-            .filter(|ancestor| matches!(ancestor.state, KafkaPartitionState::Served))
-            .map(|ancestor| (ancestor.vgroup, key.topic)),
-    );
+    let ancestors: Vec<_> =
+        served_ancestors(topic, partition.vgroup).into_iter().map(|ancestor| (ancestor, key.topic)).collect();
     let offsets: model::Result<Vec<_>> = engine.row_offsets(group, ancestors).await.into_iter().collect();
     Ok(offsets?.iter().any(Option::is_some).then(|| at(0)))
 }
