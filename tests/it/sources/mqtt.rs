@@ -1,10 +1,13 @@
 //! The broker's session: retained messages, changed filters, outages, CHECK and DROP.
 
 use super::brokers::{Broker as _, TOPIC, publisher};
-use super::{INTO, await_error_event, await_shown, await_values, create, disable, eventually, untimed};
+use super::{
+    INTO, await_error_event, await_shown, await_values, create, disable, eventually, untimed, values,
+};
 use crate::integrations::Fixture;
 use crate::mqtt::{Client, Login, Publish, Version};
 use crate::support::mosquitto::Mosquitto;
+use crate::support::wait_for;
 
 fn logging_broker() -> Mosquitto {
     let mut broker = Mosquitto::stopped();
@@ -45,6 +48,28 @@ async fn retained_messages_are_not_stored_again_and_a_removed_filter_delivers_no
             !log.lines().any(|line| line.contains("PUBLISH to reader") && line.contains("old/2")),
             "{log}"
         );
+    }
+}
+
+#[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
+async fn a_change_during_a_backlog_stores_no_message_twice() {
+    const BACKLOG: i64 = 2_000;
+    // One step is shorter than a write.
+    let settings = "integrations.destroy_graceful_ms = 10\nintegrations.destroy_count = 1000";
+    let (fixture, broker) = (Fixture::start_with(settings).await, Mosquitto::start());
+    create(&fixture, &format!("{} {INTO}", broker.source(TOPIC, ", 'mqttVersion' = 5"))).await;
+    let changes = ["ALTER SOURCE src SET ('keepAliveSec' = 50)", "RESTART SOURCE src"];
+    for (first, change) in [0, BACKLOG].into_iter().zip(changes) {
+        let end = first + BACKLOG;
+        let last = end - 1;
+        disable(&fixture).await;
+        broker.send(TOPIC, &mut (first..last).map(untimed));
+        fixture.run("ENABLE SOURCE src").await;
+        wait_for("a pack is stored", || async { values(&fixture, "d.s").await.contains(&first) }).await;
+        fixture.run(change).await;
+        broker.send(TOPIC, &mut [untimed(last)].into_iter());
+        await_values(&fixture, "d.s", 0..end).await;
     }
 }
 

@@ -199,6 +199,7 @@ impl Source {
             server: Handle::current(),
             stop: stop.clone(),
         });
+        let id = self.id;
         let read = async {
             match self.client {
                 Client::Mqtt(source) => {
@@ -209,7 +210,10 @@ impl Source {
         };
         tokio::select! {
             ended = read => ended,
-            () = stop.expired() => Ok(()),
+            () = stop.expired() => {
+                tracing::warn!(source = %id, "source did not stop in time, so it may store some messages twice");
+                Ok(())
+            }
         }
     }
 }

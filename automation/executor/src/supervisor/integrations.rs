@@ -65,8 +65,11 @@ impl Integrations {
         match self.entries.get_mut(&integration.id) {
             Some(entry) if entry.revision == integration.revision => return false,
             Some(entry) => {
-                // One step only, because the change may be the remedy for a sink that hangs.
-                entry.stop(Duration::from_millis(self.context.settings.integrations.destroy_graceful_ms));
+                // A sink gets one step only, because the change may be the remedy for its hanging. A source would
+                // store the messages of an abandoned write twice, and does not wait for a write that fails.
+                let settings = &self.context.settings.integrations;
+                let steps = if integration.inbound.is_some() { settings.destroy_count.max(1) } else { 1 };
+                entry.stop(Duration::from_millis(settings.destroy_graceful_ms).saturating_mul(steps));
                 entry.revision = integration.revision;
                 entry.next = Some((integration, workers));
             }
