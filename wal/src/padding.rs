@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use model::backup::RESTORED_VERSION_MIN;
+use model::backup::day_of_version;
 
 use crate::error::Result;
 use crate::format::marker::EndMarker;
@@ -57,7 +57,8 @@ impl Wal {
         let noop =
             NewRecord { term, time_ns, kind: Kind::Noop, flags: 0, body: Bytes::new(), schemas: vec![] };
         // Only a restored log has such versions, and release 0.3.0 never opens or replicates one.
-        if unpadded.end >= RESTORED_VERSION_MIN && is_long(&unpadded) {
+        // Raft finds the jump by its day, so other padding is written out.
+        if day_of_version(unpadded.end) > unpadded.start && is_long(&unpadded) {
             let first = NewRecord { body: std::mem::take(&mut note), ..noop.clone() };
             let last = jump::over(unpadded.end.0 - unpadded.start.0 - 2, term, time_ns);
             self.append_locked(&mut writer, unpadded.start, &[first, last], now_ns)?;
@@ -72,7 +73,7 @@ impl Wal {
     }
 
     /// [Pads](Self::pad) the log up to `next`, regardless of the reservation. Use it for a restored log whose original
-    /// continued after the backup. From [`RESTORED_VERSION_MIN`] on, long padding takes only two records.
+    /// continued after the backup. Long padding into a later [day](day_of_version) takes only two records.
     ///
     /// # Errors
     /// As [`pad`](Self::pad).

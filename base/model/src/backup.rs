@@ -24,11 +24,18 @@ pub const fn version_without_day(version: Version) -> u64 {
     version.0 % RESTORED_VERSION_MIN.0
 }
 
-/// The lowest version at which any vgroup continues after a restore at `restored_ns`.
+/// The part of `version` with the day of a restore, or zero. The last jump before `version` leads across it.
+#[must_use]
+pub const fn day_of_version(version: Version) -> Version {
+    Version(version.0 - version_without_day(version))
+}
+
+/// The lowest version at which any vgroup continues after a restore at `restored_ns`. The part without the day jumps too,
+/// even at midnight, because a restored alert may have seen versions that its restored vgroup lacks.
 #[must_use]
 pub fn version_of_restore(restored_ns: i64) -> Version {
     let time_s = u64::try_from(restored_ns / 1_000_000_000 - FIRST_DAY_S).unwrap_or(0);
-    Version((time_s / DAY_S + 1) * RESTORED_VERSION_MIN.0 + time_s % DAY_S * JUMP_VERSIONS_PER_S)
+    Version((time_s / DAY_S + 1) * RESTORED_VERSION_MIN.0 + (time_s % DAY_S + 1) * JUMP_VERSIONS_PER_S)
 }
 
 /// Where a vgroup continues after a restore at `restored_ns`, if it is known to have used the versions below `used_next`.

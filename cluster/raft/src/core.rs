@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
+use model::backup::day_of_version;
 use model::{Code, Error, Result};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Config, ServerState, SnapshotPolicy, StepDownPolicy};
@@ -20,7 +21,7 @@ use crate::proposal::StateMachine;
 use crate::recovery;
 use crate::shared::Shared;
 use crate::type_config::TypeConfig;
-use crate::types::{LogId, Vote};
+use crate::types::{LogId, Vote, next_of};
 
 type Raft = openraft::Raft<TypeConfig, Machine>;
 
@@ -72,7 +73,8 @@ impl Core {
             shared.blocking(pad).await.inspect_err(|e| shared.fail(e.clone()))?;
         }
         let stays_alone = purpose == Purpose::Serve && !shared.syncer.is_replicated();
-        *shared.purged.lock() = purged(shared, stays_alone);
+        let purged = hide_jump(shared, purged(shared, stays_alone)).await;
+        *shared.purged.lock() = purged.inspect_err(|e| shared.fail(e.clone()))?;
         // As after reading the file, so that a former leader starts as a follower.
         shared.vote.lock().iter_mut().for_each(|vote| vote.committed = false);
         let log = LogStore::new(Arc::clone(shared));
@@ -171,12 +173,24 @@ impl Core {
     }
 }
 
-/// Where openraft's log begins. Followers can catch up from the whole retained log. Without any, openraft is shown
-/// only what follows the floor, because it searches its log for term boundaries when it starts.
+/// Where openraft's log begins, unless it has a jump. Followers can catch up from the whole retained log. Without any,
+/// openraft is shown only what follows the floor, because it searches its log for term boundaries when it starts.
 fn purged(shared: &Shared, stays_alone: bool) -> Option<LogId> {
     let floor = (*shared.floor.lock()).min(shared.progress.lock().applied);
     let hidden = floor.filter(|floor| stays_alone && floor.index < shared.wal.next_version().get());
     hidden.max(shared.before_first())
+}
+
+/// Raises `purged` to the jump of the last restore. openraft needs an entry at every index: across a jump, its search for
+/// term boundaries never ends.
+async fn hide_jump(shared: &Arc<Shared>, purged: Option<LogId>) -> Result<Option<LogId>> {
+    let jumped_over = day_of_version(shared.wal.next_version()).prev();
+    match jumped_over.filter(|version| *version >= next_of(purged)) {
+        Some(version) => {
+            Ok(purged.max(shared.blocking(move |shared| recovery::jump_over(shared, version)).await?))
+        }
+        None => Ok(purged),
+    }
 }
 
 /// openraft's settings. It runs no timer and does nothing by count: `driver` triggers elections and heartbeats, and

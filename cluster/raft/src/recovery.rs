@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use model::{Clock, Code, Error, Result};
 use parking_lot::RwLock;
-use wal::{Disk, Kind, LastRecord, NewRecord, OpenReport, SuspectRecords, Version, Wal};
+use wal::{Disk, Kind, LastRecord, NewRecord, OpenReport, SuspectRecords, Version, Wal, WalError};
 
 use crate::checkpoint::{Checkpoint, LogPosition};
 use crate::entry::{Content, Entry};
@@ -228,6 +228,20 @@ pub(crate) fn pad(shared: &Shared, state: &RwLock<dyn StateMachine>) -> Result<(
     shared.wal.pad(term, note, shared.clock.now_ns()).map_err(of_wal)?;
     tracing::info!(group = shared.group, from = %unpadded.start, next = %unpadded.end, "skipped reserved versions after an unclean shutdown");
     Ok(())
+}
+
+/// The jump that leaves out `version`, if the log has one. A replica that has been replayed has applied it.
+pub(crate) fn jump_over(shared: &Shared, version: Version) -> Result<Option<LogId>> {
+    let record = match shared.wal.reader(version).unmapped().next() {
+        Err(WalError::Purged { .. }) => None,
+        read => read.map_err(of_wal)?,
+    };
+    let jump =
+        record.filter(|record| record.version > version).map(|record| log_id(record.version, record.term));
+    if jump > shared.progress.lock().applied {
+        return Err(lost_state(shared, "the checkpoint is from before a restore"));
+    }
+    Ok(jump)
 }
 
 /// Replaces a log that ends before the checkpoint at `upto` with an empty one that continues after it. Blocks.

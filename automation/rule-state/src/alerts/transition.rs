@@ -56,12 +56,12 @@ mod tests {
     #[test]
     fn versions_and_positions_rise_across_restores() {
         let mut last = Version(70_000);
-        // Twice on one day, much later, and with a clock that is behind.
-        for at_s in [1_800_000_000, 1_800_000_060, 2_000_000_000, 5] {
+        // Twice on one day, at midnight, much later, and with a clock that is behind.
+        for at_s in [1_800_000_000, 1_800_000_060, 1_800_057_600, 2_000_000_000, 5] {
             let next = version_after_restore(last.next(), at_s * 1_000_000_000);
             assert!(next >= version_of_restore(at_s * 1_000_000_000));
             assert!(next.0 - last.0 >= 1 << 40 && next.0 < 1 << 53, "{next}");
-            assert!(Position::new(last, 9) < Position::new(next, 0));
+            assert!(Position::new(Version(last.0 + 16_000), 9) < Position::new(next, 0));
             last = next;
         }
     }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use model::backup::version_after_restore;
 use model::{Code, DnodeId, Result};
 use wal::Version;
 use wal_sim::Op;
@@ -10,7 +11,7 @@ use super::cluster::{Cluster, DIR, GROUP, ids, pass, until};
 use super::support::{Bench, Seen, data};
 use crate::types::Vote;
 use crate::wire::{self, EntryHeaders, GroupRequest, Request};
-use crate::{Fsync, LogPosition, Role, fork, state_files};
+use crate::{Fsync, LogPosition, RestoreSource, RestoredLog, Role, fork, state_files};
 
 #[tokio::test(start_paused = true)]
 async fn a_lone_voter_grows_to_three() -> Result<()> {
@@ -34,6 +35,36 @@ async fn a_lone_voter_grows_to_three() -> Result<()> {
     let before = cluster.converge().await.bodies();
     cluster.crash(1, 0);
     assert_eq!(cluster.converge().await.bodies(), before);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_group_grows_and_restarts() -> Result<()> {
+    for (restores, keeps_floor) in [(1, true), (1, false), (3, true)] {
+        let mut cluster = Cluster::new(3).with_voters(&[1]).await;
+        for _ in 0..restores {
+            cluster.write(3).await;
+            cluster.close(1).await;
+            let source = RestoreSource { dir: DIR.into(), later_logs: Vec::new(), until: None, now_ns: 0 };
+            let log = RestoredLog::open(&cluster.disk(1), &source, None)?;
+            log.pad_to(version_after_restore(log.next_version(), 0), bytes::Bytes::new())?;
+            log.finish()?;
+            if !keeps_floor {
+                cluster.disk(1).remove(&Path::new(DIR).join(state_files::FLOOR_FILE)).unwrap();
+            }
+            cluster.open(1).await?;
+        }
+        cluster.rebuild(1, 2).await;
+        cluster.rebuild(1, 3).await;
+        cluster.set_members(&[1, 2, 3], &[]).await;
+        for id in 1..=3 {
+            cluster.crash(id, 0);
+            cluster.write(2).await;
+            cluster.open(id).await?;
+            cluster.converge().await;
+        }
+        assert_eq!(cluster.converge().await.bodies().len(), 3 * restores + 6);
+    }
     Ok(())
 }
 

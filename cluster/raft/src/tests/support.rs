@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::backup::day_of_version;
 use model::{ManualClock, Result};
 use parking_lot::RwLock;
 use wal::{Disk, Kind, StdDisk, Version};
@@ -17,7 +18,11 @@ pub(super) struct Seen(pub(super) Vec<(Version, Kind, i64, Bytes)>);
 impl StateMachine for Seen {
     fn apply(&mut self, record: &Committed) {
         let next = self.0.last().map(|(version, ..)| version.next());
-        assert!(next.is_none_or(|next| next == record.version), "versions have no gaps and come once");
+        let is_jump = |next: Version| record.kind == Kind::Noop && day_of_version(record.version) > next;
+        assert!(
+            next.is_none_or(|next| next == record.version || is_jump(next)),
+            "versions have no gaps and come once"
+        );
         self.0.push((record.version, record.kind, record.time_ns, Bytes::copy_from_slice(&record.body)));
     }
 }

@@ -4,14 +4,14 @@
 //! lost. A group that has run on the restored source has committed beyond the restore's jump in the versions.
 
 use model::Version;
-use model::backup::version_without_day;
+use model::backup::day_of_version;
 use proto::v1;
 
 use super::cut::{Offsets, has_progress};
 
 /// A version within the jump of the vgroup's last restore, if it had one. Each restore raises the day in the versions.
 pub(super) fn jump(at: &v1::Offsets) -> Option<u64> {
-    Some(at.log_end - version_without_day(Version(at.log_end))).filter(|day| *day > 0)
+    Some(day_of_version(Version(at.log_end)).0).filter(|day| *day > 0)
 }
 
 /// Whether the target may be from before the source's last restore.
