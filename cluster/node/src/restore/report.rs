@@ -44,7 +44,8 @@ impl RestoreReport {
             let statement = format!("ALTER QUEUE {} SET ('enabled' = true)", quote_name(name));
             notes.push(format!("queue {name} is disabled; to process its messages, run: {statement}"));
         }
-        for name in replicated_databases {
+        // A cluster replicates the server's own databases by itself.
+        for name in replicated_databases.iter().filter(|name| !model::is_server_database(name)) {
             let statement = format!("ALTER DATABASE {} REPLICA 3", quote_name(name));
             notes.push(format!(
                 "database {name} has one replica; in a cluster of three nodes, run: {statement}"
@@ -55,8 +56,8 @@ impl RestoreReport {
         }
         if has_groups {
             notes.push(
-                "consumer groups resume at the restored offsets, and are not told that later writes are gone; \
-                 `tidemark replicate` stops until you rebuild its target, which keeps those writes, or pass --accept-loss"
+                "consumer groups resume at the restored offsets; consumers that start later are not told that later writes are gone; \
+                 `tidemark replicate` stops, and its target keeps those writes: rebuild the target, or pass --accept-loss"
                     .to_owned(),
             );
         }
