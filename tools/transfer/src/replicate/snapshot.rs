@@ -16,7 +16,7 @@ use tool_common::note;
 use super::cut::{self, Offsets};
 use super::event::{self, Event};
 use super::layout::Layout;
-use super::source::{COMMIT_PERIOD, POLL_TIMEOUT, Source};
+use super::source::{COMMIT_PERIOD, Source};
 use super::target::TargetDatabase;
 
 /// How long to retry while a super table is changing, and the pause between attempts.
@@ -85,7 +85,7 @@ impl InitialCopy<'_> {
         let mut progress = Progress::default();
         let mut committed = Instant::now();
         while progress.finished.len() < vgroups.len() {
-            match consumer.poll(POLL_TIMEOUT).await? {
+            match self.source.poll(consumer).await? {
                 Some(message) => self.apply_message(message, &vgroups, &mut progress).await?,
                 None => self.check_online(&vgroups)?,
             }

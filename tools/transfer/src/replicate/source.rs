@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use client::{Connection, Consumer};
-use model::{Result, quote_name};
+use client::{Connection, Consumer, Message};
+use model::{Code, Result, quote_name};
 
 use super::cut::Offsets;
 use super::layout::Layout;
 
 /// The timeout of one poll.
-pub(super) const POLL_TIMEOUT: Duration = Duration::from_millis(200);
+const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often the offsets of written rows are committed.
 pub(super) const COMMIT_PERIOD: Duration = Duration::from_secs(1);
 
@@ -39,5 +39,16 @@ impl Source {
         format!(
             "drop the target database, run DROP CONSUMER GROUP {group} ON {topic} on the source, and start again"
         )
+    }
+
+    /// Polls once. The consumer's own remedy for a restored source, to start again, is not enough for a target.
+    pub(super) async fn poll(&self, consumer: &Consumer) -> Result<Option<Message>> {
+        consumer.poll(POLL_TIMEOUT).await.map_err(|error| match error.code() {
+            Code::OffsetOutOfRange => error.hint(format!(
+                "start again with --accept-loss to keep what the target has, or export what you need, {}",
+                self.rebuild_hint(consumer)
+            )),
+            _ => error,
+        })
     }
 }

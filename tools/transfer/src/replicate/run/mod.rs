@@ -27,7 +27,7 @@ use tool_common::Signals;
 use super::barrier::Barrier;
 use super::event::{self, Event};
 use super::layout::Layout;
-use super::source::{COMMIT_PERIOD, POLL_TIMEOUT, Source};
+use super::source::{COMMIT_PERIOD, Source};
 use super::target::TargetDatabase;
 
 /// Offsets are committed after this many rows, even before [`COMMIT_PERIOD`] ends.
@@ -181,7 +181,7 @@ impl Replication {
     }
 
     async fn poll(&mut self) -> Result<Option<Message>> {
-        let message = self.consumer.poll(POLL_TIMEOUT).await?;
+        let message = self.source.poll(&self.consumer).await?;
         if let Some(message) = &message {
             self.first_read.entry(message.vgroup()).or_insert_with(|| message.begin());
         }
