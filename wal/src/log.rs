@@ -122,6 +122,7 @@ impl Wal {
                 healed => healed?,
             }
         }
+        wal.find_jumps();
         Ok((wal, found.report))
     }
 

@@ -93,6 +93,37 @@ impl Wal {
         reservation.store(&self.shared, marker)
     }
 
+    /// Adds the padding of each jump that the `end` file does not list, because that file was lost.
+    pub(crate) fn find_jumps(&self) {
+        let (log, mut end) = (self.handle(), self.shared.next());
+        while let Some(version) = day_of_version(end).prev().filter(|version| *version >= self.shared.first())
+        {
+            if let Some(known) = log.padding_at(version) {
+                end = known.start;
+                continue;
+            }
+            // Damage in an old segment is reported to its readers, and does not prevent the opening.
+            let Ok(Some(found)) = self.padding_of_jump(version) else { return };
+            end = found.start;
+            let padding = &mut self.writer.lock().reservation.marker.padding;
+            padding.insert(padding.partition_point(|range| range.start < found.start), found);
+            self.shared.padding.write().clone_from(padding);
+        }
+    }
+
+    /// The padding that ends with the jump over `version`. It begins with the record before that jump.
+    fn padding_of_jump(&self, version: Version) -> Result<Option<Range<Version>>> {
+        let Some(jump) = self.reader(version).unmapped().next()?.filter(|jump| jump.version > version) else {
+            return Ok(None);
+        };
+        let mut start = jump.segment_first().prev().unwrap_or_default();
+        let mut reader = self.reader(jump.segment_first()).unmapped();
+        while let Some(record) = reader.next()?.filter(|record| record.version < jump.version) {
+            start = record.version;
+        }
+        Ok(Some(start..jump.version.next()))
+    }
+
     /// Releases the unused part of the reservation at a clean stop, so that the next opening pads nothing.
     ///
     /// # Errors

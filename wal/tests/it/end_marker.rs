@@ -189,5 +189,8 @@ fn the_padding_of_a_restore_is_read_copied_and_compressed_as_two_records() {
         compress_all(&wal).unwrap();
         check(&wal);
         assert!(!is_damaged(&disk));
+        drop(wal);
+        disk.remove(&dir().join("end")).unwrap();
+        check(&reserving(&disk));
     }
 }
