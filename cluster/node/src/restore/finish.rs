@@ -81,7 +81,8 @@ fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreRepor
     report.notes.extend(plan.clock_warning.clone().or(step_note));
     if is_far_ahead(plan.time_ns, now_ns) {
         report.notes.push(
-            "the restored time is in the future: the server's clock was ahead, or this machine's is behind"
+            "the restored time is in the future: the server's clock was ahead, or this machine's is behind; \
+             if it is behind, correct it and restore again, or offsets of an earlier restore may be used again"
                 .to_owned(),
         );
     }
