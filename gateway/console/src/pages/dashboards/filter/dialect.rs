@@ -186,6 +186,11 @@ impl<'a> Walker<'a, '_> {
 }
 
 fn add_keys(select: &mut Select) {
+    // A window query without an aggregate is refused, and its error would name an added key.
+    let is_column = |item: &SelectItem| matches!(item, SelectItem::Expr { expr: Expr::Column { .. }, .. });
+    if select.window.is_some() && select.items.iter().all(is_column) {
+        return;
+    }
     let unnamed = select.partition_by.iter().filter(|key| key.alias.is_none()).map(|key| &key.expr);
     for key in Vec::from_iter(unnamed.chain(&select.group_by).cloned()) {
         add_column(select, key);

@@ -87,6 +87,17 @@ fn a_plain_query_gets_the_range_the_tag_and_its_keys() {
 }
 
 #[test]
+fn a_window_query_without_an_aggregate_gets_no_keys() {
+    for window in ["INTERVAL(1m)", "SESSION(ts, 1m)", "EVENT_WINDOW START WITH t > 0 END WITH t < 0"] {
+        assert_dialect(
+            &format!("SELECT _wstart, _wduration FROM s PARTITION BY tbname {window}"),
+            None,
+            &format!("SELECT _wstart, _wduration FROM s WHERE RANGE PARTITION BY tbname {window}"),
+        );
+    }
+}
+
+#[test]
 fn the_range_replaces_only_sliding_bounds() {
     assert_dialect(
         "SELECT count(*) FROM s WHERE ts > NOW - 5m AND t > 1 AND NOW > _rowts AND ts > t",
