@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use client::{Connection, Consumer, Message};
-use model::{Code, Result, quote_name};
+use model::{Code, Error, Result, quote_name};
+use tool_common::note;
 
 use super::cut::Offsets;
 use super::layout::Layout;
@@ -41,9 +42,14 @@ impl Source {
         )
     }
 
-    /// Polls once. The consumer's own remedy for a restored source, to start again, is not enough for a target.
+    /// Polls once. The consumer's own remedy for a restored source, to start again, is not enough for a target. If the loss
+    /// is accepted, a restore is reported as a rebalance, after which the replication resumes at the committed offsets.
     pub(super) async fn poll(&self, consumer: &Consumer) -> Result<Option<Message>> {
         consumer.poll(POLL_TIMEOUT).await.map_err(|error| match error.code() {
+            Code::OffsetOutOfRange if self.accept_loss => {
+                note(&format!("{}; the target keeps what it has", error.message()));
+                Error::text(Code::TopicRebalancing, error.message().to_owned())
+            }
             Code::OffsetOutOfRange => error.hint(format!(
                 "start again with --accept-loss to keep what the target has, or export what you need, {}",
                 self.rebuild_hint(consumer)
