@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use model::backup::RESTORED_VERSION_MIN;
-use model::{Clock as _, Code, ConsumerId, Epoch, Error, Result, TopicId, Version, VgroupId};
+use model::{Clock as _, Code, ConsumerId, DatabaseInfo, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::convert::precision_to_wire;
 use proto::status::to_detail;
 use proto::v1;
 use proto::v1::consume_response::Event;
 use routing::TopicReader;
-use tokio::sync::Semaphore;
+use tokio::sync::{RwLock, Semaphore};
 use vnode::subscribe::{Batch, OffsetReset, Range, Read, ReadOptions, SubscribeRequest, Tables};
 
 use super::membership::error_context;
@@ -38,6 +38,9 @@ pub(super) struct StreamContext {
     pub credit: Semaphore,
     pub schemas: Arc<SchemaNumbers>,
     pub split_order: SplitOrder,
+    /// Shared while the child of a split is opened, and exclusive while a parent's reader begins the children's snapshots.
+    /// Otherwise both could begin one, and the later would replace the one that is being read.
+    pub opening: RwLock<()>,
     pub starts: Arc<Starts>,
     pub outbox: outbox::Sender,
 }
@@ -120,7 +123,12 @@ impl Reader<'_> {
         }
         self.check_unread_snapshot(&ancestors).await?;
         // Opened before its turn, so that `latest` means now.
-        let mut source = self.open().await?;
+        let mut source = {
+            let may_begin = self.stream.options.snapshot && !ancestors.is_empty();
+            let _opening = if may_begin { Some(self.stream.opening.read().await) } else { None };
+            self.open(&self.start).await?
+        };
+        self.begin_snapshots_of_children(&database).await?;
         self.note_start();
         self.check_retired().await?;
         let mut has_changed = false;
@@ -201,6 +209,34 @@ impl Reader<'_> {
         starts.add(self.key(), ReaderStart { epoch, is_earliest, position, is_settled: false });
     }
 
+    /// A snapshot skips a parent and leaves its rows to the live descendants. Each of them, even a paused one, must have begun
+    /// its snapshot before the consumer gets anything that it could commit, because that commit makes the skip final.
+    async fn begin_snapshots_of_children(&self, database: &DatabaseInfo) -> Result<()> {
+        let (StreamContext { engine, group, options, opening, .. }, (topic, parent)) =
+            (self.stream, self.key());
+        let is_earliest = self.start.reset() == v1::ResetPolicy::Earliest;
+        if !options.snapshot || !is_earliest || self.start.position.is_some() || !database.is_retired(parent)
+        {
+            return Ok(());
+        }
+        let assigned = self.stream.split_order.assignment((topic, parent), Epoch(self.start.epoch)).await;
+        let _opening = opening.write().await;
+        for &child in &database.vgroups {
+            let Some(&Epoch(epoch)) = assigned.get(&(topic, child)) else { continue };
+            if !split_order::ancestors(database, child).contains(&parent) {
+                continue;
+            }
+            let offsets = engine.router.route(child)?.offsets(group, &[topic]).await?;
+            // A gap after the start is left to the child's own reader, which reports it.
+            let has_gap = offsets.iter().any(|at| at.start.is_some_and(|start| start < at.log_first));
+            if !has_gap && offsets.iter().all(|at| at.committed.is_none() && at.snapshot.is_none()) {
+                let start = v1::ConsumeStart { vgroup: child.0, epoch, ..self.start.clone() };
+                drop(self.open(&start).await?);
+            }
+        }
+        Ok(())
+    }
+
     /// A reader of the WAL discards an unread snapshot. Once the group has passed an ancestor, that would lose its rows.
     async fn check_unread_snapshot(&self, ancestors: &[VgroupId]) -> Result<()> {
         let (StreamContext { engine, group, options, split_order, .. }, key) = (self.stream, self.key());
@@ -263,15 +299,15 @@ impl Reader<'_> {
             .collect()
     }
 
-    async fn open(&self) -> Result<Box<dyn TopicReader>> {
+    async fn open(&self, start: &v1::ConsumeStart) -> Result<Box<dyn TopicReader>> {
         let request = SubscribeRequest {
-            topic: TopicId(self.start.topic),
+            topic: TopicId(start.topic),
             group: self.stream.group.clone(),
             consumer: self.stream.consumer,
-            epoch: Epoch(self.start.epoch),
-            position: self.start.position.map(Version),
-            snapshot: wire::cursor(&self.start.snapshot)?,
-            reset: match self.start.reset() {
+            epoch: Epoch(start.epoch),
+            position: start.position.map(Version),
+            snapshot: wire::cursor(&start.snapshot)?,
+            reset: match start.reset() {
                 v1::ResetPolicy::Latest => OffsetReset::Latest,
                 v1::ResetPolicy::Earliest => OffsetReset::Earliest,
                 v1::ResetPolicy::None => OffsetReset::None,
@@ -282,7 +318,7 @@ impl Reader<'_> {
         if request.group.is_empty() {
             return Err(Error::of(Code::ConsumerMismatch));
         }
-        self.stream.engine.router.route(VgroupId(self.start.vgroup))?.subscribe(request).await
+        self.stream.engine.router.route(VgroupId(start.vgroup))?.subscribe(request).await
     }
 
     /// A table lives in one vgroup, so it is dropped only if all of them are online and none has it.

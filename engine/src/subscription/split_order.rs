@@ -57,11 +57,18 @@ impl SplitOrder {
         });
     }
 
-    /// Waits for the assignment that gives the consumer `key` under `epoch`, and tells whether it has all of `ancestors`.
-    pub(super) async fn has_all(&self, key: Key, epoch: Epoch, ancestors: &[VgroupId]) -> bool {
+    /// Waits for the assignment that gives the consumer `key` under `epoch`.
+    pub(super) async fn assignment(&self, key: Key, epoch: Epoch) -> BTreeMap<Key, Epoch> {
         let mut changes = self.0.subscribe();
         let state = changes.wait_for(|state| state.assigned.get(&key) == Some(&epoch)).await;
-        state.is_ok_and(|state| ancestors.iter().all(|&parent| state.assigned.contains_key(&(key.0, parent))))
+        // Cannot fail while `self` holds the sender.
+        state.map(|state| state.assigned.clone()).unwrap_or_default()
+    }
+
+    /// Whether the assignment that gives the consumer `key` under `epoch` has all of `ancestors`.
+    pub(super) async fn has_all(&self, key: Key, epoch: Epoch, ancestors: &[VgroupId]) -> bool {
+        let assigned = self.assignment(key, epoch).await;
+        ancestors.iter().all(|&parent| assigned.contains_key(&(key.0, parent)))
     }
 
     /// Waits until each of `ancestors` is finished or no longer assigned. Only an assignment that gives the consumer `key`

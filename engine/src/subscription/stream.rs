@@ -10,7 +10,7 @@ use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
 use routing::WatchMode;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{RwLock, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
 use super::pace::Pace;
@@ -55,6 +55,7 @@ pub(super) fn spawn(
         credit: Semaphore::new(0),
         schemas: Arc::default(),
         split_order: SplitOrder::default(),
+        opening: RwLock::new(()),
         starts,
         outbox,
     });

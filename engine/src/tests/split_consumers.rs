@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Consumer, ConsumerConfig};
+use client::{Code, Consumer, ConsumerConfig};
 
 use super::{Fixture, for_60_tables};
 
@@ -146,4 +146,45 @@ async fn a_group_without_commits_keeps_the_parent_that_its_member_has_skipped() 
 
     skipping.close().await.unwrap();
     expect(&join(&db, "earliest", false).await, 0..5).await;
+}
+
+/// Joins with `earliest`, waits for the vgroups `assigned`, and leaves all but `read` paused.
+async fn join_paused(db: &Fixture, is_snapshot: bool, assigned: &[u32], read: &[u32]) -> Consumer {
+    let mut config = ConsumerConfig::default();
+    for (key, value) in [
+        ("group.id", "g"),
+        ("auto.offset.reset", "earliest"),
+        ("enable.auto.commit", "false"),
+        ("experimental.snapshot.enable", &is_snapshot.to_string()),
+    ] {
+        config.set(key, value).unwrap();
+    }
+    let service = Arc::new(db.engine.subscriptions(db.root.clone(), None));
+    let consumer = Consumer::with_service(service, config).unwrap();
+    consumer.pause_new_vgroups(true);
+    consumer.subscribe(["t"]).await.unwrap();
+    await_vgroups(&consumer, assigned).await;
+    for &vgroup in read {
+        consumer.resume("t", vgroup).unwrap();
+    }
+    consumer
+}
+
+#[tokio::test]
+async fn a_paused_child_begins_its_snapshot_before_its_sibling_can_commit() {
+    let db = with_topic().await;
+    write(&db, 0..3).await;
+    db.sql("SPLIT VGROUP 2").await;
+    let first = join_paused(&db, true, &[2, 3, 4, 5], &[2, 4]).await;
+    let message = first.poll(HANG_DEADLINE).await.unwrap().expect("a snapshot");
+    first.commit_sync(&message).await.unwrap();
+    first.close().await.unwrap();
+
+    let plain = join_paused(&db, false, &[3, 4, 5], &[5]).await;
+    let refusal = plain.poll(HANG_DEADLINE).await.expect_err("only the snapshot has the parent's rows");
+    assert_eq!(refusal.code(), Code::SnapshotUnfinished);
+    plain.close().await.unwrap();
+
+    let last = join_paused(&db, true, &[3, 4, 5], &[5]).await;
+    assert!(last.poll(HANG_DEADLINE).await.unwrap().expect("a snapshot").is_snapshot());
 }
