@@ -18,6 +18,8 @@ const TABLES: u64 = 6;
 /// Two for each cache model and kind of key.
 const SEEDS: u64 = 16;
 const STEPS: usize = 120;
+const CACHE_MODELS: [CacheModel; 4] =
+    [CacheModel::None, CacheModel::LastRow, CacheModel::LastValue, CacheModel::Both];
 
 /// What the log holds, for a restart to replay.
 #[derive(Clone, Debug)]
@@ -60,11 +62,29 @@ fn random_histories_with_a_composite_key_equal_the_model() {
 fn histories(test: &str, catalogue: impl Fn(u64) -> Catalogue) {
     let variable = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds = variable("STORE_SEEDS").unwrap_or(SEEDS);
-    for seed in variable("STORE_SEED").map_or(0..seeds, |seed| seed..seed + 1) {
+    let replayed = variable("STORE_SEED");
+    let mut cached = BTreeMap::<usize, (usize, usize)>::new();
+    for seed in replayed.map_or(0..seeds, |seed| seed..seed + 1) {
         let catalogue = catalogue(seed);
         let outcome = std::panic::catch_unwind(|| World::new(seed, catalogue).run());
-        assert!(outcome.is_ok(), "seed {seed} fails: STORE_SEED={seed} cargo test -p tidemark-vnode {test}");
+        let Ok((answered, asked)) = outcome else {
+            panic!("seed {seed} fails: STORE_SEED={seed} cargo test -p tidemark-vnode {test}");
+        };
+        let sum = cached.entry(model_number(seed)).or_default();
+        *sum = (sum.0 + answered, sum.1 + asked);
     }
+    // One history may have few hits: restarts empty the cache, loads start at random, and NULLs need scans.
+    if replayed.is_none() {
+        for (number, (answered, asked)) in cached {
+            let model = CACHE_MODELS[number];
+            let is_used = answered * 10 > asked;
+            assert_eq!(is_used, model != CacheModel::None, "{model:?} answers {answered} of {asked}");
+        }
+    }
+}
+
+fn model_number(seed: u64) -> usize {
+    usize::try_from(seed / 2).unwrap() % CACHE_MODELS.len()
 }
 
 impl World {
@@ -72,9 +92,8 @@ impl World {
         let model = Model { key: catalogue.schema.key().map(|key| key.id), ..Model::default() };
         let fixture = Fixture { catalogue, ..Fixture::new() };
         let saved = (fixture.store.manifest(), Version(0));
-        let models = [CacheModel::None, CacheModel::LastRow, CacheModel::LastValue, CacheModel::Both];
-        let model_number = usize::try_from(seed / 2).unwrap() % models.len();
-        let options = DatabaseOptions { cache_model: models[model_number], ..DatabaseOptions::default() };
+        let cache_model = CACHE_MODELS[model_number(seed)];
+        let options = DatabaseOptions { cache_model, ..DatabaseOptions::default() };
         let mut world = Self {
             fixture,
             model,
@@ -99,7 +118,8 @@ impl World {
         self.fixture.store.create_table(OWNER, table, &self.fixture.catalogue.schema);
     }
 
-    fn run(mut self) {
+    /// Returns [`Self::cached`].
+    fn run(mut self) -> (usize, usize) {
         for _ in 0..STEPS {
             match self.rng.random_range(0..100) {
                 0..60 => self.write(),
@@ -121,9 +141,7 @@ impl World {
         }
         self.restart();
         self.compare();
-        let (answered, asked) = self.cached;
-        let is_on = self.options.cache_model != CacheModel::None;
-        assert_eq!(is_on, answered * 10 > asked, "the cache answers for {answered} tables of {asked}");
+        self.cached
     }
 
     /// Has the last rows loaded that the cache does not hold, as of now.
