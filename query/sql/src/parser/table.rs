@@ -56,6 +56,9 @@ impl Parser<'_> {
             self.next = start;
             return self.create_children();
         }
+        if self.is_standard() {
+            self.refuse_word("AS", "CREATE TABLE .. AS", "create the table, then use INSERT INTO .. SELECT")?;
+        }
         let mut columns = self.column_list()?;
         if self.take_word("TAGS") {
             return self.stable_tail(if_not_exists, name, columns);

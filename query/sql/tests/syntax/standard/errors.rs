@@ -55,6 +55,8 @@ fn files_changes_and_locks_are_refused_by_name() {
         ("SELECT * FROM 'in.csv'", "FROM 'file'"),
         ("SELECT * FROM read_csv('in.csv')", "table function read_csv"),
         ("SELECT 1 UNION SELECT * INTO u FROM t", "SELECT INTO"),
+        ("CREATE TABLE u AS SELECT * FROM t", "CREATE TABLE .. AS"),
+        ("CREATE TABLE IF NOT EXISTS d.u AS (SELECT 1)", "CREATE TABLE .. AS"),
         ("WITH a AS (DELETE FROM t RETURNING *) SELECT * FROM a", "DELETE"),
         ("WITH a AS (SELECT 1) INSERT INTO t SELECT * FROM a", "INSERT"),
         ("SELECT * FROM t FOR UPDATE", "FOR UPDATE"),
