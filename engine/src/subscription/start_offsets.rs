@@ -15,6 +15,8 @@ use model::{Code, Error, Result, TopicId, Version, VgroupId};
 use tokio::time::{sleep, timeout};
 use vnode::{CommitRequest, GroupOffsets};
 
+use super::split_order::ancestors;
+use super::wire::is_outage;
 use crate::engine::Engine;
 use crate::stream_registry::{ReaderStart, Starts};
 
@@ -112,6 +114,9 @@ async fn store_start(
 ) -> Result<()> {
     let stored = offsets(engine, &starts.group, topic, vgroup).await?;
     let Some(offset) = missing_offset(start, &stored) else { return Ok(()) };
+    if start.is_earliest {
+        check_no_skipped_ancestor(engine, &starts.group, topic, vgroup).await?;
+    }
     // Clients count from 1, so this never replaces a commit of the consumer. The epoch fences those of other members.
     let commit = CommitRequest {
         topic,
@@ -125,6 +130,31 @@ async fn store_start(
     };
     let vnode = engine.router.route(vgroup)?;
     vnode.commit(vec![commit]).await?.into_iter().collect()
+}
+
+/// While a snapshot's skip of an ancestor stands, the next consumer in snapshot mode needs a snapshot of `vgroup` for the
+/// ancestor's rows. It would get none if `vgroup` had an offset.
+async fn check_no_skipped_ancestor(
+    engine: &Engine,
+    group: &str,
+    topic: TopicId,
+    vgroup: VgroupId,
+) -> Result<()> {
+    let parents =
+        engine.cache.catalog().database_of(vgroup).map(|database| ancestors(&database.info, vgroup));
+    for parent in parents.unwrap_or_default() {
+        if offsets(engine, group, topic, parent).await?.committed.is_none() {
+            continue;
+        }
+        // Unlike a commit, a skip has no row offset.
+        let found = engine.row_offsets(group, vec![(parent, topic)]).await.pop();
+        match found {
+            Some(Ok(None)) => return Err(Error::of(Code::SnapshotUnfinished)),
+            Some(Err(error)) if is_outage(&error) => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 async fn offsets(engine: &Engine, group: &str, topic: TopicId, vgroup: VgroupId) -> Result<GroupOffsets> {

@@ -188,3 +188,22 @@ async fn a_paused_child_begins_its_snapshot_before_its_sibling_can_commit() {
     let last = join_paused(&db, true, &[3, 4, 5], &[5]).await;
     assert!(last.poll(HANG_DEADLINE).await.unwrap().expect("a snapshot").is_snapshot());
 }
+
+#[tokio::test]
+async fn a_reader_of_the_wal_that_commits_nothing_leaves_the_snapshot_of_a_child_possible() {
+    let db = with_topic().await;
+    write(&db, 0..3).await;
+    db.sql("SPLIT VGROUP 2").await;
+    write(&db, 3..4).await;
+    for is_snapshot in [true, false, true] {
+        let consumer = join_paused(&db, is_snapshot, &[2, 3, 4, 5], &[2, 4]).await;
+        let message = loop {
+            let message = consumer.poll(HANG_DEADLINE).await.unwrap().expect("rows of the child");
+            if message.vgroup() == 4 {
+                break message;
+            }
+        };
+        assert_eq!(message.is_snapshot(), is_snapshot);
+        consumer.close().await.unwrap();
+    }
+}
