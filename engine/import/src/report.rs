@@ -181,9 +181,9 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
     }
     if !spelled.is_empty() {
         notes.push(format!(
-            "line protocol will not find these child tables, whose names keep the file's spelling of a number: {}; \
+            "line protocol will not find these child tables, whose names keep the file's spelling of a tag: {}; \
              if it also writes these series, import into a super table whose tag is text",
-            list(spelled, ", ")
+            list(spelled.into_iter().map(|child| child.name), ", ")
         ));
     }
     if repeats.count > 0 {

@@ -2,7 +2,10 @@
 
 use client::Column;
 use hashbrown::HashMap;
-use model::{Code, DurationLiteral, Error, ErrorKind, Precision, Result, Value, quote_name, quote_text};
+use model::{
+    ClusterLevel, Code, DurationLiteral, Error, ErrorKind, Feature, Precision, Result, Value, quote_name,
+    quote_text,
+};
 
 use crate::load::Destination;
 use crate::options::{Options, TableName};
@@ -50,6 +53,19 @@ pub(super) struct Target<'a> {
 impl<'a> Target<'a> {
     pub fn new(server: &'a dyn Server, args: &'a Options) -> Self {
         Self { server, into: &args.into, precision_flag: args.precision }
+    }
+
+    /// Whether points find a child by its tags after SET TAG. False if the server does not tell its level.
+    pub fn finds_series_by_tags(&self) -> bool {
+        let rows =
+            self.server.query("SELECT `level` FROM information_schema.ins_cluster").unwrap_or_default();
+        let number = rows.iter().flatten().next().and_then(|level| level.to_string().parse::<u32>().ok());
+        number.and_then(ClusterLevel::from_number).is_some_and(|level| level.has(Feature::RetaggedSeries))
+    }
+
+    pub fn set_tag(&self, child: &str, tag: &str, literal: &str) -> Result<()> {
+        let [database, child, tag] = [self.into.database.as_str(), child, tag].map(quote_name);
+        self.server.execute(&format!("ALTER TABLE {database}.{child} SET TAG {tag} = {literal}"))
     }
 
     pub fn writer(&self) -> Result<Box<dyn Writer + 'a>> {

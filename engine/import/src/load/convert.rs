@@ -219,12 +219,8 @@ impl Rules<'_> {
                 plan.given_tags(tags).map(|(field, tag)| (field.column.name.as_str(), tag)).collect();
             return ingest::points::series_table_name(table, &named);
         }
-        let is_reordered = !plan.name.columns().eq(plan.tags.iter().map(|tag| tag.source));
-        // Points look for `17`, `1.5` and `true`, whereas the cells may say `17.0`, `1,5` and `True`.
-        let is_respelled = plan.given_tags(tags).any(|(_, tag)| !matches!(tag, Value::Text(_)))
-            && !tags.iter().any(|tag| matches!(tag, Value::Timestamp(_) | Value::Bytes(_)));
         // Without the list, an earlier import may have stored the series under the template's name.
-        if self.job.children.is_listed && (is_reordered || is_respelled) {
+        if self.job.children.is_listed && !plan.name.columns().eq(plan.tags.iter().map(|tag| tag.source)) {
             return ingest::points::imported_table_name(table, tags);
         }
         self.name.clone()

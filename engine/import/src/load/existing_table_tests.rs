@@ -47,7 +47,8 @@ fn load(stored: &Table, children: &[Child], content: &str, flags: &str) -> Strin
     let outcome = run(&job, Some(&mut report.rows), &errors);
     let names = Vec::from_iter(report.rows.keys().map(|(child, _)| child));
     let notes = &job.plan.notes;
-    let (definition, spelled, twins) = (table.definition(99), outcome.spelled, outcome.twins);
+    let spelled = Vec::from_iter(outcome.spelled.iter().map(|child| &child.name));
+    let (definition, twins) = (table.definition(99), &outcome.twins);
     let spelled = if spelled.is_empty() { String::new() } else { format!("spelled={spelled:?} ") };
     format!("{spelled}{definition} {names:?} {notes:?} {twins:?} {:?}", errors.into_inner())
 }
@@ -194,25 +195,21 @@ fn another_spelling_of_a_fractional_tag_gets_its_own_child() {
 }
 
 #[test]
-fn points_find_a_new_child_however_its_tag_is_spelled_or_a_note_says_so() {
-    for (data_type, tag, cells) in [
-        (Int, Value::Int(17), &["17", "17.0", "+17"][..]),
-        (DataType::Bool, Value::Bool(true), &["true", "True", "WAHR"][..]),
-        (Double, Value::Double(2.0), &["2", "2.0", "2,0"][..]),
-        (Double, Value::Double(1.5), &["1.5", "1,5"][..]),
+fn a_new_child_keeps_the_spelling_of_its_tag_and_is_listed_if_points_derive_another_name() {
+    for (data_type, cell, name, is_listed) in [
+        (Int, "17", "t_17", false),
+        (Int, "17.0", "t_17_0", true),
+        (DataType::Bool, "true", "t_true", false),
+        (DataType::Bool, "True", "t_True", true),
+        (Double, "1.5", "t_1_5", false),
+        (Double, "2.0", "t_2_0", true),
+        (Double, "2.50", "t_2_50", true),
     ] {
         let stored = table(&[("ts", Timestamp), ("v", Int)], &[("id", data_type)]);
-        let name = ingest::points::imported_table_name("t", std::slice::from_ref(&tag));
-        let children = [Child { name: name.clone(), tags: vec![tag] }];
-        for (cell, count) in cells.iter().flat_map(|cell| [(cell, 0), (cell, 1)]) {
-            let file = format!("ts;id;v\n2026-01-01;{cell};1\n");
-            let said = load(&stored, &children[..count], &file, "--tags id");
-            has(&said, &format!("[\"{name} ["));
-            assert!(said.ends_with("[] []") && !said.starts_with("spelled"), "{said}");
-        }
+        let said = load(&stored, &[], &format!("ts;id;v\n2026-01-01;{cell};1\n"), "--tags id");
+        has(&said, &format!("[\"{name} ["));
+        assert_eq!(said.starts_with(&format!("spelled=[\"{name}\"]")), is_listed, "{said}");
     }
-    let stored = table(&[("ts", Timestamp), ("v", Int)], &[("id", Double)]);
-    has(&load(&stored, &[], "ts,id,v\n2026-01-01,2.50,1\n", "--tags id"), r#"spelled=["t_2_50"]"#);
 }
 
 #[test]

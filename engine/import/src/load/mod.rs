@@ -76,8 +76,8 @@ pub(super) struct Outcome {
     pub moved_times: LineCount,
     /// New tables, each with a stored one that has the same tags.
     pub twins: Vec<(String, String)>,
-    /// New tables that points do not find by their tags.
-    pub spelled: Vec<String>,
+    /// New tables that points do not find by name.
+    pub spelled: Vec<Child>,
     /// Why it stopped early.
     pub error: Option<Error>,
 }
