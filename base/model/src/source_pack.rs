@@ -23,11 +23,6 @@ pub struct Pack {
     pub messages: Arc<Messages>,
 }
 
-impl Pack {
-    /// The most packs that one reader has in flight.
-    pub const IN_FLIGHT_MAX: usize = 4;
-}
-
 /// What has become of one message.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Outcome {

@@ -65,10 +65,14 @@ impl MappedPack {
             let range = self.next_range(first, count_max);
             let error = match self.bind(range.clone()).await {
                 Ok((slice, tables)) => {
-                    (first, count_max) = (slice.end, count_max.saturating_mul(2));
                     turn.wait().await;
-                    let Err(error) = self.queue(slice, tables, has_begun).await else { continue };
-                    error
+                    if let Some(error) = self.earlier_failure().await {
+                        error
+                    } else {
+                        (first, count_max) = (slice.end, count_max.saturating_mul(2));
+                        let Err(error) = self.queue(slice, tables, has_begun).await else { continue };
+                        error
+                    }
                 }
                 // A schema change was refused. Smaller slices find the messages that need it.
                 Err(error) if is_bad_content(&error) => {
@@ -98,6 +102,19 @@ impl MappedPack {
         for (links, stored) in std::mem::take(&mut self.writes) {
             self.settle(&links, &stored.await);
         }
+    }
+
+    /// Waits for a source's earlier slices. The next one must not overtake messages that will be sent again, and a search for
+    /// free ticks must see their rows.
+    async fn earlier_failure(&mut self) -> Option<Error> {
+        if self.sender.is_producer || self.writes.is_empty() {
+            return None;
+        }
+        self.await_writes().await;
+        self.outcomes.iter().find_map(|outcome| match outcome {
+            Outcome::Failed(error) => Some(error.clone()),
+            Outcome::Stored | Outcome::Refused(_) => None,
+        })
     }
 
     fn next_range(&self, first: usize, count_max: usize) -> Range<usize> {
@@ -156,10 +173,6 @@ impl MappedPack {
 
     /// Queues the rows of a slice. After an error, the slice's remaining tables have failed with it.
     async fn queue(&mut self, slice: Slice, tables: Vec<Bound>, has_begun: &AtomicBool) -> Result<()> {
-        if self.backfill.is_some() {
-            // The search for free ticks must see the rows of the earlier slices.
-            self.await_writes().await;
-        }
         let (receipt, stored) = Receipt::new(tables.len());
         self.writes.push((slice.links, stored));
         for mut loss in slice.losses {

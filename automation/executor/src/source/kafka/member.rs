@@ -124,7 +124,7 @@ impl Member {
         batch.is_full()
     }
 
-    /// Starts the next pack if it is due, and notes those that are stored. Waits up to `limit` for the first of them.
+    /// Starts the next pack if it can, and notes those that are stored. Waits up to `limit` for the first of them.
     pub(super) fn advance(&self, writer: &mut Writer<Receipt>, mut limit: Duration) {
         writer.submit();
         while let Some(stored) = wait(limit, writer.stored()) {

@@ -5,31 +5,30 @@ mod store;
 mod tests;
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::dead_letter::of_cut_source;
 use model::executor::EventKind;
-use model::source_pack::{Message, Messages, Pack};
+use model::source_pack::{Message, Messages};
 use model::{Code, Error, Result};
 use tokio::task::JoinSet;
 
 use self::store::Store;
 use super::{Reading, panicked};
 
-/// A batch of this size does not wait for the packs before it. It is well below the window of an MQTT 5 session.
-const OVERLAP_MESSAGES: usize = 2_000;
-
 /// The name and the value of a Kafka header.
 pub(super) type Header<'a> = (Cow<'a, str>, &'a [u8]);
 
-/// Holds one batch that is being filled, and up to [`Pack::IN_FLIGHT_MAX`] that are being stored. That bounds the
-/// read-ahead. `R` is what acknowledges a batch to the broker. Dropping it cancels the calls.
+/// Holds one batch that is being filled, and one that is being stored. That bounds the read-ahead. `R` is what
+/// acknowledges a batch to the broker. Dropping it cancels the call.
+///
+/// Packs do not overlap, because a retried one would be stored after a later one. Its rows would then get later times than
+/// newer rows, or overwrite them.
 pub(super) struct Writer<R> {
     store: Arc<Store>,
     pub(super) batch: Batch<R>,
-    in_flight: VecDeque<InFlight<R>>,
+    in_flight: Option<InFlight<R>>,
 }
 
 /// The messages of the next pack.
@@ -102,52 +101,52 @@ impl<R: Default> Writer<R> {
         Self {
             store: Arc::new(Store::new(Arc::clone(reading))),
             batch: Batch::new(reading.pack_messages_max),
-            in_flight: VecDeque::new(),
+            in_flight: None,
         }
     }
 
-    /// Starts storing the batch, if it is large or nothing else is being stored. A broker's window may be smaller than a
+    /// Starts storing the batch, if nothing else is being stored. A broker's window may be smaller than a
     /// pack, so it never waits for more messages. Returns whether the batch was taken.
     pub(super) fn submit(&mut self) -> bool {
-        let is_large = self.batch.count >= OVERLAP_MESSAGES || self.batch.is_full();
-        let is_due = is_large || (self.batch.count > 0 && self.in_flight.is_empty());
-        if !is_due || self.in_flight.len() >= Pack::IN_FLIGHT_MAX || self.is_failing() {
+        if self.batch.count == 0 || self.in_flight.is_some() {
             return false;
         }
         let next = Batch::new(self.batch.count_max);
         let Batch { receipt, messages, letters, count, .. } = std::mem::replace(&mut self.batch, next);
         let has_failed = Arc::new(AtomicBool::new(false));
         let task = self.store.start(messages, letters, Arc::clone(&has_failed));
-        self.in_flight.push_back(InFlight { receipt, count, has_failed, task });
+        self.in_flight = Some(InFlight { receipt, count, has_failed, task });
         true
     }
 
-    /// Waits until the oldest pack is stored, and returns its receipt. Waits for ever if there is none. Cancel safe.
+    /// Waits until the pack is stored, and returns its receipt. Waits for ever if there is none. Cancel safe.
     pub(super) async fn stored(&mut self) -> Result<R> {
-        let Some(oldest) = self.in_flight.front_mut() else { return std::future::pending().await };
+        let Some(pack) = &mut self.in_flight else { return std::future::pending().await };
         // After a panic the task is gone, so every later call fails too.
-        oldest.task.join_next().await.and_then(Result::ok).ok_or_else(panicked)?;
-        self.in_flight.pop_front().map(|pack| pack.receipt).ok_or_else(panicked)
+        pack.task.join_next().await.and_then(Result::ok).ok_or_else(panicked)?;
+        self.in_flight.take().map(|pack| pack.receipt).ok_or_else(panicked)
     }
 
     /// Whether every message has been stored.
     pub(super) fn is_idle(&self) -> bool {
-        self.in_flight.is_empty() && self.batch.count == 0
+        self.in_flight.is_none() && self.batch.count == 0
     }
 
     /// Whether a pack is being retried, or has taken minutes.
     pub(super) fn is_failing(&self) -> bool {
-        self.in_flight.iter().any(|pack| pack.has_failed.load(Ordering::Relaxed))
+        self.in_flight.as_ref().is_some_and(|pack| pack.has_failed.load(Ordering::Relaxed))
     }
 
     /// The messages that are not stored yet.
     pub(super) fn pending(&self) -> usize {
-        self.batch.count + self.in_flight.iter().map(|pack| pack.count).sum::<usize>()
+        self.batch.count + self.in_flight.as_ref().map_or(0, |pack| pack.count)
     }
 
     /// The messages are still stored, but not acknowledged.
     pub(super) fn forget_receipts(&mut self) {
         self.batch.receipt = R::default();
-        self.in_flight.iter_mut().for_each(|pack| pack.receipt = R::default());
+        if let Some(pack) = &mut self.in_flight {
+            pack.receipt = R::default();
+        }
     }
 }

@@ -45,21 +45,20 @@ impl Store {
         has_failed: Arc<AtomicBool>,
     ) -> JoinSet<()> {
         let rest = Rest { messages: Arc::new(messages), letters };
-        // The number is taken here, because tasks do not start in order.
-        let (first, mut task) = (self.pack(&rest), JoinSet::new());
-        task.spawn_on(Arc::clone(self).run(first, rest, has_failed), &self.reading.server);
+        let mut task = JoinSet::new();
+        task.spawn_on(Arc::clone(self).run(rest, has_failed), &self.reading.server);
         task
     }
 
-    async fn run(self: Arc<Self>, first: Option<Pack>, mut rest: Rest, has_failed: Arc<AtomicBool>) {
-        let Err(mut error) = self.attempt(first, &mut rest, &has_failed).await else { return };
+    async fn run(self: Arc<Self>, mut rest: Rest, has_failed: Arc<AtomicBool>) {
+        let Err(mut error) = self.attempt(&mut rest, &has_failed).await else { return };
         has_failed.store(true, Ordering::Relaxed);
         let (problem, mut pauses) =
             (self.reading.health.problem(), backoff(RETRY_PAUSE_FIRST..=RETRY_PAUSE_MAX));
         loop {
             problem.report(&error);
             sleep(pauses.next_pause()).await;
-            let Err(next) = self.attempt(self.pack(&rest), &mut rest, &has_failed).await else { return };
+            let Err(next) = self.attempt(&mut rest, &has_failed).await else { return };
             error = next;
         }
     }
@@ -75,9 +74,9 @@ impl Store {
     }
 
     /// Takes what it has stored out of `rest`.
-    async fn attempt(&self, pack: Option<Pack>, rest: &mut Rest, has_failed: &AtomicBool) -> Result<()> {
+    async fn attempt(&self, rest: &mut Rest, has_failed: &AtomicBool) -> Result<()> {
         let (owner, mut counts, mut result) = (&self.reading.owner, Counts::default(), Ok(()));
-        if let Some(pack) = pack {
+        if let Some(pack) = self.pack(rest) {
             let mut slowness = None;
             let report = || {
                 has_failed.store(true, Ordering::Relaxed);

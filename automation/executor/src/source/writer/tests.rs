@@ -19,23 +19,22 @@ async fn is_held_back(writer: &mut Writer<Vec<&'static str>>) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_message_alone_is_retried_and_holds_back_later_receipts() {
+async fn a_failed_message_alone_is_retried_and_holds_back_later_packs() {
     let server = Arc::new(Server::default());
     let (reading, _running) = reading(&server, 2);
     let mut writer = Writer::new(&reading);
     server.0.lock().is_disk_full = true;
-    assert!(add(&mut writer, &["a", "late"]) && add(&mut writer, &["b", "c"]));
+    assert!(add(&mut writer, &["a", "late"]) && !add(&mut writer, &["b", "c"]));
     assert!(is_held_back(&mut writer).await);
-    assert!(!add(&mut writer, &["d", "e"]) && writer.batch.is_full(), "reading pauses");
+    assert!(!writer.submit() && writer.batch.is_full(), "reading pauses");
     assert_eq!(server.0.lock().problem.as_ref().map(Error::code), Some(Code::NoDiskSpace));
 
     server.0.lock().is_disk_full = false;
     assert_eq!(writer.stored().await.unwrap(), ["a", "late"]);
-    assert_eq!(writer.stored().await.unwrap(), ["b", "c"]);
     assert!(writer.submit());
-    assert_eq!(writer.stored().await.unwrap(), ["d", "e"]);
+    assert_eq!(writer.stored().await.unwrap(), ["b", "c"]);
     let state = server.0.lock();
-    assert_eq!(state.stored, ["a", "b", "c", "late", "d", "e"]);
+    assert_eq!(state.stored, ["a", "late", "b", "c"]);
     assert!(state.problem.is_none() && writer.is_idle());
 }
 
@@ -70,11 +69,12 @@ async fn a_pack_is_acknowledged_only_after_its_dead_letters_are_stored() {
 }
 
 #[tokio::test]
-async fn only_large_packs_overlap_and_their_number_is_bounded() {
+async fn a_pack_waits_for_the_one_before_it_but_not_for_more_messages() {
     let (reading, _running) = reading(&Arc::default(), 2);
     let mut writer = Writer::new(&reading);
-    assert!(add(&mut writer, &["a"]), "an idle writer does not wait for a full pack");
-    assert!(!add(&mut writer, &["b"]) && add(&mut writer, &["c"]));
-    let taken = (0..10).take_while(|_| add(&mut writer, &["d", "e"])).count();
-    assert_eq!(2 + taken, Pack::IN_FLIGHT_MAX);
+    assert!(!writer.submit() && add(&mut writer, &["a"]));
+    assert!(!add(&mut writer, &["b", "c"]));
+    assert_eq!(writer.pending(), 3);
+    assert_eq!(writer.stored().await.unwrap(), ["a"]);
+    assert!(writer.submit());
 }
