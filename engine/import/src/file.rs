@@ -5,7 +5,7 @@ use model::Result;
 
 use crate::detect::exported::Sidecar;
 use crate::detect::{self, Detected};
-use crate::load::{self, Child, Destination, Job, StoredChildren};
+use crate::load::{self, Destination, Job, StoredChildren};
 use crate::options::Options;
 use crate::other_device;
 use crate::plan::child_name::Naming;
@@ -14,7 +14,7 @@ use crate::read::Input;
 use crate::read::source::Source;
 use crate::report::{self, Reporter, Summary};
 use crate::sample::Sample;
-use crate::table::{Database, Table, plain_literal};
+use crate::table::{Database, Table};
 use crate::target::{Server, Target};
 
 /// A file whose format is known.
@@ -180,26 +180,23 @@ impl Import<'_> {
             outcome.repeats.count = outcome.written.saturating_sub(stored);
             outcome.repeats.is_lower_bound = false;
         }
-        if self.let_points_find(&job, &outcome.spelled) {
+        if !outcome.spelled.is_empty() && self.let_points_find(&job, &outcome.spelled) {
             outcome.spelled.clear();
         }
         Ok(report::summary(self.args, outcome, is_new_table))
     }
 
-    /// Makes the server search the super table by tags, and returns whether points then find all of `children`. SET TAG
-    /// has that effect even if it changes nothing, so writes need not check the names of their tables.
-    fn let_points_find(&self, job: &Job<'_>, children: &[Child]) -> bool {
-        let Some(child) = children.first() else { return false };
+    /// Makes the server search the super table by tags, and returns whether points then find all of `children`.
+    fn let_points_find(&self, job: &Job<'_>, children: &[String]) -> bool {
+        let mut tags = job.plan.tags.iter().map(|field| field.column.name.as_str());
+        let Some(tag) = tags.find(|name| *name != ingest::RETENTION_POLICY) else { return false };
         let prefix = ingest::points::imported_table_name(&self.args.into.table, &[]) + "_";
-        let mut tags = job.plan.given_tags(&child.tags);
-        let tag = tags.find_map(|(field, tag)| Some((field.column.name.as_str(), plain_literal(tag)?)));
-        let Some((tag, value)) = tag else { return false };
-        // Without the list, the child may be an older one with other tags.
+        // Without the list, a child may be an older one with other tags.
         job.children.is_listed
             && job.plan.name.naming != Naming::Points
-            && children.iter().all(|child| child.name.starts_with(&prefix))
+            && children.iter().all(|child| child.starts_with(&prefix))
             && self.target.finds_series_by_tags()
-            && (self.args.dry_run || self.target.set_tag(&child.name, tag, &value).is_ok())
+            && (self.args.dry_run || self.target.mark_retagged(tag).is_ok())
     }
 }
 

@@ -183,7 +183,7 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
         notes.push(format!(
             "line protocol will not find these child tables, whose names keep the file's spelling of a tag: {}; \
              if it also writes these series, import into a super table whose tag is text",
-            list(spelled.into_iter().map(|child| child.name), ", ")
+            list(spelled, ", ")
         ));
     }
     if repeats.count > 0 {

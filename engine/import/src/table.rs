@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use client::Column;
-use model::{AcceptedTimes, Value, quote_name};
+use model::{AcceptedTimes, quote_name};
 
 /// The columns and tags of a table.
 #[derive(Clone, Debug)]
@@ -74,15 +74,5 @@ impl Database {
     pub fn times(self, now_s: i64) -> RangeInclusive<i64> {
         now_s.saturating_sub(self.keep_s).saturating_mul(self.precision.ticks_per_second())
             ..=self.precision.max_ticks()
-    }
-}
-
-/// The exact SQL literal of a number or a boolean.
-pub(super) fn plain_literal(value: &Value) -> Option<String> {
-    match value {
-        Value::Bool(_) | Value::Int(_) | Value::UInt(_) => Some(value.to_string()),
-        Value::Float(float) => Some(format!("{float:?}")),
-        Value::Double(float) => Some(format!("{float:?}")),
-        _ => None,
     }
 }

@@ -63,9 +63,11 @@ impl<'a> Target<'a> {
         number.and_then(ClusterLevel::from_number).is_some_and(|level| level.has(Feature::RetaggedSeries))
     }
 
-    pub fn set_tag(&self, child: &str, tag: &str, literal: &str) -> Result<()> {
-        let [database, child, tag] = [self.into.database.as_str(), child, tag].map(quote_name);
-        self.server.execute(&format!("ALTER TABLE {database}.{child} SET TAG {tag} = {literal}"))
+    /// Makes the server search the super table by tags. It selects no child, so streams and topics see nothing.
+    pub fn mark_retagged(&self, tag: &str) -> Result<()> {
+        let [database, table, tag] =
+            [self.into.database.as_str(), self.into.table.as_str(), tag].map(quote_name);
+        self.server.execute(&format!("ALTER TABLE USING {database}.{table} SET TAG {tag} = NULL WHERE 1 = 0"))
     }
 
     pub fn writer(&self) -> Result<Box<dyn Writer + 'a>> {

@@ -125,16 +125,18 @@ impl Engine {
         };
         let assignments = tags.iter().map(assign).collect::<Result<Vec<_>>>()?;
         let (mut children, mut memory) = (Vec::new(), self.reserve_request(0).await?);
-        if let Some(request) = self.children_request(session, cx, &relation, stable.uid, filter)? {
+        let request = self.children_request(session, cx, &relation, stable.uid, filter)?;
+        if let Some(request) = &request {
             let mut layout = Arc::clone(&relation.database);
             children = loop {
-                match self.select_changes(&layout, &request, &assignments, &mut memory).await {
+                match self.select_changes(&layout, request, &assignments, &mut memory).await {
                     Ok(children) => break children,
                     Err(error) => layout = self.await_new_layout(&layout, error).await?,
                 }
             };
         }
-        if children.iter().any(|(_, child)| is_series_name(stable, &child.name)) {
+        // With a condition that is always false, an import asks for the mark alone.
+        if request.is_none() || children.iter().any(|(_, child)| is_series_name(stable, &child.name)) {
             self.mark_retagged(session, &relation.database.name, stable, None).await?;
         }
         let using = TagsUsing { stable: stable.name.clone(), replacements };

@@ -152,6 +152,16 @@ async fn a_series_keeps_one_table_through_every_change_of_its_tags() {
 }
 
 #[tokio::test]
+async fn set_tag_of_no_table_changes_nothing_and_lets_points_find_a_child_by_its_tags() {
+    let db = Fixture::new().await;
+    db.sql("CREATE STABLE m (ts TIMESTAMP, v BIGINT) TAGS (id INT)").await;
+    db.sql("CREATE TABLE m_17_0 USING m TAGS (17)").await;
+    db.sql("ALTER TABLE USING m SET TAG id = NULL WHERE 1 = 0").await;
+    db.lines("m,id=17 v=1i 1").await.unwrap();
+    assert_eq!(db.sql("SELECT tbname FROM m WHERE id = 17").await, ["m_17_0"]);
+}
+
+#[tokio::test]
 async fn a_point_does_not_undo_set_tag_null() {
     let db = Fixture::new().await;
     db.lines("m,h=a,k=1 v=1i 1").await.unwrap();

@@ -16,7 +16,6 @@ use crate::plan::Plan;
 use crate::plan::child_name::Naming;
 use crate::read::block::Block;
 use crate::read::words::Words;
-use crate::table::plain_literal;
 
 /// A cache starts again at this size, because bad lines can have any number of spellings.
 const CACHE_BYTES_MAX: usize = 32 << 20;
@@ -24,7 +23,6 @@ const CACHE_BYTES_MAX: usize = 32 << 20;
 const CACHE_BYTES_PER_TABLE: usize = 128;
 
 /// A table that gets rows.
-#[derive(Clone)]
 pub struct Child {
     /// Its name.
     pub name: String,
@@ -249,17 +247,22 @@ impl<'a> Children<'a> {
     }
 
     /// The new tables that points do not find by name, which keeps a spelling such as `17.0` or `True`.
-    pub fn spelled(&self) -> Vec<Child> {
+    pub fn spelled(&self) -> Vec<String> {
         let (plan, table) = (&self.job.plan, &self.job.args.into.table);
         let is_spelled = |child: &&Child| {
             let named = plan.given_tags(&child.tags).map(|(field, tag)| (field.column.name.as_str(), tag));
             plan.name.naming != Naming::Given
-                && child.tags.iter().any(|tag| plain_literal(tag).is_some())
+                && child.tags.iter().any(|tag| {
+                    matches!(
+                        tag,
+                        Value::Bool(_) | Value::Int(_) | Value::UInt(_) | Value::Float(_) | Value::Double(_)
+                    )
+                })
                 && self.job.children.tags(&child.name).is_none()
                 && child.name != ingest::points::imported_table_name(table, &child.tags)
                 && child.name != ingest::points::series_table_name(table, &named.collect::<Vec<_>>())
         };
-        self.all.iter().filter(is_spelled).cloned().collect()
+        self.all.iter().filter(is_spelled).map(|child| child.name.clone()).collect()
     }
 }
 

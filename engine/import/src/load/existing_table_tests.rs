@@ -47,8 +47,7 @@ fn load(stored: &Table, children: &[Child], content: &str, flags: &str) -> Strin
     let outcome = run(&job, Some(&mut report.rows), &errors);
     let names = Vec::from_iter(report.rows.keys().map(|(child, _)| child));
     let notes = &job.plan.notes;
-    let spelled = Vec::from_iter(outcome.spelled.iter().map(|child| &child.name));
-    let (definition, twins) = (table.definition(99), &outcome.twins);
+    let (definition, spelled, twins) = (table.definition(99), outcome.spelled, outcome.twins);
     let spelled = if spelled.is_empty() { String::new() } else { format!("spelled={spelled:?} ") };
     format!("{spelled}{definition} {names:?} {notes:?} {twins:?} {:?}", errors.into_inner())
 }

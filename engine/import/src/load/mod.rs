@@ -77,7 +77,7 @@ pub(super) struct Outcome {
     /// New tables, each with a stored one that has the same tags.
     pub twins: Vec<(String, String)>,
     /// New tables that points do not find by name.
-    pub spelled: Vec<Child>,
+    pub spelled: Vec<String>,
     /// Why it stopped early.
     pub error: Option<Error>,
 }
