@@ -35,6 +35,8 @@ pub(crate) struct Starts {
     pub(crate) consumer: ConsumerId,
     pub(crate) group: String,
     pub(crate) readers: Mutex<BTreeMap<(TopicId, VgroupId), ReaderStart>>,
+    /// The parents of splits whose readers disregard a snapshot's skip, with the epoch of each reader.
+    pub(crate) skipped: Mutex<BTreeMap<(TopicId, VgroupId), Epoch>>,
     /// A reader was added since the consumer's last commit.
     pub(crate) has_new_reader: AtomicBool,
     pub(crate) has_committed: AtomicBool,
@@ -57,6 +59,7 @@ impl Starts {
             consumer,
             group: group.to_owned(),
             readers: Mutex::default(),
+            skipped: Mutex::default(),
             has_new_reader: AtomicBool::new(false),
             has_committed: AtomicBool::new(false),
         })

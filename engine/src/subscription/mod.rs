@@ -4,7 +4,8 @@
 //! consume streams: `stream` handles a client's requests, and one `reader` for each topic and vgroup pushes messages
 //! into the stream's `outbox`, as far as the client's credit allows. `split_order` holds back the children of a split vgroup.
 //! In a `replay`, the readers take turns by the `replay_order`. `start_offsets` commits where a consumer has not.
-//! `message_memory` counts the messages that a client has not taken yet.
+//! `message_memory` counts the messages that a client has not taken yet. `skipped_parents` guards the rows of a
+//! split vgroup that a snapshot leaves to its children.
 //!
 //! `status`, `tail` and `reset` serve operators, who inspect topics and groups without being consumers.
 //! `row_reader` reads by row number, for consumers that keep their own position.
@@ -22,6 +23,7 @@ mod row_offsets;
 mod row_reader;
 mod schemas;
 mod service;
+mod skipped_parents;
 mod split_order;
 mod start_offsets;
 mod status;

@@ -10,8 +10,8 @@ use vnode::CommitRequest;
 use vnode::subscribe::Since;
 
 use super::membership::error_context;
-use super::start_offsets;
 use super::wire::{self, is_outage};
+use super::{skipped_parents, start_offsets};
 use crate::engine::Engine;
 
 /// Commits in request order within each vgroup, and concurrently across vgroups.
@@ -41,6 +41,11 @@ pub(super) async fn commit(
             vgroup,
             CommitRequest { topic, group: group.clone(), consumer, epoch, offset, sequence, keep, snapshot },
         ));
+    }
+    if let Some(starts) = engine.streams.starts(consumer) {
+        for (vgroup, commit) in &commits {
+            skipped_parents::before_commit(engine, &starts, commit.topic, *vgroup).await?;
+        }
     }
     let outcomes =
         engine.router.scatter(commits, |vnode, commits| async move { vnode.commit(commits).await }).await;

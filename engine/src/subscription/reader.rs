@@ -1,5 +1,6 @@
 //! Reads one topic in one vgroup and pushes its messages to a consume stream.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::backup::RESTORED_VERSION_MIN;
@@ -16,6 +17,7 @@ use super::membership::error_context;
 use super::message_memory::MessageMemory;
 use super::replay::{Replay, ReplayReader};
 use super::schemas::{Announced, SchemaNumbers};
+use super::skipped_parents::{self, Stored};
 use super::split_order::{self, SplitOrder};
 use super::{outbox, wire};
 use crate::client_memory::ClientAccount;
@@ -122,13 +124,18 @@ impl Reader<'_> {
             replay.set_ancestors(&ancestors);
         }
         self.check_unread_snapshot(&ancestors).await?;
+        let options = self.read_options(&database).await?;
         // Opened before its turn, so that `latest` means now.
         let mut source = {
             let may_begin = self.stream.options.snapshot && !ancestors.is_empty();
             let _opening = if may_begin { Some(self.stream.opening.read().await) } else { None };
-            self.open(&self.start).await?
+            self.open(&self.start, options).await?
         };
-        self.begin_snapshots_of_children(&database).await?;
+        if options.snapshot {
+            self.begin_snapshots_of_children().await?;
+        } else if database.is_retired(vgroup) {
+            self.note_skip().await?;
+        }
         self.note_start();
         self.check_retired().await?;
         let mut has_changed = false;
@@ -209,32 +216,90 @@ impl Reader<'_> {
         starts.add(self.key(), ReaderStart { epoch, is_earliest, position, is_settled: false });
     }
 
+    /// Whether the group's stored state decides where this reader starts, and the policy is `earliest`.
+    fn is_from_earliest(&self) -> bool {
+        self.start.reset() == v1::ResetPolicy::Earliest && self.start.position.is_none()
+    }
+
+    /// The stream's options, but without snapshot mode in a parent whose rows no snapshot would bring.
+    async fn read_options(&self, database: &DatabaseInfo) -> Result<ReadOptions> {
+        let (StreamContext { engine, group, options, .. }, key) = (self.stream, self.key());
+        let may_skip = options.snapshot && self.is_from_earliest() && database.is_retired(key.1);
+        if may_skip && skipped_parents::is_only_in_wal(engine, group, key, database).await? {
+            return Ok(ReadOptions { snapshot: false, ..*options });
+        }
+        Ok(*options)
+    }
+
+    /// Lets a commit in a descendant take back a snapshot's skip of this parent, which this reader disregards.
+    async fn note_skip(&self) -> Result<()> {
+        let (StreamContext { engine, group, starts, .. }, key) = (self.stream, self.key());
+        if self.start.reset() == v1::ResetPolicy::Earliest
+            && skipped_parents::stored(engine, group, key.0, key.1).await? == Stored::Skip
+        {
+            starts.skipped.lock().insert(key, Epoch(self.start.epoch));
+        }
+        Ok(())
+    }
+
     /// A snapshot skips a parent and leaves its rows to the live descendants. Each of them, even a paused one, must have begun
     /// its snapshot before the consumer gets anything that it could commit, because that commit makes the skip final.
-    async fn begin_snapshots_of_children(&self, database: &DatabaseInfo) -> Result<()> {
-        let (StreamContext { engine, group, options, opening, .. }, (topic, parent)) =
+    async fn begin_snapshots_of_children(&self) -> Result<()> {
+        let (StreamContext { engine, group, split_order: order, .. }, (topic, parent)) =
             (self.stream, self.key());
-        let is_earliest = self.start.reset() == v1::ResetPolicy::Earliest;
-        if !options.snapshot || !is_earliest || self.start.position.is_some() || !database.is_retired(parent)
+        if !self.is_from_earliest()
+            || skipped_parents::stored(engine, group, topic, parent).await? != Stored::Skip
         {
             return Ok(());
         }
-        let assigned = self.stream.split_order.assignment((topic, parent), Epoch(self.start.epoch)).await;
-        let _opening = opening.write().await;
-        for &child in &database.vgroups {
-            let Some(&Epoch(epoch)) = assigned.get(&(topic, child)) else { continue };
-            if !split_order::ancestors(database, child).contains(&parent) {
-                continue;
+        // A vnode is sealed before the catalog has its children, and they are assigned later still.
+        let mut cache = engine.cache.clone();
+        loop {
+            cache.take_change();
+            let database = cache.catalog().database_of(parent).map(|database| Arc::clone(&database.info));
+            let database =
+                database.ok_or_else(|| Error::with(Code::InvalidVgroup, format!("vgroup={parent}")))?;
+            let mut children = database.vgroups.clone();
+            children.retain(|&child| split_order::ancestors(&database, child).contains(&parent));
+            if !children.is_empty() {
+                let assigned = tokio::select! {
+                    assigned = order.assignment((topic, parent), Epoch(self.start.epoch), &children) => assigned,
+                    changed = cache.changed() => {
+                        changed?;
+                        continue;
+                    }
+                };
+                if self.begin_snapshots(&children, &assigned).await? {
+                    return Ok(());
+                }
             }
+            cache.changed().await?;
+        }
+    }
+
+    /// Begins the missing snapshots of `children`. False if one of them is being split, and leaves the rows to its own.
+    async fn begin_snapshots(
+        &self,
+        children: &[VgroupId],
+        assigned: &BTreeMap<(TopicId, VgroupId), Epoch>,
+    ) -> Result<bool> {
+        let (StreamContext { engine, group, options, opening, .. }, topic) = (self.stream, self.key().0);
+        let _opening = opening.write().await;
+        for &child in children {
+            let &Epoch(epoch) =
+                assigned.get(&(topic, child)).ok_or_else(|| Error::internal("a child is not assigned"))?;
             let offsets = engine.router.route(child)?.offsets(group, &[topic]).await?;
             // A gap after the start is left to the child's own reader, which reports it.
             let has_gap = offsets.iter().any(|at| at.start.is_some_and(|start| start < at.log_first));
             if !has_gap && offsets.iter().all(|at| at.committed.is_none() && at.snapshot.is_none()) {
                 let start = v1::ConsumeStart { vgroup: child.0, epoch, ..self.start.clone() };
-                drop(self.open(&start).await?);
+                drop(self.open(&start, *options).await?);
+            }
+            if skipped_parents::stored(engine, group, topic, child).await? == Stored::Skip {
+                return Ok(false);
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// A reader of the WAL discards an unread snapshot. Once the group has passed an ancestor, that would lose its rows.
@@ -299,7 +364,7 @@ impl Reader<'_> {
             .collect()
     }
 
-    async fn open(&self, start: &v1::ConsumeStart) -> Result<Box<dyn TopicReader>> {
+    async fn open(&self, start: &v1::ConsumeStart, options: ReadOptions) -> Result<Box<dyn TopicReader>> {
         let request = SubscribeRequest {
             topic: TopicId(start.topic),
             group: self.stream.group.clone(),
@@ -312,7 +377,7 @@ impl Reader<'_> {
                 v1::ResetPolicy::Earliest => OffsetReset::Earliest,
                 v1::ResetPolicy::None => OffsetReset::None,
             },
-            options: self.stream.options,
+            options,
         };
         // An empty group name must not get a consumer past the vnode's ownership check.
         if request.group.is_empty() {

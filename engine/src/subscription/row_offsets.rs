@@ -2,10 +2,11 @@
 
 use futures::future::BoxFuture;
 use mnode::OwnerCommit;
-use model::{Result, TopicId, VgroupId};
+use model::{ConsumerId, Epoch, Result, TopicId, VgroupId};
 use vnode::subscribe::RowSearch;
 use vnode::{RowCommit, RowOffset};
 
+use super::skipped_parents::{self, Stored};
 use crate::engine::Engine;
 
 impl Engine {
@@ -54,6 +55,37 @@ impl Engine {
     pub async fn has_snapshot(&self, group: &str, topic: TopicId, vgroup: VgroupId) -> Result<bool> {
         let offsets = self.router.route(vgroup)?.offsets(group, &[topic]).await?;
         Ok(offsets.iter().any(|offsets| offsets.snapshot.is_some()))
+    }
+
+    /// Whether a group's offset in the parent of a split is only the skip of a consumer in snapshot mode.
+    ///
+    /// # Errors
+    /// If the vgroup does not serve.
+    #[inline(never)]
+    pub fn has_skipped<'a>(
+        &'a self,
+        group: &'a str,
+        topic: TopicId,
+        parent: VgroupId,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(
+            async move { Ok(skipped_parents::stored(self, group, topic, parent).await? == Stored::Skip) },
+        )
+    }
+
+    /// Replaces [a skip](Self::has_skipped) by the start of the parent's WAL. A commit in a child would make it final.
+    ///
+    /// # Errors
+    /// If the vgroup does not serve, or the consumer does not own it in this epoch.
+    #[inline(never)]
+    pub fn take_back_skip<'a>(
+        &'a self,
+        group: &'a str,
+        key: (TopicId, VgroupId),
+        consumer: ConsumerId,
+        epoch: Epoch,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(skipped_parents::take_back(self, group, key, consumer, epoch))
     }
 
     /// Whether a group resumes after the last row in one of the retired vgroups `parents`. A consumer in snapshot mode

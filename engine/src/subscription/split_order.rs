@@ -57,17 +57,26 @@ impl SplitOrder {
         });
     }
 
-    /// Waits for the assignment that gives the consumer `key` under `epoch`.
-    pub(super) async fn assignment(&self, key: Key, epoch: Epoch) -> BTreeMap<Key, Epoch> {
+    /// Waits for an assignment that gives the consumer `key` under `epoch`, and also `others`.
+    pub(super) async fn assignment(
+        &self,
+        key: Key,
+        epoch: Epoch,
+        others: &[VgroupId],
+    ) -> BTreeMap<Key, Epoch> {
+        let is_complete = |state: &State| {
+            state.assigned.get(&key) == Some(&epoch)
+                && others.iter().all(|&other| state.assigned.contains_key(&(key.0, other)))
+        };
         let mut changes = self.0.subscribe();
-        let state = changes.wait_for(|state| state.assigned.get(&key) == Some(&epoch)).await;
+        let state = changes.wait_for(is_complete).await;
         // Cannot fail while `self` holds the sender.
         state.map(|state| state.assigned.clone()).unwrap_or_default()
     }
 
     /// Whether the assignment that gives the consumer `key` under `epoch` has all of `ancestors`.
     pub(super) async fn has_all(&self, key: Key, epoch: Epoch, ancestors: &[VgroupId]) -> bool {
-        let assigned = self.assignment(key, epoch).await;
+        let assigned = self.assignment(key, epoch, &[]).await;
         ancestors.iter().all(|&parent| assigned.contains_key(&(key.0, parent)))
     }
 

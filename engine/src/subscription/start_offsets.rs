@@ -15,8 +15,7 @@ use model::{Code, Error, Result, TopicId, Version, VgroupId};
 use tokio::time::{sleep, timeout};
 use vnode::{CommitRequest, GroupOffsets};
 
-use super::split_order::ancestors;
-use super::wire::is_outage;
+use super::skipped_parents::{self, Stored};
 use crate::engine::Engine;
 use crate::stream_registry::{ReaderStart, Starts};
 
@@ -140,18 +139,9 @@ async fn check_no_skipped_ancestor(
     topic: TopicId,
     vgroup: VgroupId,
 ) -> Result<()> {
-    let parents =
-        engine.cache.catalog().database_of(vgroup).map(|database| ancestors(&database.info, vgroup));
-    for parent in parents.unwrap_or_default() {
-        if offsets(engine, group, topic, parent).await?.committed.is_none() {
-            continue;
-        }
-        // Unlike a commit, a skip has no row offset.
-        let found = engine.row_offsets(group, vec![(parent, topic)]).await.pop();
-        match found {
-            Some(Ok(None)) => return Err(Error::of(Code::SnapshotUnfinished)),
-            Some(Err(error)) if is_outage(&error) => return Err(error),
-            _ => {}
+    for parent in skipped_parents::parents(engine, vgroup) {
+        if skipped_parents::stored(engine, group, topic, parent).await? == Stored::Skip {
+            return Err(Error::of(Code::SnapshotUnfinished));
         }
     }
     Ok(())

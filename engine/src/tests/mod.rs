@@ -18,6 +18,7 @@ mod schemaless;
 mod sessions;
 mod split;
 mod split_consumers;
+mod split_model;
 mod standard_writes;
 mod start_offsets;
 mod system_stable;
@@ -51,8 +52,8 @@ struct Fixture {
     engine: Arc<Engine>,
     router: Arc<RecordingRouter>,
     root: Session,
-    _node: LocalNode,
-    _dir: tempfile::TempDir,
+    node: LocalNode,
+    dir: tempfile::TempDir,
 }
 
 impl Fixture {
@@ -65,7 +66,27 @@ impl Fixture {
     }
 
     async fn at_level(level: ClusterLevel, settings: SqlSettings) -> Self {
+        let fixture = Self::open(tempfile::tempdir().unwrap(), level, settings).await;
+        fixture.sql("CREATE DATABASE d VGROUPS 3 KEEP 36500").await;
+        fixture.sql("CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (k INT)").await;
+        fixture.sql(&format!("CREATE USER u PASS '{PASSWORD}'")).await;
+        fixture
+    }
+
+    /// Opens the same data again, with the default settings.
+    async fn restart(self) -> Self {
+        self.node.close().await.unwrap();
+        // The old engine's tasks may keep the closed node, and so the lock on its directory, for a moment.
         let dir = tempfile::tempdir().unwrap();
+        let entries: Vec<_> =
+            std::fs::read_dir(self.dir.path()).unwrap().map(|entry| entry.unwrap()).collect();
+        for entry in entries.iter().filter(|entry| entry.file_name() != "LOCK") {
+            std::fs::rename(entry.path(), dir.path().join(entry.file_name())).unwrap();
+        }
+        Self::open(dir, ClusterLevel::NEWEST, SqlSettings::default()).await
+    }
+
+    async fn open(dir: tempfile::TempDir, level: ClusterLevel, settings: SqlSettings) -> Self {
         let limits = Limits {
             memory_bytes: 256 << 20,
             queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
@@ -94,11 +115,7 @@ impl Fixture {
         )
         .unwrap();
         let root = log_in(&engine, "root", mnode::DEFAULT_PASSWORD).await;
-        let fixture = Self { engine, router, root, _node: node, _dir: dir };
-        fixture.sql("CREATE DATABASE d VGROUPS 3 KEEP 36500").await;
-        fixture.sql("CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (k INT)").await;
-        fixture.sql(&format!("CREATE USER u PASS '{PASSWORD}'")).await;
-        fixture
+        Self { engine, router, root, node, dir }
     }
 
     async fn sql(&self, sql: &str) -> Vec<String> {

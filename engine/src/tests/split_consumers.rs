@@ -175,17 +175,17 @@ async fn a_paused_child_begins_its_snapshot_before_its_sibling_can_commit() {
     let db = with_topic().await;
     write(&db, 0..3).await;
     db.sql("SPLIT VGROUP 2").await;
-    let first = join_paused(&db, true, &[2, 3, 4, 5], &[2, 4]).await;
+    let first = join_paused(&db, true, &[2, 3, 4, 5, 6], &[2, 5]).await;
     let message = first.poll(HANG_DEADLINE).await.unwrap().expect("a snapshot");
     first.commit_sync(&message).await.unwrap();
     first.close().await.unwrap();
 
-    let plain = join_paused(&db, false, &[3, 4, 5], &[5]).await;
+    let plain = join_paused(&db, false, &[3, 4, 5, 6], &[6]).await;
     let refusal = plain.poll(HANG_DEADLINE).await.expect_err("only the snapshot has the parent's rows");
     assert_eq!(refusal.code(), Code::SnapshotUnfinished);
     plain.close().await.unwrap();
 
-    let last = join_paused(&db, true, &[3, 4, 5], &[5]).await;
+    let last = join_paused(&db, true, &[3, 4, 5, 6], &[6]).await;
     assert!(last.poll(HANG_DEADLINE).await.unwrap().expect("a snapshot").is_snapshot());
 }
 
@@ -196,14 +196,42 @@ async fn a_reader_of_the_wal_that_commits_nothing_leaves_the_snapshot_of_a_child
     db.sql("SPLIT VGROUP 2").await;
     write(&db, 3..4).await;
     for is_snapshot in [true, false, true] {
-        let consumer = join_paused(&db, is_snapshot, &[2, 3, 4, 5], &[2, 4]).await;
+        let consumer = join_paused(&db, is_snapshot, &[2, 3, 4, 5, 6], &[2, 5]).await;
         let message = loop {
             let message = consumer.poll(HANG_DEADLINE).await.unwrap().expect("rows of the child");
-            if message.vgroup() == 4 {
+            if message.vgroup() == 5 {
                 break message;
             }
         };
         assert_eq!(message.is_snapshot(), is_snapshot);
         consumer.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_commit_in_the_wal_of_a_child_leaves_the_rows_of_the_parent_to_the_next_consumer() {
+    for is_skipped in [false, true] {
+        let db = with_topic().await;
+        db.sql("ALTER DATABASE d WAL_UNREAD_PERIOD 0").await;
+        write(&db, 0..1).await;
+        db.sql("SPLIT VGROUP 2").await;
+        write(&db, 1..2).await;
+        if is_skipped {
+            let skipping = join_paused(&db, true, &[2, 3, 4, 5, 6], &[2, 5]).await;
+            assert!(skipping.poll(HANG_DEADLINE).await.unwrap().expect("a snapshot").is_snapshot());
+            skipping.close().await.unwrap();
+        }
+        let plain = join_paused(&db, false, &[2, 3, 4, 5, 6], &[2, 5]).await;
+        loop {
+            let message = plain.poll(HANG_DEADLINE).await.unwrap().expect("rows of the child");
+            if message.vgroup() == 5 {
+                plain.commit_sync(&message).await.unwrap();
+                break;
+            }
+        }
+        plain.close().await.unwrap();
+
+        let last = join_paused(&db, true, &[2, 3, 4, 5, 6], &[2]).await;
+        assert_eq!(last.poll(HANG_DEADLINE).await.unwrap().expect("rows of the parent").vgroup(), 2);
     }
 }

@@ -197,6 +197,13 @@ impl<'a> Part<'a> {
             }
             sleep(OFFLINE_PAUSE).await;
         };
+        for parent in served_ancestors(&self.topic, vgroup) {
+            // A parent that does not serve must not stop the commits of every group.
+            if matches!(engine.has_skipped(name, self.topic.info.id, parent).await, Ok(true)) {
+                let epoch = lease.epoch(parent).await?;
+                engine.take_back_skip(name, (self.topic.info.id, parent), lease.id(), epoch).await?;
+            }
+        }
         let commit = RowCommit {
             topic: self.topic.info.id,
             group: name.to_owned(),

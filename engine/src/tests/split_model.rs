@@ -1,0 +1,250 @@
+//! One consumer group across splits and restarts, with and without snapshot mode, against the set of rows that it is owed.
+//!
+//! A row is owed until a message with it is committed. The last consumer must get every owed row, and may get others.
+//! `SEEDS=n` runs more seeds, and `SEED=n` runs one. A failed test prints its history.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{Code, Consumer, ConsumerConfig, Message};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use super::Fixture;
+
+const SEEDS: u64 = 4;
+const STEPS: usize = 10;
+const TABLES: i32 = 24;
+const SPLITS_MAX: u32 = 3;
+/// The fixture's database has the vgroups 2 to 4. Only the first and its descendants are split.
+const ROOT: u32 = 2;
+const FIRST_CHILD: u32 = 5;
+const HANG_DEADLINE: Duration = Duration::from_secs(60);
+/// A consumer may stop at any time, so the check does not depend on how long it waits for a message.
+const POLL: Duration = Duration::from_millis(20);
+const EMPTY_POLLS_MAX: usize = 8;
+
+/// The table and the round of the write.
+type Row = (i32, i32);
+
+#[derive(Clone, Copy, Debug)]
+enum Commits {
+    Nothing,
+    /// The last message, which covers only its own vgroup.
+    Last,
+    Each,
+    AllPositions,
+}
+
+/// What one consumer does.
+#[derive(Clone, Copy, Debug)]
+struct Visit {
+    is_snapshot: bool,
+    messages: usize,
+    commits: Commits,
+    paused: Option<u32>,
+}
+
+impl Visit {
+    fn random(rng: &mut StdRng, next_vgroup: u32) -> Self {
+        let commits = [Commits::Nothing, Commits::Last, Commits::Last, Commits::Each, Commits::AllPositions];
+        Self {
+            is_snapshot: rng.random_bool(0.5),
+            messages: rng.random_range(0..10),
+            commits: commits[rng.random_range(0..commits.len())],
+            paused: rng.random_bool(0.4).then(|| rng.random_range(ROOT..next_vgroup)),
+        }
+    }
+
+    /// Returns the rows that were committed.
+    async fn run(self, db: &Fixture) -> Vec<Row> {
+        println!("{self:?}");
+        let consumer = join(db, self.is_snapshot).await;
+        let mut delivered = BTreeMap::<u32, Vec<Row>>::new();
+        let (mut committed, mut last, mut messages, mut empty_polls) = (Vec::new(), None, 0, 0);
+        while messages < self.messages && empty_polls < EMPTY_POLLS_MAX {
+            match poll(&consumer, self.paused).await {
+                Polled::Refused => break,
+                Polled::Nothing => empty_polls += 1,
+                Polled::Message(message) => {
+                    messages += 1;
+                    let rows = delivered.entry(message.vgroup()).or_default();
+                    rows.extend(rows_of(&message));
+                    if matches!(self.commits, Commits::Each) {
+                        check_commit(consumer.commit_sync(&message).await);
+                        committed.append(rows);
+                    }
+                    last = Some(message);
+                }
+            }
+        }
+        match (self.commits, last) {
+            (Commits::Last, Some(message)) => {
+                check_commit(consumer.commit_sync(&message).await);
+                committed.extend(delivered.remove(&message.vgroup()).unwrap());
+            }
+            (Commits::AllPositions, _) => {
+                check_commit(consumer.commit_all_sync().await);
+                committed.extend(delivered.into_values().flatten());
+            }
+            _ => {}
+        }
+        consumer.close().await.unwrap();
+        committed
+    }
+}
+
+/// A rebalance may refuse a commit, or a part of it. The model then demands no second delivery.
+fn check_commit(result: client::Result<()>) {
+    if let Err(error) = result {
+        println!("  commit: {error}");
+        assert!(matches!(error.code(), Code::VgroupNotAssigned | Code::ConsumerMismatch), "{error}");
+    }
+}
+
+async fn join(db: &Fixture, is_snapshot: bool) -> Consumer {
+    let mut config = ConsumerConfig::default();
+    for (key, value) in [
+        ("group.id", "g"),
+        ("auto.offset.reset", "earliest"),
+        ("enable.auto.commit", "false"),
+        ("min.poll.rows", "1"),
+        ("experimental.snapshot.enable", if is_snapshot { "true" } else { "false" }),
+    ] {
+        config.set(key, value).unwrap();
+    }
+    let service = Arc::new(db.engine.subscriptions(db.root.clone(), None));
+    let consumer = Consumer::with_service(service, config).unwrap();
+    consumer.pause_new_vgroups(true);
+    consumer.subscribe(["t"]).await.unwrap();
+    consumer
+}
+
+enum Polled {
+    Message(Box<Message>),
+    Nothing,
+    /// The group must go on in snapshot mode.
+    Refused,
+}
+
+async fn poll(consumer: &Consumer, paused: Option<u32>) -> Polled {
+    for (topic, vgroup) in consumer.membership().vgroups {
+        if Some(vgroup) != paused {
+            // Fails only if the vgroup has just been revoked.
+            let _ = consumer.resume(&topic, vgroup);
+        }
+    }
+    match consumer.poll(POLL).await {
+        Ok(None) => Polled::Nothing,
+        Ok(Some(message)) => {
+            let (vgroup, is_snapshot) = (message.vgroup(), message.is_snapshot());
+            println!("  vgroup={vgroup} snapshot={is_snapshot} rows={:?}", rows_of(&message));
+            assert!(message.skipped().is_none(), "vgroup {vgroup} reports a gap");
+            Polled::Message(Box::new(message))
+        }
+        Err(error) => {
+            println!("  poll: {error}");
+            assert_eq!(error.code(), Code::SnapshotUnfinished, "{error}");
+            Polled::Refused
+        }
+    }
+}
+
+fn rows_of(message: &Message) -> Vec<Row> {
+    message.rows().map(|row| (row.get::<i32>(0).unwrap(), row.get::<i32>(1).unwrap())).collect()
+}
+
+/// Whether one consumer gets all of `owed`. False if it is refused.
+async fn finish(db: &Fixture, is_snapshot: bool, mut owed: BTreeSet<Row>) -> bool {
+    println!("last consumer: snapshot={is_snapshot}");
+    let consumer = join(db, is_snapshot).await;
+    let read = async {
+        while !owed.is_empty() {
+            match poll(&consumer, None).await {
+                Polled::Refused => break,
+                Polled::Nothing => {}
+                Polled::Message(message) => {
+                    for row in rows_of(&message) {
+                        owed.remove(&row);
+                    }
+                }
+            }
+        }
+    };
+    let has_ended = tokio::time::timeout(HANG_DEADLINE, read).await.is_ok();
+    assert!(has_ended, "neither committed nor delivered: {owed:?}");
+    consumer.close().await.unwrap();
+    owed.is_empty()
+}
+
+async fn write(db: &Fixture, round: i32, tables: std::ops::Range<i32>) -> Vec<Row> {
+    println!("write round={round} tables={tables:?}");
+    let item = |table| format!("a{table} USING s TAGS ({table}) VALUES ({}, {round})", round + 1);
+    let items: Vec<String> = tables.clone().map(item).collect();
+    db.sql(&format!("INSERT INTO {}", items.join(" "))).await;
+    tables.map(|table| (table, round)).collect()
+}
+
+async fn split(db: &Fixture, vgroup: u32) {
+    println!("split {vgroup}");
+    db.sql(&format!("SPLIT VGROUP {vgroup}")).await;
+}
+
+async fn run(seed: u64) {
+    println!("SEED={seed}");
+    let mut rng = StdRng::seed_from_u64(seed);
+    let mut db = Fixture::new().await;
+    if rng.random_bool(0.5) {
+        println!("no start offsets");
+        db.sql("ALTER DATABASE d WAL_UNREAD_PERIOD 0").await;
+    } else {
+        db.sql("ALTER DATABASE d WAL_UNREAD_PERIOD 3600").await;
+    }
+    db.sql("CREATE TOPIC t AS SELECT k, v FROM s").await;
+    let mut owed = BTreeSet::from_iter(write(&db, 0, 0..TABLES).await);
+    let (mut live, mut next_vgroup, mut round) = (vec![ROOT], FIRST_CHILD, 0);
+    // Only a group that has not committed skips a parent, so most histories begin with a split.
+    let begins_with_split = rng.random_bool(0.7);
+    for step in 0..STEPS {
+        let choice: u32 = if step == 0 && begins_with_split { 0 } else { rng.random_range(0..12) };
+        let visit = Visit::random(&mut rng, next_vgroup);
+        let mut committed = Vec::new();
+        match choice {
+            0..=2 if next_vgroup < FIRST_CHILD + 2 * SPLITS_MAX => {
+                let parent = live.swap_remove(rng.random_range(0..live.len()));
+                live.extend([next_vgroup, next_vgroup + 1]);
+                next_vgroup += 2;
+                if choice == 2 {
+                    committed = tokio::join!(Box::pin(split(&db, parent)), Box::pin(visit.run(&db))).1;
+                } else {
+                    split(&db, parent).await;
+                }
+            }
+            3..=5 => {
+                round += 1;
+                let first = rng.random_range(0..TABLES / 2);
+                owed.extend(write(&db, round, first..TABLES).await);
+            }
+            6 => {
+                println!("restart");
+                db = Box::pin(db.restart()).await;
+            }
+            _ => committed = Box::pin(visit.run(&db)).await,
+        }
+        owed.retain(|row| !committed.contains(row));
+    }
+    let is_snapshot = rng.random_bool(0.5);
+    if !Box::pin(finish(&db, is_snapshot, owed.clone())).await {
+        assert!(!is_snapshot, "refused in snapshot mode");
+        assert!(Box::pin(finish(&db, true, owed)).await, "refused in snapshot mode");
+    }
+}
+
+#[tokio::test]
+async fn every_row_is_committed_or_reaches_the_last_consumer() {
+    let variable = |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
+    for seed in variable("SEED").map_or(0..variable("SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1) {
+        Box::pin(run(seed)).await;
+    }
+}
