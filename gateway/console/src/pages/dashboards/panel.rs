@@ -129,6 +129,12 @@ pub(super) async fn show(
                 (Range::Between(supplied).label(selection.zone)) "."
             }
         }
+        @if let Some(names) = shape.limited_in_join(&tables) {
+            p.panel-note {
+                "The time range filters each of " (names.join(", ")) " before they are joined. "
+                "A row from before the range, such as an earlier price, matches nothing."
+            }
+        }
         (unfollowed(&shape, tag.map(|(name, _)| name)))
     };
     Ok(Shown { kind, markup, replaces_bounds: shape.replaces_bounds })

@@ -127,7 +127,9 @@ impl Display for Windows<'_> {
                     .to_owned(),
             ),
         ];
-        let partial = self.setting.partial_note("The first bar", groups.first().map(|(ms, _)| *ms));
+        let partial = self
+            .setting
+            .partial_note("A bar that starts before the range", groups.first().map(|(ms, _)| *ms));
         Some(html! {
             (chart.over_time(zone))
             (partial)

@@ -63,6 +63,7 @@ impl<'a> Walker<'a, '_> {
         let Some(from) = &mut select.from else { return };
         self.shape.has_from = true;
         let is_join = matches!(from, TableRef::Join { .. });
+        self.shape.has_join |= is_join;
         let sources = self.sources(from);
         let column_of = |source: &Source<'_>, name: &str| Expr::Column {
             qualifier: is_join.then(|| source.name.clone()),

@@ -46,6 +46,8 @@ pub(super) struct Shape {
     pub tag: Reach,
     /// Whether a SELECT outside expressions has FROM.
     pub has_from: bool,
+    /// Whether a SELECT outside expressions has a join.
+    pub has_join: bool,
     /// The number of SELECTs that have a table to limit.
     pub timed_selects: usize,
     pub replaces_bounds: bool,
@@ -84,6 +86,14 @@ pub(super) struct Reach {
 }
 
 impl Shape {
+    /// The tables that the range limits, if they are several and the query has a join. One of them may hold prices or
+    /// limits from before the range, and rows that need those then find no match.
+    pub fn limited_in_join(&self, tables: &[Table]) -> Option<Vec<String>> {
+        let limited = tables.iter().enumerate().filter(|(index, _)| self.range.limited.contains(index));
+        let names = Vec::from_iter(limited.map(|(_, table)| table.name.to_string()));
+        (self.has_join && names.len() > 1).then_some(names)
+    }
+
     fn add_replaced_bound(&mut self) {
         self.replaces_bounds = true;
         self.own.kept = self.own.kept.saturating_sub(1);

@@ -77,6 +77,7 @@ impl<'a> Walker<'a, '_> {
         let is_join = sole_factor(select).is_none();
         let joined = is_join.then(|| Uses::of(NodeMut::Select(select)).columns);
         self.shape.has_from |= !select.from.is_empty();
+        self.shape.has_join |= is_join && !select.from.is_empty();
         let mut ons = Vec::new();
         let sources = Vec::from_iter(select.from.iter_mut().flat_map(|from| self.joined(from, &mut ons)));
         let mut clauses = Clauses { selection: &mut select.selection, ons };

@@ -144,6 +144,29 @@ fn subqueries_unions_and_joins_are_filtered_at_their_tables() {
 }
 
 #[test]
+fn a_join_of_two_tables_names_them_unless_the_range_leaves_one_out() {
+    for dialect in [Tdengine, Standard] {
+        for kind in ["JOIN", "LEFT JOIN", "RIGHT JOIN"] {
+            for rooms in ["rooms", "(SELECT ts, name FROM rooms)"] {
+                for on in ["r.name = s.room", "r.ts = s.ts", "r.name = s.room AND r.ts <= s.ts"] {
+                    let sql = format!("SELECT sum(s.t) FROM s {kind} {rooms} AS r ON {on}");
+                    let shape = filtered(&sql, dialect, None).1;
+                    let both =
+                        shape.range.missed.is_empty().then(|| ["s", "rooms"].map(String::from).to_vec());
+                    assert_eq!(shape.limited_in_join(&tables()), both, "{sql}");
+                }
+            }
+        }
+        for sql in [
+            "SELECT ts FROM s UNION ALL SELECT ts FROM rooms",
+            "SELECT s.t FROM s JOIN s AS r ON s.ts = r.ts",
+        ] {
+            assert_eq!(filtered(sql, dialect, None).1.limited_in_join(&tables()), None, "{sql}");
+        }
+    }
+}
+
+#[test]
 fn the_optional_side_of_an_outer_join_is_filtered_in_on() {
     let tag = Some(("room", "a"));
     assert_standard(
