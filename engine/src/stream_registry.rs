@@ -1,6 +1,6 @@
 //! Limits each consumer to one consume stream: the one opened last. Commits find there where its readers began.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -27,6 +27,14 @@ impl StreamRegistry {
     pub(crate) fn starts(&self, consumer: ConsumerId) -> Option<Arc<Starts>> {
         self.0.lock().get(&consumer).map(|(_, starts)| Arc::clone(starts))
     }
+
+    /// Forgets the skips that the readers have found, as a reconnect does.
+    #[cfg(test)]
+    pub(crate) fn forget_skips(&self) {
+        for (_, starts) in self.0.lock().values() {
+            starts.skipped.lock().clear();
+        }
+    }
 }
 
 /// How the readers of one stream began.
@@ -37,6 +45,8 @@ pub(crate) struct Starts {
     pub(crate) readers: Mutex<BTreeMap<(TopicId, VgroupId), ReaderStart>>,
     /// The parents of splits whose readers disregard a snapshot's skip, with the epoch of each reader.
     pub(crate) skipped: Mutex<BTreeMap<(TopicId, VgroupId), Epoch>>,
+    /// The vgroups in which a commit under this epoch is known to make no skip of a parent final.
+    pub(crate) without_skip: Mutex<BTreeSet<(TopicId, VgroupId, Epoch)>>,
     /// A reader was added since the consumer's last commit.
     pub(crate) has_new_reader: AtomicBool,
     pub(crate) has_committed: AtomicBool,
@@ -60,6 +70,7 @@ impl Starts {
             group: group.to_owned(),
             readers: Mutex::default(),
             skipped: Mutex::default(),
+            without_skip: Mutex::default(),
             has_new_reader: AtomicBool::new(false),
             has_committed: AtomicBool::new(false),
         })

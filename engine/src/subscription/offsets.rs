@@ -25,7 +25,7 @@ pub(super) async fn commit(
     let topics = Vec::from_iter(offsets.iter().map(|offset| TopicId(offset.topic)));
     let mut results = engine.mnode.check_consume(user, consumer, &topics).await?;
 
-    let (mut authorized, mut commits) = (Vec::new(), Vec::new());
+    let (mut authorized, mut commits, mut outage) = (Vec::new(), Vec::new(), None);
     for (given, result) in offsets.iter().zip(&mut results).filter(|(_, result)| result.is_ok()) {
         let snapshot = match wire::snapshot_commit(given) {
             Ok(snapshot) => snapshot,
@@ -36,21 +36,21 @@ pub(super) async fn commit(
         };
         let (topic, vgroup) = (TopicId(given.topic), VgroupId(given.vgroup));
         let (epoch, offset, sequence) = (Epoch(given.epoch), Version(given.offset), given.sequence);
-        authorized.push((OwnerCommit { consumer, topic, vgroup, epoch, offset }, snapshot.is_none(), result));
-        commits.push((
-            vgroup,
-            CommitRequest { topic, group: group.clone(), consumer, epoch, offset, sequence, keep, snapshot },
-        ));
-    }
-    if let Some(starts) = engine.streams.starts(consumer) {
-        for (vgroup, commit) in &commits {
-            skipped_parents::before_commit(engine, &starts, commit.topic, *vgroup).await?;
+        let commit =
+            CommitRequest { topic, group: group.clone(), consumer, epoch, offset, sequence, keep, snapshot };
+        match skipped_parents::before_commit(engine, vgroup, &commit).await {
+            Ok(()) => {
+                let owner = OwnerCommit { consumer, topic, vgroup, epoch, offset };
+                authorized.push((owner, commit.snapshot.is_none(), result));
+                commits.push((vgroup, commit));
+            }
+            Err(error) => outage = Some(error),
         }
     }
     let outcomes =
         engine.router.scatter(commits, |vnode, commits| async move { vnode.commit(commits).await }).await;
 
-    let (mut stored, mut outage) = (Vec::new(), None);
+    let mut stored = Vec::new();
     for ((commit, is_in_wal, result), outcome) in authorized.into_iter().zip(outcomes) {
         match outcome.flatten() {
             // The mnode would show the offset as a position in the WAL, and lose the snapshot's lag.

@@ -57,6 +57,22 @@ impl Engine {
         Ok(offsets.iter().any(|offsets| offsets.snapshot.is_some()))
     }
 
+    /// Whether a group has a position in a vgroup's WAL, and no unfinished snapshot there.
+    ///
+    /// # Errors
+    /// If the vgroup does not serve.
+    #[inline(never)]
+    pub fn has_wal_offset<'a>(
+        &'a self,
+        group: &'a str,
+        topic: TopicId,
+        vgroup: VgroupId,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(
+            async move { Ok(skipped_parents::stored(self, group, topic, vgroup).await? == Stored::Offset) },
+        )
+    }
+
     /// Whether a group's offset in the parent of a split is only the skip of a consumer in snapshot mode.
     ///
     /// # Errors

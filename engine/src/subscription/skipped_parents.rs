@@ -3,6 +3,9 @@
 //! The group's next commit in the family makes that skip final. So a parent is skipped only if the descendants can still
 //! have snapshots, and a reader of the WAL takes a skip back before it commits in a descendant.
 
+use std::sync::Arc;
+
+use mnode::OffsetReset;
 use model::{Code, ConsumerId, DatabaseInfo, Epoch, Error, Result, TopicId, VgroupId};
 use vnode::CommitRequest;
 
@@ -64,13 +67,89 @@ pub(super) async fn is_only_in_wal(
     Ok(false)
 }
 
-/// Call before a consumer commits in `vgroup`. Takes back the skips that its readers have found in the ancestors.
-pub(super) async fn before_commit(
+/// Call before a consumer commits in `vgroup`. Takes back the skips in the ancestors that the commit must not make final.
+pub(super) async fn before_commit(engine: &Engine, vgroup: VgroupId, commit: &CommitRequest) -> Result<()> {
+    let (starts, key) = (engine.streams.starts(commit.consumer), (commit.topic, vgroup, commit.epoch));
+    if let Some(starts) = &starts {
+        take_back_noted(engine, starts, commit.topic, vgroup).await?;
+        if starts.without_skip.lock().contains(&key) {
+            return Ok(());
+        }
+    }
+    if commit.snapshot.is_some() || engine.cache.metadata().is_managed_group(&commit.group) {
+        return Ok(());
+    }
+    let is_clear = Box::pin(take_back_uncovered(engine, vgroup, commit)).await?;
+    if is_clear && let Some(starts) = starts {
+        starts.without_skip.lock().insert(key);
+    }
+    Ok(())
+}
+
+/// Takes back the skips whose rows no snapshot would bring. Returns whether none is left that could become final.
+///
+/// It needs only stored state: after a reconnect, a commit can come before the readers, or to another node.
+async fn take_back_uncovered(engine: &Engine, vgroup: VgroupId, commit: &CommitRequest) -> Result<bool> {
+    let (group, topic, parents) = (commit.group.as_str(), commit.topic, parents(engine, vgroup));
+    if parents.is_empty() {
+        return Ok(true);
+    }
+    let assignment = engine.mnode.assignment(commit.consumer).await?;
+    if !matches!(assignment.offset_reset, OffsetReset::Earliest) {
+        return Ok(true);
+    }
+    let Some(assigned) = assignment.topics.iter().find(|it| it.topic.id == topic) else { return Ok(false) };
+    let mut is_clear = true;
+    for parent in parents {
+        if let Some(&(_, epoch)) = assigned.vgroups.iter().find(|(owned, _)| *owned == parent) {
+            if stored(engine, group, topic, parent).await? != Stored::Skip {
+                continue;
+            }
+            is_clear = false;
+            if !is_covered(engine, parent, vgroup, commit).await? {
+                take_back_if_owner(engine, group, (topic, parent), commit.consumer, epoch).await?;
+            }
+        } else if assigned.offline.iter().any(|offline| offline.vgroup == parent) {
+            is_clear = false;
+            // Only the first commit in a vgroup waits.
+            if stored(engine, group, topic, vgroup).await? != Stored::Offset {
+                let what = format!("vgroup {parent}, the parent of vgroup {vgroup}, is offline");
+                return Err(Error::with(Code::Unreachable, what));
+            }
+        }
+    }
+    Ok(is_clear)
+}
+
+/// Whether, after `commit` in `target`, each live descendant of `parent` still has a snapshot or an offset, or inherits one.
+async fn is_covered(
     engine: &Engine,
-    starts: &Starts,
-    topic: TopicId,
-    vgroup: VgroupId,
-) -> Result<()> {
+    parent: VgroupId,
+    target: VgroupId,
+    commit: &CommitRequest,
+) -> Result<bool> {
+    let database = engine.cache.catalog().database_of(parent).map(|database| Arc::clone(&database.info));
+    let Some(database) = database else { return Ok(true) };
+    'live: for &live in &database.vgroups {
+        let line = Vec::from_iter(std::iter::once(live).chain(ancestors(&database, live)));
+        if !line.contains(&parent) {
+            continue;
+        }
+        for vgroup in line.into_iter().take_while(|&vgroup| vgroup != parent) {
+            match stored(engine, &commit.group, commit.topic, vgroup).await? {
+                // A reader of the WAL discards the snapshot of a retired vgroup only with its commit.
+                Stored::Snapshot if vgroup == target && vgroup != live => {}
+                Stored::Snapshot | Stored::Offset => continue 'live,
+                Stored::Nothing | Stored::Skip => {}
+            }
+        }
+        return Ok(false);
+    }
+    Ok(true)
+}
+
+/// Takes back the skips that a stream's readers have found in the ancestors of `vgroup`.
+async fn take_back_noted(engine: &Engine, starts: &Starts, topic: TopicId, vgroup: VgroupId) -> Result<()> {
     if starts.skipped.lock().is_empty() {
         return Ok(());
     }
@@ -78,15 +157,25 @@ pub(super) async fn before_commit(
         let epoch = starts.skipped.lock().get(&(topic, parent)).copied();
         let Some(epoch) = epoch else { continue };
         if stored(engine, &starts.group, topic, parent).await? == Stored::Skip {
-            match take_back(engine, &starts.group, (topic, parent), starts.consumer, epoch).await {
-                Err(error) if error.code() != Code::ConsumerMismatch => return Err(error),
-                // The group has passed the parent, or the whole family has another owner.
-                Ok(()) | Err(_) => {}
-            }
+            take_back_if_owner(engine, &starts.group, (topic, parent), starts.consumer, epoch).await?;
         }
         starts.skipped.lock().retain(|key, known| (*key, *known) != ((topic, parent), epoch));
     }
     Ok(())
+}
+
+async fn take_back_if_owner(
+    engine: &Engine,
+    group: &str,
+    key: (TopicId, VgroupId),
+    consumer: ConsumerId,
+    epoch: Epoch,
+) -> Result<()> {
+    match take_back(engine, group, key, consumer, epoch).await {
+        Err(error) if error.code() != Code::ConsumerMismatch => Err(error),
+        // The group has passed the parent, or the whole family has another owner.
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
 /// Replaces a skip by the start of the WAL.

@@ -210,7 +210,7 @@ async fn a_reader_of_the_wal_that_commits_nothing_leaves_the_snapshot_of_a_child
 
 #[tokio::test]
 async fn a_commit_in_the_wal_of_a_child_leaves_the_rows_of_the_parent_to_the_next_consumer() {
-    for is_skipped in [false, true] {
+    for (is_skipped, has_reconnected) in [(false, false), (true, false), (true, true)] {
         let db = with_topic().await;
         db.sql("ALTER DATABASE d WAL_UNREAD_PERIOD 0").await;
         write(&db, 0..1).await;
@@ -225,6 +225,9 @@ async fn a_commit_in_the_wal_of_a_child_leaves_the_rows_of_the_parent_to_the_nex
         loop {
             let message = plain.poll(HANG_DEADLINE).await.unwrap().expect("rows of the child");
             if message.vgroup() == 5 {
+                if has_reconnected {
+                    db.engine.streams.forget_skips();
+                }
                 plain.commit_sync(&message).await.unwrap();
                 break;
             }

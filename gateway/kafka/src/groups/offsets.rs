@@ -8,8 +8,8 @@ use std::time::Duration;
 use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset, RowRequest, RowSearch};
 use futures::future::join_all;
 use mnode::{GroupKey, KafkaPartition, KafkaPartitionState};
-use model::{Code, Error, VgroupId};
-use tokio::time::{Instant, sleep};
+use model::{Code, Error, TopicId, VgroupId};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::active::ActiveGroup;
 use super::admin::stored_groups;
@@ -27,6 +27,8 @@ const CLEARED: &str = "\0cleared";
 const HIDDEN_READS_MAX: usize = 8;
 /// How often a commit looks whether its vgroup is online again.
 const OFFLINE_PAUSE: Duration = Duration::from_millis(100);
+/// How long each silent ancestor delays a commit in a child that has an offset.
+const PARENT_WAIT: Duration = Duration::from_millis(500);
 
 pub(super) struct OffsetCommit<'a> {
     member: MemberRequest<'a>,
@@ -198,8 +200,7 @@ impl<'a> Part<'a> {
             sleep(OFFLINE_PAUSE).await;
         };
         for parent in served_ancestors(&self.topic, vgroup) {
-            // A parent that does not serve must not stop the commits of every group.
-            if matches!(engine.has_skipped(name, self.topic.info.id, parent).await, Ok(true)) {
+            if must_take_back(engine, name, self.topic.info.id, parent, vgroup).await? {
                 let epoch = lease.epoch(parent).await?;
                 engine.take_back_skip(name, (self.topic.info.id, parent), lease.id(), epoch).await?;
             }
@@ -219,6 +220,22 @@ impl<'a> Part<'a> {
         }
         outcome
     }
+}
+
+/// Whether the group has a snapshot's skip in `parent`, which a commit in `child` would make final.
+///
+/// A parent that does not serve stops only the group's first commit in the child.
+async fn must_take_back(
+    engine: &Engine,
+    group: &str,
+    topic: TopicId,
+    parent: VgroupId,
+    child: VgroupId,
+) -> model::Result<bool> {
+    if let Ok(Ok(has_skipped)) = timeout(PARENT_WAIT, engine.has_skipped(group, topic, parent)).await {
+        return Ok(has_skipped);
+    }
+    Ok(!engine.has_wal_offset(group, topic, child).await? && engine.has_skipped(group, topic, parent).await?)
 }
 
 /// The partitions of `topic` that `parts` leave out, if it is time to check whether the group has a position in them.
