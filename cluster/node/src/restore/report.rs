@@ -60,6 +60,11 @@ impl RestoreReport {
                  `tidemark replicate` stops, and its target keeps those writes: rebuild the target, or pass --accept-loss"
                     .to_owned(),
             );
+            notes.push(
+                "programs that store their own offsets must discard those of any vgroup or Kafka partition that was created after \
+                 the restored time: a later CREATE DATABASE or SPLIT VGROUP can use the same offsets for other rows"
+                    .to_owned(),
+            );
         }
         if has_groups || !integrations.is_empty() || !queues.is_empty() {
             notes.push(
