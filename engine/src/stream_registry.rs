@@ -33,7 +33,14 @@ impl StreamRegistry {
     pub(crate) fn forget_skips(&self) {
         for (_, starts) in self.0.lock().values() {
             starts.skipped.lock().clear();
+            starts.without_skip.lock().clear();
         }
+    }
+
+    /// Whether a stream lets commits in `vgroup` pass without a search for skips.
+    #[cfg(test)]
+    pub(crate) fn is_without_skip(&self, vgroup: VgroupId) -> bool {
+        self.0.lock().values().any(|(_, starts)| starts.without_skip.lock().iter().any(|key| key.1 == vgroup))
     }
 }
 
@@ -45,7 +52,7 @@ pub(crate) struct Starts {
     pub(crate) readers: Mutex<BTreeMap<(TopicId, VgroupId), ReaderStart>>,
     /// The parents of splits whose readers disregard a snapshot's skip, with the epoch of each reader.
     pub(crate) skipped: Mutex<BTreeMap<(TopicId, VgroupId), Epoch>>,
-    /// The vgroups in which a commit under this epoch is known to make no skip of a parent final.
+    /// The vgroups in which a commit under this epoch makes no skip final, apart from those in `skipped`.
     pub(crate) without_skip: Mutex<BTreeSet<(TopicId, VgroupId, Epoch)>>,
     /// A reader was added since the consumer's last commit.
     pub(crate) has_new_reader: AtomicBool,

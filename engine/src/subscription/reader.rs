@@ -138,6 +138,7 @@ impl Reader<'_> {
         }
         self.note_start();
         self.check_retired().await?;
+        self.note_turn(&ancestors).await;
         let mut has_changed = false;
         loop {
             self.stream.split_order.wait_for_turn((topic, vgroup), Epoch(self.start.epoch), &ancestors).await;
@@ -240,6 +241,17 @@ impl Reader<'_> {
             starts.skipped.lock().insert(key, Epoch(self.start.epoch));
         }
         Ok(())
+    }
+
+    /// When a reader of the WAL has its turn, each ancestor is passed, or its reader has noted any skip. Commits then need
+    /// neither the ancestors nor the mnode's leader to find one.
+    async fn note_turn(&self, ancestors: &[VgroupId]) {
+        let (StreamContext { options, split_order: order, starts, .. }, key) = (self.stream, self.key());
+        if !options.snapshot && !ancestors.is_empty() {
+            let epoch = Epoch(self.start.epoch);
+            order.wait_for_turn(key, epoch, ancestors).await;
+            starts.without_skip.lock().insert((key.0, key.1, epoch));
+        }
     }
 
     /// A snapshot skips a parent and leaves its rows to the live descendants. Each of them, even a paused one, must have begun

@@ -94,7 +94,12 @@ async fn take_back_uncovered(engine: &Engine, vgroup: VgroupId, commit: &CommitR
     if parents.is_empty() {
         return Ok(true);
     }
-    let assignment = engine.mnode.assignment(commit.consumer).await?;
+    // Either answer can clear the commit, so it need not wait for a passed parent or for the mnode's leader.
+    let assignment = tokio::select! {
+        biased;
+        true = has_no_skip(engine, group, topic, &parents) => return Ok(true),
+        assignment = engine.mnode.assignment(commit.consumer) => assignment?,
+    };
     if !matches!(assignment.offset_reset, OffsetReset::Earliest) {
         return Ok(true);
     }
@@ -111,14 +116,26 @@ async fn take_back_uncovered(engine: &Engine, vgroup: VgroupId, commit: &CommitR
             }
         } else if assigned.offline.iter().any(|offline| offline.vgroup == parent) {
             is_clear = false;
-            // Only the first commit in a vgroup waits.
-            if stored(engine, group, topic, vgroup).await? != Stored::Offset {
+            // An empty snapshot leaves an offset too, so the siblings must also have theirs.
+            if stored(engine, group, topic, vgroup).await? != Stored::Offset
+                || !is_covered(engine, parent, vgroup, commit).await?
+            {
                 let what = format!("vgroup {parent}, the parent of vgroup {vgroup}, is offline");
                 return Err(Error::with(Code::Unreachable, what));
             }
         }
     }
     Ok(is_clear)
+}
+
+/// Whether each of `parents` answers that the group has no skip there.
+async fn has_no_skip(engine: &Engine, group: &str, topic: TopicId, parents: &[VgroupId]) -> bool {
+    for &parent in parents {
+        if matches!(stored(engine, group, topic, parent).await, Ok(Stored::Skip) | Err(_)) {
+            return false;
+        }
+    }
+    true
 }
 
 /// Whether, after `commit` in `target`, each live descendant of `parent` still has a snapshot or an offset, or inherits one.

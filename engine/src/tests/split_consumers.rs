@@ -225,6 +225,10 @@ async fn a_commit_in_the_wal_of_a_child_leaves_the_rows_of_the_parent_to_the_nex
         loop {
             let message = plain.poll(HANG_DEADLINE).await.unwrap().expect("rows of the child");
             if message.vgroup() == 5 {
+                assert!(
+                    db.engine.streams.is_without_skip(model::VgroupId(5)),
+                    "the commit would ask the parent"
+                );
                 if has_reconnected {
                     db.engine.streams.forget_skips();
                 }
