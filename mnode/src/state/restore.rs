@@ -15,6 +15,10 @@ const VERSION_GAP: u64 = 1 << 24;
 /// A vgroup whose clock was behind the mnode's may hold super tables and topics that this state does not know. Their ids
 /// are skipped, so the vgroup drops them when it is opened.
 const ID_GAP: u64 = 1_000;
+/// From this vgroup id on, table uids are negative when they are shown as `BIGINT`.
+const SIGNED_VGROUP_END: u32 = 1 << 23;
+/// The fewest vgroup ids that a restore skips.
+const VGROUP_GAP_MIN: u32 = 1_024;
 
 /// What a restore has changed that the user must know about.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,6 +57,7 @@ impl MnodeState {
         self.sweep_token = SweepToken::default();
         self.counters.stable = self.counters.stable.saturating_add(ID_GAP);
         self.counters.topic = self.counters.topic.saturating_add(ID_GAP);
+        self.counters.vgroup = next_vgroup_after_restore(self.counters.vgroup, now_ns);
         self.remove_consumers();
         self.recompute_streams();
         self.limit_stream_offsets(ends);
@@ -144,9 +149,54 @@ impl MnodeState {
     }
 }
 
+/// Skips the ids that the original may have issued after the backup. A new vgroup starts at version 0, so under such an id
+/// it would accept a stored position of the original, and the reader would skip rows.
+///
+/// Ids have only 24 bits, so the gap shrinks with the ids that are left. The clock adds up to one more gap, which makes it
+/// unlikely that two restores of one backup issue the same ids.
+fn next_vgroup_after_restore(next: u32, now_ns: i64) -> u32 {
+    let gap = (SIGNED_VGROUP_END.saturating_sub(next) / 128).max(VGROUP_GAP_MIN);
+    let spread = now_ns.div_euclid(1_000_000).rem_euclid(i64::from(gap));
+    next.saturating_add(gap).saturating_add(u32::try_from(spread).unwrap_or(gap))
+}
+
 /// The metadata is copied after the vgroups, and can name versions that they lack.
 fn limit_starts(starts: &mut [StartOffset], ends: &BTreeMap<VgroupId, Version>) {
     for start in starts {
         start.version = ends.get(&start.vgroup).map_or(start.version, |end| start.version.min(end.0));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW_NS: i64 = 1_800_000_000_000_000_000;
+
+    #[test]
+    fn restores_of_one_backup_skip_the_vgroup_ids_of_the_original_and_of_each_other() {
+        let next_after = |seconds: i64| {
+            let mut state = MnodeState::default();
+            state.restore(&BTreeMap::new(), NOW_NS + seconds * 1_000_000_000);
+            state.counters.vgroup
+        };
+        let mut firsts = [0, 1, 60, 3_600, 86_400].map(next_after);
+        assert_eq!(firsts[0], next_after(0));
+        firsts.sort_unstable();
+        assert!(firsts[0] > 65_000, "{firsts:?}");
+        assert!(firsts.is_sorted_by(|earlier, later| earlier + 100 < *later), "{firsts:?}");
+    }
+
+    #[test]
+    fn a_chain_of_restores_leaves_vgroup_ids_whatever_the_clock_says() {
+        for now_ns in [i64::MIN, -1, 0, NOW_NS, i64::MAX] {
+            let mut state = MnodeState::default();
+            for _ in 0..1_000 {
+                let before = state.counters.vgroup;
+                state.restore(&BTreeMap::new(), now_ns);
+                assert!(state.counters.vgroup >= before + VGROUP_GAP_MIN);
+            }
+            state.check_vgroup_ids(1_000_000).unwrap();
+        }
     }
 }

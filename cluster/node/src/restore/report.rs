@@ -61,8 +61,8 @@ impl RestoreReport {
                     .to_owned(),
             );
             notes.push(
-                "programs that store their own offsets must discard those of any vgroup or Kafka partition that was created after \
-                 the restored time: a later CREATE DATABASE or SPLIT VGROUP can use the same offsets for other rows"
+                "programs that store their own Kafka offsets must discard those of any partition that was created after the \
+                 restored time: if it is created again, it starts at offset 0"
                     .to_owned(),
             );
         }
