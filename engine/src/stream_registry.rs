@@ -49,6 +49,8 @@ impl StreamRegistry {
 pub(crate) struct Starts {
     pub(crate) consumer: ConsumerId,
     pub(crate) group: String,
+    /// Whether the stream is in snapshot mode. Any other discards the unread snapshots of its vgroups.
+    pub(crate) reads_snapshots: bool,
     pub(crate) readers: Mutex<BTreeMap<(TopicId, VgroupId), ReaderStart>>,
     /// The parents of splits whose readers disregard a snapshot's skip, with the epoch of each reader.
     pub(crate) skipped: Mutex<BTreeMap<(TopicId, VgroupId), Epoch>>,
@@ -71,10 +73,11 @@ pub(crate) struct ReaderStart {
 }
 
 impl Starts {
-    pub(crate) fn new(consumer: ConsumerId, group: &str) -> Arc<Self> {
+    pub(crate) fn new(consumer: ConsumerId, group: &str, reads_snapshots: bool) -> Arc<Self> {
         Arc::new(Self {
             consumer,
             group: group.to_owned(),
+            reads_snapshots,
             readers: Mutex::default(),
             skipped: Mutex::default(),
             without_skip: Mutex::default(),
@@ -134,7 +137,7 @@ mod tests {
     #[test]
     fn a_new_stream_replaces_the_previous_one_of_its_consumer() {
         let streams = Arc::<StreamRegistry>::default();
-        let register = |id| streams.register(&Starts::new(ConsumerId(id), "g"));
+        let register = |id| streams.register(&Starts::new(ConsumerId(id), "g", false));
         let (mut first, mut other) = (register(1), register(2));
         assert!(first.replaced().now_or_never().is_none());
         let mut second = register(1);

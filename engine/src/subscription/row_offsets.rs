@@ -57,20 +57,18 @@ impl Engine {
         Ok(offsets.iter().any(|offsets| offsets.snapshot.is_some()))
     }
 
-    /// Whether a group has a position in a vgroup's WAL, and no unfinished snapshot there.
+    /// Whether a group may commit in `child` although it cannot ask the parent in `key` for [a skip](Self::has_skipped).
     ///
     /// # Errors
-    /// If the vgroup does not serve.
+    /// If a descendant of the parent does not serve.
     #[inline(never)]
-    pub fn has_wal_offset<'a>(
+    pub fn may_commit_without<'a>(
         &'a self,
         group: &'a str,
-        topic: TopicId,
-        vgroup: VgroupId,
+        key: (TopicId, VgroupId),
+        child: VgroupId,
     ) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(
-            async move { Ok(skipped_parents::stored(self, group, topic, vgroup).await? == Stored::Offset) },
-        )
+        Box::pin(skipped_parents::may_commit_without(self, group, key, child))
     }
 
     /// Whether a group's offset in the parent of a split is only the skip of a consumer in snapshot mode.

@@ -79,7 +79,8 @@ pub(super) async fn before_commit(engine: &Engine, vgroup: VgroupId, commit: &Co
     if commit.snapshot.is_some() || engine.cache.metadata().is_managed_group(&commit.group) {
         return Ok(());
     }
-    let is_clear = Box::pin(take_back_uncovered(engine, vgroup, commit)).await?;
+    let discards_snapshots = starts.as_ref().is_some_and(|starts| !starts.reads_snapshots);
+    let is_clear = Box::pin(take_back_uncovered(engine, vgroup, commit, discards_snapshots)).await?;
     if is_clear && let Some(starts) = starts {
         starts.without_skip.lock().insert(key);
     }
@@ -88,8 +89,14 @@ pub(super) async fn before_commit(engine: &Engine, vgroup: VgroupId, commit: &Co
 
 /// Takes back the skips whose rows no snapshot would bring. Returns whether none is left that could become final.
 ///
-/// It needs only stored state: after a reconnect, a commit can come before the readers, or to another node.
-async fn take_back_uncovered(engine: &Engine, vgroup: VgroupId, commit: &CommitRequest) -> Result<bool> {
+/// It needs only stored state: after a reconnect, a commit can come before the readers, or to another node. No snapshot
+/// counts if the consumer's stream `discards_snapshots`, because its readers may do so at any moment.
+async fn take_back_uncovered(
+    engine: &Engine,
+    vgroup: VgroupId,
+    commit: &CommitRequest,
+    discards_snapshots: bool,
+) -> Result<bool> {
     let (group, topic, parents) = (commit.group.as_str(), commit.topic, parents(engine, vgroup));
     if parents.is_empty() {
         return Ok(true);
@@ -111,15 +118,12 @@ async fn take_back_uncovered(engine: &Engine, vgroup: VgroupId, commit: &CommitR
                 continue;
             }
             is_clear = false;
-            if !is_covered(engine, parent, vgroup, commit).await? {
+            if discards_snapshots || !is_covered(engine, group, (topic, parent), vgroup).await? {
                 take_back_if_owner(engine, group, (topic, parent), commit.consumer, epoch).await?;
             }
         } else if assigned.offline.iter().any(|offline| offline.vgroup == parent) {
             is_clear = false;
-            // An empty snapshot leaves an offset too, so the siblings must also have theirs.
-            if stored(engine, group, topic, vgroup).await? != Stored::Offset
-                || !is_covered(engine, parent, vgroup, commit).await?
-            {
+            if !may_commit_without(engine, group, (topic, parent), vgroup).await? {
                 let what = format!("vgroup {parent}, the parent of vgroup {vgroup}, is offline");
                 return Err(Error::with(Code::Unreachable, what));
             }
@@ -138,12 +142,24 @@ async fn has_no_skip(engine: &Engine, group: &str, topic: TopicId, parents: &[Vg
     true
 }
 
-/// Whether, after `commit` in `target`, each live descendant of `parent` still has a snapshot or an offset, or inherits one.
+/// Whether a commit in `child` loses nothing, whatever the group has stored in `parent`, which does not answer.
+pub(super) async fn may_commit_without(
+    engine: &Engine,
+    group: &str,
+    (topic, parent): (TopicId, VgroupId),
+    child: VgroupId,
+) -> Result<bool> {
+    // An empty snapshot leaves an offset too, so the siblings must also have theirs.
+    Ok(stored(engine, group, topic, child).await? == Stored::Offset
+        && is_covered(engine, group, (topic, parent), child).await?)
+}
+
+/// Whether, after a commit in `target`, each live descendant of `parent` still has a snapshot or an offset, or inherits one.
 async fn is_covered(
     engine: &Engine,
-    parent: VgroupId,
+    group: &str,
+    (topic, parent): (TopicId, VgroupId),
     target: VgroupId,
-    commit: &CommitRequest,
 ) -> Result<bool> {
     let database = engine.cache.catalog().database_of(parent).map(|database| Arc::clone(&database.info));
     let Some(database) = database else { return Ok(true) };
@@ -153,7 +169,7 @@ async fn is_covered(
             continue;
         }
         for vgroup in line.into_iter().take_while(|&vgroup| vgroup != parent) {
-            match stored(engine, &commit.group, commit.topic, vgroup).await? {
+            match stored(engine, group, topic, vgroup).await? {
                 // A reader of the WAL discards the snapshot of a retired vgroup only with its commit.
                 Stored::Snapshot if vgroup == target && vgroup != live => {}
                 Stored::Snapshot | Stored::Offset => continue 'live,

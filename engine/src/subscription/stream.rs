@@ -40,7 +40,7 @@ pub(super) fn spawn(
     requests: BoxStream<'static, v1::ConsumeRequest>,
 ) -> outbox::Receiver {
     let consumer = ConsumerId(open.consumer);
-    let starts = Starts::new(consumer, &open.group);
+    let starts = Starts::new(consumer, &open.group, open.snapshot);
     let registration = engine.streams.register(&starts);
     let (outbox, responses, closer) = outbox::channel(OUTBOX_MESSAGES);
     let context = Arc::new(StreamContext {

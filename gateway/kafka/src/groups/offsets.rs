@@ -224,7 +224,7 @@ impl<'a> Part<'a> {
 
 /// Whether the group has a snapshot's skip in `parent`, which a commit in `child` would make final.
 ///
-/// A parent that does not serve stops only the group's first commit in the child.
+/// A parent that does not serve stops commits only until the group has an offset in each of its descendants.
 async fn must_take_back(
     engine: &Engine,
     group: &str,
@@ -235,7 +235,8 @@ async fn must_take_back(
     if let Ok(Ok(has_skipped)) = timeout(PARENT_WAIT, engine.has_skipped(group, topic, parent)).await {
         return Ok(has_skipped);
     }
-    Ok(!engine.has_wal_offset(group, topic, child).await? && engine.has_skipped(group, topic, parent).await?)
+    Ok(!engine.may_commit_without(group, (topic, parent), child).await?
+        && engine.has_skipped(group, topic, parent).await?)
 }
 
 /// The partitions of `topic` that `parts` leave out, if it is time to check whether the group has a position in them.
