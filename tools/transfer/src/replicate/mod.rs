@@ -79,7 +79,7 @@ pub struct ReplicateArgs {
     /// Exit after applying everything that was in the WAL at startup
     #[arg(long)]
     pub until_end: bool,
-    /// Continue if records are missing from the source's WAL, or it was restored; the target may then differ from the source
+    /// Continue if records are missing from the source's WAL or the source was restored. The target may then differ
     #[arg(long)]
     pub accept_loss: bool,
     /// User name for both servers

@@ -135,7 +135,7 @@ fn what_has_no_translation_is_refused_at_its_place() {
         (option("^IGNORE_DISORDER"), "IGNORE_DISORDER with PARTITION BY"),
         (option("EVENT_TYPE(WINDOW_CLOSE|^WINDOW_OPEN)"), "WINDOW_OPEN"),
         (tag("a BIGINT AS ^_tgrpid"), "_tgrpid"),
-        (tag("a INT AS ^v"), "no key"),
+        (tag("a INT AS ^v"), "not in PARTITION BY"),
         (tag("^g INT AS g + 1"), "a different value"),
         (select("^_twend, SUM(v)"), "first column"),
         (select("^_twstart + 1s, SUM(v)"), "first column"),
