@@ -90,8 +90,8 @@ async fn a_lone_node_that_started_with_data_only_reports_a_cluster_that_expects_
     let mut cluster = Cluster::start().await;
     (1..=3).for_each(|id| cluster.kill(id));
     cluster.wipe(1);
-    // Like a restored directory, it has data and belongs to no cluster.
-    cluster.try_restart_joining(1, "", None).unwrap();
+    // Like a restored directory, it has data when it starts again, and no peers.
+    cluster.try_restart_joining(1, "", Some(SECRET)).unwrap();
     cluster.node(1).sql("CREATE DATABASE d VGROUPS 1");
     for starts in 1..=2 {
         cluster.terminate(1);

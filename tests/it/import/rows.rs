@@ -63,12 +63,10 @@ fn a_child_with_other_tags_is_not_written_to() {
     let f = Fixture::new();
     let (first, args) = ("ts,site,unit,v\n2026-01-25,north_2,fan,1\n", ["--tags", "site,unit"]);
     let loaded = f.load_into("d.s", first, &args);
-    let conflict = ["s_north_2_fan", "('north_2', 'fan')", "('north', '2_fan')", "--name"];
-    f.load_into("d.s", "ts,site,unit,v\n2026-01-25,north,2_fan,2\n", &args).fails(&conflict);
-    loaded.has("site, v", &["north_2,1"]);
-    f.load_into("d.s", format!("{first}2026-01-25,north,2_fan,2\n"), &args)
-        .fails(&conflict)
-        .says(&["line=3", "written=1"]);
+    f.load_into("d.s", "ts,site,unit,v\n2026-01-25,north,2_fan,2\n", &args);
+    loaded.has("COUNT(DISTINCT tbname), MIN(v), MAX(v)", &["2,1,2"]);
+    f.load_into("d.s", format!("{first}2026-01-25,north,2_fan,3\n"), &args)
+        .has("COUNT(DISTINCT tbname), COUNT(*), MIN(v), MAX(v)", &["2,2,1,3"]);
 }
 
 #[test]

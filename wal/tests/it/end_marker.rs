@@ -156,7 +156,7 @@ fn versions_are_skipped_even_if_the_end_file_is_lost_too() {
 
 #[test]
 fn the_padding_of_a_restore_is_read_copied_and_compressed_as_two_records() {
-    const NEXT: u64 = 1 << 50;
+    const NEXT: u64 = (1 << 50) + (1 << 14);
     for before in 1..24 {
         let disk = SimDisk::new();
         let wal = reserving(&disk);

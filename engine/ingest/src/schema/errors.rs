@@ -37,7 +37,13 @@ impl Subject<'_> {
             Misfit::Kind(kind) => {
                 // These are TDengine's words.
                 let prefix = if style == Style::Points { "point type and db type mismatch: " } else { "" };
-                self.conflict(&format!("the value is {kind}")).hint(format!("{prefix}{}", self.remedy()))
+                let for_tag = if style == Style::Points && !self.is_alterable {
+                    "; the tags of line protocol are text, so they need text tags in the super table"
+                } else {
+                    ""
+                };
+                self.conflict(&format!("the value is {kind}"))
+                    .hint(format!("{prefix}{}{for_tag}", self.remedy()))
             }
             Misfit::OutOfRange => self.conflict("the number is out of its range").hint(self.remedy()),
             Misfit::Rounded => self.conflict("that would round the integer").hint(self.remedy()),
