@@ -13,7 +13,7 @@ impl Fixture {
     pub(super) async fn partial_lines(&self, text: String) -> SchemalessOutcome {
         let write = SchemalessWrite {
             database: "d".into(),
-            protocol: Protocol::Line(LinePrecision::Given(TimeUnit::Millisecond)),
+            protocol: Protocol::Influx(LinePrecision::Given(TimeUnit::Millisecond)),
             body: text.into(),
             ttl_days: None,
             table_name_key: None,
@@ -157,7 +157,7 @@ async fn set_tag_of_no_table_changes_nothing_and_lets_points_find_a_child_by_its
     db.sql("CREATE STABLE m (ts TIMESTAMP, v BIGINT) TAGS (id INT)").await;
     db.sql("CREATE TABLE m_17_0 USING m TAGS (17)").await;
     db.sql("ALTER TABLE USING m SET TAG id = NULL WHERE 1 = 0").await;
-    db.lines("m,id=17 v=1i 1").await.unwrap();
+    db.partial_lines("m,id=17 v=1i 1".into()).await;
     assert_eq!(db.sql("SELECT tbname FROM m WHERE id = 17").await, ["m_17_0"]);
 }
 

@@ -129,6 +129,8 @@ pub struct Chunk {
     pub(super) generates_times: bool,
     /// Whether a string is text whatever it says, so that it creates its column even if it spells a placeholder.
     pub(super) has_typed_strings: bool,
+    /// Whether a tag's text may go to a number or BOOL tag. TDengine refuses that, and so do its routes here.
+    pub(super) reads_number_tags: bool,
     /// When the current message was received, if that was before the request.
     pub(super) received_ns: Option<i64>,
     /// That time as a tick, by the number of each point without a timestamp.
@@ -418,7 +420,8 @@ impl Chunk {
         let ChunkContext { schemas, refused, now_ns, .. } = &self.context;
         let folds_names = found.as_ref().is_some_and(|found| found.folds_names);
         let rules = SchemaRules { style: Style::Points, auto_columns: true, now_ns: *now_ns };
-        let needed = NeededSchema::new(name, found.map(|found| found.info), rules, Arc::clone(schemas));
+        let mut needed = NeededSchema::new(name, found.map(|found| found.info), rules, Arc::clone(schemas));
+        needed.reads_number_tags = self.reads_number_tags;
         let (uid, refusal) = (needed.stored().map(|stable| stable.uid), refused.get(needed.name()).cloned());
         let index = self.measurements.len();
         self.measurements.push(Measurement::new(needed, folds_names, refusal)?);
@@ -469,6 +472,7 @@ impl Chunk {
             is_server_timed: false,
             generates_times: false,
             has_typed_strings: false,
+            reads_number_tags: false,
             received_ns: None,
             received_ticks: BTreeMap::new(),
         }

@@ -155,8 +155,11 @@ impl NeededSchema {
         };
         let null = Scalar::NULL_DOUBLE;
         let given = if is_null { &null } else { &*value };
-        let converted =
-            if role == Role::Tag { typed::convert_tag(given, column) } else { typed::convert(given, column) };
+        let converted = if role == Role::Tag && self.reads_number_tags {
+            typed::convert_tag(given, column)
+        } else {
+            typed::convert(given, column)
+        };
         let (data_type, converted) = converted
             .map_err(|misfit| self.subject(role, name, &place, column).misfit(misfit, self.rules.style))?;
         let demand = Demand {

@@ -38,7 +38,7 @@ impl Subject<'_> {
                 // These are TDengine's words.
                 let prefix = if style == Style::Points { "point type and db type mismatch: " } else { "" };
                 let for_tag = if style == Style::Points && !self.is_alterable {
-                    "; the tags of line protocol are text, so they need text tags in the super table"
+                    "; only InfluxDB's routes, such as /write, read the text of a tag as a number or BOOL, and only if it is one"
                 } else {
                     ""
                 };

@@ -50,6 +50,8 @@ pub struct NeededSchema {
     pub(super) stored: Option<Arc<StableInfo>>,
     pub(super) schema: Arc<TableSchema>,
     pub(super) rules: SchemaRules,
+    /// Whether text is read as a number or BOOL for a tag of that type.
+    pub(crate) reads_number_tags: bool,
     pub(super) cache: Arc<SchemaCache>,
     /// The names of a wide stored schema, once a guess has missed.
     pub(super) index: Option<Arc<NameIndex>>,
@@ -111,6 +113,7 @@ impl NeededSchema {
             stored,
             schema,
             rules,
+            reads_number_tags: false,
             cache,
             index: None,
             added,

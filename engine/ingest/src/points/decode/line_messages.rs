@@ -98,7 +98,7 @@ impl Decoder for LineMessages {
     }
 
     fn read(&self, from: Cursor, chunk: &mut Chunk) -> Result<Option<Cursor>> {
-        chunk.generates_times = true;
+        (chunk.generates_times, chunk.reads_number_tags) = (true, true);
         let times = LineTimes { zero_is_epoch: chunk.accepts_time(0), ..LineTimes::new(self.precision)? };
         let (mut parser, mut tally, mut start) = (LineParser::new(times), self.tally(), from.offset);
         let Tally { counted_to, messages } = &mut *tally;

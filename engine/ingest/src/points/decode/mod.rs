@@ -117,6 +117,7 @@ impl Decoder for TextDecoder {
     fn read(&self, from: Cursor, chunk: &mut Chunk) -> Result<Option<Cursor>> {
         let next = match self.protocol {
             Protocol::Influx(precision) => {
+                chunk.reads_number_tags = true;
                 let times = LineTimes { zero_is_epoch: chunk.accepts_time(0), ..LineTimes::new(precision)? };
                 line::read(&self.body, from.offset, times, chunk)
             }

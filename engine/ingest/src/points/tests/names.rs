@@ -161,11 +161,15 @@ fn a_number_tag_takes_text_and_its_spellings_are_one_series() {
         let mut database = Database::new();
         let columns = vec![("_ts".to_owned(), DataType::Timestamp), ("v".to_owned(), DataType::Double)];
         database.put("m", TableSchema::new(columns, vec![("t".to_owned(), data_type)]));
+        let influx = Protocol::Influx(LinePrecision::Given(TimeUnit::Millisecond));
+        let mut write =
+            |protocol, text| database.write_as(protocol, format!("m,t={text} v=1 1").as_bytes()).unwrap();
+        assert_eq!(write(LINE, spellings[0]).errors.len(), 1, "TDengine refuses it");
         for text in spellings {
-            assert_eq!(database.write(format!("m,t={text} v=1 1")).rows().len(), 1, "{text}");
+            assert_eq!(write(influx, text).rows().len(), 1, "{text}");
         }
         for text in misfits {
-            assert_eq!(database.write(format!("m,t={text} v=1 1")).errors.len(), 1, "{text}");
+            assert_eq!(write(influx, text).errors.len(), 1, "{text}");
         }
         assert_eq!(database.children.len(), 1, "{data_type}");
     }
