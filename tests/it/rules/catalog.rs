@@ -171,7 +171,8 @@ async fn a_log_is_created_at_first_use_grows_and_drains_before_it_is_dropped() {
     fixture.run("ALTER QUEUE side SET ('partitions' = 3)").await;
     let vgroups = "SELECT `vgroups` FROM information_schema.ins_databases WHERE name = '_queue_side'";
     assert_eq!(fixture.column::<i64>(vgroups, "vgroups").await, [3]);
-    assert_refused(&fixture, &[("ALTER QUEUE side SET ('partitions' = 2)", Code::QueueConfig, "grow")]).await;
+    assert_refused(&fixture, &[("ALTER QUEUE side SET ('partitions' = 2)", Code::QueueConfig, "lowered")])
+        .await;
     fixture.write(10..20).await;
     await_posted(&receiver, 20).await;
 
