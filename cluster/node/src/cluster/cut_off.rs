@@ -92,6 +92,10 @@ impl Missed {
         let joined_since = joined_since(silences, links.values().map(|link| link.age()));
         Self { all, silent, joined_since }
     }
+
+    pub const fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
 }
 
 /// What a statement drops.

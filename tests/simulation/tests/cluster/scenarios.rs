@@ -192,6 +192,20 @@ fn a_node_without_the_mnode_leader_denies_no_new_table() {
 }
 
 #[test]
+fn a_node_with_a_lease_of_the_previous_mnode_leader_denies_no_new_table() {
+    play(async |faults, cluster, Cast { follower, .. }| {
+        // Too short for a relay, so the next leader does not see the last leases being granted.
+        faults.inject(Fault::BreakLink(follower, DNODES[3])).await;
+        sleep(Duration::from_millis(400)).await;
+        faults.inject(Fault::Isolate(DNODES[3])).await;
+        faults.inject(Fault::TransferLeader { group: MNODE_GROUP, to: follower }).await;
+        let has_moved = || cluster.leader(MNODE_GROUP).is_some_and(|node| node.boot.dnode == follower);
+        wait_until("the leadership moves", has_moved).await?;
+        create_and_look_up(Client::on(cluster, follower)?).await
+    });
+}
+
+#[test]
 fn a_node_without_the_mnode_leader_uses_no_old_schema() {
     play(async |faults, cluster, Cast { vgroup, mnode_leader, follower, .. }| {
         let (client, reader) = (Client::on(cluster, mnode_leader)?, Client::on(cluster, follower)?);

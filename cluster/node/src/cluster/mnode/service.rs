@@ -67,6 +67,9 @@ impl MnodeService {
                         });
                     if result.is_ok() {
                         let missed = Missed::by_publishing(&self.peers).await;
+                        if !missed.is_empty() {
+                            self.await_earlier_leases(&mnode).await;
+                        }
                         if let Some(dropped) = dropped {
                             result = dropped.await_leases(&missed, dnodes).await;
                         }
@@ -131,12 +134,17 @@ impl MnodeService {
         let request = encode(&(None::<ChangeId>, Request::AwaitMqttSessions(version)))?;
         let missed = self.peers.confirm_everywhere(Version::ZERO, Service::Mnode, request).await;
         if !missed.is_empty() {
-            // They may still hold a lease from an earlier leader. From now on, the others tell it of the version.
-            let term = mnode.0.status().borrow().serving_term;
-            let end = term.map(|term| self.peers.links.note_leadership(term));
-            sleep_until(end.unwrap_or_else(|| Instant::now() + LEASE)).await;
+            self.await_earlier_leases(mnode).await;
         }
         Ok(version)
+    }
+
+    /// A node that has missed a change may still hold a lease from an earlier leader. From now on, the others tell that
+    /// leader of the change.
+    async fn await_earlier_leases(&self, mnode: &LocalMnode) {
+        let term = mnode.0.status().borrow().serving_term;
+        let end = term.map(|term| self.peers.links.note_leadership(term));
+        sleep_until(end.unwrap_or_else(|| Instant::now() + LEASE)).await;
     }
 
     /// A stream of encoded [`Reply`] messages that ends with an error.
