@@ -5,7 +5,7 @@ use model::{Code, Error, Result, TopicId, Version};
 
 use super::Vnode;
 use crate::propose::{self, RowCommit};
-use crate::state::{GroupState, VnodeState};
+use crate::state::VnodeState;
 use crate::status::{GroupOffsets, RowOffset};
 use crate::subscribe::RowSearch;
 
@@ -64,8 +64,8 @@ impl Vnode {
     ) -> BoxFuture<'a, Result<Option<RowOffset>>> {
         Box::pin(async move {
             let held = self.replica.state.read().groups.get(topic, group).cloned();
-            let Some(version) = held.as_ref().and_then(GroupState::resume_point) else { return Ok(None) };
-            let held = held.unwrap_or_default();
+            let Some(held) = held else { return Ok(None) };
+            let Some(version) = held.resume_point() else { return Ok(None) };
             // The same rules as for a reader that is not in snapshot mode.
             if held.has_unread_offset(self.sealed_at()) {
                 return Ok(None);
