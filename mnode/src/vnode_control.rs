@@ -173,6 +173,11 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// Of the vnode's log.
     async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()>;
 
+    /// Waits until every other dnode has the current metadata, or no longer takes its own for current.
+    async fn publish_metadata(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Has the vnode refuse writes that do not fit these changes, until each is applied. An empty list ends that.
     ///
     /// # Errors

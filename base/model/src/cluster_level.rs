@@ -148,6 +148,9 @@ pub enum Feature {
 
     /// A database has an `SS_KEEPLOCAL`, data files are in a cold store, and the mnode has a sweep token.
     Tiering,
+
+    /// The metadata shows that a super table is being altered, and a node asks a vgroup's leader for its schema version.
+    SchemaChecks,
 }
 
 impl Feature {
@@ -241,6 +244,8 @@ impl Feature {
             Self::DefaultPolicy => (11, "DEFAULT_POLICY"),
 
             Self::Tiering => (11, "tiering"),
+
+            Self::SchemaChecks => (11, "checking the schema of a query"),
         }
     }
 }

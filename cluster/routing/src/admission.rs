@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use model::{Code, Error, ErrorKind, Result, Version};
+use model::{Code, DatabaseId, Error, ErrorKind, Result, SchemaVersion, StableInfo, Version};
 use tokio::time::timeout;
 
 use crate::catalog_cache::{CatalogCache, Freshness};
+use crate::mnode_client::MnodeClient;
+use crate::vnode_client::VnodeClient;
 
 /// How long a request waits for metadata that another node is known to have.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,6 +60,54 @@ impl CatalogCache {
             Ok(value) => Ok(value),
             Err(error) => Err(admission.explain(error).await),
         }
+    }
+
+    /// Whether another node may have written rows with a schema that this cache lacks. A query asks before it looks up a
+    /// super table, and if so, calls [`Self::refresh_schema`] afterwards.
+    ///
+    /// The mnode finishes a change of a schema only once every node knows that it has begun, or has lost its lease.
+    #[must_use]
+    pub fn may_lack_schemas(&self) -> bool {
+        self.freshness().is_some_and(|freshness| {
+            let is_confirmed = freshness.is_confirmed();
+            let metadata = self.metadata();
+            !is_confirmed || metadata.version() < freshness.newest || metadata.is_altering()
+        })
+    }
+
+    /// Makes the cache's schema of `stable` as new as that of any row written before the call. Returns whether the caller
+    /// must look the table up again. Any `vgroup` of the database will do: no catalog shows a schema before all have it.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`] if the vgroup has a newer schema and the mnode leader does not answer; those of the vgroup.
+    #[inline(never)]
+    pub fn refresh_schema<'a>(
+        &'a self,
+        mnode: &'a dyn MnodeClient,
+        vgroup: &'a dyn VnodeClient,
+        database: DatabaseId,
+        stable: &'a StableInfo,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let applied = vgroup.schema_version(stable.uid).await?;
+            if applied <= Some(stable.schema.version) {
+                return Ok(false);
+            }
+            let is_behind = || self.schema_version(database, stable).is_some_and(|own| Some(own) < applied);
+            if is_behind() {
+                // A current cache stays behind while other vgroups have yet to apply the schema. No row needs it then.
+                let is_current = matches!(timeout(CONFIRM_TIMEOUT, mnode.catch_up()).await, Ok(Ok(())));
+                if !is_current && is_behind() {
+                    return Err(stale().about(format_args!("(the schema of {} has changed)", stable.name)));
+                }
+            }
+            Ok(self.schema_version(database, stable) != Some(stable.schema.version))
+        })
+    }
+
+    fn schema_version(&self, database: DatabaseId, stable: &StableInfo) -> Option<SchemaVersion> {
+        let catalog = self.catalog();
+        catalog.database_by_id(database)?.stable_by_uid(stable.uid).map(|current| current.schema.version)
     }
 
     /// Waits until the MQTT sessions have at least this version.
@@ -183,6 +233,16 @@ mod tests {
         assert_eq!(node.answer(Err(Code::NoPrivilege)).await, Err(Code::NotLeader));
         assert_eq!(node.answer(Err(Code::BadRequest)).await, Err(Code::BadRequest));
         assert_eq!(node.answer(Ok(())).await, Ok(()), "known objects need no mnode majority");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_current_node_with_a_lease_trusts_its_schemas() {
+        let node = Node::cut_off();
+        assert!(node.cache.may_lack_schemas());
+        node.hear_leader(0);
+        assert!(!node.cache.may_lack_schemas());
+        node.hear_leader(7);
+        assert!(node.cache.may_lack_schemas());
     }
 
     #[tokio::test(start_paused = true)]

@@ -28,6 +28,9 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
     /// The cache that this client keeps up to date.
     fn catalog_cache(&self) -> CatalogCache;
 
+    /// Waits until the cache has every change that any node had before the call.
+    async fn catch_up(&self) -> Result<()>;
+
     /// Verifies a user's password, and returns the [`mnode::User::credential_version`] that it belongs to.
     async fn authenticate(&self, user: &str, password: &str) -> Result<Version>;
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use model::{
-    ColumnId, DataType, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, TypeCheck, UnreadHold,
-    Version,
+    ColumnId, DataType, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId,
+    TypeCheck, UnreadHold, Version,
 };
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use query::topic::Failures;
@@ -61,6 +61,10 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// Finds the leader, where queries scan this vgroup.
     async fn locate(&self) -> Result<Location>;
+
+    /// The version of a super table's schema, if the vgroup has that table. Before [`model::Feature::SchemaChecks`], a
+    /// leader on another node gives `None`.
+    async fn schema_version(&self, stable: TableUid) -> Result<Option<SchemaVersion>>;
 
     /// Starts reading a topic for the consumer that owns this vgroup.
     async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>>;

@@ -347,6 +347,7 @@ impl Engine {
             }
             _ => error.or_at(name.at.0),
         })?;
+        let mut may_lack_schema = purpose == Purpose::Read && self.cache.may_lack_schemas();
         loop {
             let found = match purpose {
                 Purpose::Read | Purpose::Topic => self.find_to_read(database, &name.name),
@@ -360,11 +361,35 @@ impl Engine {
             if let Some(child) = child.and_then(|child| child.name_in(&relation)) {
                 vgroups = vec![vgroup_for(&relation.database, child)?];
             }
+            if may_lack_schema {
+                match self.refresh_schema(&relation, &vgroups).await {
+                    Ok(false) => {}
+                    Ok(true) => {
+                        may_lack_schema = false;
+                        continue;
+                    }
+                    Err(error) => {
+                        self.await_new_layout(&relation.database, error).await?;
+                        continue;
+                    }
+                }
+            }
             match try_join_all(vgroups.into_iter().map(|vgroup| self.scan_source(vgroup))).await {
                 Ok(vnodes) => return Ok(Some(Relation { vnodes, ..relation })),
                 Err(error) => self.await_new_layout(&relation.database, error).await?,
             };
         }
+    }
+
+    /// See [`routing::CatalogCache::refresh_schema`]. The schema of a normal table comes from its vgroup, so it is current.
+    async fn refresh_schema(&self, relation: &Relation, vgroups: &[VgroupId]) -> Result<bool> {
+        let (RelationKind::Stable(stable) | RelationKind::Child { stable, .. }, Some(vgroup)) =
+            (&relation.kind, vgroups.first())
+        else {
+            return Ok(false);
+        };
+        let vnode = self.vnode(*vgroup)?;
+        self.cache.refresh_schema(&*self.mnode, &*vnode, relation.database.id, stable).await
     }
 
     /// The relation without its vnodes, and the vgroups that hold its rows.

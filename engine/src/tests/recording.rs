@@ -119,6 +119,7 @@ forward! {
     misfits(check: [&model::TypeCheck]) -> Vec<model::ColumnId>;
     has_topic_table(topic: [TopicId]) -> bool;
     locate() -> Location;
+    schema_version(stable: [TableUid]) -> Option<model::SchemaVersion>;
     log_end() -> Version;
     read_changes(request: [vnode::changes::ChangesRequest]) -> vnode::changes::ChangeBatch;
     await_changes(from: [Version]) -> ();

@@ -47,6 +47,10 @@ impl Inner {
             .await;
         }
         let Some((vgroup, error)) = failures.into_iter().next() else {
+            if metadata.is_altering() && intent.kind.alters_stable() && !intent.undo {
+                // Once it is finished, a node may write with the new schema before another one has heard of that.
+                bounded(vnodes.publish_metadata()).await?;
+            }
             return self.submit(&Command::FinishIntent { id }).await.map(|_| ());
         };
         warn!(intent = id, %vgroup, %error, undo = intent.undo, "vnode failed to apply a DDL statement");

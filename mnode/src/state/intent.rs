@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use model::{
-    Code, DatabaseId, DatabaseInfo, Error, Origin, Result, StableInfo, TableUid, TopicId, TypeCheck, VgroupId,
+    Code, DatabaseId, DatabaseInfo, Error, Feature, Origin, Result, SchemaVersion, StableInfo, TableUid,
+    TopicId, TypeCheck, VgroupId,
 };
 
 use super::{Event, GroupKey, MnodeState};
@@ -111,6 +112,11 @@ impl IntentKind {
         self.stable_ddl().into_iter().flat_map(StableDdl::stables)
     }
 
+    /// Whether it may give an existing super table a new schema.
+    pub(crate) fn alters_stable(&self) -> bool {
+        self.stables().any(|stable| stable.schema.version > SchemaVersion(1))
+    }
+
     /// The super tables that it creates, changes or drops.
     pub(crate) fn stable_uids(&self) -> impl Iterator<Item = TableUid> {
         let dropped = match self.stable_ddl() {
@@ -162,6 +168,13 @@ impl MnodeState {
     #[must_use]
     pub fn intent(&self, id: u64) -> Option<&Intent> {
         self.intents.get(&id)
+    }
+
+    /// See [`Metadata::is_altering`](super::Metadata::is_altering).
+    pub(super) fn is_altering(&self) -> bool {
+        self.intents().any(|intent| intent.kind.alters_stable())
+            && self.cluster.id.is_some()
+            && self.level().has(Feature::SchemaChecks)
     }
 
     /// The vgroups that an intent has to visit.

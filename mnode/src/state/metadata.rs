@@ -28,6 +28,7 @@ pub struct Metadata {
     cluster_id: Option<u64>,
     origin_ns: i64,
     level: ClusterLevel,
+    is_altering: bool,
     dnodes: BTreeMap<DnodeId, Dnode>,
     placements: BTreeMap<VgroupId, Placement>,
     next_vgroup: VgroupId,
@@ -56,6 +57,7 @@ impl Metadata {
             cluster_id: state.cluster.id,
             origin_ns: state.origin_ns(),
             level: state.level(),
+            is_altering: state.is_altering(),
             dnodes: state.cluster.dnodes.clone(),
             placements: state.placements(),
             next_vgroup: VgroupId(state.counters.vgroup),
@@ -97,6 +99,13 @@ impl Metadata {
     #[must_use]
     pub const fn level(&self) -> ClusterLevel {
         self.level
+    }
+
+    /// Whether the vgroups are applying a new schema of a super table. Another node's catalog may show it at any moment.
+    /// Always false without a cluster, and before [`model::Feature::SchemaChecks`].
+    #[must_use]
+    pub const fn is_altering(&self) -> bool {
+        self.is_altering
     }
 
     /// All dnodes in id order. Empty without a cluster.

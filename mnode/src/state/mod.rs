@@ -338,8 +338,11 @@ impl MnodeState {
         if let Err(error) = self.check(command) {
             return vec![Event::Refused(error)];
         }
+        let was_altering = self.is_altering();
         let events = self.apply_checked(command, time_ns);
-        if events.iter().any(|event| matches!(event, Event::Catalog | Event::Users | Event::Settings)) {
+        if events.iter().any(|event| matches!(event, Event::Catalog | Event::Users | Event::Settings))
+            || self.is_altering() != was_altering
+        {
             self.metadata_version = version;
         }
         events

@@ -51,6 +51,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("HostRequest::TierReport", Some(Feature::Tiering)),
     ("Call::Migrate", Some(Feature::Tiering)),
     ("Call::ConfirmLocal", Some(Feature::Tiering)),
+    ("Call::SchemaVersion", Some(Feature::SchemaChecks)),
     ("LeaderService::KafkaGroups", Some(Feature::KafkaGroupForwarding)),
     // Its sender asks for the feature of each option.
     ("MetadataChange::CreateDatabaseWithOptions", Some(Feature::UnreadPeriod)),

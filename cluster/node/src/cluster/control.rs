@@ -310,6 +310,14 @@ impl VnodeControl for ClusterControl {
         self.order(vgroup, Order::Fenced(Box::new(stable_order(ddl, origin)))).await
     }
 
+    async fn publish_metadata(&self) -> Result<()> {
+        let peers = &self.host()?.peers;
+        if !peers.publish_metadata().await.is_empty() {
+            peers.await_earlier_leases().await;
+        }
+        Ok(())
+    }
+
     async fn guard_types(&self, vgroup: VgroupId, checks: &[TypeCheck]) -> Result<()> {
         self.order(vgroup, Order::Fenced(Box::new(vnode::Order::GuardTypes(checks.to_vec())))).await
     }

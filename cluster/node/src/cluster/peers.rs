@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::connection::{Lane, PeerChannel};
-use super::links::{Link, Links, rerouted};
+use super::links::{LEASE, Link, Links, rerouted};
 use super::mnode_slot::MnodeSlot;
 use super::route::Route;
 use super::wire::Service;
@@ -262,6 +262,14 @@ impl Peers {
                 .flatten()
                 .collect()
         })
+    }
+
+    /// A node that has missed a change may still hold a lease from an earlier mnode leader. From now on, the others tell
+    /// that leader of the change.
+    pub async fn await_earlier_leases(&self) {
+        let term = self.mnode.get().ok().and_then(|mnode| mnode.status().borrow().serving_term);
+        let end = term.map(|term| self.links.note_leadership(term));
+        sleep_until(end.unwrap_or_else(|| Instant::now() + LEASE)).await;
     }
 
     async fn confirm_on(

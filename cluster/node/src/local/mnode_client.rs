@@ -24,6 +24,10 @@ impl MnodeClient for LocalMnode {
         CatalogCache::new(self.0.watch_metadata(), self.0.watch_mqtt_sessions())
     }
 
+    async fn catch_up(&self) -> Result<()> {
+        self.0.read_barrier().await
+    }
+
     async fn authenticate(&self, user: &str, password: &str) -> Result<Version> {
         self.0.authenticate(user, password).await.map(|user| user.credential_version)
     }

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::FutureExt as _;
-use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, UnreadHold, Version};
+use model::{
+    Code, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold, Version,
+};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use routing::{
     GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, RowReader, TableLookup,
@@ -154,6 +156,10 @@ impl VnodeClient for LocalVnode {
 
     async fn locate(&self) -> Result<Location> {
         Ok(Location::Local(Arc::<Vnode>::clone(self.current_tables().await?)))
+    }
+
+    async fn schema_version(&self, stable: TableUid) -> Result<Option<SchemaVersion>> {
+        Ok(self.current_tables().await?.stable(stable).map(|stable| stable.schema.version))
     }
 
     async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>> {

@@ -308,3 +308,24 @@ fn cancelling_a_drain_takes_back_its_moves_from_level_11_on() {
     assert_eq!(log.hosts(2), [2]);
     assert_eq!(log.cluster(cancel()), Err(Code::InvalidPlacement));
 }
+
+#[test]
+fn the_metadata_shows_an_unfinished_alter_only_at_the_new_level() {
+    for (level, is_shown) in [(ClusterLevel::PREVIOUS, false), (ClusterLevel::NEWEST, true)] {
+        let mut log = Log::new(1, &[&[1]]);
+        log.0.cluster.level = level;
+        log.apply(Command::CreateStable { by: ROOT.into(), spec: stable_spec(), has_exact_names: true })
+            .unwrap();
+        assert!(!Metadata::of(&log.0).is_altering());
+        log.finish_intents();
+
+        let before = log.0.metadata_version();
+        let change = crate::spec::StableChange::AddColumn(ColumnSpec::new("w", model::DataType::Int));
+        log.apply(Command::AlterStable { by: ROOT.into(), database: "d".into(), name: "m".into(), change })
+            .unwrap();
+        let metadata = Metadata::of(&log.0);
+        assert_eq!((metadata.is_altering(), metadata.version() > before), (is_shown, is_shown));
+        log.finish_intents();
+        assert!(!Metadata::of(&log.0).is_altering());
+    }
+}

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use mnode::{ClusterChange, ColumnSpec, ROOT, StableChange};
 use model::{
     Clock as _, Code, DataType, DatabaseChange, DatabaseInfo, DnodeId, Error, NeededColumn, NeededTable,
-    Origin, Result, StableInfo, VgroupId,
+    Origin, Result, SchemaVersion, StableInfo, VgroupId,
 };
 use query::source::VnodeSource;
 use rand::Rng;
@@ -164,8 +164,18 @@ impl Client {
     async fn query(&self, number: i64) -> Result<()> {
         let began = self.cluster.oracle.lock().moment();
         let locate = || async {
-            let meter = self.meter()?;
-            let vgroup = vgroup_for(&meter.layout, &schema::table_of(number))?;
+            // The same steps as in `Engine::stored_relation`.
+            let cache = self.cache();
+            let may_lack_schema = !self.skips_barriers() && cache.may_lack_schemas();
+            let mut meter = self.meter()?;
+            let mut vgroup = vgroup_for(&meter.layout, &schema::table_of(number))?;
+            if may_lack_schema {
+                let (mnode, vnode) = (&*self.node.components.mnode, self.route(vgroup)?);
+                if cache.refresh_schema(mnode, &*vnode, meter.layout.id, &meter.stable).await? {
+                    meter = self.meter()?;
+                    vgroup = vgroup_for(&meter.layout, &schema::table_of(number))?;
+                }
+            }
             let location = match self.node.server.vnode(vgroup) {
                 Ok(vnode) if self.skips_barriers() && vnode.serving_term().is_ok() => Location::Local(vnode),
                 _ => self.route(vgroup)?.locate().await?,
@@ -410,7 +420,12 @@ impl Client {
         }
     }
 
-    fn cache(&self) -> CatalogCache {
+    /// The version of the schema of `meter` in this node's catalog.
+    pub fn schema_version(&self) -> Result<SchemaVersion> {
+        Ok(self.meter()?.stable.schema.version)
+    }
+
+    pub fn cache(&self) -> CatalogCache {
         self.node.components.mnode.catalog_cache()
     }
 

@@ -219,6 +219,79 @@ fn a_node_without_the_mnode_leader_uses_no_old_schema() {
     });
 }
 
+/// Moves the leaderships of `dnode` to other nodes, so that DDL does not need it.
+async fn move_leaders_from(faults: &mut Faults, dnode: DnodeId) -> Result<()> {
+    let cluster = Arc::clone(&faults.cluster);
+    let metadata = cluster.metadata().unwrap();
+    for (vgroup, placement) in metadata.placements() {
+        let is_led_elsewhere = || cluster.leader(vgroup.0).is_some_and(|node| node.boot.dnode != dnode);
+        if !is_led_elsewhere() {
+            let to = placement.replicas.iter().copied().find(|other| *other != dnode).unwrap();
+            faults.inject(Fault::TransferLeader { group: vgroup.0, to }).await;
+            wait_until("the leadership moves", is_led_elsewhere).await?;
+        }
+    }
+    // The heartbeats tell the others.
+    sleep(Duration::from_millis(500)).await;
+    Ok(())
+}
+
+#[test]
+fn a_node_with_a_lease_uses_no_old_schema_before_the_change_is_acknowledged() {
+    play(async |faults, cluster, Cast { vgroup, mnode_leader, .. }| {
+        let (writer, reader) = (Client::on(cluster, mnode_leader)?, Client::on(cluster, DNODES[3])?);
+        move_leaders_from(faults, reader.dnode()).await?;
+        wait_until("the reader has a lease", || !reader.cache().may_lack_schemas()).await?;
+        let old = writer.schema_version()?;
+        // The reader keeps its lease for a while, and gets no metadata until a relay takes over.
+        faults.inject(Fault::BreakLink(mnode_leader, reader.dnode())).await;
+        let write_and_read = async {
+            let changed = async {
+                while writer.schema_version().is_ok_and(|version| version == old) {
+                    sleep(Duration::from_millis(1)).await;
+                }
+            };
+            ensure(timeout(Duration::from_secs(20), changed).await.is_ok(), "the writer has the column")?;
+            let is_warned = reader.cache().may_lack_schemas() || reader.schema_version()? > old;
+            ensure(is_warned, "the reader has the column, or knows that it may lack it")?;
+            let number = writer.next_slot_in(vgroup)?;
+            writer.write(Kind::Row, number).await?;
+            // It may refuse, and the oracle checks an answer.
+            let _ = reader.read(Kind::Row, number).await;
+            Ok(())
+        };
+        let (altered, checked) = join(writer.add_column(), write_and_read).await;
+        altered.and(checked)
+    });
+}
+
+#[test]
+fn a_node_that_has_missed_a_schema_catches_up_or_refuses() {
+    play(async |faults, cluster, Cast { vgroup, mnode_leader, leader, .. }| {
+        let (writer, reader) = (Client::on(cluster, mnode_leader)?, Client::on(cluster, DNODES[3])?);
+        move_leaders_from(faults, reader.dnode()).await?;
+        let (cache, layout) = (reader.cache(), reader.layout()?);
+        let old = Arc::clone(cache.catalog().database(schema::DATABASE)?.stable(METER)?);
+        faults.inject(Fault::Isolate(reader.dnode())).await;
+        writer.add_column().await?;
+        let number = writer.next_slot_in(vgroup)?;
+        writer.write(Kind::Row, number).await?;
+        ensure(reader.schema_version()? == old.schema.version, "the reader has missed the column")?;
+        ensure(cache.may_lack_schemas(), "the reader has no lease")?;
+
+        // As if the vgroup's leader answered before any heartbeat: it is asked through its own node.
+        let vnode = Client::on(cluster, leader)?.node.components.router.route(vgroup)?;
+        let refresh = || cache.refresh_schema(&*reader.node.components.mnode, &*vnode, layout.id, &old);
+        ensure(refresh().await.is_err_and(|error| error.may_retry()), "the old schema is refused")?;
+
+        faults.inject(Fault::Heal).await;
+        // It may still refuse, and the oracle checks an answer.
+        let _ = reader.read(Kind::Row, number).await;
+        wait_until("the reader has a lease", || !cache.may_lack_schemas()).await?;
+        ensure(refresh().await?, "the table is looked up again")
+    });
+}
+
 #[test]
 fn a_split_finishes_across_a_broken_link() {
     play(async |faults, cluster, Cast { vgroup, mnode_leader, leader, .. }| {
@@ -336,6 +409,15 @@ fn half_of_the_nodes_take_writes_without_an_mnode_majority() {
             faults.inject(Fault::PowerLoss(dnode)).await;
         }
         sleep(Duration::from_secs(10)).await;
-        write_lone(&host.node, lone).await
+        write_lone(&host.node, lone).await?;
+
+        // Queries go on too, because the vgroup confirms the schema.
+        let (cache, components) = (host.cache(), &host.node.components);
+        let (catalog, vnode) = (cache.catalog(), components.router.route(lone.0)?);
+        let database = catalog.database(LONE)?;
+        let is_old = cache
+            .refresh_schema(&*components.mnode, &*vnode, database.info.id, database.stable(METER)?)
+            .await?;
+        ensure(cache.may_lack_schemas() && !is_old, "the schema is confirmed without a lease")
     });
 }

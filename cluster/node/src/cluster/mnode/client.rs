@@ -130,6 +130,10 @@ impl MnodeClient for ClusterMnode {
         self.peers.catalog_cache()
     }
 
+    async fn catch_up(&self) -> Result<()> {
+        self.read_barrier().await
+    }
+
     async fn authenticate(&self, user: &str, password: &str) -> Result<Version> {
         LocalMnode(self.mnode.get()?).authenticate(user, password).await
     }

@@ -12,12 +12,10 @@ use model::stream::Stream;
 use model::{Code, DnodeId, Error, Release, Result, Version};
 use routing::{MNODE_GROUP, MnodeClient as _};
 use serde::Serialize;
-use tokio::time::{Instant, sleep_until};
 
 use super::protocol::{Reply, Request, Watch};
 use crate::cluster::announcement;
 use crate::cluster::cut_off::{Dropped, Missed};
-use crate::cluster::links::LEASE;
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::PeerHandler;
@@ -68,7 +66,7 @@ impl MnodeService {
                     if result.is_ok() {
                         let missed = Missed::by_publishing(&self.peers).await;
                         if !missed.is_empty() {
-                            self.await_earlier_leases(&mnode).await;
+                            self.peers.await_earlier_leases().await;
                         }
                         if let Some(dropped) = dropped {
                             result = dropped.await_leases(&missed, dnodes).await;
@@ -134,17 +132,9 @@ impl MnodeService {
         let request = encode(&(None::<ChangeId>, Request::AwaitMqttSessions(version)))?;
         let missed = self.peers.confirm_everywhere(Version::ZERO, Service::Mnode, request).await;
         if !missed.is_empty() {
-            self.await_earlier_leases(mnode).await;
+            self.peers.await_earlier_leases().await;
         }
         Ok(version)
-    }
-
-    /// A node that has missed a change may still hold a lease from an earlier leader. From now on, the others tell that
-    /// leader of the change.
-    async fn await_earlier_leases(&self, mnode: &LocalMnode) {
-        let term = mnode.0.status().borrow().serving_term;
-        let end = term.map(|term| self.peers.links.note_leadership(term));
-        sleep_until(end.unwrap_or_else(|| Instant::now() + LEASE)).await;
     }
 
     /// A stream of encoded [`Reply`] messages that ends with an error.

@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use model::{
-    Code, DnodeId, Error, Feature, Origin, Result, TableInfo, TableUid, TopicId, UnreadHold, Version,
-    VgroupId,
+    Code, DnodeId, Error, Feature, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold,
+    Version, VgroupId,
 };
 use query::distributed::{check_table_list_request, encode_table_list_request};
 use query::source::{TableListRequest, TimeRange};
@@ -210,6 +210,21 @@ impl VnodeClient for ClusterVnode {
                 self.call::<Version>(leader, &Call::LogEnd).await?;
             }
             Ok(Location::Remote(leader))
+        };
+        self.peers.on_leader(self.vgroup.0, attempt).await
+    }
+
+    async fn schema_version(&self, stable: TableUid) -> Result<Option<SchemaVersion>> {
+        let attempt = |leader| async move {
+            if leader == self.peers.id() {
+                self.vnodes.client(self.vgroup)?.schema_version(stable).await
+            } else if self.peers.metadata().level().has(Feature::SchemaChecks) {
+                // Like a scan, it must not wait for metadata that the leader may be unable to get.
+                let call = encode(&(self.vgroup, Call::SchemaVersion(stable)))?;
+                decode(&self.peers.call_after(Version::ZERO, leader, Service::Vnode, call).await?)
+            } else {
+                Ok(None)
+            }
         };
         self.peers.on_leader(self.vgroup.0, attempt).await
     }

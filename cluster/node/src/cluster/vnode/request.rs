@@ -82,6 +82,8 @@ pub(super) enum Call {
     /// For any dnode. Fails if its replica of the vgroup, or a backup of this database, needs the cold store. Needs
     /// [`model::Feature::Tiering`].
     ConfirmLocal(model::DatabaseId),
+    /// Needs [`model::Feature::SchemaChecks`].
+    SchemaVersion(TableUid),
 }
 
 /// The first message of a stream, sent with its vgroup.

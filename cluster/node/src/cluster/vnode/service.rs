@@ -75,6 +75,7 @@ impl PeerHandler for VnodeService {
             }
             Call::HasTopicTable(topic) => encode(&vnode.has_topic_table(topic).await?),
             Call::Misfits(check) => encode(&vnode.misfits(&check).await?),
+            Call::SchemaVersion(stable) => encode(&vnode.schema_version(stable).await?),
             Call::LogEnd => encode(&vnode.log_end().await?),
             Call::ReadChanges(request) => encode(&vnode.read_changes(request).await?),
             Call::AwaitChanges(from) => encode(&vnode.await_changes(from).await?),
