@@ -140,7 +140,8 @@ pub enum Feature {
     /// A dashboard has a time zone, a calendar range, bars, thresholds or an alarm panel.
     DashboardOptions,
 
-    /// A transaction block claims a table at its vgroup's leader while it copies or restores it.
+    /// A transaction block claims a table at its vgroup's leader while it copies or restores it, and a write while it
+    /// checks a guessed key.
     TableClaims,
 
     /// A database has a `DEFAULT_POLICY`.

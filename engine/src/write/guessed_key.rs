@@ -2,9 +2,14 @@
 //!
 //! PostgreSQL keeps every row of such a table. Here its key is the time and at most one other column, which may not tell
 //! all devices apart. The table's comment records that the key is a guess.
+//!
+//! No write may come between the check of the stored rows and the write that it allows. The sessions of one node take
+//! turns. In a cluster, a claim at the vgroup's leader also refuses the write if the table has changed, and the check is
+//! then repeated.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _};
 use arrow::compute::cast;
@@ -12,13 +17,17 @@ use arrow::datatypes::{DataType, Int64Type};
 use arrow::util::display::array_value_to_string;
 use futures::future::BoxFuture;
 use model::{
-    Code, ColumnDef, ColumnId, Error, Result, TableInfo, TableKind, TableSchema, Zone, quote_name, quote_text,
+    Code, ColumnDef, ColumnId, Error, Feature, Result, TableInfo, TableKind, TableSchema, Zone, quote_name,
+    quote_text,
 };
 use proto::keys::RowKeys;
 use query::insert::{InsertPlan, MergedRows, VgroupWrite};
 use query::parser::{GUESSED_KEY_COMMENT, parse_query};
+use rand::Rng as _;
 use routing::TableLookup;
 use tokio::sync::OwnedMutexGuard;
+use tokio::time::{Instant, sleep};
+use vnode::{ClaimMode, Fence, TableDdl};
 
 use super::device_columns::may_name_device;
 use super::written::Written;
@@ -30,8 +39,18 @@ use crate::session::{Session, StatementContext};
 const INDEX_NAMES: [&str; 2] = ["index", "__index_level_0__"];
 /// With more texts in the key column, the stored rows are selected by their time alone.
 const LISTED_KEYS_MAX: usize = 100;
+/// How often a statement is checked while other clients change its table.
+const ATTEMPTS_MAX: u32 = 40;
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 type Columns = [(ColumnId, ArrayRef)];
+
+/// Rows that must be compared with the stored ones.
+struct Check {
+    database: String,
+    table: Arc<TableInfo>,
+    columns: Vec<(ColumnId, ArrayRef)>,
+}
 
 impl Engine {
     /// Writes the plan of an INSERT or COPY. On the PostgreSQL port, it is refused if a row would replace that of another
@@ -45,22 +64,89 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Written>> {
         Box::pin(async move {
             let merged = std::mem::take(&mut plan.merged);
-            let _turns = match cx.is_postgres {
-                true => Box::pin(self.check_devices(session, &plan.writes, &merged)).await?,
-                false => Vec::new(),
+            let (checks, _turns) = match cx.is_postgres {
+                true => Box::pin(self.begin_checks(session, &plan.writes, &merged)).await?,
+                false => (Vec::new(), Vec::new()),
             };
             drop(merged);
+            if !checks.is_empty() {
+                if self.needs_claims(session) {
+                    return Box::pin(self.write_claimed(session, cx, &plan, &checks, is_server_timed)).await;
+                }
+                Box::pin(self.check_all(session, &checks)).await?;
+            }
             self.write_plan(session, plan, cx.now_ns, is_server_timed).await
         })
     }
 
-    /// Until the result is dropped, no other session of this node checks the same tables.
-    async fn check_devices(
+    /// A session with a fence holds a claim already.
+    fn needs_claims(&self, session: &Session) -> bool {
+        let metadata = self.cache.metadata();
+        session.fence.is_none() && metadata.level().has(Feature::TableClaims) && metadata.dnodes().count() > 1
+    }
+
+    /// Checks and writes, until no other client has changed the tables in between.
+    async fn write_claimed(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        plan: &InsertPlan,
+        checks: &[Check],
+        is_server_timed: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Written> {
+        for _ in 0..ATTEMPTS_MAX {
+            let start = Instant::now();
+            let holder = self.claim_written(session, &plan.writes).await?;
+            self.check_all(session, checks).await?;
+            match self.write_plan(&holder, plan.clone(), cx.now_ns, is_server_timed).await {
+                Err(error) if error.code() == Code::StreamFenced => {}
+                written => return written,
+            }
+            // A new claim ends that of the other client, so it gets the time to finish.
+            let factor = rand::rng().random_range(1.0..4.0_f64);
+            sleep(start.elapsed().min(PAUSE_MAX).mul_f64(factor)).await;
+        }
+        let table = checks.first().map_or("", |check| check.table.name.as_str());
+        let what = format!(
+            "other clients keep changing {table}, so the rows cannot be checked against its guessed key"
+        );
+        Err(Error::text(Code::Conflict, what).hint(format!(
+            "try again, or load the table through the PostgreSQL port of one node; if its key tells all devices \
+             apart, turn this check off with ALTER TABLE {} COMMENT ''",
+            quote_name(table)
+        )))
+    }
+
+    /// Returns a session whose writes are refused once another client has changed their table. It needs a claim on each
+    /// table that it writes. These claims hinder nobody and end with the next change, so they are not released.
+    async fn claim_written(&self, session: &Session, writes: &[VgroupWrite]) -> Result<Session> {
+        let mut tables = BTreeMap::new();
+        for write in writes {
+            for block in &write.blocks {
+                for run in &block.runs {
+                    let name: &str = &run.table.name;
+                    tables.insert((write.database.id, name), &write.database);
+                }
+            }
+        }
+        let holder = rand::rng().random::<u64>();
+        for ((_, name), database) in tables {
+            let claim = TableDdl::Claim { name: name.to_owned(), holder, mode: ClaimMode::Watch };
+            self.define_table(session, Arc::clone(database), name, claim).await?;
+        }
+        let mut session = session.clone();
+        session.fence = Some(Fence::of_claim(holder));
+        Ok(session)
+    }
+
+    /// Compares the rows of the statement with each other. Until the guards are dropped, no other session of this node
+    /// checks the same tables.
+    async fn begin_checks(
         &self,
         session: &Session,
         writes: &[VgroupWrite],
         merged: &[MergedRows],
-    ) -> Result<Vec<OwnedMutexGuard<()>>> {
+    ) -> Result<(Vec<Check>, Vec<OwnedMutexGuard<()>>)> {
         let (mut checks, mut tables) = (Vec::new(), BTreeSet::new());
         for write in writes {
             for block in &write.blocks {
@@ -74,7 +160,10 @@ impl Engine {
                 }
                 if !table.labels(&block.columns).is_empty() {
                     tables.insert((write.database.id, info.uid));
-                    checks.push((write.database.name.as_str(), Arc::clone(&info), &block.columns));
+                    let (database, columns) = (write.database.name.clone(), block.columns.clone());
+                    if self.require_read(session, &database).is_ok() {
+                        checks.push(Check { database, table: Arc::clone(&info), columns });
+                    }
                 }
             }
         }
@@ -82,13 +171,15 @@ impl Engine {
         for table in tables {
             turns.push(self.key_checks.take(table).await);
         }
-        for (database, info, columns) in checks {
-            let Some(table) = Table::of(&info) else { continue };
-            if self.require_read(session, database).is_ok() {
-                self.check_stored(session, database, &table, columns).await?;
-            }
+        Ok((checks, turns))
+    }
+
+    async fn check_all(&self, session: &Session, checks: &[Check]) -> Result<()> {
+        for check in checks {
+            let Some(table) = Table::of(&check.table) else { continue };
+            self.check_stored(session, &check.database, &table, &check.columns).await?;
         }
-        Ok(turns)
+        Ok(())
     }
 
     /// Planning has just confirmed the table, so a leader's own answer is enough.

@@ -18,6 +18,7 @@ mod failover;
 mod finalize;
 mod forwarding;
 mod full_disk;
+mod guessed_key;
 mod history;
 pub(crate) mod http;
 mod joining;
