@@ -91,7 +91,10 @@ impl Server {
             && DataDir::is_new(&config.data_dir.value)
         {
             // A new directory would have the default password, so it is not even created.
-            return Err(Error::with(Code::InsecureListen, address));
+            let error = Error::with(Code::InsecureListen, address);
+            let hint = "if this node has lost its disk, add --join with the address of a peer; for a new cluster, \
+                        start on loopback and change root's password, or pass --insecure";
+            return Err(if cluster.is_some() { error.hint(hint) } else { error });
         }
         let data_dir = DataDir::open(&config.data_dir.value)?
             .with_unread_bytes(config.wal_unread_bytes.value)

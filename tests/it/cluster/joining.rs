@@ -53,6 +53,7 @@ async fn a_wiped_first_node_rejoins_with_its_original_command_line() {
     let connection = cluster.connect_to(2).await;
     query(&connection, "CREATE DATABASE d VGROUPS 1 REPLICA 3").await;
     let cluster_id = number(&connection, "SHOW CLUSTER").await;
+    cluster.node(1).await_log("this node has no --join");
     for seeds in [String::new(), cluster.endpoint(1)] {
         cluster.terminate(1);
         cluster.wipe(1);
@@ -74,24 +75,32 @@ async fn a_wiped_first_node_rejoins_with_its_original_command_line() {
     let refusal = cluster.try_restart_joining(1, "", Some(SECRET)).unwrap_err();
     assert!(refusal.contains(contested) && refusal.contains("CONTESTED"), "{refusal}");
 
-    // An old peer that starts later is refused, and stops it too.
+    // An old peer that starts later is refused, and stops it too, even after a restart. The error names what was written.
     [2, 3].into_iter().for_each(|id| cluster.kill(id));
     cluster.wipe(1);
+    cluster.try_restart_joining(1, "", Some(SECRET)).unwrap();
+    cluster.node(1).sql("CREATE DATABASE meanwhile VGROUPS 1");
+    cluster.terminate(1);
     cluster.try_restart_joining(1, "", Some(SECRET)).unwrap();
     let reports = cluster.node(1).log().matches(contested).count();
     let refusal = cluster.try_restart(2, Some(SECRET)).unwrap_err();
     assert!(refusal.contains("keep this directory"), "{refusal}");
     wait_for("the node stops again", || async { cluster.node(1).log().matches(contested).count() > reports })
         .await;
+    cluster.kill(1);
+    let refusal = cluster.try_restart_joining(1, "", Some(SECRET)).unwrap_err();
+    assert!(refusal.contains("databases=meanwhile") && refusal.contains("tidemark replicate"), "{refusal}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_node_that_started_with_data_only_reports_a_cluster_that_expects_its_address() {
-    let mut cluster = Cluster::start().await;
+    // A proxy needs --advertise, which a server without a secret refuses.
+    let options = ClusterOptions { proxies: false, ..ClusterOptions::default() };
+    let mut cluster = Cluster::start_with(options).await;
     (1..=3).for_each(|id| cluster.kill(id));
     cluster.wipe(1);
-    // Like a restored directory, it has data when it starts again, and no peers.
-    cluster.try_restart_joining(1, "", Some(SECRET)).unwrap();
+    // Like a restored directory, it has data when it first starts with a secret, and no peers.
+    cluster.try_restart_joining(1, "", None).unwrap();
     cluster.node(1).sql("CREATE DATABASE d VGROUPS 1");
     for starts in 1..=2 {
         cluster.terminate(1);

@@ -22,7 +22,7 @@ use wal::Disk;
 
 use super::backup::ClusterSnapshots;
 use super::connection::{ChannelFactory, Connector, Dialer};
-use super::contest::{await_contest, check_uncontested};
+use super::contest::{advise_join, await_contest, check_uncontested, is_founded, mark_founded};
 use super::control::{ClusterControl, ControlService};
 use super::credentials::{ClusterSecret, PeerGuard};
 use super::cut_off::renew_write_lease;
@@ -149,8 +149,8 @@ impl ClusterNode {
             let disk_watch = DiskWatch::new(disk);
             let disk = disk_watch.disk();
             let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
-            let (identity, is_new_cluster) =
-                identify(&*disk, &data_dir, &connector, &endpoint, &zone, &join).await?;
+            let identity = identify(&*disk, &data_dir, &connector, &endpoint, &zone, &join).await?;
+            let (started_empty, lacks_join) = (is_founded(&*disk, &data_dir)?, join.is_empty());
             let links = Arc::new(Links::new(&identity, connector));
             let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), zone.clone(), join);
             // Before this node sends Raft messages: a copy of another node's directory is refused here.
@@ -209,6 +209,10 @@ impl ClusterNode {
             monitors.spawn(async move { watch_freshness(&watched).await });
             let heard = Arc::clone(&peers);
             monitors.spawn(async move { renew_write_lease(&heard, &write_lease).await });
+            if lacks_join {
+                let advised = Arc::clone(&peers);
+                monitors.spawn(async move { advise_join(&advised).await });
+            }
             let (set_opened, opened) = watch::channel(false);
             let host = Host::new(peers, vnodes, reporter, opened);
             opener.control.0.get_or_init(|| host.clone());
@@ -239,10 +243,10 @@ impl ClusterNode {
             let (vnodes, until) = (Arc::clone(&host.vnodes), stopped(stop.clone()));
             tasks.spawn(async move {
                 let dropped = registrar.run(&joins, &vnodes, &set_current);
-                let contested = await_contest(foreign_callers, &joins.peers.links, &vnodes);
+                let contested = await_contest(foreign_callers, &joins.peers, &vnodes);
                 tokio::select! {
                     error = dropped => drop(set_dropped.send_replace(Some(error))),
-                    error = contested, if is_new_cluster => drop(set_dropped.send_replace(Some(error))),
+                    error = contested, if started_empty => drop(set_dropped.send_replace(Some(error))),
                     () = until => {}
                 }
             });
@@ -432,7 +436,6 @@ fn dispatcher(
 }
 
 /// The directory's identity. A directory without one joins the cluster, or starts one as its first node.
-/// Also returns whether it has just started one without any data.
 fn identify<'a>(
     disk: &'a dyn Disk,
     data_dir: &'a DataDir,
@@ -440,16 +443,19 @@ fn identify<'a>(
     endpoint: &'a str,
     zone: &'a str,
     join: &'a [String],
-) -> BoxFuture<'a, Result<(Identity, bool)>> {
+) -> BoxFuture<'a, Result<Identity>> {
     Box::pin(async move {
         if let Some(identity) = Identity::read(disk, &data_dir.identity())? {
             check_uncontested(disk, data_dir)?;
-            return Ok((identity, false));
+            return Ok(identity);
         }
         let has_data = data_dir.mnode().exists() || !data_dir.vnodes()?.is_empty();
         let identity = if join.is_empty() {
             data_dir.check_mnode()?;
             check_never_joined(data_dir)?;
+            if !has_data {
+                mark_founded(disk, data_dir)?;
+            }
             tracing::info!(
                 "starting a new cluster, because there is no --join and the directory belongs to none"
             );
@@ -473,7 +479,7 @@ fn identify<'a>(
             endpoints.remove(&dnode);
             Identity { cluster, dnode, peers: endpoints }
         };
-        identity.write(disk, &data_dir.identity()).map(|()| (identity, join.is_empty() && !has_data))
+        identity.write(disk, &data_dir.identity()).map(|()| identity)
     })
 }
 

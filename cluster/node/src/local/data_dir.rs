@@ -4,6 +4,7 @@
 //! DIR/LOCK      held (flock) by the one server that uses the directory; holds its pid
 //! DIR/FORMAT    one line: tidemark data format N
 //! DIR/NODE      the cluster and dnode id, if the node has a cluster secret
+//! DIR/FOUNDED   only if this node started its cluster in an empty directory
 //! DIR/CONTESTED only if another cluster has claimed the address of this node
 //! DIR/CLOCK     the last reading of the clock, what is left of its grace period, and its past jumps
 //! DIR/SCRUB     how far the scrub is, and which files were damaged
