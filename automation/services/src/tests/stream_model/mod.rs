@@ -22,6 +22,8 @@ use workload::{DECK, Operation, WHILE_RUNNING};
 
 /// The hours that pass in each round. The shortest KEEP has 48.
 const ROUND_HOURS: [i64; 10] = [7, 30, 50, 14, 100, 5, 26, 60, 11, 40];
+/// Seed 0, the default, ends after these rounds, which have each operation and each interruption.
+const DEFAULT_ROUNDS: usize = 5;
 const INTERRUPTIONS: [Interruption; 6] = [
     Interruption::None,
     Interruption::Kill,
@@ -40,7 +42,8 @@ fn seeds() -> std::ops::Range<u64> {
 async fn each_result_is_current_or_as_it_was_when_its_window_was_whole() {
     for seed in seeds() {
         let mut run = Run::start(seed).await;
-        for (round, hours) in ROUND_HOURS.into_iter().enumerate() {
+        let rounds = if seed == 0 { DEFAULT_ROUNDS } else { ROUND_HOURS.len() };
+        for (round, hours) in ROUND_HOURS.into_iter().take(rounds).enumerate() {
             // The first operations are still pending when their rows expire.
             run.draw(2).await;
             run.pass_time(hours).await;

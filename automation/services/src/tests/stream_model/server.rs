@@ -21,6 +21,8 @@ const HOUR_MS: i64 = 3_600_000;
 /// Hour 0 is 2100-01-01. A restore reads the system's clock, which must not be later.
 const START_MS: i64 = 4_102_444_800_000;
 const PAST_THE_HOUR_MS: i64 = 600_000;
+/// Each poll plans a query, so frequent ones take much of the CPU in a debug build.
+const LAG_POLL_PERIOD: Duration = Duration::from_millis(100);
 
 pub(super) struct Server {
     /// `None` during a restart.
@@ -87,7 +89,13 @@ impl Server {
     }
 
     pub async fn await_lag_0(&self) {
-        self.fixture().await_rows("SELECT DISTINCT `lag` FROM information_schema.ins_streams", &["0"]).await;
+        let sql = "SELECT `lag` FROM information_schema.ins_streams";
+        let caught_up = async {
+            while self.fixture().sql(sql).await != ["0"; STREAMS.len()] {
+                tokio::time::sleep(LAG_POLL_PERIOD).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), caught_up).await.expect(sql);
     }
 
     /// Waits until the window of `s0` that begins at `start` has `count` rows.
