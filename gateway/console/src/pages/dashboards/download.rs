@@ -20,6 +20,9 @@ use crate::pages::query::csv_file;
 use crate::ui::{self, Section};
 use crate::web::Operator;
 
+/// The panel's note on a join. It is in the file's name, because a line of text would break the programs that read CSV.
+const JOIN_SUFFIX: &str = " (joined only rows within the time range)";
+
 /// A plain link requests it, so a refusal is a whole page.
 pub(super) async fn csv(operator: Operator, Extension(slots): Extension<Arc<Slots>>) -> Response {
     let started = match slots.for_download(&operator.session.user).await {
@@ -46,13 +49,18 @@ async fn start(operator: &Operator) -> Result<(ResultStream, Labels, String, Zon
     let panel = panel.ok_or_else(|| invalid("panel is missing", "reload the page"))?;
     let selection = Selection::of(params, &stored.definition, operator.zone)?;
     let name = if panel.title.is_empty() { &stored.document.name } else { &panel.title };
-    let (rows, labels) = rows(operator, panel, &selection).await?;
-    Ok((rows, labels, name.clone(), selection.zone))
+    let (rows, labels, suffix) = rows(operator, panel, &selection).await?;
+    Ok((rows, labels, format!("{name}{suffix}"), selection.zone))
 }
 
-async fn rows(operator: &Operator, panel: &Panel, selection: &Selection) -> Result<(ResultStream, Labels)> {
+/// Also returns the suffix of the file's name.
+async fn rows(
+    operator: &Operator,
+    panel: &Panel,
+    selection: &Selection,
+) -> Result<(ResultStream, Labels, &'static str)> {
     if panel.kind != Kind::Alarms {
-        let panel::Running { result, tables, .. } =
+        let panel::Running { result, shape, tables, .. } =
             panel::run(operator, panel, Some(panel.kind), selection).await?;
         // The file names the series as the panel does.
         let has_text = result.query.columns.iter().any(|column| column.data_type.is_string());
@@ -61,10 +69,11 @@ async fn rows(operator: &Operator, panel: &Panel, selection: &Selection) -> Resu
         } else {
             Labels::default()
         };
-        return Ok((result, labels));
+        let suffix = if shape.limited_in_join(&tables).is_some() { JOIN_SUFFIX } else { "" };
+        return Ok((result, labels, suffix));
     }
     match operator.execute(query::parser::parse("SHOW ALARMS")?).await? {
-        Outcome::Rows(rows) => Ok((rows, Labels::default())),
+        Outcome::Rows(rows) => Ok((rows, Labels::default(), "")),
         _ => Err(Error::internal("SHOW ALARMS returned no result")),
     }
 }

@@ -54,7 +54,7 @@ pub(super) fn context(operator: &Operator, panel: &Panel) -> StatementContext {
 /// A panel's query that has started.
 pub(super) struct Running {
     pub result: ResultStream,
-    shape: Shape,
+    pub shape: Shape,
     pub tables: Vec<Table>,
     /// The range, if it limits the query or a part of it.
     period: Option<Period>,
