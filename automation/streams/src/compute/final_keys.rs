@@ -133,7 +133,7 @@ pub(super) async fn find(
         fragments
             .extend(find_fragments(cx, children, open, run, loss, &all_stored).map(|found| (index, found)));
     }
-    Box::pin(lost_starts::report_counts(cx, runs)).await?;
+    Box::pin(lost_starts::report_counts(cx, open, runs)).await?;
     if !fragments.is_empty() {
         exclude_fragments(cx, open, runs, &fragments).await?;
     }

@@ -7,6 +7,7 @@ use super::context::Context;
 use super::final_keys::{Run, has_changed, results_around};
 use super::finality::{Loss, keys_within};
 use super::ranges::range;
+use super::scope::OpenWindows;
 
 /// Sets [`Run::ignored_key`] if the first END row after the missing rows is new, and no window has all rows before it.
 pub(super) fn report_event(cx: &mut Context<'_>, run: &mut Run<'_>, loss: Loss) {
@@ -34,12 +35,12 @@ pub(super) fn report_event(cx: &mut Context<'_>, run: &mut Run<'_>, loss: Loss) 
     }
 }
 
-/// Sets [`Run::ignored_key`] where a count across partitions that are not tables does not begin at a result. They share
-/// one query, which counts from the oldest remaining row.
-pub(super) async fn report_counts(cx: &Context<'_>, runs: &mut [Run<'_>]) -> Result<()> {
-    if !matches!(cx.plan().window(), WindowKind::Count { .. })
-        || cx.plan().partitioning() != Partitioning::Other
-    {
+/// Sets [`Run::ignored_key`] where a count begins at the oldest remaining row instead of at a result. Partitions that are
+/// not tables share one query, which always does. With WINDOW_CLOSE, so does a table that has no result after its missing
+/// rows, because the start of its open window is not stored.
+pub(super) async fn report_counts(cx: &Context<'_>, open: OpenWindows, runs: &mut [Run<'_>]) -> Result<()> {
+    let is_shared = cx.plan().partitioning() == Partitioning::Other;
+    if !matches!(cx.plan().window(), WindowKind::Count { .. }) || (!is_shared && open != OpenWindows::Omit) {
         return Ok(());
     }
     let (mut counted, mut partitions) = (Vec::new(), Vec::new());
@@ -47,6 +48,7 @@ pub(super) async fn report_counts(cx: &Context<'_>, runs: &mut [Run<'_>]) -> Res
         let scope = run.scope;
         if let (Some(lost_until), Some(first), Some(last)) =
             (scope.lost_until, scope.segments.first(), scope.windows.last())
+            && (is_shared || scope.count_from == lost_until.saturating_add(1))
         {
             counted.push((index, first.first, last.first));
             partitions.push((run.children.clone(), lost_until));
@@ -56,7 +58,8 @@ pub(super) async fn report_counts(cx: &Context<'_>, runs: &mut [Run<'_>]) -> Res
         return Ok(());
     }
     for ((index, first, last), around) in counted.into_iter().zip(results_around(cx, &partitions).await?) {
-        if let Some(run) = runs.get_mut(index).filter(|_| around.has_earlier && around.next != Some(first)) {
+        let is_shifted = if is_shared { around.next != Some(first) } else { around.next.is_none() };
+        if let Some(run) = runs.get_mut(index).filter(|_| around.has_earlier && is_shifted) {
             run.ignored_key = run.ignored_key.max(Some(last));
         }
     }

@@ -34,6 +34,22 @@ async fn a_count_that_expiry_has_shifted_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_count_that_has_lost_the_start_of_its_open_window_is_reported() {
+    // Only in the first case has the last closed window lost a row.
+    for (edge, is_shifted) in [(-5, true), (-8, false)] {
+        let m = Meters::new().await;
+        m.create_with("WINDOW_CLOSE", "", "SUM(v)", "PARTITION BY tbname, k COUNT_WINDOW(3)").await;
+        m.write("a", &Vec::from_iter((-9..-1).map(|day| (day, 18, 1)))).await;
+        assert_eq!(m.run().await, "1:3 1:3");
+        m.keep_from("DATABASE raw", edge).await;
+        m.write("a", &[(-1, 1, 1), (-1, 2, 1)]).await;
+        let results = m.run().await;
+        assert_eq!(m.status("final_changes").await != "0", is_shifted, "{results}");
+        assert!(is_shifted || results == "1:3 1:3 1:3", "{results}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_tag_that_the_stream_does_not_read_changes_no_final_window() {
     for window in [DAILY, "PARTITION BY k INTERVAL(1d)"] {
         let m = Meters::new().await;
