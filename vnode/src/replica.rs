@@ -36,10 +36,20 @@ pub(crate) struct Replica {
     pub(crate) authority: Option<Arc<dyn OptionsSource>>,
     pub(crate) services: Services,
     pub(crate) served: Arc<ServedRows>,
+    /// Set if this opening has followed one.
+    pub(crate) power_loss: Option<PowerLoss>,
     /// What scrubs, streams and the compression have found in the WAL.
     pub(crate) damaged_segments: wal::DamagedSegments,
     /// Set when the vnode starts to close. Ends waiting readers and background tasks.
     pub(crate) closing: watch::Sender<bool>,
+}
+
+/// An unclean stop that has lost the page cache, and so perhaps the end of the WAL.
+#[derive(Clone, Copy)]
+pub(crate) struct PowerLoss {
+    /// The first version of the padding.
+    pub(crate) version: Version,
+    pub(crate) opened_ns: i64,
 }
 
 /// The streams, alerts, integrations and queues that read this vgroup.

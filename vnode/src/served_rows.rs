@@ -51,6 +51,8 @@ pub(crate) struct ServedRows {
 struct State {
     /// Whether the limit file may exist.
     is_tracked: bool,
+    /// The limit file has the id of an earlier page cache.
+    has_old_cache: bool,
     /// The vgroup is about to get other replicas.
     is_growing: bool,
     /// The next reservation has been requested in the background.
@@ -99,6 +101,7 @@ impl ServedRows {
                 let exact = marker::read::<1>(&*disk, &exact_path).filter(|_| is_cached);
                 state.served = exact.map_or(limit, |[exact]| exact.cast_unsigned().max(floor).min(limit));
                 (state.is_tracked, state.limit) = (true, limit);
+                state.has_old_cache = identity.cache.is_some_and(|current| current != cache);
             }
             // An invalid file stays invalid, so a read-only disk may keep it.
             Ok(None) => drop(disk.remove(&path)),
@@ -116,6 +119,11 @@ impl ServedRows {
     pub(crate) fn bound(&self) -> Option<u64> {
         let state = self.state.lock();
         state.is_tracked.then_some(state.served)
+    }
+
+    /// Whether the page cache is known to have been lost since the last opening. Ask before the first [`Self::upkeep`].
+    pub(crate) fn has_lost_cache(&self) -> bool {
+        self.state.lock().has_old_cache
     }
 
     /// Returns once the numbers up to `next_row` may be told to a client. It waits for the disk only if they are not
@@ -233,7 +241,7 @@ impl ServedRows {
             // Before the file, so that a reader with a higher number waits for it.
             state.served = state.served.max(next_row);
             (state.limit, state.rows) = (state.served, 0);
-            (state.is_tracked, state.is_renewing) = (true, false);
+            (state.is_tracked, state.is_renewing, state.has_old_cache) = (true, false, false);
             (state.served, state.exact.take())
         };
         drop(exact);
@@ -355,7 +363,9 @@ impl State {
             }
             Standing::Alone { .. } | Standing::Waiting => {
                 let is_quiet = now_ns.abs_diff(self.served_ns) >= QUIET_NS.unsigned_abs();
-                (is_quiet && self.is_reserved()).then_some(Chore::Release)
+                // With the old id, a later `kill -9` would look like a power failure.
+                let is_outdated = self.is_tracked && self.has_old_cache;
+                (is_outdated || (is_quiet && self.is_reserved())).then_some(Chore::Release)
             }
         }
     }

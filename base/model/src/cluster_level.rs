@@ -89,6 +89,9 @@ pub enum Feature {
     /// The change feed says which tags have changed.
     ChangedTags,
 
+    /// The change feed says where a power failure may have lost records.
+    PowerLossChanges,
+
     /// A vnode's checkpoint has the last message of each topic before the ends of its WAL segments.
     TopicTails,
 
@@ -205,6 +208,8 @@ impl Feature {
             Self::GeneratedChanges => (11, "telling streams about generated timestamps"),
 
             Self::ChangedTags => (11, "telling streams which tags have changed"),
+
+            Self::PowerLossChanges => (11, "telling streams about a power failure"),
 
             Self::TopicTails => (11, "remembering the last deleted message of a topic"),
 

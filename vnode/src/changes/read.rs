@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use model::{Code, Error, Result, Version};
+use model::{Code, Error, Feature, Result, Version};
 use wal::WalError;
 
 use super::decode::Decoder;
-use super::{ChangeBatch, ChangeRecord, ChangesRequest};
+use super::{Change, ChangeBatch, ChangeRecord, ChangesRequest};
 use crate::replica::Replica;
 
 /// A read ends after the record that reaches one of these limits.
@@ -74,6 +74,21 @@ pub(crate) fn fill(
     }
     batch.lost |= decoder.has_missed_table();
     Ok(batch)
+}
+
+/// Adds [`Change::PowerLoss`] if the read that began at `from` has crossed the padding of one.
+pub(crate) fn mark_power_loss(replica: &Replica, from: Version, mut batch: ChangeBatch) -> ChangeBatch {
+    if let Some(loss) = replica.power_loss
+        && (from..batch.next).contains(&loss.version)
+        && replica.authority.as_ref().is_none_or(|source| source.level().has(Feature::PowerLossChanges))
+    {
+        let at = batch.records.partition_point(|record| record.version < loss.version);
+        let changes = vec![Change::PowerLoss];
+        batch
+            .records
+            .insert(at, ChangeRecord { version: loss.version, received_ns: loss.opened_ns, changes });
+    }
+    batch
 }
 
 /// Searches from `request.from` up to `end` for the first record with a change, and checks at least one. Returns where

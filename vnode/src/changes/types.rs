@@ -109,4 +109,7 @@ pub enum Change {
     /// The names of the tags that have changed in the [`Change::Table`]s which follow in this record.
     /// Needs [`model::Feature::ChangedTags`].
     Tags(Vec<String>),
+    /// The WAL may have lost unsynced records here. A reader may have used them before it went back to an earlier position.
+    /// The record has no other change, and its time is that of the restart. Needs [`model::Feature::PowerLossChanges`].
+    PowerLoss,
 }

@@ -90,7 +90,7 @@ async fn the_model_detects_a_missing_sync() {
 }
 
 /// Like [`kill`], on a simulated disk. With a seed, the power fails too.
-async fn kill_on(vnode: Arc<Vnode>, disk: &SimDisk, dir: &Path, power_loss: Option<u64>) {
+pub(super) async fn kill_on(vnode: Arc<Vnode>, disk: &SimDisk, dir: &Path, power_loss: Option<u64>) {
     let path = dir.join("wal").join("end");
     let reservation = wal::read_file(disk, &path).unwrap().unwrap();
     if let Some(seed) = power_loss {

@@ -56,6 +56,34 @@ async fn the_feed_names_the_tables_and_times_that_changed() {
 }
 
 #[tokio::test]
+async fn the_feed_tells_a_power_loss_from_a_kill_and_from_a_reboot() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut vnode, disk) = on_a_small_disk(dir.path()).await;
+    // In this order, each stop must leave no trace for the next.
+    for (is_clean, loses_cache) in
+        [(false, true), (false, false), (true, true), (false, false), (false, true)]
+    {
+        // The fence makes this position durable, so that it does not reveal the loss by itself.
+        vnode.fence(Fence { stream: 1, epoch: 1 }).await.unwrap();
+        let from = read(&vnode, None, Version::ZERO).await.next;
+        vnode.write(rows(&[("a", 1, 0)], Some(1))).await.unwrap();
+        if is_clean {
+            vnode.close().await.unwrap();
+            drop(vnode);
+            disk.crash(1);
+        } else {
+            super::served_rows::kill_on(vnode, &disk, dir.path(), loses_cache.then_some(1)).await;
+        }
+        vnode = super::power_loss::reopen(dir.path(), &disk).await;
+        let batch = read(&vnode, None, from).await;
+        assert!(changes(read(&vnode, None, batch.next).await).is_empty());
+        let is_reported = changes(batch).contains(&Change::PowerLoss);
+        assert_eq!(is_reported, !is_clean && loses_cache, "clean={is_clean} loses_cache={loses_cache}");
+    }
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_record_with_very_many_ranges_is_reported_coarsely() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;

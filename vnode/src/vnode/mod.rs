@@ -49,7 +49,7 @@ use crate::propose::{
     self, AcceptedWrite, CommitRequest, Proposer, SnapshotCommit, TimesRequest, WriteOutcome, WriteRequest,
 };
 use crate::record::{SnapshotCursor, WriteId};
-use crate::replica::{Replica, Services};
+use crate::replica::{PowerLoss, Replica, Services};
 use crate::scan::ScanPlanner;
 use crate::served_rows::ServedRows;
 use crate::state::{KeepVersion, VnodeState, WriteStatus};
@@ -61,6 +61,19 @@ use crate::subscribe::{
 
 /// The smallest reservation of WAL versions. Padding it after an unclean stop takes 64 KiB.
 const RESERVED_VERSIONS: u64 = 1_024;
+
+/// `next` is where the WAL ended before it was padded.
+fn find_power_loss(
+    log: &wal::WalReader,
+    next: Version,
+    options: &model::WalOptions,
+    served: &ServedRows,
+    opened_ns: i64,
+) -> Option<PowerLoss> {
+    let is_always_synced = options.level == 2 && options.fsync_period_ms == 0;
+    let padding = log.padding_at(next.max(log.first_version()))?;
+    (served.has_lost_cache() && !is_always_synced).then_some(PowerLoss { version: padding.start, opened_ns })
+}
 
 /// One replica of a partition of a database. Only the leader accepts changes; any other replica answers
 /// [`Code::NotLeader`](model::Code::NotLeader). Lookups and scans read the local state, so call
@@ -131,6 +144,7 @@ impl Vnode {
                 return Err(fault.clone());
             }
             state.write().checks.enable();
+            let power_loss = find_power_loss(&group.log(), report.next, &wal, &served, clock.now_ns());
             let group = Arc::new(group);
             let (database, vgroup) = (options.database, options.vgroup);
             let flush_trigger = Arc::clone(&state.read().flush_trigger);
@@ -157,6 +171,7 @@ impl Vnode {
                 authority,
                 services,
                 served,
+                power_loss,
                 damaged_segments: wal::DamagedSegments::default(),
                 closing,
             });

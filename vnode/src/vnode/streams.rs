@@ -36,11 +36,11 @@ impl Vnode {
                     (from, batch) = (first, changes::seek(&self.replica, first));
                 }
             }
-            if batch.is_caught_up() {
-                return Ok(batch);
+            if !batch.is_caught_up() {
+                let replica = Arc::clone(&self.replica);
+                batch = blocking(move || changes::fill(&replica, &request, batch)).await?;
             }
-            let replica = Arc::clone(&self.replica);
-            blocking(move || changes::fill(&replica, &request, batch)).await
+            Ok(changes::mark_power_loss(&self.replica, request.from, batch))
         })
     }
 

@@ -277,7 +277,7 @@ impl Attempt {
                     self.is_altered |= !definition.is_on_stable && **name == *definition.alert.table;
                 }
                 Change::Schema => self.is_altered = true,
-                Change::Rows { .. } | Change::Generated(_) | Change::Tags(_) => {}
+                Change::Rows { .. } | Change::Generated(_) | Change::Tags(_) | Change::PowerLoss => {}
             }
         }
         Ok(())

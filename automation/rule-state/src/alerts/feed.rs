@@ -60,6 +60,8 @@ impl Request {
         let mut batch =
             vnode.read_changes(ChangesRequest { relation, child, from, gap_ticks: i64::MAX }).await?;
         let was_stalled = started.elapsed() > STALL;
+        // An alert may stop after any record, and a position inside padding would read as a loss.
+        batch.records.retain(|record| record.changes != [Change::PowerLoss]);
         shorten(&mut batch, self.rows_max);
         let mut reader = RowReader { engine, vnode: &*vnode, records: &batch.records, has_loss: batch.lost };
         let (mut all, mut children) = (None, BTreeMap::new());

@@ -322,7 +322,17 @@ impl Computation {
                     self.note_table(name, *dropped, record.received_ns);
                 }
                 Change::Schema => self.needs_reload = true,
-                Change::Table { .. } | Change::Created(_) | Change::Generated(_) => {}
+                // Results are written before the checkpoint, so they may have rows that no record tells of.
+                Change::PowerLoss if self.stream.created_ns < record.received_ns => {
+                    tracing::warn!(
+                        stream = self.stream.name,
+                        "the source has lost power, recomputing the stream from storage"
+                    );
+                    metrics::counter!("tidemark_stream_recomputes_total").increment(1);
+                    self.worker.schedule.note_power_loss(&self.definition.plan, record.received_ns);
+                    self.recompute();
+                }
+                Change::Table { .. } | Change::Created(_) | Change::Generated(_) | Change::PowerLoss => {}
             }
         }
     }

@@ -44,6 +44,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Answer::RetainedEnd", Some(Feature::QueuedRetained)),
     ("Change::Generated", Some(Feature::GeneratedChanges)),
     ("Change::Tags", Some(Feature::ChangedTags)),
+    ("Change::PowerLoss", Some(Feature::PowerLossChanges)),
     ("HostRequest::WalHold", Some(Feature::PeerKeepVersions)),
     ("HostRequest::StartScrub", Some(Feature::Scrub)),
     ("HostRequest::ScrubStatus", Some(Feature::Scrub)),
