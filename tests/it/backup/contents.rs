@@ -27,9 +27,25 @@ async fn replication_from_a_restored_source_stops_until_the_loss_is_accepted() {
     backups.take(&server);
     write(&connection, 10..20).await;
     assert_eq!(replicate(&server, &[]), (true, false));
+    let after_backup = ["--group", "later", "--into", "later"];
+    assert_eq!(replicate(&server, &after_backup), (true, false));
 
     let (restored, _) = backups.restore(None);
+    // Retention passes the restore while the group has nothing to read.
+    restored.sql("ALTER DATABASE d WAL_RETENTION_PERIOD 1");
+    wait_for("the WAL from before the restore is deleted", || async {
+        restored.sql("FLUSH DATABASE d; TRIM DATABASE d WAL");
+        let files = std::fs::read_dir(restored.data_dir().join("vnode/2/wal")).unwrap();
+        let start = |name: &str| name.split('.').next()?.parse::<u64>().ok();
+        files
+            .filter_map(|file| start(file.unwrap().file_name().to_str()?))
+            .all(|first| first >= model::backup::RESTORED_VERSION_MIN.0)
+    })
+    .await;
+    restored.sql("ALTER DATABASE d WAL_RETENTION_PERIOD 3600");
     write(&connect(&restored).await, 20..30).await;
+    assert_eq!(replicate(&restored, &after_backup), (false, true));
+    assert_eq!(replicate(&restored, &["--group", "new", "--into", "fresh"]), (true, false));
     assert_eq!(replicate(&restored, &[]), (false, true));
     assert_eq!(replicate(&restored, &[]), (false, true));
     assert_eq!(replicate(&restored, &["--accept-loss"]), (true, true));

@@ -66,7 +66,11 @@ pub(super) async fn store(search: &UnreadSearch, passes: Vec<Pass>) -> Result<()
         if from >= first || has_lost || search.tracker.gap_from(&key, unread, first) < first {
             continue;
         }
-        let record = OffsetRecord::Pass { topic: key.0, group: key.1, from, to: to.max(first) };
+        let to = to.max(first);
+        if search.replica.state.read().would_hide_restore(key.0, from, to) {
+            continue;
+        }
+        let record = OffsetRecord::Pass { topic: key.0, group: key.1, from, to };
         search
             .replica
             .proposer

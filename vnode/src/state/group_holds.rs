@@ -3,10 +3,11 @@
 //! A consumer does not commit past records that its topic hides. The leader therefore logs how far they reach. Every
 //! replica may then delete them, and no later reader takes them for a gap.
 
+use model::backup::day_of_version;
 use model::{TopicId, Version};
 
 use super::{GroupPass, GroupState, VnodeState};
-use crate::record::{PassedGroup, TopicMeta};
+use crate::record::{PassedGroup, TopicKind, TopicMeta};
 
 /// The position of a group that has committed, here or in the parent of a split.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,6 +110,15 @@ impl VnodeState {
         }
         let Some(hold) = self.group_hold(topic, group).filter(|_| position < first) else { return position };
         skip(hold.pass, position, hold.row.filter(|_| position == hold.resume)).min(first)
+    }
+
+    /// Whether moving a committed offset from `from` to `to` would hide a restore from a group that may keep a copy of the
+    /// database. `tidemark replicate` takes an offset beyond the jump as proof that it has run since the restore.
+    pub(crate) fn would_hide_restore(&self, topic: TopicId, from: Version, to: Version) -> bool {
+        day_of_version(from) < day_of_version(to)
+            && self.topics.get(topic).is_some_and(|topic| {
+                topic.meta == TopicMeta::With && matches!(topic.kind, TopicKind::Database)
+            })
     }
 
     /// Whether a group has committed a row at `position` that follows the last deleted message. Tails know nothing of

@@ -513,7 +513,10 @@ impl Vnode {
                 stables_digest: state.stables_digest(snapshot),
             });
             let committed = group_state.and_then(|h| h.committed.as_ref()).filter(|_| snapshot.is_none());
-            let committed = committed.map(|c| state.skip_hidden(topic, group, c.offset, retained));
+            let committed = committed.map(|c| {
+                let unread = state.skip_hidden(topic, group, c.offset, retained);
+                if state.would_hide_restore(topic, c.offset, unread) { c.offset } else { unread }
+            });
             (committed, group_state.and_then(|h| h.start), snapshot)
         };
         let log_end = self.positions().end();

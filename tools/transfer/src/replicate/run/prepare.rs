@@ -42,7 +42,9 @@ impl Replication {
         if self.has_checked_restore {
             return Ok(());
         }
-        if restore::is_unseen(&self.source.offsets(&self.consumer, &self.layout).await?) {
+        let offsets = self.source.offsets(&self.consumer, &self.layout).await?;
+        // Without progress, the target's tables may still come from a group that began after the backup.
+        if restore::is_unseen(&offsets) && (cut::has_progress(&offsets) || !self.target.is_empty().await?) {
             let text =
                 "the source was restored or recovered, and the target may have changes that it has lost";
             if !self.source.accept_loss {
