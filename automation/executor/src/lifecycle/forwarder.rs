@@ -134,8 +134,8 @@ impl Handler for Forwarder {
         recorded.map_err(|error| error.about("recording dead letters"))
     }
 
-    async fn refused_rows(&self, partition: &PartitionId, version: u64) -> BTreeMap<u64, usize> {
-        self.sink.refused_rows(partition, version).await
+    async fn refused_rows(&self, partition: &PartitionId) -> BTreeMap<u64, usize> {
+        self.sink.refused_rows(partition).await
     }
 
     fn take_loss(&self, partition: &PartitionId) -> Option<Error> {

@@ -46,11 +46,10 @@ pub(super) async fn run<H: Handler>(
 ) -> Result<PackEnd> {
     if !is_past_refused.load(Ordering::Relaxed) {
         let (asked, partition) = (Arc::clone(&managed), id.clone());
-        let version = cut.items.first().map_or(cut.offset, H::Item::version);
         let ask = async move {
             tokio::select! {
                 biased;
-                refused = asked.handler.refused_rows(&partition, version) => Some(refused),
+                refused = asked.handler.refused_rows(&partition) => Some(refused),
                 () = asked.stop.requested() => None,
             }
         };

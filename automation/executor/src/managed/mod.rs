@@ -52,8 +52,7 @@ pub(crate) trait Handler: Send + Sync + 'static {
     /// Stores items that were given up. It is called until it succeeds.
     async fn dead_letters(&self, partition: &PartitionId, letters: &[(Self::Item, GivenUp)]) -> Result<()>;
     /// How many rows of each WAL record the receiver remembers to have refused. It may wait for the receiver.
-    /// `version` is where delivery stands, because a restore begins a new history.
-    async fn refused_rows(&self, _partition: &PartitionId, _version: u64) -> BTreeMap<u64, usize> {
+    async fn refused_rows(&self, _partition: &PartitionId) -> BTreeMap<u64, usize> {
         BTreeMap::new()
     }
     /// Describes items that failed in an earlier pack and can no longer be delivered.

@@ -59,8 +59,7 @@ pub(crate) trait Sink: Send + Sync {
     async fn send(&self, items: &[Item], results: &Results);
 
     /// How many rows of each WAL record it remembers to have refused, also before a restart. It waits during an outage.
-    /// `version` is where delivery stands, because a restore begins a new history.
-    async fn refused_rows(&self, _partition: &PartitionId, _version: u64) -> BTreeMap<u64, usize> {
+    async fn refused_rows(&self, _partition: &PartitionId) -> BTreeMap<u64, usize> {
         BTreeMap::new()
     }
 

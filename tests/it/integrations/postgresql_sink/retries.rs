@@ -56,6 +56,34 @@ async fn a_refused_row_is_written_or_reported_after_reload_topic() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
+async fn a_hidden_refused_row_is_reported_from_the_position_of_another_restore() {
+    let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
+    fixture.run("CREATE TOPIC q AS SELECT ts, tbname, v FROM d.m").await;
+    postgres.run("CREATE TABLE readings (ts timestamptz, tbname text, v int CHECK (v <> 2))").await;
+    create(&fixture, "pg", "TOPIC q", postgres.port(), KEYS).await;
+    fixture.run("INSERT INTO d.t0 (ts, v) VALUES (1700000000001, 1) (1700000000002, 2)").await;
+    postgres.await_rows(VALUES, &["1"]).await;
+    fixture.run("DISABLE INTEGRATION pg").await;
+    wait_for("the sink is closed", || async {
+        let sessions = "SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'tidemark %'";
+        postgres.rows(sessions).await == ["0"]
+    })
+    .await;
+    // As after a restore, the next pack has another position than the refused row.
+    postgres.run("UPDATE tidemark_offsets SET integration = integration || ' from 1099511627776'").await;
+    fixture.run("RELOAD TOPIC q AS SELECT ts, tbname, v FROM d.m WHERE v > 2").await;
+    fixture.run("INSERT INTO d.t0 (ts, v) VALUES (1700000000003, 3)").await;
+    fixture.run("ENABLE INTEGRATION pg").await;
+    postgres.await_rows(VALUES, &["1 3"]).await;
+    wait_for("the report", || async {
+        let errors = fixture.column::<String>("SHOW INTEGRATION pg EVENTS TYPE ERROR", "error").await;
+        errors.iter().any(|error| error.contains("are not written: rows=1 topic=q"))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn the_refused_rows_of_a_split_vgroup_are_retried_or_skipped() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     // Every table has a refused row, so every vgroup has.

@@ -120,12 +120,12 @@ impl Sink for PostgresqlSink {
         }
     }
 
-    async fn refused_rows(&self, partition: &PartitionId, version: u64) -> BTreeMap<u64, usize> {
+    async fn refused_rows(&self, partition: &PartitionId) -> BTreeMap<u64, usize> {
         let mut outage = self.database.outage.subscribe();
         loop {
             // The database has the sender, so this cannot fail.
             let _ = outage.wait_for(Option::is_none).await.is_ok();
-            match self.database.pending_rows(partition, version).await {
+            match self.database.pending_rows(partition).await {
                 Ok(rows) => return rows,
                 Err(error) => drop(self.database.report(error)),
             }
@@ -211,7 +211,7 @@ impl Database {
         }
     }
 
-    async fn pending_rows(&self, partition: &PartitionId, version: u64) -> Result<BTreeMap<u64, usize>> {
+    async fn pending_rows(&self, partition: &PartitionId) -> Result<BTreeMap<u64, usize>> {
         let _permit = self.permits.acquire().await;
         let (mut idle, deadline) = (self.idle.lock().pop(), Instant::now() + self.timeout);
         loop {
@@ -220,7 +220,7 @@ impl Database {
                 Some(session) => session,
                 None => self.until(deadline, self.connect()).await?,
             };
-            let read = self.until(deadline, self.writer.pending_rows(&mut session, partition, version)).await;
+            let read = self.until(deadline, self.writer.pending_rows(&mut session, partition)).await;
             if read.is_ok() {
                 self.keep(session);
             }

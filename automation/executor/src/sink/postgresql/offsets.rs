@@ -6,6 +6,7 @@ use futures::future::{try_join, try_join3};
 use model::Result;
 use model::backup::RESTORED_VERSION_MIN;
 use model::integration::IntegrationId;
+use tokio_postgres::Row;
 
 use super::connection::{Connection, describe};
 use super::position::{Position, hash};
@@ -33,6 +34,7 @@ pub(super) struct Offsets {
     integration: String,
     application_name: String,
     select: String,
+    select_eras: String,
     upsert: String,
 }
 
@@ -59,6 +61,10 @@ impl Offsets {
             application_name: format!("tidemark {integration}"),
             select: format!(
                 "SELECT next_version, pending FROM {table} WHERE integration = $1 AND topic = $2 AND vgroup = $3"
+            ),
+            select_eras: format!(
+                "SELECT next_version, pending FROM {table} \
+                 WHERE split_part(integration, ' ', 1) = $1 AND topic = $2 AND vgroup = $3"
             ),
             upsert: format!(
                 "INSERT INTO {table} (integration, topic, vgroup, next_version, pending) VALUES ($1, $2, $3, $4, $5) \
@@ -111,14 +117,23 @@ impl Offsets {
             .await
             .map_err(describe)?;
             if lock.try_get(0).map_err(describe)? {
-                let Some(stored) = stored else { return Ok(Position::default()) };
-                let pending: Vec<i64> = stored.try_get(1).map_err(describe)?;
-                return Ok(Position::decode(stored.try_get(0).map_err(describe)?, &pending));
+                return stored.as_ref().map_or_else(|| Ok(Position::default()), decode);
             }
             client.batch_execute("ROLLBACK").await.map_err(describe)?;
             client.execute(END_HOLDER, &[&key, &self.application_name]).await.map_err(describe)?;
             tokio::time::sleep(LOCK_PAUSE).await;
         }
+    }
+
+    /// The positions of the partition's vgroup, whatever their era.
+    pub(super) async fn of_all_eras(
+        &self,
+        connection: &Connection,
+        partition: Partition<'_>,
+    ) -> Result<Vec<Position>> {
+        let (client, vgroup) = (&connection.client, i64::from(partition.vgroup));
+        let rows = client.query(&self.select_eras, &[&self.integration, &partition.topic, &vgroup]).await;
+        rows.map_err(describe)?.iter().map(decode).collect()
     }
 
     /// Stores the position and commits.
@@ -141,6 +156,11 @@ impl Offsets {
         .map(drop)
         .map_err(describe)
     }
+}
+
+fn decode(stored: &Row) -> Result<Position> {
+    let pending: Vec<i64> = stored.try_get(1).map_err(describe)?;
+    Ok(Position::decode(stored.try_get(0).map_err(describe)?, &pending))
 }
 
 #[cfg(test)]

@@ -175,17 +175,18 @@ impl Writer {
         Ok(())
     }
 
-    /// See [`Position::pending_rows`].
+    /// [`Position::pending_rows`] of all eras, because the records between two packs can span several.
     pub(super) async fn pending_rows(
         &self,
         session: &mut Session,
         id: &PartitionId,
-        version: u64,
     ) -> Result<BTreeMap<u64, usize>> {
-        let partition = Partition { topic: &id.topic, vgroup: id.vgroup, era: offsets::era(version) };
-        let position = self.offsets.begin(&mut session.connection, partition).await?;
+        let partition = Partition { topic: &id.topic, vgroup: id.vgroup, era: 0 };
+        // The lock waits for a transaction that an earlier owner may still commit.
+        self.offsets.begin(&mut session.connection, partition).await?;
+        let positions = self.offsets.of_all_eras(&session.connection, partition).await?;
         session.connection.client.batch_execute("ROLLBACK").await.map_err(describe)?;
-        Ok(position.pending_rows())
+        Ok(positions.iter().flat_map(Position::pending_rows).collect())
     }
 
     /// PostgreSQL reads binary values as the column's present type. That is settled once COPY has locked the table.
