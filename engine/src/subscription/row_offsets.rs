@@ -1,13 +1,19 @@
 //! Commits and reads the offsets of consumer groups that count rows. The caller checks privileges.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
-use mnode::OwnerCommit;
-use model::{ConsumerId, Epoch, Result, TopicId, VgroupId};
+use mnode::{KafkaLease, OwnerCommit};
+use model::{Result, TopicId, VgroupId};
+use tokio::time::timeout;
 use vnode::subscribe::RowSearch;
 use vnode::{RowCommit, RowOffset};
 
 use super::skipped_parents::{self, Stored};
 use crate::engine::Engine;
+
+/// How long each silent ancestor delays a commit in a child that has an offset.
+const PARENT_WAIT: Duration = Duration::from_millis(500);
 
 impl Engine {
     /// Commits in order within each vgroup, and concurrently across vgroups. Returns one result for each commit.
@@ -57,20 +63,6 @@ impl Engine {
         Ok(offsets.iter().any(|offsets| offsets.snapshot.is_some()))
     }
 
-    /// Whether a group may commit in `child` although it cannot ask the parent in `key` for [a skip](Self::has_skipped).
-    ///
-    /// # Errors
-    /// If a descendant of the parent does not serve.
-    #[inline(never)]
-    pub fn may_commit_without<'a>(
-        &'a self,
-        group: &'a str,
-        key: (TopicId, VgroupId),
-        child: VgroupId,
-    ) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(skipped_parents::may_commit_without(self, group, key, child))
-    }
-
     /// Whether a group's offset in the parent of a split is only the skip of a consumer in snapshot mode.
     ///
     /// # Errors
@@ -87,19 +79,38 @@ impl Engine {
         )
     }
 
-    /// Replaces [a skip](Self::has_skipped) by the start of the parent's WAL. A commit in a child would make it final.
+    /// Call before `lease` commits in `child`. Replaces each [skip](Self::has_skipped) in its `parents` by the start of the
+    /// WAL, because the commit would make it final.
+    ///
+    /// A parent that does not serve stops commits only until the group has an offset in each of its descendants.
     ///
     /// # Errors
-    /// If the vgroup does not serve, or the consumer does not own it in this epoch.
+    /// If a vgroup does not serve, or the lease is no longer held.
     #[inline(never)]
-    pub fn take_back_skip<'a>(
+    pub fn take_back_skips<'a>(
         &'a self,
+        lease: &'a KafkaLease,
         group: &'a str,
-        key: (TopicId, VgroupId),
-        consumer: ConsumerId,
-        epoch: Epoch,
+        (topic, child): (TopicId, VgroupId),
+        parents: &'a [VgroupId],
     ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(skipped_parents::take_back(self, group, key, consumer, epoch))
+        Box::pin(async move {
+            for &parent in parents {
+                let key = (topic, parent);
+                let has_skipped = match timeout(PARENT_WAIT, self.has_skipped(group, topic, parent)).await {
+                    Ok(Ok(has_skipped)) => has_skipped,
+                    Ok(Err(_)) | Err(_) => {
+                        !skipped_parents::may_commit_without(self, group, key, child).await?
+                            && self.has_skipped(group, topic, parent).await?
+                    }
+                };
+                if has_skipped {
+                    let epoch = lease.epoch(parent).await?;
+                    skipped_parents::take_back(self, group, key, lease.id(), epoch).await?;
+                }
+            }
+            Ok(())
+        })
     }
 
     /// Whether a group resumes after the last row in one of the retired vgroups `parents`. A consumer in snapshot mode

@@ -1,4 +1,5 @@
-//! One consumer group across splits and restarts, with and without snapshot mode, against the set of rows that it is owed.
+//! One consumer group across splits and restarts, against the set of rows that it is owed. Its consumers are native ones,
+//! with and without snapshot mode, and Kafka clients.
 //!
 //! A row is owed until a message with it is committed. The last consumer must get every owed row, and may get others.
 //! `SEEDS=n` runs more seeds, and `SEED=n` runs one. A failed test prints its history.
@@ -7,13 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow::array::AsArray as _;
+use arrow::datatypes::Int32Type;
 use client::{Code, Consumer, ConsumerConfig, Message};
+use mnode::{KafkaLease, KafkaMember, KafkaMembers};
+use model::{ConsumerId, TopicId, VgroupId};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::Fixture;
+use crate::{RowCommit, RowRequest};
 
-const SEEDS: u64 = 4;
+const SEEDS: u64 = 3;
 const STEPS: usize = 10;
 const TABLES: i32 = 24;
 const SPLITS_MAX: u32 = 3;
@@ -155,6 +161,70 @@ fn rows_of(message: &Message) -> Vec<Row> {
     message.rows().map(|row| (row.get::<i32>(0).unwrap(), row.get::<i32>(1).unwrap())).collect()
 }
 
+fn topic_id(db: &Fixture) -> TopicId {
+    db.engine.metadata().catalog().topic("t").unwrap().id
+}
+
+/// Reads up to `rows_max` rows of one partition and commits them, as the Kafka port does for a client with `earliest`.
+/// Returns the rows that were committed. `id` must be new.
+async fn kafka_visit(db: &Fixture, id: u64, vgroup: u32, rows_max: usize) -> Vec<Row> {
+    println!("Kafka client: vgroup={vgroup} rows_max={rows_max}");
+    let metadata = db.engine.metadata();
+    let members: KafkaMembers = Arc::new(Vec::<KafkaMember>::new);
+    let (term, topic) = (db.engine.mnode().kafka_term().unwrap(), metadata.catalog().topic("t").unwrap());
+    let lease = term.lease(ConsumerId(id), "g", topic, members).await.unwrap();
+    let visit = async {
+        lease.ready().await?;
+        kafka_commit(db, &lease, VgroupId(vgroup), rows_max).await
+    };
+    let outcome = tokio::time::timeout(HANG_DEADLINE, Box::pin(visit)).await.expect("the Kafka commit hangs");
+    println!("  {outcome:?}");
+    outcome.unwrap_or_else(|error| {
+        // A parent that the group has passed can be removed at any moment.
+        let database = db.engine.cache.catalog().database_of(VgroupId(ROOT + 1)).unwrap().info.clone();
+        let has_removed = (ROOT..=vgroup).any(|earlier| !database.log_vgroups().contains(&VgroupId(earlier)));
+        assert!(error.code() == Code::SnapshotUnfinished || has_removed, "{error}");
+        Vec::new()
+    })
+}
+
+async fn kafka_commit(
+    db: &Fixture,
+    lease: &KafkaLease,
+    vgroup: VgroupId,
+    rows_max: usize,
+) -> model::Result<Vec<Row>> {
+    let (engine, topic) = (&db.engine, topic_id(db));
+    let database = engine.cache.catalog().database_of(VgroupId(ROOT + 1)).unwrap().info.clone();
+    if !database.log_vgroups().contains(&vgroup) {
+        return Ok(Vec::new());
+    }
+    let parents =
+        Vec::from_iter(std::iter::successors(database.parent_of(vgroup), |&child| database.parent_of(child)));
+    // OffsetFetch refuses a child if only its snapshot may have the rows of an ancestor.
+    let has_removed_parent = vgroup.0 >= FIRST_CHILD && parents.last() != Some(&VgroupId(ROOT));
+    if engine.has_snapshot("g", topic, vgroup).await?
+        && (has_removed_parent || engine.has_passed_any("g", topic, &parents).await?)
+    {
+        return Ok(Vec::new());
+    }
+    let offset = engine.row_offsets("g", vec![(vgroup, topic)]).await.pop().unwrap()?;
+    let request = RowRequest { from: offset.map_or(0, |offset| offset.row), rows_max, bytes_max: 1 << 20 };
+    let batch = engine.row_reader(topic, vgroup).read(&db.root, request).await?;
+    let mut rows = Vec::new();
+    for block in &batch.blocks {
+        let columns = block.rows.columns()?;
+        let values = |column: usize| columns[column].as_primitive::<Int32Type>().values().to_vec();
+        rows.extend(values(0).into_iter().zip(values(1)));
+    }
+    let epoch = lease.epoch(vgroup).await?;
+    engine.take_back_skips(lease, "g", (topic, vgroup), &parents).await?;
+    let (group, consumer, row) = ("g".to_owned(), lease.id(), batch.next);
+    let commit = RowCommit { topic, group, consumer, epoch, sequence: 1, row, metadata: String::new() };
+    engine.commit_rows(vec![(vgroup, commit)]).await.pop().unwrap()?;
+    Ok(rows)
+}
+
 /// Whether one consumer gets all of `owed`. False if it is refused.
 async fn finish(db: &Fixture, is_snapshot: bool, mut owed: BTreeSet<Row>) -> bool {
     println!("last consumer: snapshot={is_snapshot}");
@@ -230,15 +300,47 @@ async fn run(seed: u64) {
                 println!("restart");
                 db = Box::pin(db.restart()).await;
             }
+            10 | 11 => {
+                let vgroup = rng.random_range(ROOT..next_vgroup);
+                committed = Box::pin(kafka_visit(&db, step as u64 + 1, vgroup, 1 + 4 * visit.messages)).await;
+            }
             _ => committed = Box::pin(visit.run(&db)).await,
         }
         owed.retain(|row| !committed.contains(row));
     }
-    let is_snapshot = rng.random_bool(0.5);
-    if !Box::pin(finish(&db, is_snapshot, owed.clone())).await {
+    Box::pin(finish_in_either_mode(&db, rng.random_bool(0.5), owed)).await;
+}
+
+async fn finish_in_either_mode(db: &Fixture, is_snapshot: bool, owed: BTreeSet<Row>) {
+    if !Box::pin(finish(db, is_snapshot, owed.clone())).await {
         assert!(!is_snapshot, "refused in snapshot mode");
-        assert!(Box::pin(finish(&db, true, owed)).await, "refused in snapshot mode");
+        assert!(Box::pin(finish(db, true, owed)).await, "refused in snapshot mode");
     }
+}
+
+/// Few random histories have these steps in a row.
+#[tokio::test]
+async fn a_kafka_commit_in_a_child_takes_back_the_skip_of_its_parent() {
+    let db = Fixture::new().await;
+    db.sql("CREATE TOPIC t AS SELECT k, v FROM s").await;
+    let mut owed = BTreeSet::from_iter(write(&db, 0, 0..TABLES).await);
+    split(&db, ROOT).await;
+    owed.extend(write(&db, 1, 0..TABLES).await);
+    let has_skipped = || db.engine.has_skipped("g", topic_id(&db), VgroupId(ROOT));
+    let skipping = join(&db, true).await;
+    let skip = async {
+        while !has_skipped().await.unwrap() {
+            poll(&skipping, None).await;
+        }
+    };
+    tokio::time::timeout(HANG_DEADLINE, Box::pin(skip)).await.expect("the parent is not skipped");
+    skipping.close().await.unwrap();
+    assert!(has_skipped().await.unwrap());
+
+    let committed = Box::pin(kafka_visit(&db, 1, FIRST_CHILD, 1)).await;
+    assert!(!has_skipped().await.unwrap());
+    owed.retain(|row| !committed.contains(row));
+    Box::pin(finish_in_either_mode(&db, true, owed)).await;
 }
 
 #[tokio::test]

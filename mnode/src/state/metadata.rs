@@ -27,6 +27,7 @@ pub struct Metadata {
     version: Version,
     cluster_id: Option<u64>,
     origin_ns: i64,
+    restored_ns: Option<i64>,
     level: ClusterLevel,
     is_altering: bool,
     dnodes: BTreeMap<DnodeId, Dnode>,
@@ -56,6 +57,7 @@ impl Metadata {
             version: state.metadata_version,
             cluster_id: state.cluster.id,
             origin_ns: state.origin_ns(),
+            restored_ns: state.restored_ns(),
             level: state.level(),
             is_altering: state.is_altering(),
             dnodes: state.cluster.dnodes.clone(),
@@ -86,6 +88,12 @@ impl Metadata {
     #[must_use]
     pub const fn origin_ns(&self) -> i64 {
         self.origin_ns
+    }
+
+    /// When this server or cluster was last restored or recovered.
+    #[must_use]
+    pub const fn restored_ns(&self) -> Option<i64> {
+        self.restored_ns
     }
 
     /// Identifies the objects of this server or cluster in a cold store. It survives restarts, failovers and copies of

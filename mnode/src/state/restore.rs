@@ -40,7 +40,12 @@ impl MnodeState {
     #[must_use]
     pub fn origin_ns(&self) -> i64 {
         let created_ns = || self.users.get(ROOT).map_or(0, |root| root.create_time_ns);
-        self.settings.get(RESTORED_NS).copied().unwrap_or_else(created_ns)
+        self.restored_ns().unwrap_or_else(created_ns)
+    }
+
+    /// When it was last restored or recovered.
+    pub(super) fn restored_ns(&self) -> Option<i64> {
+        self.settings.get(RESTORED_NS).copied()
     }
 
     /// The version at which the log of a server that is restored from this state begins.

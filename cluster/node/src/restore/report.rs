@@ -54,15 +54,23 @@ impl RestoreReport {
         for stream in metadata.streams() {
             notes.push(format!("stream {} recomputes its results from the restored rows", stream.name));
         }
-        if has_groups {
+        // The original may have groups that began after the backup.
+        if has_groups || metadata.catalog().topics().next().is_some() {
             notes.push(
                 "consumer groups resume at the restored offsets; consumers that start later are not told that later writes are gone; \
                  `tidemark replicate` stops, and its target keeps those writes: rebuild the target, or pass --accept-loss"
                     .to_owned(),
             );
+        }
+        if has_groups || metadata.kafka().addresses().next().is_some() {
             notes.push(
-                "programs that store their own Kafka offsets must discard those of any partition that was created after the \
-                 restored time: if it is created again, it starts at offset 0"
+                "Kafka consumers with auto.offset.reset=latest skip new rows until they have joined again, wherever the restored \
+                 data has no commit of their group: start them before the writers"
+                    .to_owned(),
+            );
+            notes.push(
+                "Kafka consumers that use assign or store their own offsets must discard those of any partition that was created \
+                 after the restored time: if it is created again, it starts at offset 0"
                     .to_owned(),
             );
         }

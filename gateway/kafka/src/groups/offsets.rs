@@ -8,8 +8,8 @@ use std::time::Duration;
 use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset, RowRequest, RowSearch};
 use futures::future::join_all;
 use mnode::{GroupKey, KafkaPartition, KafkaPartitionState};
-use model::{Code, Error, TopicId, VgroupId};
-use tokio::time::{Instant, sleep, timeout};
+use model::{Code, Error, VgroupId};
+use tokio::time::{Instant, sleep};
 
 use super::active::ActiveGroup;
 use super::admin::stored_groups;
@@ -17,6 +17,7 @@ use super::membership::MemberRequest;
 use super::registry::{Groups, in_time, topic_error};
 use crate::codec::{Decoded, Reader, Writer};
 use crate::errors::ErrorCode;
+use crate::log_limit::LogLimit;
 use crate::request::{Client, Request};
 use crate::topics::{self, Topic};
 
@@ -27,8 +28,8 @@ const CLEARED: &str = "\0cleared";
 const HIDDEN_READS_MAX: usize = 8;
 /// How often a commit looks whether its vgroup is online again.
 const OFFLINE_PAUSE: Duration = Duration::from_millis(100);
-/// How long each silent ancestor delays a commit in a child that has an offset.
-const PARENT_WAIT: Duration = Duration::from_millis(500);
+/// How long after a restore a group without an offset causes a warning.
+const RESTORE_WARNING_MS: i64 = 86_400_000;
 
 pub(super) struct OffsetCommit<'a> {
     member: MemberRequest<'a>,
@@ -199,12 +200,8 @@ impl<'a> Part<'a> {
             }
             sleep(OFFLINE_PAUSE).await;
         };
-        for parent in served_ancestors(&self.topic, vgroup) {
-            if must_take_back(engine, name, self.topic.info.id, parent, vgroup).await? {
-                let epoch = lease.epoch(parent).await?;
-                engine.take_back_skip(name, (self.topic.info.id, parent), lease.id(), epoch).await?;
-            }
-        }
+        let parents = served_ancestors(&self.topic, vgroup);
+        engine.take_back_skips(&lease, name, (self.topic.info.id, vgroup), &parents).await?;
         let commit = RowCommit {
             topic: self.topic.info.id,
             group: name.to_owned(),
@@ -220,23 +217,6 @@ impl<'a> Part<'a> {
         }
         outcome
     }
-}
-
-/// Whether the group has a snapshot's skip in `parent`, which a commit in `child` would make final.
-///
-/// A parent that does not serve stops commits only until the group has an offset in each of its descendants.
-async fn must_take_back(
-    engine: &Engine,
-    group: &str,
-    topic: TopicId,
-    parent: VgroupId,
-    child: VgroupId,
-) -> model::Result<bool> {
-    if let Ok(Ok(has_skipped)) = timeout(PARENT_WAIT, engine.has_skipped(group, topic, parent)).await {
-        return Ok(has_skipped);
-    }
-    Ok(!engine.may_commit_without(group, (topic, parent), child).await?
-        && engine.has_skipped(group, topic, parent).await?)
 }
 
 /// The partitions of `topic` that `parts` leave out, if it is time to check whether the group has a position in them.
@@ -378,6 +358,11 @@ impl<'a> OffsetFetch<'a> {
             }
             topics.retain(|(_, positions)| !positions.is_empty());
         }
+        for (name, positions) in &topics {
+            if positions.iter().any(|(_, position)| matches!(position, Ok(None))) {
+                warn_if_restored(&groups.engine, self.group, name);
+            }
+        }
         // librdkafka repeats the request only if the error is also that of the whole response.
         let mut all = topics.iter().flat_map(|(_, positions)| positions);
         if all.any(|(_, position)| matches!(position, Err(ErrorCode::CoordinatorLoadInProgress))) {
@@ -428,6 +413,22 @@ impl<'a> OffsetFetch<'a> {
             Some((name, partitions.into_iter().map(|(index, _)| index).collect()))
         };
         Ok(names.into_iter().filter_map(with_partitions).collect())
+    }
+}
+
+/// A running consumer forgets its position when it joins a restored server, and applies its reset policy where the backup has
+/// no commit. The server knows neither that policy nor whether the consumer is new, so it cannot choose an offset.
+fn warn_if_restored(engine: &Engine, group: &str, topic: &str) {
+    static LIMIT: LogLimit = LogLimit::new();
+    let Some(restored_ns) = engine.metadata().restored_ns() else { return };
+    let age_ms = engine.now_ms().saturating_sub(restored_ns / 1_000_000);
+    if age_ms < RESTORE_WARNING_MS && LIMIT.allows(Instant::now()) {
+        tracing::warn!(
+            ?group,
+            ?topic,
+            "a Kafka group has no offset on this restored server: if it ran before the restore with \
+             auto.offset.reset=latest, it skips the rows written since; reset its offsets to the time of the restore"
+        );
     }
 }
 
