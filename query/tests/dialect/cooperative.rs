@@ -162,7 +162,7 @@ fn filled_windows_may_exceed_the_memory_budget() {
 
 #[test]
 fn text_that_functions_multiply_ends_in_an_error() {
-    let sql = "SELECT REPEAT(CONCAT(v, v), 30000) FROM s";
+    let sql = "SELECT REPEAT(REPEAT(v, 200), 300) FROM s";
     let mut running = start(sql, 1, 8_192);
     let next = futures::executor::block_on(running.stream.next());
     let error = next.unwrap().unwrap_err();

@@ -270,10 +270,7 @@ fn cell(array: &dyn Array, row: usize) -> Json {
             let digits = hex::encode_upper(array.as_binary::<i32>().value(row));
             Json::from(format!("\\x{digits}"))
         }
-        Arrow::Timestamp(..) => {
-            let ticks = arrow::compute::cast(&array.slice(row, 1), &Arrow::Int64).expect("ticks");
-            Json::from(ticks.as_primitive::<Int64Type>().value(0))
-        }
+        Arrow::Timestamp(..) => Json::from(array.to_data().buffer::<i64>(0)[row]),
         other => panic!("result column of type {other}"),
     }
 }

@@ -428,10 +428,9 @@ fn value(ty: DataType, token: &Token, context: &LiteralContext) -> Result<Value>
     if let Some(value) = non_finite(ty, &token.text).filter(|_| !token.quoted) {
         return Ok(value);
     }
-    let raw = match shift(&token.text) {
-        Some((base, shift)) if !token.quoted && !base.is_empty() => {
-            Raw::Shifted { base, quoted: false, shift }
-        }
+    let shifted = if token.quoted { None } else { shift(&token.text) };
+    let raw = match shifted {
+        Some((base, shift)) if !base.is_empty() => Raw::Shifted { base, quoted: false, shift },
         _ if !token.behind.is_empty() => {
             let (_, shift) = shift(&token.behind).expect("a duration");
             Raw::Shifted { base: &token.text, quoted: true, shift }

@@ -1,9 +1,11 @@
 //! A vnode in memory: tables of values, scanned the slow and plain way.
 
 use std::collections::BTreeMap;
+use std::mem::discriminant;
 use std::sync::{Arc, Mutex};
 
 use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::compute::{CastOptions, cast_with_options};
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::DataType as Arrow;
 use datafusion::common::ScalarValue;
@@ -171,24 +173,39 @@ pub(crate) fn array(values: &[Value], to: &Arrow) -> ArrayRef {
     if values.is_empty() {
         return arrow::array::new_empty_array(to);
     }
-    // Arrow cannot cast to this type.
-    if matches!(to, Arrow::Dictionary(_, plain) if **plain == Arrow::Boolean) {
-        let plain = array(values, &Arrow::Boolean);
+    // Each row has its own entry. A cast would merge equal ones, and cannot make a dictionary of booleans.
+    if let Arrow::Dictionary(key, plain) = to
+        && **key == Arrow::Int32
+    {
+        let plain = array(values, plain);
         let keys = arrow::array::Int32Array::new((0..).take(values.len()).collect(), plain.nulls().cloned());
         return Arc::new(arrow::array::DictionaryArray::new(keys, plain));
     }
-    let scalars = values.iter().map(|value| {
-        let plain = match value {
-            Value::Null => ScalarValue::Null,
-            Value::Bool(v) => ScalarValue::Boolean(Some(*v)),
-            Value::Int(v) | Value::Timestamp(v) => ScalarValue::Int64(Some(*v)),
-            Value::UInt(v) => ScalarValue::UInt64(Some(*v)),
-            Value::Float(v) => ScalarValue::Float32(Some(*v)),
-            Value::Double(v) => ScalarValue::Float64(Some(*v)),
-            Value::Text(v) => ScalarValue::Utf8(Some(v.clone())),
-            Value::Bytes(v) => ScalarValue::Binary(Some(v.clone())),
-        };
-        plain.cast_to(to).unwrap()
-    });
-    ScalarValue::iter_to_array(scalars).unwrap()
+    let Some(first) = values.iter().find(|value| !matches!(value, Value::Null)) else {
+        return arrow::array::new_null_array(to, values.len());
+    };
+    if values.iter().any(|value| !matches!(value, Value::Null) && discriminant(value) != discriminant(first))
+    {
+        return ScalarValue::iter_to_array(values.iter().map(|value| scalar(value).cast_to(to).unwrap()))
+            .unwrap();
+    }
+    // One cast of the column is much faster than one of each value.
+    let null = ScalarValue::try_from(&scalar(first).data_type()).unwrap();
+    let scalars =
+        values.iter().map(|value| if matches!(value, Value::Null) { null.clone() } else { scalar(value) });
+    let plain = ScalarValue::iter_to_array(scalars).unwrap();
+    cast_with_options(&plain, to, &CastOptions { safe: false, ..CastOptions::default() }).unwrap()
+}
+
+fn scalar(value: &Value) -> ScalarValue {
+    match value {
+        Value::Null => ScalarValue::Null,
+        Value::Bool(v) => ScalarValue::Boolean(Some(*v)),
+        Value::Int(v) | Value::Timestamp(v) => ScalarValue::Int64(Some(*v)),
+        Value::UInt(v) => ScalarValue::UInt64(Some(*v)),
+        Value::Float(v) => ScalarValue::Float32(Some(*v)),
+        Value::Double(v) => ScalarValue::Float64(Some(*v)),
+        Value::Text(v) => ScalarValue::Utf8(Some(v.clone())),
+        Value::Bytes(v) => ScalarValue::Binary(Some(v.clone())),
+    }
 }
