@@ -1,4 +1,5 @@
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -69,6 +70,9 @@ impl Write {
     }
 }
 
+/// The inode of each path. Comparing bytes is much faster than comparing components, so a file has only one spelling.
+type Names = BTreeMap<OsString, u64>;
+
 #[derive(Debug, Clone)]
 pub(super) enum DirChange {
     Link(PathBuf, u64),
@@ -77,19 +81,19 @@ pub(super) enum DirChange {
 }
 
 impl DirChange {
-    pub(super) fn apply(&self, names: &mut BTreeMap<PathBuf, u64>) {
+    pub(super) fn apply(&self, names: &mut Names) {
         match self {
             Self::Link(path, inode) => {
-                names.insert(path.clone(), *inode);
+                names.insert(path.as_os_str().to_owned(), *inode);
             }
             Self::Unlink(path) => {
-                names.remove(path);
+                names.remove(path.as_os_str());
             }
             Self::Rename { from, to, inode } => {
-                if names.get(from) == Some(inode) {
-                    names.remove(from);
+                if names.get(from.as_os_str()) == Some(inode) {
+                    names.remove(from.as_os_str());
                 }
-                names.insert(to.clone(), *inode);
+                names.insert(to.as_os_str().to_owned(), *inode);
             }
         }
     }
@@ -104,8 +108,8 @@ impl DirChange {
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) inodes: BTreeMap<u64, Inode>,
-    pub(super) names: BTreeMap<PathBuf, u64>,
-    pub(super) durable_names: BTreeMap<PathBuf, u64>,
+    pub(super) names: Names,
+    pub(super) durable_names: Names,
     pub(super) dir_changes: Vec<DirChange>,
     pub(super) faults: Vec<(Op, u64, SimFault)>,
     pub(super) counts: Counts,
@@ -134,7 +138,7 @@ impl State {
     }
 
     pub(super) fn lookup(&self, path: &Path) -> io::Result<u64> {
-        self.names.get(path).copied().ok_or(io::ErrorKind::NotFound.into())
+        self.names.get(path.as_os_str()).copied().ok_or(io::ErrorKind::NotFound.into())
     }
 
     pub(super) fn inode(&mut self, inode: u64) -> io::Result<&mut Inode> {
@@ -167,7 +171,7 @@ impl State {
     pub(super) fn list(&self, dir: &Path) -> Vec<DirEntry> {
         let mut entries = BTreeMap::new();
         for (path, inode) in &self.names {
-            let Ok(rest) = path.strip_prefix(dir) else { continue };
+            let Ok(rest) = Path::new(path).strip_prefix(dir) else { continue };
             let mut parts = rest.components().map(|part| part.as_os_str().to_string_lossy().into_owned());
             let Some(name) = parts.next() else { continue };
             let is_dir = parts.next().is_some();
@@ -178,7 +182,8 @@ impl State {
     }
 
     pub(super) fn remove_dir_all(&mut self, dir: &Path) {
-        let inside: Vec<_> = self.names.keys().filter(|path| path.starts_with(dir)).cloned().collect();
+        let inside: Vec<_> =
+            self.names.keys().map(PathBuf::from).filter(|path| path.starts_with(dir)).collect();
         inside.into_iter().for_each(|path| self.change(DirChange::Unlink(path)));
     }
 
@@ -226,18 +231,20 @@ impl State {
 
     pub(super) fn files(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let content = |id| self.inodes.get(id).map_or_else(Vec::new, |inode| inode.data.clone());
-        self.names.iter().map(|(path, id)| (path.clone(), content(id))).collect()
+        self.names.iter().map(|(path, id)| (PathBuf::from(path), content(id))).collect()
     }
 
     pub(super) fn put(&mut self, path: &Path, content: &[u8]) {
         let id = self.create(path);
-        self.durable_names.insert(path.to_path_buf(), id);
+        self.durable_names.insert(path.as_os_str().to_owned(), id);
         self.inodes
             .insert(id, Inode { data: content.to_vec(), durable: content.to_vec(), pending: Vec::new() });
     }
 
     pub(super) fn damage(&mut self, path: &Path, change: impl FnOnce(&mut Vec<u8>)) -> bool {
-        let Some(inode) = self.names.get(path).and_then(|id| self.inodes.get_mut(id)) else { return false };
+        let Some(inode) = self.names.get(path.as_os_str()).and_then(|id| self.inodes.get_mut(id)) else {
+            return false;
+        };
         change(&mut inode.data);
         inode.durable = inode.data.clone();
         inode.pending.clear();

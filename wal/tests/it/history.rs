@@ -188,16 +188,16 @@ impl History {
         let new: Vec<_> = batch.iter().map(Rec::to_new).collect();
         let next = self.main.next();
         let result = self.wal.append(Version(next), &new, self.now_ns);
-        let mut longer = self.main.clone();
-        longer.recs.extend(batch);
         match result {
             Ok(done) => {
-                ensure((done.first.0, done.next.0) == (next, longer.next()), || format!("{done:?}"))?;
-                self.main = longer;
+                self.main.recs.extend(batch);
+                ensure((done.first.0, done.next.0) == (next, self.main.next()), || format!("{done:?}"))?;
                 self.settle();
                 Ok(())
             }
             Err(e) => {
+                let mut longer = self.main.clone();
+                longer.recs.extend(batch);
                 self.others.push(longer);
                 self.may_fail(&e)
             }
