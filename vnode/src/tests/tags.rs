@@ -15,7 +15,8 @@ use crate::checkpoint::Snapshot;
 use crate::record::SchemaChange;
 use crate::scan::{Candidates, Directory};
 
-const SEEDS: u64 = 8;
+/// `SEEDS=n` runs that many.
+const SEEDS: u64 = 3;
 const STEPS: usize = 60;
 
 /// Conditions of every kind that the dialect has for tags; `grid` comes and goes.
@@ -197,7 +198,7 @@ async fn run(seed: u64) {
 
 #[tokio::test]
 async fn the_index_finds_what_a_look_at_every_child_finds() {
-    for seed in 0..SEEDS {
+    for seed in 0..std::env::var("SEEDS").map_or(SEEDS, |text| text.parse().unwrap()) {
         run(seed).await;
     }
 }

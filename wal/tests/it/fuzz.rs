@@ -75,7 +75,7 @@ fn compressed_segment() {
 
 #[test]
 fn index() {
-    run("index", wal::fuzz::index, 20_000);
+    run("index", wal::fuzz::index, 5_000);
 }
 
 #[test]

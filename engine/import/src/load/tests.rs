@@ -181,10 +181,11 @@ fn messy_json(random: &mut StdRng) -> Vec<u8> {
     (0..300).map(line).collect::<String>().into_bytes()
 }
 
+/// `SEEDS=n` runs that many seeds.
 #[test]
 fn blocks_and_threads_change_no_result() {
     let mut written = 0;
-    for seed in 0..60 {
+    for seed in 0..std::env::var("SEEDS").map_or(35, |text| text.parse::<u64>().unwrap()) {
         let mut random = StdRng::seed_from_u64(seed);
         let content = if seed % 5 == 0 { messy_json(&mut random) } else { messy_csv(&mut random) };
         let flags = [

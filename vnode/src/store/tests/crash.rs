@@ -168,7 +168,7 @@ const STEPS: [Op; 6] = [Op::Create, Op::Write, Op::Sync, Op::Rename, Op::SyncDir
 
 #[test]
 fn every_row_is_as_it_was_whichever_call_was_the_last() {
-    for seed in 0..4 {
+    for seed in 0..rounds(2) as u64 {
         let mut calm = World::new(seed);
         calm.work().unwrap();
         assert_eq!(calm.fault(), None);

@@ -42,6 +42,11 @@ pub(super) const OWNER: TableUid = TableUid(7);
 /// Ticks of a time bucket.
 pub(super) const DURATION: i64 = 1_000;
 
+/// The rounds of a seeded test. `STORE_ROUNDS_FACTOR=n` runs `n` times as many.
+fn rounds(usual: usize) -> usize {
+    usual * std::env::var("STORE_ROUNDS_FACTOR").map_or(1, |text| text.parse::<usize>().unwrap())
+}
+
 /// A value as tests write and expect it.
 #[derive(Clone, Debug, PartialOrd)]
 pub(super) enum Cell {

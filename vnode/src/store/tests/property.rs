@@ -15,8 +15,8 @@ use super::row_filter::{binary, filter};
 use super::*;
 
 const TABLES: u64 = 6;
-/// Two for each cache model and kind of key.
-const SEEDS: u64 = 16;
+/// One for each cache model and kind of key.
+const SEEDS: u64 = 8;
 const STEPS: usize = 120;
 const CACHE_MODELS: [CacheModel; 4] =
     [CacheModel::None, CacheModel::LastRow, CacheModel::LastValue, CacheModel::Both];

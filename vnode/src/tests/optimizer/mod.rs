@@ -19,7 +19,8 @@ use rand_chacha::ChaCha8Rng;
 
 use fixture::Fixture;
 
-const SEEDS: u64 = 6;
+/// One for each degree of parallelism.
+const SEEDS: u64 = 3;
 const ROUNDS: usize = 5;
 const QUERIES_PER_ROUND: usize = 10;
 

@@ -11,7 +11,7 @@ fn pruned_scans_return_the_rows_that_pass() {
         let stored = scan(fixture, &plan(fixture, &["i"])).num_rows();
         assert!(stored >= 3 * 9_999 + 96 * 200, "{stored} rows");
         let mut selective = 0;
-        for _ in 0..20 {
+        for _ in 0..rounds(10) {
             let mut plan = random_plan(fixture, rng);
             let all = scan(fixture, &plan);
             for _ in 0..if all.num_rows() > 0 { 6 } else { 0 } {

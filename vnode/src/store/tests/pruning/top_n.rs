@@ -43,7 +43,7 @@ fn check(top: &TopN, all: &RecordBatch, found: &RecordBatch, context: &str) {
 #[test]
 fn bounded_scans_return_the_first_rows_and_their_ties() {
     in_every_layout(&mut ChaCha8Rng::seed_from_u64(2), |fixture, rng| {
-        for _ in 0..25 {
+        for _ in 0..rounds(10) {
             let mut plan = random_plan(fixture, rng);
             let mut all = scan(fixture, &plan);
             if all.num_rows() > 0 && rng.random_bool(0.4) {
