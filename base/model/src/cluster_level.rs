@@ -125,7 +125,8 @@ pub enum Feature {
     /// A super table or table has its own KEEP.
     TableKeep,
 
-    /// The mnode records whose tags SQL has changed, so that points look for their table by its tags.
+    /// The mnode records whose tags SQL has changed, so that points look for their table by its tags. Points also set
+    /// the tags that their table lacks.
     RetaggedSeries,
 
     /// A text column becomes a number.

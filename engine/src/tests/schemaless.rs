@@ -11,12 +11,16 @@ impl Fixture {
     }
 
     pub(super) async fn partial_lines(&self, text: String) -> SchemalessOutcome {
+        self.named_lines(text, None).await
+    }
+
+    async fn named_lines(&self, text: String, table_name_key: Option<&str>) -> SchemalessOutcome {
         let write = SchemalessWrite {
             database: "d".into(),
             protocol: Protocol::Influx(LinePrecision::Given(TimeUnit::Millisecond)),
             body: text.into(),
             ttl_days: None,
-            table_name_key: None,
+            table_name_key: table_name_key.map(str::to_owned),
             partial: true,
         };
         self.engine.write_schemaless(&self.root, write).await.unwrap()
@@ -163,12 +167,33 @@ async fn set_tag_of_no_table_changes_nothing_and_lets_points_find_a_child_by_its
 
 #[tokio::test]
 async fn a_point_does_not_undo_set_tag_null() {
-    let db = Fixture::new().await;
-    db.lines("m,h=a,k=1 v=1i 1").await.unwrap();
-    let table = db.sql("SELECT tbname FROM m").await.remove(0);
-    db.sql(&format!("ALTER TABLE {table} SET TAG k = NULL")).await;
-    db.lines("m,k=1,h=a v=2i 1").await.unwrap();
-    assert_eq!(db.sql("SELECT v FROM m WHERE k IS NULL").await, ["2"]);
+    for (key, first, earlier_change) in [
+        (None, "m,h=a,j=0,k=1", None),
+        (None, "m,h=a,j=0,k=1", Some("DROP TAG j")),
+        (None, "m,h=a,j=0,k=1", Some("DROP TAG k")),
+        (Some("h"), "m,h=a,j=0,k=1", None),
+        (Some("h"), "m,h=a,j=0,k=1", Some("DROP TAG k")),
+        (Some("h"), "m,h=a,j=0", None),
+        (Some("h"), "m,h=z,k=2 v=0i 1\nm,h=a,j=0", None),
+    ] {
+        let (db, case) = (Fixture::new().await, format!("{key:?} {first} {earlier_change:?}"));
+        db.named_lines(format!("{first} v=1i 1"), key).await;
+        if let Some(change) = earlier_change {
+            db.sql(&format!("ALTER STABLE m {change}")).await;
+        }
+        db.named_lines("m,h=a,j=0,k=1 v=2i 1".into(), key).await;
+        assert_eq!(db.sql("SELECT v FROM m WHERE k = '1' AND j = '0'").await, ["2"], "{case}");
+
+        let table = db.sql("SELECT tbname FROM m WHERE v = 2").await.remove(0);
+        db.sql(&format!("ALTER TABLE {table} SET TAG k = NULL")).await;
+        // Another order of the tags is not in the cache of series.
+        db.named_lines("m,k=1,j=0,h=a v=3i 1".into(), key).await;
+        assert_eq!(db.sql("SELECT v FROM m WHERE k IS NULL").await, ["3"], "{case}");
+        if key.is_some() {
+            db.named_lines("m,h=a,j=0,k=1,later=x v=4i 1".into(), key).await;
+            assert_eq!(db.sql("SELECT v FROM m WHERE k IS NULL AND later = 'x'").await, ["4"], "{case}");
+        }
+    }
 }
 
 #[tokio::test]

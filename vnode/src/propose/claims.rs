@@ -69,7 +69,7 @@ impl Claims {
                 tables.iter().try_for_each(|table| self.admit(context, holder, &table.name))
             }
             TableDdl::Alter { name, .. } => self.admit(context, None, name),
-            TableDdl::SetTags { children, .. } => {
+            TableDdl::SetTags { children, .. } | TableDdl::FillTags(children) => {
                 children.iter().try_for_each(|child| self.admit(context, None, &child.name))
             }
             TableDdl::Claim { name, holder, mode } => self.set(context, name, *holder, *mode),

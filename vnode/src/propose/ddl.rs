@@ -46,6 +46,10 @@ pub(crate) fn tables(
             children.iter().try_for_each(|child| not_moved(&child.name))?;
             meta(set_tags::of_many(state, children, using)?.as_slice())
         }
+        TableDdl::FillTags(children) => {
+            children.iter().try_for_each(|child| not_moved(&child.name))?;
+            meta(set_tags::filling(state, children)?.as_slice())
+        }
     }
 }
 

@@ -196,7 +196,7 @@ pub enum TableDdl {
     },
     /// Makes or releases a claim on a table name, which need not exist. Writes no record. Once the claim has ended, the
     /// holder's requests fail with [`Code::StreamFenced`](model::Code::StreamFenced) and change nothing. This and the
-    /// following variants need [`model::Feature::TableClaims`].
+    /// next two variants need [`model::Feature::TableClaims`].
     Claim {
         /// The table.
         name: String,
@@ -209,6 +209,9 @@ pub enum TableDdl {
     CreateClaimed(Vec<CreateTable>, u64),
     /// [`Self::Drop`] by the holder of claims on these names.
     DropClaimed(Vec<DropTable>, u64),
+    /// Sets those of the tags that are NULL, unless SET TAG may have made them so. Children and tags that no longer exist are
+    /// skipped. Needs [`model::Feature::RetaggedSeries`].
+    FillTags(Vec<ChildTags>),
 }
 
 /// What a claim does with other clients' changes of its table.
@@ -256,7 +259,11 @@ impl TableDdl {
                     TableChange::AddColumn { .. } | TableChange::ModifyColumn { .. } | TableChange::Extend(_)
                 )
             }
-            Self::Drop(_) | Self::DropClaimed(..) | Self::SetTags { .. } | Self::Claim { .. } => false,
+            Self::Drop(_)
+            | Self::DropClaimed(..)
+            | Self::SetTags { .. }
+            | Self::FillTags(_)
+            | Self::Claim { .. } => false,
         }
     }
 }

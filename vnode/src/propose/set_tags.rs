@@ -40,6 +40,29 @@ pub(super) fn of_many(
     Ok((!children.is_empty()).then_some(MetaRecord::SetTagsOfMany { children, using }))
 }
 
+/// The record for the tags that have never had a value. `None` if there are none.
+pub(super) fn filling(state: &VnodeState, mut requests: Vec<ChildTags>) -> Result<Option<MetaRecord>> {
+    for ChildTags { name, uid, values } in &mut requests {
+        let entry = state.tables.named(name).filter(|entry| entry.info.uid == *uid);
+        values.retain(|(tag, _)| entry.as_deref().is_some_and(|entry| was_never_set(state, entry, tag)));
+    }
+    requests.retain(|child| !child.values.is_empty());
+    of_many(state, requests, None)
+}
+
+/// Whether the child's tag `name` is NULL for another reason than SET TAG. That statement stores all tags that exist at the
+/// time, so afterwards this is certain only of newer ones.
+fn was_never_set(state: &VnodeState, entry: &TableEntry, name: &str) -> bool {
+    let TableKind::Child { stable, tags: values } = &entry.info.kind else { return false };
+    let Some((_, tag)) = state.stables.get(*stable).and_then(|found| found.schema.tag(name)) else {
+        return false;
+    };
+    let Some(stored) = state.tags_at(*stable, entry.tags_schema) else { return false };
+    let is_as_created = entry.since == entry.info.created_at;
+    let position = stored.iter().position(|known| known.id == tag.id);
+    position.is_none_or(|at| is_as_created && values.get(at).is_some_and(Value::is_null))
+}
+
 fn updated(state: &VnodeState, entry: &TableEntry, values: Vec<(String, Value)>) -> Result<UpdatedChild> {
     let TableKind::Child { stable, tags: current, .. } = &entry.info.kind else {
         return Err(Error::of(Code::InvalidAlter));

@@ -36,6 +36,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("TableDdl::Claim", Some(Feature::TableClaims)),
     ("TableDdl::CreateClaimed", Some(Feature::TableClaims)),
     ("TableDdl::DropClaimed", Some(Feature::TableClaims)),
+    ("TableDdl::FillTags", Some(Feature::RetaggedSeries)),
     ("Call::ReadPayload", Some(Feature::SharedPayloads)),
     ("Call::KeepUnneeded", Some(Feature::SharedPayloads)),
     ("HostRequest::Verify", Some(Feature::BucketRepair)),

@@ -119,8 +119,8 @@ pub struct MissingTags {
     pub uid: TableUid,
     /// By stored name.
     pub values: BTreeMap<String, Value>,
-    /// For the rejected log, if the table does not take them.
-    pub notes: Vec<PointError>,
+    /// For the rejected log, each with the position of its tag.
+    notes: Vec<(usize, PointError)>,
 }
 
 impl MissingTags {
@@ -130,7 +130,7 @@ impl MissingTags {
 
     /// What `table` lacks of the `tags` of the series at `offset`.
     ///
-    /// Two kinds of tags stay NULL, and only go to `unset`:
+    /// The table's vnode keeps what SET TAG has made NULL. Two kinds of tags are not even offered to it, and only go to `unset`:
     /// - A tag that named the table, and was not dropped since. SQL has set it to NULL, or has renamed it.
     /// - A value that the table has in a tag that the series lacks. It was renamed, and with both names, the table would no
     ///   longer have the tags of the points that use the new one.
@@ -163,11 +163,19 @@ impl MissingTags {
                 } else {
                     let missing = missing.get_or_insert_with(|| Self::none(table));
                     missing.values.insert(tag.name.clone(), value.clone());
-                    missing.notes.push(note);
+                    missing.notes.push((*position, note));
                 }
             }
         }
         missing
+    }
+
+    /// The notes of the tags that are still NULL in `table`, which was looked up after the attempt to set them.
+    #[must_use]
+    pub fn still_unset(&self, table: &TableInfo) -> Vec<PointError> {
+        let TableKind::Child { tags, .. } = &table.kind else { return Vec::new() };
+        let unset = self.notes.iter().filter(|(position, _)| tags.get(*position).is_none_or(Value::is_null));
+        unset.map(|(_, note)| note.clone()).collect()
     }
 
     /// Adds those of a later series of the same table. The first value of a tag stays.

@@ -8,7 +8,7 @@ use datafusion::error::Result as DfResult;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, Literal, in_list};
 use ingest::points::{Chunk, MissingTags, PointError, TagSearch};
-use model::{ColumnDef, DatabaseId, DatabaseInfo, Precision, Result, Retry, Value};
+use model::{ColumnDef, DatabaseId, DatabaseInfo, Error, Feature, Precision, Result, Retry, Value};
 use query::source::{TableFilter, TableListRequest, TagCondition};
 use vnode::{ChildTags, TableDdl, value_array};
 
@@ -55,25 +55,36 @@ impl Engine {
         Ok(())
     }
 
-    /// Returns the notes of the tags that were refused for good, such as for their length.
+    /// Returns the notes of the tags that stay NULL, as after SET TAG to NULL or because of their length.
     pub(super) async fn set_missing_tags(
         &self,
         session: &Session,
         database: DatabaseId,
         missing: &[MissingTags],
     ) -> Result<Vec<PointError>> {
+        let may_fill = self.cache.metadata().level().has(Feature::RetaggedSeries);
         let mut notes = Vec::new();
         for round in missing.chunks(PAGE_TABLES) {
-            let mut children = Vec::with_capacity(round.len());
+            let (mut children, mut names) =
+                (Vec::with_capacity(round.len()), Vec::with_capacity(round.len()));
             for MissingTags { table, uid, values, .. } in round {
                 let values = values.clone().into_iter().collect();
                 children.push((database, ChildTags { name: table.clone(), uid: *uid, values }));
+                names.push((database, table.as_str()));
             }
-            let to_ddl = |children| TableDdl::SetTags { children, using: None };
-            match self.define_parts(session, children, |child| &child.name, to_ddl, Retry::SetTags).await {
-                Ok(()) => {}
-                Err(error) if error.may_retry() => return Err(error),
-                Err(_) => notes.extend(round.iter().flat_map(|table| &table.notes).cloned()),
+            if may_fill {
+                let filled = self
+                    .define_parts(session, children, |child| &child.name, TableDdl::FillTags, Retry::SetTags)
+                    .await;
+                if let Some(error) = filled.err().filter(Error::may_retry) {
+                    return Err(error);
+                }
+            }
+            let tables = self.lookup_tables(&names).await?;
+            for (wanted, found) in round.iter().zip(tables) {
+                if let Some(table) = found {
+                    notes.extend(wanted.still_unset(&table));
+                }
             }
         }
         Ok(notes)
