@@ -38,7 +38,7 @@ async fn call_session(lifecycle: Lifecycle, name: String, has_subscribed: bool) 
 }
 
 /// Tells the server of a session, until that succeeds or the source stops.
-async fn store_session(lifecycle: Lifecycle, name: String) {
+async fn tell_server(lifecycle: Lifecycle, name: String) {
     while let Err(error) = call_session(lifecycle.clone(), name.clone(), true).await {
         tracing::debug!(%error, "cannot store an MQTT session yet");
         if timeout(CALL_PAUSE, lifecycle.stop.requested()).await.is_ok() {
@@ -127,8 +127,9 @@ impl Owner for SourceOwner {
     }
 
     fn note_session(&self, name: &str, is_held: bool) -> bool {
+        // The cluster level may have risen since the first connection.
         if is_held {
-            self.server.spawn(store_session(self.lifecycle.clone(), name.to_owned()));
+            self.server.spawn(tell_server(self.lifecycle.clone(), name.to_owned()));
         }
         let key = self.session_key(name);
         let mut sessions = self.lifecycle.context.mqtt_sessions.lock();
@@ -141,6 +142,11 @@ impl Owner for SourceOwner {
             self.lifecycle.context.mqtt_sessions.lock().insert(self.session_key(name));
         }
         Ok(())
+    }
+
+    async fn store_session(&self, name: &str) -> Result<()> {
+        let tell = call_session(self.lifecycle.clone(), name.to_owned(), true);
+        on_workers(&self.server, tell).await?.map(drop)
     }
 }
 

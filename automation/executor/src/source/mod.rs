@@ -53,6 +53,8 @@ pub(crate) trait Owner: Send + Sync {
     fn note_session(&self, name: &str, is_held: bool) -> bool;
     /// Notes the session as held if the server has been told so, perhaps by another executor.
     async fn recall_session(&self, name: &str) -> Result<()>;
+    /// Returns once the server has stored that the broker holds the session, or if the cluster level is too low for that.
+    async fn store_session(&self, name: &str) -> Result<()>;
 }
 
 /// The messages of one attempt at a pack, by outcome.

@@ -31,6 +31,8 @@ pub(super) struct Server(pub(super) Mutex<State>);
 pub(super) struct State {
     pub(super) is_disk_full: bool,
     pub(super) refuses_letters: bool,
+    pub(super) refuses_next_session: bool,
+    pub(super) sessions: usize,
     pub(super) stored: Vec<String>,
     pub(super) letters: usize,
     pub(super) problem: Option<Error>,
@@ -80,6 +82,15 @@ impl Owner for Server {
     }
 
     async fn recall_session(&self, _: &str) -> Result<()> {
+        Ok(())
+    }
+
+    async fn store_session(&self, _: &str) -> Result<()> {
+        let mut state = self.0.lock();
+        if std::mem::take(&mut state.refuses_next_session) {
+            return Err(Error::of(Code::Unreachable));
+        }
+        state.sessions += 1;
         Ok(())
     }
 }

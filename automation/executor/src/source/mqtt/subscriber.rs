@@ -22,7 +22,7 @@ use crate::stop::Stop;
 const TICK: Duration = Duration::from_millis(250);
 /// Leaves an executor that has lost its session to another the time to learn why.
 const RECONNECT_PAUSE_FIRST: Duration = Duration::from_secs(1);
-/// The pause before the server is asked about the session again.
+/// The pause before a failed call about the session is repeated.
 const RECALL_PAUSE: Duration = Duration::from_secs(1);
 /// Reading pauses while the broker leaves this many bytes of acknowledgements unread.
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
@@ -39,6 +39,7 @@ pub(super) struct Subscriber {
     outage: Problem,
     /// The broker's address and the client id.
     session_name: String,
+    is_session_stored: bool,
 }
 
 impl Subscriber {
@@ -58,6 +59,7 @@ impl Subscriber {
             writer: Writer::new(reading),
             outage: reading.health.problem(),
             session_name: format!("{} {}", source.connector.address(), source.session_id(session)),
+            is_session_stored: false,
         })
     }
 
@@ -154,6 +156,9 @@ impl Subscriber {
         if !connection.is_session_present && self.reading.owner.note_session(&self.session_name, false) {
             self.reading.owner.lost(&session_lost(&source));
         }
+        if !self.store_session().await {
+            return Ok(Vec::new());
+        }
         let keep_alive = connection.keep_alive(&source.broker);
         let mut session =
             Session::new(source.connector.version, &source.subscription, keep_alive, Instant::now());
@@ -197,6 +202,26 @@ impl Subscriber {
                 }
             }
         }
+    }
+
+    /// Precedes the first SUBSCRIBE, so that the broker queues no message in a session that a crash could make the server
+    /// forget. Returns false after a stop.
+    async fn store_session(&mut self) -> bool {
+        while !self.is_session_stored {
+            let stored = tokio::select! {
+                biased;
+                stored = self.reading.owner.store_session(&self.session_name) => stored,
+                () = self.stop.requested() => return false,
+            };
+            self.is_session_stored = stored.is_ok();
+            if let Err(error) = stored {
+                self.outage.set(error.about("(while storing the MQTT session)"));
+                if timeout(RECALL_PAUSE, self.stop.requested()).await.is_ok() {
+                    return false;
+                }
+            }
+        }
+        true
     }
 
     fn subscribed(&self, downgraded: &[&str]) {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::session::{Acks, CUT_BYTES};
 use super::*;
 use crate::sink::mqtt::{PINGREQ, Version};
-use crate::source::testing::open;
+use crate::source::testing::{Server, open, reading};
 use crate::source::{Client, Source};
 
 const GRANTED: [u8; 5] = [0x90, 3, 0, 1, 1];
@@ -175,4 +175,33 @@ proptest! {
         let result = feed(&mut session, &bytes, &mut batch);
         prop_assert!(!matches!(result, Err(Fault::Fatal(_))) && batch.receipt.len() <= 4 * packets.len());
     }
+}
+
+#[tokio::test]
+async fn the_server_knows_a_session_before_the_broker_gets_a_filter() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let keys = json!({"host": "127.0.0.1", "port": listener.local_addr().unwrap().port(), "filters": "a"});
+    let Client::Mqtt(mqtt) = source(&keys, false, &[]).unwrap().client else { panic!("not MQTT") };
+    let server = Arc::new(Server::default());
+    server.0.lock().refuses_next_session = true;
+    let (shared, _running) = reading(&server, 10);
+    let (_stop_sender, stop) = watch::channel(None);
+    let shared = Arc::new(Reading { stop: Stop(stop.clone()), ..Arc::into_inner(shared).unwrap() });
+    let (_lease_sender, lease) =
+        watch::channel(Lease { end: Instant::now() + STOP_GRACE * 100, shares: Vec::new() });
+    let subscriber = Subscriber::new(&mqtt, 0, &shared, lease, Stop(stop)).unwrap();
+    let broker = async {
+        let (mut socket, _) = listener.accept().await.unwrap();
+        let mut header = [0; 2];
+        socket.read_exact(&mut header).await.unwrap();
+        let mut connect = vec![0; usize::from(header[1])];
+        socket.read_exact(&mut connect).await.unwrap();
+        socket.write_all(&[0x20, 2, 0, 0]).await.unwrap();
+        socket.read_u8().await.unwrap()
+    };
+    tokio::select! {
+        ended = Box::pin(subscriber.run()) => panic!("{ended:?}"),
+        first_byte = broker => assert_eq!(first_byte, 0x82, "SUBSCRIBE"),
+    }
+    assert_eq!(server.0.lock().sessions, 1);
 }
