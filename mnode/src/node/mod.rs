@@ -429,7 +429,7 @@ impl Inner {
         if self.read(|state| state.users().next().is_some()) {
             return Ok(());
         }
-        let root_hash = self.hasher.hash(DEFAULT_PASSWORD).await?;
+        let root_hash = password::hash_default_password()?;
         self.submit(&Command::Bootstrap { root_hash }).await.map(|_| ())
     }
 

@@ -34,6 +34,11 @@ impl Default for PasswordCost {
     }
 }
 
+/// The hash that `root` starts with. It has the least cost, because a slow hash cannot protect a published password.
+pub(super) fn hash_default_password() -> Result<String> {
+    hash(PasswordCost { memory_kib: Params::MIN_M_COST, passes: Params::MIN_T_COST }, DEFAULT_PASSWORD)
+}
+
 /// Whether a new password is acceptable.
 ///
 /// # Errors
@@ -144,5 +149,14 @@ mod tests {
         assert!(!hasher.verify("secret!1", Some(one)).await.unwrap());
         assert!(!hasher.verify("Secret!1", None).await.unwrap());
         assert!(hasher.verify("x", Some("not a hash".into())).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn only_the_initial_hash_of_root_has_the_least_cost() {
+        let (hasher, initial) = (Hasher::new(PasswordCost::default()), hash_default_password().unwrap());
+        assert!(initial.contains("$m=8,t=1,"), "{initial}");
+        assert!(hasher.verify(DEFAULT_PASSWORD, Some(initial.clone())).await.unwrap());
+        assert!(!hasher.verify("Secret!1", Some(initial)).await.unwrap());
+        assert!(hasher.hash("Secret!1").await.unwrap().contains("$m=19456,t=2,"));
     }
 }
