@@ -1,4 +1,4 @@
-"""Debian's Chromium, headless and confined to the loopback address."""
+"""Debian's headless build of Chromium, confined to the loopback address."""
 
 import contextlib
 import os
@@ -19,7 +19,7 @@ def chromium(home: Path) -> Iterator[Browser]:
     environment = {"LD_LIBRARY_PATH": ":".join(map(str, libraries)), "FONTCONFIG_FILE": str(fonts), "HOME": str(home)}
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(
-            executable_path=root / "usr/lib/chromium/chromium",
+            executable_path=root / "usr/lib/chromium/chromium-headless-shell",
             env=environment,
             args=["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
         )

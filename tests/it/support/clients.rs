@@ -88,7 +88,7 @@ pub fn pytest_in(requirements: &str, server: &Server, file: &str, variables: &[(
 
 /// As [`pytest_with`], for tests that drive Chromium.
 pub fn pytest_in_browser(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
-    let chromium = fetch(&["debian", "chromium", "fonts-dejavu-core", "fonts-inter"]);
+    let chromium = fetch(&["debian", "chromium-headless-shell", "fonts-dejavu-core", "fonts-inter"]);
     let _turn = BROWSER.lock();
     pytest_with(server, file, &[variables, &[("TIDEMARK_TEST_CHROMIUM", chromium.as_os_str())]].concat());
 }
