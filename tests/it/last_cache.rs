@@ -36,8 +36,11 @@ async fn everywhere(connection: &Connection, sql: &str) {
     }
 }
 
-async fn compare(connection: &Connection, rng: &mut StdRng, history: &[String]) {
-    let (from, to) = (START_MS + rng.random_range(0..500), START_MS + rng.random_range(300..1_000));
+fn time_range(rng: &mut StdRng) -> (i64, i64) {
+    (START_MS + rng.random_range(0..500), START_MS + rng.random_range(300..1_000))
+}
+
+async fn compare(connection: &Connection, (from, to): (i64, i64), history: &[String]) {
     let queries = [
         "SELECT LAST(*) FROM $.s".to_owned(),
         "SELECT LAST_ROW(*) FROM $.s".into(),
@@ -111,6 +114,17 @@ fn change(rng: &mut StdRng) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_model_answers_alike() {
+    check_models(16).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "extended suite: compares the same history four times as often"]
+async fn extended_every_model_answers_alike_at_every_fourth_step() {
+    check_models(4).await;
+}
+
+/// `steps_per_comparison` is a multiple of 4, and does not affect the history.
+async fn check_models(steps_per_comparison: u32) {
     let mut server = Server::start();
     let mut connection = connect(&server).await;
     for (database, model) in DATABASES.iter().zip(MODELS) {
@@ -121,7 +135,7 @@ async fn every_model_answers_alike() {
     everywhere(&connection, "CREATE TABLE $.k (ts TIMESTAMP, k INT PRIMARY KEY, v INT)").await;
     let mut rng = StdRng::seed_from_u64(7);
     let mut history = Vec::new();
-    for step in 0..240 {
+    for step in 0..240_u32 {
         let sql = change(&mut rng);
         for statement in sql.split("; ") {
             everywhere(&connection, statement).await;
@@ -132,13 +146,16 @@ async fn every_model_answers_alike() {
             server.start_again();
             connection = connect(&server).await;
         }
-        if step % 4 == 0 {
-            compare(&connection, &mut rng, &history).await;
+        if step.is_multiple_of(4) {
+            let range = time_range(&mut rng);
+            if step.is_multiple_of(steps_per_comparison) {
+                compare(&connection, range, &history).await;
+            }
         }
     }
     let held = "SELECT SUM(cacheelements) FROM information_schema.ins_vgroups WHERE db_name = ";
     // The server has just been killed: a query that misses tables has them held from then on.
-    compare(&connection, &mut rng, &history).await;
+    compare(&connection, time_range(&mut rng), &history).await;
     wait_for("tables in the last cache", async || number(&connection, &format!("{held}'d_both'")).await > 0)
         .await;
     assert_eq!(number(&connection, &format!("{held}'d_none'")).await, 0);
@@ -146,9 +163,9 @@ async fn every_model_answers_alike() {
     // On and off while there are rows; those of before come into the cache once somebody asks.
     query(&connection, "ALTER DATABASE d_both CACHEMODEL 'none'").await;
     assert_eq!(number(&connection, &format!("{held}'d_both'")).await, 0);
-    compare(&connection, &mut rng, &history).await;
+    compare(&connection, time_range(&mut rng), &history).await;
     query(&connection, "ALTER DATABASE d_both CACHEMODEL 'last_value'").await;
-    compare(&connection, &mut rng, &history).await;
+    compare(&connection, time_range(&mut rng), &history).await;
     let tables = number(
         &connection,
         "SELECT SUM(`tables`) FROM information_schema.ins_vgroups WHERE db_name = 'd_both'",
@@ -158,7 +175,7 @@ async fn every_model_answers_alike() {
         number(&connection, &format!("{held}'d_both'")).await == tables
     })
     .await;
-    compare(&connection, &mut rng, &history).await;
+    compare(&connection, time_range(&mut rng), &history).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

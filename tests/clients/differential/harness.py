@@ -17,9 +17,13 @@ def seeds():
     return range(int(os.environ.get("SEEDS", 1)))
 
 
-def query_count(on_one_node):
-    """The queries for each seed and storage. A cluster gets the first third."""
-    return on_one_node // 3 if "TIDEMARK_TEST_CLUSTER" in os.environ else on_one_node
+def query_count(most):
+    """The queries for each seed and storage: the first third of `most`, or all with SEED or SEEDS.
+
+    A cluster gets a third of that.
+    """
+    count = most if "SEED" in os.environ or "SEEDS" in os.environ else most // 3
+    return count // 3 if "TIDEMARK_TEST_CLUSTER" in os.environ else count
 
 
 class Refused(Exception):

@@ -4,6 +4,16 @@ use super::script::Session;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_add_up_to_the_whole_result() {
+    check_pages(&[37, 100]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "extended suite: runs a thousand queries"]
+async fn extended_small_pages_add_up_to_the_whole_result() {
+    check_pages(&[7, 10]).await;
+}
+
+async fn check_pages(sizes: &[usize]) {
     let mut session = Session::start().await;
     session.run("CREATE TABLE t (ts TIMESTAMP, v INT)").await;
     let value = |row: usize| if row.is_multiple_of(3) { "NULL".to_owned() } else { row.to_string() };
@@ -14,7 +24,7 @@ async fn pages_add_up_to_the_whole_result() {
     let ascending = Vec::from_iter((0..2000).map(value));
     let descending = Vec::from_iter((0..2000).rev().map(value));
     for (order, expected) in [("", ascending), ("ORDER BY ts DESC", descending)] {
-        for size in [7, 10, 100] {
+        for &size in sizes {
             for (number, page) in expected.chunks(size).enumerate() {
                 let sql = format!("SELECT v FROM t {order} LIMIT {size} OFFSET {}", number * size);
                 assert_eq!(session.rows(&sql).await, page, "{sql}");

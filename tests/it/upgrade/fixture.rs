@@ -2,12 +2,15 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::support::{PATIENCE, POLL_INTERVAL, Server, repository, tidemark};
+use crate::support::{PATIENCE, Server, repository, tidemark};
 
 /// Commands that run at once. A `subscribe` spends most of its time idle.
 const CONCURRENT_COMMANDS: usize = 8;
+
+/// The pause before a command is repeated. Each run starts a process, which competes with the server for the cores.
+const COMMAND_PAUSE: Duration = Duration::from_millis(150);
 
 /// Statements whose answers have gained columns at the end since a fixture was recorded.
 const STATEMENTS_WITH_NEW_COLUMNS: [&str; 6] = [
@@ -116,7 +119,7 @@ pub fn await_rows(server: &Server, round: &str, sql: &str, expected: &str) {
             return;
         }
         assert!(started.elapsed() < PATIENCE, "{sql} in round {round}: {found}\n{}", server.log());
-        std::thread::sleep(POLL_INTERVAL);
+        std::thread::sleep(COMMAND_PAUSE);
     }
 }
 
