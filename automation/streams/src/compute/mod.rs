@@ -323,14 +323,15 @@ impl Computation {
                 }
                 Change::Schema => self.needs_reload = true,
                 // Results are written before the checkpoint, so they may have rows that no record tells of.
+                // No record was missed, so the history stays out.
                 Change::PowerLoss if self.stream.created_ns < record.received_ns => {
                     tracing::warn!(
                         stream = self.stream.name,
-                        "the source has lost power, recomputing the stream from storage"
+                        "the source has lost power, recomputing the results"
                     );
                     metrics::counter!("tidemark_stream_recomputes_total").increment(1);
                     self.worker.schedule.note_power_loss(&self.definition.plan, record.received_ns);
-                    self.recompute();
+                    self.recompute_results();
                 }
                 Change::Table { .. } | Change::Created(_) | Change::Generated(_) | Change::PowerLoss => {}
             }

@@ -316,7 +316,9 @@ impl Schedule {
     /// Lost rows may have closed the INTERVAL windows up to `time_ns`. A pass leaves out those that are open again, so they
     /// are recomputed when they close, even if they get no row.
     pub fn note_power_loss(&mut self, plan: &StreamPlan, time_ns: i64) {
-        let keys = range(self.last_due(plan).saturating_add(1), plan.precision().ticks_from_ns(time_ns));
+        let Some(min_time) = self.min_time else { return };
+        let first = self.last_due(plan).saturating_add(1).max(min_time);
+        let keys = range(first, plan.precision().ticks_from_ns(time_ns));
         if self.trigger == Trigger::WindowClose && plan.window() == WindowKind::Interval {
             self.add(plan, None, keys, time_ns);
         }
