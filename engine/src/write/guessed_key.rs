@@ -3,9 +3,9 @@
 //! PostgreSQL keeps every row of such a table. Here its key is the time and at most one other column, which may not tell
 //! all devices apart. The table's comment records that the key is a guess.
 //!
-//! No write may come between the check of the stored rows and the write that it allows. The sessions of one node take
-//! turns. In a cluster, a claim at the vgroup's leader also refuses the write if the table has changed, and the check is
-//! then repeated.
+//! No checked write may come between the check of the stored rows and the write that it allows. The sessions of one node
+//! take turns. In a cluster, a claim at the vgroup's leader also refuses the write if another node has begun a check, and
+//! the check is then repeated. Unchecked writes are ignored: they could just as well replace the row a moment later.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ use crate::session::{Session, StatementContext};
 const INDEX_NAMES: [&str; 2] = ["index", "__index_level_0__"];
 /// With more texts in the key column, the stored rows are selected by their time alone.
 const LISTED_KEYS_MAX: usize = 100;
-/// How often a statement is checked while other clients change its table.
+/// How often a statement is checked while other nodes check its table.
 const ATTEMPTS_MAX: u32 = 40;
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
@@ -85,7 +85,7 @@ impl Engine {
         session.fence.is_none() && metadata.level().has(Feature::TableClaims) && metadata.dnodes().count() > 1
     }
 
-    /// Checks and writes, until no other client has changed the tables in between.
+    /// Checks and writes, until no other node has claimed the tables in between.
     async fn write_claimed(
         &self,
         session: &Session,
@@ -117,8 +117,8 @@ impl Engine {
         )))
     }
 
-    /// Returns a session whose writes are refused once another client has changed their table. It needs a claim on each
-    /// table that it writes. These claims hinder nobody and end with the next change, so they are not released.
+    /// Returns a session whose writes are refused once another client has claimed their table. It needs a claim on each
+    /// table that it writes. These claims hinder nobody and end with the next one, so they are not released.
     async fn claim_written(&self, session: &Session, writes: &[VgroupWrite]) -> Result<Session> {
         let mut tables = BTreeMap::new();
         for write in writes {
@@ -131,7 +131,7 @@ impl Engine {
         }
         let holder = rand::rng().random::<u64>();
         for ((_, name), database) in tables {
-            let claim = TableDdl::Claim { name: name.to_owned(), holder, mode: ClaimMode::Watch };
+            let claim = TableDdl::Claim { name: name.to_owned(), holder, mode: ClaimMode::Turn };
             self.define_table(session, Arc::clone(database), name, claim).await?;
         }
         let mut session = session.clone();

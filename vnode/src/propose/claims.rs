@@ -1,8 +1,9 @@
 //! Claims on table names, with which a client copies and drops a table, or restores it, without losing the changes of
 //! other clients.
 //!
-//! A request of the holder is valid only if no other change of that table was accepted since the claim was made. Claims
-//! exist only in the leader's memory. A restart, a new term or a split ends them, which refuses the holder too.
+//! A request of the holder is valid only if no other change of that table was accepted since the claim was made, except for
+//! the writes that [`ClaimMode::Turn`] ignores. Claims exist only in the leader's memory. A restart, a new term or a split
+//! ends them, which refuses the holder too.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,7 @@ pub(crate) struct Claims {
 
 struct Claim {
     holder: u64,
-    refuses_others: bool,
+    mode: ClaimMode,
     used_ns: i64,
 }
 
@@ -46,7 +47,11 @@ impl Claims {
             return Ok(());
         }
         let mut runs = request.blocks.iter().flat_map(|block| &block.runs);
-        runs.try_for_each(|run| self.admit(context, holder, &run.table.name))
+        runs.try_for_each(|run| {
+            let name: &str = &run.table.name;
+            let is_turn = self.by_name.get(name).is_some_and(|claim| claim.mode == ClaimMode::Turn);
+            if is_turn && holder.is_none() { Ok(()) } else { self.admit(context, holder, name) }
+        })
     }
 
     /// `covers` tells whether the DELETE applies to the table of a name. No holder deletes.
@@ -90,7 +95,7 @@ impl Claims {
                 self.by_name.remove(&oldest);
             }
         }
-        let claim = Claim { holder, refuses_others: mode == ClaimMode::Hold, used_ns: context.now_ns };
+        let claim = Claim { holder, mode, used_ns: context.now_ns };
         self.by_name.insert(name.to_owned(), claim);
         Ok(())
     }
@@ -107,7 +112,7 @@ impl Claims {
                 return Err(Error::text(Code::StreamFenced, text).hint("stop its other writers first"));
             }
             (Some(claim), None)
-                if claim.refuses_others && claim.used_ns.abs_diff(context.now_ns) < HOLD_NS =>
+                if claim.mode == ClaimMode::Hold && claim.used_ns.abs_diff(context.now_ns) < HOLD_NS =>
             {
                 // Not Conflict, after which a node sends all its queued writes again.
                 return Err(Error::text(Code::Overloaded, format!("{HELD_TEXT} {name}")));

@@ -223,6 +223,8 @@ pub enum ClaimMode {
     Hold,
     /// Ends the holder's claim, if it still has one.
     Release,
+    /// As [`Self::Watch`], but writes without a claim do not end it. Holders thus take turns only with each other.
+    Turn,
 }
 
 /// New values for some tags of a child.

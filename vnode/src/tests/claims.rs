@@ -73,3 +73,19 @@ async fn a_held_table_refuses_others_until_it_is_released_or_abandoned() {
     assert_eq!(refusal(&vnode, "a", fence).await, Some(Code::StreamFenced));
     vnode.close().await.unwrap();
 }
+
+#[tokio::test]
+async fn a_turn_ends_with_another_claim_but_not_with_an_unclaimed_write() {
+    let (dir, clock, fence) = (tempfile::tempdir().unwrap(), clock(), Some(Fence::of_claim(HOLDER)));
+    let vnode = open(dir.path(), &clock).await;
+    with_meter(&vnode).await;
+    claim(&vnode, ClaimMode::Turn).await;
+    assert_eq!(refusal(&vnode, "a", None).await, None);
+    assert_eq!(refusal(&vnode, "a", fence).await, None);
+
+    let other = TableDdl::Claim { name: "a".into(), holder: HOLDER + 1, mode: ClaimMode::Turn };
+    vnode.define(other, Origin::Client).await.unwrap();
+    assert_eq!(refusal(&vnode, "a", fence).await, Some(Code::StreamFenced));
+    assert_eq!(refusal(&vnode, "a", Some(Fence::of_claim(HOLDER + 1))).await, None);
+    vnode.close().await.unwrap();
+}
