@@ -3,21 +3,25 @@
 import json
 import time
 from abc import ABC, abstractmethod
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from hashlib import sha256
+from threading import Event
 
 import confluent_kafka
+import psycopg
 import pytest
 from websockets.sync.client import connect
 
+from broker import forgetful_broker
 from clients import kafka_settings, mqtt_connection, mqtt_wait
 from cluster import Cluster
 from nodes import NEW, OLD, PASSWORD, USER, Dnode, Release, SqlError
 from waiting import PATIENCE_S, eventually, note, wait_until
 
 TOPIC_LIMIT, GROUP_LIMIT, REPLAY_VGROUPS = 0x4004, 0x4005, 0x4013
-TOPIC_EXISTS, KAFKA_MAPPING_EXISTS = 0x03E0, 0x7160
+TOPIC_EXISTS, KAFKA_MAPPING_EXISTS, BACKLOG_LOST = 0x03E0, 0x7160, 0x710B
 # The format numbers of WAL segments.
 PLAIN, COMPRESSED = 1, 2
 START_MS = time.time_ns() // 1_000_000
@@ -573,6 +577,155 @@ class KeepLocal(Behavior):
         assert sum(row["downloaded_bytes"] for row in self.cluster.sql("SHOW TIERING")) > 0
 
 
+class RetaggedSeries(Behavior):
+    """A point with the new tags of a child table starts a second one at the old level."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE retagged VGROUPS 2")
+
+    def values_after_set_tag(self) -> list[int]:
+        first, second, third = self.cluster.nodes
+        path = "/write?db=retagged&precision=ms"
+        first.request(path, f"m,host=a v=1i {START_MS}".encode())
+        [child] = first.sql("SELECT tbname FROM retagged.m")
+        second.sql(f"ALTER TABLE retagged.{child['tbname']} SET TAG host = 'b'")
+        third.request(path, f"m,host=b v=2i {START_MS}".encode())
+        rows = third.sql("SELECT v FROM retagged.m WHERE host = 'b' ORDER BY v")
+        first.sql("DROP STABLE retagged.m")
+        return [row["v"] for row in rows]
+
+    def assert_old(self) -> None:
+        assert self.values_after_set_tag() == [1, 2]
+
+    def assert_new(self) -> None:
+        assert self.values_after_set_tag() == [2]
+
+
+class UnreadTag(Behavior):
+    """At the old level, a stream counts a change of its final windows even for a tag that it does not read."""
+
+    @contextmanager
+    def after_set_tag(self) -> Iterator[None]:
+        sql = self.cluster.sql
+        sql("CREATE DATABASE noted VGROUPS 1 DURATION 1d KEEP 100d")
+        sql("CREATE DATABASE summed VGROUPS 1")
+        sql("CREATE STABLE noted.m (ts TIMESTAMP, v INT) TAGS (k INT, remark INT)")
+        sql("INSERT INTO noted.a USING noted.m TAGS (1, 1) VALUES (now - 8d, 1)")
+        sql(
+            "CREATE STREAM noted TRIGGER AT_ONCE IGNORE EXPIRED 0 FILL_HISTORY 1 INTO summed.daily"
+            " AS SELECT _wstart AS w, SUM(v) AS total FROM noted.m PARTITION BY k INTERVAL(1d)"
+        )
+        wait_until("the window has its result", lambda: sql("SELECT w FROM summed.daily"))
+        sql("ALTER DATABASE noted KEEP 5d")
+        sql("ALTER TABLE noted.a SET TAG remark = 2")
+        sql("INSERT INTO noted.b USING noted.m TAGS (2, 1) VALUES (now, 1)")
+        wait_until("a later row has its result", lambda: sql("SELECT w FROM summed.daily WHERE k = 2"))
+        # The counts are shown with a delay, all at once.
+        sql("INSERT INTO noted.b VALUES (now + 30d, 1)")
+        wait_until("a future row is counted", lambda: self.count("future_rows"))
+        yield
+        for dropped in ("STREAM noted", "DATABASE noted", "DATABASE summed"):
+            sql(f"DROP {dropped}")
+
+    def count(self, column: str) -> int:
+        [row] = self.cluster.sql(f"SELECT {column} FROM information_schema.ins_streams WHERE stream_name = 'noted'")
+        return row[column]
+
+    def assert_old(self) -> None:
+        # The old release has no such count.
+        if self.cluster.running(NEW):
+            with self.after_set_tag():
+                wait_until("the change is counted", lambda: self.count("final_changes"))
+
+    def assert_new(self) -> None:
+        with self.after_set_tag():
+            assert self.count("final_changes") == 0
+            self.cluster.sql("ALTER TABLE noted.a SET TAG k = 4")
+            wait_until("the change of a tag that it reads is counted", lambda: self.count("final_changes"))
+
+
+class TableClaim(Behavior):
+    """Another client overwrites a row while a block copies its table. The old level only compares row counts."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        cluster.sql("CREATE DATABASE claimed VGROUPS 1")
+        cluster.sql("CREATE TABLE claimed.t (ts TIMESTAMP, n INT)")
+        cluster.sql(f"INSERT INTO claimed.t VALUES ({START_MS}, 0)")
+
+    def is_refused(self) -> bool:
+        cluster, done = self.cluster, Event()
+        [leader] = cluster.vgroup_leaders("claimed").values()
+        node = cluster.others(leader)[0]
+
+        def overwrite() -> None:
+            while not done.is_set():
+                with suppress(SqlError):
+                    leader.sql(f"INSERT INTO claimed.t VALUES ({START_MS}, 1)")
+
+        login = {"host": "127.0.0.1", "port": node.port("postgres"), "user": USER, "password": PASSWORD}
+        with psycopg.connect(dbname="claimed", **login) as connection, ThreadPoolExecutor(1) as pool:
+            writer, refusal = pool.submit(overwrite), ""
+            try:
+                connection.execute("DROP TABLE t")
+                connection.execute("SHOW TABLES")
+            except psycopg.Error as error:
+                refusal = str(error)
+            finally:
+                done.set()
+            writer.result()
+            connection.rollback()
+        assert not refusal or "while its rows change" in refusal
+        assert len(node.sql("SELECT * FROM claimed.t")) == 1
+        return bool(refusal)
+
+    def assert_old(self) -> None:
+        # The old release makes no copy.
+        if self.cluster.running(NEW):
+            assert not self.is_refused()
+
+    def assert_new(self) -> None:
+        wait_until("a write meets the copy", self.is_refused)
+
+
+class SourceSession(Behavior):
+    """The broker keeps no session, and every executor restarts between two connections of the source."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        port = cluster.stack.enter_context(forgetful_broker())
+        cluster.sql("CREATE DATABASE sourced VGROUPS 1")
+        cluster.sql(
+            f"CREATE SOURCE forgotten TYPE MQTT WITH ('host' = '127.0.0.1', 'port' = {port}, 'filters' = 'a')"
+            " INTO sourced.m TABLE 'm1' TAGS (k = 'x') COLUMNS (*)"
+        )
+        self.connect_once()
+
+    def await_state(self, state: str) -> None:
+        wait_until(f"the source is {state}", lambda: state in self.cluster.sql("SHOW SOURCES")[0].values())
+
+    def connect_once(self) -> None:
+        self.cluster.sql("ENABLE SOURCE forgotten")
+        self.await_state("Active")
+        self.cluster.sql("DISABLE SOURCE forgotten")
+        self.await_state("Disabled")
+
+    def has_reported_loss(self) -> bool:
+        return hex(BACKLOG_LOST) in str(self.cluster.sql("SHOW SOURCE forgotten EVENTS TYPE ERROR"))
+
+    def assert_old(self) -> None:
+        self.connect_once()
+        assert not self.has_reported_loss()
+
+    def assert_new(self) -> None:
+        self.connect_once()
+        assert not self.has_reported_loss()
+        self.cluster.upgrade()
+        self.connect_once()
+        wait_until("the loss is reported", self.has_reported_loss)
+
+
 # The group limit is checked before its groups disappear, and the wait for that overlaps with the other checks.
 # The topic limit leaves no room for further topics.
 BEHAVIORS: list[type[Behavior]] = [
@@ -591,5 +744,9 @@ BEHAVIORS: list[type[Behavior]] = [
     SharedPayload,
     KafkaCoordinator,
     KeepLocal,
+    RetaggedSeries,
+    UnreadTag,
+    TableClaim,
+    SourceSession,
     TopicLimit,
 ]
