@@ -1,4 +1,4 @@
-//! A stream whose target is on another node, which loses its power.
+//! Streams whose source or target loses its power.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use model::{DnodeId, Error, Release, Result};
+use node::local::data_dir::DataDir;
 use routing::{ClusterView, DnodeLoad, DnodeReport, MemoryMeter, ScrubStatus};
 use tokio::sync::watch;
+use wal_sim::SimDisk;
 
 use super::Fixture;
 use crate::StreamSupervisor;
@@ -113,5 +115,48 @@ async fn a_result_that_the_target_loses_before_its_fsync_is_written_again() {
     restart.send_replace(true);
     f.await_rows("SELECT `lag` FROM information_schema.ins_streams", &["0"]).await;
     assert_eq!(f.sql("SELECT v FROM copies").await, ["7"]);
+    supervisor.stop().await;
+}
+
+/// Starts another server on the files of `disk`, with another page cache and without a clean stop.
+async fn after_power_loss(before: &Fixture, disk: &SimDisk) -> Fixture {
+    let (copy, dir) = (SimDisk::new(), tempfile::tempdir().unwrap());
+    copy.crash(0);
+    drop(DataDir::open(dir.path()).unwrap());
+    for (path, content) in disk.files() {
+        let Ok(relative) = path.strip_prefix(before._dir.path()) else { continue };
+        let path = dir.path().join(relative);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        copy.put(&path, &content);
+    }
+    Fixture::open(dir, Arc::new(copy), |_| {}).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_power_loss_of_the_source_corrects_results_and_adds_no_history() {
+    const LAG: &str = "SELECT `lag` FROM information_schema.ins_streams";
+    let [history, first, second, third, fourth] =
+        [-9, 0, 1, 2, 3].map(|minute: i64| 1_700_000_040_000 + minute * 60_000);
+    let disk = SimDisk::new();
+    let f = Fixture::open(tempfile::tempdir().unwrap(), Arc::new(disk.clone()), |_| {}).await;
+    let f = f.populated().await;
+    f.sql(&format!("INSERT INTO a USING s TAGS (1) VALUES ({history}, 1)")).await;
+    f.sql("CREATE STREAM sums TRIGGER WINDOW_CLOSE INTO r AS SELECT _wstart AS w, SUM(v) AS total FROM s INTERVAL(1m)")
+        .await;
+    f.sql(&format!("INSERT INTO a VALUES ({first}, 10) ({second}, 20)")).await;
+    let mut supervisor = StreamSupervisor::start(&f.engine);
+    f.await_rows("SELECT total FROM r", &["10"]).await;
+    f.await_rows(LAG, &["0"]).await;
+    supervisor.stop().await;
+    // What lost rows leave: a changed result, and one of a window that is open again and has no row.
+    let child = f.sql("SELECT tbname FROM r").await.concat();
+    f.sql(&format!("INSERT INTO `{child}` VALUES ({first}, 11) ({third}, 30)")).await;
+
+    let restarted = Box::pin(after_power_loss(&f, &disk)).await;
+    let mut supervisor = StreamSupervisor::start(&restarted.engine);
+    restarted.await_rows(&format!("SELECT total FROM r WHERE w <= {first}"), &["10"]).await;
+    restarted.await_rows(LAG, &["0"]).await;
+    restarted.sql(&format!("INSERT INTO a VALUES ({fourth}, 40)")).await;
+    restarted.await_rows("SELECT total FROM r ORDER BY w", &["10", "20"]).await;
     supervisor.stop().await;
 }
