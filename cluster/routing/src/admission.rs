@@ -71,7 +71,7 @@ impl CatalogCache {
         self.freshness().is_some_and(|freshness| {
             let is_confirmed = freshness.is_confirmed();
             let metadata = self.metadata();
-            !is_confirmed || metadata.version() < freshness.newest || metadata.is_altering()
+            !is_confirmed || metadata.version() < freshness.newest || metadata.is_altering_stable()
         })
     }
 

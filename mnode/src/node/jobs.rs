@@ -47,7 +47,7 @@ impl Inner {
             .await;
         }
         let Some((vgroup, error)) = failures.into_iter().next() else {
-            if metadata.is_altering() && intent.kind.alters_stable() && !intent.undo {
+            if metadata.is_altering_stable() && intent.kind.alters_stable() && !intent.undo {
                 // Once it is finished, a node may write with the new schema before another one has heard of that.
                 bounded(vnodes.publish_metadata()).await?;
             }

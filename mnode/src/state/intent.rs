@@ -170,8 +170,8 @@ impl MnodeState {
         self.intents.get(&id)
     }
 
-    /// See [`Metadata::is_altering`](super::Metadata::is_altering).
-    pub(super) fn is_altering(&self) -> bool {
+    /// See [`Metadata::is_altering_stable`](super::Metadata::is_altering_stable).
+    pub(super) fn is_altering_stable(&self) -> bool {
         self.intents().any(|intent| intent.kind.alters_stable())
             && self.cluster.id.is_some()
             && self.level().has(Feature::SchemaChecks)

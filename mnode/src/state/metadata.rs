@@ -29,7 +29,7 @@ pub struct Metadata {
     origin_ns: i64,
     restored_ns: Option<i64>,
     level: ClusterLevel,
-    is_altering: bool,
+    is_altering_stable: bool,
     dnodes: BTreeMap<DnodeId, Dnode>,
     placements: BTreeMap<VgroupId, Placement>,
     next_vgroup: VgroupId,
@@ -59,7 +59,7 @@ impl Metadata {
             origin_ns: state.origin_ns(),
             restored_ns: state.restored_ns(),
             level: state.level(),
-            is_altering: state.is_altering(),
+            is_altering_stable: state.is_altering_stable(),
             dnodes: state.cluster.dnodes.clone(),
             placements: state.placements(),
             next_vgroup: VgroupId(state.counters.vgroup),
@@ -112,8 +112,8 @@ impl Metadata {
     /// Whether the vgroups are applying a new schema of a super table. Another node's catalog may show it at any moment.
     /// Always false without a cluster, and before [`model::Feature::SchemaChecks`].
     #[must_use]
-    pub const fn is_altering(&self) -> bool {
-        self.is_altering
+    pub const fn is_altering_stable(&self) -> bool {
+        self.is_altering_stable
     }
 
     /// All dnodes in id order. Empty without a cluster.

@@ -338,10 +338,10 @@ impl MnodeState {
         if let Err(error) = self.check(command) {
             return vec![Event::Refused(error)];
         }
-        let was_altering = self.is_altering();
+        let was_altering = self.is_altering_stable();
         let events = self.apply_checked(command, time_ns);
         if events.iter().any(|event| matches!(event, Event::Catalog | Event::Users | Event::Settings))
-            || self.is_altering() != was_altering
+            || self.is_altering_stable() != was_altering
         {
             self.metadata_version = version;
         }

@@ -316,7 +316,7 @@ fn the_metadata_shows_an_unfinished_alter_only_at_the_new_level() {
         log.0.cluster.level = level;
         log.apply(Command::CreateStable { by: ROOT.into(), spec: stable_spec(), has_exact_names: true })
             .unwrap();
-        assert!(!Metadata::of(&log.0).is_altering());
+        assert!(!Metadata::of(&log.0).is_altering_stable());
         log.finish_intents();
 
         let before = log.0.metadata_version();
@@ -324,8 +324,8 @@ fn the_metadata_shows_an_unfinished_alter_only_at_the_new_level() {
         log.apply(Command::AlterStable { by: ROOT.into(), database: "d".into(), name: "m".into(), change })
             .unwrap();
         let metadata = Metadata::of(&log.0);
-        assert_eq!((metadata.is_altering(), metadata.version() > before), (is_shown, is_shown));
+        assert_eq!((metadata.is_altering_stable(), metadata.version() > before), (is_shown, is_shown));
         log.finish_intents();
-        assert!(!Metadata::of(&log.0).is_altering());
+        assert!(!Metadata::of(&log.0).is_altering_stable());
     }
 }
