@@ -43,8 +43,8 @@ impl Replication {
             return Ok(());
         }
         let offsets = self.source.offsets(&self.consumer, &self.layout).await?;
-        // Without progress, the target's tables may still come from a group that began after the backup.
-        if restore::is_unseen(&offsets) && (cut::has_progress(&offsets) || !self.target.is_empty().await?) {
+        let is_unseen = restore::is_unseen(&offsets);
+        if is_unseen && cut::has_progress(&offsets) {
             let text =
                 "the source was restored or recovered, and the target may have changes that it has lost";
             if !self.source.accept_loss {
@@ -54,6 +54,13 @@ impl Replication {
                 )));
             }
             note(&format!("{text}; the target keeps them"));
+        } else if is_unseen && !self.target.is_empty().await? {
+            // A group that began after the backup looks like a new one, which must be able to start.
+            note(&format!(
+                "the source was restored or recovered, and has no offsets of this group; if the group ran before \
+                 that, the target may have changes that the source has lost: export what you need, {}",
+                self.source.rebuild_hint(&self.consumer)
+            ));
         }
         self.has_checked_restore = true;
         Ok(())
