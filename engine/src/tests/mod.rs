@@ -11,6 +11,7 @@ mod insert_file;
 mod names;
 mod no_effect;
 mod plan_cache;
+mod points_model;
 mod recording;
 mod remote_vnodes;
 mod row_reader;

@@ -14,7 +14,7 @@ impl Fixture {
         self.named_lines(text, None).await
     }
 
-    async fn named_lines(&self, text: String, table_name_key: Option<&str>) -> SchemalessOutcome {
+    pub(super) async fn named_lines(&self, text: String, table_name_key: Option<&str>) -> SchemalessOutcome {
         let write = SchemalessWrite {
             database: "d".into(),
             protocol: Protocol::Influx(LinePrecision::Given(TimeUnit::Millisecond)),
