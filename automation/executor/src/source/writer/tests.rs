@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 use tokio::time::timeout;
 
 use super::*;
@@ -77,4 +79,42 @@ async fn a_pack_waits_for_the_one_before_it_but_not_for_more_messages() {
     assert_eq!(writer.pending(), 3);
     assert_eq!(writer.stored().await.unwrap(), ["a"]);
     assert!(writer.submit());
+}
+
+#[tokio::test(start_paused = true)]
+async fn packs_are_stored_once_and_in_order_through_random_failures() {
+    const FAULTY_STEPS: usize = 30;
+    const PAYLOADS: [&str; 5] = ["a", "b", "c", "late", "bad"];
+    for seed in 0..20 {
+        let (mut rng, server) = (StdRng::seed_from_u64(seed), Arc::new(Server::default()));
+        let (reading, _running) = reading(&server, 3);
+        let mut writer = Writer::new(&reading);
+        let (mut sent, mut acknowledged) = (Vec::<&str>::new(), Vec::<&str>::new());
+        // The longest wait only has to outlast the pause before a retry.
+        for (step, wait_s) in [2; FAULTY_STEPS].into_iter().chain([600; 3]).enumerate() {
+            let is_faulty = step < FAULTY_STEPS;
+            server.0.lock().is_disk_full = is_faulty && rng.random_bool(0.5);
+            server.0.lock().refuses_letters = is_faulty && rng.random_bool(0.3);
+            while is_faulty && !writer.batch.is_full() && rng.random_bool(0.7) {
+                let payload = PAYLOADS[rng.random_range(0..PAYLOADS.len())];
+                sent.push(payload);
+                add(&mut writer, &[payload]);
+            }
+            writer.submit();
+            let Ok(receipt) = timeout(Duration::from_secs(wait_s), writer.stored()).await else { continue };
+
+            // The server has got this pack since the last receipt, and nothing of a later one.
+            let receipt = receipt.unwrap();
+            let (bad, mut good): (Vec<&str>, Vec<&str>) =
+                receipt.iter().copied().partition(|it| *it == "bad");
+            let mut stored = std::mem::take(&mut server.0.lock().stored);
+            let letters = std::mem::take(&mut server.0.lock().letters);
+            stored.sort_unstable();
+            good.sort_unstable();
+            assert_eq!(stored, good, "seed={seed} step={step}");
+            assert_eq!(letters, bad.len(), "seed={seed} step={step}");
+            acknowledged.extend(receipt);
+        }
+        assert_eq!(acknowledged, sent, "seed={seed}");
+    }
 }
