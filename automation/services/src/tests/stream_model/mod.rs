@@ -2,11 +2,12 @@
 //! many.
 //!
 //! `workload` chooses the operations, and `run` applies them to the `server` and to the model of the `source`. `windows`
-//! and `sessions` judge the `results` of each `stream`.
+//! and `sessions` judge the `results` of each `stream`. `power` makes the files lose their latest writes.
 //!
 //! The source does not change between the first step of a stream and the next check. So a final window must have what it
 //! had at the last check, however the steps were ordered or interrupted.
 
+mod power;
 mod results;
 mod run;
 mod server;
@@ -24,6 +25,8 @@ use workload::{DECK, Operation, WHILE_RUNNING};
 const ROUND_HOURS: [i64; 10] = [7, 30, 50, 14, 100, 5, 26, 60, 11, 40];
 /// Seed 0, the default, ends after these rounds, which have each operation and each interruption.
 const DEFAULT_ROUNDS: usize = 5;
+/// The source loses its power after these rounds, first before and then after the checkpoints have passed the lost rows.
+const POWER_LOSS_ROUNDS: [usize; 2] = [DEFAULT_ROUNDS, 8];
 const INTERRUPTIONS: [Interruption; 6] = [
     Interruption::None,
     Interruption::Kill,
@@ -50,6 +53,9 @@ async fn each_result_is_current_or_as_it_was_when_its_window_was_whole() {
             run.draw(2).await;
             let live = WHILE_RUNNING[round % WHILE_RUNNING.len()];
             run.catch_up(INTERRUPTIONS[round % INTERRUPTIONS.len()], live).await;
+            if let Some(index) = POWER_LOSS_ROUNDS.iter().position(|&of| of == round) {
+                Box::pin(run.lose_power(index.is_multiple_of(2))).await;
+            }
         }
 
         // A long KEEP shows which rows are gone, and a restore recomputes the windows that had them.

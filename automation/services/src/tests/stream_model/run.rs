@@ -148,6 +148,26 @@ impl Run {
         supervisor.stop().await;
     }
 
+    /// The source loses a write whose results are stored. `is_before_checkpoint` says that no checkpoint has passed it.
+    pub async fn lose_power(&mut self, is_before_checkpoint: bool) {
+        self.write_readings(self.model.source.now).await;
+        let mut supervisor = self.server.start_streams();
+        self.check().await;
+        let (durable, source) = (self.server.snapshot(is_before_checkpoint).await, self.model.source.clone());
+        let lost = self.workload.recent_rows(&source);
+        self.change(lost).await;
+        self.check().await;
+        supervisor.stop().await;
+
+        self.server.note(&format!("power loss, before the checkpoint: {is_before_checkpoint}"));
+        self.server.restart_from(durable).await;
+        self.model.source = source;
+        self.write_readings(self.model.source.now).await;
+        let mut supervisor = self.server.start_streams();
+        self.check().await;
+        supervisor.stop().await;
+    }
+
     async fn set_target_keep(&mut self, keep: &str) {
         for (number, stream) in STREAMS.into_iter().enumerate() {
             if stream.function == Function::Sum && stream.hours.is_some() {

@@ -11,6 +11,7 @@ use node::restore::{finish_restore, plan_restore};
 use routing::{FileRange, SystemClock};
 use tempfile::TempDir;
 
+use super::power::{RebootedDisk, Snapshot};
 use super::results::Row;
 use super::source::{BUCKET_HOURS, CHILD, Change, KeepOf, Rows, Source, TABLES};
 use super::stream::STREAMS;
@@ -27,6 +28,7 @@ const LAG_POLL_PERIOD: Duration = Duration::from_millis(100);
 pub(super) struct Server {
     /// `None` during a restart.
     fixture: Option<Fixture>,
+    power_losses: u64,
     seed: u64,
     history: Vec<String>,
 }
@@ -34,8 +36,8 @@ pub(super) struct Server {
 impl Server {
     /// Creates the tables of `source`, which has no rows yet.
     pub async fn start(seed: u64, source: &Source) -> Self {
-        let fixture = open(tempfile::tempdir().unwrap(), clock_ns(source.now)).await;
-        let mut server = Self { fixture: Some(fixture), seed, history: Vec::new() };
+        let fixture = open(tempfile::tempdir().unwrap(), clock_ns(source.now), 0).await;
+        let mut server = Self { fixture: Some(fixture), power_losses: 0, seed, history: Vec::new() };
         let keep = source.keep(KeepOf::Database);
         // With one vgroup, a kill cannot leave a part of a write.
         // All past results are in the current bucket, so a short KEEP only hides them.
@@ -155,6 +157,29 @@ impl Server {
 
     /// Closes the node, and opens `other` or the same directory.
     pub async fn restart(&mut self, other: Option<TempDir>) {
+        let (dir, now_ns) = self.close().await;
+        self.fixture = Some(open(other.unwrap_or(dir), now_ns, self.power_losses).await);
+    }
+
+    /// The files of the source, and with `with_checkpoints` those of the mnode.
+    pub async fn snapshot(&self, with_checkpoints: bool) -> Snapshot {
+        let f = self.fixture();
+        let (root, vgroups) = (f._dir.path(), f.sql("SHOW raw.VGROUPS").await);
+        let mut dirs = Vec::from_iter(vgroups.iter().map(|vgroup| root.join("vnode").join(vgroup)));
+        dirs.extend(with_checkpoints.then(|| root.join("mnode")));
+        Snapshot::take(&dirs)
+    }
+
+    /// Restarts as after a power loss that has left `durable`.
+    pub async fn restart_from(&mut self, durable: Snapshot) {
+        let (dir, now_ns) = self.close().await;
+        durable.put_back();
+        self.power_losses += 1;
+        self.fixture = Some(open(dir, now_ns, self.power_losses).await);
+    }
+
+    /// Returns the directory and the clock's time.
+    async fn close(&mut self) -> (TempDir, i64) {
         let Fixture { engine, services, root, _node: node, _dir: dir } = self.fixture.take().unwrap();
         engine.begin_shutdown();
         node.close().await.unwrap();
@@ -167,7 +192,7 @@ impl Server {
             }
         };
         tokio::time::timeout(Duration::from_secs(60), released).await.expect("the directory is released");
-        self.fixture = Some(open(other.unwrap_or(dir), now_ns).await);
+        (dir, now_ns)
     }
 }
 
@@ -179,9 +204,16 @@ impl Drop for Server {
     }
 }
 
-async fn open(dir: TempDir, now_ns: i64) -> Fixture {
+async fn open(dir: TempDir, now_ns: i64, power_losses: u64) -> Fixture {
     let clock = Arc::new(SystemClock::simulated(now_ns));
-    Fixture::open_with_clock(ClusterLevel::NEWEST, dir, Arc::new(wal::StdDisk), clock, |_| {}).await
+    Fixture::open_with_clock(
+        ClusterLevel::NEWEST,
+        dir,
+        Arc::new(RebootedDisk { power_losses }),
+        clock,
+        |_| {},
+    )
+    .await
 }
 
 fn sql_of(change: &Change) -> String {

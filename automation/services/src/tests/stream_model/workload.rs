@@ -106,6 +106,12 @@ impl Workload {
         Change::Write(rows)
     }
 
+    /// Rows of one table in open and closed windows of the last day.
+    pub fn recent_rows(&mut self, source: &Source) -> Change {
+        let (now, table) = (source.now, self.index(TABLES));
+        self.write(table, [now - 23..now - 12, now - 12..now - 5, now - 5..now + 1])
+    }
+
     /// `None` if the operation does not change the source.
     pub fn change(&mut self, operation: Operation, source: &Source) -> Option<Change> {
         let (now, table) = (source.now, self.index(TABLES));
