@@ -45,7 +45,7 @@ const DECK: [(Operation, usize); 8] = [
     (Operation::AddTag, 1),
     (Operation::DropTag, 3),
     (Operation::RenameTag, 1),
-    (Operation::DropTable, 1),
+    (Operation::DropTable, 3),
     (Operation::Restart, 1),
 ];
 
@@ -96,7 +96,7 @@ impl Model {
 
     /// Whether `point` sets `tag`, which is NULL in `child`. `None` if the manual leaves that open.
     fn sets(&self, child: &Child, point: &Point, tag: Name) -> Option<bool> {
-        // Only RENAME TAG brings a value into a tag of another name.
+        // The same value in a tag that the point lacks counts as a renamed tag.
         let has_moved = (child.content.tags.iter())
             .any(|(other, held)| *held == point.tags[tag] && !point.tags.contains_key(other));
         if child.settled.contains(tag) || has_moved {
@@ -171,8 +171,10 @@ impl Run {
         (!items.is_empty()).then(|| items.swap_remove(self.rng.random_range(0..items.len())))
     }
 
+    /// Different tags sometimes have the same value.
     fn tag_value(&mut self, tag: Name) -> String {
-        format!("{tag}{}", self.rng.random_range(0..2_u8))
+        let prefix = if self.rng.random_bool(0.2) { "x" } else { tag };
+        format!("{prefix}{}", self.rng.random_range(0..2_u8))
     }
 
     /// Mostly the original or the current tags of a child.
@@ -223,7 +225,7 @@ impl Run {
         let (used, unused): (Vec<Name>, Vec<Name>) =
             TAG_NAMES.into_iter().partition(|tag| self.model.tags.contains(tag));
         let (tag, new) = (self.pick(used)?, self.pick(unused));
-        let mut children = Vec::from_iter(self.model.children.keys().cloned());
+        let children = Vec::from_iter(self.model.children.keys().cloned());
         match operation {
             Operation::SetTag => {
                 let name = self.pick(children)?;
@@ -245,8 +247,6 @@ impl Run {
                 Some(format!("ALTER STABLE m RENAME TAG {tag} {new}"))
             }
             Operation::DropTable => {
-                // A cached series does not set the NULL tags of a named table that another point has created again.
-                children.retain(|name| !is_named(name));
                 let name = self.pick(children)?;
                 self.model.children.remove(&name);
                 Some(format!("DROP TABLE {name}"))

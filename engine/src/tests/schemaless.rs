@@ -197,6 +197,31 @@ async fn a_point_does_not_undo_set_tag_null() {
 }
 
 #[tokio::test]
+async fn a_cached_series_notices_that_its_table_was_created_again_with_other_tags() {
+    let db = Fixture::new().await;
+    for line in ["m,n=o,a=0,b=0 v=0i 1", "m,n=x,a=1 v=1i 1", "m,n=x,a=1 v=1i 1"] {
+        db.named_lines(line.into(), Some("n")).await;
+    }
+    db.sql("DROP TABLE x").await;
+    for line in ["m,n=x,b=2 v=2i 2", "m,n=x,a=1 v=3i 3"] {
+        db.named_lines(line.into(), Some("n")).await;
+    }
+    assert_eq!(db.sql("SELECT v FROM m WHERE a = '1' AND b = '2' ORDER BY v").await, ["2", "3"]);
+    db.router.take_requests();
+    db.named_lines("m,n=x,a=1 v=4i 4".into(), Some("n")).await;
+    assert_eq!(db.router.take_requests(), [("begin_write", 1)]);
+
+    // An import gives both devices the same name.
+    db.sql("CREATE STABLE i (ts TIMESTAMP, v BIGINT) TAGS (k VARCHAR(8))").await;
+    db.sql("CREATE TABLE i_a_b USING i TAGS ('a.b')").await;
+    db.partial_lines("i,k=a.b v=1i 1".into()).await;
+    db.sql("DROP TABLE i_a_b").await;
+    db.sql("INSERT INTO i_a_b USING i TAGS ('a_b') VALUES (1, 2)").await;
+    db.partial_lines("i,k=a.b v=3i 1".into()).await;
+    assert_eq!(db.sql("SELECT k FROM i ORDER BY v").await, ["a_b", "a.b"]);
+}
+
+#[tokio::test]
 async fn a_point_sets_a_null_tag_unless_it_was_renamed() {
     let db = Fixture::new().await;
     db.lines("m,h=a,k=1 v=1i 1").await.unwrap();

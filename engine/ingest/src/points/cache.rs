@@ -1,11 +1,15 @@
 //! Maps the undecoded text of a series to its child table, so that known series need no tag parsing, sorting or MD5.
 //!
-//! DDL does not invalidate entries. An entry is ignored once its super table has changed or a vgroup was split. It has
+//! DDL does not remove entries. An entry is ignored once its super table has changed or a vgroup was split. It has
 //! no tags to create the table with, so after DROP TABLE the vnode refuses the write, and the retry replaces the entry.
+//!
+//! A table whose name is not a hash can be created again with other tags, and the vnode would then accept the write.
+//! The entries of such tables are therefore also ignored after any DROP TABLE on this node.
 
 use std::fmt;
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use hashbrown::DefaultHashBuilder;
 use model::{DatabaseInfo, Error, Result, SchemaVersion, StableInfo, TableUid};
@@ -31,6 +35,8 @@ pub(super) struct Target {
     pub is_folded: bool,
     /// Whether the table was found by its tags. They can change, so each chunk compares them again.
     pub is_by_tags: bool,
+    /// [`SeriesCache::drops`] before the table was looked up. `None` if its name is a hash.
+    pub drops: Option<u64>,
     pub stable: TableUid,
     pub schema_version: SchemaVersion,
 }
@@ -48,6 +54,7 @@ impl Weighter<Vec<u8>, Arc<Target>> for EntryBytes {
 pub struct SeriesCache {
     entries: Cache<Vec<u8>, Arc<Target>, EntryBytes, DefaultHashBuilder>,
     name_hasher: DefaultHashBuilder,
+    drops: AtomicU64,
 }
 
 impl SeriesCache {
@@ -56,7 +63,17 @@ impl SeriesCache {
     pub fn new(bytes_max: usize) -> Self {
         let (items, hasher) = (bytes_max / (2 * ENTRY_BYTES), DefaultHashBuilder::default());
         let entries = Cache::with(items, bytes_max as u64, EntryBytes, hasher, DefaultLifecycle::default());
-        Self { entries, name_hasher: DefaultHashBuilder::default() }
+        Self { entries, name_hasher: DefaultHashBuilder::default(), drops: AtomicU64::new(0) }
+    }
+
+    /// Call this after DROP TABLE. Each series whose table has no hashed name is then looked up once more.
+    pub fn tables_dropped(&self) {
+        self.drops.fetch_add(1, Ordering::Release);
+    }
+
+    /// How often tables were dropped.
+    pub(super) fn drops(&self) -> u64 {
+        self.drops.load(Ordering::Acquire)
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Arc<Target>> {
@@ -79,6 +96,7 @@ impl SeriesCache {
         folded_from: Option<Box<str>>,
         table: TableName,
         is_by_tags: bool,
+        drops: Option<u64>,
     ) -> Result<Arc<Target>> {
         Ok(Arc::new(Target {
             name_hash: self.name_hasher.hash_one(&table.name),
@@ -90,6 +108,7 @@ impl SeriesCache {
             is_folded: folded_from.is_some(),
             measurement: folded_from.unwrap_or_else(|| stable.name.as_str().into()),
             is_by_tags,
+            drops,
             stable: stable.uid,
             schema_version: stable.schema.version,
         }))

@@ -99,6 +99,8 @@ pub(super) struct UncachedSeries {
 /// Consecutive points of a request. A rejected point leaves no row, table or column behind.
 pub struct Chunk {
     pub(super) context: ChunkContext,
+    /// [`SeriesCache::drops`] before the first lookup.
+    pub(super) drops: u64,
     pub(super) measurements: Vec<Measurement>,
     pub(super) series: Vec<Series>,
     pub(super) rows: Vec<Row>,
@@ -233,7 +235,10 @@ impl Chunk {
             return None;
         }
         let target = self.context.cache.get(&self.key)?;
-        if target.is_by_tags || target.vgroup_count != self.context.database.vgroups.len() {
+        if target.is_by_tags
+            || target.vgroup_count != self.context.database.vgroups.len()
+            || target.drops.is_some_and(|drops| drops < self.drops)
+        {
             return None;
         }
         let measurement = match self.measurement_by_uid.get(&target.stable) {
@@ -450,6 +455,7 @@ impl Chunk {
         let key = format!("{} {} {name_key:?}{policy:?}", context.database.id, context.protocol).into_bytes();
         Self {
             accepted_ticks: context.database.options.accepted_ticks(context.now_ns),
+            drops: context.cache.drops(),
             context,
             measurements: Vec::new(),
             series: Vec::new(),

@@ -228,6 +228,11 @@ impl TableSearch {
         !self.is_named && matches!(self.step, Step::Done { exists: false, .. })
     }
 
+    /// Whether the search has ended with the primary or the alternate name.
+    pub const fn has_hashed_name(&self) -> bool {
+        !self.is_named && matches!(self.step, Step::Done { .. })
+    }
+
     /// Ends the search with a table that has the tags of the series.
     pub fn end_by_tags(&mut self, name: String) {
         (self.name, self.step) = (name, Step::FoundByTags);
