@@ -14,6 +14,7 @@ mod plan_cache;
 mod points_model;
 mod recording;
 mod remote_vnodes;
+mod restore_model;
 mod row_reader;
 mod schemaless;
 mod sessions;

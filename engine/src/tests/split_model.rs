@@ -1,5 +1,5 @@
 //! One consumer group across splits and restarts, against the set of rows that it is owed. Its consumers are native ones,
-//! with and without snapshot mode, and Kafka clients.
+//! with and without snapshot mode, and Kafka clients. A commit may follow a reconnect, or find a parent unreachable.
 //!
 //! A row is owed until a message with it is committed. The last consumer must get every owed row, and may get others.
 //! `SEEDS=n` runs more seeds, and `SEED=n` runs one. A failed test prints its history.
@@ -25,14 +25,14 @@ const TABLES: i32 = 24;
 const SPLITS_MAX: u32 = 3;
 /// The fixture's database has the vgroups 2 to 4. Only the first and its descendants are split.
 const ROOT: u32 = 2;
-const FIRST_CHILD: u32 = 5;
+pub(super) const FIRST_CHILD: u32 = 5;
 const HANG_DEADLINE: Duration = Duration::from_secs(60);
 /// A consumer may stop at any time, so the check does not depend on how long it waits for a message.
 const POLL: Duration = Duration::from_millis(20);
 const EMPTY_POLLS_MAX: usize = 8;
 
 /// The table and the round of the write.
-type Row = (i32, i32);
+pub(super) type Row = (i32, i32);
 
 #[derive(Clone, Copy, Debug)]
 enum Commits {
@@ -50,6 +50,8 @@ struct Visit {
     messages: usize,
     commits: Commits,
     paused: Option<u32>,
+    /// Each commit comes after a reconnect, before the new readers have found any skip.
+    reconnects: bool,
 }
 
 impl Visit {
@@ -60,6 +62,13 @@ impl Visit {
             messages: rng.random_range(0..10),
             commits: commits[rng.random_range(0..commits.len())],
             paused: rng.random_bool(0.4).then(|| rng.random_range(ROOT..next_vgroup)),
+            reconnects: rng.random_bool(0.4),
+        }
+    }
+
+    fn before_commit(self, db: &Fixture) {
+        if self.reconnects {
+            db.engine.streams.forget_skips();
         }
     }
 
@@ -78,6 +87,7 @@ impl Visit {
                     let rows = delivered.entry(message.vgroup()).or_default();
                     rows.extend(rows_of(&message));
                     if matches!(self.commits, Commits::Each) {
+                        self.before_commit(db);
                         check_commit(consumer.commit_sync(&message).await);
                         committed.append(rows);
                     }
@@ -85,6 +95,7 @@ impl Visit {
                 }
             }
         }
+        self.before_commit(db);
         match (self.commits, last) {
             (Commits::Last, Some(message)) => {
                 check_commit(consumer.commit_sync(&message).await);
@@ -102,7 +113,7 @@ impl Visit {
 }
 
 /// A rebalance may refuse a commit, or a part of it. The model then demands no second delivery.
-fn check_commit(result: client::Result<()>) {
+pub(super) fn check_commit(result: client::Result<()>) {
     if let Err(error) = result {
         println!("  commit: {error}");
         assert!(matches!(error.code(), Code::VgroupNotAssigned | Code::ConsumerMismatch), "{error}");
@@ -157,25 +168,26 @@ async fn poll(consumer: &Consumer, paused: Option<u32>) -> Polled {
     }
 }
 
-fn rows_of(message: &Message) -> Vec<Row> {
+pub(super) fn rows_of(message: &Message) -> Vec<Row> {
     message.rows().map(|row| (row.get::<i32>(0).unwrap(), row.get::<i32>(1).unwrap())).collect()
 }
 
-fn topic_id(db: &Fixture) -> TopicId {
+pub(super) fn topic_id(db: &Fixture) -> TopicId {
     db.engine.metadata().catalog().topic("t").unwrap().id
 }
 
 /// Reads up to `rows_max` rows of one partition and commits them, as the Kafka port does for a client with `earliest`.
-/// Returns the rows that were committed. `id` must be new.
-async fn kafka_visit(db: &Fixture, id: u64, vgroup: u32, rows_max: usize) -> Vec<Row> {
-    println!("Kafka client: vgroup={vgroup} rows_max={rows_max}");
+/// Returns the rows that were committed. `id` must be new. The vgroup `silent` does not answer while the commit looks
+/// for skips.
+async fn kafka_visit(db: &Fixture, id: u64, vgroup: u32, rows_max: usize, silent: Option<u32>) -> Vec<Row> {
+    println!("Kafka client: vgroup={vgroup} rows_max={rows_max} silent={silent:?}");
     let metadata = db.engine.metadata();
     let members: KafkaMembers = Arc::new(Vec::<KafkaMember>::new);
     let (term, topic) = (db.engine.mnode().kafka_term().unwrap(), metadata.catalog().topic("t").unwrap());
     let lease = term.lease(ConsumerId(id), "g", topic, members).await.unwrap();
     let visit = async {
         lease.ready().await?;
-        kafka_commit(db, &lease, VgroupId(vgroup), rows_max).await
+        kafka_commit(db, &lease, VgroupId(vgroup), rows_max, silent).await
     };
     let outcome = tokio::time::timeout(HANG_DEADLINE, Box::pin(visit)).await.expect("the Kafka commit hangs");
     println!("  {outcome:?}");
@@ -193,6 +205,7 @@ async fn kafka_commit(
     lease: &KafkaLease,
     vgroup: VgroupId,
     rows_max: usize,
+    silent: Option<u32>,
 ) -> model::Result<Vec<Row>> {
     let (engine, topic) = (&db.engine, topic_id(db));
     let database = engine.cache.catalog().database_of(VgroupId(ROOT + 1)).unwrap().info.clone();
@@ -218,7 +231,13 @@ async fn kafka_commit(
         rows.extend(values(0).into_iter().zip(values(1)));
     }
     let epoch = lease.epoch(vgroup).await?;
-    engine.take_back_skips(lease, "g", (topic, vgroup), &parents).await?;
+    *db.router.unreachable.lock() = silent.map(VgroupId);
+    let taken_back = engine.take_back_skips(lease, "g", (topic, vgroup), &parents).await;
+    *db.router.unreachable.lock() = None;
+    if silent.is_some() && taken_back.as_ref().is_err_and(|error| error.code() == Code::Unreachable) {
+        return Ok(Vec::new());
+    }
+    taken_back?;
     let (group, consumer, row) = ("g".to_owned(), lease.id(), batch.next);
     let commit = RowCommit { topic, group, consumer, epoch, sequence: 1, row, metadata: String::new() };
     engine.commit_rows(vec![(vgroup, commit)]).await.pop().unwrap()?;
@@ -248,7 +267,7 @@ async fn finish(db: &Fixture, is_snapshot: bool, mut owed: BTreeSet<Row>) -> boo
     owed.is_empty()
 }
 
-async fn write(db: &Fixture, round: i32, tables: std::ops::Range<i32>) -> Vec<Row> {
+pub(super) async fn write(db: &Fixture, round: i32, tables: std::ops::Range<i32>) -> Vec<Row> {
     println!("write round={round} tables={tables:?}");
     let item = |table| format!("a{table} USING s TAGS ({table}) VALUES ({}, {round})", round + 1);
     let items: Vec<String> = tables.clone().map(item).collect();
@@ -256,7 +275,7 @@ async fn write(db: &Fixture, round: i32, tables: std::ops::Range<i32>) -> Vec<Ro
     tables.map(|table| (table, round)).collect()
 }
 
-async fn split(db: &Fixture, vgroup: u32) {
+pub(super) async fn split(db: &Fixture, vgroup: u32) {
     println!("split {vgroup}");
     db.sql(&format!("SPLIT VGROUP {vgroup}")).await;
 }
@@ -302,7 +321,8 @@ async fn run(seed: u64) {
             }
             10 | 11 => {
                 let vgroup = rng.random_range(ROOT..next_vgroup);
-                committed = Box::pin(kafka_visit(&db, step as u64 + 1, vgroup, 1 + 4 * visit.messages)).await;
+                let (rows_max, silent) = (1 + 4 * visit.messages, rng.random_bool(0.4).then_some(ROOT));
+                committed = Box::pin(kafka_visit(&db, step as u64 + 1, vgroup, rows_max, silent)).await;
             }
             _ => committed = Box::pin(visit.run(&db)).await,
         }
@@ -337,7 +357,9 @@ async fn a_kafka_commit_in_a_child_takes_back_the_skip_of_its_parent() {
     skipping.close().await.unwrap();
     assert!(has_skipped().await.unwrap());
 
-    let committed = Box::pin(kafka_visit(&db, 1, FIRST_CHILD, 1)).await;
+    let refused = Box::pin(kafka_visit(&db, 1, FIRST_CHILD, 1, Some(ROOT))).await;
+    assert!(refused.is_empty() && has_skipped().await.unwrap(), "{refused:?}");
+    let committed = Box::pin(kafka_visit(&db, 2, FIRST_CHILD, 1, None)).await;
     assert!(!has_skipped().await.unwrap());
     owed.retain(|row| !committed.contains(row));
     Box::pin(finish_in_either_mode(&db, true, owed)).await;
