@@ -165,9 +165,56 @@ fn decode(stored: &Row) -> Result<Position> {
 
 #[cfg(test)]
 mod tests {
-    use model::backup::version_of_restore;
+    use std::collections::{BTreeMap, BTreeSet};
 
+    use model::Version;
+    use model::backup::{version_after_restore, version_of_restore};
+    use rand::rngs::StdRng;
+    use rand::{Rng as _, SeedableRng as _};
+
+    use super::super::position::RowId;
     use super::*;
+
+    /// A server's WAL: the version and the unique number of each write, and the next version.
+    type Log = (Vec<(u64, u32)>, u64);
+
+    /// Each delivery repeats the whole WAL. A restore takes a backup that the running server descends from. The restores of
+    /// a history are all on one day, or all weeks apart.
+    #[test]
+    fn each_write_is_inserted_once_across_restores() {
+        const MIDNIGHT_S: i64 = 1_800_057_600;
+        for seed in 0..300 {
+            let (mut rng, offsets) = (StdRng::seed_from_u64(seed), Offsets::new("t", IntegrationId([7; 16])));
+            let (mut log, mut backups, mut now_s) = (Log::default(), vec![Log::default()], MIDNIGHT_S);
+            let (mut positions, mut inserted) = (BTreeMap::<String, Position>::new(), BTreeSet::new());
+            let days: i64 = if rng.random_bool(0.5) { 0 } else { 50 };
+            for step in 0..40_u32 {
+                match rng.random_range(0..8_u32) {
+                    0..=2 => {
+                        // Other records come between the writes.
+                        let version = log.1 + rng.random_range(0..300_u64);
+                        log.0.push((version, step));
+                        log.1 = version + 1;
+                    }
+                    3 => backups.push(log.clone()),
+                    4 => {
+                        backups.truncate(rng.random_range(1..=backups.len()));
+                        log.clone_from(backups.last().unwrap());
+                        now_s += days * 86_400 + [1, 60, 2_000][rng.random_range(0..3_usize)];
+                        log.1 = version_after_restore(Version(log.1), now_s * 1_000_000_000).0;
+                    }
+                    _ => {
+                        for &(version, write) in &log.0 {
+                            let position = positions.entry(offsets.owner(era(version))).or_default();
+                            let due = position.take(version, std::iter::once(RowId::default()));
+                            assert_eq!(due.rows, [inserted.insert(write)], "seed={seed} step={step}");
+                            position.cover(version, version);
+                        }
+                    }
+                }
+            }
+        }
+    }
 
     #[test]
     fn a_restored_server_shares_only_the_position_of_the_original_records() {
