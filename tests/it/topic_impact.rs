@@ -1,8 +1,10 @@
 //! A statement that harms topics or groups, or is refused because of them, names them all.
 
 use client::{ConnectOptions, Connection, Consumer};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 
-use crate::support::{PATIENCE, Server, connect, consumer, wait_for};
+use crate::support::{PATIENCE, Server, connect, consumer, query, seeds, wait_for};
 
 const PASSWORD: &str = "A-better-1";
 
@@ -114,6 +116,86 @@ async fn renaming_or_dropping_a_tag_names_the_devices_that_write_it() {
     let ann = ann(&server).await;
     let result = ann.sql("ALTER STABLE d.t DROP TAG bay").await.unwrap();
     assert_has(&result.summary().unwrap().note, "devices still write the tag bay: 12 not visible to you;");
+}
+
+/// A mapping, source or device. It keeps the name of its tag when the tag is renamed.
+struct TagWriter {
+    name: String,
+    table: String,
+    tag: &'static str,
+    drop_sql: String,
+}
+
+impl TagWriter {
+    /// A source is disabled, so it connects to nothing.
+    async fn create(root: &Connection, kind: u8, name: String, table: String, tag: &'static str) -> Self {
+        let target = format!("INTO d.{table} TABLE 'x_$[id]' TAGS ({tag} = '$[id]') COLUMNS (*)");
+        let source = "TYPE KAFKA DISABLED WITH ('bootstrapServers' = '127.0.0.1:1', 'topics' = 't')";
+        let (object, rest) = match kind {
+            0 => (format!("KAFKA MAPPING {name}"), target),
+            1 => (format!("MQTT MAPPING {name}"), format!("FOR '{name}/+' {target}")),
+            2 => (format!("SOURCE {name}"), format!("{source} {target}")),
+            _ => (format!("MQTT DEVICE '{name}'"), format!("INTO d.{table} TAGS ({tag} = '1')")),
+        };
+        logged_note(root, &format!("CREATE {object} {rest}")).await;
+        Self { name, table, tag, drop_sql: format!("DROP {object}") }
+    }
+}
+
+/// Prints a statement, runs it and returns its note.
+async fn logged_note(connection: &Connection, sql: &str) -> String {
+    println!("{sql}");
+    let result = connection.sql(sql).await.unwrap();
+    result.summary().map(|summary| summary.note.clone()).unwrap_or_default()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn in_random_histories_a_tag_change_names_exactly_the_writers_of_the_tag() {
+    const TAGS: [&str; 3] = ["a", "b", "c"];
+    /// A note names no more devices than this.
+    const WRITERS_MAX: usize = 10;
+    let server = Server::start();
+    let root = connect(&server).await;
+    query(&root, "CREATE DATABASE d VGROUPS 1").await;
+    for seed in seeds(1) {
+        println!("SEED={seed}");
+        let (mut rng, mut writers) = (StdRng::seed_from_u64(seed), Vec::<TagWriter>::new());
+        let mut tables = ["t", "u"].map(|prefix| (format!("{prefix}{seed}"), vec!["a", "b"]));
+        for (table, _) in &tables {
+            let sql = format!("CREATE STABLE d.{table} (ts TIMESTAMP, v INT) TAGS (kept INT, a INT, b INT)");
+            query(&root, &sql).await;
+        }
+        for step in 0..60 {
+            let (table, tags) = &mut tables[rng.random_range(0..2_usize)];
+            let (tag, choice) = (TAGS[rng.random_range(0..TAGS.len())], rng.random_range(0..10_u8));
+            if !tags.contains(&tag) {
+                logged_note(&root, &format!("ALTER STABLE d.{table} ADD TAG {tag} INT")).await;
+                tags.push(tag);
+            } else if choice < 5 && writers.len() < WRITERS_MAX {
+                let (kind, name) = (rng.random_range(0..4_u8), format!("w{seed}x{step}x"));
+                writers.push(TagWriter::create(&root, kind, name, table.clone(), tag).await);
+            } else if choice < 6 && !writers.is_empty() {
+                let writer = writers.remove(rng.random_range(0..writers.len()));
+                logged_note(&root, &writer.drop_sql).await;
+            } else {
+                let new = TAGS.into_iter().find(|new| choice.is_multiple_of(2) && !tags.contains(new));
+                tags.retain(|other| *other != tag);
+                tags.extend(new);
+                let change = match new {
+                    Some(new) => format!("RENAME TAG {tag} {new}"),
+                    None => format!("DROP TAG {tag}"),
+                };
+                let note = logged_note(&root, &format!("ALTER STABLE d.{table} {change}")).await;
+                for writer in &writers {
+                    let writes_tag = writer.table == *table && writer.tag == tag;
+                    assert_eq!(note.contains(&writer.name), writes_tag, "{}: {note}", writer.name);
+                }
+            }
+        }
+        for writer in writers {
+            query(&root, &writer.drop_sql).await;
+        }
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod block;
 mod consumer;
 mod documents;
 mod extend;
+mod guessed_key_model;
 mod health;
 mod information_schema;
 mod insert_file;
@@ -155,6 +156,12 @@ impl Fixture {
 
 async fn log_in(engine: &Engine, user: &str, password: &str) -> Session {
     engine.session(&engine.log_in(user, password, Origin::Client, None).await.unwrap()).unwrap()
+}
+
+/// The one seed in `SEED`, or as many as `SEEDS` says, or else `default_count`.
+fn seeds(default_count: u64) -> std::ops::Range<u64> {
+    let variable = |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
+    variable("SEED").map_or(0..variable("SEEDS").unwrap_or(default_count), |seed| seed..seed + 1)
 }
 
 /// `head`, then `item` for 60 tables, with `#` replaced by the table's number.

@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::Fixture;
+use super::{Fixture, seeds};
 use crate::Outcome;
 
 const SEEDS: u64 = 3;
@@ -335,8 +335,7 @@ async fn run(seed: u64) {
 
 #[tokio::test]
 async fn each_point_is_stored_once_in_its_child_and_changes_no_tag_that_was_set() {
-    let variable = |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    for seed in variable("SEED").map_or(0..variable("SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1) {
+    for seed in seeds(SEEDS) {
         Box::pin(run(seed)).await;
     }
 }

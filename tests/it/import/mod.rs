@@ -4,6 +4,8 @@ mod basics;
 mod formats;
 mod layout;
 mod limits;
+#[cfg(target_os = "linux")]
+mod model;
 mod numbers;
 mod round_trip;
 mod rows;

@@ -32,6 +32,7 @@ mod proxy;
 #[cfg(target_os = "linux")]
 pub mod s3;
 mod sdk;
+mod seeds;
 mod segments;
 mod server;
 #[cfg(target_os = "linux")]
@@ -57,6 +58,7 @@ pub use log::Log;
 pub use polling::{POLL_INTERVAL, Sentinel, next_message, read_to_the_end, refusal};
 pub use port::ReservedPort;
 pub use sdk::{Shares, connect, consumer, number, query, run, shares, sql_refusal, wait_for};
+pub use seeds::seeds;
 pub use segments::has_compressed_segment;
 pub use server::{PATIENCE, Server, Variable, send_signal, tidemark};
 #[cfg(target_os = "linux")]
