@@ -4,6 +4,8 @@ mod forwarder;
 mod inbound;
 mod monitor;
 mod retry;
+#[cfg(test)]
+mod session_model;
 
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;

@@ -168,16 +168,26 @@ fn is_payload_only(integration: &Integration) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use async_trait::async_trait;
+    use parking_lot::Mutex;
+    use rand::rngs::StdRng;
+    use rand::{Rng as _, SeedableRng as _};
+    use tokio::sync::watch;
+    use tokio::time::sleep;
+
     use super::*;
     use crate::item::testing::reading;
-    use crate::pack::GivenUp;
+    use crate::pack::{Attempt, Attempts, GivenUp, Policy, Results, Sender};
+    use crate::stop::{Stop, request_stop};
+    use crate::work::Work;
+
+    fn letter(id: i64) -> DeadLetter {
+        let (topic, content) = ("t".to_owned(), Content::Body(Vec::new()));
+        DeadLetter { id, topic, vgroup: 2, version: 7, attempts: 3, retries: 1, content }
+    }
 
     #[test]
     fn an_interrupted_pack_settles_all_letters_but_the_open_ones() {
-        let letter = |id| {
-            let (topic, content) = ("t".to_owned(), Content::Body(Vec::new()));
-            DeadLetter { id, topic, vgroup: 2, version: 7, attempts: 3, retries: 1, content }
-        };
         let (letters, error) = ([10, 11, 12, 13, 14, 15].map(letter), Error::of(Code::DeliveryFailed));
         let pack = Vec::from_iter(letters.iter().map(|letter| (letter, reading(None))));
         let given_up = [1, 3].map(|index| GivenUp { index, attempts: 2, error: error.clone() }).into();
@@ -187,5 +197,100 @@ mod tests {
             verdicts(&pack, &settled),
             [(10, Verdict::Delivered), (11, failed()), (13, failed()), (15, Verdict::Delivered)]
         );
+    }
+
+    /// The id of a letter, and its table.
+    #[derive(Clone)]
+    struct Sent(i64, &'static str);
+
+    impl Work for Sent {
+        fn originator(&self) -> Option<&str> {
+            Some(self.1)
+        }
+
+        fn version(&self) -> u64 {
+            7
+        }
+
+        fn bytes(&self) -> usize {
+            1
+        }
+
+        fn count(&self) -> usize {
+            1
+        }
+
+        fn split_first(&mut self) -> Option<Self> {
+            None
+        }
+    }
+
+    /// It takes or fails a letter at the moment of its answer, so a request that is cut off has no effect.
+    struct Webhook {
+        rng: Mutex<StdRng>,
+        taken: Mutex<Vec<i64>>,
+    }
+
+    #[async_trait]
+    impl Sender for Webhook {
+        type Item = Sent;
+
+        async fn send(&self, items: &[Sent], results: &Results) {
+            for (index, Sent(id, _)) in items.iter().enumerate() {
+                let latency_ms = self.rng.lock().random_range(1..100_u64);
+                sleep(Duration::from_millis(latency_ms)).await;
+                let is_taken = self.rng.lock().random_bool(0.7);
+                self.taken.lock().extend(is_taken.then_some(*id));
+                results.set(index, if is_taken { Ok(()) } else { Err(Error::of(Code::DeliveryFailed)) });
+            }
+        }
+
+        fn attempted(&self, _: &PartitionId, _: &Attempt) {}
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_letter_is_delivered_once_or_kept_however_often_its_retry_is_interrupted() {
+        let item = reading(None);
+        for seed in 0..100 {
+            let mut rng = StdRng::seed_from_u64(seed);
+            let webhook = Webhook { rng: Mutex::new(StdRng::seed_from_u64(!seed)), taken: Mutex::default() };
+            let attempts = Attempts {
+                policy: Policy {
+                    attempts_max: Some(rng.random_range(1..4_u32)),
+                    is_ordered: rng.random_bool(0.7),
+                    batch_size: rng.random_range(1..4_usize),
+                },
+                pack_timeout: Duration::from_secs(30),
+                retry_pause: Duration::from_millis(50),
+                retry_pause_max: Duration::from_millis(200),
+                outage: None,
+            };
+            let mut marked =
+                Vec::from_iter((0..12).map(|id| Sent(id, ["a", "b", "c"][rng.random_range(0..3_usize)])));
+            let mut delivered = Vec::<i64>::new();
+            // The last run has enough time.
+            for limit_ms in [200_u64, 300, 400, 0] {
+                let stop_ms = if limit_ms == 0 { 60_000 } else { rng.random_range(0..limit_ms) };
+                let grace = Duration::from_millis(rng.random_range(0..100_u64));
+                let (sender, receiver) = watch::channel(None);
+                let (stop, partition) = (Stop(receiver), partition());
+                let interrupt = async {
+                    sleep(Duration::from_millis(stop_ms)).await;
+                    request_stop(&sender, grace);
+                };
+                let (settled, ()) =
+                    tokio::join!(attempts.run(&webhook, &partition, &marked, &stop), interrupt);
+                let letters = Vec::from_iter(marked.iter().map(|sent| letter(sent.0)));
+                let pack = Vec::from_iter(letters.iter().map(|letter| (letter, item.clone())));
+                for (id, verdict) in verdicts(&pack, &settled) {
+                    marked.retain(|sent| sent.0 != id);
+                    delivered.extend((verdict == Verdict::Delivered).then_some(id));
+                }
+            }
+            let mut taken = webhook.taken.into_inner();
+            taken.sort_unstable();
+            delivered.sort_unstable();
+            assert_eq!((taken, marked.len()), (delivered, 0), "seed={seed}");
+        }
     }
 }
