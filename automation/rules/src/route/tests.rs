@@ -219,6 +219,40 @@ async fn a_checkpoint_keeps_callers_and_count_and_outlasts_a_change() {
 }
 
 #[tokio::test]
+async fn a_stored_message_runs_all_remaining_nodes_or_fails_after_any_change_of_its_chains() {
+    const NAMES: [&str; 3] = ["a", "b", "c"];
+    // Each chain calls the next, and the last stores the message. A change leaves that node, moves it or renames it.
+    let chain = |level: usize, change: usize| {
+        let (mut node, relation) = match NAMES.get(level + 1) {
+            Some(next) => (call(next), "Out"),
+            None => (node_json("later", "checkpoint", json!({"queueName": "Main"})), S),
+        };
+        if change == 2 {
+            node["name"] = json!("renamed");
+        }
+        let (mut nodes, first) =
+            (vec![node, plain(NAMES[level]), node_json("Out", "output", json!({}))], change % 2);
+        if change == 1 {
+            nodes.insert(0, plain("new"));
+        }
+        chain_file(NAMES[level], nodes, &[(first, relation, first + 1), (first + 1, S, first + 2)])
+    };
+    let queued = World::new(&[chain(0, 0), chain(1, 0), chain(2, 0)]).run().await.enqueued.remove(0);
+    for case in 0..27_usize {
+        let changes = [case % 3, case / 3 % 3, case / 9];
+        let world = World::new(&[0, 1, 2].map(|level| chain(level, changes[level])));
+        let trace = world.resume(queued.clone(), &Progress::default()).await;
+        let gone = changes.iter().rposition(|change| *change == 2);
+        let reached = Vec::from_iter(NAMES[gone.map_or(0, |level| level + 1)..].iter().rev().copied());
+        assert_eq!(trace.visited, reached.join(" "), "{changes:?}");
+        match gone {
+            Some(level) => assert_eq!(trace.failure(), (NAMES[level], "", Code::RuleNotExist), "{changes:?}"),
+            None => assert_eq!(trace.succeeded(), "c b a", "{changes:?}"),
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_stored_message_fails_if_any_node_of_its_route_is_gone() {
     let checkpoint = node_json("later", "checkpoint", json!({"queueName": "Main"}));
     let inner = chain_file("b", [checkpoint, node_json("Out", "output", json!({}))], &[(0, S, 1)]);
