@@ -11,7 +11,7 @@ const HOUR_NS: i64 = 3_600_000_000_000;
 const ACTIVE: &str = "SELECT CONCAT(`type`, ':', originator) AS alarm FROM _executor.alarms WHERE clear_ts IS NULL ORDER BY alarm";
 
 /// Waits until the first column of a query has these words.
-async fn await_rows(f: &Fixture, sql: &str, expected: &str) {
+pub(super) async fn await_rows(f: &Fixture, sql: &str, expected: &str) {
     let mut found = String::new();
     let polled = async {
         loop {

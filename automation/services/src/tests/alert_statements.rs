@@ -1,6 +1,9 @@
 //! The statements on alerts. No alert runs here.
 
+use std::cell::Cell;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 
 use engine::{Outcome, Session};
 use futures::future::join;
@@ -8,6 +11,7 @@ use model::alert::{Alert, HoldKind};
 use model::{ClusterLevel, Code, SqlDialect, Zone};
 
 use super::integrations::start_executor;
+use super::random::{Random, seeds};
 use super::{Fixture, PASSWORD, log_in};
 
 const STATE: usize = 8;
@@ -226,4 +230,38 @@ async fn level_10_refuses_the_new_options_and_replaces_by_dropping() {
     let id = f.stored_alert("a").id;
     let note = f.alert_note(SqlDialect::Tdengine, "CREATE OR REPLACE ALERT a ON s WHEN v > 6").await;
     assert!(note.contains("were cleared") && f.stored_alert("a").id != id, "{note}");
+}
+
+#[tokio::test]
+async fn a_hold_counts_at_any_step_of_a_replacement() {
+    let holds = [("PAUSE", Some(HoldKind::Paused)), ("SILENCE", Some(HoldKind::Silenced)), ("RESUME", None)];
+    let f = Fixture::new().await;
+    f.sql("CREATE TABLE n (ts TIMESTAMP, v INT)").await;
+    for seed in seeds("SEED") {
+        let (mut random, mut last_steps) = (Random(seed), 0_i64);
+        f.sql("CREATE OR REPLACE ALERT a ON s WHEN v < 0").await;
+        for (round, table) in ["n", "s", "n", "s", "s"].into_iter().cycle().take(10).enumerate() {
+            let ((verb, kind), begin) = (holds[random.index(holds.len())], random.within(0..last_steps + 1));
+            let replacement = format!("CREATE OR REPLACE ALERT a ON {table} WHEN v > {round}");
+            let (steps, is_done) = (Cell::new(0_i64), Cell::new(false));
+            let mut replacing = Box::pin(f.sql(&replacement));
+            let replace = poll_fn(|cx| {
+                let polled = replacing.as_mut().poll(cx);
+                steps.set(steps.get() + 1);
+                is_done.set(polled.is_ready());
+                polled
+            });
+            let hold = async {
+                // `join` polls this after each step of the replacement, so it needs no waker.
+                let is_due = || steps.get() >= begin || is_done.get();
+                poll_fn(|_| if is_due() { Poll::Ready(()) } else { Poll::Pending }).await;
+                f.sql(&format!("{verb} ALERT a")).await;
+            };
+            join(replace, hold).await;
+            last_steps = steps.get();
+            let alert = f.stored_alert("a");
+            let found = (alert.condition, alert.hold.map(|hold| hold.kind));
+            assert_eq!(found, (Some(format!("v > {round}")), kind), "seed={seed} step={begin}");
+        }
+    }
 }

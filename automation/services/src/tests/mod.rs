@@ -2,6 +2,7 @@
 
 mod alarm_history;
 mod alarms;
+mod alert_model;
 mod alert_runs;
 mod alert_statements;
 mod bursts;
@@ -17,6 +18,7 @@ mod mqtt_gateway;
 mod mqtt_large;
 mod mqtt_store;
 mod query_alerts;
+mod random;
 mod rejected_values;
 mod resends;
 mod rule_calls;

@@ -3,10 +3,13 @@
 //!
 //! `workload` chooses the operations, and `run` applies them to the `server` and to the model of the `source`. `windows`
 //! and `sessions` judge the `results` of each `stream`. `power` makes the files lose their latest writes.
+//! `chained` and `lost_starts` test other streams on the same server and source.
 //!
 //! The source does not change between the first step of a stream and the next check. So a final window must have what it
 //! had at the last check, however the steps were ordered or interrupted.
 
+mod chained;
+mod lost_starts;
 mod power;
 mod results;
 mod run;
@@ -20,6 +23,8 @@ mod workload;
 use run::{Interruption, Run};
 use source::{Change, KeepOf};
 use workload::{DECK, Operation, WHILE_RUNNING};
+
+use super::random::seeds;
 
 /// The hours that pass in each round. The shortest KEEP has 48.
 const ROUND_HOURS: [i64; 10] = [7, 30, 50, 14, 100, 5, 26, 60, 11, 40];
@@ -36,14 +41,9 @@ const INTERRUPTIONS: [Interruption; 6] = [
     Interruption::WalExpiry,
 ];
 
-fn seeds() -> std::ops::Range<u64> {
-    let variable = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    variable("STREAM_SEED").map_or(0..variable("STREAM_SEEDS").unwrap_or(1), |seed| seed..seed + 1)
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn each_result_is_current_or_as_it_was_when_its_window_was_whole() {
-    for seed in seeds() {
+    for seed in seeds("STREAM_SEED") {
         let mut run = Run::start(seed).await;
         let rounds = if seed == 0 { DEFAULT_ROUNDS } else { ROUND_HOURS.len() };
         for (round, hours) in ROUND_HOURS.into_iter().take(rounds).enumerate() {

@@ -12,6 +12,9 @@ use super::workload::{Operation, Workload};
 
 /// The first KEEP, and the history that the streams begin with.
 const KEEP_HOURS: i64 = 96;
+/// It exists during one power loss, and gets only rows of the last day.
+const WITHOUT_HISTORY: &str = "CREATE STREAM without_history TRIGGER AT_ONCE IGNORE EXPIRED 0 INTO recent AS \
+                               SELECT _wstart AS w, SUM(v) AS total FROM raw.m INTERVAL(6h)";
 
 /// What happens while the streams have work.
 #[derive(Clone, Copy, Debug)]
@@ -150,6 +153,10 @@ impl Run {
 
     /// The source loses a write whose results are stored. `is_before_checkpoint` says that no checkpoint has passed it.
     pub async fn lose_power(&mut self, is_before_checkpoint: bool) {
+        // Once a checkpoint has passed a lost row, a stream may add history.
+        if is_before_checkpoint {
+            self.server.run(WITHOUT_HISTORY).await;
+        }
         self.write_readings(self.model.source.now).await;
         let mut supervisor = self.server.start_streams();
         self.check().await;
@@ -165,6 +172,13 @@ impl Run {
         self.write_readings(self.model.source.now).await;
         let mut supervisor = self.server.start_streams();
         self.check().await;
+        if is_before_checkpoint {
+            let (totals, now) = (self.server.totals("recent").await, self.model.source.now);
+            let [oldest, newest] = [now - 23, now].map(|hour| window_of(hour, 6).start);
+            let is_right = totals.contains_key(&newest) && totals.keys().all(|start| *start >= oldest);
+            assert!(is_right, "without FILL_HISTORY at hour {now}: {totals:?}");
+            self.server.run("DROP STREAM without_history").await;
+        }
         supervisor.stop().await;
     }
 

@@ -1,5 +1,6 @@
 //! The node under test, on a simulated clock. It has the source `raw.m`, and the targets in `d`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -93,7 +94,8 @@ impl Server {
     pub async fn await_lag_0(&self) {
         let sql = "SELECT `lag` FROM information_schema.ins_streams";
         let caught_up = async {
-            while self.fixture().sql(sql).await != ["0"; STREAMS.len()] {
+            let is_done = |lags: Vec<String>| !lags.is_empty() && lags.iter().all(|lag| lag == "0");
+            while !is_done(self.fixture().sql(sql).await) {
                 tokio::time::sleep(LAG_POLL_PERIOD).await;
             }
         };
@@ -104,6 +106,22 @@ impl Server {
     pub async fn await_count(&self, start: i64, count: usize) {
         let (sql, count) = (format!("SELECT n FROM r0 WHERE w = {}", time_ms(start)), count.to_string());
         self.fixture().await_rows(&sql, &[count.as_str()]).await;
+    }
+
+    /// Waits until each stream has counted a final change.
+    pub async fn await_final_changes(&self) {
+        let sql = "SELECT stream_name FROM information_schema.ins_streams WHERE final_changes = 0";
+        self.fixture().await_rows(sql, &[]).await;
+    }
+
+    /// The column `total` of a target by the hour in `w`, added up over its children.
+    pub async fn totals(&self, target: &str) -> BTreeMap<i64, i64> {
+        let (f, sql) = (self.fixture(), format!("SELECT CAST(w AS BIGINT), total FROM {target}"));
+        let mut totals = BTreeMap::<i64, i64>::new();
+        for [start, total] in f.rows(&f.root, &sql, [0, 1]).await.unwrap() {
+            *totals.entry(hour_of(&start)).or_default() += total.parse::<i64>().unwrap();
+        }
+        totals
     }
 
     pub async fn source_rows(&self) -> Rows {

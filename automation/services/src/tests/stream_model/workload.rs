@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::source::{AHEAD_HOURS_MAX, BUCKET_HOURS, Change, KeepOf, Rows, Source, TABLES};
+use crate::tests::random::Random;
 
 const TAGS: i64 = 3;
 const DECADE_HOURS: i64 = 87_600;
@@ -60,45 +61,33 @@ pub(super) const WHILE_RUNNING: [Operation; 5] = [
 ];
 
 pub(super) struct Workload {
-    state: u64,
+    pub random: Random,
     deck: Vec<Operation>,
 }
 
 impl Workload {
     pub const fn new(seed: u64) -> Self {
-        Self { state: seed, deck: Vec::new() }
-    }
-
-    /// SplitMix64.
-    fn within(&mut self, range: Range<i64>) -> i64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.state ^ (self.state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        range.start + i64::try_from((mixed ^ (mixed >> 31)) % range.end.abs_diff(range.start)).unwrap()
-    }
-
-    fn index(&mut self, len: usize) -> usize {
-        usize::try_from(self.within(0..i64::try_from(len).unwrap())).unwrap()
+        Self { random: Random(seed), deck: Vec::new() }
     }
 
     fn value(&mut self) -> i64 {
-        self.within(1..1_000)
+        self.random.within(1..1_000)
     }
 
     pub fn draw(&mut self) -> Operation {
         if self.deck.is_empty() {
             self.deck.extend(DECK);
         }
-        let index = self.index(self.deck.len());
+        let index = self.random.index(self.deck.len());
         self.deck.swap_remove(index)
     }
 
     /// Rows in about half of the hours since `first`. The last table is often silent.
     pub fn readings(&mut self, source: &Source, first: i64) -> Change {
         let mut rows = Rows::from([((0, source.now), self.value())]);
-        for table in 0..TABLES - self.index(2) {
+        for table in 0..TABLES - self.random.index(2) {
             for hour in first.max(source.tables[table].kept_from)..=source.now {
-                if self.index(2) == 0 {
+                if self.random.index(2) == 0 {
                     rows.insert((table, hour), self.value());
                 }
             }
@@ -108,13 +97,13 @@ impl Workload {
 
     /// Rows of one table in open and closed windows of the last day.
     pub fn recent_rows(&mut self, source: &Source) -> Change {
-        let (now, table) = (source.now, self.index(TABLES));
+        let (now, table) = (source.now, self.random.index(TABLES));
         self.write(table, [now - 23..now - 12, now - 12..now - 5, now - 5..now + 1])
     }
 
     /// `None` if the operation does not change the source.
     pub fn change(&mut self, operation: Operation, source: &Source) -> Option<Change> {
-        let (now, table) = (source.now, self.index(TABLES));
+        let (now, table) = (source.now, self.random.index(TABLES));
         let (oldest, horizon) = (source.tables[table].kept_from.max(0), now + AHEAD_HOURS_MAX + 1);
         Some(match operation {
             Operation::WriteLate => self.write(table, [oldest..oldest + 12, oldest..now, oldest..now]),
@@ -125,14 +114,14 @@ impl Workload {
             Operation::DeleteFromTable => self.delete(source, table, Some(table)),
             Operation::DeleteFromAll => self.delete(source, table, None),
             Operation::Retag => {
-                Change::Retag(table, (source.tables[table].tag + self.within(1..TAGS)) % TAGS)
+                Change::Retag(table, (source.tables[table].tag + self.random.within(1..TAGS)) % TAGS)
             }
             Operation::Lower(of) => {
                 let least = if of == KeepOf::Database { 3 * BUCKET_HOURS } else { 2 * BUCKET_HOURS };
-                Change::Keep(of, self.within(least..source.keep(of).max(least + 1)))
+                Change::Keep(of, self.random.within(least..source.keep(of).max(least + 1)))
             }
             Operation::Raise(of) => {
-                let hours = source.keep(of) + self.within(6..60);
+                let hours = source.keep(of) + self.random.within(6..60);
                 let is_allowed = of == KeepOf::Database || hours <= source.keep(KeepOf::Database);
                 Change::Keep(of, if is_allowed { hours } else { 0 })
             }
@@ -142,14 +131,16 @@ impl Workload {
 
     /// One row in each of `ranges`.
     fn write<const N: usize>(&mut self, table: usize, ranges: [Range<i64>; N]) -> Change {
-        Change::Write(ranges.into_iter().map(|hours| ((table, self.within(hours)), self.value())).collect())
+        Change::Write(
+            ranges.into_iter().map(|hours| ((table, self.random.within(hours)), self.value())).collect(),
+        )
     }
 
     /// Some hours around a row of `table`, which may have expired or be in the future.
     fn delete(&mut self, source: &Source, table: usize, only: Option<usize>) -> Change {
         let of = &source.tables[table];
         let hours = Vec::from_iter(of.rows.range(of.kept_from - BUCKET_HOURS..).map(|(hour, _)| *hour));
-        let hour = hours.get(self.index(hours.len().max(1))).copied().unwrap_or(source.now);
-        Change::Delete(only, hour - self.within(0..8)..=hour + self.within(0..8))
+        let hour = hours.get(self.random.index(hours.len().max(1))).copied().unwrap_or(source.now);
+        Change::Delete(only, hour - self.random.within(0..8)..=hour + self.random.within(0..8))
     }
 }
