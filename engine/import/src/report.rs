@@ -173,9 +173,9 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
         ));
     }
     if !twins.is_empty() {
-        let pairs = list(twins.iter().map(|(new, stored)| format!("{new} beside {stored}")), ", ");
+        let pairs = list(twins.iter().map(|(new, other)| format!("{new} beside {other}")), ", ");
         notes.push(format!(
-            "new child tables have the same tags as an existing one: {pairs}; to write to that one, give its name \
+            "new child tables have the same tags as another one: {pairs}; to write to that one, give its name \
              with --name or in a column tbname"
         ));
     }

@@ -23,12 +23,13 @@ const SLOTS: [&str; 2] = ["17", "17.0"];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Device(&'static str, &'static str, &'static str);
 
-/// The first three have one joined name. The others have versions that are the same DOUBLE. No device has both
-/// properties, because the name that line protocol gives the later device does not keep the version's spelling.
-const DEVICES: [Device; 8] = [
+/// Some have one joined name, some have versions that are the same DOUBLE, and some have both.
+const DEVICES: [Device; 10] = [
     Device("a.b", "c", "1.1"),
     Device("a_b", "c", "1.1"),
     Device("a", "b_c", "1.1"),
+    Device("a.b", "c", "1.10"),
+    Device("a_b", "c", "1.10"),
     Device("n", "c", "1.1"),
     Device("n", "c", "1.10"),
     Device("n", "c", "1.100"),

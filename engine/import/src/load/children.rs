@@ -5,12 +5,13 @@
 
 use std::ops::Range;
 
+use hashbrown::HashMap;
 use model::limits::{NAME_BYTES_MAX, check_table_name};
 use model::{Error, Result, Value, quote_text};
 
 use super::job::Job;
 use super::spellings::Spellings;
-use super::stored::are_same;
+use super::stored::{are_same, tags_key};
 use crate::message::{excerpt, list};
 use crate::plan::Plan;
 use crate::plan::child_name::Naming;
@@ -238,12 +239,22 @@ impl<'a> Children<'a> {
         Ok(number)
     }
 
-    /// For each new table with the tags of a stored one: both names.
+    /// For each new table with the tags of a stored one, or of one that an earlier line spelled differently: both names.
     pub fn twins(&self) -> Vec<(String, String)> {
-        let twin = |child: &Child| {
-            Some((child.name.clone(), self.job.children.others(&child.name, &child.tags).first()?.clone()))
-        };
-        self.all.iter().filter_map(twin).collect()
+        let stored = &self.job.children;
+        let mut first_names: HashMap<String, &String> = HashMap::new();
+        let mut twins = Vec::new();
+        for child in &self.all {
+            if let Some(other) = stored.others(&child.name, &child.tags).first() {
+                twins.push((child.name.clone(), other.clone()));
+            } else if self.job.plan.name.naming != Naming::Given && stored.tags(&child.name).is_none() {
+                let first = *first_names.entry(tags_key(&child.tags)).or_insert(&child.name);
+                if *first != child.name {
+                    twins.push((child.name.clone(), first.clone()));
+                }
+            }
+        }
+        twins
     }
 
     /// The new tables that points do not find by name, which keeps a spelling such as `17.0` or `True`.
@@ -269,17 +280,24 @@ impl<'a> Children<'a> {
 /// Another name for a child whose tags give the same name as those of another, such as `a.b` and `a_b`. Later imports
 /// find it by its tags, so it needs the list of the stored children.
 fn second_name(job: &Job<'_>, child: &Child, earlier: Option<&Child>) -> Option<String> {
-    if job.plan.name.naming != Naming::Tags || !job.children.is_listed {
+    let naming = job.plan.name.naming;
+    if naming == Naming::Given || !job.children.is_listed {
         return None;
     }
     let taken = earlier.map(|earlier| &earlier.tags).or_else(|| job.children.tags(&child.name))?;
     let table = &job.args.into.table;
     let joined = |tags: &[Value]| ingest::points::imported_table_name(table, tags);
-    (!are_same(taken, &child.tags) && joined(taken) == joined(&child.tags)).then(|| {
-        let names = job.plan.tags.iter().map(|field| field.column.name.as_str());
-        let named: Vec<_> = names.zip(&child.tags).collect();
-        ingest::points::series_table_name(table, &named)
-    })
+    if are_same(taken, &child.tags) || joined(taken) != joined(&child.tags) {
+        return None;
+    }
+    let given = job.plan.given_tags(&child.tags).map(|(field, tag)| (field.column.name.as_str(), tag));
+    let hashed = ingest::points::series_table_name(table, &given.collect::<Vec<_>>());
+    let has_fraction = child.tags.iter().any(|tag| matches!(tag, Value::Float(_) | Value::Double(_)));
+    if has_fraction && child.name != joined(&child.tags) && child.name != hashed {
+        // The hash is the same for `1.1` and `1.10`. Only the first name tells them apart.
+        return Some(format!("{}_{hashed}", child.name));
+    }
+    (naming == Naming::Tags).then_some(hashed)
 }
 
 fn check_child(job: &Job<'_>, child: &Child, earlier: Option<&Child>, line: u64) -> Result<()> {

@@ -197,10 +197,12 @@ impl Rules<'_> {
         }
         let fraction = |(field, tag): (&Field, &Value)| Fraction::of(tag, row.cell(field.source).trimmed());
         let fractions: Vec<_> = plan.given_tags(&tags).filter_map(fraction).collect();
-        let mut others = stored
-            .others(&self.name, &tags)
-            .iter()
-            .filter(|name| fractions.iter().all(|fraction| fraction.fits(name)));
+        let others = stored.others(&self.name, &tags);
+        let fits = |name: &str| fractions.iter().all(|fraction| fraction.fits(name));
+        let fits_loosely = |name: &str| fractions.iter().all(|fraction| fraction.fits_loosely(name));
+        let has_fitting = others.iter().any(|name| fits(name));
+        let mut others =
+            others.iter().filter(|name| if has_fitting { fits(name) } else { fits_loosely(name) });
         // Tags that several children share identify none of them.
         let name = match (others.next(), others.next()) {
             (Some(name), None) => name.clone(),

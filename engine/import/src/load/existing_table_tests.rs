@@ -194,6 +194,32 @@ fn another_spelling_of_a_fractional_tag_gets_its_own_child() {
 }
 
 #[test]
+fn a_whole_number_with_a_decimal_zero_goes_to_the_child_of_that_number() {
+    let stored = table(&[("ts", Timestamp), ("v", Int)], &[("id", Double)]);
+    let hashed = "t_a2bcdefabcdefabcdefabcdefabcdefa";
+    for (names, written) in [(vec!["t_2"], "t_2"), (vec![hashed], hashed), (vec!["n2", "n2_0"], "n2_0")] {
+        let child = |name: &str| Child { name: name.into(), tags: vec![Value::Double(2.0)] };
+        let children = Vec::from_iter(names.into_iter().map(child));
+        let said = load(&stored, &children, "ts,id,v\n2026-01-01,2.0,1\n", "--tags id");
+        has(&said, &format!("[\"{written} ["));
+        assert!(said.ends_with("[] []"), "{said}");
+    }
+}
+
+#[test]
+fn two_spellings_in_one_file_are_listed_as_twins() {
+    for (data_type, first, second, twins) in [
+        (Int, "17", "17.0", r#"[("t_17_0", "t_17")] []"#),
+        (DataType::Bool, "True", "true", r#"[("t_true", "t_True")] []"#),
+    ] {
+        let stored = table(&[("ts", Timestamp), ("v", Int)], &[("id", data_type)]);
+        let file = format!("ts,id,v\n2026-01-01,{first},1\n2026-01-02,{second},2\n");
+        let said = load(&stored, &[], &file, "--tags id");
+        assert!(said.ends_with(twins), "{said}");
+    }
+}
+
+#[test]
 fn a_new_child_keeps_the_spelling_of_its_tag_and_is_listed_if_points_derive_another_name() {
     for (data_type, cell, name, is_listed) in [
         (Int, "17", "t_17", false),

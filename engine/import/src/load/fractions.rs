@@ -4,6 +4,8 @@ use model::Value;
 
 /// Longer parts of a name are not read as numbers.
 const NUMBER_BYTES_MAX: usize = 32;
+/// The length of the hash in a name that line protocol gives.
+const HASH_DIGITS: usize = 32;
 
 /// A tag and its cell, both without a minus sign.
 pub struct Fraction {
@@ -31,8 +33,13 @@ impl Fraction {
     /// Whether the cell may mean the child `name`, which has its number as a tag. A name without the number
     /// stands for the plain spelling.
     pub fn fits(&self, name: &str) -> bool {
-        self.spelling_in(&name.replace(['_', ','], "."))
-            .map_or_else(|| self.is_plain(), |own| own == self.spelled)
+        self.spelling_in(&dotted(name)).map_or_else(|| self.is_plain(), |own| own == self.spelled)
+    }
+
+    /// Like [`Self::fits`], but `2.0` also fits a name with `2`.
+    pub fn fits_loosely(&self, name: &str) -> bool {
+        self.fits(name)
+            || (self.is_plain() && self.spelling_in(&dotted(name)) == Some(self.shortest.as_str()))
     }
 
     /// The longest part of `name` that is this number, and has no digit beside it.
@@ -49,6 +56,13 @@ impl Fraction {
             .filter(|part| bits(part) == Some(number))
             .max_by_key(|part| part.len())
     }
+}
+
+/// `name` with points for all that may be a decimal mark, and without a final hash, whose digits spell no tag.
+fn dotted(name: &str) -> String {
+    let is_hash = |hash: &str| hash.len() == HASH_DIGITS && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let hashed = name.rsplit_once("t_").filter(|(_, hash)| is_hash(hash));
+    hashed.map_or(name, |(start, _)| start).replace(['_', ','], ".")
 }
 
 #[cfg(test)]

@@ -74,7 +74,7 @@ pub(super) struct Outcome {
     pub repeats: Repeats,
     pub null_words: BTreeMap<String, u64>,
     pub moved_times: LineCount,
-    /// New tables, each with a stored one that has the same tags.
+    /// New tables, each with another one that has the same tags.
     pub twins: Vec<(String, String)>,
     /// New tables that points do not find by name.
     pub spelled: Vec<String>,

@@ -36,16 +36,17 @@ impl StoredChildren {
         let by_tags = self.by_tags.get_or_init(|| {
             let mut by_tags: HashMap<String, Vec<String>> = HashMap::with_capacity(self.by_name.len());
             for (name, tags) in &self.by_name {
-                by_tags.entry(key(tags)).or_default().push(name.clone());
+                by_tags.entry(tags_key(tags)).or_default().push(name.clone());
             }
             by_tags.values_mut().for_each(|names| names.sort_unstable());
             by_tags
         });
-        by_tags.get(&key(tags)).map(Vec::as_slice).unwrap_or_default()
+        by_tags.get(&tags_key(tags)).map(Vec::as_slice).unwrap_or_default()
     }
 }
 
-fn key(tags: &[Value]) -> String {
+/// A text that only equal tags share.
+pub fn tags_key(tags: &[Value]) -> String {
     format!("{tags:?}")
 }
 
