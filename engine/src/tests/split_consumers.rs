@@ -115,6 +115,23 @@ async fn a_latest_group_that_was_away_misses_nothing_in_the_children() {
 }
 
 #[tokio::test]
+async fn the_lag_of_an_idle_group_includes_the_children_of_splits() {
+    let db = with_topic().await;
+    write(&db, 0..1).await;
+    let consumer = join(&db, "earliest", false).await;
+    expect(&consumer, 0..1).await;
+    consumer.commit_all_sync().await.unwrap();
+    consumer.close().await.unwrap();
+
+    for (round, parent) in [(1, 2), (2, 5)] {
+        db.sql(&format!("SPLIT VGROUP {parent}")).await;
+        write(&db, round..round + 1).await;
+        let lag = db.sql("SELECT SUM(lag_rows) FROM information_schema.ins_subscriptions").await;
+        assert_eq!(lag, [(60 * round).to_string()]);
+    }
+}
+
+#[tokio::test]
 async fn a_running_consumer_follows_a_split() {
     let db = with_topic().await;
     let consumer = join(&db, "earliest", true).await;
