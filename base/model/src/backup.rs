@@ -17,6 +17,12 @@ const FIRST_DAY_S: i64 = 1_767_225_600;
 const DAY_S: u64 = 86_400;
 /// A later restore on the same day jumps further by this many versions per second.
 const JUMP_VERSIONS_PER_S: u64 = 1 << 14;
+/// A restore continues in the next block of the part without the day, at a place that depends only on the time.
+const BLOCK_VERSIONS: u64 = 1 << 33;
+/// A block has places for a version's day and the days before it, because each restore raises the day, also beyond today.
+const BLOCK_DAYS: u64 = 5;
+/// From here on a restore adds only the time of day, so that 40 bits last for hundreds of restores in a row.
+const BLOCKS_END: u64 = 1 << 39;
 
 /// The part of `version` without the day of a restore. It keeps rising across restores, and has 40 bits.
 #[must_use]
@@ -34,17 +40,26 @@ pub const fn day_of_version(version: Version) -> Version {
 /// even at midnight, because a restored alert may have seen versions that its restored vgroup lacks.
 #[must_use]
 pub fn version_of_restore(restored_ns: i64) -> Version {
-    let time_s = u64::try_from(restored_ns / 1_000_000_000 - FIRST_DAY_S).unwrap_or(0);
-    Version((time_s / DAY_S + 1) * RESTORED_VERSION_MIN.0 + (time_s % DAY_S + 1) * JUMP_VERSIONS_PER_S)
+    version_after_restore(Version::ZERO, restored_ns)
 }
 
 /// Where a vgroup continues after a restore at `restored_ns`, if it is known to have used the versions below `used_next`.
+///
+/// That is beyond what any earlier restore has reached, or more than 2^30 versions below its start. With the same
+/// `used_next` it is always beyond. `docs/decisions/0025-backup.md` has the conditions.
 #[must_use]
 pub fn version_after_restore(used_next: Version, restored_ns: i64) -> Version {
-    let (by_time, used) = (version_of_restore(restored_ns), version_without_day(used_next));
-    let time_of_day = version_without_day(by_time);
-    let day = (by_time.0 - time_of_day).max((used_next.0 - used).saturating_add(RESTORED_VERSION_MIN.0));
-    Version(day.saturating_add(used + time_of_day))
+    let time_s = u64::try_from(restored_ns / 1_000_000_000 - FIRST_DAY_S).unwrap_or(0);
+    let (today, used) = (time_s / DAY_S + 1, version_without_day(used_next));
+    let day = today.max(used_next.0 / RESTORED_VERSION_MIN.0 + 1);
+    let midnight = if used < BLOCKS_END {
+        let day_in_block = BLOCK_DAYS - 1 - (day - today) % BLOCK_DAYS;
+        (used / BLOCK_VERSIONS + 1) * BLOCK_VERSIONS + day_in_block * DAY_S * JUMP_VERSIONS_PER_S
+    } else {
+        used
+    };
+    let without_day = midnight + (time_s % DAY_S + 1) * JUMP_VERSIONS_PER_S;
+    Version(day.saturating_mul(RESTORED_VERSION_MIN.0).saturating_add(without_day))
 }
 
 /// The directory of a group's files, relative to the data directory.
@@ -186,5 +201,70 @@ impl Listing {
     #[must_use]
     pub fn group(&self, id: u32) -> Option<&Group> {
         self.groups.iter().find(|group| group.id == id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 10:00 UTC.
+    const START_S: u64 = 1_800_093_600;
+
+    #[derive(Clone, Copy, Debug)]
+    struct Server {
+        started_s: u64,
+        used_next: u64,
+        first: u64,
+    }
+
+    impl Server {
+        fn restored(used_next: u64, started_s: u64) -> Self {
+            let restored_ns = i64::try_from(started_s).unwrap() * 1_000_000_000;
+            Self { started_s, used_next, first: version_after_restore(Version(used_next), restored_ns).0 }
+        }
+
+        /// Its next version, if it writes as fast as the jumps allow.
+        const fn reached(self, now_s: u64) -> u64 {
+            self.first + (now_s - self.started_s) * JUMP_VERSIONS_PER_S
+        }
+    }
+
+    /// Restores the first and the last backup of each server at various later times, `left` times in a row.
+    fn check_restores(servers: &mut Vec<Server>, left: u32) {
+        let last_s = servers.last().unwrap().started_s;
+        for now_s in [1, 14_000, DAY_S - 100, DAY_S, 50 * DAY_S].map(|gap_s| last_s + gap_s) {
+            let backups = Vec::from_iter(servers.iter().flat_map(|of| [of.first + 1, of.reached(now_s)]));
+            for used_next in backups {
+                let new = Server::restored(used_next, now_s);
+                assert!(new.first > used_next + RESTORED_VERSION_MIN.0, "{new:?}");
+                assert!(version_without_day(Version(new.first)) > version_without_day(Version(used_next)));
+                for earlier in &*servers {
+                    let is_far_below =
+                        new.first + (1 << 30) < earlier.first && earlier.used_next != used_next;
+                    assert!(new.first >= earlier.reached(now_s) || is_far_below, "{new:?} after {servers:?}");
+                }
+                if left > 1 {
+                    servers.push(new);
+                    check_restores(servers, left - 1);
+                    servers.pop();
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_restore_is_beyond_or_far_below_each_earlier_one() {
+        check_restores(&mut vec![Server { started_s: START_S - 1, used_next: 0, first: 0 }], 4);
+    }
+
+    #[test]
+    fn the_part_without_the_day_rises_across_hundreds_of_restores() {
+        let mut last = Version(100);
+        for days in 0..400 {
+            let next = Version(Server::restored(last.0, START_S + days * DAY_S).first);
+            assert!(version_without_day(next) > version_without_day(last) && next.0 < 1 << 53, "{next}");
+            last = next;
+        }
     }
 }
