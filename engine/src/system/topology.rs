@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mnode::Metadata;
-use model::backup::{RESTORED_VERSION_MIN, version_of_restore, version_without_day};
+use model::backup::{RESTORED_VERSION_MIN, day_of_version, version_after_restore};
 use model::{DnodeId, Version, VgroupId};
 use raft::Role;
 use routing::{DnodeReport, ReplicaReport};
@@ -75,14 +75,24 @@ impl Topology {
     }
 }
 
-/// The versions between `from` and `to`, without the jump of the last restore, which was at `restored_ns`.
+/// Bounds the search for the end of a jump.
+const RESTORE_PLACES_MAX: usize = 64;
+
+/// The versions between `from` and `to`. Across the jump of the last restore, which was at `restored_ns`, only those after
+/// the jump count.
 fn distance(from: Version, to: Version, restored_ns: i64) -> u64 {
     let versions = to.0.saturating_sub(from.0);
     if versions < RESTORED_VERSION_MIN.0 {
         return versions;
     }
-    let jump = version_without_day(version_of_restore(restored_ns));
-    version_without_day(to).saturating_sub(version_without_day(from) + jump).max(1)
+    // The jump ends at one of the places that a restore at that time can have in the day of `to`.
+    let place_after = |version: Version| {
+        version_after_restore(Version(version.0.saturating_sub(RESTORED_VERSION_MIN.0)), restored_ns)
+    };
+    let places =
+        std::iter::successors(Some(place_after(day_of_version(to))), |place| Some(place_after(*place)));
+    let first = places.take(RESTORE_PLACES_MAX).take_while(|place| *place <= to).last();
+    first.map_or(1, |first| (to.0 - first.0).max(1))
 }
 
 fn find(node: &DnodeReport, group: u32) -> Option<&ReplicaReport> {
@@ -91,16 +101,17 @@ fn find(node: &DnodeReport, group: u32) -> Option<&ReplicaReport> {
 
 #[cfg(test)]
 mod tests {
-    use model::backup::version_after_restore;
-
     use super::*;
 
     #[test]
     fn the_jump_of_a_restore_is_no_lag() {
         let restored_ns = 1_800_000_000_000_000_000;
-        let first = version_after_restore(Version(100), restored_ns);
-        let end = Version(first.0 + 7);
-        let lags = [Version::ZERO, Version(90), first, end].map(|from| distance(from, end, restored_ns));
-        assert_eq!(lags, [107, 17, 7, 0]);
+        let mut first = Version(100);
+        for _ in 0..3 {
+            first = version_after_restore(first, restored_ns);
+            let end = Version(first.0 + 7);
+            let lags = [Version::ZERO, Version(90), first, end].map(|from| distance(from, end, restored_ns));
+            assert_eq!(lags, [7, 7, 7, 0]);
+        }
     }
 }

@@ -178,8 +178,8 @@ mod tests {
     /// A server's WAL: the version and the unique number of each write, and the next version.
     type Log = (Vec<(u64, u32)>, u64);
 
-    /// Each delivery repeats the whole WAL. A restore takes a backup that the running server descends from. The restores of
-    /// a history are all on one day, or all weeks apart.
+    /// Each delivery repeats the whole WAL. A restore takes a backup that the running server descends from. It follows the
+    /// last one on the same day, on the next day or weeks later.
     #[test]
     fn each_write_is_inserted_once_across_restores() {
         const MIDNIGHT_S: i64 = 1_800_057_600;
@@ -187,7 +187,6 @@ mod tests {
             let (mut rng, offsets) = (StdRng::seed_from_u64(seed), Offsets::new("t", IntegrationId([7; 16])));
             let (mut log, mut backups, mut now_s) = (Log::default(), vec![Log::default()], MIDNIGHT_S);
             let (mut positions, mut inserted) = (BTreeMap::<String, Position>::new(), BTreeSet::new());
-            let days: i64 = if rng.random_bool(0.5) { 0 } else { 50 };
             for step in 0..40_u32 {
                 match rng.random_range(0..8_u32) {
                     0..=2 => {
@@ -200,6 +199,7 @@ mod tests {
                     4 => {
                         backups.truncate(rng.random_range(1..=backups.len()));
                         log.clone_from(backups.last().unwrap());
+                        let days: i64 = [0, 0, 1, 1, 50][rng.random_range(0..5_usize)];
                         now_s += days * 86_400 + [1, 60, 2_000][rng.random_range(0..3_usize)];
                         log.1 = version_after_restore(Version(log.1), now_s * 1_000_000_000).0;
                     }
