@@ -144,7 +144,7 @@ impl TagWriter {
 
 /// Prints a statement, runs it and returns its note.
 async fn logged_note(connection: &Connection, sql: &str) -> String {
-    println!("{sql}");
+    eprintln!("{sql}");
     let result = connection.sql(sql).await.unwrap();
     result.summary().map(|summary| summary.note.clone()).unwrap_or_default()
 }
@@ -158,7 +158,7 @@ async fn in_random_histories_a_tag_change_names_exactly_the_writers_of_the_tag()
     let root = connect(&server).await;
     query(&root, "CREATE DATABASE d VGROUPS 1").await;
     for seed in seeds(1) {
-        println!("SEED={seed}");
+        eprintln!("SEED={seed}");
         let (mut rng, mut writers) = (StdRng::seed_from_u64(seed), Vec::<TagWriter>::new());
         let mut tables = ["t", "u"].map(|prefix| (format!("{prefix}{seed}"), vec!["a", "b"]));
         for (table, _) in &tables {

@@ -116,7 +116,7 @@ impl Run<'_> {
         if self.rng.random_bool(0.5) {
             args.extend(["--tags", tags.as_str()]);
         }
-        println!("import {args:?}\n{file}");
+        eprintln!("import {args:?}\n{file}");
         let imported = self.fixture.load_into(&format!("d.{}", self.table), file, &args);
         assert_eq!(imported.status, 0, "{}", imported.stderr);
 
@@ -135,7 +135,7 @@ impl Run<'_> {
         let (device, value) = (self.device().plain(), self.last_value);
         let (table, Device(site, room, version), time) = (&self.table, device, START_MS + value);
         let line = format!("{table},site={site},room={room},version={version},slot=17 v={value}i {time}");
-        println!("{line}");
+        eprintln!("{line}");
         let response = post(&self.fixture.server, "/write?db=d&precision=ms", &line);
         assert_eq!(status(&response), 204, "{response}");
 
@@ -154,7 +154,7 @@ impl Run<'_> {
         let index = self.rng.random_range(0..self.children.len().max(1));
         let Some(name) = self.children.keys().nth(index).cloned() else { return };
         let sql = format!("DROP TABLE d.`{name}`");
-        println!("{sql}");
+        eprintln!("{sql}");
         query(self.connection, &sql).await;
         self.children.remove(&name);
         self.rows.retain(|_, (child, _)| *child != name);
@@ -185,7 +185,7 @@ async fn each_device_keeps_one_child_of_its_own_through_files_and_points() {
                 "CREATE STABLE d.{table} ({time} TIMESTAMP, v BIGINT) \
                  TAGS (site VARCHAR(8), {hidden}room VARCHAR(8), `version` DOUBLE, slot INT)"
             );
-            println!("SEED={seed}\n{create}");
+            eprintln!("SEED={seed}\n{create}");
             query(&connection, &create).await;
             let mut run = Run {
                 fixture: &fixture,
@@ -220,7 +220,7 @@ async fn no_file_silently_replaces_the_rows_of_another_device() {
         let column = ["device VARCHAR(8)", "meter_id INT"][usize::from(seed % 2 == 1)];
         let (name, _) = column.split_once(' ').unwrap();
         let table = fixture.create(&format!("(ts TIMESTAMP, {column}, v INT)"));
-        println!("SEED={seed}");
+        eprintln!("SEED={seed}");
         // The device and the reading, by time.
         let mut model = BTreeMap::<i64, (i64, i64)>::new();
         for _ in 0..8 {
@@ -234,7 +234,7 @@ async fn no_file_silently_replaces_the_rows_of_another_device() {
             let file = format!("ts,{name},v\n{}", String::from_iter(lines));
             let allows = rng.random_bool(0.15);
             let args = Vec::from_iter(allows.then_some("--allow-repeats"));
-            println!("import {args:?}\n{file}");
+            eprintln!("import {args:?}\n{file}");
             let imported = fixture.load_into(&table, file, &args);
 
             // For each row of another device that the file would replace, whether the reading differs.
