@@ -127,6 +127,8 @@ async fn after_power_loss(before: &Fixture, disk: &SimDisk) -> Fixture {
         let Ok(relative) = path.strip_prefix(before._dir.path()) else { continue };
         let path = dir.path().join(relative);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        // The data directory looks for its files on the real disk.
+        std::fs::write(&path, &content).unwrap();
         copy.put(&path, &content);
     }
     Fixture::open(dir, Arc::new(copy), |_| {}).await
