@@ -107,8 +107,7 @@ impl VnodeControl for TestVnodes {
     }
 
     async fn drop_vnode(&self, vgroup: VgroupId) -> Result<()> {
-        let mut held = self.0.lock();
-        held.vnodes.remove(&vgroup);
+        self.0.lock().vnodes.remove(&vgroup);
         Ok(())
     }
 
@@ -155,6 +154,7 @@ impl VnodeControl for TestVnodes {
     }
 
     async fn empty_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
+        self.answers(vgroup).await;
         self.call(vgroup, |h| {
             let keys = groups.iter().map(|idle| idle.key.clone());
             keys.filter(|key| !h.offsets.contains(&(vgroup, key.group.clone()))).collect()

@@ -69,13 +69,16 @@ async fn a_new_group_waits_for_a_slow_removal() {
     node.vnodes.set_hanging(VgroupId(2), true);
     let mut joining = Box::pin(join(&node, 1_000));
     while !is_removing() {
-        assert!(joining.as_mut().now_or_never().is_none());
+        let joined = joining.as_mut().now_or_never();
+        assert!(joined.is_none(), "the join ended before a removal began: {joined:?}");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     tokio::time::pause();
     tokio::time::sleep(Duration::from_secs(20)).await;
     tokio::time::resume();
-    assert!(joining.as_mut().now_or_never().is_none(), "it is not refused");
+    assert!(is_removing(), "the removal waits for the vgroup");
+    let joined = joining.as_mut().now_or_never();
+    assert!(joined.is_none(), "the join ended during the removal: {joined:?}");
     node.vnodes.set_hanging(VgroupId(2), false);
     joining.await.unwrap();
     node.mnode.close().await.unwrap();
