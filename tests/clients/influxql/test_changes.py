@@ -113,8 +113,11 @@ def test_the_duration_of_the_default_policy_is_keep(http: str, judge: str, sql: 
 def test_the_default_policy_changes_only_while_it_is_empty(http: str, judge: str) -> None:
     pair = Pair(Endpoint(http, "named"), Endpoint(judge, "named"))
     create = "CREATE RETENTION POLICY {} ON named DURATION INF REPLICATION 1 DEFAULT".format
-    for text in ["CREATE DATABASE named WITH NAME a"] * 2 + ["CREATE DATABASE named", "SHOW RETENTION POLICIES"]:
+    for text in ["CREATE DATABASE named WITH NAME a"] * 2 + ["CREATE DATABASE named"]:
         assert not pair.query(text).error, text
+    [found], [expected] = (server.query("SHOW RETENTION POLICIES").rows for server in (pair.tidemark, pair.judge))
+    # The fourth column is the number of replicas, which is 3 in a cluster.
+    assert found[:3] + found[4:] == expected[:3] + expected[4:] == ["a", "0s", "168h0m0s", True]
     for text in ["CREATE DATABASE named WITH NAME b", "ALTER RETENTION POLICY autogen ON named DURATION 52w"]:
         assert pair.query(text).error, text
     assert not pair.query(create("b")).error
