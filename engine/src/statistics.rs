@@ -109,7 +109,7 @@ impl Engine {
 
     /// `vgroups` is sorted.
     async fn lags(&self, user: &str, vgroups: &[VgroupId]) -> Result<Vec<ConsumerLag>> {
-        let mut rows = self.subscription_rows(user).await?;
+        let mut rows = self.mnode.subscriptions(user).await?;
         rows.retain(|row| vgroups.binary_search(&row.vgroup).is_ok());
         let lags = self.with_progress(rows).await.into_iter().filter_map(|(row, progress)| {
             Some(ConsumerLag {

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use futures::future::BoxFuture;
 use mnode::{SubscriptionRow, TopicInfo, TopicKind};
-use model::{DataType, DatabaseInfo, Epoch, Result, TopicId, VgroupId};
+use model::{DataType, TopicId};
 use query::topic::Failures;
 use routing::{GroupPosition, GroupProgress};
 
@@ -121,35 +121,6 @@ impl Engine {
         })
     }
 
-    /// A row for each group that `user` may see and each of its [`unread_vgroups`].
-    pub(crate) async fn subscription_rows(&self, user: &str) -> Result<Vec<SubscriptionRow>> {
-        let listed = self.mnode.subscriptions(user).await?;
-        let catalog = self.cache.catalog();
-        let mut rows = Vec::with_capacity(listed.len());
-        for group in listed.chunk_by(|a, b| a.topic_id == b.topic_id && a.group == b.group) {
-            rows.extend_from_slice(group);
-            let Some(first) = group.first() else { continue };
-            let topic = catalog.topic_by_id(first.topic_id);
-            let database = topic.and_then(|topic| catalog.database_by_id(topic.database));
-            let Some(database) = database.filter(|found| !found.info.splits.slots.is_empty()) else {
-                continue;
-            };
-            let mut unlisted = unread_vgroups(&database.info, group);
-            unlisted.retain(|vgroup| group.iter().all(|row| row.vgroup != *vgroup));
-            rows.extend(unlisted.into_iter().map(|vgroup| SubscriptionRow {
-                vgroup,
-                consumer: None,
-                user: None,
-                host: None,
-                place: None,
-                rows: 0,
-                epoch: Epoch::default(),
-                ..first.clone()
-            }));
-        }
-        Ok(rows)
-    }
-
     /// Pairs each row with the group's progress, or with `None` if its vgroup is offline.
     pub(crate) fn with_progress(
         &self,
@@ -169,17 +140,4 @@ impl Engine {
             rows.into_iter().zip(progress.into_iter().map(Result::ok)).collect()
         })
     }
-}
-
-/// The vgroups that the group with these `rows` has yet to read. The mnode lists the children of a split only after a
-/// rebalance, and an idle group has none.
-pub(crate) fn unread_vgroups(database: &DatabaseInfo, rows: &[SubscriptionRow]) -> BTreeSet<VgroupId> {
-    let mut vgroups: BTreeSet<_> =
-        rows.iter().map(|row| row.vgroup).chain(database.vgroups.iter().copied()).collect();
-    for retired in &database.splits.retired {
-        if vgroups.contains(&retired.vgroup) {
-            vgroups.extend(retired.children);
-        }
-    }
-    vgroups
 }

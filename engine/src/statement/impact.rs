@@ -251,7 +251,7 @@ impl Engine {
 
     async fn backlogs(&self, database: &DatabaseInfo) -> BTreeMap<Subscription, Backlog> {
         let mut backlogs: BTreeMap<Subscription, Backlog> = BTreeMap::new();
-        let mut rows = self.subscription_rows(ROOT).await.unwrap_or_default();
+        let mut rows = self.mnode.subscriptions(ROOT).await.unwrap_or_default();
         rows.retain(|row| database.vgroups.contains(&row.vgroup) || database.is_retired(row.vgroup));
         let metadata = self.cache.metadata();
         for (row, progress) in self.with_progress(rows).await {

@@ -15,7 +15,7 @@ use crate::engine::Engine;
 use crate::managed_groups::ManagedGroup;
 use crate::session::Session;
 use crate::system::{STATUS_TIMEOUT, Unread};
-use crate::topic_status::{note, unread_vgroups};
+use crate::topic_status::note;
 
 /// A topic, and what the user may do with it.
 #[derive(Clone, Debug)]
@@ -195,7 +195,7 @@ impl Engine {
         let (mut groups, mut requests, mut managed) = (Vec::new(), Vec::new(), Vec::new());
         for ((topic, name), (rows, members)) in found {
             let Ok(status) = self.topic(session, &topic) else { continue };
-            let vgroups = group_vgroups(&status.database, &rows);
+            let vgroups = unread_vgroups(&status.database, &rows);
             requests.extend(vgroups.iter().map(|part| {
                 let (topic, group, position) = (status.info.id, name.clone(), part.position);
                 (part.vgroup, GroupPosition { topic, group, position })
@@ -288,9 +288,16 @@ fn manager<'a>(
     Some((GroupManager::Integration(is_visible.then(|| integration.name.clone())), &integration.start))
 }
 
-/// A group's state in each vgroup that it has yet to read, without the progress.
-fn group_vgroups(database: &DatabaseInfo, rows: &[SubscriptionRow]) -> Vec<GroupVgroup> {
-    Vec::from_iter(unread_vgroups(database, rows).into_iter().map(|vgroup| {
+/// The vgroups that a group has yet to read. Its `rows` can lack some, for example before its first rebalance.
+fn unread_vgroups(database: &DatabaseInfo, rows: &[SubscriptionRow]) -> Vec<GroupVgroup> {
+    let mut vgroups: BTreeSet<_> =
+        rows.iter().map(|row| row.vgroup).chain(database.vgroups.iter().copied()).collect();
+    for retired in &database.splits.retired {
+        if vgroups.contains(&retired.vgroup) {
+            vgroups.extend(retired.children);
+        }
+    }
+    Vec::from_iter(vgroups.into_iter().map(|vgroup| {
         let row = rows.iter().find(|row| row.vgroup == vgroup);
         GroupVgroup {
             vgroup,

@@ -71,7 +71,7 @@ impl Engine {
             ("held_bytes", Kind::Big),
             ("unread_expires", Kind::Time),
         ]);
-        let rows = self.subscription_rows(&session.user).await?;
+        let rows = self.mnode.subscriptions(&session.user).await?;
         let vgroups = BTreeSet::from_iter(rows.iter().map(|row| row.vgroup));
         let (rows, holds) = tokio::join!(self.with_progress(rows), self.unread_holds(vgroups));
         let (metadata, now_ns) = (self.cache.metadata(), self.clock.now_ns());

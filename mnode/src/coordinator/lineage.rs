@@ -37,11 +37,7 @@ pub(crate) struct Lineage {
 }
 
 impl Lineage {
-    pub(crate) fn contains(&self, vgroup: VgroupId) -> bool {
-        self.vgroups.contains(&vgroup)
-    }
-
-    pub(super) fn vgroups(&self) -> impl Iterator<Item = VgroupId> {
+    pub(crate) fn vgroups(&self) -> impl Iterator<Item = VgroupId> {
         self.vgroups.iter().copied()
     }
 

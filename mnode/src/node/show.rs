@@ -4,9 +4,10 @@ use model::{ConsumerId, Epoch, StableInfo, TopicId, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
 use super::Mnode;
+use crate::coordinator::database_of;
 use crate::spec::{ConsumerParameters, TopicKind, TopicMeta};
 use crate::state::settings::{SETTINGS, SettingDef};
-use crate::state::{Catalog, ConsumerState, Metadata, MnodeState, Place, ReportedOffset};
+use crate::state::{Catalog, ConsumerState, Metadata, MnodeState, Owner, Place, ReportedOffset};
 use crate::vnode_control::TopicInfo;
 
 /// `information_schema.ins_topics`; SHOW TOPICS shows `name` only.
@@ -185,22 +186,31 @@ impl Mnode {
                 continue;
             }
             let lineage = coordinator.lineage(state, key, group);
-            for (vgroup, owner) in group.owners.iter().filter(|(vgroup, _)| lineage.contains(**vgroup)) {
+            // Only a rebalance adds the vgroups of a new layout to the owners, and a group without members has none.
+            let has_new_layout = database_of(state, key).is_some_and(|info| !info.splits.slots.is_empty());
+            for vgroup in lineage.vgroups() {
+                let owner = match group.owners.get(&vgroup) {
+                    Some(owner) => *owner,
+                    None if has_new_layout => {
+                        Owner { consumer: None, epoch: Epoch::default(), settled: false }
+                    }
+                    None => continue,
+                };
                 let consumer = owner.consumer.and_then(|id| state.consumer_or_expired(id));
                 let (id, user, host) = match consumer {
                     Some(lease) if lease.is_lease() => {
                         let mut members = kafka.get(&lease.id).into_iter().flatten();
-                        let row = members.find(|member| member.vgroups.contains(vgroup)).map(|it| &it.row);
+                        let row = members.find(|member| member.vgroups.contains(&vgroup)).map(|it| &it.row);
                         (row.map(|row| row.id), row.map(|row| &row.user), row.map(|row| &row.host))
                     }
                     _ => (owner.consumer, consumer.map(|c| &c.user), consumer.map(|c| &c.host)),
                 };
-                let progress = coordinator.progress(group, key, *vgroup);
+                let progress = coordinator.progress(group, key, vgroup);
                 rows.push(SubscriptionRow {
                     topic: topic.name.clone(),
                     topic_id: topic.id,
                     group: key.group.clone(),
-                    vgroup: *vgroup,
+                    vgroup,
                     consumer: id,
                     user: user.cloned(),
                     host: host.cloned(),

@@ -250,9 +250,8 @@ async fn drop_database_ends_its_moves() {
     assert!(f.layout().is_empty() && f.mnode.pending_ddl(ROOT).is_empty());
 }
 
-#[tokio::test]
-async fn a_move_and_a_split_give_consumers_a_new_assignment() {
-    let f = Fixture::new(2, 1, 1).await;
+/// Joins the group `g` on the topic `t`, and waits for the assignment.
+async fn join_group(f: &Fixture) -> ConsumerId {
     let id = ConsumerId(1);
     let consumer = ConsumerSpec {
         id,
@@ -265,6 +264,32 @@ async fn a_move_and_a_split_give_consumers_a_new_assignment() {
     };
     f.mnode.subscribe(consumer, vec!["t".into()]).await.unwrap();
     f.mnode.wait_ready(id).await.unwrap();
+    id
+}
+
+#[tokio::test]
+async fn an_idle_group_is_listed_in_every_vgroup_that_it_has_yet_to_read() {
+    let f = Fixture::new(0, 1, 1).await;
+    let id = join_group(&f).await;
+    f.mnode.unsubscribe(id).await.unwrap();
+    let is_idle = || f.mnode.inner.read(|state| state.groups().all(|(_, group)| !group.is_used()));
+    until("the group is idle", is_idle).await;
+    for parent in [2, 3] {
+        f.run(ClusterChange::SplitVgroup(VgroupId(parent))).await;
+    }
+    let listed = || Vec::from_iter(f.mnode.show_subscriptions(ROOT).iter().map(|row| row.vgroup.0));
+    assert_eq!(listed(), [2, 3, 4, 5, 6]);
+    for parent in [2, 3] {
+        f.vnodes.0.lock().drained.insert(VgroupId(parent));
+        until("the parent is dropped", || !f.vnodes.0.lock().vgroups.contains_key(&VgroupId(parent))).await;
+        assert_eq!(listed(), Vec::from_iter(parent + 1..=6));
+    }
+}
+
+#[tokio::test]
+async fn a_move_and_a_split_give_consumers_a_new_assignment() {
+    let f = Fixture::new(2, 1, 1).await;
+    let id = join_group(&f).await;
     let epoch = || f.mnode.inner.read(|state| state.consumer(id).unwrap().epoch);
     let before = epoch();
     f.run(redistribute(2, &[2])).await;
