@@ -9,11 +9,9 @@ use model::integration::IntegrationId;
 use tokio_postgres::Row;
 
 use super::connection::{Connection, describe};
-use super::position::{Position, hash};
+use super::position::{ERA_BITS, Position, hash};
 
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
-/// The versions of one era differ only in these bits.
-const ERA_BITS: u32 = 24;
 
 /// With READ COMMITTED, the position is read in a snapshot that is taken after the lock. Deferred constraints would refuse
 /// a row only at the commit.
@@ -178,7 +176,7 @@ mod tests {
     /// A server's WAL: the version and the unique number of each write, and the next version.
     type Log = (Vec<(u64, u32)>, u64);
 
-    /// Each delivery repeats the whole WAL. A restore takes a backup that the running server descends from. It follows the
+    /// Each delivery repeats the whole WAL. A restore takes a backup of any earlier server. It follows the
     /// last one on the same day, on the next day or weeks later.
     #[test]
     fn each_write_is_inserted_once_across_restores() {
@@ -197,8 +195,7 @@ mod tests {
                     }
                     3 => backups.push(log.clone()),
                     4 => {
-                        backups.truncate(rng.random_range(1..=backups.len()));
-                        log.clone_from(backups.last().unwrap());
+                        log.clone_from(&backups[rng.random_range(0..backups.len())]);
                         let days: i64 = [0, 0, 1, 1, 50][rng.random_range(0..5_usize)];
                         now_s += days * 86_400 + [1, 60, 2_000][rng.random_range(0..3_usize)];
                         log.1 = version_after_restore(Version(log.1), now_s * 1_000_000_000).0;
@@ -209,6 +206,8 @@ mod tests {
                             let due = position.take(version, std::iter::once(RowId::default()));
                             assert_eq!(due.rows, [inserted.insert(write)], "seed={seed} step={step}");
                             position.cover(version, version);
+                            let (next_version, pending) = position.encode();
+                            *position = Position::decode(next_version, &pending);
                         }
                     }
                 }

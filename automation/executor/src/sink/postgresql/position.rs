@@ -4,10 +4,24 @@
 //! record shows fewer rows once one of its tables is dropped, and other rows after RELOAD TOPIC. Rows of a covered record
 //! that were not inserted are listed one by one, so that their retry is not taken for a duplicate.
 //!
+//! Two restores of one backup can be close enough to share a position. The versions between them are listed as a gap, so
+//! that the records of the earlier one are still inserted if a restore of its own backup delivers them.
+//!
 //! Dead letters come in no such order. They have a position of their own, which lists the latest ones that were inserted.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
+use model::backup::RESTORED_VERSION_MIN;
+
+/// The versions of one era, which has one position, differ only in these bits.
+pub(super) const ERA_BITS: u32 = 24;
+/// Half the distance between two restores that are a second apart. Fewer versions are records that the topic hides.
+const GAP_VERSIONS_MIN: u64 = 1 << 13;
+/// The longest gaps are kept. That includes each one of more than 2^18 versions, or 16 s between two restores.
+const GAPS_MAX: usize = 64;
+/// Stands in place of a pending row's version if the next two numbers are a gap.
+const GAP: u64 = u64::MAX;
 /// The numbers that describe one pending row in the offset table.
 const PENDING_NUMBERS: usize = 5;
 /// The inserted dead letters that are remembered. Only those of one page can be inserted and not yet settled.
@@ -18,9 +32,11 @@ pub(super) const NO_KEY: u64 = 0;
 /// The stored progress of one vgroup of one topic.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Position {
-    /// The rows of earlier records are inserted, pending, skipped or given up.
+    /// The rows of earlier records are inserted, pending, skipped or given up, unless they are in a gap.
     next_version: u64,
     pending: BTreeMap<u64, BTreeSet<RowId>>,
+    /// Versions before `next_version` that no transaction has covered. Only the eras after a restore have any.
+    gaps: Vec<Range<u64>>,
 }
 
 /// Identifies a row of a record across deliveries.
@@ -50,8 +66,12 @@ impl Position {
     pub(super) fn decode(next_version: i64, pending: &[i64]) -> Self {
         let mut position = Self { next_version: u64::try_from(next_version).unwrap_or(0), ..Self::default() };
         for numbers in pending.as_chunks::<PENDING_NUMBERS>().0 {
-            let [version, record_rows, row, fingerprint, key] = numbers.map(i64::cast_unsigned);
-            position.add_pending(version, RowId { fingerprint, record_rows, row, key });
+            match numbers.map(i64::cast_unsigned) {
+                [GAP, first, next, ..] => position.gaps.push(first..next),
+                [version, record_rows, row, fingerprint, key] => {
+                    position.add_pending(version, RowId { fingerprint, record_rows, row, key });
+                }
+            }
         }
         position
     }
@@ -61,14 +81,16 @@ impl Position {
         let pending = self.pending.iter().flat_map(|(&version, ids)| {
             ids.iter().flat_map(move |id| [version, id.record_rows, id.row, id.fingerprint, id.key])
         });
-        (self.next_version.cast_signed(), pending.map(u64::cast_signed).collect())
+        let gaps = self.gaps.iter().flat_map(|gap| [GAP, gap.start, gap.end, 0, 0]);
+        (self.next_version.cast_signed(), pending.chain(gaps).map(u64::cast_signed).collect())
     }
 
     /// Takes delivered rows of the record `version`. Those that were pending no longer are. Lost rows stay pending, so that
     /// a repeat of the delivery reports them again.
     pub(super) fn take(&mut self, version: u64, ids: impl ExactSizeIterator<Item = RowId>) -> Due {
         let Some(pending) = self.pending.get_mut(&version) else {
-            return Due { rows: vec![version >= self.next_version; ids.len()], lost: 0 };
+            let is_due = version >= self.next_version || self.gaps.iter().any(|gap| gap.contains(&version));
+            return Due { rows: vec![is_due; ids.len()], lost: 0 };
         };
         let ids: Vec<_> = ids.collect();
         let mut rows: Vec<_> = ids.iter().map(|id| pending.remove(id)).collect();
@@ -106,10 +128,39 @@ impl Position {
     }
 
     /// Covers the records up to `last`. Pending rows before `first` are forgotten: delivery has moved past them, so they
-    /// are dead letters, or were skipped or reported.
+    /// are dead letters, or were skipped or reported. Those before a gap stay, because they may be another server's.
     pub(super) fn cover(&mut self, first: u64, last: u64) {
-        self.next_version = self.next_version.max(last.saturating_add(1));
-        self.pending = self.pending.split_off(&first);
+        let next = last.saturating_add(1);
+        if first >= RESTORED_VERSION_MIN.0 {
+            self.update_gaps(first, next);
+        }
+        self.next_version = self.next_version.max(next);
+        let gap_end = self.gaps.iter().map(|gap| gap.end).filter(|end| *end <= first).max();
+        let passed = gap_end.unwrap_or(0)..first;
+        self.pending.retain(|version, _| !passed.contains(version));
+    }
+
+    /// Takes `first..next` out of the gaps, and notes a gap if many uncovered versions come before it.
+    fn update_gaps(&mut self, first: u64, next: u64) {
+        let mut uncovered = std::mem::take(&mut self.gaps);
+        let start = self.next_version.max((first >> ERA_BITS) << ERA_BITS);
+        if start < first {
+            uncovered.push(start..next);
+        }
+        for gap in uncovered {
+            if gap.end <= first || next <= gap.start {
+                self.gaps.push(gap);
+                continue;
+            }
+            if first.saturating_sub(gap.start) >= GAP_VERSIONS_MIN {
+                self.gaps.push(gap.start..first);
+            }
+            if next < gap.end {
+                self.gaps.push(next..gap.end);
+            }
+        }
+        self.gaps.sort_by_key(|gap| std::cmp::Reverse(gap.end.saturating_sub(gap.start)));
+        self.gaps.truncate(GAPS_MAX);
     }
 
     /// The keys of the dead letters that were inserted last.
@@ -164,6 +215,21 @@ mod tests {
         assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[u64::MAX]), (vec![], 0));
         assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[]), (vec![u64::MAX], 0));
         assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[]), (vec![], 0));
+    }
+
+    #[test]
+    fn a_later_restore_hides_no_row_of_an_earlier_one() {
+        let [a, b] = [1, 61].map(|time_s: u64| RESTORED_VERSION_MIN.0 + time_s * (1 << 14));
+        let mut position = Position::default();
+        assert_eq!(deliver(&mut position, a, &[1, 2], &[2]), (vec![1], 0));
+        // The later server's topic hides most records, which leaves more gaps than are kept.
+        for step in 0..100 {
+            assert_eq!(deliver(&mut position, b + step * 10_000, &[3], &[]), (vec![3], 0));
+        }
+        assert_eq!(position.gaps.len(), GAPS_MAX);
+        for (version, inserted) in [(a, vec![2]), (a + 5, vec![1, 2]), (a + 5, vec![]), (b, vec![])] {
+            assert_eq!(deliver(&mut position, version, &[1, 2], &[]), (inserted, 0));
+        }
     }
 
     #[test]
