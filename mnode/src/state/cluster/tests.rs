@@ -325,6 +325,11 @@ fn the_metadata_shows_an_unfinished_alter_only_at_the_new_level() {
             .unwrap();
         let metadata = Metadata::of(&log.0);
         assert_eq!((metadata.is_altering_stable(), metadata.version() > before), (is_shown, is_shown));
+
+        // FINALIZE UPGRADE waits until the nodes have this metadata, which covers a change that began before it.
+        log.cluster(ClusterCommand::RaiseLevel { level: ClusterLevel::NEWEST }).unwrap();
+        let raised = Metadata::of(&log.0);
+        assert!(raised.is_altering_stable() && raised.version() > metadata.version());
         log.finish_intents();
         assert!(!Metadata::of(&log.0).is_altering_stable());
     }
