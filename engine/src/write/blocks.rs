@@ -110,7 +110,7 @@ impl Engine {
     }
 
     /// Routes all parts before it queues the first. Every vgroup checks timestamps against the same `as_of_ns`.
-    async fn begin_parts(
+    pub(super) async fn begin_parts(
         &self,
         session: &Session,
         parts: Vec<VgroupWrite>,

@@ -17,8 +17,8 @@ use arrow::datatypes::{DataType, Int64Type};
 use arrow::util::display::array_value_to_string;
 use futures::future::BoxFuture;
 use model::{
-    Code, ColumnDef, ColumnId, Error, Feature, Result, TableInfo, TableKind, TableSchema, Zone, quote_name,
-    quote_text,
+    Code, ColumnDef, ColumnId, Error, Feature, Result, Retry, TableInfo, TableKind, TableSchema, VgroupId,
+    VgroupOutcomes, Zone, quote_name, quote_text,
 };
 use proto::keys::RowKeys;
 use query::insert::{InsertPlan, MergedRows, VgroupWrite};
@@ -48,6 +48,8 @@ type Columns = [(ColumnId, ArrayRef)];
 /// Rows that must be compared with the stored ones.
 struct Check {
     database: String,
+    /// The vgroup of the plan's part that has the rows.
+    vgroup: VgroupId,
     table: Arc<TableInfo>,
     columns: Vec<(ColumnId, ArrayRef)>,
 }
@@ -71,7 +73,7 @@ impl Engine {
             drop(merged);
             if !checks.is_empty() {
                 if self.needs_claims(session) {
-                    return Box::pin(self.write_claimed(session, cx, &plan, &checks, is_server_timed)).await;
+                    return Box::pin(self.write_claimed(session, cx, plan, checks, is_server_timed)).await;
                 }
                 Box::pin(self.check_all(session, &checks)).await?;
             }
@@ -85,28 +87,68 @@ impl Engine {
         session.fence.is_none() && metadata.level().has(Feature::TableClaims) && metadata.dnodes().count() > 1
     }
 
-    /// Checks and writes, until no other node has claimed the tables in between.
+    /// Writes a plan whose checks need claims. An error says which vgroups were written, in any attempt.
     async fn write_claimed(
         &self,
         session: &Session,
         cx: &StatementContext,
-        plan: &InsertPlan,
-        checks: &[Check],
+        mut plan: InsertPlan,
+        checks: Vec<Check>,
         is_server_timed: &(dyn Fn() -> bool + Sync),
     ) -> Result<Written> {
+        let mut outcomes = VgroupOutcomes::default();
+        let ended = self.check_and_write(session, cx, &mut plan.writes, checks, &mut outcomes).await;
+        if let Err(error) = ended {
+            outcomes.fail(plan.writes.iter().map(|part| part.vgroup), error);
+        }
+        let retry =
+            if outcomes.has_failed() && is_server_timed() { Retry::ServerTimedRows } else { Retry::Rows };
+        outcomes.finish(retry)?;
+        Ok(Written { rows: plan.affected, warnings: plan.warnings })
+    }
+
+    /// Checks and writes each part, until no other node has claimed its tables in between. A part that is written or has
+    /// failed moves from `parts` to `outcomes`. It must not be sent again, because topics would deliver its rows twice.
+    async fn check_and_write(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        parts: &mut Vec<VgroupWrite>,
+        mut checks: Vec<Check>,
+        outcomes: &mut VgroupOutcomes,
+    ) -> Result<()> {
         for _ in 0..ATTEMPTS_MAX {
             let start = Instant::now();
-            let holder = self.claim_written(session, &plan.writes).await?;
-            self.check_all(session, checks).await?;
-            match self.write_plan(&holder, plan.clone(), cx.now_ns, is_server_timed).await {
-                Err(error) if error.code() == Code::StreamFenced => {}
-                written => return written,
+            let holder = self.claim_written(session, parts).await?;
+            self.check_all(session, &checks).await?;
+            let mut started = Vec::with_capacity(parts.len());
+            for part in std::mem::take(parts) {
+                let write = self.begin_parts(&holder, vec![part.clone()], cx.now_ns).await;
+                started.push((part, write));
             }
+            for (part, write) in started {
+                match async { write?.finish().await }.await {
+                    Err(error) if error.code() == Code::StreamFenced => match self.require_undivided(&part) {
+                        Ok(()) => parts.push(part),
+                        Err(error) => outcomes.fail([part.vgroup], error),
+                    },
+                    outcome => outcomes.record(part.vgroup, outcome),
+                }
+            }
+            if parts.is_empty() {
+                return Ok(());
+            }
+            if outcomes.has_failed() {
+                break;
+            }
+            checks.retain(|check| parts.iter().any(|part| part.vgroup == check.vgroup));
             // A new claim ends that of the other client, so it gets the time to finish.
             let factor = rand::rng().random_range(1.0..4.0_f64);
             sleep(start.elapsed().min(PAUSE_MAX).mul_f64(factor)).await;
         }
-        let table = checks.first().map_or("", |check| check.table.name.as_str());
+        let run = parts.iter().flat_map(|part| &part.blocks).find_map(|block| block.runs.first());
+        let checked = checks.first().map(|check| check.table.name.as_str());
+        let table = checked.or(run.map(|run| run.table.name.as_str())).unwrap_or("");
         let what = format!(
             "other clients keep changing {table}, so the rows cannot be checked against its guessed key"
         );
@@ -115,6 +157,21 @@ impl Engine {
              apart, turn this check off with ALTER TABLE {} COMMENT ''",
             quote_name(table)
         )))
+    }
+
+    /// Fails if a split has divided a refused part between vgroups, because one of them may have written its share.
+    fn require_undivided(&self, part: &VgroupWrite) -> Result<()> {
+        let layout = self.cache.layout(part.database.id)?;
+        let runs = part.blocks.iter().flat_map(|block| &block.runs);
+        if BTreeSet::from_iter(runs.map(|run| layout.vgroup_of(&run.table.name))).len() <= 1 {
+            return Ok(());
+        }
+        let what = format!(
+            "vgroup {} was split during the statement, so only some of its tables may have their rows",
+            part.vgroup
+        );
+        Err(Error::text(Code::OutcomeUnknown, what)
+            .hint("run the statement again; topics then deliver the rows that were already written again"))
     }
 
     /// Returns a session whose writes are refused once another client has claimed their table. It needs a claim on each
@@ -162,7 +219,12 @@ impl Engine {
                     tables.insert((write.database.id, info.uid));
                     let (database, columns) = (write.database.name.clone(), block.columns.clone());
                     if self.require_read(session, &database).is_ok() {
-                        checks.push(Check { database, table: Arc::clone(&info), columns });
+                        checks.push(Check {
+                            database,
+                            vgroup: write.vgroup,
+                            table: Arc::clone(&info),
+                            columns,
+                        });
                     }
                 }
             }
