@@ -184,7 +184,6 @@ impl Engine {
                 .define_parts(session, drops, |table| &table.name, TableDdl::Drop, Retry::DropTables)
                 .await;
             // Also after an error, because some vgroups may have dropped their tables.
-            self.schemaless.series.tables_dropped();
             if let Ok(hooks) = self.hooks.get() {
                 hooks.tables_dropped(&Vec::from_iter(found.into_iter().flatten())).await;
             }

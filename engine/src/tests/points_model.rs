@@ -34,11 +34,13 @@ enum Operation {
     DropTag,
     RenameTag,
     DropTable,
+    /// A named table of a cached series is dropped without the engine, and another point creates it again.
+    Replace,
     Restart,
 }
 
 /// Each operation, and how often a history has it.
-const DECK: [(Operation, usize); 8] = [
+const DECK: [(Operation, usize); 9] = [
     (Operation::Point, 20),
     (Operation::NamedPoint, 12),
     (Operation::SetTag, 6),
@@ -46,6 +48,7 @@ const DECK: [(Operation, usize); 8] = [
     (Operation::DropTag, 3),
     (Operation::RenameTag, 1),
     (Operation::DropTable, 3),
+    (Operation::Replace, 2),
     (Operation::Restart, 1),
 ];
 
@@ -200,13 +203,31 @@ impl Run {
     }
 
     async fn write(&mut self, table: Option<Name>) {
+        let (tags, shuffles) = (self.point_tags(table), self.rng.random_bool(0.5));
+        self.write_tags(table, tags, shuffles).await;
+    }
+
+    async fn replace(&mut self, table: Name) {
+        let tags = self.point_tags(Some(table));
+        // The first point may create the table, and a series is cached only if its table exists.
+        for _ in 0..2 {
+            self.write_tags(Some(table), tags.clone(), false).await;
+        }
+        println!("the vnode drops {table}");
+        self.db.drop_in_vnode(table).await;
+        self.model.children.remove(table);
+        self.write(Some(table)).await;
+        self.write_tags(Some(table), tags, false).await;
+    }
+
+    async fn write_tags(&mut self, table: Option<Name>, tags: Tags, shuffles: bool) {
         self.points += 1;
-        let (tags, time) = (self.point_tags(table), self.rng.random_range(1..4_i64));
+        let time = self.rng.random_range(1..4_i64);
         let point = Point { table, tags, time, value: self.points };
         let mut parts = Vec::from_iter(point.tags.iter().map(|(tag, value)| format!("{tag}={value}")));
         parts.extend(table.map(|table| format!("{NAME_KEY}={table}")));
         // The cache of series has an entry for each order.
-        if self.rng.random_bool(0.5) {
+        if shuffles {
             parts.shuffle(&mut self.rng);
         }
         let line = format!("m,{} v={}i {time}", parts.join(","), point.value);
@@ -251,7 +272,11 @@ impl Run {
                 self.model.children.remove(&name);
                 Some(format!("DROP TABLE {name}"))
             }
-            Operation::DropTag | Operation::Point | Operation::NamedPoint | Operation::Restart => None,
+            Operation::DropTag
+            | Operation::Point
+            | Operation::NamedPoint
+            | Operation::Replace
+            | Operation::Restart => None,
         }
     }
 
@@ -300,6 +325,10 @@ impl Run {
             Operation::NamedPoint => {
                 let table = self.pick(TABLE_NAMES.to_vec());
                 Box::pin(self.write(table)).await;
+            }
+            Operation::Replace => {
+                let table = self.pick(TABLE_NAMES.to_vec()).unwrap();
+                Box::pin(self.replace(table)).await;
             }
             Operation::Restart => {
                 println!("restart");

@@ -1,6 +1,7 @@
 use futures::future::join_all;
 use ingest::points::{LinePrecision, Protocol};
-use model::{Code, Result, TimeUnit};
+use model::{Code, Origin, Result, TimeUnit};
+use vnode::{DropTable, TableDdl};
 
 use super::Fixture;
 use crate::{SchemalessOutcome, SchemalessWrite};
@@ -24,6 +25,13 @@ impl Fixture {
             partial: true,
         };
         self.engine.write_schemaless(&self.root, write).await.unwrap()
+    }
+
+    /// Drops a table without the engine, as another node or a TTL does.
+    pub(super) async fn drop_in_vnode(&self, table: &str) {
+        let vgroup = self.engine.cache.catalog().database("d").unwrap().info.vgroup_of(table).unwrap();
+        let ddl = TableDdl::Drop(vec![DropTable { name: table.to_owned(), if_exists: false }]);
+        self.engine.vnode(vgroup).unwrap().define(ddl, Origin::Client).await.unwrap();
     }
 }
 
@@ -202,23 +210,41 @@ async fn a_cached_series_notices_that_its_table_was_created_again_with_other_tag
     for line in ["m,n=o,a=0,b=0 v=0i 1", "m,n=x,a=1 v=1i 1", "m,n=x,a=1 v=1i 1"] {
         db.named_lines(line.into(), Some("n")).await;
     }
-    db.sql("DROP TABLE x").await;
+    db.drop_in_vnode("x").await;
     for line in ["m,n=x,b=2 v=2i 2", "m,n=x,a=1 v=3i 3"] {
         db.named_lines(line.into(), Some("n")).await;
     }
     assert_eq!(db.sql("SELECT v FROM m WHERE a = '1' AND b = '2' ORDER BY v").await, ["2", "3"]);
-    db.router.take_requests();
-    db.named_lines("m,n=x,a=1 v=4i 4".into(), Some("n")).await;
-    assert_eq!(db.router.take_requests(), [("begin_write", 1)]);
+    for _ in 0..2 {
+        db.router.take_requests();
+        db.named_lines("m,n=x,a=1 v=4i 4".into(), Some("n")).await;
+    }
+    assert_eq!(db.router.take_requests(), [("begin_write", 1), ("lookup_tables", 1)]);
 
     // An import gives both devices the same name.
     db.sql("CREATE STABLE i (ts TIMESTAMP, v BIGINT) TAGS (k VARCHAR(8))").await;
     db.sql("CREATE TABLE i_a_b USING i TAGS ('a.b')").await;
     db.partial_lines("i,k=a.b v=1i 1".into()).await;
-    db.sql("DROP TABLE i_a_b").await;
+    db.drop_in_vnode("i_a_b").await;
     db.sql("INSERT INTO i_a_b USING i TAGS ('a_b') VALUES (1, 2)").await;
     db.partial_lines("i,k=a.b v=3i 1".into()).await;
     assert_eq!(db.sql("SELECT k FROM i ORDER BY v").await, ["a_b", "a.b"]);
+}
+
+#[tokio::test]
+async fn a_cached_series_leaves_an_imported_child_with_other_tags_or_for_its_hashed_name() {
+    let db = Fixture::new().await;
+    db.sql("CREATE STABLE i (ts TIMESTAMP, v BIGINT) TAGS (k VARCHAR(8))").await;
+    db.sql("CREATE TABLE i_north USING i TAGS ('north') i_east USING i TAGS ('east')").await;
+    db.partial_lines("i,k=north v=1i 1\ni,k=east v=2i 1".into()).await;
+    db.sql("ALTER TABLE i_north SET TAG k = 'south'").await;
+    db.partial_lines("i,k=north v=3i 1".into()).await;
+    assert_eq!(db.sql("SELECT k FROM i ORDER BY v").await, ["south", "east", "north"]);
+
+    let hashed = ingest::points::series_table_name("i", &[("k", &model::Value::Text("east".into()))]);
+    db.sql(&format!("CREATE TABLE {hashed} USING i TAGS ('east')")).await;
+    db.partial_lines("i,k=east v=4i 2".into()).await;
+    assert_eq!(db.sql("SELECT tbname FROM i WHERE v = 4").await, [hashed]);
 }
 
 #[tokio::test]

@@ -107,7 +107,7 @@ impl Chunk {
             let measurement = &self.measurements[index];
             let target = match table {
                 SeriesTable::Cached(target) => Ok(target),
-                SeriesTable::Uncached(series) => new_target(&self.context, measurement, *series, self.drops),
+                SeriesTable::Uncached(series) => new_target(&self.context, measurement, *series),
             };
             let table = target.and_then(|target| tables.index_of(Table { measurement: index, target }));
             table.map_err(|error| Box::new((error, index)))
@@ -184,10 +184,10 @@ fn new_target(
     context: &ChunkContext,
     measurement: &Measurement,
     series: UncachedSeries,
-    drops: u64,
 ) -> Result<Arc<Target>> {
     let stable = stable_of(measurement)?;
-    let drops = (!series.search.has_hashed_name()).then_some(drops);
+    let lookups =
+        if series.search.has_hashed_name() { Box::default() } else { series.lookups.into_boxed_slice() };
     let table = series.search.finish()?;
     if !table.exists && (context.stable)(&table.name).is_some_and(|found| found.info.name == table.name) {
         return Err(
@@ -201,8 +201,14 @@ fn new_target(
         let (ids, values) = tags.unzip();
         TableName::with_tags(table.name, ids, values)
     };
-    let target =
-        context.cache.target(&context.database, stable, series.folded_from, name, table.is_by_tags, drops)?;
+    let target = context.cache.target(
+        &context.database,
+        stable,
+        series.folded_from,
+        name,
+        table.is_by_tags,
+        lookups,
+    )?;
     if table.exists && (table.is_exclusive || table.is_by_tags) {
         context.cache.insert(series.key, Arc::clone(&target));
     }

@@ -3,16 +3,16 @@
 //! DDL does not remove entries. An entry is ignored once its super table has changed or a vgroup was split. It has
 //! no tags to create the table with, so after DROP TABLE the vnode refuses the write, and the retry replaces the entry.
 //!
-//! A table whose name is not a hash can be created again with other tags, and the vnode would then accept the write.
-//! The entries of such tables are therefore also ignored after any DROP TABLE on this node.
+//! A hashed name stands for one series. Any other table can be created again for another series, or get other tags, and
+//! the vnode would still accept the write. Another node or a TTL can do that unnoticed, so such an entry keeps its
+//! [`Lookup`]s, and each chunk repeats them.
 
 use std::fmt;
-use std::hash::BuildHasher as _;
+use std::hash::{BuildHasher as _, DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use hashbrown::DefaultHashBuilder;
-use model::{DatabaseInfo, Error, Result, SchemaVersion, StableInfo, TableUid};
+use model::{DatabaseInfo, Error, Result, SchemaVersion, StableInfo, TableInfo, TableKind, TableUid, Value};
 use proto::write::TableName;
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
@@ -35,10 +35,56 @@ pub(super) struct Target {
     pub is_folded: bool,
     /// Whether the table was found by its tags. They can change, so each chunk compares them again.
     pub is_by_tags: bool,
-    /// [`SeriesCache::drops`] before the table was looked up. `None` if its name is a hash.
-    pub drops: Option<u64>,
+    /// The lookups that found the table. Empty if its name is a hash.
+    pub lookups: Box<[Lookup]>,
     pub stable: TableUid,
     pub schema_version: SchemaVersion,
+}
+
+/// A table name that was looked up for a series, and what had that name.
+#[derive(Debug)]
+pub struct Lookup {
+    name: Box<str>,
+    digest: Option<u64>,
+}
+
+impl Lookup {
+    pub(super) fn new(name: &str, found: Option<&TableInfo>) -> Self {
+        Self { name: name.into(), digest: found.map(digest) }
+    }
+
+    /// The name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Whether a new lookup has found the same table with the same tags, or again none.
+    #[must_use]
+    pub fn is_unchanged(&self, found: Option<&TableInfo>) -> bool {
+        self.digest == found.map(digest)
+    }
+}
+
+/// Hashes the uid and the tags. A copy could be large, because a table has all tags of its super table.
+fn digest(table: &TableInfo) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    table.uid.0.hash(&mut hasher);
+    if let TableKind::Child { tags, .. } = &table.kind {
+        for (position, tag) in tags.iter().enumerate() {
+            match tag {
+                Value::Null => {}
+                Value::Bool(value) => (position, value).hash(&mut hasher),
+                Value::Int(value) | Value::Timestamp(value) => (position, value).hash(&mut hasher),
+                Value::UInt(value) => (position, value).hash(&mut hasher),
+                Value::Float(value) => (position, value.to_bits()).hash(&mut hasher),
+                Value::Double(value) => (position, value.to_bits()).hash(&mut hasher),
+                Value::Text(value) => (position, value).hash(&mut hasher),
+                Value::Bytes(value) => (position, value).hash(&mut hasher),
+            }
+        }
+    }
+    hasher.finish()
 }
 
 #[derive(Clone)]
@@ -46,7 +92,9 @@ struct EntryBytes;
 
 impl Weighter<Vec<u8>, Arc<Target>> for EntryBytes {
     fn weight(&self, key: &Vec<u8>, target: &Arc<Target>) -> u64 {
-        (ENTRY_BYTES + key.len() + target.table.name.len() + target.measurement.len()) as u64
+        let lookups: usize =
+            target.lookups.iter().map(|lookup| size_of::<Lookup>() + lookup.name.len()).sum();
+        (ENTRY_BYTES + key.len() + target.table.name.len() + target.measurement.len() + lookups) as u64
     }
 }
 
@@ -54,7 +102,6 @@ impl Weighter<Vec<u8>, Arc<Target>> for EntryBytes {
 pub struct SeriesCache {
     entries: Cache<Vec<u8>, Arc<Target>, EntryBytes, DefaultHashBuilder>,
     name_hasher: DefaultHashBuilder,
-    drops: AtomicU64,
 }
 
 impl SeriesCache {
@@ -63,17 +110,7 @@ impl SeriesCache {
     pub fn new(bytes_max: usize) -> Self {
         let (items, hasher) = (bytes_max / (2 * ENTRY_BYTES), DefaultHashBuilder::default());
         let entries = Cache::with(items, bytes_max as u64, EntryBytes, hasher, DefaultLifecycle::default());
-        Self { entries, name_hasher: DefaultHashBuilder::default(), drops: AtomicU64::new(0) }
-    }
-
-    /// Call this after DROP TABLE. Each series whose table has no hashed name is then looked up once more.
-    pub fn tables_dropped(&self) {
-        self.drops.fetch_add(1, Ordering::Release);
-    }
-
-    /// How often tables were dropped.
-    pub(super) fn drops(&self) -> u64 {
-        self.drops.load(Ordering::Acquire)
+        Self { entries, name_hasher: DefaultHashBuilder::default() }
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Arc<Target>> {
@@ -96,7 +133,7 @@ impl SeriesCache {
         folded_from: Option<Box<str>>,
         table: TableName,
         is_by_tags: bool,
-        drops: Option<u64>,
+        lookups: Box<[Lookup]>,
     ) -> Result<Arc<Target>> {
         Ok(Arc::new(Target {
             name_hash: self.name_hasher.hash_one(&table.name),
@@ -108,7 +145,7 @@ impl SeriesCache {
             is_folded: folded_from.is_some(),
             measurement: folded_from.unwrap_or_else(|| stable.name.as_str().into()),
             is_by_tags,
-            drops,
+            lookups,
             stable: stable.uid,
             schema_version: stable.schema.version,
         }))

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use model::limits::check_table_name;
-use model::{Code, DatabaseInfo, Error, Result, TableInfo, TableUid, Value};
+use model::{ClusterLevel, Code, DatabaseInfo, Error, Result, TableInfo, TableUid, Value};
 
-use super::cache::{SeriesCache, Target};
+use super::cache::{Lookup, SeriesCache, Target};
 use super::changed_tags::{MissingTags, TagSearch, has_tags};
 use super::measurement::{Measurement, duplicate};
 use super::point::{Field, PointError, PointResult};
@@ -44,6 +44,8 @@ pub struct ChunkContext {
     pub stable: Box<FindStable>,
     /// Known series.
     pub cache: Arc<SeriesCache>,
+    /// Series are looked up again when it rises, because points may then set their NULL tags.
+    pub level: ClusterLevel,
     /// What is known of schemas.
     pub schemas: Arc<SchemaCache>,
     /// The super tables that cannot be created or changed, and why. Only points that need a change are rejected.
@@ -90,6 +92,8 @@ pub(super) struct UncachedSeries {
     /// The measurement, if the super table has another name.
     pub folded_from: Option<Box<str>>,
     pub search: TableSearch,
+    /// The lookups of the search so far, if it can end with a name that is not a hash.
+    pub lookups: Vec<Lookup>,
     /// The table that had its tags at an earlier write. It is looked up before the search begins.
     pub last_table: Option<Arc<Target>>,
     /// The position of its first point in the request.
@@ -99,8 +103,6 @@ pub(super) struct UncachedSeries {
 /// Consecutive points of a request. A rejected point leaves no row, table or column behind.
 pub struct Chunk {
     pub(super) context: ChunkContext,
-    /// [`SeriesCache::drops`] before the first lookup.
-    pub(super) drops: u64,
     pub(super) measurements: Vec<Measurement>,
     pub(super) series: Vec<Series>,
     pub(super) rows: Vec<Row>,
@@ -115,7 +117,13 @@ pub struct Chunk {
     measurement_by_name: HashMap<String, usize>,
     measurement_by_uid: HashMap<TableUid, usize>,
     uncached_by_key: HashMap<Vec<u8>, usize>,
-    /// A cache key: `scope_bytes` that identify database, protocol and options, then the last series text.
+    /// The cached targets that have lookups, each once, with the number of tags of its super table.
+    unconfirmed: Vec<(Arc<Target>, usize)>,
+    /// The addresses of those targets.
+    unconfirmed_addresses: HashSet<usize>,
+    /// Whether cached targets that have lookups are discarded instead.
+    repeats_searches: bool,
+    /// A cache key: `scope_bytes` that identify level, database, protocol and options, then the last series text.
     key: Vec<u8>,
     scope_bytes: usize,
     /// What the chunk held before the current point.
@@ -235,10 +243,11 @@ impl Chunk {
             return None;
         }
         let target = self.context.cache.get(&self.key)?;
-        if target.is_by_tags
-            || target.vgroup_count != self.context.database.vgroups.len()
-            || target.drops.is_some_and(|drops| drops < self.drops)
-        {
+        if target.is_by_tags || target.vgroup_count != self.context.database.vgroups.len() {
+            return None;
+        }
+        if self.repeats_searches && !target.lookups.is_empty() {
+            self.context.cache.remove(&self.key);
             return None;
         }
         let measurement = match self.measurement_by_uid.get(&target.stable) {
@@ -246,10 +255,14 @@ impl Chunk {
             _ => self.measurement(&target.measurement).ok()?,
         };
         let stable = self.measurements[measurement].needed.stored()?;
-        (stable.uid == target.stable && stable.schema.version == target.schema_version).then(|| {
-            self.series.push(Series { measurement, table: SeriesTable::Cached(target) });
-            SeriesId(self.series.len() - 1)
-        })
+        if stable.uid != target.stable || stable.schema.version != target.schema_version {
+            return None;
+        }
+        if !target.lookups.is_empty() && self.unconfirmed_addresses.insert(Arc::as_ptr(&target).addr()) {
+            self.unconfirmed.push((Arc::clone(&target), stable.schema.tags.len()));
+        }
+        self.series.push(Series { measurement, table: SeriesTable::Cached(target) });
+        Some(SeriesId(self.series.len() - 1))
     }
 
     /// Adds a series that [`Self::find_series`] did not find. Sorts `tags`.
@@ -271,8 +284,15 @@ impl Chunk {
         self.bytes += SERIES_BYTES + 4 * self.key.len() + TAG_BYTES * values.len();
         self.uncached_by_key.insert(self.key.clone(), self.series.len());
         let last_table = self.context.cache.get(&self.key).filter(|target| target.is_by_tags);
-        let series =
-            UncachedSeries { key: self.key.clone(), tags: values, folded_from, search, last_table, offset };
+        let series = UncachedSeries {
+            key: self.key.clone(),
+            tags: values,
+            folded_from,
+            search,
+            lookups: Vec::new(),
+            last_table,
+            offset,
+        };
         self.series.push(Series { measurement: index, table: SeriesTable::Uncached(Box::new(series)) });
         Ok(SeriesId(self.series.len() - 1))
     }
@@ -452,10 +472,11 @@ impl Chunk {
     pub fn new(context: ChunkContext) -> Self {
         let name_key = context.table_name_key.as_deref().unwrap_or_default();
         let policy = context.policy();
-        let key = format!("{} {} {name_key:?}{policy:?}", context.database.id, context.protocol).into_bytes();
+        let key =
+            format!("{} {} {} {name_key:?}{policy:?}", context.level, context.database.id, context.protocol)
+                .into_bytes();
         Self {
             accepted_ticks: context.database.options.accepted_ticks(context.now_ns),
-            drops: context.cache.drops(),
             context,
             measurements: Vec::new(),
             series: Vec::new(),
@@ -467,6 +488,9 @@ impl Chunk {
             measurement_by_name: HashMap::new(),
             measurement_by_uid: HashMap::new(),
             uncached_by_key: HashMap::new(),
+            unconfirmed: Vec::new(),
+            unconfirmed_addresses: HashSet::new(),
+            repeats_searches: false,
             scope_bytes: key.len(),
             key,
             before: Lengths::default(),
@@ -519,6 +543,8 @@ impl Chunk {
         self.before = Lengths::default();
         self.restart_point();
         (self.cells, self.rejections, self.bytes) = (Cells::default(), Rejections::default(), 0);
+        self.unconfirmed.clear();
+        self.unconfirmed_addresses.clear();
         self.measurements.iter_mut().for_each(Measurement::forget_layout);
         self.schema_bytes
     }
@@ -547,6 +573,30 @@ impl Chunk {
             .map(|measurement| &measurement.needed)
             .filter(|needed| needed.is_changed())
             .collect()
+    }
+
+    /// The lookups on which cached series depend, in batches. If one has another answer now, decode the points again into
+    /// a chunk that is prepared with [`Self::repeat_searches`].
+    #[must_use]
+    pub fn cached_lookups(&self) -> Vec<Vec<&Lookup>> {
+        let (mut batches, mut batch, mut values) = (Vec::new(), Vec::new(), 0);
+        for (target, tags) in &self.unconfirmed {
+            batch.extend(target.lookups.iter());
+            values += *tags;
+            if values >= LOOKUP_VALUES_MAX {
+                batches.push(std::mem::take(&mut batch));
+                values = 0;
+            }
+        }
+        if !batch.is_empty() {
+            batches.push(batch);
+        }
+        batches
+    }
+
+    /// Before decoding: treats the series that would be in [`Self::cached_lookups`] as uncached.
+    pub const fn repeat_searches(&mut self) {
+        self.repeats_searches = true;
     }
 
     /// The tables to look up next. Pass each answer to [`Self::resolve`], and repeat until there are none.
@@ -582,6 +632,11 @@ impl Chunk {
                     series.search.end_by_tags(table.name.clone());
                 }
                 return;
+            }
+            if series.search.has_unhashed_names()
+                && let Some(name) = series.search.lookup()
+            {
+                series.lookups.push(Lookup::new(name, found));
             }
             series.search.advance(stable, found);
             let Some(table) = found.filter(|_| series.search.is_found()) else { return };

@@ -16,7 +16,7 @@ mod rows;
 mod series;
 
 pub use blocks::{ChunkPlan, VgroupPart};
-pub use cache::SeriesCache;
+pub use cache::{Lookup, SeriesCache};
 pub use changed_tags::{MissingTags, TagSearch};
 pub use chunk::{Chunk, ChunkContext, SeriesId};
 pub use decode::{

@@ -113,7 +113,7 @@ impl<'a> Writer<'a> {
     async fn prepare(&mut self, from: Cursor, retry: Option<Vec<usize>>) -> Result<(Chunk, Option<Cursor>)> {
         let (mut first_pass, may_read_ahead) = (None::<Rejections>, retry.is_none() && from >= self.read_to);
         for _ in 0..=CHANGES_MAX {
-            let (mut chunk, next) = self.decode(self.new_chunk(retry.clone())?, from).await?;
+            let (mut chunk, next) = self.decode_confirmed(from, retry.as_deref()).await?;
             let _memory = self.reserve(&chunk);
             let (mut rejections, is_partial) = (chunk.take_rejections(), self.options.partial);
             if is_partial && chunk.is_changed() {
@@ -218,13 +218,14 @@ impl<'a> Writer<'a> {
         self.send(&layout, plan.parts).await
     }
 
-    fn new_chunk(&self, retry: Option<Vec<usize>>) -> Result<Chunk> {
+    fn new_chunk(&self, retry: Option<&[usize]>) -> Result<Chunk> {
         self.engine.require_write(self.session, &self.options.database)?;
         let database = Arc::clone(self.engine.cache.catalog().database(&self.options.database)?);
         Ok(Chunk::new(ChunkContext {
             database: Arc::clone(&database.info),
             stable: Box::new(move |name| find_stable(&database, name)),
             cache: Arc::clone(&self.engine.schemaless.series),
+            level: self.engine.cache.metadata().level(),
             schemas: Arc::clone(self.engine.schema_cache()),
             refused: Arc::clone(&self.refused),
             protocol: self.decoder.protocol(),
@@ -232,13 +233,42 @@ impl<'a> Writer<'a> {
             retention_policy: self.options.retention_policy.clone(),
             now_ns: self.now_ns,
             bytes_max: self.decoder.bytes().clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX),
-            retry,
+            retry: retry.map(<[usize]>::to_vec),
         }))
     }
 
     async fn decode(&self, mut chunk: Chunk, from: Cursor) -> Result<(Chunk, Option<Cursor>)> {
         let decoder = Arc::clone(&self.decoder);
         self.compute(move || decoder.read(from, &mut chunk).map(|next| (chunk, next))).await?
+    }
+
+    /// Decodes a new chunk, and does so once more if the table of a cached series has changed.
+    async fn decode_confirmed(
+        &self,
+        from: Cursor,
+        retry: Option<&[usize]>,
+    ) -> Result<(Chunk, Option<Cursor>)> {
+        let (chunk, next) = self.decode(self.new_chunk(retry)?, from).await?;
+        if self.confirm_cached(&chunk).await? {
+            return Ok((chunk, next));
+        }
+        drop(chunk);
+        let mut chunk = self.new_chunk(retry)?;
+        chunk.repeat_searches();
+        self.decode(chunk, from).await
+    }
+
+    /// Whether the lookups on which the chunk's cached series depend still have the same answers.
+    async fn confirm_cached(&self, chunk: &Chunk) -> Result<bool> {
+        for batch in chunk.cached_lookups() {
+            let _memory = self.reserve(chunk);
+            let names = Vec::from_iter(batch.iter().map(|lookup| (chunk.database().id, lookup.name())));
+            let tables = self.engine.lookup_tables(&names).await?;
+            if !batch.iter().zip(&tables).all(|(lookup, table)| lookup.is_unchanged(table.as_deref())) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     async fn look_up_tables(&self, chunk: &mut Chunk) -> Result<()> {
