@@ -84,6 +84,30 @@ async fn a_hidden_refused_row_is_reported_from_the_position_of_another_restore()
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
+async fn a_row_is_not_inserted_again_after_the_retry_of_its_dead_letter() {
+    let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
+    fixture.run("CREATE TOPIC q AS SELECT ts, tbname, v FROM d.m").await;
+    fixture.run("CREATE TOPIC silent AS SELECT ts, tbname, v FROM d.m WHERE v < 0").await;
+    postgres.run("CREATE TABLE readings (ts timestamptz, tbname text, v int CHECK (v <> 2))").await;
+    let keys = "'table' = 'readings', 'ackStrategy' = 'SKIP_ALL', 'from' = 'earliest'";
+    create(&fixture, "pg", "TOPIC q", postgres.port(), keys).await;
+    fixture.run("INSERT INTO d.t0 (ts, v) VALUES (1700000000001, 1) (1700000000002, 2)").await;
+    let dead_letters = || fixture.column::<String>("SHOW DEAD LETTERS FROM pg", "error");
+    wait_for("a dead letter", || async { !dead_letters().await.is_empty() }).await;
+    fixture.await_count("pg", "lag_versions", 0).await;
+    postgres.run("ALTER TABLE readings DROP CONSTRAINT readings_v_check").await;
+    fixture.run("RETRY DEAD LETTERS FROM pg").await;
+    wait_for("no dead letter", || async { dead_letters().await.is_empty() }).await;
+
+    // As after a restore, the first write is delivered again.
+    fixture.run("ALTER INTEGRATION pg FROM TOPIC silent").await;
+    fixture.run("ALTER INTEGRATION pg FROM TOPIC q").await;
+    fixture.run("INSERT INTO d.t0 (ts, v) VALUES (1700000000003, 3)").await;
+    postgres.await_rows(VALUES, &["1 2 3"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
 async fn the_refused_rows_of_a_split_vgroup_are_retried_or_skipped() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     // Every table has a refused row, so every vgroup has.

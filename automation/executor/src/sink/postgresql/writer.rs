@@ -1,6 +1,6 @@
 //! Writes the items of one attempt, in transactions that also store the position.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -134,12 +134,18 @@ impl Writer {
         // Encoding comes first, because it may have to alter the table.
         let mut encoded = self.encode(session, remaining).await?;
         let mut position = self.offsets.begin(&mut session.connection, partition).await?;
-        let (mut due, done): (Remaining<'_>, Remaining<'_>) = if is_retry {
+        let (mut due, mut done): (Remaining<'_>, Remaining<'_>) = if is_retry {
             let mut known = position.letters();
             remaining.iter().copied().partition(|(_, item)| known.insert(letter_key(item)))
         } else {
             self.take_due(&mut position, partition, remaining)
         };
+        if !is_retry && due.first().is_some_and(|(_, item)| !position.is_new(item.position().version)) {
+            // A row stays pending when a retry of its dead letter inserts it, and a restore can deliver it again.
+            let letters = self.offsets.of_all_eras(&session.connection, LETTERS).await?;
+            let known: BTreeSet<u64> = letters.iter().flat_map(Position::letters).collect();
+            done.extend(due.extract_if(.., |(_, item)| known.contains(&letter_key(item))));
+        }
         if !done.is_empty() {
             encoded = encode(due.iter().copied(), &self.mapping, &self.table, &session.columns);
         }
