@@ -1,10 +1,13 @@
 //! Requests that are routed before a split and arrive after it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, TimestampMillisecondArray};
-use model::{Code, DatabaseInfo, VgroupId, Zone};
+use model::{Code, DatabaseInfo, Origin, VgroupId, Zone};
 use proto::write::{TableName, TableRun, WriteBlock};
+use query::parser::GUESSED_KEY_COMMENT;
+use vnode::{ClaimMode, TableDdl};
 
 use super::{Fixture, for_60_tables};
 
@@ -49,6 +52,50 @@ async fn statements_follow_their_tables_through_a_split() {
     }
     assert_eq!(db.sql("SELECT TAGS tbname FROM s WHERE k = -1").await, ["a1"]);
     assert_eq!(db.sql("SELECT COUNT(*) FROM s").await, ["59"]);
+}
+
+#[tokio::test]
+async fn a_checked_insert_repeats_only_the_vgroups_whose_claims_have_ended() {
+    /// Returns the number of writes that were sent, and the number of vgroups that have the tables.
+    async fn insert(db: &Fixture, tick: usize) -> (usize, usize) {
+        let head = format!("INSERT INTO t VALUES ({tick}, 1, 'north')");
+        let sql = for_60_tables(&head, &format!("a# USING s TAGS (#) VALUES ({tick}, #) "));
+        let cx = db.engine.context(Some("d".into()), Zone::UTC);
+        db.router.take_requests();
+        Box::pin(db.engine.insert_claimed(&db.root, &cx, &sql)).await.unwrap();
+        let (_, writes) =
+            db.router.take_requests().into_iter().find(|(method, _)| *method == "begin_write").unwrap();
+        assert_eq!(db.sql("SELECT COUNT(*) FROM s").await, [(60 * tick).to_string()]);
+        assert_eq!(db.sql("SELECT COUNT(*) FROM t").await, [tick.to_string()]);
+        let layout = db.layout();
+        let names = (0..60).map(|table| format!("a{table}")).chain(["t".to_owned()]);
+        (writes, BTreeSet::from_iter(names.map(|name| layout.vgroup_of(&name))).len())
+    }
+
+    let db = Fixture::new().await;
+    db.sql(&format!("CREATE TABLE t (ts TIMESTAMP, v INT, site VARCHAR(8)) COMMENT '{GUESSED_KEY_COMMENT}'"))
+        .await;
+
+    // Another node checks one table. Topics would deliver the rows of any other vgroup that is written again.
+    let vnode = db.engine.vnode(db.layout().vgroup_of("t").unwrap()).unwrap();
+    let claim = async move {
+        let ddl = TableDdl::Claim { name: "t".to_owned(), holder: 1, mode: ClaimMode::Turn };
+        vnode.define(ddl, Origin::Client).await.unwrap();
+    };
+    db.router.script.lock().interruption = Some(("begin_write", Box::pin(claim)));
+    let (writes, vgroups) = insert(&db, 1).await;
+    assert_eq!(writes, vgroups + 1);
+
+    // A split before the claims needs no second attempt.
+    db.split_during("define", db.layout().vgroup_of("a0").unwrap());
+    let (writes, vgroups) = insert(&db, 2).await;
+    assert_eq!(writes, vgroups);
+
+    // A split after the claims ends them.
+    db.split_during("begin_write", db.layout().vgroup_of("t").unwrap());
+    let (writes, vgroups) = insert(&db, 3).await;
+    assert!(writes > vgroups, "{writes} writes to {vgroups} vgroups");
+    assert_eq!(db.layout().vgroups.len(), 5);
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ use arrow::datatypes::{DataType, Int64Type};
 use arrow::util::display::array_value_to_string;
 use futures::future::BoxFuture;
 use model::{
-    Code, ColumnDef, ColumnId, Error, Feature, Result, Retry, TableInfo, TableKind, TableSchema, VgroupId,
+    Code, ColumnDef, ColumnId, Error, Feature, Result, Retry, TableInfo, TableKind, TableSchema,
     VgroupOutcomes, Zone, quote_name, quote_text,
 };
 use proto::keys::RowKeys;
@@ -25,6 +25,7 @@ use query::insert::{InsertPlan, MergedRows, VgroupWrite};
 use query::parser::{GUESSED_KEY_COMMENT, parse_query};
 use rand::Rng as _;
 use routing::TableLookup;
+use routing::layout::divide_block;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep};
 use vnode::{ClaimMode, Fence, TableDdl};
@@ -48,10 +49,14 @@ type Columns = [(ColumnId, ArrayRef)];
 /// Rows that must be compared with the stored ones.
 struct Check {
     database: String,
-    /// The vgroup of the plan's part that has the rows.
-    vgroup: VgroupId,
     table: Arc<TableInfo>,
     columns: Vec<(ColumnId, ArrayRef)>,
+}
+
+impl Check {
+    fn belongs_to(&self, part: &VgroupWrite) -> bool {
+        part.database.name == self.database && part.database.vgroup_of(&self.table.name) == Some(part.vgroup)
+    }
 }
 
 impl Engine {
@@ -79,6 +84,19 @@ impl Engine {
             }
             self.write_plan(session, plan, cx.now_ns, is_server_timed).await
         })
+    }
+
+    /// Runs an INSERT with VALUES as the PostgreSQL port of a cluster does.
+    #[cfg(test)]
+    pub(crate) async fn insert_claimed(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        sql: &str,
+    ) -> Result<Written> {
+        let plan = self.bind_insert(session, cx, sql, query::insert::parse_insert).await?;
+        let (checks, _turns) = self.begin_checks(session, &plan.writes, &plan.merged).await?;
+        self.write_claimed(session, cx, plan, checks, &|| false).await
     }
 
     /// A session with a fence holds a claim already.
@@ -121,6 +139,8 @@ impl Engine {
             let start = Instant::now();
             let holder = self.claim_written(session, parts).await?;
             self.check_all(session, &checks).await?;
+            // A split ends all claims. A part that is divided even later is refused by both children, so none is half written.
+            *parts = self.follow_splits(parts)?;
             let mut started = Vec::with_capacity(parts.len());
             for part in std::mem::take(parts) {
                 let write = self.begin_parts(&holder, vec![part.clone()], cx.now_ns).await;
@@ -128,10 +148,7 @@ impl Engine {
             }
             for (part, write) in started {
                 match async { write?.finish().await }.await {
-                    Err(error) if error.code() == Code::StreamFenced => match self.require_undivided(&part) {
-                        Ok(()) => parts.push(part),
-                        Err(error) => outcomes.fail([part.vgroup], error),
-                    },
+                    Err(error) if error.code() == Code::StreamFenced => parts.push(part),
                     outcome => outcomes.record(part.vgroup, outcome),
                 }
             }
@@ -141,7 +158,7 @@ impl Engine {
             if outcomes.has_failed() {
                 break;
             }
-            checks.retain(|check| parts.iter().any(|part| part.vgroup == check.vgroup));
+            checks.retain(|check| parts.iter().any(|part| check.belongs_to(part)));
             // A new claim ends that of the other client, so it gets the time to finish.
             let factor = rand::rng().random_range(1.0..4.0_f64);
             sleep(start.elapsed().min(PAUSE_MAX).mul_f64(factor)).await;
@@ -159,19 +176,24 @@ impl Engine {
         )))
     }
 
-    /// Fails if a split has divided a refused part between vgroups, because one of them may have written its share.
-    fn require_undivided(&self, part: &VgroupWrite) -> Result<()> {
-        let layout = self.cache.layout(part.database.id)?;
-        let runs = part.blocks.iter().flat_map(|block| &block.runs);
-        if BTreeSet::from_iter(runs.map(|run| layout.vgroup_of(&run.table.name))).len() <= 1 {
-            return Ok(());
+    /// Divides the parts whose vgroup has been split since they were routed.
+    fn follow_splits(&self, parts: &[VgroupWrite]) -> Result<Vec<VgroupWrite>> {
+        let mut routed = Vec::with_capacity(parts.len());
+        for part in parts {
+            let layout = self.cache.layout(part.database.id)?;
+            if layout.vgroups.contains(&part.vgroup) {
+                routed.push(part.clone());
+                continue;
+            }
+            let mut shares = BTreeMap::new();
+            for block in &part.blocks {
+                divide_block(&layout, block, &mut shares)?;
+            }
+            for (vgroup, blocks) in shares {
+                routed.push(VgroupWrite { database: Arc::clone(&layout), vgroup, blocks });
+            }
         }
-        let what = format!(
-            "vgroup {} was split during the statement, so only some of its tables may have their rows",
-            part.vgroup
-        );
-        Err(Error::text(Code::OutcomeUnknown, what)
-            .hint("run the statement again; topics then deliver the rows that were already written again"))
+        Ok(routed)
     }
 
     /// Returns a session whose writes are refused once another client has claimed their table. It needs a claim on each
@@ -219,12 +241,7 @@ impl Engine {
                     tables.insert((write.database.id, info.uid));
                     let (database, columns) = (write.database.name.clone(), block.columns.clone());
                     if self.require_read(session, &database).is_ok() {
-                        checks.push(Check {
-                            database,
-                            vgroup: write.vgroup,
-                            table: Arc::clone(&info),
-                            columns,
-                        });
+                        checks.push(Check { database, table: Arc::clone(&info), columns });
                     }
                 }
             }
