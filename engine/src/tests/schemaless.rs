@@ -232,7 +232,7 @@ async fn a_cached_series_notices_that_its_table_was_created_again_with_other_tag
 }
 
 #[tokio::test]
-async fn a_cached_series_leaves_an_imported_child_with_other_tags_or_for_its_hashed_name() {
+async fn a_cached_series_leaves_an_imported_child_whose_tags_have_changed() {
     let db = Fixture::new().await;
     db.sql("CREATE STABLE i (ts TIMESTAMP, v BIGINT) TAGS (k VARCHAR(8))").await;
     db.sql("CREATE TABLE i_north USING i TAGS ('north') i_east USING i TAGS ('east')").await;
@@ -241,10 +241,12 @@ async fn a_cached_series_leaves_an_imported_child_with_other_tags_or_for_its_has
     db.partial_lines("i,k=north v=3i 1".into()).await;
     assert_eq!(db.sql("SELECT k FROM i ORDER BY v").await, ["south", "east", "north"]);
 
-    let hashed = ingest::points::series_table_name("i", &[("k", &model::Value::Text("east".into()))]);
-    db.sql(&format!("CREATE TABLE {hashed} USING i TAGS ('east')")).await;
-    db.partial_lines("i,k=east v=4i 2".into()).await;
-    assert_eq!(db.sql("SELECT tbname FROM i WHERE v = 4").await, [hashed]);
+    // Only the child's own vgroup is asked, and not those of the hashed names.
+    for _ in 0..2 {
+        db.router.take_requests();
+        db.partial_lines("i,k=east v=4i 2".into()).await;
+    }
+    assert_eq!(db.router.take_requests(), [("begin_write", 1), ("lookup_tables", 1)]);
 }
 
 #[tokio::test]

@@ -186,8 +186,6 @@ fn new_target(
     series: UncachedSeries,
 ) -> Result<Arc<Target>> {
     let stable = stable_of(measurement)?;
-    let lookups =
-        if series.search.has_hashed_name() { Box::default() } else { series.lookups.into_boxed_slice() };
     let table = series.search.finish()?;
     if !table.exists && (context.stable)(&table.name).is_some_and(|found| found.info.name == table.name) {
         return Err(
@@ -207,7 +205,7 @@ fn new_target(
         series.folded_from,
         name,
         table.is_by_tags,
-        lookups,
+        series.digest,
     )?;
     if table.exists && (table.is_exclusive || table.is_by_tags) {
         context.cache.insert(series.key, Arc::clone(&target));

@@ -4,8 +4,8 @@
 //! no tags to create the table with, so after DROP TABLE the vnode refuses the write, and the retry replaces the entry.
 //!
 //! A hashed name stands for one series. Any other table can be created again for another series, or get other tags, and
-//! the vnode would still accept the write. Another node or a TTL can do that unnoticed, so such an entry keeps its
-//! [`Lookup`]s, and each chunk repeats them.
+//! the vnode would still accept the write. Another node or a TTL can do that unnoticed, so such an entry keeps a
+//! digest of its table, and each chunk compares it with a new [`Lookup`].
 
 use std::fmt;
 use std::hash::{BuildHasher as _, DefaultHasher, Hash as _, Hasher as _};
@@ -35,39 +35,32 @@ pub(super) struct Target {
     pub is_folded: bool,
     /// Whether the table was found by its tags. They can change, so each chunk compares them again.
     pub is_by_tags: bool,
-    /// The lookups that found the table. Empty if its name is a hash.
-    pub lookups: Box<[Lookup]>,
+    /// Of the table as it was found by its name. `None` if that is a hash.
+    pub digest: Option<u64>,
     pub stable: TableUid,
     pub schema_version: SchemaVersion,
 }
 
-/// A table name that was looked up for a series, and what had that name.
+/// The table of a cached series, which must be looked up again before the series is written.
 #[derive(Debug)]
-pub struct Lookup {
-    name: Box<str>,
-    digest: Option<u64>,
-}
+pub struct Lookup(pub(super) Arc<Target>);
 
 impl Lookup {
-    pub(super) fn new(name: &str, found: Option<&TableInfo>) -> Self {
-        Self { name: name.into(), digest: found.map(digest) }
-    }
-
-    /// The name.
+    /// The name of the table.
     #[must_use]
     pub fn name(&self) -> &str {
-        &self.name
+        &self.0.table.name
     }
 
-    /// Whether a new lookup has found the same table with the same tags, or again none.
+    /// Whether the lookup has found the same table with the same tags.
     #[must_use]
     pub fn is_unchanged(&self, found: Option<&TableInfo>) -> bool {
-        self.digest == found.map(digest)
+        self.0.digest == found.map(digest)
     }
 }
 
 /// Hashes the uid and the tags. A copy could be large, because a table has all tags of its super table.
-fn digest(table: &TableInfo) -> u64 {
+pub(super) fn digest(table: &TableInfo) -> u64 {
     let mut hasher = DefaultHasher::new();
     table.uid.0.hash(&mut hasher);
     if let TableKind::Child { tags, .. } = &table.kind {
@@ -92,9 +85,7 @@ struct EntryBytes;
 
 impl Weighter<Vec<u8>, Arc<Target>> for EntryBytes {
     fn weight(&self, key: &Vec<u8>, target: &Arc<Target>) -> u64 {
-        let lookups: usize =
-            target.lookups.iter().map(|lookup| size_of::<Lookup>() + lookup.name.len()).sum();
-        (ENTRY_BYTES + key.len() + target.table.name.len() + target.measurement.len() + lookups) as u64
+        (ENTRY_BYTES + key.len() + target.table.name.len() + target.measurement.len()) as u64
     }
 }
 
@@ -133,7 +124,7 @@ impl SeriesCache {
         folded_from: Option<Box<str>>,
         table: TableName,
         is_by_tags: bool,
-        lookups: Box<[Lookup]>,
+        digest: Option<u64>,
     ) -> Result<Arc<Target>> {
         Ok(Arc::new(Target {
             name_hash: self.name_hasher.hash_one(&table.name),
@@ -145,7 +136,7 @@ impl SeriesCache {
             is_folded: folded_from.is_some(),
             measurement: folded_from.unwrap_or_else(|| stable.name.as_str().into()),
             is_by_tags,
-            lookups,
+            digest,
             stable: stable.uid,
             schema_version: stable.schema.version,
         }))

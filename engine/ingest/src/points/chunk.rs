@@ -8,7 +8,7 @@ use hashbrown::{HashMap, HashSet};
 use model::limits::check_table_name;
 use model::{ClusterLevel, Code, DatabaseInfo, Error, Result, TableInfo, TableUid, Value};
 
-use super::cache::{Lookup, SeriesCache, Target};
+use super::cache::{Lookup, SeriesCache, Target, digest};
 use super::changed_tags::{MissingTags, TagSearch, has_tags};
 use super::measurement::{Measurement, duplicate};
 use super::point::{Field, PointError, PointResult};
@@ -92,8 +92,8 @@ pub(super) struct UncachedSeries {
     /// The measurement, if the super table has another name.
     pub folded_from: Option<Box<str>>,
     pub search: TableSearch,
-    /// The lookups of the search so far, if it can end with a name that is not a hash.
-    pub lookups: Vec<Lookup>,
+    /// Of the table that the search has found, unless its name is a hash.
+    pub digest: Option<u64>,
     /// The table that had its tags at an earlier write. It is looked up before the search begins.
     pub last_table: Option<Arc<Target>>,
     /// The position of its first point in the request.
@@ -117,11 +117,11 @@ pub struct Chunk {
     measurement_by_name: HashMap<String, usize>,
     measurement_by_uid: HashMap<TableUid, usize>,
     uncached_by_key: HashMap<Vec<u8>, usize>,
-    /// The cached targets that have lookups, each once, with the number of tags of its super table.
-    unconfirmed: Vec<(Arc<Target>, usize)>,
+    /// The cached targets that have a digest, each once, with the number of tags of its super table.
+    unconfirmed: Vec<(Lookup, usize)>,
     /// The addresses of those targets.
     unconfirmed_addresses: HashSet<usize>,
-    /// Whether cached targets that have lookups are discarded instead.
+    /// Whether cached targets that have a digest are discarded instead.
     repeats_searches: bool,
     /// A cache key: `scope_bytes` that identify level, database, protocol and options, then the last series text.
     key: Vec<u8>,
@@ -246,7 +246,7 @@ impl Chunk {
         if target.is_by_tags || target.vgroup_count != self.context.database.vgroups.len() {
             return None;
         }
-        if self.repeats_searches && !target.lookups.is_empty() {
+        if self.repeats_searches && target.digest.is_some() {
             self.context.cache.remove(&self.key);
             return None;
         }
@@ -258,8 +258,8 @@ impl Chunk {
         if stable.uid != target.stable || stable.schema.version != target.schema_version {
             return None;
         }
-        if !target.lookups.is_empty() && self.unconfirmed_addresses.insert(Arc::as_ptr(&target).addr()) {
-            self.unconfirmed.push((Arc::clone(&target), stable.schema.tags.len()));
+        if target.digest.is_some() && self.unconfirmed_addresses.insert(Arc::as_ptr(&target).addr()) {
+            self.unconfirmed.push((Lookup(Arc::clone(&target)), stable.schema.tags.len()));
         }
         self.series.push(Series { measurement, table: SeriesTable::Cached(target) });
         Some(SeriesId(self.series.len() - 1))
@@ -289,7 +289,7 @@ impl Chunk {
             tags: values,
             folded_from,
             search,
-            lookups: Vec::new(),
+            digest: None,
             last_table,
             offset,
         };
@@ -580,8 +580,8 @@ impl Chunk {
     #[must_use]
     pub fn cached_lookups(&self) -> Vec<Vec<&Lookup>> {
         let (mut batches, mut batch, mut values) = (Vec::new(), Vec::new(), 0);
-        for (target, tags) in &self.unconfirmed {
-            batch.extend(target.lookups.iter());
+        for (lookup, tags) in &self.unconfirmed {
+            batch.push(lookup);
             values += *tags;
             if values >= LOOKUP_VALUES_MAX {
                 batches.push(std::mem::take(&mut batch));
@@ -633,13 +633,9 @@ impl Chunk {
                 }
                 return;
             }
-            if series.search.has_unhashed_names()
-                && let Some(name) = series.search.lookup()
-            {
-                series.lookups.push(Lookup::new(name, found));
-            }
             series.search.advance(stable, found);
             let Some(table) = found.filter(|_| series.search.is_found()) else { return };
+            series.digest = (!series.search.has_hashed_name()).then(|| digest(table));
             if let Some(missing) =
                 MissingTags::of(stable, table, &series.tags, series.offset, &mut self.notes)
             {

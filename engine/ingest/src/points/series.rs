@@ -228,11 +228,6 @@ impl TableSearch {
         !self.is_named && matches!(self.step, Step::Done { exists: false, .. })
     }
 
-    /// Whether the search can end with a name that the client or an import chose.
-    pub const fn has_unhashed_names(&self) -> bool {
-        self.is_named || self.imported.is_some()
-    }
-
     /// Whether the search has ended with the primary or the alternate name.
     pub const fn has_hashed_name(&self) -> bool {
         !self.is_named && matches!(self.step, Step::Done { .. })
