@@ -36,11 +36,13 @@ enum Operation {
     DropTable,
     /// A named table of a cached series is dropped without the engine, and another point creates it again.
     Replace,
+    /// One request has two series of a named table that does not exist.
+    TwoSeries,
     Restart,
 }
 
 /// Each operation, and how often a history has it.
-const DECK: [(Operation, usize); 9] = [
+const DECK: [(Operation, usize); 10] = [
     (Operation::Point, 20),
     (Operation::NamedPoint, 12),
     (Operation::SetTag, 6),
@@ -49,6 +51,7 @@ const DECK: [(Operation, usize); 9] = [
     (Operation::RenameTag, 1),
     (Operation::DropTable, 3),
     (Operation::Replace, 2),
+    (Operation::TwoSeries, 2),
     (Operation::Restart, 1),
 ];
 
@@ -220,24 +223,50 @@ impl Run {
         self.write_tags(Some(table), tags, false).await;
     }
 
+    /// The model takes the points one by one, as if each were a request.
+    async fn write_two_series(&mut self, table: Name) {
+        if self.model.children.remove(table).is_some() {
+            println!("DROP TABLE {table}");
+            self.db.sql(&format!("DROP TABLE {table}")).await;
+        }
+        let mut points = Vec::new();
+        for time in 1..=2 {
+            self.points += 1;
+            let tags = self.point_tags(Some(table));
+            points.push(Point { table: Some(table), tags, time, value: self.points });
+        }
+        self.send(&points, false).await;
+    }
+
     async fn write_tags(&mut self, table: Option<Name>, tags: Tags, shuffles: bool) {
         self.points += 1;
         let time = self.rng.random_range(1..4_i64);
         let point = Point { table, tags, time, value: self.points };
-        let mut parts = Vec::from_iter(point.tags.iter().map(|(tag, value)| format!("{tag}={value}")));
-        parts.extend(table.map(|table| format!("{NAME_KEY}={table}")));
-        // The cache of series has an entry for each order.
-        if shuffles {
-            parts.shuffle(&mut self.rng);
-        }
-        let line = format!("m,{} v={}i {time}", parts.join(","), point.value);
-        println!("{line}");
-        let outcome = Box::pin(self.db.named_lines(line, table.map(|_| NAME_KEY))).await;
-        assert_eq!((outcome.written, outcome.rejected), (1, 0), "{outcome:?}");
+        self.send(&[point], shuffles).await;
+    }
 
-        self.model.tags.extend(point.tags.keys().copied());
+    /// Writes one request. No point of it replaces another, and either all name their table or none does.
+    async fn send(&mut self, points: &[Point], shuffles: bool) {
+        let mut lines = Vec::new();
+        for point in points {
+            let mut parts = Vec::from_iter(point.tags.iter().map(|(tag, value)| format!("{tag}={value}")));
+            parts.extend(point.table.map(|table| format!("{NAME_KEY}={table}")));
+            // The cache of series has an entry for each order.
+            if shuffles {
+                parts.shuffle(&mut self.rng);
+            }
+            lines.push(format!("m,{} v={}i {}", parts.join(","), point.value, point.time));
+            self.model.tags.extend(point.tags.keys().copied());
+        }
+        let text = lines.join("\n");
+        println!("{text}");
+        let outcome = Box::pin(self.db.named_lines(text, points[0].table.map(|_| NAME_KEY))).await;
+        assert_eq!((outcome.written, outcome.rejected), (points.len() as u64, 0), "{outcome:?}");
+
         let stored = self.stored().await;
-        self.model.write(&point, &stored);
+        for point in points {
+            self.model.write(point, &stored);
+        }
         assert_eq!(stored, self.model.contents());
     }
 
@@ -276,6 +305,7 @@ impl Run {
             | Operation::Point
             | Operation::NamedPoint
             | Operation::Replace
+            | Operation::TwoSeries
             | Operation::Restart => None,
         }
     }
@@ -329,6 +359,10 @@ impl Run {
             Operation::Replace => {
                 let table = self.pick(TABLE_NAMES.to_vec()).unwrap();
                 Box::pin(self.replace(table)).await;
+            }
+            Operation::TwoSeries => {
+                let table = self.pick(TABLE_NAMES.to_vec()).unwrap();
+                Box::pin(self.write_two_series(table)).await;
             }
             Operation::Restart => {
                 println!("restart");

@@ -250,6 +250,18 @@ async fn a_cached_series_leaves_an_imported_child_whose_tags_have_changed() {
 }
 
 #[tokio::test]
+async fn a_second_series_of_a_new_named_table_sets_its_tags_and_keeps_the_order_of_points() {
+    let db = Fixture::new().await;
+    let text = "m,n=x,a=1 v=1i 1\nm,n=x,a=9,b=2 v=2i 2\nm,n=x,a=1 v=3i 2\nm,n=x,c=3 v=4i 3";
+    let outcome = db.named_lines(text.into(), Some("n")).await;
+    assert_eq!((outcome.accepted, outcome.rejected), (4, 0));
+    assert_eq!(
+        db.sql("SELECT v FROM m WHERE a = '1' AND b = '2' AND c = '3' ORDER BY v").await,
+        ["1", "3", "4"]
+    );
+}
+
+#[tokio::test]
 async fn a_point_sets_a_null_tag_unless_it_was_renamed() {
     let db = Fixture::new().await;
     db.lines("m,h=a,k=1 v=1i 1").await.unwrap();

@@ -1,6 +1,6 @@
 //! Turns a chunk into write blocks: one for each vgroup, super table and set of fields.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow::buffer::Buffer;
@@ -28,6 +28,9 @@ pub struct ChunkPlan {
     pub rejections: Rejections,
     /// The tables that get rows with generated timestamps, and how many.
     pub generated: Vec<(String, usize)>,
+    /// The numbers of the points to decode again once the parts are written. One of them has a tag that its table is created
+    /// without, and can set it only then. The later points of that table wait too, so that they stay in order.
+    pub deferred: Vec<usize>,
 }
 
 /// The rows of a chunk for one vgroup.
@@ -52,7 +55,8 @@ impl Chunk {
         if self.is_changed() {
             return Err(Error::internal("the points need a schema change"));
         }
-        let tables = self.assign_tables();
+        let mut deferred = Vec::new();
+        let tables = self.assign_tables(&mut deferred);
         self.reject_expired(&tables);
         // A stable sort, so that later points win. It takes linear time if each table has one row.
         self.rows.sort_by_key(|row| (row.owner, row.tick));
@@ -97,11 +101,12 @@ impl Chunk {
             part.blocks.push(rows.finish(stable, cells, layout, database.options.precision)?);
         }
         parts.retain(|part| !part.blocks.is_empty());
-        Ok(ChunkPlan { parts, rejections: self.rejections, generated })
+        Ok(ChunkPlan { parts, rejections: self.rejections, generated, deferred })
     }
 
-    /// Makes each row refer to its table instead of its series, and rejects the rows that have none.
-    fn assign_tables(&mut self) -> Vec<Table> {
+    /// Makes each row refer to its table instead of its series, and rejects the rows that have none. Rows that must wait
+    /// for their table move to `deferred`.
+    fn assign_tables(&mut self, deferred: &mut Vec<usize>) -> Vec<Table> {
         let mut tables = Tables { list: Vec::new(), by_name: HashTable::with_capacity(self.series.len()) };
         let assign = |Series { measurement: index, table }| {
             let measurement = &self.measurements[index];
@@ -109,21 +114,27 @@ impl Chunk {
                 SeriesTable::Cached(target) => Ok(target),
                 SeriesTable::Uncached(series) => new_target(&self.context, measurement, *series),
             };
-            let table = target.and_then(|target| tables.index_of(Table { measurement: index, target }));
+            let table = target.and_then(|target| tables.assign(Table { measurement: index, target }));
             table.map_err(|error| Box::new((error, index)))
         };
         let assigned: Vec<_> = self.series.drain(..).map(assign).collect();
-        self.rows.retain_mut(|row| {
-            let table = &assigned[row.owner];
-            match table {
-                Ok(table) => row.owner = *table,
-                Err(refusal) => {
-                    let (error, measurement) = &**refusal;
-                    let table = self.measurements[*measurement].needed.name();
-                    self.rejections.push(PointError::new(error.clone(), row.offset).in_table(table));
-                }
+        let mut waiting = BTreeSet::<usize>::new();
+        self.rows.retain_mut(|row| match &assigned[row.owner] {
+            Ok(Assigned { table, adds_tag }) if *adds_tag || waiting.contains(table) => {
+                waiting.insert(*table);
+                deferred.push(row.point);
+                false
             }
-            table.is_ok()
+            Ok(Assigned { table, .. }) => {
+                row.owner = *table;
+                true
+            }
+            Err(refusal) => {
+                let (error, measurement) = &**refusal;
+                let table = self.measurements[*measurement].needed.name();
+                self.rejections.push(PointError::new(error.clone(), row.offset).in_table(table));
+                false
+            }
         });
         tables.list
     }
@@ -224,8 +235,16 @@ struct Tables {
     by_name: HashTable<usize>,
 }
 
+/// The table of a series.
+struct Assigned {
+    /// An index into [`Tables::list`].
+    table: usize,
+    /// Whether an earlier series creates the table without one of this series' tags.
+    adds_tag: bool,
+}
+
 impl Tables {
-    fn index_of(&mut self, table: Table) -> Result<usize> {
+    fn assign(&mut self, table: Table) -> Result<Assigned> {
         let Self { list, by_name } = self;
         let name = &table.target.table.name;
         let entry = by_name.entry(
@@ -234,12 +253,18 @@ impl Tables {
             |&index| list[index].target.name_hash,
         );
         let index = *entry.or_insert(list.len()).get();
-        match list.get(index) {
+        let adds_tag = match list.get(index) {
             Some(first) if first.measurement != table.measurement => return Err(name_taken(name)),
-            Some(_) => {}
-            None => list.push(table),
-        }
-        Ok(index)
+            Some(first) => match (&first.target.table.tag_ids, &table.target.table.tag_ids) {
+                (Some(created), Some(given)) => given.iter().any(|id| !created.contains(id)),
+                _ => false,
+            },
+            None => {
+                list.push(table);
+                false
+            }
+        };
+        Ok(Assigned { table: index, adds_tag })
     }
 }
 

@@ -189,7 +189,8 @@ impl<'a> Writer<'a> {
         Err(Error::with(Code::Conflict, "tables keep being dropped or altered during the write"))
     }
 
-    /// Returns the points that concurrent DDL kept from being written.
+    /// Returns the ascending numbers of the points that concurrent DDL kept from being written, or that had to wait for
+    /// their table.
     async fn write_chunk(&mut self, mut chunk: Chunk) -> Result<Vec<usize>> {
         self.accepted += chunk.empty_points();
         if chunk.row_count() == 0 {
@@ -215,7 +216,13 @@ impl<'a> Writer<'a> {
             }
         }
         self.generated.extend(plan.generated);
-        self.send(&layout, plan.parts).await
+        let mut unwritten = self.send(&layout, plan.parts).await?;
+        // After a failure the request ends with an error, and the table may still be missing.
+        if !self.outcomes.has_failed() {
+            unwritten.extend(plan.deferred);
+        }
+        unwritten.sort_unstable();
+        Ok(unwritten)
     }
 
     fn new_chunk(&self, retry: Option<&[usize]>) -> Result<Chunk> {
@@ -288,7 +295,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Returns the ascending numbers of the points to retry.
+    /// Returns the numbers of the points to retry.
     async fn send(&mut self, layout: &DatabaseInfo, parts: Vec<VgroupPart>) -> Result<Vec<usize>> {
         let vnodes = parts.iter().map(|part| self.engine.route_part(layout, part.vgroup));
         let vnodes = vnodes.collect::<Result<Vec<_>>>()?;
@@ -322,7 +329,6 @@ impl<'a> Writer<'a> {
         // The first error is reported, and an agent must send the request again if any part may then succeed.
         failures.sort_by_key(|(_, error)| !error.may_retry());
         failures.into_iter().for_each(|(vgroup, error)| self.outcomes.fail([vgroup], error));
-        unwritten.sort_unstable();
         Ok(unwritten)
     }
 

@@ -146,6 +146,7 @@ impl Database {
         written.unset_tags.extend(chunk.take_notes().iter().map(|note| note.value().key.clone()));
         (written.points, written.chunks) = (written.points + chunk.empty_points(), written.chunks + 1);
         let plan = chunk.into_plan()?;
+        assert!(plan.deferred.is_empty(), "only a second series of a new named table waits");
         rejections.merge(plan.rejections, usize::MAX);
         for part in plan.parts {
             written.points += part.points.len() as u64;
