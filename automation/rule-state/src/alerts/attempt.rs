@@ -117,7 +117,15 @@ impl Attempt {
         if self.dropped_columns.is_none() {
             self.evaluator.set_tables(&Tables::new(), engine.clock().now_ns())?;
         } else {
-            seed(engine, definition.topic.database, self.cursors.offsets(), &mut self.evaluator).await?;
+            let (database, need) = (definition.topic.database, self.need());
+            let seeded = seed(engine, database, self.cursors.offsets(), Some(&need), &mut self.evaluator);
+            if let Some(table) = seeded.await? {
+                tracing::warn!(alert = definition.name, table, "cannot find the latest value after a delete");
+                self.warning = Some(format!(
+                    "it was behind a DELETE in table {table}, and could not find the latest value that remained, \
+                     so a late row may have counted as a reading; check the alarms of the tables with deleted rows"
+                ));
+            }
             if std::mem::take(&mut self.is_unlisted) {
                 let tables = list_tables(engine, definition, self.evaluator.needs_tags()).await?;
                 self.evaluator.set_tables(&tables, engine.clock().now_ns())?;

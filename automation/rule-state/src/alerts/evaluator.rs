@@ -49,6 +49,8 @@ pub(super) struct Evaluator {
     seed_until_ns: Option<i64>,
     /// Set if only these tables miss values. Checkpoints omit it, so all tables are read after a restart.
     seed_tables: Option<BTreeSet<String>>,
+    /// The columns and tables whose value a DELETE may have removed since the last seeding.
+    deleted: Vec<(ColumnId, String)>,
     /// Set until the first seeding of an alert that has no rows to catch up on: when it starts.
     first_ns: Option<i64>,
     needs_tables: bool,
@@ -77,6 +79,8 @@ impl Evaluator {
         }
         let first_ns = is_first.then_some(settled_ns);
         let stored_until_ns = settled_ns.saturating_add(if is_first { AHEAD_MAX_NS } else { 0 });
+        // The checkpoint does not say why values are missing.
+        let deleted = if seed_until_ns.is_some() { latest.missing() } else { Vec::new() };
         let has_new_columns = latest.set_columns(tracked(&condition, time.id));
 
         let duration_ns =
@@ -100,6 +104,7 @@ impl Evaluator {
             outages: Vec::new(),
             seed_until_ns: seed_until_ns.max(has_new_columns.then_some(stored_until_ns)),
             seed_tables: None,
+            deleted,
             first_ns,
             needs_tables: rule.is_no_data || is_first,
             is_unsaved: is_replaced || machine.paused_until_ns() != paused_until_ns,
@@ -224,7 +229,9 @@ impl Evaluator {
 
     /// The rows of one table or of all were deleted.
     pub fn delete(&mut self, name: Option<&str>, ticks: &RangeInclusive<i64>, received_ns: i64) {
-        if self.latest.delete(name, ticks) {
+        let forgotten = self.latest.delete(name, ticks);
+        if !forgotten.is_empty() {
+            self.deleted.extend(forgotten);
             let earlier = if self.needs_seed() { self.seed_tables.take() } else { Some(BTreeSet::new()) };
             self.seed_tables = earlier.zip(name).and_then(|(mut tables, name)| {
                 tables.insert(name.to_owned());
@@ -359,6 +366,11 @@ impl Evaluator {
         self.seed_tables.as_ref()
     }
 
+    /// The tables to [seed](Self::seed) because a DELETE has removed their value of `column`.
+    pub fn tables_with_deleted(&self, column: ColumnId) -> Vec<String> {
+        self.deleted.iter().filter(|(id, _)| *id == column).map(|(_, table)| table.clone()).collect()
+    }
+
     /// Takes the last stored value of a column, with its timestamp.
     pub fn seed(&mut self, table: &str, column: ColumnId, (ticks, value): (i64, Value)) {
         // A stored row that the alert has yet to read must not make those before it late.
@@ -385,7 +397,7 @@ impl Evaluator {
 
     pub fn note_seeded(&mut self) {
         (self.seed_until_ns, self.first_ns, self.is_unsaved) = (None, None, true);
-        self.seed_tables = None;
+        (self.seed_tables, self.deleted) = (None, Vec::new());
     }
 
     /// Those of `tables` that pass the tag filter.

@@ -153,19 +153,34 @@ impl Latest {
         }
     }
 
-    /// Forgets the values of deleted rows, of one table or of all. Returns whether there were any.
-    pub fn delete(&mut self, name: Option<&str>, deleted: &RangeInclusive<i64>) -> bool {
-        let mut has_deleted = false;
-        let forget = |cell: &mut Cell| {
-            if cell.ticks.is_some_and(|ticks| deleted.contains(&ticks)) {
-                (*cell, has_deleted) = (Cell::default(), true);
+    /// Forgets the values of deleted rows, of one table or of all. Returns their columns and tables.
+    pub fn delete(&mut self, name: Option<&str>, deleted: &RangeInclusive<i64>) -> Vec<(ColumnId, String)> {
+        let (columns, mut forgotten) = (&self.columns, Vec::new());
+        let mut forget = |table: &str, cells: &mut [Cell]| {
+            for (id, cell) in columns.iter().zip(cells) {
+                if cell.ticks.is_some_and(|ticks| deleted.contains(&ticks)) {
+                    *cell = Cell::default();
+                    forgotten.push((*id, table.to_owned()));
+                }
             }
         };
         match name {
-            Some(name) => self.tables.get_mut(name).into_iter().flatten().for_each(forget),
-            None => self.tables.values_mut().flatten().for_each(forget),
+            Some(name) => {
+                self.tables.get_mut(name).into_iter().for_each(|cells| forget(name, cells.as_mut_slice()))
+            }
+            None => self.tables.iter_mut().for_each(|(table, cells)| forget(table, cells.as_mut_slice())),
         }
-        has_deleted
+        forgotten
+    }
+
+    /// The columns and tables that have no value.
+    pub fn missing(&self) -> Vec<(ColumnId, String)> {
+        let mut missing = Vec::new();
+        for (table, cells) in &self.tables {
+            let empty = self.columns.iter().zip(cells).filter(|(_, cell)| cell.ticks.is_none());
+            missing.extend(empty.map(|(id, _)| (*id, table.to_string())));
+        }
+        missing
     }
 
     /// Forgets the text that is NULL now that its column is a number. Returns the last timestamp of such a value.

@@ -15,7 +15,7 @@
 //!   `recency` tells which of it is a table's present state.
 //! - `activity_events` tells the queue Main when a table falls silent or is back.
 //! - `evaluator` turns `rows` into transitions, and `seed` gives it the stored values that are not `unread`. `latest` has
-//!   each column's latest value.
+//!   each column's latest value, and `recall` finds one in the WAL if storage no longer has it.
 //! - `machine` decides what to raise and clear, and `activity` which of those events are due. Both are synchronous.
 //! - `definition` reads an alert from the catalog, `waits` waits for writes, and `offsets` tells WAL retention where it resumes.
 
@@ -42,6 +42,7 @@ mod output;
 mod publisher;
 mod query;
 mod raising;
+mod recall;
 mod recency;
 mod reload;
 mod rows;

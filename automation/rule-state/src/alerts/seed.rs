@@ -11,8 +11,10 @@ use query::stream::value_at;
 use query::topic::{TopicDefinition, TopicTable};
 
 use super::checkpoint::Checkpoint;
+use super::cover::Need;
 use super::evaluator::Evaluator;
 use super::feed::log_ends;
+use super::recall::{Recall, Recalled};
 use super::unread::Unread;
 use crate::service::RuleState;
 
@@ -42,22 +44,24 @@ impl RuleState {
         let now_ns = self.engine.clock().now_ns();
         let stored = Checkpoint::empty(offsets.clone(), now_ns);
         let mut evaluator = Evaluator::new(&definition, stored, Vec::new(), now_ns)?;
-        seed(&self.engine, layout.id, offsets.clone(), &mut evaluator).await?;
+        seed(&self.engine, layout.id, offsets.clone(), None, &mut evaluator).await?;
         let bytes = evaluator.checkpoint(&offsets, now_ns)?;
         self.save_checkpoint(alert.id, &bytes).await
     }
 }
 
 /// Gives `evaluator` the stored values that it lacks, if any. It leaves out those of the rows from `offsets` on, which
-/// would make the rows before them late.
+/// would make the rows before them late. With `need`, it [recalls](Recall) the values that the changes from `offsets` on
+/// have removed. Returns a table for which that has failed, if there is one.
 pub(super) async fn seed(
     engine: &Engine,
     database: DatabaseId,
     offsets: BTreeMap<VgroupId, Version>,
+    need: Option<&Need>,
     evaluator: &mut Evaluator,
-) -> Result<()> {
+) -> Result<Option<String>> {
     if !evaluator.needs_seed() {
-        return Ok(());
+        return Ok(None);
     }
     let (columns, until_ticks) = evaluator.wanted_seeds();
     let found = find_table(engine, database, evaluator.definition()).await?;
@@ -68,7 +72,8 @@ pub(super) async fn seed(
         ),
         None => vec![(LAST_VALUES, vec![until])],
     };
-    let mut unread = Unread::new(evaluator.definition(), offsets, until_ticks);
+    let mut unread = Unread::new(evaluator.definition(), offsets.clone(), until_ticks);
+    let mut uncertain = None;
     for id in columns {
         let Some((table, schema)) = &found else { break };
         let Some((_, column)) = schema.column_by_id(id) else { continue };
@@ -76,15 +81,18 @@ pub(super) async fn seed(
         for (sql, parameters) in &queries {
             open.extend(stored.last(sql, parameters.clone(), None).await?);
         }
+        let (deleted, mut read, mut is_caught_up) = (evaluator.tables_with_deleted(id), Values::new(), true);
         for lookup in 1..=LOOKUPS_MAX {
             // The log is read after the storage, so it has every row that the queries have found.
-            let (layout, names) = (engine.cache().layout(database)?, Vec::from_iter(open.keys().cloned()));
+            let layout = engine.cache().layout(database)?;
+            let names = Vec::from_iter(open.keys().chain(&deleted).cloned());
             if !evaluator.is_first() && !unread.catch_up(engine, &layout, &names).await? {
+                is_caught_up = false;
                 break;
             }
             for (name, (ticks, value)) in std::mem::take(&mut open) {
                 if !unread.contains(&name, ticks) {
-                    evaluator.seed(&name, id, (ticks, value));
+                    read.insert(name, (ticks, value));
                 } else if lookup == LOOKUPS_MAX {
                     open.insert(name, (ticks, value));
                 } else {
@@ -92,12 +100,34 @@ pub(super) async fn seed(
                 }
             }
         }
+        let mut doubtful = BTreeMap::new();
+        for name in deleted {
+            if !is_caught_up || unread.may_hide_newer(&name, read.get(&name).map(|(ticks, _)| *ticks)) {
+                let recalled = Recalled::new(read.get(&name).cloned());
+                doubtful.insert(name, recalled);
+            }
+        }
+        if let Some(need) = need.filter(|_| !doubtful.is_empty()) {
+            let layout = engine.cache().layout(database)?;
+            let recall = Recall { engine, layout: &layout, need, column: id, until_ticks };
+            for (name, recalled) in Box::pin(recall.search(&offsets, doubtful)).await {
+                if recalled.is_certain {
+                    open.remove(&name);
+                } else {
+                    uncertain = Some(name.clone());
+                }
+                read.extend(recalled.value.map(|value| (name, value)));
+            }
+        }
+        for (name, value) in read {
+            evaluator.seed(&name, id, value);
+        }
         for (name, value) in open {
             evaluator.seed_unproven(&name, id, value);
         }
     }
     evaluator.note_seeded();
-    Ok(())
+    Ok(uncertain)
 }
 
 /// The stored values of one column.

@@ -19,7 +19,10 @@ pub(super) struct Unread {
     until_ticks: i64,
     /// The next version to look at.
     offsets: BTreeMap<VgroupId, Version>,
+    /// It has every table with unread rows, also if all those are later.
     tables: HashMap<Arc<str>, BTreeSet<i64>>,
+    /// The last time that a DELETE after such rows has removed, for one table or for all.
+    deleted: HashMap<Option<Arc<str>>, i64>,
     rows: usize,
 }
 
@@ -27,7 +30,15 @@ impl Unread {
     /// `offsets` are those of the alert.
     pub fn new(definition: &TopicDefinition, offsets: BTreeMap<VgroupId, Version>, until_ticks: i64) -> Self {
         let (relation, child) = (definition.relation, definition.child);
-        Self { relation, child, until_ticks, offsets, tables: HashMap::new(), rows: 0 }
+        Self {
+            relation,
+            child,
+            until_ticks,
+            offsets,
+            tables: HashMap::new(),
+            deleted: HashMap::new(),
+            rows: 0,
+        }
     }
 
     /// Reads the vgroups of `tables` up to their present end. Returns `false` if that is too far.
@@ -62,6 +73,13 @@ impl Unread {
         self.tables.get(table)?.first().copied()
     }
 
+    /// Whether unread rows can meet a value that is newer than the one at `stored`, and that storage no longer has.
+    pub fn may_hide_newer(&self, table: &str, stored: Option<i64>) -> bool {
+        let Some((name, times)) = self.tables.get_key_value(table) else { return false };
+        let deleted = self.deleted.get(&Some(Arc::clone(name))).max(self.deleted.get(&None));
+        times.last().max(deleted).copied() > stored
+    }
+
     async fn read(&mut self, engine: &Engine, vgroup: VgroupId) -> Result<bool> {
         let (vnode, relation, child) = (engine.vnode(vgroup)?, self.relation, self.child);
         for _ in 0..READS_MAX {
@@ -83,14 +101,22 @@ impl Unread {
     }
 
     fn add(&mut self, change: &Change) {
+        if let Change::Deleted { table, time } = change
+            && time.first <= self.until_ticks
+            && table.as_ref().map_or(!self.tables.is_empty(), |table| self.tables.contains_key(table))
+        {
+            let last = self.deleted.entry(table.clone()).or_insert(i64::MIN);
+            *last = time.last_inclusive.min(self.until_ticks).max(*last);
+        }
         let Change::Rows { table, time, spacing } = change else { return };
+        let times = self.tables.entry(Arc::clone(table)).or_default();
         let step = time.last_inclusive.abs_diff(time.first) / spacing.rows().saturating_sub(1).max(1);
         let mut ticks = time.first;
         for index in 0..spacing.rows() {
             if ticks > self.until_ticks {
                 break;
             }
-            self.rows += usize::from(self.tables.entry(Arc::clone(table)).or_default().insert(ticks));
+            self.rows += usize::from(times.insert(ticks));
             let gap = match spacing {
                 Spacing::Even { .. } => Some(step),
                 Spacing::Gaps(gaps) => usize::try_from(index).ok().and_then(|index| gaps.get(index)).copied(),
@@ -108,9 +134,9 @@ mod tests {
 
     #[test]
     fn exactly_the_written_times_up_to_the_limit_are_unread() {
-        let (offsets, tables) = (BTreeMap::new(), HashMap::new());
+        let (offsets, tables, deleted) = (BTreeMap::new(), HashMap::new(), HashMap::new());
         let mut unread =
-            Unread { relation: TableUid(1), child: None, until_ticks: 20, offsets, tables, rows: 0 };
+            Unread { relation: TableUid(1), child: None, until_ticks: 20, offsets, tables, deleted, rows: 0 };
         let rows = [
             (3, 3, Spacing::Even { rows: 1 }),
             (10, 25, Spacing::Even { rows: 4 }),
@@ -126,5 +152,9 @@ mod tests {
         let found = Vec::from_iter((-5..30).filter(|ticks| unread.contains("t", *ticks)));
         assert_eq!(found, [-2, -1, 3, 7, 10, 15, 20]);
         assert_eq!((unread.first("t"), unread.first("u")), (Some(-2), None));
+        assert_eq!(
+            [None, Some(19), Some(20)].map(|stored| unread.may_hide_newer("t", stored)),
+            [true, true, false]
+        );
     }
 }

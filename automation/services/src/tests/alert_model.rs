@@ -1,5 +1,5 @@
-//! An alert reads a backlog in which devices delete their newest rows and go on from the remaining ones. `SEED=N` replays one
-//! seed, and `SEEDS=N` runs that many.
+//! An alert reads a backlog in which devices delete their newest rows several times, and write newer, late and repeated rows
+//! in between. It must give the alarms of an alert that keeps up. `SEED=N` replays one seed, and `SEEDS=N` runs that many.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,13 +11,14 @@ use super::alert_runs::await_rows;
 use super::random::{Random, seeds};
 use crate::AlertSupervisor;
 
+const REASON: usize = 9;
 const IGNORED_ROWS: usize = 16;
-/// The second of each table's first row. It is never deleted, so older rows are late whenever the alert reads them.
+/// The second of each table's first row. It is never deleted.
 const FIRST: i64 = 100;
 
 #[derive(Default)]
 struct Table {
-    /// The seconds of its stored readings.
+    /// The seconds of its stored rows.
     seconds: BTreeSet<i64>,
     is_active: bool,
     alarms: usize,
@@ -27,20 +28,21 @@ struct Table {
 impl Table {
     /// Returns the first deleted second.
     fn delete_newest(&mut self, random: &mut Random) -> Option<i64> {
-        let from = (self.seconds.last()? - random.within(0..30)).max(FIRST + 1);
+        let from = (self.seconds.last()? - random.within(0..10)).max(FIRST + 1);
         self.seconds.retain(|second| *second < from);
         Some(from)
     }
 
     /// Returns the second and the value of a new row.
     fn write(&mut self, random: &mut Random) -> (i64, i64) {
-        let (step, value) = (random.within(1..9), random.within(0..12));
-        let second = self.seconds.last().map_or(FIRST, |last| last + step);
-        if second > FIRST && random.index(5) == 0 {
-            self.late_rows += 1;
-            return (FIRST - step, value);
-        }
+        let (step, value) = ([-3, -1, 0, 2, 5, 8, 9][random.index(7)], random.within(0..12));
+        let last = self.seconds.last().copied();
+        let second = last.map_or(FIRST, |last| last + step);
         self.seconds.insert(second);
+        if Some(second) < last {
+            self.late_rows += 1;
+            return (second, value);
+        }
         self.alarms += usize::from(value > 5 && !self.is_active);
         self.is_active = value > 5;
         (second, value)
@@ -59,10 +61,13 @@ async fn run(f: &Fixture, seed: u64) {
     for round in 0..4 {
         let mut expected = Vec::<String>::new();
         for (index, table) in tables.iter_mut().enumerate() {
-            if let Some(from) = table.delete_newest(&mut random) {
-                f.sql(&format!("DELETE FROM {name}.t{index} WHERE ts >= {}", start_ms + from * 1_000)).await;
-            }
-            for _ in 0..4 {
+            for write in 0..6_usize {
+                if write.is_multiple_of(3)
+                    && let Some(from) = table.delete_newest(&mut random)
+                {
+                    let from_ms = start_ms + from * 1_000;
+                    f.sql(&format!("DELETE FROM {name}.t{index} WHERE ts >= {from_ms}")).await;
+                }
                 let (second, value) = table.write(&mut random);
                 let row = format!("({}, {value})", start_ms + second * 1_000);
                 f.sql(&format!("INSERT INTO {name}.t{index} USING {name}.m TAGS (1) VALUES {row}")).await;
@@ -83,6 +88,8 @@ async fn run(f: &Fixture, seed: u64) {
         };
         let is_counted = tokio::time::timeout(Duration::from_secs(60), counted).await.is_ok();
         assert!(is_counted, "ignored_rows is not {late_rows}: seed={seed} round={round}");
+        let reason = f.column(&f.root, "SHOW ALERTS", REASON).await.unwrap().concat();
+        assert!(!reason.contains("DELETE"), "{reason}: seed={seed} round={round}");
         supervisor.stop().await;
     }
     f.sql(&format!("DROP ALERT {name}")).await;
