@@ -18,8 +18,8 @@
 //!    restore the state.
 //! 5. `replica`: the Raft group, state and proposer of a running vnode.
 //! 6. [`propose`]: validates requests and appends them to the WAL.
-//! 7. [`state`], `options`, `served_rows`, `marker`: the deterministic state machine; options for opening a vnode;
-//!    which row numbers clients hold; small files.
+//! 7. [`state`], `options`, `served_rows`, `power_loss`, `marker`: the deterministic state machine; options for opening
+//!    a vnode; which row numbers clients hold; the last power failure; small files.
 //! 8. [`record`], [`store`]: WAL record bodies; memtables and data files.
 //! 9. [`cold`]: objects, stubs and the block cache of the cold tier.
 //! 10. `held_space`, `growth`, `arrays`, `block`, `blocking`, `conversion`, `discarded`, `expired`, `flush_trigger`,
@@ -42,6 +42,7 @@ mod held_space;
 mod holds;
 mod marker;
 mod options;
+mod power_loss;
 pub mod propose;
 pub mod record;
 mod replica;

@@ -16,6 +16,7 @@ use wal::{Disk, Kind};
 use crate::blocking::blocking;
 use crate::held_space::HeldSpace;
 use crate::options::{OptionsSource, ReaderSource, WalHold};
+use crate::power_loss::PowerLoss;
 use crate::propose::Proposer;
 use crate::record::{OffsetRecord, PassedRange};
 use crate::served_rows::{ServedRows, Standing};
@@ -36,20 +37,12 @@ pub(crate) struct Replica {
     pub(crate) authority: Option<Arc<dyn OptionsSource>>,
     pub(crate) services: Services,
     pub(crate) served: Arc<ServedRows>,
-    /// Set if this opening has followed one.
+    /// The last one. Read it with [`Self::last_power_loss`].
     pub(crate) power_loss: Option<PowerLoss>,
     /// What scrubs, streams and the compression have found in the WAL.
     pub(crate) damaged_segments: wal::DamagedSegments,
     /// Set when the vnode starts to close. Ends waiting readers and background tasks.
     pub(crate) closing: watch::Sender<bool>,
-}
-
-/// An unclean stop that has lost the page cache, and so perhaps the end of the WAL.
-#[derive(Clone, Copy)]
-pub(crate) struct PowerLoss {
-    /// The first version of the padding.
-    pub(crate) version: Version,
-    pub(crate) opened_ns: i64,
 }
 
 /// The streams, alerts, integrations and queues that read this vgroup.
@@ -76,6 +69,13 @@ impl Replica {
     /// The database, with its current options.
     pub(crate) fn database(&self) -> Arc<DatabaseInfo> {
         self.proposer.database()
+    }
+
+    /// `None` also if the cluster level is too low to store or send it.
+    pub(crate) fn last_power_loss(&self) -> Option<PowerLoss> {
+        self.power_loss.filter(|_| {
+            self.authority.as_ref().is_none_or(|source| source.level().has(Feature::PowerLossChanges))
+        })
     }
 
     /// Records the damaged segment, if `error` or one of its causes names one.

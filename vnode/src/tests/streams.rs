@@ -75,6 +75,10 @@ async fn the_feed_tells_a_power_loss_from_a_kill_and_from_a_reboot() {
             super::served_rows::kill_on(vnode, &disk, dir.path(), loses_cache.then_some(1)).await;
         }
         vnode = super::power_loss::reopen(dir.path(), &disk).await;
+        // The feed must still tell after another restart.
+        vnode.close().await.unwrap();
+        drop(vnode);
+        vnode = super::power_loss::reopen(dir.path(), &disk).await;
         let batch = read(&vnode, None, from).await;
         assert!(changes(read(&vnode, None, batch.next).await).is_empty());
         let is_reported = changes(batch).contains(&Change::PowerLoss);

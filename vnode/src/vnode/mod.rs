@@ -45,11 +45,12 @@ use crate::checkpoint::{Checkpoints, Loading, holds_unread};
 use crate::held_space::HeldSpace;
 use crate::holds::Holds;
 use crate::options::{VnodeOptions, WalHold};
+use crate::power_loss::PowerLoss;
 use crate::propose::{
     self, AcceptedWrite, CommitRequest, Proposer, SnapshotCommit, TimesRequest, WriteOutcome, WriteRequest,
 };
 use crate::record::{SnapshotCursor, WriteId};
-use crate::replica::{PowerLoss, Replica, Services};
+use crate::replica::{Replica, Services};
 use crate::scan::ScanPlanner;
 use crate::served_rows::ServedRows;
 use crate::state::{KeepVersion, VnodeState, WriteStatus};
@@ -72,7 +73,8 @@ fn find_power_loss(
 ) -> Option<PowerLoss> {
     let is_always_synced = options.level == 2 && options.fsync_period_ms == 0;
     let padding = log.padding_at(next.max(log.first_version()))?;
-    (served.has_lost_cache() && !is_always_synced).then_some(PowerLoss { version: padding.start, opened_ns })
+    (served.may_have_lost_cache() && !is_always_synced)
+        .then_some(PowerLoss { version: padding.start, opened_ns })
 }
 
 /// One replica of a partition of a database. Only the leader accepts changes; any other replica answers
@@ -112,9 +114,13 @@ impl Vnode {
             let wal = options.database.options.wal;
             let loading = Loading::new(&options, &disk);
             let mut loaded = blocking(move || loading.load()).await?;
-            let served = {
+            let (served, earlier_loss) = {
                 let (disk, dir, now_ns) = (Arc::clone(&disk), options.dir.clone(), clock.now_ns());
-                blocking(move || ServedRows::load(disk, &dir, now_ns)).await?
+                blocking(move || {
+                    let earlier_loss = PowerLoss::load(&*disk, &dir);
+                    ServedRows::load(disk, &dir, now_ns).map(|served| (served, earlier_loss))
+                })
+                .await?
             };
             loaded.state.served_bound = served.bound();
             // Files may have expired without a record since the checkpoint.
@@ -144,7 +150,7 @@ impl Vnode {
                 return Err(fault.clone());
             }
             state.write().checks.enable();
-            let power_loss = find_power_loss(&group.log(), report.next, &wal, &served, clock.now_ns());
+            let new_loss = find_power_loss(&group.log(), report.next, &wal, &served, clock.now_ns());
             let group = Arc::new(group);
             let (database, vgroup) = (options.database, options.vgroup);
             let flush_trigger = Arc::clone(&state.read().flush_trigger);
@@ -171,10 +177,16 @@ impl Vnode {
                 authority,
                 services,
                 served,
-                power_loss,
+                power_loss: new_loss.or(earlier_loss),
                 damaged_segments: wal::DamagedSegments::default(),
                 closing,
             });
+            // Before `served-limit` gets the new cache id, which hides the failure from the next opening.
+            if let Some(loss) = new_loss.and(replica.last_power_loss())
+                && let Err(error) = loss.store(&replica.disk, &options.dir).await
+            {
+                tracing::warn!(%vgroup, %error, "cannot record the power failure; let all streams catch up before the next restart");
+            }
             replica.keep_served_rows().await;
             let checkpoints = Arc::new(loaded.checkpoints);
             checkpoints.remove_orphans(&replica).await;
