@@ -230,6 +230,11 @@ impl Computation {
         })
     }
 
+    /// The target has no result of this stream that is older.
+    pub(crate) fn min_time(&self) -> Option<i64> {
+        self.worker.schedule.min_time()
+    }
+
     /// Rows of a table that are at most this far apart may be noted as one range.
     pub(crate) fn gap_ticks(&self) -> i64 {
         schedule::gap_ticks(&self.definition.plan)

@@ -308,7 +308,8 @@ impl Schedule {
     pub fn note_stored(&mut self, plan: &StreamPlan, max_time: i64) {
         self.watermark.raise(max_time);
         if self.trigger == Trigger::WindowClose {
-            let first = self.last_due(plan).saturating_add(1);
+            // After a power failure, all stored rows can be older than the stream.
+            let first = self.last_due(plan).saturating_add(1).max(self.min_time.unwrap_or(i64::MIN));
             self.closing.add(None, range(first, self.last_waiting(plan)), 0);
         }
     }

@@ -1,4 +1,5 @@
-//! Stores a stream's progress in the mnode. It runs beside the worker, so that results never wait for an fsync.
+//! Stores a stream's progress in the mnode. It runs beside the worker, so that results do not wait for an fsync.
+//! Only a result that is older than all earlier ones waits for a checkpoint.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -6,7 +7,7 @@ use std::time::Duration;
 use engine::Engine;
 use model::stream::{Stream, StreamProgress};
 use model::{Code, Error, Result};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::target_nodes::TargetNodes;
@@ -27,11 +28,15 @@ pub(super) struct Settled {
     pub steps: u64,
 }
 
+/// Asks for a checkpoint at once, and is answered when that is stored.
+pub(super) type Request = oneshot::Sender<()>;
+
 pub(super) struct Checkpointer<'a> {
     engine: &'a Engine,
     /// Its `progress` is the last stored checkpoint.
     stream: &'a mut Stream,
     updates: watch::Receiver<Settled>,
+    requests: mpsc::Receiver<Request>,
     durable_steps: u64,
     /// From before the first step.
     target_nodes: TargetNodes,
@@ -42,21 +47,27 @@ impl<'a> Checkpointer<'a> {
         engine: &'a Engine,
         stream: &'a mut Stream,
         updates: watch::Receiver<Settled>,
+        requests: mpsc::Receiver<Request>,
         target_nodes: TargetNodes,
     ) -> Self {
-        Self { engine, stream, updates, durable_steps: 0, target_nodes }
+        Self { engine, stream, updates, requests, durable_steps: 0, target_nodes }
     }
 
-    /// Stores the progress when the stream becomes idle, and periodically while it is busy.
+    /// Stores the progress when the stream becomes idle, periodically while it is busy, and on request.
     pub(super) async fn follow(&mut self) -> Result<Infallible> {
+        let mut is_spaced = false;
         loop {
-            self.updates.changed().await.map_err(|_| Error::of(Code::ShuttingDown))?;
-            let since = Instant::now();
-            while since.elapsed() < BUSY_PERIOD
-                && matches!(timeout(IDLE_AFTER, self.updates.changed()).await, Ok(Ok(())))
-            {}
+            let request = tokio::select! {
+                biased;
+                Some(request) = self.requests.recv() => Some(request),
+                due = await_due(&mut self.updates, is_spaced) => due.map(|()| None)?,
+            };
             self.store().await?;
-            sleep(SPACING).await;
+            is_spaced = request.is_none();
+            if let Some(request) = request {
+                // Fails only if the worker has ended.
+                let _ = request.send(());
+            }
         }
     }
 
@@ -76,4 +87,17 @@ impl<'a> Checkpointer<'a> {
         metrics::counter!("tidemark_stream_checkpoints_total").increment(1);
         Ok(())
     }
+}
+
+/// Returns when the next checkpoint is due.
+async fn await_due(updates: &mut watch::Receiver<Settled>, is_spaced: bool) -> Result<()> {
+    if is_spaced {
+        sleep(SPACING).await;
+    }
+    updates.changed().await.map_err(|_| Error::of(Code::ShuttingDown))?;
+    let since = Instant::now();
+    while since.elapsed() < BUSY_PERIOD && matches!(timeout(IDLE_AFTER, updates.changed()).await, Ok(Ok(())))
+    {
+    }
+    Ok(())
 }

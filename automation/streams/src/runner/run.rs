@@ -10,10 +10,10 @@ use futures::FutureExt as _;
 use model::stream::{Stream, StreamId};
 use model::{Backoff, Clock as _, Code, Error, Result};
 use rand::Rng as _;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::checkpoint::{Checkpointer, Settled};
+use super::checkpoint::{Checkpointer, Request, Settled};
 use super::target_nodes::TargetNodes;
 use super::worker::Worker;
 use crate::vgroups::{fence_of, fence_target};
@@ -71,8 +71,9 @@ impl Runner {
         };
         let target_nodes = TargetNodes::ask(engine, stream).await?;
         let (settled, updates) = watch::channel(Settled { progress: stream.progress.clone(), steps: 0 });
-        let work = Box::pin(work(engine, stream.clone(), &settled));
-        let mut checkpointer = Checkpointer::new(engine, stream, updates, target_nodes);
+        let (checkpoints, requests) = mpsc::channel(1);
+        let work = Box::pin(work(engine, stream.clone(), &settled, checkpoints));
+        let mut checkpointer = Checkpointer::new(engine, stream, updates, requests, target_nodes);
         tokio::select! {
             biased;
             () = stopped(stopping) => {}
@@ -107,9 +108,14 @@ impl Runner {
     }
 }
 
-async fn work(engine: &Arc<Engine>, stream: Stream, settled: &watch::Sender<Settled>) -> Result<Infallible> {
+async fn work(
+    engine: &Arc<Engine>,
+    stream: Stream,
+    settled: &watch::Sender<Settled>,
+    checkpoints: mpsc::Sender<Request>,
+) -> Result<Infallible> {
     fence_target(engine, &stream).await?;
-    let worker = Box::pin(Worker::open(engine, &stream, fence_of(&stream))).await?;
+    let worker = Box::pin(Worker::open(engine, &stream, fence_of(&stream), checkpoints)).await?;
     tokio::select! {
         biased;
         error = superseded(engine, &stream) => Err(error),

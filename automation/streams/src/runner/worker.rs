@@ -7,13 +7,13 @@ use std::time::Duration;
 use engine::Engine;
 use futures::future::OptionFuture;
 use model::stream::{Stream, StreamProgress, Untreated};
-use model::{Clock as _, Result};
-use tokio::sync::watch;
+use model::{Clock as _, Code, Error, Result};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 use vnode::Fence;
 
-use super::checkpoint::Settled;
+use super::checkpoint::{Request, Settled};
 use super::feed::Feed;
 use super::untreated;
 use crate::compute::Computation;
@@ -35,24 +35,43 @@ pub(super) struct Worker<'a> {
     feed: Feed<'a>,
     computation: Computation,
     steps: u64,
+    checkpoints: mpsc::Sender<Request>,
+    /// The oldest time of a result that a restart would know of.
+    stored_min_time: Option<i64>,
     untreated: Vec<Untreated>,
     /// The last result that could not be stored. Nothing retries it, so it stays the last error of this attempt.
     skipped: Option<(i64, String)>,
 }
 
 impl<'a> Worker<'a> {
-    pub(super) async fn open(engine: &'a Arc<Engine>, stream: &'a Stream, fence: Fence) -> Result<Self> {
+    pub(super) async fn open(
+        engine: &'a Arc<Engine>,
+        stream: &'a Stream,
+        fence: Fence,
+        checkpoints: mpsc::Sender<Request>,
+    ) -> Result<Self> {
         let computation = Box::pin(Computation::open(engine, stream, fence)).await?;
         let feed = Feed::new(engine, stream, computation.gap_ticks());
         let untreated = stream.progress.untreated.clone();
-        Ok(Self { engine, stream, feed, computation, steps: 0, untreated, skipped: None })
+        let stored_min_time = computation.min_time();
+        Ok(Self {
+            engine,
+            stream,
+            feed,
+            computation,
+            steps: 0,
+            checkpoints,
+            stored_min_time,
+            untreated,
+            skipped: None,
+        })
     }
 
     pub(super) async fn run(mut self, settled: &watch::Sender<Settled>) -> Result<Infallible> {
         loop {
             let (started, steps_before) = (Instant::now(), self.steps);
             let has_noted = self.read().await?;
-            self.compute().await?;
+            self.compute(settled).await?;
             let rows = Box::pin(untreated::count_some(self.engine, self.stream, &mut self.untreated)).await?;
             self.computation.note_untreated(rows);
             self.publish(settled);
@@ -113,10 +132,11 @@ impl<'a> Worker<'a> {
     }
 
     /// Takes one step if any work is due, and more until everything noted is in the target.
-    async fn compute(&mut self) -> Result<()> {
+    async fn compute(&mut self, settled: &watch::Sender<Settled>) -> Result<()> {
         let mut is_due =
             self.computation.next_due_ns().is_some_and(|due| due <= self.engine.clock().now_ns());
         while std::mem::take(&mut is_due) || !self.computation.is_settled() {
+            self.store_min_time(settled).await?;
             let (started, now_ns) = (Instant::now(), self.engine.clock().now_ns());
             self.steps += 1;
             let step = Box::pin(self.computation.step(now_ns)).await?;
@@ -130,6 +150,20 @@ impl<'a> Worker<'a> {
                 self.skipped = Some((now_ns, error.to_string()));
             }
             yield_now().await;
+        }
+        Ok(())
+    }
+
+    /// After a power failure of the source, the stream recomputes its results from the stored `min_time` on. So that time is
+    /// stored before an older result is written.
+    async fn store_min_time(&mut self, settled: &watch::Sender<Settled>) -> Result<()> {
+        let min_time = self.computation.min_time();
+        if min_time != self.stored_min_time {
+            settled.send_modify(|settled| settled.progress.min_time = min_time);
+            let (request, stored) = oneshot::channel();
+            self.checkpoints.send(request).await.map_err(|_| Error::of(Code::ShuttingDown))?;
+            stored.await.map_err(|_| Error::of(Code::ShuttingDown))?;
+            self.stored_min_time = min_time;
         }
         Ok(())
     }

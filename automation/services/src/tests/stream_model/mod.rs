@@ -1,14 +1,15 @@
 //! Streams against a model that keeps every row for ever. `STREAM_SEED=N` replays one seed, and `STREAM_SEEDS=N` runs that
-//! many.
+//! many. With an odd seed, the system has no id of its page cache.
 //!
 //! `workload` chooses the operations, and `run` applies them to the `server` and to the model of the `source`. `windows`
 //! and `sessions` judge the `results` of each `stream`. `power` makes the files lose their latest writes.
-//! `chained` and `lost_starts` test other streams on the same server and source.
+//! `chained`, `first_window` and `lost_starts` test other streams on the same server and source.
 //!
 //! The source does not change between the first step of a stream and the next check. So a final window must have what it
 //! had at the last check, however the steps were ordered or interrupted.
 
 mod chained;
+mod first_window;
 mod lost_starts;
 mod power;
 mod results;

@@ -13,7 +13,7 @@ use super::workload::{Operation, Workload};
 /// The first KEEP, and the history that the streams begin with.
 const KEEP_HOURS: i64 = 96;
 /// It exists during one power loss, and gets only rows of the last day.
-const WITHOUT_HISTORY: &str = "CREATE STREAM without_history TRIGGER AT_ONCE IGNORE EXPIRED 0 INTO recent AS \
+pub(super) const WITHOUT_HISTORY: &str = "CREATE STREAM without_history TRIGGER AT_ONCE IGNORE EXPIRED 0 INTO recent AS \
                                SELECT _wstart AS w, SUM(v) AS total FROM raw.m INTERVAL(6h)";
 
 /// What happens while the streams have work.
@@ -168,6 +168,8 @@ impl Run {
 
         self.server.note(&format!("power loss, before the checkpoint: {is_before_checkpoint}"));
         self.server.restart_from(durable).await;
+        // The next opening must still know of the loss.
+        self.server.restart(None).await;
         self.model.source = source;
         self.write_readings(self.model.source.now).await;
         let mut supervisor = self.server.start_streams();

@@ -37,7 +37,7 @@ pub(super) struct Server {
 impl Server {
     /// Creates the tables of `source`, which has no rows yet.
     pub async fn start(seed: u64, source: &Source) -> Self {
-        let fixture = open(tempfile::tempdir().unwrap(), clock_ns(source.now), 0).await;
+        let fixture = open(tempfile::tempdir().unwrap(), clock_ns(source.now), 0, seed).await;
         let mut server = Self { fixture: Some(fixture), power_losses: 0, seed, history: Vec::new() };
         let keep = source.keep(KeepOf::Database);
         // With one vgroup, a kill cannot leave a part of a write.
@@ -100,6 +100,24 @@ impl Server {
             }
         };
         tokio::time::timeout(Duration::from_secs(60), caught_up).await.expect(sql);
+    }
+
+    pub async fn await_rows(&self, sql: &str, expected: &[&str]) {
+        self.fixture().await_rows(sql, expected).await;
+    }
+
+    /// The `min_time` in the checkpoint of the only stream.
+    pub async fn stored_min_time(&self) -> Option<i64> {
+        self.fixture().engine.mnode().streams().await.unwrap()[0].progress.min_time
+    }
+
+    /// Replaces it. The stream must not be running.
+    pub async fn store_min_time(&self, min_time: Option<i64>) {
+        let mnode = self.fixture().engine.mnode();
+        let id = mnode.streams().await.unwrap()[0].id;
+        let mut stream = mnode.claim_stream(id).await.unwrap();
+        stream.progress.min_time = min_time;
+        mnode.checkpoint_stream(id, stream.epoch, stream.progress).await.unwrap();
     }
 
     /// Waits until the window of `s0` that begins at `start` has `count` rows.
@@ -176,7 +194,7 @@ impl Server {
     /// Closes the node, and opens `other` or the same directory.
     pub async fn restart(&mut self, other: Option<TempDir>) {
         let (dir, now_ns) = self.close().await;
-        self.fixture = Some(open(other.unwrap_or(dir), now_ns, self.power_losses).await);
+        self.fixture = Some(open(other.unwrap_or(dir), now_ns, self.power_losses, self.seed).await);
     }
 
     /// The files of the source, and with `with_checkpoints` those of the mnode.
@@ -193,7 +211,7 @@ impl Server {
         let (dir, now_ns) = self.close().await;
         durable.put_back();
         self.power_losses += 1;
-        self.fixture = Some(open(dir, now_ns, self.power_losses).await);
+        self.fixture = Some(open(dir, now_ns, self.power_losses, self.seed).await);
     }
 
     /// Returns the directory and the clock's time.
@@ -222,12 +240,12 @@ impl Drop for Server {
     }
 }
 
-async fn open(dir: TempDir, now_ns: i64, power_losses: u64) -> Fixture {
+async fn open(dir: TempDir, now_ns: i64, power_losses: u64, seed: u64) -> Fixture {
     let clock = Arc::new(SystemClock::simulated(now_ns));
     Fixture::open_with_clock(
         ClusterLevel::NEWEST,
         dir,
-        Arc::new(RebootedDisk { power_losses }),
+        Arc::new(RebootedDisk { power_losses, has_cache_id: seed.is_multiple_of(2) }),
         clock,
         |_| {},
     )
