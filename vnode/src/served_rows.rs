@@ -121,11 +121,14 @@ impl ServedRows {
         state.is_tracked.then_some(state.served)
     }
 
-    /// Whether the page cache is another one than at the last opening, or the system cannot tell. It is false without a
-    /// limit file, as after an upgrade or in a copy. Ask before the first [`Self::upkeep`].
-    pub(crate) fn may_have_lost_cache(&self) -> bool {
-        let state = self.state.lock();
-        state.has_old_cache || (state.is_tracked && self.identity.cache.is_none())
+    /// Whether the page cache is known to have been lost since the last opening. Ask before the first [`Self::upkeep`].
+    pub(crate) fn has_lost_cache(&self) -> bool {
+        self.state.lock().has_old_cache
+    }
+
+    /// Whether [`Self::has_lost_cache`] is false only because the system has no id of its page cache.
+    pub(crate) fn lacks_cache_id(&self) -> bool {
+        self.state.lock().is_tracked && self.identity.cache.is_none()
     }
 
     /// Returns once the numbers up to `next_row` may be told to a client. It waits for the disk only if they are not

@@ -65,6 +65,7 @@ const RESERVED_VERSIONS: u64 = 1_024;
 
 /// `next` is where the WAL ended before it was padded.
 fn find_power_loss(
+    vgroup: VgroupId,
     log: &wal::WalReader,
     next: Version,
     options: &model::WalOptions,
@@ -72,9 +73,16 @@ fn find_power_loss(
     opened_ns: i64,
 ) -> Option<PowerLoss> {
     let is_always_synced = options.level == 2 && options.fsync_period_ms == 0;
-    let padding = log.padding_at(next.max(log.first_version()))?;
-    (served.may_have_lost_cache() && !is_always_synced)
-        .then_some(PowerLoss { version: padding.start, opened_ns })
+    let padding = log.padding_at(next.max(log.first_version())).filter(|_| !is_always_synced)?;
+    // Most such stops are crashes of the process alone, after which a recomputation would add the ignored rows.
+    if served.lacks_cache_id() {
+        tracing::warn!(
+            %vgroup,
+            "cannot tell a crash from a power failure on this system; if the power has failed, streams may keep results of \
+             lost rows until they are created again with FILL_HISTORY 1"
+        );
+    }
+    served.has_lost_cache().then_some(PowerLoss { version: padding.start, opened_ns })
 }
 
 /// One replica of a partition of a database. Only the leader accepts changes; any other replica answers
@@ -150,7 +158,8 @@ impl Vnode {
                 return Err(fault.clone());
             }
             state.write().checks.enable();
-            let new_loss = find_power_loss(&group.log(), report.next, &wal, &served, clock.now_ns());
+            let new_loss =
+                find_power_loss(options.vgroup, &group.log(), report.next, &wal, &served, clock.now_ns());
             let group = Arc::new(group);
             let (database, vgroup) = (options.database, options.vgroup);
             let flush_trigger = Arc::clone(&state.read().flush_trigger);

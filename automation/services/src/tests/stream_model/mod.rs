@@ -1,5 +1,5 @@
 //! Streams against a model that keeps every row for ever. `STREAM_SEED=N` replays one seed, and `STREAM_SEEDS=N` runs that
-//! many. With an odd seed, the system has no id of its page cache.
+//! many.
 //!
 //! `workload` chooses the operations, and `run` applies them to the `server` and to the model of the `source`. `windows`
 //! and `sessions` judge the `results` of each `stream`. `power` makes the files lose their latest writes.

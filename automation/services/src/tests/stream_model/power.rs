@@ -62,12 +62,11 @@ impl Snapshot {
 #[derive(Debug)]
 pub(super) struct RebootedDisk {
     pub power_losses: u64,
-    pub has_cache_id: bool,
 }
 
 impl Disk for RebootedDisk {
     fn identity(&self, _: &Path) -> io::Result<FileIdentity> {
-        Ok(FileIdentity { inode: 0, cache: self.has_cache_id.then_some(1 + self.power_losses) })
+        Ok(FileIdentity { inode: 0, cache: Some(1 + self.power_losses) })
     }
 
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {

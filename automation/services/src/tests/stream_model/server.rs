@@ -37,7 +37,7 @@ pub(super) struct Server {
 impl Server {
     /// Creates the tables of `source`, which has no rows yet.
     pub async fn start(seed: u64, source: &Source) -> Self {
-        let fixture = open(tempfile::tempdir().unwrap(), clock_ns(source.now), 0, seed).await;
+        let fixture = open(tempfile::tempdir().unwrap(), clock_ns(source.now), 0).await;
         let mut server = Self { fixture: Some(fixture), power_losses: 0, seed, history: Vec::new() };
         let keep = source.keep(KeepOf::Database);
         // With one vgroup, a kill cannot leave a part of a write.
@@ -194,7 +194,7 @@ impl Server {
     /// Closes the node, and opens `other` or the same directory.
     pub async fn restart(&mut self, other: Option<TempDir>) {
         let (dir, now_ns) = self.close().await;
-        self.fixture = Some(open(other.unwrap_or(dir), now_ns, self.power_losses, self.seed).await);
+        self.fixture = Some(open(other.unwrap_or(dir), now_ns, self.power_losses).await);
     }
 
     /// The files of the source, and with `with_checkpoints` those of the mnode.
@@ -211,7 +211,7 @@ impl Server {
         let (dir, now_ns) = self.close().await;
         durable.put_back();
         self.power_losses += 1;
-        self.fixture = Some(open(dir, now_ns, self.power_losses, self.seed).await);
+        self.fixture = Some(open(dir, now_ns, self.power_losses).await);
     }
 
     /// Returns the directory and the clock's time.
@@ -240,12 +240,12 @@ impl Drop for Server {
     }
 }
 
-async fn open(dir: TempDir, now_ns: i64, power_losses: u64, seed: u64) -> Fixture {
+async fn open(dir: TempDir, now_ns: i64, power_losses: u64) -> Fixture {
     let clock = Arc::new(SystemClock::simulated(now_ns));
     Fixture::open_with_clock(
         ClusterLevel::NEWEST,
         dir,
-        Arc::new(RebootedDisk { power_losses, has_cache_id: seed.is_multiple_of(2) }),
+        Arc::new(RebootedDisk { power_losses }),
         clock,
         |_| {},
     )
