@@ -37,7 +37,7 @@ pub(crate) struct Replica {
     pub(crate) authority: Option<Arc<dyn OptionsSource>>,
     pub(crate) services: Services,
     pub(crate) served: Arc<ServedRows>,
-    /// The last one. Read it with [`Self::last_power_loss`].
+    /// The last one.
     pub(crate) power_loss: Option<PowerLoss>,
     /// What scrubs, streams and the compression have found in the WAL.
     pub(crate) damaged_segments: wal::DamagedSegments,
@@ -69,13 +69,6 @@ impl Replica {
     /// The database, with its current options.
     pub(crate) fn database(&self) -> Arc<DatabaseInfo> {
         self.proposer.database()
-    }
-
-    /// `None` also if the cluster level is too low to store or send it.
-    pub(crate) fn last_power_loss(&self) -> Option<PowerLoss> {
-        self.power_loss.filter(|_| {
-            self.authority.as_ref().is_none_or(|source| source.level().has(Feature::PowerLossChanges))
-        })
     }
 
     /// Records the damaged segment, if `error` or one of its causes names one.

@@ -88,6 +88,25 @@ async fn the_feed_tells_a_power_loss_from_a_kill_and_from_a_reboot() {
 }
 
 #[tokio::test]
+async fn a_moved_vgroup_still_tells_of_a_power_loss() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let vnode = open(dir.path(), &clock()).await;
+    with_meter(&vnode).await;
+    let version = vnode.write(rows(&[("a", 1, 0)], Some(1))).await.unwrap().version;
+    let loss = crate::power_loss::PowerLoss { version, opened_ns: 1 };
+    loss.store(&vnode.replica.disk, dir.path()).await.unwrap();
+    vnode.close().await.unwrap();
+    drop(vnode);
+
+    let vnode = open(dir.path(), &clock()).await;
+    vnode.export(other.path(), false).await.unwrap();
+    vnode.close().await.unwrap();
+    let moved = open(other.path(), &clock()).await;
+    assert!(changes(read(&moved, None, version).await).contains(&Change::PowerLoss));
+    moved.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_record_with_very_many_ranges_is_reported_coarsely() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;

@@ -191,7 +191,8 @@ impl Vnode {
                 closing,
             });
             // Before `served-limit` gets the new cache id, which hides the failure from the next opening.
-            if let Some(loss) = new_loss.and(replica.last_power_loss())
+            // That file exists only at cluster level 11, which the node may not know of this early.
+            if let Some(loss) = new_loss
                 && let Err(error) = loss.store(&replica.disk, &options.dir).await
             {
                 tracing::warn!(%vgroup, %error, "cannot record the power failure; let all streams catch up before the next restart");

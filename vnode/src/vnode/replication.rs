@@ -90,7 +90,14 @@ impl Vnode {
             }
             let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
             let into = into.to_owned();
-            uncancellable(async move { checkpoints.export(&replica, &into).await.map(drop) }).await
+            uncancellable(async move {
+                checkpoints.export(&replica, &into).await?;
+                match replica.power_loss {
+                    Some(loss) => loss.store(&replica.disk, &into).await,
+                    None => Ok(()),
+                }
+            })
+            .await
         })
     }
 
