@@ -1,5 +1,5 @@
 //! Stores a stream's progress in the mnode. It runs beside the worker, so that results do not wait for an fsync.
-//! Only a result that is older than all earlier ones waits for a checkpoint.
+//! They wait for a checkpoint only after a read that has found rows older than all earlier ones.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -71,7 +71,8 @@ impl<'a> Worker<'a> {
         loop {
             let (started, steps_before) = (Instant::now(), self.steps);
             let has_noted = self.read().await?;
-            self.compute(settled).await?;
+            self.store_min_time(settled).await?;
+            self.compute().await?;
             let rows = Box::pin(untreated::count_some(self.engine, self.stream, &mut self.untreated)).await?;
             self.computation.note_untreated(rows);
             self.publish(settled);
@@ -132,11 +133,10 @@ impl<'a> Worker<'a> {
     }
 
     /// Takes one step if any work is due, and more until everything noted is in the target.
-    async fn compute(&mut self, settled: &watch::Sender<Settled>) -> Result<()> {
+    async fn compute(&mut self) -> Result<()> {
         let mut is_due =
             self.computation.next_due_ns().is_some_and(|due| due <= self.engine.clock().now_ns());
         while std::mem::take(&mut is_due) || !self.computation.is_settled() {
-            self.store_min_time(settled).await?;
             let (started, now_ns) = (Instant::now(), self.engine.clock().now_ns());
             self.steps += 1;
             let step = Box::pin(self.computation.step(now_ns)).await?;
@@ -155,7 +155,7 @@ impl<'a> Worker<'a> {
     }
 
     /// After a power failure of the source, the stream recomputes its results from the stored `min_time` on. So that time is
-    /// stored before an older result is written.
+    /// stored before the results of older rows are written. All rows of one read share that checkpoint.
     async fn store_min_time(&mut self, settled: &watch::Sender<Settled>) -> Result<()> {
         let min_time = self.computation.min_time();
         if min_time != self.stored_min_time {
