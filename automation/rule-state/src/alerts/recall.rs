@@ -42,7 +42,7 @@ impl Recalled {
         Self { value, ..Self::default() }
     }
 
-    fn ticks(&self) -> Option<i64> {
+    pub fn ticks(&self) -> Option<i64> {
         self.value.as_ref().map(|(ticks, _)| *ticks)
     }
 

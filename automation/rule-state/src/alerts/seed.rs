@@ -52,7 +52,7 @@ impl RuleState {
 
 /// Gives `evaluator` the stored values that it lacks, if any. It leaves out those of the rows from `offsets` on, which
 /// would make the rows before them late. With `need`, it [recalls](Recall) the values that the changes from `offsets` on
-/// have removed. Returns a table for which that has failed, if there is one.
+/// have removed. Returns a table for which that has failed, if a late row of it may now count as a reading.
 pub(super) async fn seed(
     engine: &Engine,
     database: DatabaseId,
@@ -81,13 +81,12 @@ pub(super) async fn seed(
         for (sql, parameters) in &queries {
             open.extend(stored.last(sql, parameters.clone(), None).await?);
         }
-        let (deleted, mut read, mut is_caught_up) = (evaluator.tables_with_deleted(id), Values::new(), true);
+        let (deleted, mut read) = (evaluator.tables_with_deleted(id), Values::new());
         for lookup in 1..=LOOKUPS_MAX {
             // The log is read after the storage, so it has every row that the queries have found.
             let layout = engine.cache().layout(database)?;
             let names = Vec::from_iter(open.keys().chain(&deleted).cloned());
             if !evaluator.is_first() && !unread.catch_up(engine, &layout, &names).await? {
-                is_caught_up = false;
                 break;
             }
             for (name, (ticks, value)) in std::mem::take(&mut open) {
@@ -102,7 +101,10 @@ pub(super) async fn seed(
         }
         let mut doubtful = BTreeMap::new();
         for name in deleted {
-            if !is_caught_up || unread.may_hide_newer(&name, read.get(&name).map(|(ticks, _)| *ticks)) {
+            // A DELETE of the oldest rows leaves no stored value, so it causes no search even in a long backlog.
+            if open.contains_key(&name)
+                || unread.may_hide_newer(&name, read.get(&name).map(|(ticks, _)| *ticks))
+            {
                 let recalled = Recalled::new(read.get(&name).cloned());
                 doubtful.insert(name, recalled);
             }
@@ -113,7 +115,7 @@ pub(super) async fn seed(
             for (name, recalled) in Box::pin(recall.search(&offsets, doubtful)).await {
                 if recalled.is_certain {
                     open.remove(&name);
-                } else {
+                } else if open.contains_key(&name) || unread.may_be_late(&name, recalled.ticks()) {
                     uncertain = Some(name.clone());
                 }
                 read.extend(recalled.value.map(|value| (name, value)));

@@ -80,6 +80,12 @@ impl Unread {
         times.last().max(deleted).copied() > stored
     }
 
+    /// Whether an unread row is not older than the value at `known`, but would be late after such a newer value.
+    pub fn may_be_late(&self, table: &str, known: Option<i64>) -> bool {
+        let next = self.tables.get(table).and_then(|times| times.range(known.unwrap_or(i64::MIN)..).next());
+        next.is_some_and(|ticks| self.may_hide_newer(table, Some(*ticks)))
+    }
+
     async fn read(&mut self, engine: &Engine, vgroup: VgroupId) -> Result<bool> {
         let (vnode, relation, child) = (engine.vnode(vgroup)?, self.relation, self.child);
         for _ in 0..READS_MAX {
@@ -154,6 +160,10 @@ mod tests {
         assert_eq!((unread.first("t"), unread.first("u")), (Some(-2), None));
         assert_eq!(
             [None, Some(19), Some(20)].map(|stored| unread.may_hide_newer("t", stored)),
+            [true, true, false]
+        );
+        assert_eq!(
+            [None, Some(15), Some(16)].map(|known| unread.may_be_late("t", known)),
             [true, true, false]
         );
     }

@@ -103,3 +103,54 @@ async fn after_a_delete_only_rows_before_the_remaining_ones_are_late() {
         Box::pin(run(&f, seed)).await;
     }
 }
+
+#[tokio::test]
+async fn without_the_wal_only_a_row_that_may_be_late_gives_a_warning() {
+    // Each table has rows at the seconds 10, 20 and 30. A step deletes by a comparison with its second, or else writes a row.
+    const JOBS: [(&str, &[(&str, i64)]); 4] = [
+        ("twice", &[(">=", 30), ("", 15), (">=", 20)]),
+        ("nightly", &[("<", 100), ("", 20), ("", 600), ("<", 5)]),
+        ("resent", &[("", 10), ("", 20), ("", 30)]),
+        ("redone", &[(">=", 30), ("", 20), ("", 30)]),
+    ];
+    let f = Fixture::new().await;
+    let start_ms = f.engine.clock().now_ns() / 1_000_000 - 3_600_000;
+    let at = |second: i64| start_ms + second * 1_000;
+    f.sql("CREATE DATABASE w VGROUPS 1 WAL_RETENTION_PERIOD 0").await;
+    for (name, _) in JOBS {
+        let rows = [10, 20, 30].map(|second| format!("({}, 0)", at(second))).join(" ");
+        f.sql(&format!("CREATE STABLE w.{name} (ts TIMESTAMP, v INT) TAGS (k INT)")).await;
+        f.sql(&format!("INSERT INTO w.{name}_a USING w.{name} TAGS (1) VALUES {rows}")).await;
+    }
+    f.engine.clock().end_grace();
+    for sql in ["FLUSH DATABASE w", "TRIM DATABASE w WAL", "ALTER DATABASE w WAL_RETENTION_PERIOD 3600"] {
+        f.sql(sql).await;
+    }
+    for (name, steps) in JOBS {
+        f.sql(&format!("CREATE ALERT {name} ON w.{name} WHEN v > 5")).await;
+        for &(comparison, second) in steps {
+            let sql = match comparison {
+                "" => format!("INSERT INTO w.{name}_a VALUES ({}, 0)", at(second)),
+                _ => format!("DELETE FROM w.{name} WHERE ts {comparison} {}", at(second)),
+            };
+            f.sql(&sql).await;
+        }
+        // The reason mentions this row once the alert has read the others.
+        f.sql(&format!("INSERT INTO w.{name}_z USING w.{name} TAGS (1) VALUES (NOW + 1h, 0)")).await;
+    }
+
+    let mut supervisor = AlertSupervisor::start(&f.services.rules);
+    let caught_up = async {
+        loop {
+            let reasons = f.column(&f.root, "SHOW ALERTS", REASON).await.unwrap();
+            if reasons.iter().all(|reason| reason.contains("dated in the future")) {
+                break reasons;
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let mut reasons = tokio::time::timeout(Duration::from_secs(60), caught_up).await.unwrap();
+    reasons.retain(|reason| reason.contains("DELETE"));
+    assert!(reasons.len() == 1 && reasons[0].contains("behind a DELETE in table twice_a,"), "{reasons:?}");
+    supervisor.stop().await;
+}
