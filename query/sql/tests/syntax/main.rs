@@ -2,5 +2,6 @@
 #![cfg(test)]
 
 mod clauses;
+mod depth;
 mod fuzz;
 mod standard;
