@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use model::{Code, ColumnDef, ColumnId, DataType, Error, Result, TableSchema, Value};
+use model::{Code, ColumnDef, ColumnId, Error, Result, TableSchema, Value};
 
 use super::gather::{Batch, Relation};
 use super::scan::{Names, Scan, Span};
@@ -45,8 +45,6 @@ enum Primary {
 pub(super) struct ColumnPlace {
     /// Which column of the batch.
     index: usize,
-    /// A TIMESTAMP: a duration may be added.
-    time: bool,
     /// Part of the primary key: NULL is refused.
     primary: Option<Primary>,
 }
@@ -123,7 +121,7 @@ impl RowReader<'_, '_> {
             } else if let Some((index, _)) = schema.column(name) {
                 written.push(index);
                 // Which column of the batch it is shows once all are known.
-                Place::Column(ColumnPlace { index: written.len() - 1, time: false, primary: None })
+                Place::Column(ColumnPlace { index: written.len() - 1, primary: None })
             } else if let Some((index, _)) = schema.tag(name) {
                 Place::Tag(index)
             } else {
@@ -314,7 +312,6 @@ pub(super) fn column_places(
     };
     let place = |column: &usize| ColumnPlace {
         index: set.binary_search(column).unwrap_or_default(),
-        time: schema.columns.get(*column).is_some_and(|c| c.data_type == DataType::Timestamp),
         primary: schema.columns.get(*column).and_then(primary),
     };
     let places = written.iter().map(place).collect();
@@ -323,10 +320,7 @@ pub(super) fn column_places(
 
 /// The value of one tag.
 pub(super) fn tag_value(scan: &mut Scan<'_>, tag: &ColumnDef, literals: &LiteralContext) -> Result<Value> {
-    if scan.take_null_field(tag.data_type) {
-        return Ok(Value::Null);
-    }
-    let (raw, span) = scan.value(tag.data_type == DataType::Timestamp)?;
+    let (raw, span) = scan.value_for(tag.data_type)?;
     match literal_value(tag.data_type, raw, literals) {
         Ok(value) => Ok(value),
         Err(misfit) => Err(misfit_error(scan, misfit, span, &tag.name)),
@@ -369,12 +363,7 @@ fn append<'n>(
     place: ColumnPlace,
     name: impl FnOnce() -> &'n str,
 ) -> Result<()> {
-    let start = scan.position();
-    let (raw, span) = if scan.take_null_field(column.data_type()) {
-        (Raw::Bare("NULL"), Span { start, quoted: false })
-    } else {
-        scan.value(place.time)?
-    };
+    let (raw, span) = scan.value_for(column.data_type())?;
     match place.primary {
         None => {}
         Some(Primary::Timestamp) if is_null(raw) => {

@@ -93,11 +93,17 @@ impl<'a> Scan<'a> {
     /// Passes blanks and comments; the next byte, if any.
     #[inline]
     pub(super) fn next_byte(&mut self) -> Option<u8> {
+        match self.peek() {
+            Some(byte) if byte.is_ascii_graphic() && byte != b'-' && byte != b'/' => Some(byte),
+            _ => self.skip_blanks(),
+        }
+    }
+
+    /// This is separate so that the common case of `next_byte` is small enough to be inlined.
+    #[inline(never)]
+    fn skip_blanks(&mut self) -> Option<u8> {
         loop {
             let byte = self.peek()?;
-            if byte.is_ascii_graphic() && byte != b'-' && byte != b'/' {
-                return Some(byte);
-            }
             if byte.is_ascii_whitespace() {
                 self.at += 1;
             } else if let Some(length) = blank_at(self.sql, self.at) {
@@ -136,10 +142,8 @@ impl<'a> Scan<'a> {
     }
 
     /// Takes an [`EMPTY_FIELD`] if it comes next, and is NULL as a `data_type`.
-    #[inline]
-    pub(super) fn take_null_field(&mut self, data_type: DataType) -> bool {
-        let is_next = self.next_byte() == Some(b'\'')
-            && self.bytes.get(self.at..).is_some_and(|rest| rest.starts_with(EMPTY_FIELD.as_bytes()));
+    fn take_null_field(&mut self, data_type: DataType) -> bool {
+        let is_next = self.bytes.get(self.at..).is_some_and(|rest| rest.starts_with(EMPTY_FIELD.as_bytes()));
         if !is_next
             || data_type.is_string()
             || data_type.is_blob()
@@ -339,6 +343,16 @@ impl<'a> Scan<'a> {
 
     // Values.
 
+    /// The next value, for a column or tag of `data_type`.
+    #[inline]
+    pub(super) fn value_for(&mut self, data_type: DataType) -> Result<(Raw<'_>, Span)> {
+        let (first, start) = (self.next_byte(), self.at);
+        if first == Some(b'\'') && self.take_null_field(data_type) {
+            return Ok((Raw::Bare("NULL"), Span { start, quoted: false }));
+        }
+        self.value(matches!(data_type, DataType::Timestamp))
+    }
+
     /// The next value. Where `time` is set, `± duration` behind it belongs to it.
     #[inline]
     pub(super) fn value(&mut self, time: bool) -> Result<(Raw<'_>, Span)> {
@@ -416,7 +430,9 @@ impl<'a> Scan<'a> {
         let signed = matches!(self.peek(), Some(b'+' | b'-'));
         let mut end = start + usize::from(signed);
         let numeric = self.bytes.get(end).is_some_and(|b| b.is_ascii_digit() || *b == b'.');
-        while let Some(&byte) = self.bytes.get(end) {
+        // Most values are plain numbers, which end here.
+        end += self.bytes.iter().skip(end).take_while(|byte| byte.is_ascii_digit() || **byte == b'.').count();
+        while let Some(&byte) = self.bytes.get(end).filter(|byte| !matches!(byte, b',' | b')')) {
             let exponent_sign = matches!(byte, b'+' | b'-')
                 && numeric
                 && matches!(self.bytes.get(end - 1), Some(b'e' | b'E'))
