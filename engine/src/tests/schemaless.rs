@@ -262,6 +262,17 @@ async fn a_second_series_of_a_new_named_table_sets_its_tags_and_keeps_the_order_
 }
 
 #[tokio::test]
+async fn concurrent_requests_that_create_one_named_table_both_set_their_tags() {
+    let db = Fixture::new().await;
+    db.named_lines("m,n=o,a=0,b=0 v=0i 1".into(), Some("n")).await;
+    for table in 0..20 {
+        let lines = [format!("m,n=x{table},a=1 v=1i 1"), format!("m,n=x{table},b=2 v=2i 2")];
+        join_all(lines.map(|line| db.named_lines(line, Some("n")))).await;
+    }
+    assert_eq!(db.sql("SELECT COUNT(*) FROM m WHERE a = '1' AND b = '2'").await, ["40"]);
+}
+
+#[tokio::test]
 async fn a_point_sets_a_null_tag_unless_it_was_renamed() {
     let db = Fixture::new().await;
     db.lines("m,h=a,k=1 v=1i 1").await.unwrap();

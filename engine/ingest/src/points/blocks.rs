@@ -9,6 +9,7 @@ use model::{Code, ColumnId, DataType, Error, Precision, Result, StableInfo, Vgro
 use proto::write::{TableName, TableRun, WriteBlock};
 
 use super::cache::Target;
+use super::changed_tags::NewTable;
 use super::chunk::{Chunk, ChunkContext, GENERATED_TICK, Series, SeriesTable, UncachedSeries};
 use super::measurement::Measurement;
 use super::point::PointError;
@@ -31,6 +32,8 @@ pub struct ChunkPlan {
     /// The numbers of the points to decode again once the parts are written. One of them has a tag that its table is created
     /// without, and can set it only then. The later points of that table wait too, so that they stay in order.
     pub deferred: Vec<usize>,
+    /// The named tables that the parts create.
+    pub new_tables: Vec<NewTable>,
 }
 
 /// The rows of a chunk for one vgroup.
@@ -55,7 +58,7 @@ impl Chunk {
         if self.is_changed() {
             return Err(Error::internal("the points need a schema change"));
         }
-        let mut deferred = Vec::new();
+        let (mut deferred, new_tables) = (Vec::new(), self.new_tables());
         let tables = self.assign_tables(&mut deferred);
         self.reject_expired(&tables);
         // A stable sort, so that later points win. It takes linear time if each table has one row.
@@ -101,7 +104,22 @@ impl Chunk {
             part.blocks.push(rows.finish(stable, cells, layout, database.options.precision)?);
         }
         parts.retain(|part| !part.blocks.is_empty());
-        Ok(ChunkPlan { parts, rejections: self.rejections, generated, deferred })
+        Ok(ChunkPlan { parts, rejections: self.rejections, generated, deferred, new_tables })
+    }
+
+    fn new_tables(&self) -> Vec<NewTable> {
+        let (mut names, mut tables) = (BTreeSet::new(), Vec::new());
+        for Series { measurement, table } in &self.series {
+            if let SeriesTable::Uncached(series) = table
+                && let Some(name) = series.search.new_name()
+                && let Some(stable) = self.measurements[*measurement].needed.stored()
+                && names.insert(name)
+            {
+                let (stable, tags) = (Arc::clone(stable), series.tags.clone());
+                tables.push(NewTable { name: name.to_owned(), stable, tags, offset: series.offset });
+            }
+        }
+        tables
     }
 
     /// Makes each row refer to its table instead of its series, and rejects the rows that have none. Rows that must wait

@@ -186,3 +186,28 @@ impl MissingTags {
         self.notes.extend(later.notes);
     }
 }
+
+/// A table that the client has named, and that was missing at the lookup. A concurrent request may create it first, with
+/// other tags, so it is looked up again after the write.
+#[derive(Debug)]
+pub struct NewTable {
+    /// Its name.
+    pub name: String,
+    pub(super) stable: Arc<StableInfo>,
+    /// Of the first series, with their positions in the schema.
+    pub(super) tags: Vec<(usize, Value)>,
+    /// The position of that series in the request.
+    pub(super) offset: usize,
+}
+
+impl NewTable {
+    /// The tags to set in `found`, which was looked up after the write. Those that must stay NULL go to `unset`.
+    pub fn missing_tags(&self, found: &TableInfo, unset: &mut Vec<PointError>) -> Option<MissingTags> {
+        match &found.kind {
+            TableKind::Child { stable, .. } if *stable == self.stable.uid => {
+                MissingTags::of(&self.stable, found, &self.tags, self.offset, unset)
+            }
+            _ => None,
+        }
+    }
+}

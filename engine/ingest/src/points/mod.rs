@@ -17,7 +17,7 @@ mod series;
 
 pub use blocks::{ChunkPlan, VgroupPart};
 pub use cache::{Lookup, SeriesCache};
-pub use changed_tags::{MissingTags, TagSearch};
+pub use changed_tags::{MissingTags, NewTable, TagSearch};
 pub use chunk::{Chunk, ChunkContext, SeriesId};
 pub use decode::{
     Cursor, Decoder, LineMessages, LinePrecision, Protocol, ScannedLine, ScannedPoint, Sender, scan_line,

@@ -228,6 +228,11 @@ impl TableSearch {
         !self.is_named && matches!(self.step, Step::Done { exists: false, .. })
     }
 
+    /// The name that the client chose, if no table has it.
+    pub fn new_name(&self) -> Option<&str> {
+        (self.is_named && matches!(self.step, Step::Done { exists: false, .. })).then_some(self.name.as_str())
+    }
+
     /// Whether the search has ended with the primary or the alternate name.
     pub const fn has_hashed_name(&self) -> bool {
         !self.is_named && matches!(self.step, Step::Done { .. })

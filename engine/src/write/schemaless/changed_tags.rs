@@ -7,7 +7,7 @@ use datafusion::common::ScalarValue;
 use datafusion::error::Result as DfResult;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, Literal, in_list};
-use ingest::points::{Chunk, MissingTags, PointError, TagSearch};
+use ingest::points::{Chunk, MissingTags, NewTable, PointError, TagSearch};
 use model::{ColumnDef, DatabaseId, DatabaseInfo, Error, Feature, Precision, Result, Retry, Value};
 use query::source::{TableFilter, TableListRequest, TagCondition};
 use vnode::{ChildTags, TableDdl, value_array};
@@ -53,6 +53,24 @@ impl Engine {
             }
         }
         Ok(())
+    }
+
+    /// Sets the tags that new tables lack because another request created them first. Returns the notes of those that stay NULL.
+    pub(super) async fn complete_tags(
+        &self,
+        session: &Session,
+        database: DatabaseId,
+        tables: &[NewTable],
+    ) -> Result<Vec<PointError>> {
+        let (mut missing, mut notes) = (Vec::new(), Vec::new());
+        for page in tables.chunks(PAGE_TABLES) {
+            let names = Vec::from_iter(page.iter().map(|table| (database, table.name.as_str())));
+            for (table, found) in page.iter().zip(self.lookup_tables(&names).await?) {
+                missing.extend(found.and_then(|found| table.missing_tags(&found, &mut notes)));
+            }
+        }
+        notes.extend(self.set_missing_tags(session, database, &missing).await?);
+        Ok(notes)
     }
 
     /// Returns the notes of the tags that stay NULL, as after SET TAG to NULL or because of their length.

@@ -219,6 +219,10 @@ impl<'a> Writer<'a> {
         let mut unwritten = self.send(&layout, plan.parts).await?;
         // After a failure the request ends with an error, and the table may still be missing.
         if !self.outcomes.has_failed() {
+            if !plan.new_tables.is_empty() {
+                let notes = self.engine.complete_tags(self.session, layout.id, &plan.new_tables);
+                self.log.values(&Box::pin(notes).await?);
+            }
             unwritten.extend(plan.deferred);
         }
         unwritten.sort_unstable();
