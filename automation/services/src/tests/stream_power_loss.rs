@@ -150,14 +150,17 @@ async fn a_power_loss_of_the_source_corrects_results_and_adds_no_history() {
     f.await_rows("SELECT total FROM r", &["10"]).await;
     f.await_rows(LAG, &["0"]).await;
     supervisor.stop().await;
-    // What lost rows leave: a changed result, and one of a window that is open again and has no row.
+    // What lost rows leave: a changed result, and those of two windows that are open again, of which one has no row.
     let child = f.sql("SELECT tbname FROM r").await.concat();
-    f.sql(&format!("INSERT INTO `{child}` VALUES ({first}, 11) ({third}, 30)")).await;
+    f.sql(&format!("INSERT INTO `{child}` VALUES ({first}, 11) ({second}, 21) ({third}, 30)")).await;
 
     let restarted = Box::pin(after_power_loss(&f, &disk)).await;
     let mut supervisor = StreamSupervisor::start(&restarted.engine);
-    restarted.await_rows(&format!("SELECT total FROM r WHERE w <= {first}"), &["10"]).await;
+    restarted.await_rows("SELECT total FROM r", &["10"]).await;
     restarted.await_rows(LAG, &["0"]).await;
+    supervisor.stop().await;
+
+    let mut supervisor = StreamSupervisor::start(&restarted.engine);
     restarted.sql(&format!("INSERT INTO a VALUES ({fourth}, 40)")).await;
     restarted.await_rows("SELECT total FROM r ORDER BY w", &["10", "20"]).await;
     supervisor.stop().await;

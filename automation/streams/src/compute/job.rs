@@ -29,6 +29,7 @@ use super::write::{delete, upsert};
 /// The source rows that a job reads.
 #[derive(Debug)]
 pub(super) enum Source {
+    Nothing,
     Range(TimeRange),
     /// Each table from its own time.
     From {
@@ -116,6 +117,15 @@ impl Job {
             jobs.push(job);
         }
         Ok(jobs)
+    }
+
+    /// The job that deletes the results of `parts`, except final ones.
+    pub fn without_results(parts: &[Part]) -> Self {
+        let mut job = Self::new(Source::Nothing);
+        for part in parts {
+            job.add(part, part.scope(part.dirty.clone(), i64::MAX));
+        }
+        job
     }
 
     pub fn is_empty(&self) -> bool {
@@ -377,6 +387,7 @@ impl Job {
     ) -> Result<ChildRows> {
         let plan = cx.plan();
         let (query, last_inclusive) = match &self.source {
+            Source::Nothing => return Gathered::new(plan).finish(),
             Source::From { starts, last_inclusive } => {
                 (plan.query_from(starts, *last_inclusive), *last_inclusive)
             }

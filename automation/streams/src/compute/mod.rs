@@ -7,6 +7,7 @@
 //! 1. `schedule` applies the trigger and the `watermark` to the `dirty` ranges, and groups those that are due as `piece`s.
 //!    `backfill` makes pieces of the stored history. `future` rows move no watermark, which `review` corrects from storage.
 //!    `neighbours` adds the windows of the `nearest` rows, if results depend on rows outside their window.
+//!    `reopened` finds the results of windows that a power failure has opened again.
 //! 2. `worker` divides large pieces, and widens each `part` of a piece to whole windows with `boundaries` or `count`.
 //! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
 //!    out windows of the `history`, and the `final_keys`. `first_steps` adds those that depend on an expired reading,
@@ -47,6 +48,7 @@ mod overlaps;
 mod part;
 mod piece;
 mod ranges;
+mod reopened;
 mod returns;
 mod review;
 mod schedule;
@@ -80,7 +82,7 @@ use piece::Piece;
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
 use query::source::TimeRange;
-use query::stream::Partitioning;
+use query::stream::{Partitioning, WindowKind};
 use returns::Returns;
 use routing::MetadataChange;
 use schedule::Schedule;
@@ -114,6 +116,8 @@ pub(crate) struct Computation {
     queue: VecDeque<Piece>,
     /// Whether a target child may have lost its source table.
     has_orphans: bool,
+    /// Whether the target may have results of `reopened` windows. No checkpoint passes the power failure until they are gone.
+    has_reopened: bool,
     /// Whether a result was not stored since the target's schema last changed.
     has_skipped: bool,
     /// Whether a future row or a wrong clock may have moved the watermark.
@@ -205,6 +209,7 @@ impl Computation {
                 worker: Worker { schedule, children: Children::default(), search, neighbours },
                 queue: VecDeque::new(),
                 has_orphans: false,
+                has_reopened: false,
                 has_skipped: false,
                 is_watermark_ahead: false,
                 is_review_due: false,
@@ -335,7 +340,8 @@ impl Computation {
                         "the source has lost power, recomputing the results"
                     );
                     metrics::counter!("tidemark_stream_recomputes_total").increment(1);
-                    self.worker.schedule.note_power_loss(&self.definition.plan, record.received_ns);
+                    self.has_reopened = self.worker.schedule.trigger() == Trigger::WindowClose
+                        && self.definition.plan.window() == WindowKind::Interval;
                     self.recompute_results();
                 }
                 Change::Table { .. } | Change::Created(_) | Change::Generated(_) | Change::PowerLoss => {}
@@ -421,6 +427,7 @@ impl Computation {
     pub(crate) fn is_settled(&self) -> bool {
         self.queue.is_empty()
             && !self.has_orphans
+            && !self.has_reopened
             && !self.is_watermark_ahead
             && !self.is_review_due
             && !self.is_search_due
@@ -561,6 +568,11 @@ impl Computation {
         if self.has_orphans {
             self.worker.children.empty_orphans(cx).await?;
             self.has_orphans = false;
+            return Ok(Report::default());
+        }
+        if self.has_reopened {
+            self.queue.extend(Box::pin(reopened::find(cx, &self.worker.schedule)).await?);
+            self.has_reopened = false;
             return Ok(Report::default());
         }
         if self.queue.is_empty() {

@@ -314,17 +314,6 @@ impl Schedule {
         }
     }
 
-    /// Lost rows may have closed the INTERVAL windows up to `time_ns`. A pass leaves out those that are open again, so they
-    /// are recomputed when they close, even if they get no row.
-    pub fn note_power_loss(&mut self, plan: &StreamPlan, time_ns: i64) {
-        let Some(min_time) = self.min_time else { return };
-        let first = self.last_due(plan).saturating_add(1).max(min_time);
-        let keys = range(first, plan.precision().ticks_from_ns(time_ns));
-        if self.trigger == Trigger::WindowClose && plan.window() == WindowKind::Interval {
-            self.add(plan, None, keys, time_ns);
-        }
-    }
-
     /// Looks at `time` again when the watermark has passed it.
     pub fn wake_at(&mut self, table: Option<&Arc<str>>, time: i64) {
         self.closing.add(table, range(time, time), 0);

@@ -110,7 +110,7 @@ impl Worker {
         let open = match (piece.windows, self.schedule.trigger()) {
             (Windows::All, _) => OpenWindows::Write,
             (Windows::Closed, Trigger::MaxDelay { .. }) => OpenWindows::Keep,
-            (Windows::Closed, _) => OpenWindows::Omit,
+            (Windows::Closed | Windows::Reopened, _) => OpenWindows::Omit,
         };
         // The results of such a table are not computed, so each of its changes counts as one.
         let changes = piece.tables.iter().flatten();
@@ -127,11 +127,17 @@ impl Worker {
         let (plan, watermark) = (cx.plan(), self.schedule.watermark());
         let mut parts = Part::list(piece, &self.children);
         if matches!(plan.window(), WindowKind::Rows | WindowKind::Interval) {
-            let last_key = match piece.windows {
-                Windows::All => i64::MAX,
-                Windows::Closed => self.schedule.last_due(plan),
+            let last_due = self.schedule.last_due(plan);
+            let keys = match piece.windows {
+                Windows::All => range(i64::MIN, i64::MAX),
+                Windows::Closed => range(i64::MIN, last_due),
+                // A pass may have closed and written some of them meanwhile.
+                Windows::Reopened => range(last_due.saturating_add(1), i64::MAX),
             };
-            parts.iter_mut().for_each(|part| part.dirty.clip(range(i64::MIN, last_key)));
+            parts.iter_mut().for_each(|part| part.dirty.clip(keys));
+            if piece.windows == Windows::Reopened {
+                return Ok(vec![Job::without_results(&parts)]);
+            }
             return Job::fixed(cx, &mut self.neighbours, parts, watermark.max_time()).await;
         }
         let WindowKind::Count { size, slide } = plan.window() else {
