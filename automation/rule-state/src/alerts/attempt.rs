@@ -123,7 +123,7 @@ impl Attempt {
                 tracing::warn!(alert = definition.name, table, "cannot find the latest value after a delete");
                 self.warning = Some(format!(
                     "it was behind a DELETE in table {table}, and could not find the latest value that remained, \
-                     so a late row may have counted as a reading; check the alarms of the tables with deleted rows"
+                     so it may have used a late row or an older value; check the alarms of the tables with deleted rows"
                 ));
             }
             if std::mem::take(&mut self.is_unlisted) {

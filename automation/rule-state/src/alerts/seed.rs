@@ -52,7 +52,7 @@ impl RuleState {
 
 /// Gives `evaluator` the stored values that it lacks, if any. It leaves out those of the rows from `offsets` on, which
 /// would make the rows before them late. With `need`, it [recalls](Recall) the values that the changes from `offsets` on
-/// have removed. Returns a table for which that has failed, if a late row of it may now count as a reading.
+/// have removed. Returns a table for which that has failed, if a late row or an older value of it may now count.
 pub(super) async fn seed(
     engine: &Engine,
     database: DatabaseId,
@@ -73,7 +73,7 @@ pub(super) async fn seed(
         None => vec![(LAST_VALUES, vec![until])],
     };
     let mut unread = Unread::new(evaluator.definition(), offsets.clone(), until_ticks);
-    let mut uncertain = None;
+    let (mut uncertain, has_several) = (None, columns.len() > 1);
     for id in columns {
         let Some((table, schema)) = &found else { break };
         let Some((_, column)) = schema.column_by_id(id) else { continue };
@@ -115,7 +115,10 @@ pub(super) async fn seed(
             for (name, recalled) in Box::pin(recall.search(&offsets, doubtful)).await {
                 if recalled.is_certain {
                     open.remove(&name);
-                } else if open.contains_key(&name) || unread.may_be_late(&name, recalled.ticks()) {
+                } else if open.contains_key(&name)
+                    || unread.may_be_late(&name, recalled.ticks())
+                    || (has_several && unread.may_use_older(&name, recalled.ticks()))
+                {
                     uncertain = Some(name.clone());
                 }
                 read.extend(recalled.value.map(|value| (name, value)));

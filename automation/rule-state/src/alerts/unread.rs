@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use engine::Engine;
 use model::{DatabaseInfo, Result, TableUid, Version, VgroupId};
+use query::source::TimeRange;
 use query::topic::TopicDefinition;
 use vnode::changes::{Change, ChangesRequest, Spacing};
 
@@ -21,9 +22,11 @@ pub(super) struct Unread {
     offsets: BTreeMap<VgroupId, Version>,
     /// It has every table with unread rows, also if all those are later.
     tables: HashMap<Arc<str>, BTreeSet<i64>>,
-    /// The last time that a DELETE after such rows has removed, for one table or for all.
+    /// The last time that a DELETE or DROP after such rows has removed, for one table or for all.
     deleted: HashMap<Option<Arc<str>>, i64>,
     rows: usize,
+    /// Whether the last [`Self::catch_up`] has stopped before the end.
+    is_partial: bool,
 }
 
 impl Unread {
@@ -38,6 +41,7 @@ impl Unread {
             tables: HashMap::new(),
             deleted: HashMap::new(),
             rows: 0,
+            is_partial: false,
         }
     }
 
@@ -58,7 +62,8 @@ impl Unread {
             }
         }
         for vgroup in vgroups {
-            if !self.read(engine, vgroup).await? {
+            self.is_partial = !self.read(engine, vgroup).await?;
+            if self.is_partial {
                 return Ok(false);
             }
         }
@@ -75,6 +80,9 @@ impl Unread {
 
     /// Whether unread rows can meet a value that is newer than the one at `stored`, and that storage no longer has.
     pub fn may_hide_newer(&self, table: &str, stored: Option<i64>) -> bool {
+        if self.is_partial && self.has_time_after(stored) {
+            return true;
+        }
         let Some((name, times)) = self.tables.get_key_value(table) else { return false };
         let deleted = self.deleted.get(&Some(Arc::clone(name))).max(self.deleted.get(&None));
         times.last().max(deleted).copied() > stored
@@ -83,7 +91,18 @@ impl Unread {
     /// Whether an unread row is not older than the value at `known`, but would be late after such a newer value.
     pub fn may_be_late(&self, table: &str, known: Option<i64>) -> bool {
         let next = self.tables.get(table).and_then(|times| times.range(known.unwrap_or(i64::MIN)..).next());
-        next.is_some_and(|ticks| self.may_hide_newer(table, Some(*ticks)))
+        (self.is_partial && self.has_time_after(known))
+            || next.is_some_and(|ticks| self.may_hide_newer(table, Some(*ticks)))
+    }
+
+    /// Whether a row with only other columns may be judged with the value at `known`, instead of such a newer value.
+    pub fn may_use_older(&self, table: &str, known: Option<i64>) -> bool {
+        self.has_time_after(known) && self.may_hide_newer(table, known)
+    }
+
+    /// Whether a value can be newer than the one at `known`. After a DELETE of the oldest rows the limit is 0, so none can.
+    fn has_time_after(&self, known: Option<i64>) -> bool {
+        self.until_ticks > known.unwrap_or(0)
     }
 
     async fn read(&mut self, engine: &Engine, vgroup: VgroupId) -> Result<bool> {
@@ -106,13 +125,20 @@ impl Unread {
         Ok(false)
     }
 
-    fn add(&mut self, change: &Change) {
-        if let Change::Deleted { table, time } = change
-            && time.first <= self.until_ticks
-            && table.as_ref().map_or(!self.tables.is_empty(), |table| self.tables.contains_key(table))
+    fn note_deleted(&mut self, table: Option<&Arc<str>>, time: TimeRange) {
+        if time.first <= self.until_ticks
+            && table.map_or(!self.tables.is_empty(), |table| self.tables.contains_key(table))
         {
-            let last = self.deleted.entry(table.clone()).or_insert(i64::MIN);
+            let last = self.deleted.entry(table.cloned()).or_insert(i64::MIN);
             *last = time.last_inclusive.min(self.until_ticks).max(*last);
+        }
+    }
+
+    fn add(&mut self, change: &Change) {
+        if let Change::Deleted { table, time } = change {
+            self.note_deleted(table.as_ref(), *time);
+        } else if let Change::Table { name, dropped: true } = change {
+            self.note_deleted(Some(name), TimeRange::ALL);
         }
         let Change::Rows { table, time, spacing } = change else { return };
         let times = self.tables.entry(Arc::clone(table)).or_default();
@@ -134,15 +160,45 @@ impl Unread {
 
 #[cfg(test)]
 mod tests {
-    use query::source::TimeRange;
-
     use super::*;
+
+    fn until(until_ticks: i64) -> Unread {
+        let (offsets, tables, deleted) = (BTreeMap::new(), HashMap::new(), HashMap::new());
+        Unread {
+            relation: TableUid(1),
+            child: None,
+            until_ticks,
+            offsets,
+            tables,
+            deleted,
+            rows: 0,
+            is_partial: false,
+        }
+    }
+
+    fn doubts(unread: &Unread) -> [bool; 3] {
+        [unread.may_hide_newer("t", None), unread.may_be_late("t", None), unread.may_use_older("t", None)]
+    }
+
+    #[test]
+    fn a_backlog_that_is_too_long_may_hide_anything_unless_the_oldest_rows_were_deleted() {
+        assert_eq!(doubts(&until(20)), [false; 3]);
+        assert_eq!(doubts(&Unread { is_partial: true, ..until(20) }), [true; 3]);
+        assert_eq!(doubts(&Unread { is_partial: true, ..until(0) }), [false; 3]);
+    }
+
+    #[test]
+    fn a_dropped_table_hides_its_values() {
+        let (mut unread, time) = (until(20), TimeRange { first: 5, last_inclusive: 5 });
+        unread.add(&Change::Rows { table: "t".into(), time, spacing: Spacing::Even { rows: 1 } });
+        assert!(!unread.may_be_late("t", None));
+        unread.add(&Change::Table { name: "t".into(), dropped: true });
+        assert!(unread.may_be_late("t", None));
+    }
 
     #[test]
     fn exactly_the_written_times_up_to_the_limit_are_unread() {
-        let (offsets, tables, deleted) = (BTreeMap::new(), HashMap::new(), HashMap::new());
-        let mut unread =
-            Unread { relation: TableUid(1), child: None, until_ticks: 20, offsets, tables, deleted, rows: 0 };
+        let mut unread = until(20);
         let rows = [
             (3, 3, Spacing::Even { rows: 1 }),
             (10, 25, Spacing::Even { rows: 4 }),

@@ -105,21 +105,25 @@ async fn after_a_delete_only_rows_before_the_remaining_ones_are_late() {
 }
 
 #[tokio::test]
-async fn without_the_wal_only_a_row_that_may_be_late_gives_a_warning() {
+async fn without_the_wal_only_a_possible_late_row_or_older_value_gives_a_warning() {
     // Each table has rows at the seconds 10, 20 and 30. A step deletes by a comparison with its second, or else writes a row.
-    const JOBS: [(&str, &[(&str, i64)]); 4] = [
+    // The conditions of the `pair` jobs have two columns.
+    const JOBS: [(&str, &[(&str, i64)]); 7] = [
         ("twice", &[(">=", 30), ("", 15), (">=", 20)]),
         ("nightly", &[("<", 100), ("", 20), ("", 600), ("<", 5)]),
         ("resent", &[("", 10), ("", 20), ("", 30)]),
         ("redone", &[(">=", 30), ("", 20), ("", 30)]),
+        ("newer", &[(">=", 30), ("", 40), ("=", 20)]),
+        ("pair_newer", &[(">=", 30), ("", 40), ("=", 20)]),
+        ("pair_nightly", &[("<", 100), ("", 20), ("", 600), ("<", 5)]),
     ];
     let f = Fixture::new().await;
     let start_ms = f.engine.clock().now_ns() / 1_000_000 - 3_600_000;
     let at = |second: i64| start_ms + second * 1_000;
     f.sql("CREATE DATABASE w VGROUPS 1 WAL_RETENTION_PERIOD 0").await;
     for (name, _) in JOBS {
-        let rows = [10, 20, 30].map(|second| format!("({}, 0)", at(second))).join(" ");
-        f.sql(&format!("CREATE STABLE w.{name} (ts TIMESTAMP, v INT) TAGS (k INT)")).await;
+        let rows = [10, 20, 30].map(|second| format!("({}, 0, 0)", at(second))).join(" ");
+        f.sql(&format!("CREATE STABLE w.{name} (ts TIMESTAMP, v INT, u INT) TAGS (k INT)")).await;
         f.sql(&format!("INSERT INTO w.{name}_a USING w.{name} TAGS (1) VALUES {rows}")).await;
     }
     f.engine.clock().end_grace();
@@ -127,16 +131,17 @@ async fn without_the_wal_only_a_row_that_may_be_late_gives_a_warning() {
         f.sql(sql).await;
     }
     for (name, steps) in JOBS {
-        f.sql(&format!("CREATE ALERT {name} ON w.{name} WHEN v > 5")).await;
+        let condition = if name.starts_with("pair") { "v > 5 AND u > 5" } else { "v > 5" };
+        f.sql(&format!("CREATE ALERT {name} ON w.{name} WHEN {condition}")).await;
         for &(comparison, second) in steps {
             let sql = match comparison {
-                "" => format!("INSERT INTO w.{name}_a VALUES ({}, 0)", at(second)),
+                "" => format!("INSERT INTO w.{name}_a VALUES ({}, 0, NULL)", at(second)),
                 _ => format!("DELETE FROM w.{name} WHERE ts {comparison} {}", at(second)),
             };
             f.sql(&sql).await;
         }
         // The reason mentions this row once the alert has read the others.
-        f.sql(&format!("INSERT INTO w.{name}_z USING w.{name} TAGS (1) VALUES (NOW + 1h, 0)")).await;
+        f.sql(&format!("INSERT INTO w.{name}_z USING w.{name} TAGS (1) VALUES (NOW + 1h, 0, 0)")).await;
     }
 
     let mut supervisor = AlertSupervisor::start(&f.services.rules);
@@ -149,8 +154,11 @@ async fn without_the_wal_only_a_row_that_may_be_late_gives_a_warning() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let mut reasons = tokio::time::timeout(Duration::from_secs(60), caught_up).await.unwrap();
-    reasons.retain(|reason| reason.contains("DELETE"));
-    assert!(reasons.len() == 1 && reasons[0].contains("behind a DELETE in table twice_a,"), "{reasons:?}");
+    let reasons = tokio::time::timeout(Duration::from_secs(60), caught_up).await.unwrap();
+    let reasons = reasons.join("\n");
+    for (name, _) in JOBS {
+        let is_named = reasons.contains(&format!("behind a DELETE in table {name}_a,"));
+        assert_eq!(is_named, ["twice", "pair_newer"].contains(&name), "{name}: {reasons}");
+    }
     supervisor.stop().await;
 }
