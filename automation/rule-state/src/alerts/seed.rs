@@ -101,7 +101,6 @@ pub(super) async fn seed(
         }
         let mut doubtful = BTreeMap::new();
         for name in deleted {
-            // A DELETE of the oldest rows leaves no stored value, so it causes no search even in a long backlog.
             if open.contains_key(&name)
                 || unread.may_hide_newer(&name, read.get(&name).map(|(ticks, _)| *ticks))
             {

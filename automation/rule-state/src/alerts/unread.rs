@@ -100,9 +100,9 @@ impl Unread {
         self.has_time_after(known) && self.may_hide_newer(table, known)
     }
 
-    /// Whether a value can be newer than the one at `known`. After a DELETE of the oldest rows the limit is 0, so none can.
+    /// Whether a value can be newer than the one at `known`.
     fn has_time_after(&self, known: Option<i64>) -> bool {
-        self.until_ticks > known.unwrap_or(0)
+        Some(self.until_ticks) > known
     }
 
     async fn read(&mut self, engine: &Engine, vgroup: VgroupId) -> Result<bool> {
@@ -176,15 +176,16 @@ mod tests {
         }
     }
 
-    fn doubts(unread: &Unread) -> [bool; 3] {
-        [unread.may_hide_newer("t", None), unread.may_be_late("t", None), unread.may_use_older("t", None)]
+    fn doubts(unread: &Unread, known: Option<i64>) -> [bool; 3] {
+        [unread.may_hide_newer("t", known), unread.may_be_late("t", known), unread.may_use_older("t", known)]
     }
 
     #[test]
-    fn a_backlog_that_is_too_long_may_hide_anything_unless_the_oldest_rows_were_deleted() {
-        assert_eq!(doubts(&until(20)), [false; 3]);
-        assert_eq!(doubts(&Unread { is_partial: true, ..until(20) }), [true; 3]);
-        assert_eq!(doubts(&Unread { is_partial: true, ..until(0) }), [false; 3]);
+    fn a_backlog_that_is_too_long_may_hide_any_newer_value() {
+        assert_eq!(doubts(&until(20), None), [false; 3]);
+        let partial = Unread { is_partial: true, ..until(20) };
+        assert_eq!(doubts(&partial, None), [true; 3]);
+        assert_eq!(doubts(&partial, Some(20)), [false; 3]);
     }
 
     #[test]

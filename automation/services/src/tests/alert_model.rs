@@ -115,7 +115,7 @@ async fn without_the_wal_only_a_possible_late_row_or_older_value_gives_a_warning
         ("redone", &[(">=", 30), ("", 20), ("", 30)]),
         ("newer", &[(">=", 30), ("", 40), ("=", 20)]),
         ("pair_newer", &[(">=", 30), ("", 40), ("=", 20)]),
-        ("pair_nightly", &[("<", 100), ("", 20), ("", 600), ("<", 5)]),
+        ("pair_nightly", &[("<", 100), ("", 200), ("", 600), ("<", 300)]),
     ];
     let f = Fixture::new().await;
     let start_ms = f.engine.clock().now_ns() / 1_000_000 - 3_600_000;
