@@ -65,7 +65,9 @@ async fn the_feed_tells_a_power_loss_from_a_kill_and_from_a_reboot() {
     {
         // The fence makes this position durable, so that it does not reveal the loss by itself.
         vnode.fence(Fence { stream: 1, epoch: 1 }).await.unwrap();
-        let from = read(&vnode, None, Version::ZERO).await.next;
+        let last_shown = read(&vnode, None, Version::ZERO).await.next;
+        // The second read passes the mark of the previous round, if no row follows it.
+        let from = read(&vnode, None, last_shown).await.next;
         vnode.write(rows(&[("a", 1, 0)], Some(1))).await.unwrap();
         if is_clean {
             vnode.close().await.unwrap();
