@@ -47,7 +47,8 @@ fn it_touches_nothing_but_its_own_database() {
 }
 
 #[test]
-fn every_benchmark_tells_what_was_asked_measured_and_compared() {
+#[ignore = "extended suite: slow in a debug build"]
+fn extended_long_every_benchmark_tells_what_was_asked_measured_and_compared() {
     let common = [
         "benchmark",
         "rows",
@@ -98,7 +99,8 @@ fn every_benchmark_tells_what_was_asked_measured_and_compared() {
 /// The million tables of the issue in small: the benchmark itself makes sure that each search finds what it should, after a
 /// kill and a restart.
 #[test]
-fn tables_made_in_every_way_are_found_by_their_tags() {
+#[ignore = "extended suite: slow in a debug build"]
+fn extended_long_tables_made_in_every_way_are_found_by_their_tags() {
     for mode in ["sql", "insert", "columnar"] {
         let args = ["bench", "tables", "--tables", "12345", "--batch", "1000", "--mode", mode, "--embedded"];
         let output = tidemark().args(args).args(["-o", "json"]).output().expect("it runs");

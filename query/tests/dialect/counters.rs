@@ -208,7 +208,8 @@ fn answers_equal_a_model() {
 }
 
 #[test]
-fn answers_of_other_nodes_equal_a_model() {
+#[ignore = "extended suite: slow in a debug build"]
+fn extended_long_answers_of_other_nodes_equal_a_model() {
     let (mut store, all) = random_store(3);
     store.distribute(Layout::Mixed);
     let plan = store.explain("SELECT INCREASE(i) FROM m").join("\n");
@@ -217,7 +218,8 @@ fn answers_of_other_nodes_equal_a_model() {
 }
 
 #[test]
-fn answers_from_plain_scans_equal_a_model() {
+#[ignore = "extended suite: slow in a debug build"]
+fn extended_long_answers_from_plain_scans_equal_a_model() {
     let (mut store, all) = random_store(4);
     store.distribute(Layout::Remote);
     *store.cluster().state.withheld.lock().unwrap() =

@@ -44,7 +44,8 @@ fn answers_as_captured() {
 }
 
 #[test]
-fn answers_as_captured_when_another_node_leads_all_vgroups() {
+#[ignore = "extended suite: slow in a debug build"]
+fn extended_long_answers_as_captured_when_another_node_leads_all_vgroups() {
     check_all(Layout::Remote);
 }
 

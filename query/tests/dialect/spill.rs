@@ -95,7 +95,8 @@ fn sorts_spill() {
 }
 
 #[test]
-fn aggregations_spill() {
+#[ignore = "extended suite: slow in a debug build"]
+fn extended_long_aggregations_spill() {
     let queries = [
         "SELECT s, COUNT(*), SUM(v), MIN(k), MIN(v), MAX(v) FROM m GROUP BY s ORDER BY s",
         "SELECT s, k, AVG(v) FROM t1 GROUP BY s, k ORDER BY s, k",
@@ -121,7 +122,8 @@ fn aggregations_spill() {
 }
 
 #[test]
-fn groups_of_a_partly_sorted_input_spill_and_keep_its_order() {
+#[ignore = "extended suite: slow in a debug build"]
+fn extended_long_groups_of_a_partly_sorted_input_spill_and_keep_its_order() {
     let mut store = fixture();
     let windows = "SELECT _wstart, s, COUNT(*) FROM t1 PARTITION BY s INTERVAL(6s) ORDER BY 1, 2";
     check(&mut store, SqlDialect::Tdengine, &[windows]);
@@ -311,7 +313,8 @@ fn a_cancelled_query_removes_its_files() {
 }
 
 #[test]
-fn very_many_groups_are_merged_by_partitions() {
+#[ignore = "extended suite: slow in a debug build"]
+fn extended_long_very_many_groups_are_merged_by_partitions() {
     let mut store = Store::with("UTC", &[]).standard();
     // The second gives up because its groups have many states, and the third because memory runs out.
     for (groups, repeats, memory_bytes) in

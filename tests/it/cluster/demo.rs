@@ -3,7 +3,8 @@
 use crate::support::{Turn, tidemark};
 
 #[test]
-fn the_demo_loses_no_row_and_cleans_up() {
+#[ignore = "extended suite: slow in a debug build"]
+fn extended_long_the_demo_loses_no_row_and_cleans_up() {
     let (_turn, scratch) = (Turn::wait(), tempfile::tempdir().unwrap());
     let output = tidemark().args(["demo", "--cluster"]).env("TMPDIR", scratch.path()).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);

@@ -36,7 +36,8 @@ fn normalized(answer: Answer, is_ordered: bool) -> Result<(Vec<String>, Vec<Stri
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn captured_queries_give_the_same_answers_on_three_nodes_as_on_one() {
+#[ignore = "extended suite: slow in a debug build"]
+async fn extended_long_captured_queries_give_the_same_answers_on_three_nodes_as_on_one() {
     let mut by_setup: BTreeMap<String, Vec<Json>> = BTreeMap::new();
     for case in oracle::sql_cases() {
         let sql = case["sql"].as_str().unwrap().trim_start_matches(['(', ' ']).to_ascii_lowercase();
@@ -193,7 +194,8 @@ async fn a_lost_node_gives_a_retry_or_an_error_and_never_part_of_an_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn queries_count_every_row_once_during_splits() {
+#[ignore = "extended suite: slow in a debug build"]
+async fn extended_long_queries_count_every_row_once_during_splits() {
     let cluster = Cluster::start().await;
     let connection = cluster.connect_to(1).await;
     create_meters(&connection, "VGROUPS 2 REPLICA 3", 0..10).await;

@@ -217,7 +217,8 @@ async fn targets_equal_their_queries_after_changes_kills_and_retention() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn targets_equal_their_queries_after_failover() {
+#[ignore = "extended suite: slow in a debug build"]
+async fn extended_long_targets_equal_their_queries_after_failover() {
     for seed in seeds() {
         let mut cluster = crate::support::Cluster::start().await;
         let mut workload = Workload::start(&cluster.connect().await, seed, 3).await;

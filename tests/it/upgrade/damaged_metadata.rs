@@ -24,7 +24,8 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn damaged_checkpoint_with_a_trimmed_log_takes_the_vgroup_offline() {
+#[ignore = "extended suite: slow in a debug build"]
+fn extended_long_damaged_checkpoint_with_a_trimmed_log_takes_the_vgroup_offline() {
     for fixture in FIXTURES.map(Fixture::named) {
         let mut server = fixture.unpack();
         let [path, data] = ["checkpoint.redb", "data"].map(|name| server.data_dir().join(TRIMMED).join(name));

@@ -228,7 +228,8 @@ async fn no_write_rests_on_a_table_that_found_no_room() {
 
 /// Whoever goes away while a record is being queued, and whoever does not look at what was queued for it, keeps nobody up.
 #[tokio::test]
-async fn callers_that_go_away_in_the_middle_harm_nobody() {
+#[ignore = "extended suite: slow in a debug build"]
+async fn extended_long_callers_that_go_away_in_the_middle_harm_nobody() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_meter(&vnode).await;
