@@ -96,7 +96,7 @@ def test_each_client_lists_the_topics_only_with_the_right_password(
     def kafka_python_is_refused(broker: Broker) -> bool:
         """It only logs a refusal, and tries again until its timeout."""
         with pytest.raises(kafka.errors.KafkaTimeoutError):
-            kafka.KafkaConsumer(**broker.python(bootstrap_timeout_ms=1000))
+            kafka.KafkaConsumer(**broker.python(bootstrap_timeout_ms=5000))
         return any(r.name.startswith("kafka.") and "SaslAuthenticationFailed" in r.getMessage() for r in caplog.records)
 
     def check(client: str, broker: Broker, topic: str) -> None:

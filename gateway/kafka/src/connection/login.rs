@@ -23,7 +23,7 @@ pub(super) async fn log_in(shared: &Shared, socket: &mut Socket, peer: SocketAdd
     write_handshake(if is_plain { ErrorCode::None } else { ErrorCode::UnsupportedSaslMechanism }, &mut out);
     if !is_plain {
         let error = refuse(&shared.engine, "the SASL mechanism of the Kafka client is not PLAIN", peer).await;
-        socket.output.send(out).await?;
+        socket.send_refusal(out).await?;
         return Err(error.into());
     }
     socket.output.send(out).await?;
@@ -64,7 +64,7 @@ async fn sasl_authenticate(
         Err(error) => {
             let text = format!("{}: {}", error.message(), error.help());
             write_outcome(request.version, ErrorCode::SaslAuthenticationFailed, Some(&text), &mut out);
-            socket.output.send(out).await?;
+            socket.send_refusal(out).await?;
             Err(error.into())
         }
     }
@@ -85,7 +85,7 @@ async fn expect(wanted: Api, shared: &Shared, socket: &mut Socket, peer: SocketA
             }
             None if header.api == Some(wanted) => {
                 out.error(ErrorCode::UnsupportedVersion).count(0);
-                socket.output.send(out).await?;
+                socket.send_refusal(out).await?;
                 return Err(End::Invalid("the version of the SASL request is not supported"));
             }
             _ => {

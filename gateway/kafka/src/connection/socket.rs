@@ -86,6 +86,14 @@ impl Socket {
         Self { input, output: Output { stream: write } }
     }
 
+    /// Sends the last response, and lets the client close first. kafka-python drops a response that arrives together
+    /// with the end of the stream.
+    pub async fn send_refusal(&mut self, frame: Writer) -> Handled {
+        self.output.send(frame).await?;
+        let _ = timeout(LINGER, self.input.discard()).await;
+        Ok(())
+    }
+
     pub async fn close(mut self, end: &End) {
         let close = async {
             let is_shut = self.output.stream.shutdown().await.is_ok();
@@ -289,6 +297,18 @@ mod tests {
         assert!(matches!(socket.input.small_frame().await, Err(End::Failed(_))));
         let frame = Writer { buffer: vec![0; 100], ..Writer::default() };
         assert!(matches!(socket.output.send(frame).await, Err(End::Failed(_))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_arrives_before_the_end_of_the_stream() {
+        let (mut socket, mut client) = pair();
+        tokio::spawn(async move {
+            socket.send_refusal(Writer { buffer: vec![0; 4], ..Writer::default() }).await.unwrap();
+            socket.close(&End::Invalid("refused")).await;
+        });
+        assert_eq!(client.read_i32().await.unwrap(), 0);
+        assert!(timeout(LINGER / 2, client.read_u8()).await.is_err());
+        assert!(timeout(LINGER, client.read_u8()).await.unwrap().is_err());
     }
 
     #[tokio::test(start_paused = true)]
