@@ -1,6 +1,6 @@
 //! A loopback proxy in front of an S3 server, which counts requests and injects faults. A connection has one request.
 
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{self, BufRead, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -105,16 +105,15 @@ fn forward(mut client: TcpStream, target: SocketAddr, shared: &Shared) -> io::Re
         state.counts.downloads += usize::from(is_download);
         (state.fault, state.epoch, state.counts.requests)
     };
-    let mut response = Vec::new();
-    if let Fault::Refuse(status, code) = fault {
-        response.extend(refusal(&head, status, code).into_bytes());
+    let mut response = if let Fault::Refuse(status, code) = fault {
+        refusal(&head, status, code).into_bytes()
     } else {
         let mut store = TcpStream::connect(target)?;
         store.write_all(
             &[head.as_bytes(), b"Connection: close\r\n\r\n".as_slice(), body.as_slice()].concat(),
         )?;
-        store.read_to_end(&mut response)?;
-    }
+        read_response(&store, &head)?
+    };
     let body_start = response.windows(4).position(|bytes| bytes == b"\r\n\r\n").map_or(0, |at| at + 4);
     let body_bytes = response.len() - body_start;
     match fault {
@@ -138,21 +137,48 @@ fn forward(mut client: TcpStream, target: SocketAddr, shared: &Shared) -> io::Re
 
 /// The request line and the headers, without the empty line, and the body.
 fn read_request(client: &TcpStream) -> io::Result<(String, Vec<u8>)> {
-    let (mut reader, mut head, mut body) = (BufReader::new(client), String::new(), Vec::new());
+    let mut reader = BufReader::new(client);
+    let head = read_head(&mut reader)?;
+    let mut body = vec![0; content_length(&head).unwrap_or(0)];
+    reader.read_exact(&mut body)?;
+    Ok((head, body))
+}
+
+/// Stops at the end of the response, because SeaweedFS sometimes leaves the connection open despite `Connection: close`.
+fn read_response(store: &TcpStream, request_head: &str) -> io::Result<Vec<u8>> {
+    let mut reader = BufReader::new(store);
+    let head = read_head(&mut reader)?;
+    let mut response = format!("{head}\r\n").into_bytes();
+    if request_head.starts_with("HEAD ") || matches!(head.split(' ').nth(1), Some("204" | "304")) {
+        return Ok(response);
+    }
+    if let Some(length) = content_length(&head) {
+        reader.take(length as u64).read_to_end(&mut response)?;
+    } else {
+        // Only XML comes in chunks, and it does not contain the last chunk's bytes.
+        while !response.ends_with(b"\r\n0\r\n\r\n") && reader.read_until(b'\n', &mut response)? > 0 {}
+    }
+    Ok(response)
+}
+
+fn read_head(reader: &mut impl BufRead) -> io::Result<String> {
+    let mut head = String::new();
     loop {
         let mut line = String::new();
         if reader.read_line(&mut line)? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         if line == "\r\n" {
-            reader.read_exact(&mut body)?;
-            return Ok((head, body));
-        }
-        if let Some(length) = line.to_ascii_lowercase().strip_prefix("content-length:") {
-            body.resize(length.trim().parse::<usize>().map_err(io::Error::other)?, 0);
+            return Ok(head);
         }
         head.push_str(&line);
     }
+}
+
+fn content_length(head: &str) -> Option<usize> {
+    head.to_ascii_lowercase()
+        .lines()
+        .find_map(|line| line.strip_prefix("content-length:")?.trim().parse().ok())
 }
 
 fn refusal(head: &str, status: u16, code: &str) -> String {
