@@ -119,12 +119,10 @@ impl Attempt {
         } else {
             let (database, need) = (definition.topic.database, self.need());
             let seeded = seed(engine, database, self.cursors.offsets(), Some(&need), &mut self.evaluator);
-            if let Some(table) = seeded.await? {
-                tracing::warn!(alert = definition.name, table, "cannot find the latest value after a delete");
-                self.warning = Some(format!(
-                    "it was behind a DELETE in table {table}, and could not find the latest value that remained, \
-                     so it may have used a late row or an older value; check the alarms of the tables with deleted rows"
-                ));
+            if let Some(doubt) = seeded.await? {
+                let reason = doubt.warning();
+                tracing::warn!(alert = definition.name, reason, "an alert may have used a wrong value");
+                self.warning = Some(reason);
             }
             if std::mem::take(&mut self.is_unlisted) {
                 let tables = list_tables(engine, definition, self.evaluator.needs_tags()).await?;

@@ -385,9 +385,10 @@ impl Evaluator {
         self.latest.seed(table, column, (ticks, value), read_until.min(Some(ticks)));
     }
 
-    /// As [`Self::seed`], if the row may be one that it has yet to read. It makes no row late.
-    pub fn seed_unproven(&mut self, table: &str, column: ColumnId, stored: (i64, Value)) {
-        self.latest.seed(table, column, stored, None);
+    /// As [`Self::seed`], if the row may be one that it has yet to read. It makes no row late. Returns whether the
+    /// value was missing.
+    pub fn seed_unproven(&mut self, table: &str, column: ColumnId, stored: (i64, Value)) -> bool {
+        self.latest.seed(table, column, stored, None)
     }
 
     /// Whether it is new and has not been seeded yet.

@@ -137,20 +137,21 @@ impl Latest {
         Ok((readings, columns))
     }
 
-    /// Gives a column that has no value that of a stored row.
+    /// Gives a column that has no value that of a stored row. Returns `false` if it has a value.
     pub fn seed(
         &mut self,
         table: &str,
         id: ColumnId,
         (ticks, value): (i64, Value),
         late_before: Option<i64>,
-    ) {
+    ) -> bool {
         let place = self.place(id);
         let cells = self.tables.entry(Arc::from(table)).or_default();
         cells.resize_with(self.columns.len(), Cell::default);
-        if let Some(cell) = place.and_then(|place| cells.get_mut(place)).filter(|cell| cell.ticks.is_none()) {
-            *cell = Cell { value, ticks: Some(ticks), late_before };
-        }
+        let empty = place.and_then(|place| cells.get_mut(place)).filter(|cell| cell.ticks.is_none());
+        let Some(cell) = empty else { return false };
+        *cell = Cell { value, ticks: Some(ticks), late_before };
+        true
     }
 
     /// Forgets the values of deleted rows, of one table or of all. Returns their columns and tables.

@@ -29,6 +29,29 @@ const LOOKUPS_MAX: usize = 3;
 /// A value and its timestamp for each table.
 type Values = BTreeMap<String, (i64, Value)>;
 
+/// Why the values of a table may not be those that the alert would have had without a backlog.
+pub(super) enum Doubt {
+    /// A value that remained after a DELETE was not found, and a late row or an older value may now count.
+    Deleted(String),
+    /// A value may be from a row that the alert has yet to read, and rows with only other columns are judged with it.
+    Unread(String),
+}
+
+impl Doubt {
+    pub fn warning(&self) -> String {
+        match self {
+            Self::Deleted(table) => format!(
+                "it was behind a DELETE in table {table}, and could not find the latest value that remained, \
+                 so it may have used a late row or an older value; check the alarms of the tables with deleted rows"
+            ),
+            Self::Unread(table) => format!(
+                "it was far behind when it looked up a stored value of table {table}, so it may have used that \
+                 value for rows that arrived earlier; check the alarms that were raised or cleared while it caught up"
+            ),
+        }
+    }
+}
+
 impl RuleState {
     /// Makes a new alert start with the next write, from the stored values of its table.
     pub(super) async fn save_first_checkpoint(&self, spec: &TopicSpec) -> Result<()> {
@@ -52,14 +75,14 @@ impl RuleState {
 
 /// Gives `evaluator` the stored values that it lacks, if any. It leaves out those of the rows from `offsets` on, which
 /// would make the rows before them late. With `need`, it [recalls](Recall) the values that the changes from `offsets` on
-/// have removed. Returns a table for which that has failed, if a late row or an older value of it may now count.
+/// have removed.
 pub(super) async fn seed(
     engine: &Engine,
     database: DatabaseId,
     offsets: BTreeMap<VgroupId, Version>,
     need: Option<&Need>,
     evaluator: &mut Evaluator,
-) -> Result<Option<String>> {
+) -> Result<Option<Doubt>> {
     if !evaluator.needs_seed() {
         return Ok(None);
     }
@@ -118,7 +141,7 @@ pub(super) async fn seed(
                     || unread.may_be_late(&name, recalled.ticks())
                     || (has_several && unread.may_use_older(&name, recalled.ticks()))
                 {
-                    uncertain = Some(name.clone());
+                    uncertain = Some(Doubt::Deleted(name.clone()));
                 }
                 read.extend(recalled.value.map(|value| (name, value)));
             }
@@ -127,7 +150,9 @@ pub(super) async fn seed(
             evaluator.seed(&name, id, value);
         }
         for (name, value) in open {
-            evaluator.seed_unproven(&name, id, value);
+            if evaluator.seed_unproven(&name, id, value) && has_several && uncertain.is_none() {
+                uncertain = Some(Doubt::Unread(name));
+            }
         }
     }
     evaluator.note_seeded();

@@ -162,3 +162,44 @@ async fn without_the_wal_only_a_possible_late_row_or_older_value_gives_a_warning
     }
     supervisor.stop().await;
 }
+
+#[tokio::test]
+#[ignore = "extended suite: writes 150 MiB"]
+async fn extended_long_a_value_that_may_be_used_too_early_gives_a_warning() {
+    let f = Fixture::new().await;
+    let start_ms = f.engine.clock().now_ns() / 1_000_000 - 3_600_000;
+    let at = |second: i64| start_ms + second * 1_000;
+    let text = "x".repeat(60_000);
+    for sql in [
+        "CREATE DATABASE w VGROUPS 1".to_owned(),
+        "CREATE TABLE w.t (ts TIMESTAMP, v INT, u INT)".to_owned(),
+        "CREATE TABLE w.texts (ts TIMESTAMP, s VARCHAR(60000))".to_owned(),
+        "CREATE TABLE w.copies (ts TIMESTAMP, s VARCHAR(60000))".to_owned(),
+        "CREATE ALERT pair ON w.t WHEN v > 5 AND u > 5".to_owned(),
+        format!("INSERT INTO w.t VALUES ({}, 0, NULL) ({}, 0, NULL)", at(10), at(30)),
+        format!("DELETE FROM w.t WHERE ts >= {}", at(30)),
+        format!("INSERT INTO w.t VALUES ({}, 9, NULL)", at(40)),
+    ] {
+        f.sql(&sql).await;
+    }
+    for second in 0..16 {
+        f.sql(&format!("INSERT INTO w.texts VALUES ({}, '{text}')", at(second))).await;
+    }
+    for _ in 0..160 {
+        f.sql("INSERT INTO w.copies SELECT * FROM w.texts").await;
+    }
+    // The only value of `u` is older than the deleted row, and arrives after the backlog.
+    f.sql(&format!("INSERT INTO w.t VALUES ({}, NULL, 9)", at(20))).await;
+
+    let mut supervisor = AlertSupervisor::start(&f.services.rules);
+    await_rows(&f, "SELECT originator FROM _executor.alarms", "t").await;
+    let warned = async {
+        while !f.column(&f.root, "SHOW ALERTS", REASON).await.unwrap().concat().contains("table t,") {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), warned).await.unwrap();
+    let reason = f.column(&f.root, "SHOW ALERTS", REASON).await.unwrap().concat();
+    assert!(reason.contains("far behind"), "{reason}");
+    supervisor.stop().await;
+}

@@ -380,7 +380,8 @@ fn a_value_that_may_be_unread_makes_no_row_late() {
     d.evaluator.note_seeded();
     assert_eq!(d.write(10, &[a(9, 1)]), "");
     d.evaluator.delete(Some("t"), &(9_000..=9_000), 11 * SECOND);
-    d.evaluator.seed_unproven("t", A, (3_000, Value::Int(1)));
+    assert!(d.evaluator.seed_unproven("t", A, (3_000, Value::Int(1))));
+    assert!(!d.evaluator.seed_unproven("t", A, (4_000, Value::Int(9))));
     d.evaluator.note_seeded();
     d.write(12, &[a(2, 9), a(3, 1)]);
     assert_eq!((d.history.get("t").map(Vec::len), d.evaluator.ignored_rows()), (Some(1), 0));
