@@ -164,8 +164,7 @@ async fn without_the_wal_only_a_possible_late_row_or_older_value_gives_a_warning
 }
 
 #[tokio::test]
-#[ignore = "extended suite: writes 150 MiB"]
-async fn extended_long_a_value_that_may_be_used_too_early_gives_a_warning() {
+async fn a_value_that_may_be_used_too_early_gives_a_warning() {
     let f = Fixture::new().await;
     let start_ms = f.engine.clock().now_ns() / 1_000_000 - 3_600_000;
     let at = |second: i64| start_ms + second * 1_000;
@@ -176,9 +175,9 @@ async fn extended_long_a_value_that_may_be_used_too_early_gives_a_warning() {
         "CREATE TABLE w.texts (ts TIMESTAMP, s VARCHAR(60000))".to_owned(),
         "CREATE TABLE w.copies (ts TIMESTAMP, s VARCHAR(60000))".to_owned(),
         "CREATE ALERT pair ON w.t WHEN v > 5 AND u > 5".to_owned(),
-        format!("INSERT INTO w.t VALUES ({}, 0, NULL) ({}, 0, NULL)", at(10), at(30)),
+        format!("INSERT INTO w.t VALUES ({}, NULL, 0) ({}, NULL, 0)", at(10), at(30)),
         format!("DELETE FROM w.t WHERE ts >= {}", at(30)),
-        format!("INSERT INTO w.t VALUES ({}, 9, NULL)", at(40)),
+        format!("INSERT INTO w.t VALUES ({}, NULL, 9)", at(40)),
     ] {
         f.sql(&sql).await;
     }
@@ -188,8 +187,8 @@ async fn extended_long_a_value_that_may_be_used_too_early_gives_a_warning() {
     for _ in 0..160 {
         f.sql("INSERT INTO w.copies SELECT * FROM w.texts").await;
     }
-    // The only value of `u` is older than the deleted row, and arrives after the backlog.
-    f.sql(&format!("INSERT INTO w.t VALUES ({}, NULL, 9)", at(20))).await;
+    // The only value of `v` is older than the deleted row, and arrives after the backlog.
+    f.sql(&format!("INSERT INTO w.t VALUES ({}, 9, NULL)", at(20))).await;
 
     let mut supervisor = AlertSupervisor::start(&f.services.rules);
     await_rows(&f, "SELECT originator FROM _executor.alarms", "t").await;
