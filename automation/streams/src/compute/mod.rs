@@ -340,8 +340,7 @@ impl Computation {
                         "the source has lost power, recomputing the results"
                     );
                     metrics::counter!("tidemark_stream_recomputes_total").increment(1);
-                    self.has_reopened = self.worker.schedule.trigger() == Trigger::WindowClose
-                        && self.definition.plan.window() == WindowKind::Interval;
+                    self.note_lost_rows();
                     self.recompute_results();
                 }
                 Change::Table { .. } | Change::Created(_) | Change::Generated(_) | Change::PowerLoss => {}
@@ -380,6 +379,13 @@ impl Computation {
         }
     }
 
+    /// The source may no longer have the rows that have closed some windows.
+    fn note_lost_rows(&mut self) {
+        self.has_reopened |= self.worker.schedule.min_time().is_some()
+            && self.worker.schedule.trigger() == Trigger::WindowClose
+            && self.definition.plan.window() == WindowKind::Interval;
+    }
+
     /// Schedules a pass over the times that the target may have results for.
     fn recompute_results(&mut self) {
         if let Some(since) = self.worker.schedule.min_time() {
@@ -392,6 +398,8 @@ impl Computation {
     pub(crate) fn recompute(&mut self) {
         self.needs_reload = true;
         self.returns.note_lost_records(&self.definition.plan);
+        // The mark of a power failure is among the skipped records, if the checkpoint had passed a lost one.
+        self.note_lost_rows();
         self.worker.schedule.include_history();
         self.start_pass(None);
     }

@@ -46,6 +46,13 @@ impl Snapshot {
         Ok(Self { dirs: dirs.to_vec(), files })
     }
 
+    /// Takes some of its directories from `other`.
+    pub fn with(mut self, other: Self) -> Self {
+        self.files.retain(|path, _| !other.dirs.iter().any(|dir| path.starts_with(dir)));
+        self.files.extend(other.files);
+        self
+    }
+
     /// Undoes all later changes. The server must be closed.
     pub fn put_back(self) {
         for path in Self::read(&self.dirs).unwrap().files.into_keys() {
