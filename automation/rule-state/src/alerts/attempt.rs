@@ -17,7 +17,7 @@ use super::feed::{Chunk, log_ends};
 use super::machine::LastAlarm;
 use super::outages::Outages;
 use super::output::{Output, Snapshot};
-use super::seed::seed;
+use super::seed::{Doubt, seed};
 use super::tables::{Tables, follow_schema, list_tables};
 use super::task::Task;
 use super::transition::{Position, Transition};
@@ -49,7 +49,9 @@ pub(super) struct Attempt {
     is_unlisted: bool,
     /// See [`dropped_columns`].
     dropped_columns: Option<Vec<String>>,
+    /// Why it has skipped rows.
     warning: Option<String>,
+    doubt: Option<Doubt>,
 }
 
 impl Attempt {
@@ -91,6 +93,7 @@ impl Attempt {
             dropped_columns: Some(Vec::new()),
             warning: is_missing
                 .then(|| "its stored state was missing, so it started with new rows".to_owned()),
+            doubt: None,
         };
         attempt.follow_splits();
         attempt.refresh(&mut output).await?;
@@ -122,7 +125,7 @@ impl Attempt {
             if let Some(doubt) = seeded.await? {
                 let reason = doubt.warning();
                 tracing::warn!(alert = definition.name, reason, "an alert may have used a wrong value");
-                self.warning = Some(reason);
+                self.doubt = Some(doubt);
             }
             if std::mem::take(&mut self.is_unlisted) {
                 let tables = list_tables(engine, definition, self.evaluator.needs_tags()).await?;
@@ -245,9 +248,10 @@ impl Attempt {
             let lag_ns = if self.cursors.is_caught_up() { 0 } else { now_ns.saturating_sub(until_ns) };
             u64::try_from(lag_ns / NS_PER_MS).unwrap_or(0)
         };
+        let warnings = self.warning.clone().into_iter().chain(self.doubt.as_ref().map(Doubt::warning));
         AlertStatus {
             failure,
-            warning: self.warning.clone(),
+            warning: warnings.reduce(|first, second| format!("{first}; {second}")),
             pending: Some(self.evaluator.pending() as u64),
             lag_ms: self.cursors.read_until_ns().map(lag_ms),
             ignored_rows: self.evaluator.ignored_rows(),

@@ -11,7 +11,7 @@ use query::ast::ObjectName;
 use query::binding::Binding;
 use serde::{Deserialize, Serialize};
 
-use super::latest::Latest;
+use super::latest::{Latest, Reached};
 use super::machine::{Detail, Table};
 use crate::service::RuleState;
 use crate::state::{DATABASE, KEY_OFFSET_NS, TAG};
@@ -44,7 +44,7 @@ pub(super) struct Checkpoint {
     pub is_first: bool,
 }
 
-/// The second message has [`EXTENSION_FORMAT`], this, and the [`Detail`] of each table.
+/// The second message has [`EXTENSION_FORMAT`], this, the [`Detail`] of each table, and optionally [`Reached`].
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Extension {
     /// The one that gave the verdicts of the tables.
@@ -68,7 +68,8 @@ impl Checkpoint {
         extension: &Extension,
     ) -> Result<Vec<u8>> {
         let details = Vec::from_iter(tables.iter().map(|table| &table.detail));
-        let messages = ((offsets, settled_ns, tables), (EXTENSION_FORMAT, extension, details));
+        let messages =
+            ((offsets, settled_ns, tables), (EXTENSION_FORMAT, extension, details, extension.latest.reached));
         postcard::to_extend(&messages, vec![FORMAT]).map_err(Error::internal)
     }
 
@@ -76,8 +77,11 @@ impl Checkpoint {
         let (mut checkpoint, rest) =
             postcard::take_from_bytes::<Self>(bytes.strip_prefix(&[FORMAT])?).ok()?;
         let second =
-            rest.strip_prefix(&[EXTENSION_FORMAT]).map(postcard::from_bytes::<(Extension, Vec<Detail>)>);
-        if let Some(Ok((extension, details))) = second {
+            rest.strip_prefix(&[EXTENSION_FORMAT]).map(postcard::take_from_bytes::<(Extension, Vec<Detail>)>);
+        if let Some(Ok(((mut extension, details), rest))) = second {
+            if let Ok(reached) = postcard::from_bytes::<Reached>(rest) {
+                extension.latest.reached = reached;
+            }
             checkpoint.tables.iter_mut().zip(details).for_each(|(table, detail)| table.detail = detail);
             checkpoint.extension = Some(extension);
         }

@@ -51,6 +51,8 @@ pub(super) struct Evaluator {
     seed_tables: Option<BTreeSet<String>>,
     /// The columns and tables whose value a DELETE may have removed since the last seeding.
     deleted: Vec<(ColumnId, String)>,
+    /// The columns that a new condition has added since the last seeding.
+    added: Vec<ColumnId>,
     /// Set until the first seeding of an alert that has no rows to catch up on: when it starts.
     first_ns: Option<i64>,
     needs_tables: bool,
@@ -71,6 +73,7 @@ impl Evaluator {
         let condition = AlertCondition::compile(definition)?;
         let Checkpoint { settled_ns, mut tables, extension, is_first, .. } = stored;
         let is_replaced = extension.as_ref().is_some_and(|stored| stored.condition != alert.condition);
+        let is_extended = extension.is_some();
         let Extension { mut latest, paused_until_ns, seed_until_ns, .. } = extension.unwrap_or_default();
         if is_replaced {
             for table in &mut tables {
@@ -78,10 +81,19 @@ impl Evaluator {
             }
         }
         let first_ns = is_first.then_some(settled_ns);
-        let stored_until_ns = settled_ns.saturating_add(if is_first { AHEAD_MAX_NS } else { 0 });
+        if !is_extended {
+            let times = tables.iter().filter_map(|table| table.newest_ticks);
+            let times = times.map(|ticks| definition.precision.convert(ticks, Precision::Ns));
+            times
+                .filter(|ns| *ns <= now_ns.saturating_add(AHEAD_MAX_NS))
+                .for_each(|ns| latest.reached.extend(ns, ns));
+        }
+        latest.reached.extend(settled_ns.saturating_add(if is_first { AHEAD_MAX_NS } else { 0 }), settled_ns);
+        latest.reached = latest.reached.until(now_ns);
         // The checkpoint does not say why values are missing.
         let deleted = if seed_until_ns.is_some() { latest.missing() } else { Vec::new() };
-        let has_new_columns = latest.set_columns(tracked(&condition, time.id));
+        let added = latest.set_columns(tracked(&condition, time.id));
+        let seed_until_ns = seed_until_ns.max((!added.is_empty()).then_some(latest.reached.newest_ns));
 
         let duration_ns =
             Precision::Ms.convert(i64::try_from(alert.duration_ms).unwrap_or(i64::MAX), Precision::Ns);
@@ -102,9 +114,10 @@ impl Evaluator {
             condition,
             latest,
             outages: Vec::new(),
-            seed_until_ns: seed_until_ns.max(has_new_columns.then_some(stored_until_ns)),
+            seed_until_ns,
             seed_tables: None,
             deleted,
+            added,
             first_ns,
             needs_tables: rule.is_no_data || is_first,
             is_unsaved: is_replaced || machine.paused_until_ns() != paused_until_ns,
@@ -239,7 +252,8 @@ impl Evaluator {
             });
             // A row that is stored within the range by the time of the seeding is a new one, and is yet to be read.
             let before_ns = self.definition.precision.convert(ticks.start().saturating_sub(1), Precision::Ns);
-            self.seed_until_ns = self.seed_until_ns.max(Some(before_ns.max(0).min(received_ns)));
+            let read_ns = self.latest.reached.until(received_ns).newest_ns.max(received_ns);
+            self.seed_until_ns = self.seed_until_ns.max(Some(before_ns.max(0).min(read_ns)));
         }
         self.machine.delete(name, ticks, received_ns);
     }
@@ -303,6 +317,7 @@ impl Evaluator {
 
     /// See [`Machine::rewind`].
     pub fn rewind(&mut self, now_ns: i64) {
+        self.latest.reached = self.latest.reached.until(now_ns);
         self.is_unsaved |= self.machine.rewind(now_ns);
     }
 
@@ -371,18 +386,26 @@ impl Evaluator {
         self.deleted.iter().filter(|(id, _)| *id == column).map(|(_, table)| table.clone()).collect()
     }
 
+    /// The known tables that have no value of `column`, if a new condition has added it.
+    pub fn tables_with_added(&self, column: ColumnId) -> Option<Vec<String>> {
+        let missing = self.added.contains(&column).then(|| self.latest.missing())?;
+        Some(missing.into_iter().filter(|(id, _)| *id == column).map(|(_, table)| table).collect())
+    }
+
+    /// The time of a table's last reading.
+    pub fn last_reading(&self, table: &str) -> Option<i64> {
+        self.machine.newest_ticks(table)
+    }
+
     /// Takes the last stored value of a column, with its timestamp.
     pub fn seed(&mut self, table: &str, column: ColumnId, (ticks, value): (i64, Value)) {
         // A stored row that the alert has yet to read must not make those before it late.
-        let read_until = match self.first_ns {
-            Some(first_ns) => {
-                let first = self.definition.precision.ticks_from_ns(first_ns);
-                self.machine.seed(table, ticks.min(first));
-                Some(first)
-            }
-            None => self.machine.newest_ticks(table),
-        };
-        self.latest.seed(table, column, (ticks, value), read_until.min(Some(ticks)));
+        let received_ns = self.first_ns.unwrap_or(self.latest.reached.received_ns);
+        let late_before = ticks.min(self.definition.precision.ticks_from_ns(received_ns));
+        if self.is_first() {
+            self.machine.seed(table, late_before);
+        }
+        self.latest.seed(table, column, (ticks, value), Some(late_before));
     }
 
     /// As [`Self::seed`], if the row may be one that it has yet to read. It makes no row late. Returns whether the
@@ -398,7 +421,7 @@ impl Evaluator {
 
     pub fn note_seeded(&mut self) {
         (self.seed_until_ns, self.first_ns, self.is_unsaved) = (None, None, true);
-        (self.seed_tables, self.deleted) = (None, Vec::new());
+        (self.seed_tables, self.deleted, self.added) = (None, Vec::new(), Vec::new());
     }
 
     /// Those of `tables` that pass the tag filter.

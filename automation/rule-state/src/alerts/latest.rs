@@ -29,6 +29,30 @@ pub(super) struct Latest {
     tables: HashMap<Arc<str>, Vec<Cell>>,
     pub ignored_rows: u64,
     pub future_rows: u64,
+    /// Checkpoints store it separately.
+    #[serde(skip)]
+    pub reached: Reached,
+}
+
+/// Upper bounds for the rows that an alert has read, with any columns, or that were stored before it.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Reached {
+    /// For their timestamps, except those of future rows.
+    pub newest_ns: i64,
+    pub received_ns: i64,
+}
+
+impl Reached {
+    pub fn extend(&mut self, newest_ns: i64, received_ns: i64) {
+        (self.newest_ns, self.received_ns) =
+            (self.newest_ns.max(newest_ns), self.received_ns.max(received_ns));
+    }
+
+    /// The bounds if no row was received after `now_ns`. They differ once the clock has been set back.
+    pub fn until(self, now_ns: i64) -> Self {
+        let newest_ns = self.newest_ns.min(now_ns.saturating_add(AHEAD_MAX_NS));
+        Self { newest_ns, received_ns: self.received_ns.min(now_ns) }
+    }
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -67,11 +91,12 @@ impl Latest {
         &self.columns
     }
 
-    /// Keeps the values of exactly these columns. Returns whether any of them is new.
-    pub fn set_columns(&mut self, columns: Vec<ColumnId>) -> bool {
+    /// Keeps the values of exactly these columns. Returns those that are new.
+    pub fn set_columns(&mut self, columns: Vec<ColumnId>) -> Vec<ColumnId> {
         if columns == self.columns {
-            return false;
+            return Vec::new();
         }
+        let added = Vec::from_iter(columns.iter().copied().filter(|id| self.place(*id).is_none()));
         let places = Vec::from_iter(columns.iter().map(|id| self.place(*id)));
         for cells in self.tables.values_mut() {
             let kept =
@@ -79,7 +104,7 @@ impl Latest {
             *cells = places.iter().map(kept).collect();
         }
         self.columns = columns;
-        places.contains(&None)
+        added
     }
 
     /// Takes the values of `runs`. `written` gives those of a column.
@@ -107,8 +132,12 @@ impl Latest {
             for cell in &mut *cells {
                 cell.late_before = cell.late_before.filter(|late_before| *late_before <= ahead_max);
             }
+            let mut newest = 0;
             for (index, (row, ticks)) in rows.of(run).enumerate() {
                 let (is_future, mut has_value, mut is_new) = (ticks > ahead_max, false, false);
+                if !is_future {
+                    newest = ticks;
+                }
                 for (cell, column) in cells.iter_mut().zip(&mut columns) {
                     if column.written.is_none_or(|array| array.is_null(row)) {
                         continue;
@@ -128,6 +157,7 @@ impl Latest {
                     cells.iter().zip(&mut columns).for_each(|(cell, column)| column.pick(cell));
                 }
             }
+            self.reached.extend(precision.convert(newest, Precision::Ns), run.received_ns);
             for (cell, column) in cells.iter_mut().zip(&mut columns) {
                 if let (Some((WRITTEN, row)), Some(array)) = (column.current.take(), column.written) {
                     cell.value = value_at(array.as_ref(), row)?;

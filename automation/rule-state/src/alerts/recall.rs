@@ -1,5 +1,5 @@
-//! Finds in the WAL the values that a DELETE has left as the latest ones. Storage lacks them if a later statement, which the
-//! alert has yet to read, has deleted or overwritten them.
+//! Finds in the WAL the latest values after a DELETE, and those of a column that a new condition has added. Storage lacks
+//! them if a later statement, which the alert has yet to read, has deleted or overwritten them.
 //!
 //! The search goes backwards from the alert's offset, in growing ranges of versions.
 
@@ -83,7 +83,7 @@ impl Recall<'_> {
             if let Some((vgroup, end)) = offset
                 && let Err(error) = self.search_vgroup(vgroup, end, &mut tables).await
             {
-                tracing::debug!(%vgroup, %error, "cannot search the WAL for the values before a delete");
+                tracing::debug!(%vgroup, %error, "cannot search the WAL for the values that an alert lacks");
             }
             all.append(&mut tables);
         }

@@ -1,6 +1,6 @@
 //! Gives an alert what its table has stored: the schema, and the last value of each column.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use engine::Engine;
@@ -33,7 +33,10 @@ type Values = BTreeMap<String, (i64, Value)>;
 pub(super) enum Doubt {
     /// A value that remained after a DELETE was not found, and a late row or an older value may now count.
     Deleted(String),
-    /// A value may be from a row that the alert has yet to read, and rows with only other columns are judged with it.
+    /// The same for the value of a new column, which unread statements have overwritten or deleted.
+    Added(String),
+    /// A value may be from a row that the alert has yet to read. It makes no row late, and rows with only other columns are
+    /// judged with it.
     Unread(String),
 }
 
@@ -44,9 +47,15 @@ impl Doubt {
                 "it was behind a DELETE in table {table}, and could not find the latest value that remained, \
                  so it may have used a late row or an older value; check the alarms of the tables with deleted rows"
             ),
+            Self::Added(table) => format!(
+                "it was behind when it looked up the stored values of table {table}, and some may have been \
+                 deleted or overwritten, so it may have used a late row or an older value; check the alarms that were \
+                 raised or cleared while it caught up"
+            ),
             Self::Unread(table) => format!(
-                "it was far behind when it looked up a stored value of table {table}, so it may have used that \
-                 value for rows that arrived earlier; check the alarms that were raised or cleared while it caught up"
+                "it was far behind when it looked up a stored value of table {table}, so it may have used a \
+                 late row, or that value for rows that arrived earlier; check the alarms that were raised or cleared \
+                 while it caught up"
             ),
         }
     }
@@ -104,11 +113,16 @@ pub(super) async fn seed(
         for (sql, parameters) in &queries {
             open.extend(stored.last(sql, parameters.clone(), None).await?);
         }
-        let (deleted, mut read) = (evaluator.tables_with_deleted(id), Values::new());
+        let (deleted, mut read) = (BTreeSet::from_iter(evaluator.tables_with_deleted(id)), Values::new());
+        // Unread statements may have removed the values that these tables need.
+        let mut sought = deleted.clone();
+        if let Some(known) = evaluator.tables_with_added(id) {
+            sought.extend(known.into_iter().chain(open.keys().cloned()));
+        }
         for lookup in 1..=LOOKUPS_MAX {
             // The log is read after the storage, so it has every row that the queries have found.
             let layout = engine.cache().layout(database)?;
-            let names = Vec::from_iter(open.keys().chain(&deleted).cloned());
+            let names = Vec::from_iter(open.keys().chain(&sought).cloned());
             if !evaluator.is_first() && !unread.catch_up(engine, &layout, &names).await? {
                 break;
             }
@@ -123,7 +137,7 @@ pub(super) async fn seed(
             }
         }
         let mut doubtful = BTreeMap::new();
-        for name in deleted {
+        for name in sought {
             if open.contains_key(&name)
                 || unread.may_hide_newer(&name, read.get(&name).map(|(ticks, _)| *ticks))
             {
@@ -135,13 +149,16 @@ pub(super) async fn seed(
             let layout = engine.cache().layout(database)?;
             let recall = Recall { engine, layout: &layout, need, column: id, until_ticks };
             for (name, recalled) in Box::pin(recall.search(&offsets, doubtful)).await {
+                let known = recalled.ticks();
+                let matters = open.contains_key(&name)
+                    || unread.may_be_late(&name, known)
+                    || (has_several && unread.may_use_older(&name, known));
                 if recalled.is_certain {
                     open.remove(&name);
-                } else if open.contains_key(&name)
-                    || unread.may_be_late(&name, recalled.ticks())
-                    || (has_several && unread.may_use_older(&name, recalled.ticks()))
-                {
+                } else if matters && deleted.contains(&name) {
                     uncertain = Some(Doubt::Deleted(name.clone()));
+                } else if matters && unread.may_have_removed(&name, known, evaluator.last_reading(&name)) {
+                    uncertain = Some(Doubt::Added(name.clone()));
                 }
                 read.extend(recalled.value.map(|value| (name, value)));
             }
@@ -150,7 +167,7 @@ pub(super) async fn seed(
             evaluator.seed(&name, id, value);
         }
         for (name, value) in open {
-            if evaluator.seed_unproven(&name, id, value) && has_several && uncertain.is_none() {
+            if evaluator.seed_unproven(&name, id, value) && uncertain.is_none() {
                 uncertain = Some(Doubt::Unread(name));
             }
         }

@@ -83,9 +83,20 @@ impl Unread {
         if self.is_partial && self.has_time_after(stored) {
             return true;
         }
-        let Some((name, times)) = self.tables.get_key_value(table) else { return false };
+        self.last_removed(table, i64::MAX) > stored
+    }
+
+    /// As [`Self::may_hide_newer`], if rows after the time `read` are new ones, which overwrite nothing.
+    pub fn may_have_removed(&self, table: &str, stored: Option<i64>, read: Option<i64>) -> bool {
+        (self.is_partial && self.has_time_after(stored))
+            || self.last_removed(table, read.unwrap_or(i64::MIN)) > stored
+    }
+
+    /// The last time that is deleted after an unread row, or that such a row up to `until` has.
+    fn last_removed(&self, table: &str, until: i64) -> Option<i64> {
+        let (name, times) = self.tables.get_key_value(table)?;
         let deleted = self.deleted.get(&Some(Arc::clone(name))).max(self.deleted.get(&None));
-        times.last().max(deleted).copied() > stored
+        times.range(..=until).next_back().max(deleted).copied()
     }
 
     /// Whether an unread row is not older than the value at `known`, but would be late after such a newer value.

@@ -120,16 +120,13 @@ async fn without_the_wal_only_a_possible_late_row_or_older_value_gives_a_warning
     let f = Fixture::new().await;
     let start_ms = f.engine.clock().now_ns() / 1_000_000 - 3_600_000;
     let at = |second: i64| start_ms + second * 1_000;
-    f.sql("CREATE DATABASE w VGROUPS 1 WAL_RETENTION_PERIOD 0").await;
+    f.sql("CREATE DATABASE w VGROUPS 1").await;
     for (name, _) in JOBS {
         let rows = [10, 20, 30].map(|second| format!("({}, 0, 0)", at(second))).join(" ");
         f.sql(&format!("CREATE STABLE w.{name} (ts TIMESTAMP, v INT, u INT) TAGS (k INT)")).await;
         f.sql(&format!("INSERT INTO w.{name}_a USING w.{name} TAGS (1) VALUES {rows}")).await;
     }
-    f.engine.clock().end_grace();
-    for sql in ["FLUSH DATABASE w", "TRIM DATABASE w WAL", "ALTER DATABASE w WAL_RETENTION_PERIOD 3600"] {
-        f.sql(sql).await;
-    }
+    trim_wal(&f, "w").await;
     for (name, steps) in JOBS {
         let condition = if name.starts_with("pair") { "v > 5 AND u > 5" } else { "v > 5" };
         f.sql(&format!("CREATE ALERT {name} ON w.{name} WHEN {condition}")).await;
@@ -145,17 +142,7 @@ async fn without_the_wal_only_a_possible_late_row_or_older_value_gives_a_warning
     }
 
     let mut supervisor = AlertSupervisor::start(&f.services.rules);
-    let caught_up = async {
-        loop {
-            let reasons = f.column(&f.root, "SHOW ALERTS", REASON).await.unwrap();
-            if reasons.iter().all(|reason| reason.contains("dated in the future")) {
-                break reasons;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    let reasons = tokio::time::timeout(Duration::from_secs(60), caught_up).await.unwrap();
-    let reasons = reasons.join("\n");
+    let reasons = await_reasons(&f, all_have_future_rows).await;
     for (name, _) in JOBS {
         let is_named = reasons.contains(&format!("behind a DELETE in table {name}_a,"));
         assert_eq!(is_named, ["twice", "pair_newer"].contains(&name), "{name}: {reasons}");
@@ -169,12 +156,18 @@ async fn a_value_that_may_be_used_too_early_gives_a_warning() {
     let start_ms = f.engine.clock().now_ns() / 1_000_000 - 3_600_000;
     let at = |second: i64| start_ms + second * 1_000;
     let text = "x".repeat(60_000);
+    f.sql("CREATE DATABASE w VGROUPS 1 WAL_UNREAD_PERIOD 0").await;
+    f.sql("CREATE TABLE w.s (ts TIMESTAMP, v INT, u INT)").await;
+    f.sql("CREATE ALERT single ON w.s WHEN v > 5").await;
+    f.sql(&format!("INSERT INTO w.s VALUES ({}, 0, 0)", at(10))).await;
+    trim_wal(&f, "w").await;
     for sql in [
-        "CREATE DATABASE w VGROUPS 1".to_owned(),
-        "CREATE TABLE w.t (ts TIMESTAMP, v INT, u INT)".to_owned(),
+        "CREATE STABLE w.m (ts TIMESTAMP, v INT, u INT) TAGS (k INT)".to_owned(),
+        "CREATE TABLE w.t USING w.m TAGS (1)".to_owned(),
         "CREATE TABLE w.texts (ts TIMESTAMP, s VARCHAR(60000))".to_owned(),
         "CREATE TABLE w.copies (ts TIMESTAMP, s VARCHAR(60000))".to_owned(),
-        "CREATE ALERT pair ON w.t WHEN v > 5 AND u > 5".to_owned(),
+        "CREATE ALERT pair ON w.m WHEN v > 5 AND u > 5".to_owned(),
+        "CREATE OR REPLACE ALERT single ON w.s WHEN u > 5".to_owned(),
         format!("INSERT INTO w.t VALUES ({}, NULL, 0) ({}, NULL, 0)", at(10), at(30)),
         format!("DELETE FROM w.t WHERE ts >= {}", at(30)),
         format!("INSERT INTO w.t VALUES ({}, NULL, 9)", at(40)),
@@ -192,13 +185,81 @@ async fn a_value_that_may_be_used_too_early_gives_a_warning() {
 
     let mut supervisor = AlertSupervisor::start(&f.services.rules);
     await_rows(&f, "SELECT originator FROM _executor.alarms", "t").await;
-    let warned = async {
-        while !f.column(&f.root, "SHOW ALERTS", REASON).await.unwrap().concat().contains("table t,") {
+    let texts = ["far behind", "table t,", "table s,", "WAL retention deleted rows"];
+    await_reasons(&f, |reasons| texts.iter().all(|text| reasons.concat().contains(text))).await;
+    supervisor.stop().await;
+}
+
+#[tokio::test]
+async fn a_new_column_has_the_value_that_unread_writes_remove_or_gives_a_warning() {
+    let f = Fixture::new().await;
+    let start_ms = f.engine.clock().now_ns() / 1_000_000 - 3_600_000;
+    let [old, new, newest] = [10, 20, 30].map(|second: i64| start_ms + second * 1_000);
+    let jobs = [
+        ("overwritten", format!("INSERT INTO TABLE VALUES ({old}, NULL, 0)")),
+        ("deleted", format!("DELETE FROM TABLE WHERE ts = {old}")),
+        ("appended", format!("INSERT INTO TABLE VALUES ({newest}, NULL, 0)")),
+    ];
+    for (database, has_wal) in [("kept", true), ("trimmed", false)] {
+        f.sql(&format!("CREATE DATABASE {database} VGROUPS 1 WAL_RETENTION_PERIOD 3600")).await;
+        for (job, _) in &jobs {
+            let (stable, table) = (format!("{database}.{job}"), format!("{database}.{database}_{job}"));
+            f.sql(&format!("CREATE STABLE {stable} (ts TIMESTAMP, v INT, u INT) TAGS (k INT)")).await;
+            f.sql(&format!("INSERT INTO {table} USING {stable} TAGS (1) VALUES ({old}, 0, 9)")).await;
+        }
+        if !has_wal {
+            trim_wal(&f, database).await;
+        }
+        for (job, sql) in &jobs {
+            let (stable, table) = (format!("{database}.{job}"), format!("{database}.{database}_{job}"));
+            let alert = format!("ALERT {database}_{job} ON {stable}");
+            f.sql(&format!("CREATE {alert} WHEN v > 50")).await;
+            f.sql(&format!("INSERT INTO {table} VALUES ({new}, 9, NULL)")).await;
+            f.sql(&sql.replace("TABLE", &table)).await;
+            f.sql(&format!("INSERT INTO {stable}_z USING {stable} TAGS (1) VALUES (NOW + 1h, 0, 0)")).await;
+            f.sql(&format!("CREATE OR REPLACE {alert} WHEN v > 5 AND u > 5")).await;
+        }
+    }
+
+    let mut supervisor = AlertSupervisor::start(&f.services.rules);
+    let alarms = "SELECT originator FROM _executor.alarms ORDER BY originator";
+    await_rows(&f, alarms, "kept_appended kept_deleted kept_overwritten trimmed_appended").await;
+    let reasons = await_reasons(&f, all_have_future_rows).await;
+    for table in ["trimmed_overwritten", "trimmed_deleted"] {
+        assert!(reasons.contains(&format!("table {table},")), "{table}: {reasons}");
+    }
+    assert!(!reasons.contains("kept_") && !reasons.contains("appended"), "{reasons}");
+    supervisor.stop().await;
+}
+
+/// Deletes the WAL that `database` has so far.
+async fn trim_wal(f: &Fixture, database: &str) {
+    // An alert rules out 0.
+    f.sql(&format!("ALTER DATABASE {database} WAL_RETENTION_PERIOD 1")).await;
+    f.sql(&format!("FLUSH DATABASE {database}")).await;
+    f.engine.clock().advance_ns(2_000_000_000);
+    f.engine.clock().end_grace();
+    f.sql(&format!("TRIM DATABASE {database} WAL")).await;
+    f.sql(&format!("ALTER DATABASE {database} WAL_RETENTION_PERIOD 3600")).await;
+}
+
+fn all_have_future_rows(reasons: &[String]) -> bool {
+    reasons.iter().all(|reason| reason.contains("dated in the future"))
+}
+
+/// Waits until the reasons of the alerts are as expected, and returns them.
+async fn await_reasons(f: &Fixture, are_expected: impl Fn(&[String]) -> bool) -> String {
+    let mut reasons = Vec::new();
+    let polled = async {
+        loop {
+            reasons = f.column(&f.root, "SHOW ALERTS", REASON).await.unwrap();
+            if are_expected(&reasons) {
+                break;
+            }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), warned).await.unwrap();
-    let reason = f.column(&f.root, "SHOW ALERTS", REASON).await.unwrap().concat();
-    assert!(reason.contains("far behind"), "{reason}");
-    supervisor.stop().await;
+    let ended = tokio::time::timeout(Duration::from_secs(60), polled).await;
+    assert!(ended.is_ok(), "{reasons:?}");
+    reasons.join("\n")
 }

@@ -5,7 +5,7 @@ use model::alert::{Hold, HoldKind};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::driver::{A, Driver, History, SECOND, Written, at, definition};
+use super::driver::{A, B, Driver, History, SECOND, Written, at, b, definition};
 
 const TABLES: [&str; 2] = ["t", "u"];
 const END: i64 = 150;
@@ -261,5 +261,39 @@ fn rows_that_are_written_again_after_a_delete_are_all_readings() {
         let episodes = verdicts.split(|holds| !*holds).filter(|episode| !episode.is_empty()).count();
         let alarms = driver.history.get("t").map_or(0, Vec::len);
         assert_eq!((alarms, driver.evaluator.ignored_rows()), (episodes, 0), "seed={seed}");
+    }
+}
+
+#[test]
+fn a_missing_value_is_the_last_one_read_also_with_a_backlog_and_a_clock_that_runs_ahead() {
+    for seed in 0..40_u64 {
+        let (case, log, mut rng) = random_case(seed, 0.0);
+        let (ahead, end) = ([0, 30][rng.random_range(0..2_usize)], rng.random_range(100..END));
+        let is_replaced = seed % 4 < 2;
+        let mut driver = if is_replaced { Driver::new(definition("a > 5", 0)) } else { case.driver() };
+        driver.evaluator.note_seeded();
+        // The receive time and the row of each stored value of `b`.
+        let mut stored = Vec::new();
+        for row in log.iter().filter(|row| row.ts < end) {
+            let written = Written { table: "t", ts: row.ts + ahead, ..*row };
+            driver.write(row.ts, &[written]);
+            stored.extend(row.b.map(|_| (row.ts, written)));
+        }
+        if is_replaced {
+            // The checkpoint of an alert that has not caught up keeps its old time.
+            driver.save(0);
+            driver.definition = definition("a > 5 AND b > 5", 0);
+            driver.open(1_000);
+        } else {
+            let (_, deleted) = stored.pop().unwrap();
+            driver.evaluator.delete(Some("t"), &(deleted.ts * 1_000..=i64::MAX), end * SECOND);
+        }
+
+        let (_, until) = driver.evaluator.wanted_seeds();
+        let (received, last) = stored.pop().unwrap();
+        assert!(last.ts * 1_000 <= until, "seed={seed}");
+        driver.evaluator.seed("t", B, (last.ts * 1_000, Value::Int(i64::from(last.b.unwrap()))));
+        driver.write(1_000, &[b(received - 1, 9), b(last.ts, 9)]);
+        assert_eq!(driver.evaluator.ignored_rows(), 1, "seed={seed}");
     }
 }

@@ -297,7 +297,7 @@ fn the_next_verdict_of_a_replaced_condition_decides() {
     assert_eq!([d.live(a(0, 9)), d.expire(10), d.live(Written { table: "u", ..a(11, 9) })], ["", "+0", ""]);
     d.definition = definition("a > 5 AND b > 5", 10);
     d.restart(12, 12);
-    assert_eq!(d.evaluator.wanted_seeds(), (vec![A, B], 12_000));
+    assert_eq!(d.evaluator.wanted_seeds(), (vec![A, B], 60_000), "rows from before the alert can be ahead");
     d.evaluator.seed("t", B, (0, Value::Int(9)));
     assert_eq!([d.expire(99), d.live(a(100, 8)), d.live(b(101, 1))], ["", "", "-101"]);
 }
@@ -368,9 +368,10 @@ fn checkpoints_pass_between_this_release_and_0_3_0() {
     let (condition, columns) = ([1, 1, 5, b'a', b' ', b'>', b' ', b'5'], [1, 2]);
     let cells = [1, 1, b't', 1, 2, 18, 1, 0xa0, 0x1f, 1, 0xa0, 0x1f];
     let (counts_pause_and_seed, details) = ([0, 0, 0, 1, 0], [1, 0, 0, 1, 0, 0]);
+    let reached = [[0x80, 0xd0, 0xac, 0xf3, 0x0e]; 2].concat();
     assert_eq!(
         d.saved,
-        [&first[..], &condition, &columns, &cells, &counts_pause_and_seed, &details].concat()
+        [&first[..], &condition, &columns, &cells, &counts_pause_and_seed, &details, &reached].concat()
     );
 }
 

@@ -33,7 +33,7 @@ pub(super) enum Phase {
 pub(in crate::alerts) struct Table {
     pub(super) name: Arc<str>,
     /// The time of its last reading.
-    pub(super) newest_ticks: Option<i64>,
+    pub newest_ticks: Option<i64>,
     /// Of that reading.
     pub(super) position: Position,
     pub(super) phase: Phase,
