@@ -332,6 +332,7 @@ impl Attempt {
                 .to_string(),
         );
         (self.is_altered, self.is_unlisted) = (true, true);
+        self.evaluator.note_loss();
     }
 }
 

@@ -56,6 +56,7 @@ pub(super) struct Evaluator {
     /// Set until the first seeding of an alert that has no rows to catch up on: when it starts.
     first_ns: Option<i64>,
     needs_tables: bool,
+    needs_newest_rows: bool,
     is_unsaved: bool,
 }
 
@@ -120,6 +121,7 @@ impl Evaluator {
             added,
             first_ns,
             needs_tables: rule.is_no_data || is_first,
+            needs_newest_rows: !is_extended,
             is_unsaved: is_replaced || machine.paused_until_ns() != paused_until_ns,
             alert,
             machine,
@@ -392,9 +394,30 @@ impl Evaluator {
         Some(missing.into_iter().filter(|(id, _)| *id == column).map(|(_, table)| table).collect())
     }
 
-    /// The time of a table's last reading.
-    pub fn last_reading(&self, table: &str) -> Option<i64> {
-        self.machine.newest_ticks(table)
+    /// An unread row with a later timestamp overwrites none that precedes the alert's offset.
+    pub fn newest_row(&self, table: &str) -> Option<i64> {
+        // A checkpoint of 0.3.0 has only the last reading.
+        self.latest.newest_row(table).max(self.machine.newest_ticks(table))
+    }
+
+    /// Whether rows that it has not seen precede its offset, so that it needs [`Self::seed_newest_rows`].
+    pub const fn needs_newest_rows(&self) -> bool {
+        self.needs_newest_rows
+    }
+
+    /// Takes the timestamp of each table's last stored row.
+    pub fn seed_newest_rows<'t>(&mut self, rows: impl IntoIterator<Item = (&'t str, i64)>) {
+        rows.into_iter().for_each(|(table, ticks)| self.latest.note_row(table, ticks));
+        self.needs_newest_rows = false;
+    }
+
+    /// Rows have left the WAL before it read them.
+    pub const fn note_loss(&mut self) {
+        self.needs_newest_rows = true;
+    }
+
+    pub fn has_several_columns(&self) -> bool {
+        self.latest.columns().len() > 1
     }
 
     /// Takes the last stored value of a column, with its timestamp.

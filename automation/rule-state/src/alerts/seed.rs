@@ -21,6 +21,7 @@ use crate::service::RuleState;
 const LAST_VALUES: &str = "SELECT tbname, _rowts, LAST(v) FROM t WHERE _rowts <= ? GROUP BY tbname";
 const LAST_VALUE: &str =
     "SELECT tbname, _rowts, LAST(v) FROM t WHERE _rowts <= ? AND tbname = ? GROUP BY tbname";
+const LAST_ROWS: &str = "SELECT tbname, _rowts, LAST(v) FROM t GROUP BY tbname";
 const VALUES_BETWEEN: &str =
     "SELECT tbname, _rowts, v FROM t WHERE _rowts >= ? AND _rowts < ? AND tbname = ?";
 /// How often a value is looked up while writes of older rows keep taking its place.
@@ -92,6 +93,37 @@ pub(super) async fn seed(
     need: Option<&Need>,
     evaluator: &mut Evaluator,
 ) -> Result<Option<Doubt>> {
+    // The stored rows include the unread ones, which would then look like overwrites. With one column, the last readings in a
+    // checkpoint of 0.3.0 are a closer bound.
+    if evaluator.has_several_columns() {
+        seed_newest_rows(engine, database, evaluator).await?;
+    }
+    let doubt = seed_values(engine, database, offsets, need, evaluator).await?;
+    seed_newest_rows(engine, database, evaluator).await?;
+    Ok(doubt)
+}
+
+async fn seed_newest_rows(engine: &Engine, database: DatabaseId, evaluator: &mut Evaluator) -> Result<()> {
+    if !evaluator.needs_newest_rows() {
+        return Ok(());
+    }
+    let mut rows = Values::new();
+    if let Some((table, schema)) = &find_table(engine, database, evaluator.definition()).await?
+        && let Some(time) = schema.columns.first()
+    {
+        rows = Stored { engine, table, column: &time.name }.last(LAST_ROWS, Vec::new(), None).await?;
+    }
+    evaluator.seed_newest_rows(rows.iter().map(|(name, (ticks, _))| (name.as_str(), *ticks)));
+    Ok(())
+}
+
+async fn seed_values(
+    engine: &Engine,
+    database: DatabaseId,
+    offsets: BTreeMap<VgroupId, Version>,
+    need: Option<&Need>,
+    evaluator: &mut Evaluator,
+) -> Result<Option<Doubt>> {
     if !evaluator.needs_seed() {
         return Ok(None);
     }
@@ -105,7 +137,7 @@ pub(super) async fn seed(
         None => vec![(LAST_VALUES, vec![until])],
     };
     let mut unread = Unread::new(evaluator.definition(), offsets.clone(), until_ticks);
-    let (mut uncertain, has_several) = (None, columns.len() > 1);
+    let (mut uncertain, has_several) = (None, evaluator.has_several_columns());
     for id in columns {
         let Some((table, schema)) = &found else { break };
         let Some((_, column)) = schema.column_by_id(id) else { continue };
@@ -157,7 +189,7 @@ pub(super) async fn seed(
                     open.remove(&name);
                 } else if matters && deleted.contains(&name) {
                     uncertain = Some(Doubt::Deleted(name.clone()));
-                } else if matters && unread.may_have_removed(&name, known, evaluator.last_reading(&name)) {
+                } else if matters && unread.may_have_removed(&name, known, evaluator.newest_row(&name)) {
                     uncertain = Some(Doubt::Added(name.clone()));
                 }
                 read.extend(recalled.value.map(|value| (name, value)));

@@ -195,22 +195,26 @@ async fn a_new_column_has_the_value_that_unread_writes_remove_or_gives_a_warning
     let f = Fixture::new().await;
     let start_ms = f.engine.clock().now_ns() / 1_000_000 - 3_600_000;
     let [old, new, newest] = [10, 20, 30].map(|second: i64| start_ms + second * 1_000);
-    let jobs = [
+    let writes = [
         ("overwritten", format!("INSERT INTO TABLE VALUES ({old}, NULL, 0)")),
         ("deleted", format!("DELETE FROM TABLE WHERE ts = {old}")),
         ("appended", format!("INSERT INTO TABLE VALUES ({newest}, NULL, 0)")),
     ];
+    // The stored row of a sparse table is no reading under the first condition.
+    let rows = [("dense", "0"), ("sparse", "NULL")];
+    let jobs = writes.iter().flat_map(|(write, sql)| rows.map(|(row, v)| (format!("{write}_{row}"), v, sql)));
+    let jobs = Vec::from_iter(jobs);
     for (database, has_wal) in [("kept", true), ("trimmed", false)] {
         f.sql(&format!("CREATE DATABASE {database} VGROUPS 1 WAL_RETENTION_PERIOD 3600")).await;
-        for (job, _) in &jobs {
+        for (job, v, _) in &jobs {
             let (stable, table) = (format!("{database}.{job}"), format!("{database}.{database}_{job}"));
             f.sql(&format!("CREATE STABLE {stable} (ts TIMESTAMP, v INT, u INT) TAGS (k INT)")).await;
-            f.sql(&format!("INSERT INTO {table} USING {stable} TAGS (1) VALUES ({old}, 0, 9)")).await;
+            f.sql(&format!("INSERT INTO {table} USING {stable} TAGS (1) VALUES ({old}, {v}, 9)")).await;
         }
         if !has_wal {
             trim_wal(&f, database).await;
         }
-        for (job, sql) in &jobs {
+        for (job, _, sql) in &jobs {
             let (stable, table) = (format!("{database}.{job}"), format!("{database}.{database}_{job}"));
             let alert = format!("ALERT {database}_{job} ON {stable}");
             f.sql(&format!("CREATE {alert} WHEN v > 50")).await;
@@ -222,13 +226,40 @@ async fn a_new_column_has_the_value_that_unread_writes_remove_or_gives_a_warning
     }
 
     let mut supervisor = AlertSupervisor::start(&f.services.rules);
-    let alarms = "SELECT originator FROM _executor.alarms ORDER BY originator";
-    await_rows(&f, alarms, "kept_appended kept_deleted kept_overwritten trimmed_appended").await;
+    let both = |job: &str| rows.map(|(row, _)| format!("{job}_{row}"));
     let reasons = await_reasons(&f, all_have_future_rows).await;
-    for table in ["trimmed_overwritten", "trimmed_deleted"] {
+    for table in ["trimmed_overwritten", "trimmed_deleted"].into_iter().flat_map(both) {
         assert!(reasons.contains(&format!("table {table},")), "{table}: {reasons}");
     }
     assert!(!reasons.contains("kept_") && !reasons.contains("appended"), "{reasons}");
+    let raised = ["kept_appended", "kept_deleted", "kept_overwritten", "trimmed_appended"].map(both);
+    let alarms = "SELECT originator FROM _executor.alarms ORDER BY originator";
+    await_rows(&f, alarms, &raised.concat().join(" ")).await;
+    supervisor.stop().await;
+}
+
+#[tokio::test]
+async fn a_lost_row_that_an_unread_write_overwrites_gives_a_warning() {
+    let f = Fixture::new().await;
+    let start_ms = f.engine.clock().now_ns() / 1_000_000 - 3_600_000;
+    let [lost, new] = [10, 20].map(|second: i64| start_ms + second * 1_000);
+    let future = "INSERT INTO w.z USING w.m TAGS (1) VALUES (NOW + 1h, 0, 0)";
+    f.sql("CREATE DATABASE w VGROUPS 1 WAL_UNREAD_PERIOD 0").await;
+    f.sql("CREATE STABLE w.m (ts TIMESTAMP, v INT, u INT) TAGS (k INT)").await;
+    f.sql("CREATE ALERT a ON w.m WHEN v > 50").await;
+    f.sql(&format!("INSERT INTO w.t USING w.m TAGS (1) VALUES ({lost}, NULL, 9)")).await;
+    trim_wal(&f, "w").await;
+    f.sql(future).await;
+    let mut supervisor = AlertSupervisor::start(&f.services.rules);
+    let reasons = await_reasons(&f, all_have_future_rows).await;
+    assert!(reasons.contains("WAL retention deleted rows"), "{reasons}");
+    supervisor.stop().await;
+
+    f.sql(&format!("INSERT INTO w.t VALUES ({new}, 9, NULL)")).await;
+    f.sql(&format!("INSERT INTO w.t VALUES ({lost}, NULL, 0)")).await;
+    f.sql("CREATE OR REPLACE ALERT a ON w.m WHEN v > 5 AND u > 5").await;
+    let mut supervisor = AlertSupervisor::start(&f.services.rules);
+    await_reasons(&f, |reasons| reasons.concat().contains("table t,")).await;
     supervisor.stop().await;
 }
 

@@ -360,7 +360,7 @@ fn checkpoints_pass_between_this_release_and_0_3_0() {
     let mut d = driver("a > 5", 10);
     d.saved = old;
     d.open(1);
-    assert!(d.evaluator.needs_seed());
+    assert!(d.evaluator.needs_seed() && d.evaluator.needs_newest_rows());
     assert_eq!([d.live(a(2, 9)), d.expire(10)], ["", "+0"]);
 
     d.save(0);
@@ -368,11 +368,33 @@ fn checkpoints_pass_between_this_release_and_0_3_0() {
     let (condition, columns) = ([1, 1, 5, b'a', b' ', b'>', b' ', b'5'], [1, 2]);
     let cells = [1, 1, b't', 1, 2, 18, 1, 0xa0, 0x1f, 1, 0xa0, 0x1f];
     let (counts_pause_and_seed, details) = ([0, 0, 0, 1, 0], [1, 0, 0, 1, 0, 0]);
-    let reached = [[0x80, 0xd0, 0xac, 0xf3, 0x0e]; 2].concat();
+    let (reached, rows_after_values) = ([0x80, 0xd0, 0xac, 0xf3, 0x0e], [0]);
+    let bounds = [&reached[..], &reached, &rows_after_values].concat();
     assert_eq!(
         d.saved,
-        [&first[..], &condition, &columns, &cells, &counts_pause_and_seed, &details, &reached].concat()
+        [&first[..], &condition, &columns, &cells, &counts_pause_and_seed, &details, &bounds].concat()
     );
+}
+
+#[test]
+fn the_newest_row_counts_with_any_columns_after_a_restart_and_a_replacement() {
+    let mut d = driver("a > 5", 0);
+    d.evaluator.seed_newest_rows([("stored", 3_000)]);
+    d.evaluator.note_seeded();
+    d.write(10, &[Written { table: "dense", ..a(4, 1) }, a(5, 1), b(7, 1)]);
+    d.write(11, &[b(6, 1)]);
+    for condition in ["a > 5", "b > 5", "b > 5"] {
+        d.save(12);
+        d.definition = definition(condition, 0);
+        d.open(12);
+        let newest = ["stored", "dense", "t", "other"].map(|table| d.evaluator.newest_row(table));
+        assert_eq!(newest, [Some(3_000), Some(4_000), Some(7_000), None], "{condition}");
+    }
+    assert!(!d.evaluator.needs_newest_rows());
+    d.evaluator.delete(Some("t"), &(7_000..=9_000), 13 * SECOND);
+    assert_eq!(d.evaluator.newest_row("t"), Some(6_999));
+    d.evaluator.drop_table("t", Version(3), 13 * SECOND);
+    assert_eq!(d.evaluator.newest_row("t"), None);
 }
 
 #[test]
