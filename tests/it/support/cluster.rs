@@ -11,6 +11,7 @@ use rustix::process::Signal;
 
 use super::ReservedPort;
 use super::proxy::Proxy;
+use super::sdk::connect_with;
 use super::{ClusterOptions, FakeClock, PATIENCE, Server};
 
 /// The secret of every test cluster.
@@ -144,12 +145,12 @@ impl Cluster {
 
     /// A connection that is given the addresses of all nodes.
     pub async fn connect(&self) -> Connection {
-        Connection::connect(self.connect_options(self.endpoints())).await.expect("a node answers")
+        connect_with(self.connect_options(self.endpoints())).await
     }
 
     /// A connection that is given the address of one node.
     pub async fn connect_to(&self, id: u32) -> Connection {
-        Connection::connect(self.connect_options(self.endpoint(id))).await.expect("the node answers")
+        connect_with(self.connect_options(self.endpoint(id))).await
     }
 
     fn connect_options(&self, host: String) -> ConnectOptions {

@@ -2,16 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use client::{Code, ConnectOptions, Connection, Consumer, ConsumerConfig, Rows};
+use tokio::runtime::{Builder, Runtime};
 
 use super::{PATIENCE, Server};
 
+/// The server closes a connection that does not answer its pings, and a test blocks its own runtime while it fetches or runs
+/// another program.
+static CONNECTIONS: LazyLock<Runtime> =
+    LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
+
 /// A connection to the server.
 pub async fn connect(server: &Server) -> Connection {
-    let options = ConnectOptions { host: server.address().to_owned(), ..ConnectOptions::default() };
-    Connection::connect(options).await.expect("the server answers")
+    connect_with(ConnectOptions { host: server.address().to_owned(), ..ConnectOptions::default() }).await
+}
+
+pub(super) async fn connect_with(options: ConnectOptions) -> Connection {
+    CONNECTIONS.spawn(Connection::connect(options)).await.unwrap().expect("the server answers")
 }
 
 /// All rows of a statement that must succeed.
