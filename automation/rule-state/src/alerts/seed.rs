@@ -93,8 +93,9 @@ pub(super) async fn seed(
     need: Option<&Need>,
     evaluator: &mut Evaluator,
 ) -> Result<Option<Doubt>> {
-    // The stored rows include the unread ones, which would then look like overwrites. With one column, the last readings in a
-    // checkpoint of 0.3.0 are a closer bound.
+    // Storage also has the unread rows, so looking up the newest rows first makes each of them count as a possible overwrite.
+    // A condition on one column avoids those false warnings: each row with a value that it has read was a reading or late,
+    // and a checkpoint of 0.3.0 has the last reading.
     if evaluator.has_several_columns() {
         seed_newest_rows(engine, database, evaluator).await?;
     }
