@@ -1,4 +1,5 @@
-//! The SDK examples of release 0.3, frozen. If one stops compiling or passing, fix the SDK and leave the example alone.
+//! The SDK examples of releases 0.3 and 0.4, which are the same, frozen. If one stops compiling or passing, fix the SDK and
+//! leave the example alone.
 //!
 //! Two edits make them tests: `writer` sets a KEEP that its fixed timestamps never outlive, and `effectively_once` takes
 //! its arguments as a parameter.
