@@ -16,8 +16,8 @@
 //! 4. `value`, `decimal`, `types`: values and their types.
 //! 5. `invariant`, `error`: errors and their codes.
 //! 6. `clock`, `backoff`, `duration`, `time`, `time_pattern`, `tzdb`, `precision`: time.
-//! 7. `ids`, `quoting`, `reading_text`, `secret_text`, `series`, `template`, `truncate`, `varint`: ids, text and integer
-//!    encoding.
+//! 7. `ids`, `quoting`, `reading_text`, `secret_text`, `series`, `template`, `truncate`, `varint`, `cold`: ids, text,
+//!    integer encoding and sorting.
 //! -->
 
 mod accepted_times;
@@ -27,6 +27,8 @@ pub mod backup;
 mod catalog;
 mod clock;
 mod cluster_level;
+#[doc(hidden)]
+pub mod cold;
 pub mod dead_letter;
 mod decimal;
 pub mod document;
