@@ -1,6 +1,7 @@
 //! Optimizes and executes plans with DataFusion.
 
 mod plan_cache;
+mod planner;
 mod states;
 
 use std::collections::HashMap;

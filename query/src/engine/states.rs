@@ -2,24 +2,18 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use compute::memory::configure_spilling;
 use compute::operator::aggregate;
 use compute::operator::compile::CompileExpressions;
 use compute::operator::cooperative::InsertYields;
 use compute::operator::input_guard::GuardInputs;
-use compute::operator::join::MergeJoinPlanner;
-use compute::operator::node::{OperatorPlanner, ScanInTableOrder};
+use compute::operator::node::ScanInTableOrder;
 use compute::operator::spill::{LimitConcurrency, UseSpilling, partitions_max};
-use compute::operator::steps::StepsPlanner;
 use compute::operator::top_n::PushTopNIntoScan;
-use datafusion::catalog::Session as DfSession;
-use datafusion::common::Result as DfResult;
-use datafusion::execution::context::{QueryPlanner, SessionState};
+use datafusion::execution::context::SessionState;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::session_state::SessionStateBuilder;
 use datafusion::functions_aggregate::first_last::first_value_udaf;
-use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
 use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
 use datafusion::optimizer::eliminate_filter::EliminateFilter;
@@ -39,14 +33,13 @@ use datafusion::physical_optimizer::limit_pushdown::LimitPushdown;
 use datafusion::physical_optimizer::output_requirements::OutputRequirements;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::physical_optimizer::update_aggr_exprs::OptimizeAggregateOrder;
-use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner as _};
 use datafusion::prelude::SessionConfig;
 use model::SqlDialect;
 
 use super::EngineSettings;
+use super::planner::Planner;
 use crate::plan::{
-    ConstantFloatKeys, EqualityKeys, FilterPushdown, MarkJoins, Simplify, WidePlanner, without_dependencies,
+    ConstantFloatKeys, EqualityKeys, FilterPushdown, MarkJoins, Simplify, without_dependencies,
 };
 
 /// The states for the plans of one SQL mode.
@@ -80,7 +73,7 @@ impl States {
                 .with_runtime_env(Arc::clone(runtime))
                 .with_optimizer_rules(logical.clone())
                 .with_physical_optimizer_rules(physical.clone())
-                .with_query_planner(Arc::new(Planner))
+                .with_query_planner(Arc::new(Planner::new()))
                 // The rule for DISTINCT ON looks it up by name.
                 .with_aggregate_functions(vec![first_value_udaf()])
                 .build()
@@ -190,24 +183,4 @@ fn physical_rules(
     // Also what lets a query be cancelled.
     rules.push(Arc::new(InsertYields));
     rules
-}
-
-#[derive(Debug)]
-struct Planner;
-
-#[async_trait]
-impl QueryPlanner for Planner {
-    async fn create_physical_plan(
-        &self,
-        logical_plan: &LogicalPlan,
-        session: &dyn DfSession,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        let planner = DefaultPhysicalPlanner::with_extension_planners(vec![
-            Arc::new(OperatorPlanner),
-            Arc::new(MergeJoinPlanner),
-            Arc::new(WidePlanner),
-            Arc::new(StepsPlanner),
-        ]);
-        planner.create_physical_plan(logical_plan, session).await
-    }
 }

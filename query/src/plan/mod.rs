@@ -54,7 +54,7 @@ pub(crate) use standard::{
     parameterize_standard, plan_row_query, standard_error,
 };
 pub use view::check_view_columns;
-pub(crate) use wide::WidePlanner;
+pub(crate) use wide::plan_wide;
 
 use compute::operator::scan::Reading;
 use datafusion::logical_expr::LogicalPlan;

@@ -12,7 +12,7 @@ mod output;
 mod window;
 
 pub(crate) use exec::MergeJoinExec;
-pub use exec::MergeJoinPlanner;
+pub use exec::plan_merge_join;
 pub use node::{JoinSide, MergeJoin};
 
 /// Which rows of the other input match a driving row.

@@ -14,7 +14,6 @@ use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
 use arrow_schema::Field;
-use async_trait::async_trait;
 use datafusion::catalog::Session;
 use datafusion::common::{DFSchema, DFSchemaRef, Result as DfResult, internal_err};
 use datafusion::execution::TaskContext;
@@ -24,7 +23,6 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::{LexOrdering, create_physical_sort_expr};
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 
@@ -197,30 +195,21 @@ fn output_schema(input: &LogicalPlan, operator: &dyn Operator) -> DfResult<DFSch
     Ok(Arc::new(DFSchema::new_with_metadata(fields, schema.metadata().clone())?))
 }
 
-/// Turns [`OperatorNode`] into its physical plan.
-#[derive(Debug)]
-pub struct OperatorPlanner;
-
-#[async_trait]
-impl ExtensionPlanner for OperatorPlanner {
-    async fn plan_extension(
-        &self,
-        _planner: &dyn PhysicalPlanner,
-        node: &dyn UserDefinedLogicalNode,
-        _logical_inputs: &[&LogicalPlan],
-        physical_inputs: &[Arc<dyn ExecutionPlan>],
-        session: &dyn Session,
-        planning: &PhysicalPlanningContext,
-    ) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
-        let Some(node) = node.as_any().downcast_ref::<OperatorNode>() else { return Ok(None) };
-        let [input] = physical_inputs else { return internal_err!("an operator has one input") };
-        let schema = node.input.schema();
-        let sort = node
-            .sort
-            .iter()
-            .map(|s| create_physical_sort_expr(s, schema, session.execution_props(), planning))
-            .collect::<DfResult<Vec<_>>>()?;
-        let exec = OperatorExec::new(Arc::clone(input), LexOrdering::new(sort), Arc::clone(&node.operator));
-        Ok(Some(Arc::new(exec)))
-    }
+/// Turns [`OperatorNode`] into its physical plan. Returns `None` for any other node.
+pub fn plan_operator(
+    node: &dyn UserDefinedLogicalNode,
+    inputs: &[Arc<dyn ExecutionPlan>],
+    session: &dyn Session,
+    planning: &PhysicalPlanningContext,
+) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
+    let Some(node) = node.as_any().downcast_ref::<OperatorNode>() else { return Ok(None) };
+    let [input] = inputs else { return internal_err!("an operator has one input") };
+    let schema = node.input.schema();
+    let sort = node
+        .sort
+        .iter()
+        .map(|s| create_physical_sort_expr(s, schema, session.execution_props(), planning))
+        .collect::<DfResult<Vec<_>>>()?;
+    let exec = OperatorExec::new(Arc::clone(input), LexOrdering::new(sort), Arc::clone(&node.operator));
+    Ok(Some(Arc::new(exec)))
 }

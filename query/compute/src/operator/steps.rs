@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::function::counter::Counter;
 
 pub use exec::StepsExec;
-pub use node::{StepsNode, StepsPlanner};
+pub use node::{StepsNode, plan_steps};
 
 /// The parameters of the operator, which finds its columns by name. They travel in plans.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -17,7 +17,7 @@ use model::Result;
 use crate::plan::build;
 use columns::Columns;
 use node::{Kind, WideNode};
-pub(crate) use physical::WidePlanner;
+pub(crate) use physical::plan_wide;
 
 /// A node with fewer expressions, or a call with fewer arguments, is left to DataFusion.
 const WIDTH_MIN: usize = 64;

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use arrow_schema::SchemaRef;
-use async_trait::async_trait;
 use compute::tree::Tree as _;
 use datafusion::catalog::Session;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
-use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNode};
+use datafusion::logical_expr::{Expr, UserDefinedLogicalNode};
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{ScalarFunctionExpr, create_physical_expr};
@@ -17,7 +16,6 @@ use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, Physic
 use datafusion::physical_plan::filter::FilterExecBuilder;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
-use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
 
 use super::columns::Columns;
 use super::node::{Kind, WideNode};
@@ -25,28 +23,17 @@ use super::passes::is_wide_call;
 
 type Physical = Arc<dyn PhysicalExpr>;
 
-/// Plans the nodes of this module.
-#[derive(Debug)]
-pub(crate) struct WidePlanner;
-
-#[async_trait]
-impl ExtensionPlanner for WidePlanner {
-    async fn plan_extension(
-        &self,
-        _planner: &dyn PhysicalPlanner,
-        node: &dyn UserDefinedLogicalNode,
-        _logical_inputs: &[&LogicalPlan],
-        physical_inputs: &[Arc<dyn ExecutionPlan>],
-        session: &dyn Session,
-        planning: &PhysicalPlanningContext,
-    ) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
-        let Some(node) = node.as_any().downcast_ref::<WideNode>() else { return Ok(None) };
-        let [input] = physical_inputs else { return internal_err!("a wide node has one input") };
-        let columns = Columns::new(node.input.schema());
-        Lowering { columns, schema: input.schema(), session, planning }
-            .node(node, Arc::clone(input))
-            .map(Some)
-    }
+/// Plans a [`WideNode`], and returns `None` for any other node.
+pub(crate) fn plan_wide(
+    node: &dyn UserDefinedLogicalNode,
+    inputs: &[Arc<dyn ExecutionPlan>],
+    session: &dyn Session,
+    planning: &PhysicalPlanningContext,
+) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
+    let Some(node) = node.as_any().downcast_ref::<WideNode>() else { return Ok(None) };
+    let [input] = inputs else { return internal_err!("a wide node has one input") };
+    let columns = Columns::new(node.input.schema());
+    Lowering { columns, schema: input.schema(), session, planning }.node(node, Arc::clone(input)).map(Some)
 }
 
 /// Makes physical expressions over one input.

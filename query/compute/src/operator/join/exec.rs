@@ -4,13 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow_schema::SchemaRef;
-use async_trait::async_trait;
 use datafusion::catalog::Session;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchema, DataFusionError, Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
-use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNode};
+use datafusion::logical_expr::{Expr, UserDefinedLogicalNode};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{
     Distribution, EquivalenceProperties, LexOrdering, OrderingRequirements, PhysicalSortExpr,
@@ -22,7 +21,6 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, Partitioning, PhysicalExpr,
     PlanProperties,
 };
-use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
 
 use super::Matching;
 use super::input::{Input, key_converter};
@@ -31,39 +29,29 @@ use super::node::{JoinSide, MergeJoinNode};
 use super::output::Output;
 use crate::memory::QueryMemory;
 
-/// Turns a merge join into its physical plan.
-#[derive(Debug)]
-pub struct MergeJoinPlanner;
-
-#[async_trait]
-impl ExtensionPlanner for MergeJoinPlanner {
-    async fn plan_extension(
-        &self,
-        _planner: &dyn PhysicalPlanner,
-        node: &dyn UserDefinedLogicalNode,
-        _logical_inputs: &[&LogicalPlan],
-        physical_inputs: &[Arc<dyn ExecutionPlan>],
-        session: &dyn Session,
-        planning: &PhysicalPlanningContext,
-    ) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
-        let Some(MergeJoinNode { join, schema }) = node.as_any().downcast_ref() else { return Ok(None) };
-        let [driving, other] = physical_inputs else { return internal_err!("a join has two inputs") };
-        let physical = |expr: &Expr, schema: &DFSchema| {
-            create_physical_expr(expr, schema, session.execution_props(), planning)
-        };
-        let side = |side: &JoinSide, plan: &Arc<dyn ExecutionPlan>| -> DfResult<Side> {
-            let schema = side.plan.schema();
-            let all = |exprs: &[Expr]| {
-                exprs.iter().map(|expr| physical(expr, schema)).collect::<DfResult<Vec<_>>>()
-            };
-            let (keys, time, order) = (all(&side.keys)?, physical(&side.time, schema)?, all(&side.order)?);
-            Ok(Side { plan: Arc::clone(plan), keys, time, order })
-        };
-        let (driving, other) = (side(&join.driving, driving)?, side(&join.other, other)?);
-        let residual = join.residual.as_ref().map(|expr| physical(expr, schema)).transpose()?;
-        let properties = properties(&driving, Arc::clone(schema.inner()));
-        Ok(Some(Arc::new(MergeJoinExec { driving, other, matching: join.matching, residual, properties })))
-    }
+/// Turns a merge join into its physical plan. Returns `None` for any other node.
+pub fn plan_merge_join(
+    node: &dyn UserDefinedLogicalNode,
+    inputs: &[Arc<dyn ExecutionPlan>],
+    session: &dyn Session,
+    planning: &PhysicalPlanningContext,
+) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
+    let Some(MergeJoinNode { join, schema }) = node.as_any().downcast_ref() else { return Ok(None) };
+    let [driving, other] = inputs else { return internal_err!("a join has two inputs") };
+    let physical = |expr: &Expr, schema: &DFSchema| {
+        create_physical_expr(expr, schema, session.execution_props(), planning)
+    };
+    let side = |side: &JoinSide, plan: &Arc<dyn ExecutionPlan>| -> DfResult<Side> {
+        let schema = side.plan.schema();
+        let all =
+            |exprs: &[Expr]| exprs.iter().map(|expr| physical(expr, schema)).collect::<DfResult<Vec<_>>>();
+        let (keys, time, order) = (all(&side.keys)?, physical(&side.time, schema)?, all(&side.order)?);
+        Ok(Side { plan: Arc::clone(plan), keys, time, order })
+    };
+    let (driving, other) = (side(&join.driving, driving)?, side(&join.other, other)?);
+    let residual = join.residual.as_ref().map(|expr| physical(expr, schema)).transpose()?;
+    let properties = properties(&driving, Arc::clone(schema.inner()));
+    Ok(Some(Arc::new(MergeJoinExec { driving, other, matching: join.matching, residual, properties })))
 }
 
 #[derive(Clone, Debug)]

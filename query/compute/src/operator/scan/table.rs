@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use arrow_schema::{Schema, SchemaRef};
-use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
+use futures::future::{BoxFuture, ready};
 use model::{ColumnId, TableUid};
 
 use super::{Reading, VnodeScan, ascending};
@@ -217,7 +217,6 @@ fn tag_conditions(
     Ok((conditions, suffice))
 }
 
-#[async_trait]
 impl TableProvider for VnodeTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
@@ -237,9 +236,21 @@ impl TableProvider for VnodeTable {
         Ok(filters.iter().map(support).collect())
     }
 
-    async fn scan(
+    // Not `#[async_trait]`, for the build time: docs/decisions/0027-build-time.md.
+    fn scan<'a: 'f, 'b: 'f, 'c: 'f, 'd: 'f, 'f>(
+        &'a self,
+        _state: &'b dyn Session,
+        projection: Option<&'c Vec<usize>>,
+        filters: &'d [Expr],
+        limit: Option<usize>,
+    ) -> BoxFuture<'f, DfResult<Arc<dyn ExecutionPlan>>> {
+        Box::pin(ready(self.plan_scan(projection, filters, limit)))
+    }
+}
+
+impl VnodeTable {
+    fn plan_scan(
         &self,
-        _state: &dyn Session,
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
         limit: Option<usize>,

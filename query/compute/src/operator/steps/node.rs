@@ -5,15 +5,11 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use datafusion::catalog::Session;
 use datafusion::common::{DFSchema, DFSchemaRef, Result as DfResult, internal_err};
-use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{
     Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
 };
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
 
 use super::{Steps, StepsExec};
 use crate::operator::node::in_table_order;
@@ -83,23 +79,12 @@ impl UserDefinedLogicalNodeCore for StepsNode {
     }
 }
 
-/// Turns [`StepsNode`] into its physical plan.
-#[derive(Debug)]
-pub struct StepsPlanner;
-
-#[async_trait]
-impl ExtensionPlanner for StepsPlanner {
-    async fn plan_extension(
-        &self,
-        _planner: &dyn PhysicalPlanner,
-        node: &dyn UserDefinedLogicalNode,
-        _logical_inputs: &[&LogicalPlan],
-        physical_inputs: &[Arc<dyn ExecutionPlan>],
-        _session: &dyn Session,
-        _planning: &PhysicalPlanningContext,
-    ) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
-        let Some(node) = node.as_any().downcast_ref::<StepsNode>() else { return Ok(None) };
-        let [input] = physical_inputs else { return internal_err!("steps have one input") };
-        Ok(Some(StepsExec::over(in_table_order(input)?, node.steps.clone())))
-    }
+/// Turns [`StepsNode`] into its physical plan. Returns `None` for any other node.
+pub fn plan_steps(
+    node: &dyn UserDefinedLogicalNode,
+    inputs: &[Arc<dyn ExecutionPlan>],
+) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
+    let Some(node) = node.as_any().downcast_ref::<StepsNode>() else { return Ok(None) };
+    let [input] = inputs else { return internal_err!("steps have one input") };
+    Ok(Some(StepsExec::over(in_table_order(input)?, node.steps.clone())))
 }
