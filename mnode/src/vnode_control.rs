@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use model::{
     ClusterLevel, ConsumerId, DatabaseInfo, DefinedStable, DnodeId, Epoch, Origin, Release, Result,
     StableInfo, TableUid, TopicId, TypeCheck, VgroupId,
@@ -130,14 +130,13 @@ pub struct FinalState {
 /// Every call but [`ready`](Self::ready) and [`applied`](Self::applied) answers once the vnode's log holds the change. Every call is *idempotent*:
 /// after a crash, or an error whose outcome is unknown, the same call comes again. A vnode that is gone answers
 /// `drop_*` calls with success, so that nothing becomes undroppable.
-#[async_trait]
 pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// Whether the vnode takes changes now. Asked before a change to several vnodes is begun, so that one damaged
     /// vnode refuses a statement rather than leaving it half done.
     ///
     /// # Errors
     /// Why not.
-    async fn ready(&self, vgroup: VgroupId) -> Result<()>;
+    fn ready(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>>;
 
     /// The last version that the vnode has applied: one that took no owner is tried again when this moves. `None` for one
     /// that does not serve.
@@ -147,35 +146,44 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// The vnode could not be made; called again or undone by [`drop_vnode`](Self::drop_vnode).
-    async fn create_vnode(
-        &self,
-        database: &Arc<DatabaseInfo>,
+    fn create_vnode<'a>(
+        &'a self,
+        database: &'a Arc<DatabaseInfo>,
         vgroup: VgroupId,
-        replicas: &[DnodeId],
-    ) -> Result<()>;
+        replicas: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// Takes over altered options. Success of a vnode that does not serve: it has them when it is opened.
     ///
     /// # Errors
     /// Of the vnode's log.
-    async fn alter_vnode(&self, database: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()>;
+    fn alter_vnode<'a>(
+        &'a self,
+        database: &'a Arc<DatabaseInfo>,
+        vgroup: VgroupId,
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// Removes the vnode with all its files, damaged ones too. The vgroup has no placement any more. Offline dnodes are
     /// not waited for: they remove their replicas when they return.
     ///
     /// # Errors
     /// Of the disk.
-    async fn drop_vnode(&self, vgroup: VgroupId) -> Result<()>;
+    fn drop_vnode(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>>;
 
     /// Applies a change of a super table.
     ///
     /// # Errors
     /// Of the vnode's log.
-    async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()>;
+    fn apply_stable<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        ddl: &'a StableDdl,
+        origin: Origin,
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// Waits until every other dnode has the current metadata, or no longer takes its own for current.
-    async fn publish_metadata(&self) -> Result<()> {
-        Ok(())
+    fn publish_metadata(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { Ok(()) })
     }
 
     /// Has the vnode refuse writes that do not fit these changes, until each is applied. An empty list ends that.
@@ -183,33 +191,46 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// # Errors
     /// [`model::Code::LossyTypeChange`] if its rows do not fit, which a vnode that has the guards or the changes never
     /// answers. Errors of its log.
-    async fn guard_types(&self, vgroup: VgroupId, checks: &[TypeCheck]) -> Result<()>;
+    fn guard_types<'a>(&'a self, vgroup: VgroupId, checks: &'a [TypeCheck]) -> BoxFuture<'a, Result<()>>;
 
     /// Applies a change of a topic. Success of CREATE on a vnode that does not serve: whoever opens it tells it of the
     /// catalogue's topics.
     ///
     /// # Errors
     /// Of the vnode's log.
-    async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()>;
+    fn apply_topic<'a>(&'a self, vgroup: VgroupId, ddl: &'a TopicDdl) -> BoxFuture<'a, Result<()>>;
 
     /// Forgets a group's offsets, owner and remembered start on one topic.
     ///
     /// # Errors
     /// Of the vnode's log.
-    async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()>;
+    fn drop_group<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        topic: TopicId,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// Those of `groups` for which no consumer has committed in the vgroup or its ancestors, and that have no owner of a
     /// later epoch. Needs [`model::Feature::EmptyGroupRemoval`].
     ///
     /// # Errors
     /// If the vgroup does not serve or is lost.
-    async fn empty_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>>;
+    fn empty_groups<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        groups: &'a [IdleGroup],
+    ) -> BoxFuture<'a, Result<Vec<GroupKey>>>;
 
     /// Forgets the [empty](Self::empty_groups) ones of `groups`. Returns the groups of which it holds nothing now.
     ///
     /// # Errors
     /// Of the vnode's log, and if the vgroup does not serve or is lost.
-    async fn forget_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>>;
+    fn forget_groups<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        groups: &'a [IdleGroup],
+    ) -> BoxFuture<'a, Result<Vec<GroupKey>>>;
 
     /// Switches the owner of the vgroup for a (topic, group), having waited for a fetch being executed and released a
     /// parked one.
@@ -217,7 +238,7 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// # Errors
     /// Of the vnode's log. An epoch below the one it holds is success without effect: a later switch has overtaken
     /// this one.
-    async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()>;
+    fn set_owner<'a>(&'a self, vgroup: VgroupId, change: &'a OwnerChange) -> BoxFuture<'a, Result<()>>;
 
     /// Whether this node can reach `dnode`. Does not block.
     fn is_online(&self, dnode: DnodeId) -> bool;
@@ -236,64 +257,69 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// If it does not answer.
-    async fn release_of(&self, _dnode: DnodeId) -> Result<Release> {
-        Ok(Release::current())
+    fn release_of(&self, _dnode: DnodeId) -> BoxFuture<'_, Result<Release>> {
+        Box::pin(async move { Ok(Release::current()) })
     }
 
     /// Has a dnode that supports `level` durably mark its data directory, which earlier releases then refuse.
     ///
     /// # Errors
     /// If it does not answer, or of its disk.
-    async fn raise_format(&self, dnode: DnodeId, level: ClusterLevel) -> Result<()>;
+    fn raise_format(&self, dnode: DnodeId, level: ClusterLevel) -> BoxFuture<'_, Result<()>>;
 
     /// The vgroup's leader, if it has a reachable one.
-    async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId>;
+    fn leader(&self, vgroup: VgroupId) -> BoxFuture<'_, Option<DnodeId>>;
 
     /// Makes the voter `to` the vgroup's leader.
     ///
     /// # Errors
     /// If it has not taken over in time.
-    async fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> Result<()>;
+    fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> BoxFuture<'_, Result<()>>;
 
     /// Changes the vgroup's voters to `target`.
     ///
     /// # Errors
     /// A retryable error until the voters equal `target`.
-    async fn set_replicas(&self, vgroup: VgroupId, target: &[DnodeId]) -> Result<()>;
+    fn set_replicas<'a>(&'a self, vgroup: VgroupId, target: &'a [DnodeId]) -> BoxFuture<'a, Result<()>>;
 
     /// Seals `parent`, and builds both children on `replicas`.
     ///
     /// # Errors
     /// Until both children serve.
-    async fn split_vnode(
-        &self,
-        database_after: &Arc<DatabaseInfo>,
+    fn split_vnode<'a>(
+        &'a self,
+        database_after: &'a Arc<DatabaseInfo>,
         parent: VgroupId,
         children: [VgroupId; 2],
-        replicas: &[DnodeId],
-    ) -> Result<()>;
+        replicas: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// Whether a retired vgroup retains no record that a consumer could read.
     ///
     /// # Errors
     /// If the vgroup does not serve.
-    async fn is_drained(&self, vgroup: VgroupId) -> Result<bool>;
+    fn is_drained(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<bool>>;
 
     /// The state of a retired vgroup that is about to be dropped.
     ///
     /// # Errors
     /// If the vgroup does not serve.
-    async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState>;
+    fn final_state(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<FinalState>>;
 
     /// Whether a retired vgroup retains records that `group` has yet to read.
     ///
     /// # Errors
     /// If the vgroup does not serve.
-    async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool>;
+    fn has_backlog<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        topic: TopicId,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<bool>>;
 
     /// Whether a retired vgroup retains records that `topic` shows. Needs [`model::Feature::EmptyGroupRemoval`].
     ///
     /// # Errors
     /// If the vgroup does not serve.
-    async fn shows_records(&self, vgroup: VgroupId, topic: TopicId) -> Result<bool>;
+    fn shows_records(&self, vgroup: VgroupId, topic: TopicId) -> BoxFuture<'_, Result<bool>>;
 }

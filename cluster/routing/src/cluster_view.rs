@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Weak;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use model::{ClockStatus, DnodeId, Error, Release, Result, Version};
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,6 @@ use crate::tier::TierReport;
 pub const MNODE_GROUP: u32 = 1;
 
 /// Liveness, leaders and replica positions. A node without a cluster is dnode 1 and leads everything.
-#[async_trait]
 pub trait ClusterView: fmt::Debug + Send + Sync {
     /// This node.
     fn id(&self) -> DnodeId;
@@ -36,36 +35,36 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
     fn check_ready(&self) -> Result<()>;
 
     /// Ends the grace period that follows a jump of the clock of `dnode`, and returns whether one was running.
-    async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool>;
+    fn confirm_clock(&self, dnode: DnodeId) -> BoxFuture<'_, Result<bool>>;
 
     /// Makes `dnode` read all its files now, at the highest rate that its settings allow. It checks the length of each
     /// object in the cold store, and `with_objects` also their content, which needs [`model::Feature::Tiering`].
-    async fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> Result<()>;
+    fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> BoxFuture<'_, Result<()>>;
 
     /// Asks `dnode` about its cold tier. Fails unless it answers within two seconds. Before
     /// [`model::Feature::Tiering`] nothing is remote, and the report of another node is empty.
-    async fn tier_report(&self, dnode: DnodeId) -> Result<TierReport>;
+    fn tier_report(&self, dnode: DnodeId) -> BoxFuture<'_, Result<TierReport>>;
 
     /// Asks `dnode` how far its scrub is. Fails unless it answers within two seconds.
-    async fn scrub_status(&self, dnode: DnodeId) -> Result<ScrubStatus>;
+    fn scrub_status(&self, dnode: DnodeId) -> BoxFuture<'_, Result<ScrubStatus>>;
 
     /// The number of this node's replicas that are damaged, with the mnode's. Does no I/O.
     fn damaged_replicas(&self) -> u64;
 
     /// Asks `dnode` for its release. Fails unless it answers within two seconds.
-    async fn release_of(&self, dnode: DnodeId) -> Result<Release>;
+    fn release_of(&self, dnode: DnodeId) -> BoxFuture<'_, Result<Release>>;
 
     /// Asks `dnode` when its process started, in nanoseconds since the epoch. Fails unless it answers within two seconds.
-    async fn started_ns_of(&self, dnode: DnodeId) -> Result<i64>;
+    fn started_ns_of(&self, dnode: DnodeId) -> BoxFuture<'_, Result<i64>>;
 
     /// The leader of a Raft group: 1 for the mnode, else a vgroup's id. Does no I/O.
     fn leader(&self, group: u32) -> Option<DnodeId>;
 
     /// The reports of the nodes that answer within two seconds, in id order.
-    async fn reports(&self) -> Vec<DnodeReport>;
+    fn reports(&self) -> BoxFuture<'_, Vec<DnodeReport>>;
 
     /// The load of the nodes that answer within two seconds, in id order. It covers all databases.
-    async fn loads(&self) -> Vec<DnodeLoad>;
+    fn loads(&self) -> BoxFuture<'_, Vec<DnodeLoad>>;
 
     /// Sets who measures this node's memory for [`Self::loads`].
     fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>);

@@ -5,6 +5,7 @@ use std::sync::Weak;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use model::{Result, VgroupId};
 use serde::{Deserialize, Serialize};
 use vnode::{ChangeAttempt, WriteId, WriteRequest};
@@ -27,31 +28,34 @@ pub enum LeaderService {
 }
 
 /// Lets a vgroup's leader be the only writer of a table, so that it can decide from what it holds in memory.
-#[async_trait]
 pub trait Leaders: fmt::Debug + Send + Sync {
     /// Sets who answers for `service` on this node.
     fn set_handler(&self, service: LeaderService, handler: Weak<dyn LeaderHandler>);
 
     /// Calls the handler of the node that leads `vgroup`. It is sent again after an unknown outcome, and attempts
     /// can arrive in any order, so the handler must [`admit`](Self::admit) a change.
-    async fn call(&self, service: LeaderService, vgroup: VgroupId, request: NextAttempt<'_>)
-    -> Result<Bytes>;
+    fn call<'a>(
+        &'a self,
+        service: LeaderService,
+        vgroup: VgroupId,
+        request: NextAttempt<'a>,
+    ) -> BoxFuture<'a, Result<Bytes>>;
 
     /// Checks that this node leads and has applied every acknowledged write, and returns its term.
-    async fn confirm(&self, vgroup: VgroupId) -> Result<u64>;
+    fn confirm(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<u64>>;
 
     /// Refuses the earlier attempts of a change from now on, and returns the sequences of the writes that they have made.
     /// See [`vnode::Vnode::admit_writes`].
-    async fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> Result<Vec<u64>>;
+    fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> BoxFuture<'_, Result<Vec<u64>>>;
 
     /// Queues a write if this node still leads in `term`. It is never sent to another leader.
-    async fn begin_write_in(
-        &self,
+    fn begin_write_in<'a>(
+        &'a self,
         vgroup: VgroupId,
         term: u64,
         id: WriteId,
-        request: &WriteRequest,
-    ) -> Result<PendingWrite>;
+        request: &'a WriteRequest,
+    ) -> BoxFuture<'a, Result<PendingWrite>>;
 }
 
 /// The callee of [`Leaders::call`].

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use mnode::{
     AlertOffsets, Catalog, ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec,
@@ -23,76 +23,92 @@ use serde::{Deserialize, Serialize};
 use crate::catalog_cache::CatalogCache;
 
 /// A client of the mnode leader. Errors are those of the [`mnode::Mnode`] method of the same name.
-#[async_trait]
 pub trait MnodeClient: fmt::Debug + Send + Sync {
     /// The cache that this client keeps up to date.
     fn catalog_cache(&self) -> CatalogCache;
 
     /// Waits until the cache has every change that any node had before the call.
-    async fn catch_up(&self) -> Result<()>;
+    fn catch_up(&self) -> BoxFuture<'_, Result<()>>;
 
     /// Verifies a user's password, and returns the [`mnode::User::credential_version`] that it belongs to.
-    async fn authenticate(&self, user: &str, password: &str) -> Result<Version>;
+    fn authenticate<'a>(&'a self, user: &'a str, password: &'a str) -> BoxFuture<'a, Result<Version>>;
 
     /// Applies a change once, with the privileges of `user`. The catalog cache shows it before this returns.
-    async fn execute(&self, user: &str, origin: Origin, change: MetadataChange) -> Result<()>;
+    fn execute<'a>(
+        &'a self,
+        user: &'a str,
+        origin: Origin,
+        change: MetadataChange,
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// Creates and extends super tables in one change, or in a few if their schemas are very large. Returns a result for each
     /// table, in order. A refused table is unchanged, and does not affect the others.
     ///
     /// Other clients may change the same tables, so the caller reads the resulting schemas from the cache.
-    async fn extend_stables(
-        &self,
-        user: &str,
+    fn extend_stables<'a>(
+        &'a self,
+        user: &'a str,
         origin: Origin,
-        database: &str,
+        database: &'a str,
         tables: Vec<NeededTable>,
-    ) -> Result<Vec<Result<()>>> {
-        let cache = self.catalog_cache();
-        for batch in batches(&cache.catalog(), database, tables.clone()) {
-            let change = MetadataChange::ExtendStables { database: database.to_owned(), tables: batch };
-            self.execute(user, origin, change).await?;
-        }
-        let metadata = cache.metadata();
-        let found = metadata.privileges(user).database(database)?;
-        Ok(tables.iter().map(|table| found.check_need(table)).collect())
+    ) -> BoxFuture<'a, Result<Vec<Result<()>>>> {
+        Box::pin(async move {
+            let cache = self.catalog_cache();
+            for batch in batches(&cache.catalog(), database, tables.clone()) {
+                let change = MetadataChange::ExtendStables { database: database.to_owned(), tables: batch };
+                self.execute(user, origin, change).await?;
+            }
+            let metadata = cache.metadata();
+            let found = metadata.privileges(user).database(database)?;
+            Ok(tables.iter().map(|table| found.check_need(table)).collect())
+        })
     }
 
     /// Logs changes of MQTT sessions. When this returns, the catalog cache shows what became of them, and every other node
     /// has them or is out of contact with the mnode leader.
-    async fn change_mqtt_sessions(&self, batch: MqttSessionBatch) -> Result<()>;
+    fn change_mqtt_sessions(&self, batch: MqttSessionBatch) -> BoxFuture<'_, Result<()>>;
 
     /// Replaces a consumer's set of topics.
-    async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()>;
+    fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> BoxFuture<'_, Result<()>>;
 
     /// Removes a consumer from its group.
-    async fn unsubscribe(&self, consumer: ConsumerId) -> Result<()>;
+    fn unsubscribe(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<()>>;
 
     /// The user who owns a consumer. If a consumer of `asking_user` was removed, the error says why.
-    async fn consumer_owner(&self, asking_user: &str, consumer: ConsumerId) -> Result<String>;
+    fn consumer_owner<'a>(
+        &'a self,
+        asking_user: &'a str,
+        consumer: ConsumerId,
+    ) -> BoxFuture<'a, Result<String>>;
 
     /// Checks for each topic that the consumer has subscribed to it and that `user` may read it.
-    async fn check_consume(
-        &self,
-        user: &str,
+    fn check_consume<'a>(
+        &'a self,
+        user: &'a str,
         consumer: ConsumerId,
-        topics: &[TopicId],
-    ) -> Result<Vec<Result<()>>>;
+        topics: &'a [TopicId],
+    ) -> BoxFuture<'a, Result<Vec<Result<()>>>>;
 
     /// Records a heartbeat.
-    async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatReply>;
+    fn heartbeat(&self, heartbeat: Heartbeat) -> BoxFuture<'_, Result<HeartbeatReply>>;
 
     /// Reports stored commits for SHOW SUBSCRIPTIONS. Best effort: the next heartbeat reports the positions again.
-    async fn report_commits(&self, commits: &[OwnerCommit]);
+    fn report_commits<'a>(&'a self, commits: &'a [OwnerCommit]) -> BoxFuture<'a, ()>;
 
     /// Reports that a vnode has refused a consumer's epoch, in case it has missed its owner. Best effort.
-    async fn report_fenced(&self, consumer: ConsumerId, topic: TopicId, vgroup: VgroupId, epoch: Epoch);
+    fn report_fenced(
+        &self,
+        consumer: ConsumerId,
+        topic: TopicId,
+        vgroup: VgroupId,
+        epoch: Epoch,
+    ) -> BoxFuture<'_, ()>;
 
     /// Confirms that a consumer has stopped processing the vgroups that the rebalance `epoch` revokes.
-    async fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> Result<()>;
+    fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> BoxFuture<'_, Result<()>>;
 
     /// A consumer's current assignment.
-    async fn assignment(&self, consumer: ConsumerId) -> Result<ConsumerAssignment>;
+    fn assignment(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<ConsumerAssignment>>;
 
     /// Follows a consumer's assignment.
     fn watch_assignment(&self, consumer: ConsumerId, mode: WatchMode) -> AssignmentStream;
@@ -101,34 +117,39 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
     fn kafka_term(&self) -> Result<mnode::KafkaTerm>;
 
     /// The rows of SHOW CONSUMERS that `user` may see.
-    async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>>;
+    fn consumers<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Vec<ConsumerRow>>>;
 
     /// The rows of SHOW SUBSCRIPTIONS that `user` may see.
-    async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>>;
+    fn subscriptions<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Vec<SubscriptionRow>>>;
 
     /// The rows of SHOW TRANSACTIONS that `user` may see, from this node's replica. Needs no leader.
-    async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>>;
+    fn pending_ddl<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Vec<PendingDdl>>>;
 
     /// Records an executor's report, and waits for its orders.
-    async fn executor_sync(&self, report: Report) -> Result<Orders>;
+    fn executor_sync(&self, report: Report) -> BoxFuture<'_, Result<Orders>>;
 
     /// Has an executor check a configuration, and returns the warnings. The caller checks privileges.
-    async fn check_integration(&self, id: IntegrationId, check: Check) -> Result<Vec<String>>;
+    fn check_integration(&self, id: IntegrationId, check: Check) -> BoxFuture<'_, Result<Vec<String>>>;
 
     /// The live executors and the integrations without one. The caller checks privileges.
-    async fn executors(&self) -> Result<Executors>;
+    fn executors(&self) -> BoxFuture<'_, Result<Executors>>;
 
     /// All streams with their latest checkpoints, in name order. The caller checks privileges.
-    async fn streams(&self) -> Result<Vec<Stream>>;
+    fn streams(&self) -> BoxFuture<'_, Result<Vec<Stream>>>;
 
     /// Raises the epoch of a stream that is not paused. Returns the stream with that epoch and its latest checkpoint.
-    async fn claim_stream(&self, id: StreamId) -> Result<Stream>;
+    fn claim_stream(&self, id: StreamId) -> BoxFuture<'_, Result<Stream>>;
 
     /// Stores a stream's progress. Fails with [`model::Code::StreamFenced`] unless `epoch` is the stream's current one.
-    async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()>;
+    fn checkpoint_stream(
+        &self,
+        id: StreamId,
+        epoch: u64,
+        progress: StreamProgress,
+    ) -> BoxFuture<'_, Result<()>>;
 
     /// Tells WAL retention where alerts resume. Needs [`model::Feature::ServiceHolds`].
-    async fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> Result<()>;
+    fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> BoxFuture<'_, Result<()>>;
 }
 
 fn batches(catalog: &Catalog, database: &str, tables: Vec<NeededTable>) -> Vec<Vec<NeededTable>> {

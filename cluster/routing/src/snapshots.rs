@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use model::backup::{File, Group};
 use model::{ClockHistory, ClusterLevel, DatabaseInfo, Result};
@@ -21,14 +21,12 @@ pub const fn keep_minutes(database: &DatabaseInfo) -> u64 {
 }
 
 /// Takes snapshots on whichever node leads.
-#[async_trait]
 pub trait Snapshots: fmt::Debug + Send + Sync {
     /// A snapshot of the mnode or a vgroup, with everything that was acknowledged before the call.
-    async fn take(&self, group: u32) -> Result<Arc<dyn Snapshot>>;
+    fn take(&self, group: u32) -> BoxFuture<'_, Result<Arc<dyn Snapshot>>>;
 }
 
 /// Files that do not change. They are released when this and the streams of its reads are dropped.
-#[async_trait]
 pub trait Snapshot: fmt::Debug + Send + Sync {
     /// What it holds.
     fn contents(&self) -> &SnapshotContents;
@@ -37,7 +35,10 @@ pub trait Snapshot: fmt::Debug + Send + Sync {
     fn level(&self) -> ClusterLevel;
 
     /// Streams a range of a file. A read from offset 0 ends with an error if any part of the file is damaged.
-    async fn read(self: Arc<Self>, range: FileRange) -> Result<BoxStream<'static, Result<Bytes>>>;
+    fn read(
+        self: Arc<Self>,
+        range: FileRange,
+    ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes>>>>;
 }
 
 /// The description of a [`Snapshot`].

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use model::{
     ColumnId, DataType, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId,
@@ -24,155 +23,171 @@ use vnode::{
 ///
 /// Reads reflect every change that was acknowledged before the call, except `status` and `data_files`. Once the vgroup
 /// is sealed for a split, writes, table changes and lookups fail with [`model::Code::VgroupSplit`].
-#[async_trait]
 pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// Queues a write, waiting under backpressure. When this returns, no later write can overtake it.
-    async fn begin_write(&self, request: Arc<WriteRequest>) -> Result<PendingWrite>;
+    fn begin_write(&self, request: Arc<WriteRequest>) -> BoxFuture<'_, Result<PendingWrite>>;
 
     /// Creates, alters or drops child and normal tables.
-    async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()>;
+    fn define(&self, ddl: TableDdl, origin: Origin) -> BoxFuture<'_, Result<()>>;
 
     /// The columns of `check` with a stored value that does not fit their new type.
-    async fn misfits(&self, check: &TypeCheck) -> Result<Vec<ColumnId>>;
+    fn misfits<'a>(&'a self, check: &'a TypeCheck) -> BoxFuture<'a, Result<Vec<ColumnId>>>;
 
     /// Deletes rows.
-    async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome>;
+    fn delete(&self, request: DeleteRequest) -> BoxFuture<'_, Result<DeleteOutcome>>;
 
     /// Generates timestamps for rows that will be written later. Returns the ticks of all requests in order.
-    async fn reserve_times(&self, requests: Vec<vnode::TimesRequest>) -> Result<Vec<i64>>;
+    fn reserve_times(&self, requests: Vec<vnode::TimesRequest>) -> BoxFuture<'_, Result<Vec<i64>>>;
 
     /// Looks up child and normal tables by name.
-    async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>>;
+    fn lookup_tables<'a>(
+        &'a self,
+        names: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<Vec<Option<Arc<TableInfo>>>>>;
 
     /// Looks up a table if that needs no I/O. This lets INSERT resolve names in its single pass over the text.
     fn try_lookup_table(&self, name: &str) -> TableLookup;
 
     /// The name of a table that differs from `name` only in case, for error hints.
-    async fn similar_table_name(&self, name: &str) -> Result<Option<String>>;
+    fn similar_table_name<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Option<String>>>;
 
     /// Up to `limit` tables in uid order, starting at `first`.
-    async fn list_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>>;
+    fn list_tables(&self, first: TableUid, limit: usize) -> BoxFuture<'_, Result<Vec<Arc<TableInfo>>>>;
 
     /// As [`Self::list_tables`], but only normal tables. Its cost does not depend on the number of child tables.
-    async fn list_normal_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>>;
+    fn list_normal_tables(&self, first: TableUid, limit: usize)
+    -> BoxFuture<'_, Result<Vec<Arc<TableInfo>>>>;
 
     /// The child tables that match a tag filter.
-    async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>>;
+    fn select_children(&self, request: TableListRequest) -> BoxFuture<'_, Result<Vec<TableUid>>>;
 
     /// Finds the leader, where queries scan this vgroup.
-    async fn locate(&self) -> Result<Location>;
+    fn locate(&self) -> BoxFuture<'_, Result<Location>>;
 
     /// The version of a super table's schema, if the vgroup has that table. Before [`model::Feature::SchemaChecks`], a
     /// leader on another node gives `None`.
-    async fn schema_version(&self, stable: TableUid) -> Result<Option<SchemaVersion>>;
+    fn schema_version(&self, stable: TableUid) -> BoxFuture<'_, Result<Option<SchemaVersion>>>;
 
     /// Starts reading a topic for the consumer that owns this vgroup.
-    async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>>;
+    fn subscribe(&self, request: SubscribeRequest) -> BoxFuture<'_, Result<Box<dyn TopicReader>>>;
 
     /// Starts reading a topic by row number, without a consumer group.
-    async fn row_reader(&self, topic: TopicId) -> Result<Box<dyn RowReader>>;
+    fn row_reader(&self, topic: TopicId) -> BoxFuture<'_, Result<Box<dyn RowReader>>>;
 
     /// Finds the first retained row at or after a number, version or time.
-    async fn find_row(&self, search: RowSearch) -> Result<RowPosition>;
+    fn find_row(&self, search: RowSearch) -> BoxFuture<'_, Result<RowPosition>>;
 
     /// Commits offsets in order. A refused commit does not stop the others.
-    async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>>;
+    fn commit(&self, commits: Vec<CommitRequest>) -> BoxFuture<'_, Result<Vec<Result<()>>>>;
 
     /// A consumer group's offsets on each topic.
-    async fn offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<GroupOffsets>>;
+    fn offsets<'a>(
+        &'a self,
+        group: &'a str,
+        topics: &'a [TopicId],
+    ) -> BoxFuture<'a, Result<Vec<GroupOffsets>>>;
 
     /// Like [`Self::commit`], for row numbers. Each result is the group's committed offset afterwards.
-    async fn commit_rows(&self, commits: Vec<RowCommit>) -> Result<Vec<Result<Version>>>;
+    fn commit_rows(&self, commits: Vec<RowCommit>) -> BoxFuture<'_, Result<Vec<Result<Version>>>>;
 
     /// The row at which a consumer group resumes on each topic, if it has a position.
-    async fn row_offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<Result<Option<RowOffset>>>>;
+    fn row_offsets<'a>(
+        &'a self,
+        group: &'a str,
+        topics: &'a [TopicId],
+    ) -> BoxFuture<'a, Result<Vec<Result<Option<RowOffset>>>>>;
 
     /// Finds the first record that was received at or after `time_ns`.
-    async fn since(&self, time_ns: i64) -> Result<Since>;
+    fn since(&self, time_ns: i64) -> BoxFuture<'_, Result<Since>>;
 
     /// The lag of each consumer group. Searches the WAL for their unread messages, for a bounded time.
-    async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>>;
+    fn progress(&self, groups: Vec<GroupPosition>) -> BoxFuture<'_, Result<Vec<GroupProgress>>>;
 
     /// Each reader that has something unread, with the WAL that the leader keeps for it. Before
     /// [`model::Feature::UnreadPeriod`] nothing is kept for readers, and a leader on another node lists none.
-    async fn unread_holds(&self) -> Result<Vec<UnreadHold>>;
+    fn unread_holds(&self) -> BoxFuture<'_, Result<Vec<UnreadHold>>>;
 
     /// The state of each topic's source table in this vgroup.
-    async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>>;
+    fn topic_sources<'a>(&'a self, topics: &'a [TopicId]) -> BoxFuture<'a, Result<Vec<TopicSource>>>;
 
     /// Just [`TopicSource::has_table`], which is cheaper.
-    async fn has_topic_table(&self, topic: TopicId) -> Result<bool>;
+    fn has_topic_table(&self, topic: TopicId) -> BoxFuture<'_, Result<bool>>;
 
     /// The version after the last one that consumers can read.
-    async fn log_end(&self) -> Result<Version>;
+    fn log_end(&self) -> BoxFuture<'_, Result<Version>>;
 
     /// Reads a bounded number of a relation's changes from the WAL, for a stream. Does not wait for new ones.
-    async fn read_changes(&self, request: ChangesRequest) -> Result<ChangeBatch>;
+    fn read_changes(&self, request: ChangesRequest) -> BoxFuture<'_, Result<ChangeBatch>>;
 
     /// Waits until [`Self::read_changes`] may find something at `from`, but at most a few seconds.
-    async fn await_changes(&self, from: Version) -> Result<()>;
+    fn await_changes(&self, from: Version) -> BoxFuture<'_, Result<()>>;
 
     /// The lag of a stream that resumes at `from`.
-    async fn change_lag(&self, from: Version) -> Result<u64>;
+    fn change_lag(&self, from: Version) -> BoxFuture<'_, Result<u64>>;
 
     /// What KEEP hides and has deleted of a super table or table. Reads no file. Before
     /// [`model::Feature::ExpiredRanges`], a leader on another node gives only [`vnode::Retention::unknown`].
-    async fn retention(&self, request: vnode::RetentionRequest) -> Result<vnode::Retention>;
+    fn retention(&self, request: vnode::RetentionRequest) -> BoxFuture<'_, Result<vnode::Retention>>;
 
     /// Refuses a stream's changes of lower epochs from now on, and makes all acknowledged changes durable.
-    async fn fence(&self, fence: Fence) -> Result<()>;
+    fn fence(&self, fence: Fence) -> BoxFuture<'_, Result<()>>;
 
     /// Positions, sizes and health. The sizes include the remote ones, wherever the leader is.
-    async fn status(&self) -> Result<VnodeStatus>;
+    fn status(&self) -> BoxFuture<'_, Result<VnodeStatus>>;
 
     /// The data files that queries currently read.
-    async fn data_files(&self) -> Result<Vec<FileMeta>>;
+    fn data_files(&self) -> BoxFuture<'_, Result<Vec<FileMeta>>>;
 
     /// The digest of each replica's rows at one version, in the order of the placement. Reads all rows of every replica.
-    async fn check(&self) -> Result<Vec<ReplicaDigest>>;
+    fn check(&self) -> BoxFuture<'_, Result<Vec<ReplicaDigest>>>;
 
     /// Reads the files of one bucket on every replica, also on the target of a move. Fails unless all that may hold rows
     /// answer. Needs [`model::Feature::DropDamagedFile`].
-    async fn inspect_bucket(&self, key: BucketKey) -> Result<Vec<(DnodeId, Vec<vnode::InspectedFile>)>>;
+    fn inspect_bucket(&self, key: BucketKey) -> BoxFuture<'_, Result<Vec<ReplicaFiles>>>;
 
     /// Gives up a damaged file. Needs [`model::Feature::DropDamagedFile`].
-    async fn discard_files(&self, discard: vnode::Discard) -> Result<()>;
+    fn discard_files(&self, discard: vnode::Discard) -> BoxFuture<'_, Result<()>>;
 
     /// Runs a maintenance task to completion.
-    async fn maintain(&self, task: Maintenance) -> Result<()>;
+    fn maintain(&self, task: Maintenance) -> BoxFuture<'_, Result<()>>;
 
     /// Compacts the files within `time`. Updates `progress`, and ends early when it is stopped.
-    async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()>;
+    fn compact<'a>(
+        &'a self,
+        time: TimeRange,
+        progress: &'a Arc<CompactionProgress>,
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// Flushes, moves the files of every replica to or from the cold store, and returns the sum. It has no time limit, and
     /// stops when it is dropped. Needs [`model::Feature::Tiering`].
     ///
     /// The error of a replica, also of an offline one, names its dnode. [`vnode::Direction::ToLocal`] succeeds only if no
     /// replica and no running backup still needs an object of this vgroup.
-    async fn migrate(&self, direction: vnode::Direction) -> Result<vnode::Migrated>;
+    fn migrate(&self, direction: vnode::Direction) -> BoxFuture<'_, Result<vnode::Migrated>>;
 }
+
+/// What one replica has of a bucket.
+type ReplicaFiles = (DnodeId, Vec<vnode::InspectedFile>);
 
 /// Resolves when a queued write is applied and as durable as `WAL_LEVEL` requires.
 pub type PendingWrite = BoxFuture<'static, Result<WriteOutcome>>;
 
 /// One consumer's cursor on a topic in one vgroup.
-#[async_trait]
 pub trait TopicReader: Send {
     /// Reads up to the next batch, the end of the WAL or the deadline. Fails once the consumer is fenced.
-    async fn read(&mut self, deadline_ns: i64) -> Result<Read>;
+    fn read(&mut self, deadline_ns: i64) -> BoxFuture<'_, Result<Read>>;
 
     /// Waits until [`Self::read`] may find something new. Cancel safe.
-    async fn ready(&mut self);
+    fn ready(&mut self) -> BoxFuture<'_, ()>;
 }
 
 /// Reads a topic in one vgroup by row number. Both methods are cancel safe.
-#[async_trait]
 pub trait RowReader: Send {
     /// Reads a bounded amount of the WAL. Does not wait for new rows.
-    async fn read(&mut self, request: RowRequest) -> Result<RowBatch>;
+    fn read(&mut self, request: RowRequest) -> BoxFuture<'_, Result<RowBatch>>;
 
     /// Waits until a read that continues the last one may find something new.
-    async fn ready(&mut self);
+    fn ready(&mut self) -> BoxFuture<'_, ()>;
 }
 
 /// The result of [`VnodeClient::locate`].

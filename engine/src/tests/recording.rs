@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
@@ -70,7 +69,6 @@ struct Client {
 
 macro_rules! forward {
     ($($method:ident($($arg:ident: [$($type:tt)*]),*) -> $output:ty;)*) => {
-        #[async_trait]
         impl VnodeClient for Client {
             fn try_lookup_table(&self, name: &str) -> TableLookup {
                 match &self.script.lock().unconfirmed {
@@ -79,17 +77,19 @@ macro_rules! forward {
                 }
             }
 
-            $(async fn $method(&self, $($arg: $($type)*),*) -> Result<$output> {
-                *self.requests.lock().entry(stringify!($method)).or_default() += 1;
-                tokio::task::yield_now().await;
-                let due = self.script.lock().interruption.take_if(|(method, _)| *method == stringify!($method));
-                if let Some((_, interruption)) = due {
-                    interruption.await;
-                }
-                if self.is_unreachable {
-                    return Err(Error::of(Code::Unreachable));
-                }
-                self.inner.$method($($arg),*).await
+            $(fn $method<'a>(&'a self, $($arg: $($type)*),*) -> BoxFuture<'a, Result<$output>> {
+                Box::pin(async move {
+                    *self.requests.lock().entry(stringify!($method)).or_default() += 1;
+                    tokio::task::yield_now().await;
+                    let due = self.script.lock().interruption.take_if(|(method, _)| *method == stringify!($method));
+                    if let Some((_, interruption)) = due {
+                        interruption.await;
+                    }
+                    if self.is_unreachable {
+                        return Err(Error::of(Code::Unreachable));
+                    }
+                    self.inner.$method($($arg),*).await
+                })
             })*
         }
     };
@@ -100,8 +100,8 @@ forward! {
     define(ddl: [TableDdl], origin: [Origin]) -> ();
     delete(request: [DeleteRequest]) -> DeleteOutcome;
     reserve_times(requests: [Vec<vnode::TimesRequest>]) -> Vec<i64>;
-    lookup_tables(names: [&[&str]]) -> Vec<Option<Arc<TableInfo>>>;
-    similar_table_name(name: [&str]) -> Option<String>;
+    lookup_tables(names: [&'a [&'a str]]) -> Vec<Option<Arc<TableInfo>>>;
+    similar_table_name(name: [&'a str]) -> Option<String>;
     list_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
     list_normal_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
     select_children(request: [TableListRequest]) -> Vec<TableUid>;
@@ -109,14 +109,14 @@ forward! {
     row_reader(topic: [TopicId]) -> Box<dyn RowReader>;
     find_row(search: [vnode::subscribe::RowSearch]) -> vnode::subscribe::RowPosition;
     commit(commits: [Vec<CommitRequest>]) -> Vec<Result<()>>;
-    offsets(group: [&str], topics: [&[TopicId]]) -> Vec<GroupOffsets>;
+    offsets(group: [&'a str], topics: [&'a [TopicId]]) -> Vec<GroupOffsets>;
     commit_rows(commits: [Vec<vnode::RowCommit>]) -> Vec<Result<Version>>;
-    row_offsets(group: [&str], topics: [&[TopicId]]) -> Vec<Result<Option<vnode::RowOffset>>>;
+    row_offsets(group: [&'a str], topics: [&'a [TopicId]]) -> Vec<Result<Option<vnode::RowOffset>>>;
     since(time_ns: [i64]) -> vnode::subscribe::Since;
     progress(groups: [Vec<GroupPosition>]) -> Vec<GroupProgress>;
     unread_holds() -> Vec<model::UnreadHold>;
-    topic_sources(topics: [&[TopicId]]) -> Vec<TopicSource>;
-    misfits(check: [&model::TypeCheck]) -> Vec<model::ColumnId>;
+    topic_sources(topics: [&'a [TopicId]]) -> Vec<TopicSource>;
+    misfits(check: [&'a model::TypeCheck]) -> Vec<model::ColumnId>;
     has_topic_table(topic: [TopicId]) -> bool;
     locate() -> Location;
     schema_version(stable: [TableUid]) -> Option<model::SchemaVersion>;
@@ -133,5 +133,5 @@ forward! {
     status() -> VnodeStatus;
     migrate(direction: [vnode::Direction]) -> vnode::Migrated;
     maintain(task: [Maintenance]) -> ();
-    compact(time: [TimeRange], progress: [&Arc<CompactionProgress>]) -> ();
+    compact(time: [TimeRange], progress: [&'a Arc<CompactionProgress>]) -> ();
 }

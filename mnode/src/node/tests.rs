@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use model::{
     Clock, ClusterLevel, Code, ConsumerId, DataType, DatabaseChange, DatabaseInfo, DatabaseOptions, DnodeId,
     Epoch, Error, ManualClock, Origin, Result, TopicId, TypeCheck, Version, VgroupId,
@@ -81,13 +81,14 @@ impl TestVnodes {
     }
 }
 
-#[async_trait]
 impl VnodeControl for TestVnodes {
-    async fn ready(&self, vgroup: VgroupId) -> Result<()> {
-        self.answers(vgroup).await;
-        let held = self.0.lock();
-        let down = held.broken.contains(&vgroup) && !held.secretly;
-        if down { Err(Error::with(Code::InvalidVgroup, vgroup)) } else { Ok(()) }
+    fn ready(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.answers(vgroup).await;
+            let held = self.0.lock();
+            let down = held.broken.contains(&vgroup) && !held.secretly;
+            if down { Err(Error::with(Code::InvalidVgroup, vgroup)) } else { Ok(()) }
+        })
     }
 
     fn applied(&self, vgroup: VgroupId) -> Option<Arc<Watermark>> {
@@ -96,83 +97,124 @@ impl VnodeControl for TestVnodes {
         Some(Arc::clone(applied))
     }
 
-    async fn create_vnode(&self, _: &Arc<DatabaseInfo>, vgroup: VgroupId, _: &[DnodeId]) -> Result<()> {
-        self.call(vgroup, |h| {
-            h.vnodes.insert(vgroup);
+    fn create_vnode<'a>(
+        &'a self,
+        _: &'a Arc<DatabaseInfo>,
+        vgroup: VgroupId,
+        _: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.call(vgroup, |h| {
+                h.vnodes.insert(vgroup);
+            })
         })
     }
 
-    async fn alter_vnode(&self, _: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()> {
-        self.call(vgroup, |_| ())
+    fn alter_vnode<'a>(&'a self, _: &'a Arc<DatabaseInfo>, vgroup: VgroupId) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.call(vgroup, |_| ()) })
     }
 
-    async fn drop_vnode(&self, vgroup: VgroupId) -> Result<()> {
-        self.0.lock().vnodes.remove(&vgroup);
-        Ok(())
-    }
-
-    async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, _: Origin) -> Result<()> {
-        self.answers(vgroup).await;
-        self.call(vgroup, |h| match ddl {
-            StableDdl::Drop { name, .. } => {
-                h.stables.remove(&(vgroup, name.clone()));
-            }
-            _ => h.stables.extend(ddl.stables().map(|it| ((vgroup, it.name.clone()), it.schema.version.0))),
-        })
-    }
-
-    async fn guard_types(&self, vgroup: VgroupId, checks: &[TypeCheck]) -> Result<()> {
-        self.call(vgroup, |h| {
-            if checks.is_empty() {
-                h.guarding.remove(&vgroup);
-            } else if h.with_misfits.contains(&vgroup) {
-                return Err(Error::of(Code::LossyTypeChange));
-            } else {
-                h.guarding.insert(vgroup);
-            }
+    fn drop_vnode(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.0.lock().vnodes.remove(&vgroup);
             Ok(())
-        })?
-    }
-
-    async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
-        self.answers(vgroup).await;
-        self.call(vgroup, |h| match ddl {
-            TopicDdl::Create(topic) | TopicDdl::Reload(topic) => {
-                h.topics.insert((vgroup, topic.id), topic.definition_version);
-            }
-            TopicDdl::Drop(id) => {
-                h.topics.remove(&(vgroup, *id));
-                h.owners.retain(|(v, t, _), _| (*v, *t) != (vgroup, *id));
-            }
         })
     }
 
-    async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
-        self.call(vgroup, |h| {
-            h.owners.remove(&(vgroup, topic, group.to_owned()));
-        })
-    }
-
-    async fn empty_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
-        self.answers(vgroup).await;
-        self.call(vgroup, |h| {
-            let keys = groups.iter().map(|idle| idle.key.clone());
-            keys.filter(|key| !h.offsets.contains(&(vgroup, key.group.clone()))).collect()
-        })
-    }
-
-    async fn forget_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
-        self.call(vgroup, |h| {
-            let mut forgotten = Vec::new();
-            for IdleGroup { key, epoch } in groups {
-                let entry = (vgroup, key.topic, key.group.clone());
-                let is_newer = h.owners.get(&entry).is_some_and(|(held, _)| held > epoch);
-                if !is_newer && !h.offsets.contains(&(vgroup, key.group.clone())) {
-                    h.owners.remove(&entry);
-                    forgotten.push(key.clone());
+    fn apply_stable<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        ddl: &'a StableDdl,
+        _: Origin,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.answers(vgroup).await;
+            self.call(vgroup, |h| match ddl {
+                StableDdl::Drop { name, .. } => {
+                    h.stables.remove(&(vgroup, name.clone()));
                 }
-            }
-            forgotten
+                _ => {
+                    h.stables.extend(ddl.stables().map(|it| ((vgroup, it.name.clone()), it.schema.version.0)))
+                }
+            })
+        })
+    }
+
+    fn guard_types<'a>(&'a self, vgroup: VgroupId, checks: &'a [TypeCheck]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.call(vgroup, |h| {
+                if checks.is_empty() {
+                    h.guarding.remove(&vgroup);
+                } else if h.with_misfits.contains(&vgroup) {
+                    return Err(Error::of(Code::LossyTypeChange));
+                } else {
+                    h.guarding.insert(vgroup);
+                }
+                Ok(())
+            })?
+        })
+    }
+
+    fn apply_topic<'a>(&'a self, vgroup: VgroupId, ddl: &'a TopicDdl) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.answers(vgroup).await;
+            self.call(vgroup, |h| match ddl {
+                TopicDdl::Create(topic) | TopicDdl::Reload(topic) => {
+                    h.topics.insert((vgroup, topic.id), topic.definition_version);
+                }
+                TopicDdl::Drop(id) => {
+                    h.topics.remove(&(vgroup, *id));
+                    h.owners.retain(|(v, t, _), _| (*v, *t) != (vgroup, *id));
+                }
+            })
+        })
+    }
+
+    fn drop_group<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        topic: TopicId,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.call(vgroup, |h| {
+                h.owners.remove(&(vgroup, topic, group.to_owned()));
+            })
+        })
+    }
+
+    fn empty_groups<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        groups: &'a [IdleGroup],
+    ) -> BoxFuture<'a, Result<Vec<GroupKey>>> {
+        Box::pin(async move {
+            self.answers(vgroup).await;
+            self.call(vgroup, |h| {
+                let keys = groups.iter().map(|idle| idle.key.clone());
+                keys.filter(|key| !h.offsets.contains(&(vgroup, key.group.clone()))).collect()
+            })
+        })
+    }
+
+    fn forget_groups<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        groups: &'a [IdleGroup],
+    ) -> BoxFuture<'a, Result<Vec<GroupKey>>> {
+        Box::pin(async move {
+            self.call(vgroup, |h| {
+                let mut forgotten = Vec::new();
+                for IdleGroup { key, epoch } in groups {
+                    let entry = (vgroup, key.topic, key.group.clone());
+                    let is_newer = h.owners.get(&entry).is_some_and(|(held, _)| held > epoch);
+                    if !is_newer && !h.offsets.contains(&(vgroup, key.group.clone())) {
+                        h.owners.remove(&entry);
+                        forgotten.push(key.clone());
+                    }
+                }
+                forgotten
+            })
         })
     }
 
@@ -180,54 +222,56 @@ impl VnodeControl for TestVnodes {
         true
     }
 
-    async fn raise_format(&self, _: DnodeId, _: ClusterLevel) -> Result<()> {
-        Ok(())
+    fn raise_format(&self, _: DnodeId, _: ClusterLevel) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { Ok(()) })
     }
 
-    async fn leader(&self, _: VgroupId) -> Option<DnodeId> {
-        Some(DnodeId::FIRST)
+    fn leader(&self, _: VgroupId) -> BoxFuture<'_, Option<DnodeId>> {
+        Box::pin(async move { Some(DnodeId::FIRST) })
     }
 
-    async fn transfer_leader(&self, vgroup: VgroupId, _: DnodeId) -> Result<()> {
-        self.call(vgroup, |_| ())
+    fn transfer_leader(&self, vgroup: VgroupId, _: DnodeId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.call(vgroup, |_| ()) })
     }
 
-    async fn set_replicas(&self, vgroup: VgroupId, _: &[DnodeId]) -> Result<()> {
-        self.call(vgroup, |_| ())
+    fn set_replicas<'a>(&'a self, vgroup: VgroupId, _: &'a [DnodeId]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.call(vgroup, |_| ()) })
     }
 
-    async fn split_vnode(
-        &self,
-        _: &Arc<DatabaseInfo>,
+    fn split_vnode<'a>(
+        &'a self,
+        _: &'a Arc<DatabaseInfo>,
         parent: VgroupId,
         children: [VgroupId; 2],
-        _: &[DnodeId],
-    ) -> Result<()> {
-        self.call(parent, |h| h.vnodes.extend(children))
+        _: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.call(parent, |h| h.vnodes.extend(children)) })
     }
 
-    async fn is_drained(&self, vgroup: VgroupId) -> Result<bool> {
-        self.call(vgroup, |_| false)
+    fn is_drained(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { self.call(vgroup, |_| false) })
     }
 
-    async fn final_state(&self, vgroup: VgroupId) -> Result<crate::FinalState> {
-        self.call(vgroup, |_| crate::FinalState::default())
+    fn final_state(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<crate::FinalState>> {
+        Box::pin(async move { self.call(vgroup, |_| crate::FinalState::default()) })
     }
 
-    async fn shows_records(&self, vgroup: VgroupId, _: TopicId) -> Result<bool> {
-        self.call(vgroup, |_| false)
+    fn shows_records(&self, vgroup: VgroupId, _: TopicId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { self.call(vgroup, |_| false) })
     }
 
-    async fn has_backlog(&self, vgroup: VgroupId, _: TopicId, _: &str) -> Result<bool> {
-        self.call(vgroup, |_| false)
+    fn has_backlog<'a>(&'a self, vgroup: VgroupId, _: TopicId, _: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { self.call(vgroup, |_| false) })
     }
 
-    async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {
-        self.call(vgroup, |h| {
-            let fence = h.owners.entry((vgroup, change.topic, change.group.clone())).or_default();
-            if change.epoch > fence.0 {
-                *fence = (change.epoch, change.owner);
-            }
+    fn set_owner<'a>(&'a self, vgroup: VgroupId, change: &'a OwnerChange) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.call(vgroup, |h| {
+                let fence = h.owners.entry((vgroup, change.topic, change.group.clone())).or_default();
+                if change.epoch > fence.0 {
+                    *fence = (change.epoch, change.owner);
+                }
+            })
         })
     }
 }

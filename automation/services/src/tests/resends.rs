@@ -2,7 +2,6 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use model::rules::{
@@ -48,49 +47,50 @@ impl Network {
     }
 }
 
-#[async_trait]
 impl Leaders for Network {
     fn set_handler(&self, service: LeaderService, handler: Weak<dyn LeaderHandler>) {
         self.leaders().set_handler(service, handler);
     }
 
-    async fn call(
-        &self,
+    fn call<'a>(
+        &'a self,
         service: LeaderService,
         vgroup: VgroupId,
-        request: NextAttempt<'_>,
-    ) -> Result<Bytes> {
-        let first = request()?;
-        // The first byte tells a change of MQTT sessions from the reads and watches that run beside it.
-        let fault = self.fault.lock().take_if(|_| service == LeaderService::RuleState || first[0] == 0);
-        let first = || Ok(first.clone());
-        match fault {
-            Some(Fault::AnswerLost(meanwhile)) => {
-                self.leaders().call(service, vgroup, &first).await?;
-                meanwhile.await;
+        request: NextAttempt<'a>,
+    ) -> BoxFuture<'a, Result<Bytes>> {
+        Box::pin(async move {
+            let first = request()?;
+            // The first byte tells a change of MQTT sessions from the reads and watches that run beside it.
+            let fault = self.fault.lock().take_if(|_| service == LeaderService::RuleState || first[0] == 0);
+            let first = || Ok(first.clone());
+            match fault {
+                Some(Fault::AnswerLost(meanwhile)) => {
+                    self.leaders().call(service, vgroup, &first).await?;
+                    meanwhile.await;
+                }
+                Some(Fault::Delayed) => *self.delayed.lock() = Some((service, vgroup, first()?)),
+                None => return self.leaders().call(service, vgroup, &first).await,
             }
-            Some(Fault::Delayed) => *self.delayed.lock() = Some((service, vgroup, first()?)),
-            None => return self.leaders().call(service, vgroup, &first).await,
-        }
-        self.leaders().call(service, vgroup, request).await
+            self.leaders().call(service, vgroup, request).await
+        })
     }
 
-    async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {
-        self.leaders().confirm(vgroup).await
+    fn confirm(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move { self.leaders().confirm(vgroup).await })
     }
 
-    async fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> Result<Vec<u64>> {
-        self.leaders().admit(vgroup, attempt).await
+    fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> BoxFuture<'_, Result<Vec<u64>>> {
+        Box::pin(async move { self.leaders().admit(vgroup, attempt).await })
     }
 
-    async fn begin_write_in(
-        &self,
+    fn begin_write_in<'a>(
+        &'a self,
         vgroup: VgroupId,
         term: u64,
         id: WriteId,
-        request: &WriteRequest,
-    ) -> Result<PendingWrite> {
-        self.leaders().begin_write_in(vgroup, term, id, request).await
+        request: &'a WriteRequest,
+    ) -> BoxFuture<'a, Result<PendingWrite>> {
+        Box::pin(async move { self.leaders().begin_write_in(vgroup, term, id, request).await })
     }
 }
 

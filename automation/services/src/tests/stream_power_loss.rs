@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use model::{DnodeId, Error, Release, Result};
 use node::local::data_dir::DataDir;
 use routing::{ClusterView, DnodeLoad, DnodeReport, MemoryMeter, ScrubStatus};
@@ -22,7 +22,6 @@ struct SecondNode {
     has_restarted: watch::Receiver<bool>,
 }
 
-#[async_trait]
 impl ClusterView for SecondNode {
     fn id(&self) -> DnodeId {
         DnodeId(2)
@@ -32,13 +31,15 @@ impl ClusterView for SecondNode {
         Some(DnodeId(2))
     }
 
-    async fn started_ns_of(&self, _dnode: DnodeId) -> Result<i64> {
-        if !self.was_asked.swap(true, Ordering::SeqCst) {
-            return Ok(1);
-        }
-        let mut has_restarted = self.has_restarted.clone();
-        has_restarted.wait_for(|has_restarted| *has_restarted).await.map(drop).unwrap();
-        Ok(2)
+    fn started_ns_of(&self, _dnode: DnodeId) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(async move {
+            if !self.was_asked.swap(true, Ordering::SeqCst) {
+                return Ok(1);
+            }
+            let mut has_restarted = self.has_restarted.clone();
+            has_restarted.wait_for(|has_restarted| *has_restarted).await.map(drop).unwrap();
+            Ok(2)
+        })
     }
 
     fn is_online(&self, _dnode: DnodeId) -> bool {
@@ -61,36 +62,36 @@ impl ClusterView for SecondNode {
         self.inner.check_ready()
     }
 
-    async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool> {
-        self.inner.confirm_clock(dnode).await
+    fn confirm_clock(&self, dnode: DnodeId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { self.inner.confirm_clock(dnode).await })
     }
 
-    async fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> Result<()> {
-        self.inner.start_scrub(dnode, with_objects).await
+    fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.inner.start_scrub(dnode, with_objects).await })
     }
 
-    async fn tier_report(&self, dnode: DnodeId) -> Result<routing::TierReport> {
-        self.inner.tier_report(dnode).await
+    fn tier_report(&self, dnode: DnodeId) -> BoxFuture<'_, Result<routing::TierReport>> {
+        Box::pin(async move { self.inner.tier_report(dnode).await })
     }
 
-    async fn scrub_status(&self, dnode: DnodeId) -> Result<ScrubStatus> {
-        self.inner.scrub_status(dnode).await
+    fn scrub_status(&self, dnode: DnodeId) -> BoxFuture<'_, Result<ScrubStatus>> {
+        Box::pin(async move { self.inner.scrub_status(dnode).await })
     }
 
     fn damaged_replicas(&self) -> u64 {
         self.inner.damaged_replicas()
     }
 
-    async fn release_of(&self, dnode: DnodeId) -> Result<Release> {
-        self.inner.release_of(dnode).await
+    fn release_of(&self, dnode: DnodeId) -> BoxFuture<'_, Result<Release>> {
+        Box::pin(async move { self.inner.release_of(dnode).await })
     }
 
-    async fn reports(&self) -> Vec<DnodeReport> {
-        self.inner.reports().await
+    fn reports(&self) -> BoxFuture<'_, Vec<DnodeReport>> {
+        Box::pin(async move { self.inner.reports().await })
     }
 
-    async fn loads(&self) -> Vec<DnodeLoad> {
-        self.inner.loads().await
+    fn loads(&self) -> BoxFuture<'_, Vec<DnodeLoad>> {
+        Box::pin(async move { self.inner.loads().await })
     }
 
     fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>) {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use model::{ClusterLevel, Code, DnodeId, Error, Result, Version};
@@ -67,37 +67,38 @@ impl ClusterSnapshots {
     }
 }
 
-#[async_trait]
 impl Snapshots for ClusterSnapshots {
-    async fn take(&self, group: u32) -> Result<Arc<dyn Snapshot>> {
-        self.peers.on_leader(group, |leader| self.take_on(leader, group)).await
+    fn take(&self, group: u32) -> BoxFuture<'_, Result<Arc<dyn Snapshot>>> {
+        Box::pin(async move { self.peers.on_leader(group, |leader| self.take_on(leader, group)).await })
     }
 }
 
-#[async_trait]
 impl PeerHandler for ClusterSnapshots {
-    async fn call(&self, _from: DnodeId, _body: Bytes) -> Result<Bytes> {
-        Err(malformed("the service has only streams"))
+    fn call(&self, _from: DnodeId, _body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move { Err(malformed("the service has only streams")) })
     }
 
-    async fn stream(&self, _from: DnodeId, mut requests: Messages) -> Result<Messages> {
-        match decode(&requests.next().await.ok_or_else(|| malformed("no backup request"))??)? {
-            Request::Take { group } => {
-                let snapshot = self.take_here(group).await?;
-                let id: u64 = OsRng.unwrap_err().random();
-                let mut lent = self.lent.lock();
-                lent.retain(|_, snapshot| snapshot.strong_count() > 0);
-                lent.insert(id, Arc::downgrade(&snapshot));
-                let (message, level) = (encode(&(id, snapshot.contents()))?, snapshot.level().number());
-                let answer = stream::iter([announcement::append(&message, &Some(level))]);
-                Ok(answer.chain(stream::pending()).inspect(move |_| _ = &snapshot).boxed())
+    fn stream(&self, _from: DnodeId, mut requests: Messages) -> BoxFuture<'_, Result<Messages>> {
+        Box::pin(async move {
+            match decode(&requests.next().await.ok_or_else(|| malformed("no backup request"))??)? {
+                Request::Take { group } => {
+                    let snapshot = self.take_here(group).await?;
+                    let id: u64 = OsRng.unwrap_err().random();
+                    let mut lent = self.lent.lock();
+                    lent.retain(|_, snapshot| snapshot.strong_count() > 0);
+                    lent.insert(id, Arc::downgrade(&snapshot));
+                    let (message, level) = (encode(&(id, snapshot.contents()))?, snapshot.level().number());
+                    let answer = stream::iter([announcement::append(&message, &Some(level))]);
+                    Ok(answer.chain(stream::pending()).inspect(move |_| _ = &snapshot).boxed())
+                }
+                Request::Read { snapshot, range } => {
+                    let found = self.lent.lock().get(&snapshot).and_then(Weak::upgrade);
+                    let released =
+                        || Error::with(Code::BackupExpired, format_args!("dnode={}", self.peers.id()));
+                    found.ok_or_else(released)?.read(range).await
+                }
             }
-            Request::Read { snapshot, range } => {
-                let found = self.lent.lock().get(&snapshot).and_then(Weak::upgrade);
-                let released = || Error::with(Code::BackupExpired, format_args!("dnode={}", self.peers.id()));
-                found.ok_or_else(released)?.read(range).await
-            }
-        }
+        })
     }
 }
 
@@ -110,7 +111,6 @@ struct RemoteSnapshot {
     _call: Mutex<Messages>,
 }
 
-#[async_trait]
 impl Snapshot for RemoteSnapshot {
     fn contents(&self) -> &SnapshotContents {
         &self.contents
@@ -120,10 +120,12 @@ impl Snapshot for RemoteSnapshot {
         self.level
     }
 
-    async fn read(self: Arc<Self>, range: FileRange) -> Result<Messages> {
-        let request = stream::iter([encode(&Request::Read { snapshot: self.id, range })?]).boxed();
-        let connection = self.peers.links.connection(self.dnode, Lane::Bulk)?;
-        connection.stream(Service::Backup, Version::ZERO, request).await
+    fn read(self: Arc<Self>, range: FileRange) -> BoxFuture<'static, Result<Messages>> {
+        Box::pin(async move {
+            let request = stream::iter([encode(&Request::Read { snapshot: self.id, range })?]).boxed();
+            let connection = self.peers.links.connection(self.dnode, Lane::Bulk)?;
+            connection.stream(Service::Backup, Version::ZERO, request).await
+        })
     }
 }
 

@@ -2,9 +2,8 @@
 
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use mnode::{FinalState, GroupKey, IdleGroup, OwnerChange, StableDdl, TopicDdl, VnodeControl};
 use model::{
     ClusterLevel, Code, DatabaseInfo, DnodeId, Epoch, Error, Origin, Release, Result, TopicId, TypeCheck,
@@ -47,11 +46,12 @@ pub(super) enum Order {
 #[derive(Debug)]
 pub(super) struct ControlService(pub Host);
 
-#[async_trait]
 impl PeerHandler for ControlService {
-    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
-        let (vgroup, order, issued_at) = decode(&body)?;
-        execute(&self.0, vgroup, &order, issued_at).await
+    fn call(&self, _from: DnodeId, body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            let (vgroup, order, issued_at) = decode(&body)?;
+            execute(&self.0, vgroup, &order, issued_at).await
+        })
     }
 }
 
@@ -209,10 +209,9 @@ impl ClusterControl {
     }
 }
 
-#[async_trait]
 impl VnodeControl for ClusterControl {
-    async fn ready(&self, vgroup: VgroupId) -> Result<()> {
-        self.order(vgroup, Order::Ready).await
+    fn ready(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.order(vgroup, Order::Ready).await })
     }
 
     fn applied(&self, vgroup: VgroupId) -> Option<Arc<Watermark>> {
@@ -231,115 +230,161 @@ impl VnodeControl for ClusterControl {
         self.0.get().is_some_and(|host| host.peers.network.disk_stall(dnode).is_some())
     }
 
-    async fn release_of(&self, dnode: DnodeId) -> Result<Release> {
-        self.host()?.release_of(dnode).await
+    fn release_of(&self, dnode: DnodeId) -> BoxFuture<'_, Result<Release>> {
+        Box::pin(async move { self.host()?.release_of(dnode).await })
     }
 
-    async fn raise_format(&self, dnode: DnodeId, level: ClusterLevel) -> Result<()> {
-        self.host()?.ask_now(dnode, HostRequest::RaiseFormat(level.number())).await.map(drop)
+    fn raise_format(&self, dnode: DnodeId, level: ClusterLevel) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.host()?.ask_now(dnode, HostRequest::RaiseFormat(level.number())).await.map(drop)
+        })
     }
 
-    async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {
-        self.0.get()?.peers.network.leader_of(vgroup.0)
+    fn leader(&self, vgroup: VgroupId) -> BoxFuture<'_, Option<DnodeId>> {
+        Box::pin(async move { self.0.get()?.peers.network.leader_of(vgroup.0) })
     }
 
-    async fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> Result<()> {
-        self.order(vgroup, Order::TransferLeader(to)).await
+    fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.order(vgroup, Order::TransferLeader(to)).await })
     }
 
-    async fn set_replicas(&self, vgroup: VgroupId, target: &[DnodeId]) -> Result<()> {
-        self.order(vgroup, Order::SetReplicas(target.to_vec())).await
+    fn set_replicas<'a>(&'a self, vgroup: VgroupId, target: &'a [DnodeId]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.order(vgroup, Order::SetReplicas(target.to_vec())).await })
     }
 
-    async fn create_vnode(
-        &self,
-        database: &Arc<DatabaseInfo>,
+    fn create_vnode<'a>(
+        &'a self,
+        database: &'a Arc<DatabaseInfo>,
         vgroup: VgroupId,
-        replicas: &[DnodeId],
-    ) -> Result<()> {
-        let request =
-            HostRequest::Create { database: Arc::clone(database), vgroup, voters: replicas.to_vec() };
-        self.ask_replicas(replicas, request).await.map(drop)
+        replicas: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let request =
+                HostRequest::Create { database: Arc::clone(database), vgroup, voters: replicas.to_vec() };
+            self.ask_replicas(replicas, request).await.map(drop)
+        })
     }
 
     /// Each node takes the options from its own copy of the metadata.
-    async fn alter_vnode(&self, _database: &Arc<DatabaseInfo>, _vgroup: VgroupId) -> Result<()> {
-        Ok(())
+    fn alter_vnode<'a>(
+        &'a self,
+        _database: &'a Arc<DatabaseInfo>,
+        _vgroup: VgroupId,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { Ok(()) })
     }
 
     /// Each node deletes its replica when its copy of the metadata shows the drop, so an offline one does it later.
-    async fn drop_vnode(&self, _vgroup: VgroupId) -> Result<()> {
-        Ok(())
+    fn drop_vnode(&self, _vgroup: VgroupId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { Ok(()) })
     }
 
-    async fn split_vnode(
-        &self,
-        database_after: &Arc<DatabaseInfo>,
+    fn split_vnode<'a>(
+        &'a self,
+        database_after: &'a Arc<DatabaseInfo>,
         parent: VgroupId,
         children: [VgroupId; 2],
-        replicas: &[DnodeId],
-    ) -> Result<()> {
-        let sealed_at: Version = self.order(parent, Order::Seal).await?;
-        let (database, voters) = (Arc::clone(database_after), replicas.to_vec());
-        let fork = HostRequest::Fork { database, parent, sealed_at, children, voters };
-        let forked = self.ask_replicas(replicas, fork).await?;
-        // A fork keeps the parent's files. A replica that has not forked deletes them, and may hold the only good copy.
-        if forked.len() < replicas.len() {
-            verify_children(self.host()?, children, &forked).await?;
-        }
-        Ok(())
+        replicas: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let sealed_at: Version = self.order(parent, Order::Seal).await?;
+            let (database, voters) = (Arc::clone(database_after), replicas.to_vec());
+            let fork = HostRequest::Fork { database, parent, sealed_at, children, voters };
+            let forked = self.ask_replicas(replicas, fork).await?;
+            // A fork keeps the parent's files. A replica that has not forked deletes them, and may hold the only good copy.
+            if forked.len() < replicas.len() {
+                verify_children(self.host()?, children, &forked).await?;
+            }
+            Ok(())
+        })
     }
 
-    async fn is_drained(&self, vgroup: VgroupId) -> Result<bool> {
-        self.order(vgroup, Order::IsDrained).await
+    fn is_drained(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { self.order(vgroup, Order::IsDrained).await })
     }
 
-    async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState> {
-        self.order(vgroup, Order::FinalState).await
+    fn final_state(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<FinalState>> {
+        Box::pin(async move { self.order(vgroup, Order::FinalState).await })
     }
 
-    async fn shows_records(&self, vgroup: VgroupId, topic: TopicId) -> Result<bool> {
-        self.order(vgroup, Order::ShowsRecords(topic)).await
+    fn shows_records(&self, vgroup: VgroupId, topic: TopicId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { self.order(vgroup, Order::ShowsRecords(topic)).await })
     }
 
-    async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool> {
-        self.order(vgroup, Order::HasBacklog(topic, group.to_owned())).await
+    fn has_backlog<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        topic: TopicId,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { self.order(vgroup, Order::HasBacklog(topic, group.to_owned())).await })
     }
 
-    async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()> {
-        self.order(vgroup, Order::Fenced(Box::new(stable_order(ddl, origin)))).await
+    fn apply_stable<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        ddl: &'a StableDdl,
+        origin: Origin,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.order(vgroup, Order::Fenced(Box::new(stable_order(ddl, origin)))).await })
     }
 
-    async fn publish_metadata(&self) -> Result<()> {
-        let peers = &self.host()?.peers;
-        if !peers.publish_metadata().await.is_empty() {
-            peers.await_earlier_leases().await;
-        }
-        Ok(())
+    fn publish_metadata(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let peers = &self.host()?.peers;
+            if !peers.publish_metadata().await.is_empty() {
+                peers.await_earlier_leases().await;
+            }
+            Ok(())
+        })
     }
 
-    async fn guard_types(&self, vgroup: VgroupId, checks: &[TypeCheck]) -> Result<()> {
-        self.order(vgroup, Order::Fenced(Box::new(vnode::Order::GuardTypes(checks.to_vec())))).await
+    fn guard_types<'a>(&'a self, vgroup: VgroupId, checks: &'a [TypeCheck]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.order(vgroup, Order::Fenced(Box::new(vnode::Order::GuardTypes(checks.to_vec())))).await
+        })
     }
 
-    async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
-        self.order(vgroup, Order::Fenced(Box::new(topic_order(ddl)))).await
+    fn apply_topic<'a>(&'a self, vgroup: VgroupId, ddl: &'a TopicDdl) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.order(vgroup, Order::Fenced(Box::new(topic_order(ddl)))).await })
     }
 
-    async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
-        self.order(vgroup, Order::Fenced(Box::new(vnode::Order::DropGroup(topic, group.to_owned())))).await
+    fn drop_group<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        topic: TopicId,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.order(vgroup, Order::Fenced(Box::new(vnode::Order::DropGroup(topic, group.to_owned()))))
+                .await
+        })
     }
 
-    async fn empty_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
-        self.order(vgroup, Order::EmptyGroups(idle_groups(groups))).await.map(group_keys)
+    fn empty_groups<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        groups: &'a [IdleGroup],
+    ) -> BoxFuture<'a, Result<Vec<GroupKey>>> {
+        Box::pin(
+            async move { self.order(vgroup, Order::EmptyGroups(idle_groups(groups))).await.map(group_keys) },
+        )
     }
 
-    async fn forget_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
-        self.order(vgroup, Order::ForgetGroups(idle_groups(groups))).await.map(group_keys)
+    fn forget_groups<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        groups: &'a [IdleGroup],
+    ) -> BoxFuture<'a, Result<Vec<GroupKey>>> {
+        Box::pin(
+            async move { self.order(vgroup, Order::ForgetGroups(idle_groups(groups))).await.map(group_keys) },
+        )
     }
 
-    async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {
-        self.order(vgroup, Order::Fenced(Box::new(vnode::Order::SetOwner(owner_change(change))))).await
+    fn set_owner<'a>(&'a self, vgroup: VgroupId, change: &'a OwnerChange) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.order(vgroup, Order::Fenced(Box::new(vnode::Order::SetOwner(owner_change(change))))).await
+        })
     }
 }
 

@@ -3,12 +3,12 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use futures::stream::BoxStream;
 use mnode::VnodeControl as _;
+use model::cold::ColdSort as _;
 use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Feature, Release, Result, Version, VgroupId};
 use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ScrubStatus, TierReport};
 use serde::{Deserialize, Serialize};
@@ -366,33 +366,33 @@ impl Host {
     }
 }
 
-#[async_trait]
 impl PeerHandler for Host {
-    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
-        if body.is_empty() { Ok(body) } else { self.serve(decode(&body)?).await }
+    fn call(&self, _from: DnodeId, body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move { if body.is_empty() { Ok(body) } else { self.serve(decode(&body)?).await } })
     }
 
-    async fn stream(
+    fn stream(
         &self,
         from: DnodeId,
         mut requests: BoxStream<'static, Result<Bytes>>,
-    ) -> Result<BoxStream<'static, Result<Bytes>>> {
-        let request = requests.next().await.ok_or_else(|| malformed("no snapshot request"))??;
-        if let Ok((snapshot, bucket)) = decode::<(SnapshotRequest, BucketRequest)>(&request) {
-            return self.send_bucket(VgroupId(snapshot.group), bucket).await;
-        }
-        if let Ok((snapshot, true)) = decode::<(SnapshotRequest, bool)>(&request) {
-            return self.send_log(VgroupId(snapshot.group)).await;
-        }
-        let receiver = match decode::<(SnapshotRequest, bool, Receiver)>(&request) {
-            Ok((.., receiver)) => receiver,
-            Err(_) => Receiver::WithData,
-        };
-        self.send_replica(from, decode(&request)?, receiver).await
+    ) -> BoxFuture<'_, Result<BoxStream<'static, Result<Bytes>>>> {
+        Box::pin(async move {
+            let request = requests.next().await.ok_or_else(|| malformed("no snapshot request"))??;
+            if let Ok((snapshot, bucket)) = decode::<(SnapshotRequest, BucketRequest)>(&request) {
+                return self.send_bucket(VgroupId(snapshot.group), bucket).await;
+            }
+            if let Ok((snapshot, true)) = decode::<(SnapshotRequest, bool)>(&request) {
+                return self.send_log(VgroupId(snapshot.group)).await;
+            }
+            let receiver = match decode::<(SnapshotRequest, bool, Receiver)>(&request) {
+                Ok((.., receiver)) => receiver,
+                Err(_) => Receiver::WithData,
+            };
+            self.send_replica(from, decode(&request)?, receiver).await
+        })
     }
 }
 
-#[async_trait]
 impl ClusterView for Host {
     fn id(&self) -> DnodeId {
         self.peers.id()
@@ -430,77 +430,94 @@ impl ClusterView for Host {
         ))
     }
 
-    async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool> {
-        decode(&self.ask_now(dnode, HostRequest::ConfirmClock).await?)
+    fn confirm_clock(&self, dnode: DnodeId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { decode(&self.ask_now(dnode, HostRequest::ConfirmClock).await?) })
     }
 
-    async fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> Result<()> {
-        let (feature, request) = match with_objects {
-            true => (Feature::Tiering, HostRequest::StartScrubWithObjects),
-            false => (Feature::Scrub, HostRequest::StartScrub),
-        };
-        self.ask_briefly(dnode, feature, request).await.map(drop)
+    fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let (feature, request) = match with_objects {
+                true => (Feature::Tiering, HostRequest::StartScrubWithObjects),
+                false => (Feature::Scrub, HostRequest::StartScrub),
+            };
+            self.ask_briefly(dnode, feature, request).await.map(drop)
+        })
     }
 
-    async fn tier_report(&self, dnode: DnodeId) -> Result<TierReport> {
-        if dnode != self.peers.id() && !self.peers.metadata().level().has(Feature::Tiering) {
-            return Ok(TierReport::default());
-        }
-        decode(&self.ask_briefly(dnode, Feature::Tiering, HostRequest::TierReport).await?)
+    fn tier_report(&self, dnode: DnodeId) -> BoxFuture<'_, Result<TierReport>> {
+        Box::pin(async move {
+            if dnode != self.peers.id() && !self.peers.metadata().level().has(Feature::Tiering) {
+                return Ok(TierReport::default());
+            }
+            decode(&self.ask_briefly(dnode, Feature::Tiering, HostRequest::TierReport).await?)
+        })
     }
 
-    async fn scrub_status(&self, dnode: DnodeId) -> Result<ScrubStatus> {
-        decode(&self.ask_briefly(dnode, Feature::Scrub, HostRequest::ScrubStatus).await?)
+    fn scrub_status(&self, dnode: DnodeId) -> BoxFuture<'_, Result<ScrubStatus>> {
+        Box::pin(
+            async move { decode(&self.ask_briefly(dnode, Feature::Scrub, HostRequest::ScrubStatus).await?) },
+        )
     }
 
     fn damaged_replicas(&self) -> u64 {
         self.reporter.damaged_replicas(self.peers.mnode.get().ok().as_ref())
     }
 
-    async fn release_of(&self, dnode: DnodeId) -> Result<Release> {
-        if dnode == self.peers.id() {
-            return Ok(Release::current());
-        }
-        let offline = || Error::with(Code::DnodeOffline, format_args!("dnode={dnode}"));
-        if !self.is_online(dnode) {
-            return Err(offline());
-        }
-        let connection = self.peers.links.connection(dnode, Lane::Requests)?;
-        timeout(REPORT_TIMEOUT, connection.release()).await.map_err(|_| offline())?
+    fn release_of(&self, dnode: DnodeId) -> BoxFuture<'_, Result<Release>> {
+        Box::pin(async move {
+            if dnode == self.peers.id() {
+                return Ok(Release::current());
+            }
+            let offline = || Error::with(Code::DnodeOffline, format_args!("dnode={dnode}"));
+            if !self.is_online(dnode) {
+                return Err(offline());
+            }
+            let connection = self.peers.links.connection(dnode, Lane::Requests)?;
+            timeout(REPORT_TIMEOUT, connection.release()).await.map_err(|_| offline())?
+        })
     }
 
-    async fn started_ns_of(&self, dnode: DnodeId) -> Result<i64> {
-        if dnode == self.peers.id() {
-            return Ok(self.report().started_ns);
-        }
-        let reply = timeout(REPORT_TIMEOUT, self.ask_now(dnode, HostRequest::Report)).await;
-        let reply = reply.map_err(|_| Error::with(Code::DnodeOffline, format_args!("dnode={dnode}")))??;
-        Ok(decode::<DnodeReport>(&reply)?.started_ns)
+    fn started_ns_of(&self, dnode: DnodeId) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(async move {
+            if dnode == self.peers.id() {
+                return Ok(self.report().started_ns);
+            }
+            let reply = timeout(REPORT_TIMEOUT, self.ask_now(dnode, HostRequest::Report)).await;
+            let reply =
+                reply.map_err(|_| Error::with(Code::DnodeOffline, format_args!("dnode={dnode}")))??;
+            Ok(decode::<DnodeReport>(&reply)?.started_ns)
+        })
     }
 
     fn leader(&self, group: u32) -> Option<DnodeId> {
         self.peers.network.leader_of(group)
     }
 
-    async fn reports(&self) -> Vec<DnodeReport> {
-        let ask = |dnode| async move {
-            let reply = timeout(REPORT_TIMEOUT, self.ask_now(dnode, HostRequest::Report));
-            decode::<DnodeReport>(&reply.await.ok()?.ok()?).ok()
-        };
-        let others = join_all(self.peers.links.identity().peers.into_keys().map(ask)).await;
-        let mut reports = Vec::from_iter(others.into_iter().flatten().chain([self.report()]));
-        reports.sort_by_key(|report| report.dnode);
-        reports
+    fn reports(&self) -> BoxFuture<'_, Vec<DnodeReport>> {
+        Box::pin(async move {
+            let ask = |dnode| async move {
+                let reply = timeout(REPORT_TIMEOUT, self.ask_now(dnode, HostRequest::Report));
+                decode::<DnodeReport>(&reply.await.ok()?.ok()?).ok()
+            };
+            let others = join_all(self.peers.links.identity().peers.into_keys().map(ask)).await;
+            let mut reports = Vec::from_iter(others.into_iter().flatten().chain([self.report()]));
+            reports.cold_sort_by_key(|report| report.dnode);
+            reports
+        })
     }
 
-    async fn loads(&self) -> Vec<DnodeLoad> {
-        let ask = |dnode| async move { decode::<DnodeLoad>(&self.ask_now(dnode, HostRequest::Load).await?) };
-        let peers = self.peers.links.identity().peers.into_keys();
-        let mut dnodes = Vec::from_iter(peers.filter(|&dnode| self.is_online(dnode)).chain([self.id()]));
-        dnodes.sort_unstable();
-        dnodes.dedup();
-        let replies = join_all(Vec::from_iter(dnodes.into_iter().map(|id| timeout(REPORT_TIMEOUT, ask(id)))));
-        replies.await.into_iter().flatten().flatten().collect()
+    fn loads(&self) -> BoxFuture<'_, Vec<DnodeLoad>> {
+        Box::pin(async move {
+            let ask =
+                |dnode| async move { decode::<DnodeLoad>(&self.ask_now(dnode, HostRequest::Load).await?) };
+            let peers = self.peers.links.identity().peers.into_keys();
+            let mut dnodes = Vec::from_iter(peers.filter(|&dnode| self.is_online(dnode)).chain([self.id()]));
+            dnodes.cold_sort();
+            dnodes.dedup();
+            let replies =
+                join_all(Vec::from_iter(dnodes.into_iter().map(|id| timeout(REPORT_TIMEOUT, ask(id)))));
+            replies.await.into_iter().flatten().flatten().collect()
+        })
     }
 
     fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>) {

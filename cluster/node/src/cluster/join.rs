@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
@@ -223,32 +222,35 @@ impl JoinService {
     }
 }
 
-#[async_trait]
 impl PeerHandler for JoinService {
-    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
-        let registration: Registration = decode(&body)?;
-        let links = &self.peers.links;
-        // Refuses an address that no peer could dial.
-        (links.connector.dialer)(&registration.endpoint)?;
-        self.check_zone(&registration)?;
-        self.check_unique(&registration).await?;
-        // Without this, nodes that have all moved could not elect the leader that records their addresses.
-        if let Some(dnode) = registration.dnode.filter(|dnode| links.endpoint(*dnode).is_some()) {
-            links.set(dnode, &registration.endpoint);
-        }
-        let registered = match self.register_here(&registration).await {
-            Ok(registered) => Some(registered),
-            Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => None,
-            Err(error) if error.code() == Code::DnodeNotExist => {
-                let text =
-                    format!("dnode {} was dropped from the cluster", registration.dnode.unwrap_or_default());
-                return Err(Error::text(Code::DnodeNotExist, text)
-                    .hint("empty its data directory to join as a new node"));
+    fn call(&self, _from: DnodeId, body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            let registration: Registration = decode(&body)?;
+            let links = &self.peers.links;
+            // Refuses an address that no peer could dial.
+            (links.connector.dialer)(&registration.endpoint)?;
+            self.check_zone(&registration)?;
+            self.check_unique(&registration).await?;
+            // Without this, nodes that have all moved could not elect the leader that records their addresses.
+            if let Some(dnode) = registration.dnode.filter(|dnode| links.endpoint(*dnode).is_some()) {
+                links.set(dnode, &registration.endpoint);
             }
-            Err(error) => return Err(error),
-        };
-        let mut endpoints = links.identity().peers;
-        endpoints.insert(links.id, self.endpoint.clone());
-        encode(&Reply { cluster: links.cluster, responder: links.id, endpoints, registered })
+            let registered = match self.register_here(&registration).await {
+                Ok(registered) => Some(registered),
+                Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => None,
+                Err(error) if error.code() == Code::DnodeNotExist => {
+                    let text = format!(
+                        "dnode {} was dropped from the cluster",
+                        registration.dnode.unwrap_or_default()
+                    );
+                    return Err(Error::text(Code::DnodeNotExist, text)
+                        .hint("empty its data directory to join as a new node"));
+                }
+                Err(error) => return Err(error),
+            };
+            let mut endpoints = links.identity().peers;
+            endpoints.insert(links.id, self.endpoint.clone());
+            encode(&Reply { cluster: links.cluster, responder: links.id, endpoints, registered })
+        })
     }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use model::{DnodeId, Result, VgroupId};
 use routing::{LeaderHandler, LeaderService, Leaders, NextAttempt, PendingWrite};
 use vnode::{ChangeAttempt, WriteId, WriteRequest};
@@ -25,53 +25,55 @@ impl ClusterLeaders {
     }
 }
 
-#[async_trait]
 impl Leaders for ClusterLeaders {
     fn set_handler(&self, service: LeaderService, handler: Weak<dyn LeaderHandler>) {
         self.local.set_handler(service, handler);
     }
 
-    async fn call(
-        &self,
+    fn call<'a>(
+        &'a self,
         service: LeaderService,
         vgroup: VgroupId,
-        request: NextAttempt<'_>,
-    ) -> Result<Bytes> {
-        let attempt = |leader| async move {
-            let request = request()?;
-            if leader == self.peers.id() {
-                return self.local.answer(service, vgroup, request).await;
-            }
-            let body = [encode(&(service, vgroup))?, request].concat();
-            self.peers.call(leader, Service::Leader, body.into()).await
-        };
-        self.peers.on_leader(vgroup.0, attempt).await
+        request: NextAttempt<'a>,
+    ) -> BoxFuture<'a, Result<Bytes>> {
+        Box::pin(async move {
+            let attempt = |leader| async move {
+                let request = request()?;
+                if leader == self.peers.id() {
+                    return self.local.answer(service, vgroup, request).await;
+                }
+                let body = [encode(&(service, vgroup))?, request].concat();
+                self.peers.call(leader, Service::Leader, body.into()).await
+            };
+            self.peers.on_leader(vgroup.0, attempt).await
+        })
     }
 
-    async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {
-        self.local.confirm(vgroup).await
+    fn confirm(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move { self.local.confirm(vgroup).await })
     }
 
-    async fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> Result<Vec<u64>> {
-        self.local.admit(vgroup, attempt).await
+    fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> BoxFuture<'_, Result<Vec<u64>>> {
+        Box::pin(async move { self.local.admit(vgroup, attempt).await })
     }
 
-    async fn begin_write_in(
-        &self,
+    fn begin_write_in<'a>(
+        &'a self,
         vgroup: VgroupId,
         term: u64,
         id: WriteId,
-        request: &WriteRequest,
-    ) -> Result<PendingWrite> {
-        self.local.begin_write_in(vgroup, term, id, request).await
+        request: &'a WriteRequest,
+    ) -> BoxFuture<'a, Result<PendingWrite>> {
+        Box::pin(async move { self.local.begin_write_in(vgroup, term, id, request).await })
     }
 }
 
-#[async_trait]
 impl PeerHandler for ClusterLeaders {
-    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
-        let ((service, vgroup), request): ((LeaderService, VgroupId), _) =
-            postcard::take_from_bytes(&body).map_err(malformed)?;
-        self.local.answer(service, vgroup, body.slice_ref(request)).await
+    fn call(&self, _from: DnodeId, body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            let ((service, vgroup), request): ((LeaderService, VgroupId), _) =
+                postcard::take_from_bytes(&body).map_err(malformed)?;
+            self.local.answer(service, vgroup, body.slice_ref(request)).await
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use model::{DnodeId, Result};
 use routing::relay::{MqttRelay, RelayReply, RelayRequest, RelayTransport};
 
@@ -23,9 +24,8 @@ impl RelayTransport for Peers {
     }
 }
 
-#[async_trait]
 impl PeerHandler for MqttRelay {
-    async fn call(&self, from: DnodeId, body: Bytes) -> Result<Bytes> {
-        encode(&self.handle(from, decode(&body)?))
+    fn call(&self, from: DnodeId, body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move { encode(&self.handle(from, decode(&body)?)) })
     }
 }

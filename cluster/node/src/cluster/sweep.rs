@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use mnode::SweepToken;
+use model::cold::ColdSort as _;
 use model::{Code, DnodeId, Error, Feature, Result};
 use routing::MNODE_GROUP;
 use serde::{Deserialize, Serialize};
@@ -48,34 +49,36 @@ impl SweepService {
     }
 }
 
-#[async_trait]
 impl PeerHandler for SweepService {
-    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
-        let request: SweepRequest = decode(&body)?;
-        match request {
-            SweepRequest::Census(scope) => {
-                // Until then, it does not know which of its vgroups are offline.
-                let is_open = *self.opened.borrow();
-                let mut census = self.sweeper.census(scope).await?;
-                if !is_open {
-                    census.doubt = Some("the replicas are not open yet".to_owned());
+    fn call(&self, _from: DnodeId, body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            let request: SweepRequest = decode(&body)?;
+            match request {
+                SweepRequest::Census(scope) => {
+                    // Until then, it does not know which of its vgroups are offline.
+                    let is_open = *self.opened.borrow();
+                    let mut census = self.sweeper.census(scope).await?;
+                    if !is_open {
+                        census.doubt = Some("the replicas are not open yet".to_owned());
+                    }
+                    encode(&census)
                 }
-                encode(&census)
+                SweepRequest::WriteMarker => self.sweeper.write_marker(self).await.map(|()| Bytes::new()),
             }
-            SweepRequest::WriteMarker => self.sweeper.write_marker(self).await.map(|()| Bytes::new()),
-        }
+        })
     }
 }
 
-#[async_trait]
 impl MarkerSource for SweepService {
-    async fn request_marker(&self) -> Result<()> {
-        let asked = self.peers.on_leader(MNODE_GROUP, |leader| self.ask(leader, SweepRequest::WriteMarker));
-        asked.await.map(drop)
+    fn request_marker(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let asked =
+                self.peers.on_leader(MNODE_GROUP, |leader| self.ask(leader, SweepRequest::WriteMarker));
+            asked.await.map(drop)
+        })
     }
 }
 
-#[async_trait]
 impl Site for SweepService {
     fn leads(&self) -> bool {
         let Ok(mnode) = self.peers.mnode.get() else { return false };
@@ -83,27 +86,33 @@ impl Site for SweepService {
         leader == Some(self.peers.id())
     }
 
-    async fn token(&self) -> Result<SweepToken> {
-        let mnode = self.peers.mnode.get()?;
-        mnode.sweep_token().await
+    fn token(&self) -> BoxFuture<'_, Result<SweepToken>> {
+        Box::pin(async move {
+            let mnode = self.peers.mnode.get()?;
+            mnode.sweep_token().await
+        })
     }
 
-    async fn replace_token(&self, expected: SweepToken, next: SweepToken) -> Result<()> {
-        let mnode = self.peers.mnode.get()?;
-        mnode.replace_sweep_token(expected, next).await
+    fn replace_token(&self, expected: SweepToken, next: SweepToken) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let mnode = self.peers.mnode.get()?;
+            mnode.replace_sweep_token(expected, next).await
+        })
     }
 
     fn dnodes(&self) -> Result<Vec<DnodeId>> {
         // The peers' copy of the metadata follows this one with a delay.
         let metadata = Arc::clone(&self.peers.mnode.get()?.watch_metadata().borrow());
         let mut dnodes = Vec::from_iter(metadata.dnodes().map(|dnode| dnode.id).chain([self.peers.id()]));
-        dnodes.sort_unstable();
+        dnodes.cold_sort();
         dnodes.dedup();
         Ok(dnodes)
     }
 
-    async fn census(&self, dnode: DnodeId, scope: Scope) -> Result<Census> {
-        let reply = timeout(CENSUS_TIMEOUT, self.ask(dnode, SweepRequest::Census(scope))).await;
-        decode(&reply.map_err(|_| Error::with(Code::DnodeOffline, format_args!("dnode={dnode}")))??)
+    fn census(&self, dnode: DnodeId, scope: Scope) -> BoxFuture<'_, Result<Census>> {
+        Box::pin(async move {
+            let reply = timeout(CENSUS_TIMEOUT, self.ask(dnode, SweepRequest::Census(scope))).await;
+            decode(&reply.map_err(|_| Error::with(Code::DnodeOffline, format_args!("dnode={dnode}")))??)
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! What peers send each other.
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use model::{Code, DnodeId, Error, Result};
 use serde::Serialize;
@@ -23,16 +23,15 @@ pub(crate) enum Service {
 }
 
 /// The callee's side of a [`Service`]. A call's future is dropped when the caller goes away.
-#[async_trait]
 pub(crate) trait PeerHandler: Send + Sync {
-    async fn call(&self, from: DnodeId, body: Bytes) -> Result<Bytes>;
+    fn call(&self, from: DnodeId, body: Bytes) -> BoxFuture<'_, Result<Bytes>>;
 
-    async fn stream(
+    fn stream(
         &self,
         _from: DnodeId,
         _requests: BoxStream<'static, Result<Bytes>>,
-    ) -> Result<BoxStream<'static, Result<Bytes>>> {
-        Err(malformed("the service has no streams"))
+    ) -> BoxFuture<'_, Result<BoxStream<'static, Result<Bytes>>>> {
+        Box::pin(async move { Err(malformed("the service has no streams")) })
     }
 }
 

@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use mnode::{
     Database, FinalState, GroupKey, IdleGroup, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl,
@@ -83,10 +82,9 @@ impl Vnodes {
     }
 }
 
-#[async_trait]
 impl VnodeControl for Vnodes {
-    async fn ready(&self, vgroup: VgroupId) -> Result<()> {
-        self.get(vgroup)?.read_barrier().await
+    fn ready(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.get(vgroup)?.read_barrier().await })
     }
 
     fn applied(&self, vgroup: VgroupId) -> Option<Arc<Watermark>> {
@@ -97,125 +95,174 @@ impl VnodeControl for Vnodes {
         dnode == self.dnode()
     }
 
-    async fn raise_format(&self, _dnode: DnodeId, level: ClusterLevel) -> Result<()> {
-        self.data_dir().raise_format(level).await
+    fn raise_format(&self, _dnode: DnodeId, level: ClusterLevel) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.data_dir().raise_format(level).await })
     }
 
-    async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {
-        self.get(vgroup).ok()?.status().borrow().leader
+    fn leader(&self, vgroup: VgroupId) -> BoxFuture<'_, Option<DnodeId>> {
+        Box::pin(async move { self.get(vgroup).ok()?.status().borrow().leader })
     }
 
-    async fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> Result<()> {
-        let vnode = self.get(vgroup)?;
-        if to == self.dnode() {
-            vnode.serving_term().map(drop)
-        } else {
-            vnode.transfer_leader(Some(to)).await
-        }
+    fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let vnode = self.get(vgroup)?;
+            if to == self.dnode() {
+                vnode.serving_term().map(drop)
+            } else {
+                vnode.transfer_leader(Some(to)).await
+            }
+        })
     }
 
-    async fn set_replicas(&self, vgroup: VgroupId, target: &[DnodeId]) -> Result<()> {
-        self.get(vgroup)?.set_members(target, &[]).await
+    fn set_replicas<'a>(&'a self, vgroup: VgroupId, target: &'a [DnodeId]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.get(vgroup)?.set_members(target, &[]).await })
     }
 
-    async fn create_vnode(
-        &self,
-        database: &Arc<DatabaseInfo>,
+    fn create_vnode<'a>(
+        &'a self,
+        database: &'a Arc<DatabaseInfo>,
         vgroup: VgroupId,
-        replicas: &[DnodeId],
-    ) -> Result<()> {
-        let _changing = self.lock(vgroup).await;
-        if self.get(vgroup).is_ok() {
-            return Ok(());
-        }
-        let has_log = self.data_dir().check_vnode(vgroup).is_ok();
-        match self.open(database, vgroup, replicas).await {
-            Ok(vnode) => self.publish(vnode),
-            // The mnode may only have lost the record that finished this statement. Its undo would delete the rows.
-            Err(error) if has_log && replicas.len() == 1 => self.set_lost(vgroup, error),
-            Err(error) => return Err(error),
-        }
-        Ok(())
+        replicas: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let _changing = self.lock(vgroup).await;
+            if self.get(vgroup).is_ok() {
+                return Ok(());
+            }
+            let has_log = self.data_dir().check_vnode(vgroup).is_ok();
+            match self.open(database, vgroup, replicas).await {
+                Ok(vnode) => self.publish(vnode),
+                // The mnode may only have lost the record that finished this statement. Its undo would delete the rows.
+                Err(error) if has_log && replicas.len() == 1 => self.set_lost(vgroup, error),
+                Err(error) => return Err(error),
+            }
+            Ok(())
+        })
     }
 
-    async fn alter_vnode(&self, database: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()> {
-        // A lost one gets the catalog's options when it is next opened.
-        let Some(vnode) = self.get_unless_lost(vgroup)? else { return Ok(()) };
-        vnode.alter(Arc::clone(database));
-        if database.is_retired(vgroup) { vnode.release_rows().await } else { Ok(()) }
+    fn alter_vnode<'a>(
+        &'a self,
+        database: &'a Arc<DatabaseInfo>,
+        vgroup: VgroupId,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            // A lost one gets the catalog's options when it is next opened.
+            let Some(vnode) = self.get_unless_lost(vgroup)? else { return Ok(()) };
+            vnode.alter(Arc::clone(database));
+            if database.is_retired(vgroup) { vnode.release_rows().await } else { Ok(()) }
+        })
     }
 
-    async fn drop_vnode(&self, vgroup: VgroupId) -> Result<()> {
-        let _changing = self.lock(vgroup).await;
-        self.discard(vgroup, None).await;
-        let (disk, path) = (Arc::clone(self.disk()), self.data_dir().vnode(vgroup));
-        blocking(move || remove_folder(&*disk, &path)).await
+    fn drop_vnode(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let _changing = self.lock(vgroup).await;
+            self.discard(vgroup, None).await;
+            let (disk, path) = (Arc::clone(self.disk()), self.data_dir().vnode(vgroup));
+            blocking(move || remove_folder(&*disk, &path)).await
+        })
     }
 
-    async fn split_vnode(
-        &self,
-        database_after: &Arc<DatabaseInfo>,
+    fn split_vnode<'a>(
+        &'a self,
+        database_after: &'a Arc<DatabaseInfo>,
         parent: VgroupId,
         children: [VgroupId; 2],
-        replicas: &[DnodeId],
-    ) -> Result<()> {
-        let parent = self.get(parent)?;
-        parent.seal().await?;
-        self.fork(&parent, database_after, children, replicas).await
+        replicas: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let parent = self.get(parent)?;
+            parent.seal().await?;
+            self.fork(&parent, database_after, children, replicas).await
+        })
     }
 
-    async fn is_drained(&self, vgroup: VgroupId) -> Result<bool> {
-        let vnode = self.get(vgroup)?;
-        vnode.read_barrier().await?;
-        Ok(vnode.is_drained())
+    fn is_drained(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let vnode = self.get(vgroup)?;
+            vnode.read_barrier().await?;
+            Ok(vnode.is_drained())
+        })
     }
 
-    async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState> {
-        let vnode = self.get(vgroup)?;
-        vnode.read_barrier().await?;
-        Ok(FinalState { next_row: vnode.next_row(), groups: group_keys(vnode.committed_groups()) })
+    fn final_state(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<FinalState>> {
+        Box::pin(async move {
+            let vnode = self.get(vgroup)?;
+            vnode.read_barrier().await?;
+            Ok(FinalState { next_row: vnode.next_row(), groups: group_keys(vnode.committed_groups()) })
+        })
     }
 
-    async fn shows_records(&self, vgroup: VgroupId, topic: TopicId) -> Result<bool> {
-        let vnode = self.get(vgroup)?;
-        vnode.read_barrier().await?;
-        Ok(vnode.shows_records(topic))
+    fn shows_records(&self, vgroup: VgroupId, topic: TopicId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let vnode = self.get(vgroup)?;
+            vnode.read_barrier().await?;
+            Ok(vnode.shows_records(topic))
+        })
     }
 
-    async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool> {
-        let vnode = self.get(vgroup)?;
-        vnode.read_barrier().await?;
-        Ok(vnode.has_backlog(topic, group))
+    fn has_backlog<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        topic: TopicId,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let vnode = self.get(vgroup)?;
+            vnode.read_barrier().await?;
+            Ok(vnode.has_backlog(topic, group))
+        })
     }
 
-    async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()> {
-        self.carry_out(vgroup, stable_order(ddl, origin), None).await
+    fn apply_stable<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        ddl: &'a StableDdl,
+        origin: Origin,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.carry_out(vgroup, stable_order(ddl, origin), None).await })
     }
 
-    async fn guard_types(&self, vgroup: VgroupId, checks: &[TypeCheck]) -> Result<()> {
-        self.carry_out(vgroup, Order::GuardTypes(checks.to_vec()), None).await
+    fn guard_types<'a>(&'a self, vgroup: VgroupId, checks: &'a [TypeCheck]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.carry_out(vgroup, Order::GuardTypes(checks.to_vec()), None).await })
     }
 
-    async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
-        self.carry_out(vgroup, topic_order(ddl), None).await
+    fn apply_topic<'a>(&'a self, vgroup: VgroupId, ddl: &'a TopicDdl) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.carry_out(vgroup, topic_order(ddl), None).await })
     }
 
-    async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
-        self.carry_out(vgroup, Order::DropGroup(topic, group.to_owned()), None).await
+    fn drop_group<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        topic: TopicId,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.carry_out(vgroup, Order::DropGroup(topic, group.to_owned()), None).await })
     }
 
-    async fn empty_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
-        let (vnode, groups) = (self.get(vgroup)?, idle_groups(groups));
-        vnode.empty_groups(&groups).await.map(group_keys)
+    fn empty_groups<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        groups: &'a [IdleGroup],
+    ) -> BoxFuture<'a, Result<Vec<GroupKey>>> {
+        Box::pin(async move {
+            let (vnode, groups) = (self.get(vgroup)?, idle_groups(groups));
+            vnode.empty_groups(&groups).await.map(group_keys)
+        })
     }
 
-    async fn forget_groups(&self, vgroup: VgroupId, groups: &[IdleGroup]) -> Result<Vec<GroupKey>> {
-        let (vnode, groups) = (self.get(vgroup)?, idle_groups(groups));
-        vnode.forget_groups(&groups, None).await.map(group_keys)
+    fn forget_groups<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        groups: &'a [IdleGroup],
+    ) -> BoxFuture<'a, Result<Vec<GroupKey>>> {
+        Box::pin(async move {
+            let (vnode, groups) = (self.get(vgroup)?, idle_groups(groups));
+            vnode.forget_groups(&groups, None).await.map(group_keys)
+        })
     }
 
-    async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {
-        self.carry_out(vgroup, Order::SetOwner(owner_change(change)), None).await
+    fn set_owner<'a>(&'a self, vgroup: VgroupId, change: &'a OwnerChange) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.carry_out(vgroup, Order::SetOwner(owner_change(change)), None).await })
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use model::{Error, Result, VgroupId};
 use parking_lot::RwLock;
 use routing::{LeaderHandler, LeaderService, Leaders, NextAttempt, PendingWrite, VnodeClient as _};
@@ -34,39 +34,40 @@ impl LocalLeaders {
     }
 }
 
-#[async_trait]
 impl Leaders for LocalLeaders {
     fn set_handler(&self, service: LeaderService, handler: Weak<dyn LeaderHandler>) {
         self.handlers.write().insert(service, handler);
     }
 
-    async fn call(
-        &self,
+    fn call<'a>(
+        &'a self,
         service: LeaderService,
         vgroup: VgroupId,
-        request: NextAttempt<'_>,
-    ) -> Result<Bytes> {
-        self.answer(service, vgroup, request()?).await
+        request: NextAttempt<'a>,
+    ) -> BoxFuture<'a, Result<Bytes>> {
+        Box::pin(async move { self.answer(service, vgroup, request()?).await })
     }
 
-    async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {
-        let vnode = self.vnodes.client(vgroup)?;
-        // Passes the read barrier, and refuses a vgroup that is sealed for a split.
-        vnode.locate().await?;
-        vnode.0.serving_term()
+    fn confirm(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move {
+            let vnode = self.vnodes.client(vgroup)?;
+            // Passes the read barrier, and refuses a vgroup that is sealed for a split.
+            vnode.locate().await?;
+            vnode.0.serving_term()
+        })
     }
 
-    async fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> Result<Vec<u64>> {
-        self.vnodes.get(vgroup)?.admit_writes(attempt).await
+    fn admit(&self, vgroup: VgroupId, attempt: ChangeAttempt) -> BoxFuture<'_, Result<Vec<u64>>> {
+        Box::pin(async move { self.vnodes.get(vgroup)?.admit_writes(attempt).await })
     }
 
-    async fn begin_write_in(
-        &self,
+    fn begin_write_in<'a>(
+        &'a self,
         vgroup: VgroupId,
         term: u64,
         id: WriteId,
-        request: &WriteRequest,
-    ) -> Result<PendingWrite> {
-        self.vnodes.client(vgroup)?.begin_write_in(term, id, request).await
+        request: &'a WriteRequest,
+    ) -> BoxFuture<'a, Result<PendingWrite>> {
+        Box::pin(async move { self.vnodes.client(vgroup)?.begin_write_in(term, id, request).await })
     }
 }

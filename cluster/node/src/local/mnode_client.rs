@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use mnode::{
     AlertOffsets, ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply, Mnode,
     MqttSessionBatch, OwnerCommit, PendingDdl, SubscriptionRow,
@@ -18,137 +18,167 @@ use routing::{AssignmentStream, CatalogCache, MetadataChange, MnodeClient, Watch
 #[derive(Debug)]
 pub(crate) struct LocalMnode(pub Mnode);
 
-#[async_trait]
 impl MnodeClient for LocalMnode {
     fn catalog_cache(&self) -> CatalogCache {
         CatalogCache::new(self.0.watch_metadata(), self.0.watch_mqtt_sessions())
     }
 
-    async fn catch_up(&self) -> Result<()> {
-        self.0.read_barrier().await
+    fn catch_up(&self) -> BoxFuture<'_, Result<()>> {
+        self.0.read_barrier()
     }
 
-    async fn authenticate(&self, user: &str, password: &str) -> Result<Version> {
-        self.0.authenticate(user, password).await.map(|user| user.credential_version)
+    fn authenticate<'a>(&'a self, user: &'a str, password: &'a str) -> BoxFuture<'a, Result<Version>> {
+        Box::pin(async move { self.0.authenticate(user, password).await.map(|user| user.credential_version) })
     }
 
-    async fn execute(&self, by: &str, origin: Origin, change: MetadataChange) -> Result<()> {
-        use MetadataChange as Change;
-        let mnode = &self.0;
-        match change {
-            Change::CreateDatabase(spec) => mnode.create_database(by, *spec).await.map(drop),
-            Change::CreateDatabaseWithOptions { mut spec, options } => {
-                for option in options {
-                    option.apply(&mut spec.options);
+    fn execute<'a>(
+        &'a self,
+        by: &'a str,
+        origin: Origin,
+        change: MetadataChange,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            use MetadataChange as Change;
+            let mnode = &self.0;
+            match change {
+                Change::CreateDatabase(spec) => mnode.create_database(by, *spec).await.map(drop),
+                Change::CreateDatabaseWithOptions { mut spec, options } => {
+                    for option in options {
+                        option.apply(&mut spec.options);
+                    }
+                    mnode.create_database(by, *spec).await.map(drop)
                 }
-                mnode.create_database(by, *spec).await.map(drop)
+                Change::AlterDatabase { name, changes } => {
+                    mnode.alter_database(by, &name, changes).await.map(drop)
+                }
+                Change::DropDatabase { name, if_exists } => {
+                    mnode.drop_database(by, &name, if_exists).await.map(drop)
+                }
+                Change::CreateStable(spec) => mnode.create_stable(by, spec, origin).await.map(drop),
+                Change::AlterStable { database, name, change } => {
+                    mnode.alter_stable(by, &database, &name, change, origin).await.map(drop)
+                }
+                Change::MarkRetagged { database, stable } => {
+                    mnode.mark_retagged(by, &database, stable).await.map(drop)
+                }
+                Change::SetTableKeeps { database, changes } => {
+                    mnode.set_table_keeps(by, &database, changes).await.map(drop)
+                }
+                Change::ExtendStables { database, tables } => {
+                    mnode.extend_stables(by, &database, &tables, origin).await.map(drop)
+                }
+                Change::DropStable { database, name, if_exists } => {
+                    mnode.drop_stable(by, &database, &name, if_exists, origin).await.map(drop)
+                }
+                Change::CreateView(spec) => mnode.create_view(by, spec).await.map(drop),
+                Change::DropView { database, name, if_exists } => {
+                    mnode.drop_view(by, &database, &name, if_exists).await.map(drop)
+                }
+                Change::CreateTopic(spec) => mnode.create_topic(by, spec).await.map(drop),
+                Change::ReloadTopic(spec) => mnode.reload_topic(by, spec).await.map(drop),
+                Change::DropTopic(spec) => mnode.drop_topic(by, spec).await.map(drop),
+                Change::DropAlert { topic, definition_version } => {
+                    mnode.drop_alert(by, topic, definition_version).await.map(drop)
+                }
+                Change::DropConsumerGroup(spec) => mnode.drop_group(by, spec).await.map(drop),
+                Change::CreateUser { name, password, sysinfo, createdb } => {
+                    mnode.create_user(by, &name, &password, sysinfo, createdb).await
+                }
+                Change::AlterUser { name, password, enable, sysinfo, createdb } => {
+                    mnode.alter_user(by, &name, password.as_deref(), enable, sysinfo, createdb).await
+                }
+                Change::DropUser { name, if_exists } => mnode.drop_user(by, &name, if_exists).await.map(drop),
+                Change::CreateToken(spec) => mnode.create_token(by, spec).await,
+                Change::AlterToken { name, options } => mnode.alter_token(by, &name, options).await,
+                Change::DropToken { name, if_exists } => mnode.drop_token(by, &name, if_exists).await,
+                Change::Grant { user, grant } => mnode.grant(by, &user, grant).await,
+                Change::Revoke { user, grant } => mnode.revoke(by, &user, grant).await,
+                Change::AlterConfig { name, value } => mnode.set(by, &name, &value).await,
+                Change::Cluster(change) => mnode.change_cluster(by, change).await,
+                Change::Integration(change) => mnode.change_integration(by, change).await,
+                Change::Rules(change) => mnode.change_rules(by, change).await,
+                Change::Stream(change) => mnode.change_stream(by, change).await,
+                Change::Mqtt(change) => mnode.change_mqtt(by, change).await,
+                Change::Kafka(change) => mnode.change_kafka(by, change).await,
+                Change::Document(change) => mnode.change_document(by, change).await,
             }
-            Change::AlterDatabase { name, changes } => {
-                mnode.alter_database(by, &name, changes).await.map(drop)
-            }
-            Change::DropDatabase { name, if_exists } => {
-                mnode.drop_database(by, &name, if_exists).await.map(drop)
-            }
-            Change::CreateStable(spec) => mnode.create_stable(by, spec, origin).await.map(drop),
-            Change::AlterStable { database, name, change } => {
-                mnode.alter_stable(by, &database, &name, change, origin).await.map(drop)
-            }
-            Change::MarkRetagged { database, stable } => {
-                mnode.mark_retagged(by, &database, stable).await.map(drop)
-            }
-            Change::SetTableKeeps { database, changes } => {
-                mnode.set_table_keeps(by, &database, changes).await.map(drop)
-            }
-            Change::ExtendStables { database, tables } => {
-                mnode.extend_stables(by, &database, &tables, origin).await.map(drop)
-            }
-            Change::DropStable { database, name, if_exists } => {
-                mnode.drop_stable(by, &database, &name, if_exists, origin).await.map(drop)
-            }
-            Change::CreateView(spec) => mnode.create_view(by, spec).await.map(drop),
-            Change::DropView { database, name, if_exists } => {
-                mnode.drop_view(by, &database, &name, if_exists).await.map(drop)
-            }
-            Change::CreateTopic(spec) => mnode.create_topic(by, spec).await.map(drop),
-            Change::ReloadTopic(spec) => mnode.reload_topic(by, spec).await.map(drop),
-            Change::DropTopic(spec) => mnode.drop_topic(by, spec).await.map(drop),
-            Change::DropAlert { topic, definition_version } => {
-                mnode.drop_alert(by, topic, definition_version).await.map(drop)
-            }
-            Change::DropConsumerGroup(spec) => mnode.drop_group(by, spec).await.map(drop),
-            Change::CreateUser { name, password, sysinfo, createdb } => {
-                mnode.create_user(by, &name, &password, sysinfo, createdb).await
-            }
-            Change::AlterUser { name, password, enable, sysinfo, createdb } => {
-                mnode.alter_user(by, &name, password.as_deref(), enable, sysinfo, createdb).await
-            }
-            Change::DropUser { name, if_exists } => mnode.drop_user(by, &name, if_exists).await.map(drop),
-            Change::CreateToken(spec) => mnode.create_token(by, spec).await,
-            Change::AlterToken { name, options } => mnode.alter_token(by, &name, options).await,
-            Change::DropToken { name, if_exists } => mnode.drop_token(by, &name, if_exists).await,
-            Change::Grant { user, grant } => mnode.grant(by, &user, grant).await,
-            Change::Revoke { user, grant } => mnode.revoke(by, &user, grant).await,
-            Change::AlterConfig { name, value } => mnode.set(by, &name, &value).await,
-            Change::Cluster(change) => mnode.change_cluster(by, change).await,
-            Change::Integration(change) => mnode.change_integration(by, change).await,
-            Change::Rules(change) => mnode.change_rules(by, change).await,
-            Change::Stream(change) => mnode.change_stream(by, change).await,
-            Change::Mqtt(change) => mnode.change_mqtt(by, change).await,
-            Change::Kafka(change) => mnode.change_kafka(by, change).await,
-            Change::Document(change) => mnode.change_document(by, change).await,
-        }
+        })
     }
 
-    async fn change_mqtt_sessions(&self, batch: MqttSessionBatch) -> Result<()> {
-        self.0.change_mqtt_sessions(batch).await
+    fn change_mqtt_sessions(&self, batch: MqttSessionBatch) -> BoxFuture<'_, Result<()>> {
+        self.0.change_mqtt_sessions(batch)
     }
 
-    async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()> {
-        self.0.subscribe(consumer, topics).await
+    fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> BoxFuture<'_, Result<()>> {
+        self.0.subscribe(consumer, topics)
     }
 
-    async fn unsubscribe(&self, consumer: ConsumerId) -> Result<()> {
-        self.0.unsubscribe(consumer).await
+    fn unsubscribe(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<()>> {
+        self.0.unsubscribe(consumer)
     }
 
-    async fn consumer_owner(&self, asking_user: &str, consumer: ConsumerId) -> Result<String> {
-        self.0.read_barrier().await?;
-        self.0
-            .consumer_user(consumer)
-            .map_err(|error| self.0.why_removed(asking_user, consumer).unwrap_or(error))
-    }
-
-    async fn check_consume(
-        &self,
-        user: &str,
+    fn consumer_owner<'a>(
+        &'a self,
+        asking_user: &'a str,
         consumer: ConsumerId,
-        topics: &[TopicId],
-    ) -> Result<Vec<Result<()>>> {
-        self.0.read_barrier().await?;
-        Ok(topics.iter().map(|&topic| self.0.check_consume(user, consumer, topic)).collect())
+    ) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            self.0.read_barrier().await?;
+            self.0
+                .consumer_user(consumer)
+                .map_err(|error| self.0.why_removed(asking_user, consumer).unwrap_or(error))
+        })
     }
 
-    async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatReply> {
-        self.0.read_barrier().await?;
-        self.0.heartbeat(&heartbeat)
+    fn check_consume<'a>(
+        &'a self,
+        user: &'a str,
+        consumer: ConsumerId,
+        topics: &'a [TopicId],
+    ) -> BoxFuture<'a, Result<Vec<Result<()>>>> {
+        Box::pin(async move {
+            self.0.read_barrier().await?;
+            Ok(topics.iter().map(|&topic| self.0.check_consume(user, consumer, topic)).collect())
+        })
     }
 
-    async fn report_commits(&self, commits: &[OwnerCommit]) {
-        commits.iter().for_each(|commit| self.0.committed(commit));
+    fn heartbeat(&self, heartbeat: Heartbeat) -> BoxFuture<'_, Result<HeartbeatReply>> {
+        Box::pin(async move {
+            self.0.read_barrier().await?;
+            self.0.heartbeat(&heartbeat)
+        })
     }
 
-    async fn report_fenced(&self, consumer: ConsumerId, topic: TopicId, vgroup: VgroupId, epoch: Epoch) {
-        self.0.fenced(consumer, topic, vgroup, epoch);
+    fn report_commits<'a>(&'a self, commits: &'a [OwnerCommit]) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            commits.iter().for_each(|commit| self.0.committed(commit));
+        })
     }
 
-    async fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> Result<()> {
-        self.0.read_barrier().await?;
-        self.0.release(consumer, topic, epoch)
+    fn report_fenced(
+        &self,
+        consumer: ConsumerId,
+        topic: TopicId,
+        vgroup: VgroupId,
+        epoch: Epoch,
+    ) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.0.fenced(consumer, topic, vgroup, epoch);
+        })
     }
 
-    async fn assignment(&self, consumer: ConsumerId) -> Result<ConsumerAssignment> {
-        self.0.read_barrier().await?;
-        self.0.assignment(consumer)
+    fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.0.read_barrier().await?;
+            self.0.release(consumer, topic, epoch)
+        })
+    }
+
+    fn assignment(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<ConsumerAssignment>> {
+        Box::pin(async move {
+            self.0.read_barrier().await?;
+            self.0.assignment(consumer)
+        })
     }
 
     fn watch_assignment(&self, consumer: ConsumerId, mode: WatchMode) -> AssignmentStream {
@@ -172,46 +202,57 @@ impl MnodeClient for LocalMnode {
         self.0.kafka_term()
     }
 
-    async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>> {
-        self.0.read_barrier().await?;
-        Ok(self.0.show_consumers(user))
+    fn consumers<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Vec<ConsumerRow>>> {
+        Box::pin(async move {
+            self.0.read_barrier().await?;
+            Ok(self.0.show_consumers(user))
+        })
     }
 
-    async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>> {
-        Ok(self.0.pending_ddl(user))
+    fn pending_ddl<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Vec<PendingDdl>>> {
+        Box::pin(async move { Ok(self.0.pending_ddl(user)) })
     }
 
-    async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>> {
-        self.0.read_barrier().await?;
-        Ok(self.0.show_subscriptions(user))
+    fn subscriptions<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Vec<SubscriptionRow>>> {
+        Box::pin(async move {
+            self.0.read_barrier().await?;
+            Ok(self.0.show_subscriptions(user))
+        })
     }
 
-    async fn executor_sync(&self, report: Report) -> Result<Orders> {
-        self.0.executor_sync(report).await
+    fn executor_sync(&self, report: Report) -> BoxFuture<'_, Result<Orders>> {
+        self.0.executor_sync(report)
     }
 
-    async fn check_integration(&self, id: IntegrationId, check: Check) -> Result<Vec<String>> {
-        self.0.check_integration(id, check).await
+    fn check_integration(&self, id: IntegrationId, check: Check) -> BoxFuture<'_, Result<Vec<String>>> {
+        self.0.check_integration(id, check)
     }
 
-    async fn executors(&self) -> Result<Executors> {
-        self.0.executors().await
+    fn executors(&self) -> BoxFuture<'_, Result<Executors>> {
+        self.0.executors()
     }
 
-    async fn streams(&self) -> Result<Vec<Stream>> {
-        self.0.read_barrier().await?;
-        Ok(self.0.streams())
+    fn streams(&self) -> BoxFuture<'_, Result<Vec<Stream>>> {
+        Box::pin(async move {
+            self.0.read_barrier().await?;
+            Ok(self.0.streams())
+        })
     }
 
-    async fn claim_stream(&self, id: StreamId) -> Result<Stream> {
-        self.0.claim_stream(id).await
+    fn claim_stream(&self, id: StreamId) -> BoxFuture<'_, Result<Stream>> {
+        self.0.claim_stream(id)
     }
 
-    async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()> {
-        self.0.checkpoint_stream(id, epoch, progress).await
+    fn checkpoint_stream(
+        &self,
+        id: StreamId,
+        epoch: u64,
+        progress: StreamProgress,
+    ) -> BoxFuture<'_, Result<()>> {
+        self.0.checkpoint_stream(id, epoch, progress)
     }
 
-    async fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> Result<()> {
-        self.0.checkpoint_alerts(offsets).await
+    fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> BoxFuture<'_, Result<()>> {
+        self.0.checkpoint_alerts(offsets)
     }
 }

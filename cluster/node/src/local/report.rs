@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use mnode::Mnode;
+use model::cold::ColdCollect as _;
 use model::{Clock as _, Code, DnodeId, Error, Release, Result, VgroupId};
 use parking_lot::Mutex;
 use raft::Role;
@@ -136,8 +137,10 @@ impl Reporter {
             let seen = roles.get(&replica.group).filter(|(role, _)| *role == replica.role);
             replica.role_since_ns = seen.map_or(now_ns, |(_, since_ns)| *since_ns);
         }
-        *roles =
-            replicas.iter().map(|replica| (replica.group, (replica.role, replica.role_since_ns))).collect();
+        *roles = replicas
+            .iter()
+            .map(|replica| (replica.group, (replica.role, replica.role_since_ns)))
+            .cold_collect();
         DnodeReport {
             dnode: self.vnodes.dnode(),
             started_ns: self.started_ns,
@@ -222,7 +225,6 @@ pub(super) struct SingleNode {
     pub disk_watch: Arc<DiskWatch>,
 }
 
-#[async_trait]
 impl ClusterView for SingleNode {
     fn id(&self) -> DnodeId {
         DnodeId::FIRST
@@ -248,51 +250,57 @@ impl ClusterView for SingleNode {
         check_disk(self.disk_watch.stall())
     }
 
-    async fn confirm_clock(&self, dnode: DnodeId) -> Result<bool> {
-        if dnode != DnodeId::FIRST {
-            return Err(Error::with(Code::DnodeNotExist, format_args!("dnode={dnode}")));
-        }
-        Ok(self.reporter.clock.end_grace())
+    fn confirm_clock(&self, dnode: DnodeId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            if dnode != DnodeId::FIRST {
+                return Err(Error::with(Code::DnodeNotExist, format_args!("dnode={dnode}")));
+            }
+            Ok(self.reporter.clock.end_grace())
+        })
     }
 
-    async fn start_scrub(&self, _dnode: DnodeId, with_objects: bool) -> Result<()> {
-        self.reporter.scrubber.request(with_objects);
-        Ok(())
+    fn start_scrub(&self, _dnode: DnodeId, with_objects: bool) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.reporter.scrubber.request(with_objects);
+            Ok(())
+        })
     }
 
-    async fn tier_report(&self, _dnode: DnodeId) -> Result<TierReport> {
-        Ok(self.reporter.tier_report())
+    fn tier_report(&self, _dnode: DnodeId) -> BoxFuture<'_, Result<TierReport>> {
+        Box::pin(async move { Ok(self.reporter.tier_report()) })
     }
 
-    async fn scrub_status(&self, _dnode: DnodeId) -> Result<ScrubStatus> {
-        Ok(self.reporter.scrub_status(Some(&self.mnode)))
+    fn scrub_status(&self, _dnode: DnodeId) -> BoxFuture<'_, Result<ScrubStatus>> {
+        Box::pin(async move { Ok(self.reporter.scrub_status(Some(&self.mnode))) })
     }
 
     fn damaged_replicas(&self) -> u64 {
         self.reporter.damaged_replicas(Some(&self.mnode))
     }
 
-    async fn release_of(&self, _dnode: DnodeId) -> Result<Release> {
-        Ok(Release::current())
+    fn release_of(&self, _dnode: DnodeId) -> BoxFuture<'_, Result<Release>> {
+        Box::pin(async move { Ok(Release::current()) })
     }
 
-    async fn started_ns_of(&self, _dnode: DnodeId) -> Result<i64> {
-        Ok(self.reporter.report(Some(&self.mnode)).started_ns)
+    fn started_ns_of(&self, _dnode: DnodeId) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(async move { Ok(self.reporter.report(Some(&self.mnode)).started_ns) })
     }
 
     fn leader(&self, group: u32) -> Option<DnodeId> {
         (group == MNODE_GROUP || self.reporter.vnodes.get(VgroupId(group)).is_ok()).then_some(DnodeId::FIRST)
     }
 
-    async fn reports(&self) -> Vec<DnodeReport> {
-        let mut report = self.reporter.report(Some(&self.mnode));
-        // Roles never change.
-        report.replicas.iter_mut().for_each(|replica| replica.role_since_ns = report.started_ns);
-        vec![report]
+    fn reports(&self) -> BoxFuture<'_, Vec<DnodeReport>> {
+        Box::pin(async move {
+            let mut report = self.reporter.report(Some(&self.mnode));
+            // Roles never change.
+            report.replicas.iter_mut().for_each(|replica| replica.role_since_ns = report.started_ns);
+            vec![report]
+        })
     }
 
-    async fn loads(&self) -> Vec<DnodeLoad> {
-        Vec::from_iter(self.reporter.load().await)
+    fn loads(&self) -> BoxFuture<'_, Vec<DnodeLoad>> {
+        Box::pin(async move { Vec::from_iter(self.reporter.load().await) })
     }
 
     fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>) {

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use model::backup::File;
@@ -95,7 +95,6 @@ pub(super) enum Check {
     Remote(Arc<FileMeta>),
 }
 
-#[async_trait]
 impl Snapshot for LocalSnapshot {
     fn contents(&self) -> &SnapshotContents {
         &self.contents
@@ -105,20 +104,25 @@ impl Snapshot for LocalSnapshot {
         self.level
     }
 
-    async fn read(self: Arc<Self>, range: FileRange) -> Result<BoxStream<'static, Result<Bytes>>> {
-        if let (_, (_, Check::Remote(meta))) = self.find(range)? {
-            return Ok(Arc::clone(&self).read_remote(Arc::clone(meta), range));
-        }
-        let (file, snapshot) = (range.file, Arc::clone(&self));
-        let opened = blocking(move || Reader::open(snapshot, range)).await;
-        let reader = self.checked(file, opened).await?;
-        // No thread waits for a slow client.
-        let chunks = stream::try_unfold(reader, move |mut reader: Reader| async move {
-            let snapshot = Arc::clone(&reader.snapshot);
-            let read = blocking(move || Ok(reader.next_chunk()?.map(|chunk| (chunk, reader)))).await;
-            snapshot.checked(file, read).await
-        });
-        Ok(chunks.boxed())
+    fn read(
+        self: Arc<Self>,
+        range: FileRange,
+    ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes>>>> {
+        Box::pin(async move {
+            if let (_, (_, Check::Remote(meta))) = self.find(range)? {
+                return Ok(Arc::clone(&self).read_remote(Arc::clone(meta), range));
+            }
+            let (file, snapshot) = (range.file, Arc::clone(&self));
+            let opened = blocking(move || Reader::open(snapshot, range)).await;
+            let reader = self.checked(file, opened).await?;
+            // No thread waits for a slow client.
+            let chunks = stream::try_unfold(reader, move |mut reader: Reader| async move {
+                let snapshot = Arc::clone(&reader.snapshot);
+                let read = blocking(move || Ok(reader.next_chunk()?.map(|chunk| (chunk, reader)))).await;
+                snapshot.checked(file, read).await
+            });
+            Ok(chunks.boxed())
+        })
     }
 }
 

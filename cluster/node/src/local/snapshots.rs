@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use mnode::Mnode;
 use model::backup::{File, Group};
 use model::{ClockHistory, ClusterLevel, Error, Result, VgroupId};
@@ -29,14 +29,15 @@ pub(crate) struct LocalSnapshots {
     pub vnodes: Arc<Vnodes>,
 }
 
-#[async_trait]
 impl Snapshots for LocalSnapshots {
-    async fn take(&self, group: u32) -> Result<Arc<dyn Snapshot>> {
-        let this = self.clone();
-        // Spawned, so that the directory is removed after the export even if the caller goes away.
-        let snapshot =
-            tokio::spawn(async move { this.export(group).await }).await.map_err(raft::of_join)??;
-        Ok(Arc::new(snapshot))
+    fn take(&self, group: u32) -> BoxFuture<'_, Result<Arc<dyn Snapshot>>> {
+        Box::pin(async move {
+            let this = self.clone();
+            // Spawned, so that the directory is removed after the export even if the caller goes away.
+            let snapshot =
+                tokio::spawn(async move { this.export(group).await }).await.map_err(raft::of_join)??;
+            Ok(Arc::new(snapshot) as _)
+        })
     }
 }
 

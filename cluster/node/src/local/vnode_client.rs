@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use model::{
     Code, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold, Version,
 };
@@ -101,28 +101,34 @@ impl LocalVnode {
     }
 }
 
-#[async_trait]
 impl VnodeClient for LocalVnode {
-    async fn begin_write(&self, request: Arc<WriteRequest>) -> Result<PendingWrite> {
-        self.admit(&request).await?;
-        self.metered(self.0.begin_write(request).await)
+    fn begin_write(&self, request: Arc<WriteRequest>) -> BoxFuture<'_, Result<PendingWrite>> {
+        Box::pin(async move {
+            self.admit(&request).await?;
+            self.metered(self.0.begin_write(request).await)
+        })
     }
 
-    async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()> {
-        self.0.define(ddl, origin).await.map(drop)
+    fn define(&self, ddl: TableDdl, origin: Origin) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.0.define(ddl, origin).await.map(drop) })
     }
 
-    async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
-        self.0.delete(request).await
+    fn delete(&self, request: DeleteRequest) -> BoxFuture<'_, Result<DeleteOutcome>> {
+        self.0.delete(request)
     }
 
-    async fn reserve_times(&self, requests: Vec<vnode::TimesRequest>) -> Result<Vec<i64>> {
-        self.0.reserve_times(requests).await
+    fn reserve_times(&self, requests: Vec<vnode::TimesRequest>) -> BoxFuture<'_, Result<Vec<i64>>> {
+        self.0.reserve_times(requests)
     }
 
-    async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>> {
-        let vnode = self.current_tables().await?;
-        vnode.complete(names.iter().map(|name| vnode.table(name)).collect())
+    fn lookup_tables<'a>(
+        &'a self,
+        names: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<Vec<Option<Arc<TableInfo>>>>> {
+        Box::pin(async move {
+            let vnode = self.current_tables().await?;
+            vnode.complete(names.iter().map(|name| vnode.table(name)).collect())
+        })
     }
 
     fn try_lookup_table(&self, name: &str) -> TableLookup {
@@ -132,205 +138,254 @@ impl VnodeClient for LocalVnode {
         }
     }
 
-    async fn similar_table_name(&self, name: &str) -> Result<Option<String>> {
-        Ok(self.current().await?.table_name_but_for_case(name))
+    fn similar_table_name<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Option<String>>> {
+        Box::pin(async move { Ok(self.current().await?.table_name_but_for_case(name)) })
     }
 
-    async fn list_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
-        let vnode = self.current().await?;
-        vnode.complete(vnode.tables_from(first, limit))
-    }
-
-    async fn list_normal_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
-        let vnode = self.current().await?;
-        vnode.complete(vnode.normal_tables_from(first, limit))
-    }
-
-    async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>> {
-        let mut uids = Vec::new();
-        for chunk in self.current_tables().await?.tables(request)? {
-            uids.extend(chunk?.iter().map(|table| table.uid));
-        }
-        Ok(uids)
-    }
-
-    async fn locate(&self) -> Result<Location> {
-        Ok(Location::Local(Arc::<Vnode>::clone(self.current_tables().await?)))
-    }
-
-    async fn schema_version(&self, stable: TableUid) -> Result<Option<SchemaVersion>> {
-        Ok(self.current_tables().await?.stable(stable).map(|stable| stable.schema.version))
-    }
-
-    async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>> {
-        Ok(Box::new(LocalReader(self.0.subscribe(request).await?)))
-    }
-
-    async fn row_reader(&self, topic: TopicId) -> Result<Box<dyn RowReader>> {
-        Ok(Box::new(LocalRowReader(self.current().await?.row_reader(topic))))
-    }
-
-    async fn find_row(&self, search: RowSearch) -> Result<RowPosition> {
-        self.current().await?.find_row(search).await
-    }
-
-    async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>> {
-        let (vnode, mut results) = (self.writable()?, Vec::with_capacity(commits.len()));
-        for commit in commits {
-            results.push(unless_deposed(vnode.commit(commit).await)?);
-        }
-        Ok(results)
-    }
-
-    async fn commit_rows(&self, commits: Vec<RowCommit>) -> Result<Vec<Result<Version>>> {
-        let (vnode, mut results) = (self.writable()?, Vec::with_capacity(commits.len()));
-        for commit in commits {
-            results.push(unless_deposed(vnode.commit_row(commit).await)?);
-        }
-        Ok(results)
-    }
-
-    async fn row_offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<Result<Option<RowOffset>>>> {
-        let (vnode, mut results) = (self.current().await?, Vec::with_capacity(topics.len()));
-        for &topic in topics {
-            results.push(vnode.row_offset(topic, group).await);
-        }
-        Ok(results)
-    }
-
-    async fn offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<GroupOffsets>> {
-        let vnode = self.current().await?;
-        Ok(topics.iter().map(|&topic| vnode.offsets(topic, group)).collect())
-    }
-
-    async fn since(&self, time_ns: i64) -> Result<Since> {
-        self.current().await?.since(time_ns).await
-    }
-
-    async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>> {
-        let vnode = self.current().await?;
-        let request = |GroupPosition { topic, group, position }| {
-            let GroupOffsets { committed, start, snapshot, .. } = vnode.offsets(topic, &group);
-            // A consumer reports a position only once it has read the whole snapshot.
-            let snapshot = snapshot.filter(|_| position.is_none()).map(|snapshot| snapshot.version);
-            let position = position.or(snapshot).or(committed).or(start);
-            (committed, BacklogRequest { topic, group, position, is_in_snapshot: snapshot.is_some() })
-        };
-        let (committed, requests): (Vec<_>, Vec<_>) = groups.into_iter().map(request).unzip();
-        let backlogs = committed.into_iter().zip(vnode.backlogs(requests).await?);
-        Ok(Vec::from_iter(backlogs.map(|(committed, Backlog { behind, rows, oldest_ns })| GroupProgress {
-            committed,
-            lag: behind.lag,
-            lag_rows: rows,
-            skipped: behind.skipped,
-            oldest_ns,
-        })))
-    }
-
-    async fn retention(&self, request: vnode::RetentionRequest) -> Result<vnode::Retention> {
-        self.current_tables().await?.retention(&request)
-    }
-
-    async fn unread_holds(&self) -> Result<Vec<UnreadHold>> {
-        self.current().await?.unread_holds().await
-    }
-
-    async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>> {
-        let vnode = self.current().await?;
-        let source = |&topic| TopicSource {
-            has_table: vnode.has_table_of(topic),
-            dropped_columns: vnode.dropped_columns_of(topic),
-            retyped_columns: vnode.retyped_columns_of(topic),
-            failures: vnode.failures_of(topic),
-        };
-        Ok(topics.iter().map(source).collect())
-    }
-
-    async fn misfits(&self, check: &model::TypeCheck) -> Result<Vec<model::ColumnId>> {
-        self.current_tables().await?.misfits(check).await
-    }
-
-    async fn has_topic_table(&self, topic: TopicId) -> Result<bool> {
-        Ok(self.current().await?.has_table_of(topic))
-    }
-
-    async fn log_end(&self) -> Result<Version> {
-        Ok(self.current().await?.positions().end())
-    }
-
-    async fn read_changes(&self, request: ChangesRequest) -> Result<ChangeBatch> {
-        self.0.read_changes(request).await
-    }
-
-    async fn await_changes(&self, from: Version) -> Result<()> {
-        self.0.await_changes(from).await
-    }
-
-    async fn change_lag(&self, from: Version) -> Result<u64> {
-        self.0.change_lag(from).await
-    }
-
-    async fn fence(&self, fence: Fence) -> Result<()> {
-        self.0.fence(fence).await
-    }
-
-    async fn status(&self) -> Result<VnodeStatus> {
-        let vnode = self.unless_following()?;
-        Ok(VnodeStatus {
-            positions: vnode.positions(),
-            counts: vnode.counts(),
-            keep_version: vnode.keep_version(),
-            log_damage: vnode.log_damage(),
+    fn list_tables(&self, first: TableUid, limit: usize) -> BoxFuture<'_, Result<Vec<Arc<TableInfo>>>> {
+        Box::pin(async move {
+            let vnode = self.current().await?;
+            vnode.complete(vnode.tables_from(first, limit))
         })
     }
 
-    async fn data_files(&self) -> Result<Vec<FileMeta>> {
-        Ok(self.unless_following()?.data_files())
+    fn list_normal_tables(
+        &self,
+        first: TableUid,
+        limit: usize,
+    ) -> BoxFuture<'_, Result<Vec<Arc<TableInfo>>>> {
+        Box::pin(async move {
+            let vnode = self.current().await?;
+            vnode.complete(vnode.normal_tables_from(first, limit))
+        })
+    }
+
+    fn select_children(&self, request: TableListRequest) -> BoxFuture<'_, Result<Vec<TableUid>>> {
+        Box::pin(async move {
+            let mut uids = Vec::new();
+            for chunk in self.current_tables().await?.tables(request)? {
+                uids.extend(chunk?.iter().map(|table| table.uid));
+            }
+            Ok(uids)
+        })
+    }
+
+    fn locate(&self) -> BoxFuture<'_, Result<Location>> {
+        Box::pin(async move { Ok(Location::Local(Arc::<Vnode>::clone(self.current_tables().await?))) })
+    }
+
+    fn schema_version(&self, stable: TableUid) -> BoxFuture<'_, Result<Option<SchemaVersion>>> {
+        Box::pin(async move {
+            Ok(self.current_tables().await?.stable(stable).map(|stable| stable.schema.version))
+        })
+    }
+
+    fn subscribe(&self, request: SubscribeRequest) -> BoxFuture<'_, Result<Box<dyn TopicReader>>> {
+        Box::pin(async move { Ok(Box::new(LocalReader(self.0.subscribe(request).await?)) as _) })
+    }
+
+    fn row_reader(&self, topic: TopicId) -> BoxFuture<'_, Result<Box<dyn RowReader>>> {
+        Box::pin(async move { Ok(Box::new(LocalRowReader(self.current().await?.row_reader(topic))) as _) })
+    }
+
+    fn find_row(&self, search: RowSearch) -> BoxFuture<'_, Result<RowPosition>> {
+        Box::pin(async move { self.current().await?.find_row(search).await })
+    }
+
+    fn commit(&self, commits: Vec<CommitRequest>) -> BoxFuture<'_, Result<Vec<Result<()>>>> {
+        Box::pin(async move {
+            let (vnode, mut results) = (self.writable()?, Vec::with_capacity(commits.len()));
+            for commit in commits {
+                results.push(unless_deposed(vnode.commit(commit).await)?);
+            }
+            Ok(results)
+        })
+    }
+
+    fn commit_rows(&self, commits: Vec<RowCommit>) -> BoxFuture<'_, Result<Vec<Result<Version>>>> {
+        Box::pin(async move {
+            let (vnode, mut results) = (self.writable()?, Vec::with_capacity(commits.len()));
+            for commit in commits {
+                results.push(unless_deposed(vnode.commit_row(commit).await)?);
+            }
+            Ok(results)
+        })
+    }
+
+    fn row_offsets<'a>(
+        &'a self,
+        group: &'a str,
+        topics: &'a [TopicId],
+    ) -> BoxFuture<'a, Result<Vec<Result<Option<RowOffset>>>>> {
+        Box::pin(async move {
+            let (vnode, mut results) = (self.current().await?, Vec::with_capacity(topics.len()));
+            for &topic in topics {
+                results.push(vnode.row_offset(topic, group).await);
+            }
+            Ok(results)
+        })
+    }
+
+    fn offsets<'a>(
+        &'a self,
+        group: &'a str,
+        topics: &'a [TopicId],
+    ) -> BoxFuture<'a, Result<Vec<GroupOffsets>>> {
+        Box::pin(async move {
+            let vnode = self.current().await?;
+            Ok(topics.iter().map(|&topic| vnode.offsets(topic, group)).collect())
+        })
+    }
+
+    fn since(&self, time_ns: i64) -> BoxFuture<'_, Result<Since>> {
+        Box::pin(async move { self.current().await?.since(time_ns).await })
+    }
+
+    fn progress(&self, groups: Vec<GroupPosition>) -> BoxFuture<'_, Result<Vec<GroupProgress>>> {
+        Box::pin(async move {
+            let vnode = self.current().await?;
+            let request = |GroupPosition { topic, group, position }| {
+                let GroupOffsets { committed, start, snapshot, .. } = vnode.offsets(topic, &group);
+                // A consumer reports a position only once it has read the whole snapshot.
+                let snapshot = snapshot.filter(|_| position.is_none()).map(|snapshot| snapshot.version);
+                let position = position.or(snapshot).or(committed).or(start);
+                (committed, BacklogRequest { topic, group, position, is_in_snapshot: snapshot.is_some() })
+            };
+            let (committed, requests): (Vec<_>, Vec<_>) = groups.into_iter().map(request).unzip();
+            let backlogs = committed.into_iter().zip(vnode.backlogs(requests).await?);
+            Ok(Vec::from_iter(backlogs.map(|(committed, Backlog { behind, rows, oldest_ns })| {
+                GroupProgress {
+                    committed,
+                    lag: behind.lag,
+                    lag_rows: rows,
+                    skipped: behind.skipped,
+                    oldest_ns,
+                }
+            })))
+        })
+    }
+
+    fn retention(&self, request: vnode::RetentionRequest) -> BoxFuture<'_, Result<vnode::Retention>> {
+        Box::pin(async move { self.current_tables().await?.retention(&request) })
+    }
+
+    fn unread_holds(&self) -> BoxFuture<'_, Result<Vec<UnreadHold>>> {
+        Box::pin(async move { self.current().await?.unread_holds().await })
+    }
+
+    fn topic_sources<'a>(&'a self, topics: &'a [TopicId]) -> BoxFuture<'a, Result<Vec<TopicSource>>> {
+        Box::pin(async move {
+            let vnode = self.current().await?;
+            let source = |&topic| TopicSource {
+                has_table: vnode.has_table_of(topic),
+                dropped_columns: vnode.dropped_columns_of(topic),
+                retyped_columns: vnode.retyped_columns_of(topic),
+                failures: vnode.failures_of(topic),
+            };
+            Ok(topics.iter().map(source).collect())
+        })
+    }
+
+    fn misfits<'a>(&'a self, check: &'a model::TypeCheck) -> BoxFuture<'a, Result<Vec<model::ColumnId>>> {
+        Box::pin(async move { self.current_tables().await?.misfits(check).await })
+    }
+
+    fn has_topic_table(&self, topic: TopicId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { Ok(self.current().await?.has_table_of(topic)) })
+    }
+
+    fn log_end(&self) -> BoxFuture<'_, Result<Version>> {
+        Box::pin(async move { Ok(self.current().await?.positions().end()) })
+    }
+
+    fn read_changes(&self, request: ChangesRequest) -> BoxFuture<'_, Result<ChangeBatch>> {
+        self.0.read_changes(request)
+    }
+
+    fn await_changes(&self, from: Version) -> BoxFuture<'_, Result<()>> {
+        self.0.await_changes(from)
+    }
+
+    fn change_lag(&self, from: Version) -> BoxFuture<'_, Result<u64>> {
+        self.0.change_lag(from)
+    }
+
+    fn fence(&self, fence: Fence) -> BoxFuture<'_, Result<()>> {
+        self.0.fence(fence)
+    }
+
+    fn status(&self) -> BoxFuture<'_, Result<VnodeStatus>> {
+        Box::pin(async move {
+            let vnode = self.unless_following()?;
+            Ok(VnodeStatus {
+                positions: vnode.positions(),
+                counts: vnode.counts(),
+                keep_version: vnode.keep_version(),
+                log_damage: vnode.log_damage(),
+            })
+        })
+    }
+
+    fn data_files(&self) -> BoxFuture<'_, Result<Vec<FileMeta>>> {
+        Box::pin(async move { Ok(self.unless_following()?.data_files()) })
     }
 
     /// Only for a node without a cluster.
-    async fn check(&self) -> Result<Vec<ReplicaDigest>> {
-        let version = self.0.begin_check().await?;
-        Ok(vec![ReplicaDigest { dnode: DnodeId::FIRST, digest: self.0.digest(version).await }])
+    fn check(&self) -> BoxFuture<'_, Result<Vec<ReplicaDigest>>> {
+        Box::pin(async move {
+            let version = self.0.begin_check().await?;
+            Ok(vec![ReplicaDigest { dnode: DnodeId::FIRST, digest: self.0.digest(version).await }])
+        })
     }
 
     /// Only for a node without a cluster.
-    async fn inspect_bucket(&self, key: BucketKey) -> Result<Vec<(DnodeId, Vec<vnode::InspectedFile>)>> {
-        Ok(vec![(DnodeId::FIRST, self.0.inspect_bucket(key).await?)])
+    fn inspect_bucket(
+        &self,
+        key: BucketKey,
+    ) -> BoxFuture<'_, Result<Vec<(DnodeId, Vec<vnode::InspectedFile>)>>> {
+        Box::pin(async move { Ok(vec![(DnodeId::FIRST, self.0.inspect_bucket(key).await?)]) })
     }
 
-    async fn discard_files(&self, discard: vnode::Discard) -> Result<()> {
-        self.writable()?.discard_files(discard).await
+    fn discard_files(&self, discard: vnode::Discard) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.writable()?.discard_files(discard).await })
     }
 
-    async fn maintain(&self, task: Maintenance) -> Result<()> {
-        match task {
-            Maintenance::Flush => self.0.flush().await,
-            Maintenance::Trim => self.0.tick().await,
-            Maintenance::TrimWal => self.0.trim_wal().await,
-        }
+    fn maintain(&self, task: Maintenance) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            match task {
+                Maintenance::Flush => self.0.flush().await,
+                Maintenance::Trim => self.0.tick().await,
+                Maintenance::TrimWal => self.0.trim_wal().await,
+            }
+        })
     }
 
-    async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()> {
-        self.0.compact(time, progress).await
+    fn compact<'a>(
+        &'a self,
+        time: TimeRange,
+        progress: &'a Arc<CompactionProgress>,
+    ) -> BoxFuture<'a, Result<()>> {
+        self.0.compact(time, progress)
     }
 
     /// Moves only the files of this replica.
-    async fn migrate(&self, direction: Direction) -> Result<Migrated> {
-        let (vgroup, database) = (self.0.vgroup(), self.0.database());
-        let migrated = self.0.migrate(direction).await?;
-        if direction == Direction::ToLocal {
-            // Its children may have been built from the stubs.
-            if self.0.sealed_at().is_some() && !database.is_retired(vgroup) {
-                return Err(Error::text(
-                    Code::Conflict,
-                    format!("the vgroup is being split: vgroup={vgroup}"),
-                )
-                .hint("run the statement again once SHOW TRANSACTIONS is empty"));
+    fn migrate(&self, direction: Direction) -> BoxFuture<'_, Result<Migrated>> {
+        Box::pin(async move {
+            let (vgroup, database) = (self.0.vgroup(), self.0.database());
+            let migrated = self.0.migrate(direction).await?;
+            if direction == Direction::ToLocal {
+                // Its children may have been built from the stubs.
+                if self.0.sealed_at().is_some() && !database.is_retired(vgroup) {
+                    return Err(Error::text(
+                        Code::Conflict,
+                        format!("the vgroup is being split: vgroup={vgroup}"),
+                    )
+                    .hint("run the statement again once SHOW TRANSACTIONS is empty"));
+                }
+                self.4.check_unpinned(database.id)?;
             }
-            self.4.check_unpinned(database.id)?;
-        }
-        Ok(migrated)
+            Ok(migrated)
+        })
     }
 }
 
@@ -345,27 +400,25 @@ fn unless_deposed<T>(result: Result<T>) -> Result<Result<T>> {
 /// Reads a topic from a vnode of this node.
 struct LocalReader(Subscription);
 
-#[async_trait]
 impl TopicReader for LocalReader {
-    async fn read(&mut self, deadline_ns: i64) -> Result<Read> {
-        self.0.next_read(deadline_ns).await
+    fn read(&mut self, deadline_ns: i64) -> BoxFuture<'_, Result<Read>> {
+        self.0.next_read(deadline_ns)
     }
 
-    async fn ready(&mut self) {
-        self.0.ready().await;
+    fn ready(&mut self) -> BoxFuture<'_, ()> {
+        self.0.ready()
     }
 }
 
 /// Reads by row number from a vnode of this node.
 struct LocalRowReader(NumberedReader);
 
-#[async_trait]
 impl RowReader for LocalRowReader {
-    async fn read(&mut self, request: RowRequest) -> Result<RowBatch> {
-        self.0.read(request).await
+    fn read(&mut self, request: RowRequest) -> BoxFuture<'_, Result<RowBatch>> {
+        self.0.read(request)
     }
 
-    async fn ready(&mut self) {
-        self.0.ready().await;
+    fn ready(&mut self) -> BoxFuture<'_, ()> {
+        self.0.ready()
     }
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
@@ -124,88 +123,114 @@ impl ClusterMnode {
     }
 }
 
-#[async_trait]
 impl MnodeClient for ClusterMnode {
     fn catalog_cache(&self) -> CatalogCache {
         self.peers.catalog_cache()
     }
 
-    async fn catch_up(&self) -> Result<()> {
-        self.read_barrier().await
+    fn catch_up(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.read_barrier().await })
     }
 
-    async fn authenticate(&self, user: &str, password: &str) -> Result<Version> {
-        LocalMnode(self.mnode.get()?).authenticate(user, password).await
+    fn authenticate<'a>(&'a self, user: &'a str, password: &'a str) -> BoxFuture<'a, Result<Version>> {
+        Box::pin(async move { LocalMnode(self.mnode.get()?).authenticate(user, password).await })
     }
 
-    async fn execute(&self, user: &str, origin: Origin, change: MetadataChange) -> Result<()> {
-        if matches!(change, MetadataChange::Cluster(ClusterChange::FinalizeUpgrade)) {
-            self.mnode.get()?.check_upgrade(user).await?;
-        }
-        let change = change.for_peer(self.peers.metadata().level())?;
-        self.change(Request::Execute { user: user.to_owned(), origin, change }).await
-    }
-
-    async fn change_mqtt_sessions(&self, batch: MqttSessionBatch) -> Result<()> {
-        let version = self.call(Request::ChangeMqttSessions(batch)).await?;
-        let caught_up = self.catalog_cache().await_mqtt_sessions(version);
-        caught_up.await.map_err(|error| Error::with(Code::OutcomeUnknown, error.message()))
-    }
-
-    async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()> {
-        self.change(Request::Subscribe { consumer, topics }).await
-    }
-
-    async fn unsubscribe(&self, consumer: ConsumerId) -> Result<()> {
-        self.change(Request::Unsubscribe(consumer)).await
-    }
-
-    async fn consumer_owner(&self, asking_user: &str, consumer: ConsumerId) -> Result<String> {
-        match self.mnode.get().and_then(|replica| replica.consumer_user(consumer)) {
-            Ok(owner) if owner == asking_user => Ok(owner),
-            _ => {
-                let request = Request::ConsumerOwner { asking_user: asking_user.to_owned(), consumer };
-                self.call(request).await
+    fn execute<'a>(
+        &'a self,
+        user: &'a str,
+        origin: Origin,
+        change: MetadataChange,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if matches!(change, MetadataChange::Cluster(ClusterChange::FinalizeUpgrade)) {
+                self.mnode.get()?.check_upgrade(user).await?;
             }
-        }
+            let change = change.for_peer(self.peers.metadata().level())?;
+            self.change(Request::Execute { user: user.to_owned(), origin, change }).await
+        })
+    }
+
+    fn change_mqtt_sessions(&self, batch: MqttSessionBatch) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let version = self.call(Request::ChangeMqttSessions(batch)).await?;
+            let caught_up = self.catalog_cache().await_mqtt_sessions(version);
+            caught_up.await.map_err(|error| Error::with(Code::OutcomeUnknown, error.message()))
+        })
+    }
+
+    fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.change(Request::Subscribe { consumer, topics }).await })
+    }
+
+    fn unsubscribe(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.change(Request::Unsubscribe(consumer)).await })
+    }
+
+    fn consumer_owner<'a>(
+        &'a self,
+        asking_user: &'a str,
+        consumer: ConsumerId,
+    ) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            match self.mnode.get().and_then(|replica| replica.consumer_user(consumer)) {
+                Ok(owner) if owner == asking_user => Ok(owner),
+                _ => {
+                    let request = Request::ConsumerOwner { asking_user: asking_user.to_owned(), consumer };
+                    self.call(request).await
+                }
+            }
+        })
     }
 
     /// A stale grant is harmless: the vnode fences a removed consumer, and REVOKE waits for every reachable node.
-    async fn check_consume(
-        &self,
-        user: &str,
+    fn check_consume<'a>(
+        &'a self,
+        user: &'a str,
         consumer: ConsumerId,
-        topics: &[TopicId],
-    ) -> Result<Vec<Result<()>>> {
-        if let Ok(replica) = self.mnode.get()
-            && topics.iter().all(|&topic| replica.check_consume(user, consumer, topic).is_ok())
-        {
-            return Ok(vec![Ok(()); topics.len()]);
-        }
-        let request = Request::CheckConsume { user: user.to_owned(), consumer, topics: topics.to_vec() };
-        self.call(request).await
+        topics: &'a [TopicId],
+    ) -> BoxFuture<'a, Result<Vec<Result<()>>>> {
+        Box::pin(async move {
+            if let Ok(replica) = self.mnode.get()
+                && topics.iter().all(|&topic| replica.check_consume(user, consumer, topic).is_ok())
+            {
+                return Ok(vec![Ok(()); topics.len()]);
+            }
+            let request = Request::CheckConsume { user: user.to_owned(), consumer, topics: topics.to_vec() };
+            self.call(request).await
+        })
     }
 
-    async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatReply> {
-        self.call(Request::Heartbeat(heartbeat)).await
+    fn heartbeat(&self, heartbeat: Heartbeat) -> BoxFuture<'_, Result<HeartbeatReply>> {
+        Box::pin(async move { self.call(Request::Heartbeat(heartbeat)).await })
     }
 
-    async fn report_commits(&self, commits: &[OwnerCommit]) {
-        if !commits.is_empty() {
-            self.report(Request::ReportCommits(commits.to_vec())).await;
-        }
+    fn report_commits<'a>(&'a self, commits: &'a [OwnerCommit]) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if !commits.is_empty() {
+                self.report(Request::ReportCommits(commits.to_vec())).await;
+            }
+        })
     }
 
-    async fn report_fenced(&self, consumer: ConsumerId, topic: TopicId, vgroup: VgroupId, epoch: Epoch) {
-        self.report(Request::ReportFenced { consumer, topic, vgroup, epoch }).await;
+    fn report_fenced(
+        &self,
+        consumer: ConsumerId,
+        topic: TopicId,
+        vgroup: VgroupId,
+        epoch: Epoch,
+    ) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.report(Request::ReportFenced { consumer, topic, vgroup, epoch }).await;
+        })
     }
 
-    async fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> Result<()> {
-        self.call(Request::Release { consumer, topic, epoch }).await
+    fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.call(Request::Release { consumer, topic, epoch }).await })
     }
 
-    async fn assignment(&self, consumer: ConsumerId) -> Result<ConsumerAssignment> {
-        self.call(Request::Assignment(consumer)).await
+    fn assignment(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<ConsumerAssignment>> {
+        Box::pin(async move { self.call(Request::Assignment(consumer)).await })
     }
 
     fn watch_assignment(&self, consumer: ConsumerId, mode: WatchMode) -> AssignmentStream {
@@ -221,59 +246,70 @@ impl MnodeClient for ClusterMnode {
         self.mnode.get()?.kafka_term()
     }
 
-    async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>> {
-        self.call(Request::Consumers { user: user.to_owned() }).await
+    fn consumers<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Vec<ConsumerRow>>> {
+        Box::pin(async move { self.call(Request::Consumers { user: user.to_owned() }).await })
     }
 
-    async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>> {
-        self.call(Request::Subscriptions { user: user.to_owned() }).await
+    fn subscriptions<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Vec<SubscriptionRow>>> {
+        Box::pin(async move { self.call(Request::Subscriptions { user: user.to_owned() }).await })
     }
 
-    async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>> {
-        Ok(self.mnode.get()?.pending_ddl(user))
+    fn pending_ddl<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Vec<PendingDdl>>> {
+        Box::pin(async move { Ok(self.mnode.get()?.pending_ddl(user)) })
     }
 
-    async fn executor_sync(&self, report: Report) -> Result<Orders> {
-        self.call(Request::ExecutorSync(report)).await
+    fn executor_sync(&self, report: Report) -> BoxFuture<'_, Result<Orders>> {
+        Box::pin(async move { self.call(Request::ExecutorSync(report)).await })
     }
 
-    async fn check_integration(&self, id: IntegrationId, check: Check) -> Result<Vec<String>> {
-        self.call(Request::CheckIntegration { id, check }).await
+    fn check_integration(&self, id: IntegrationId, check: Check) -> BoxFuture<'_, Result<Vec<String>>> {
+        Box::pin(async move { self.call(Request::CheckIntegration { id, check }).await })
     }
 
-    async fn executors(&self) -> Result<Executors> {
-        let reply = self.send(None, Request::Executors).await?;
-        let mut listed: Executors = self.accept(&reply).await?;
-        let (_, releases): (Reply<Executors>, Vec<Option<Release>>) = announcement::split(&reply)?;
-        for (row, release) in listed.executors.iter_mut().zip(releases) {
-            row.process.release = release;
-        }
-        Ok(listed)
+    fn executors(&self) -> BoxFuture<'_, Result<Executors>> {
+        Box::pin(async move {
+            let reply = self.send(None, Request::Executors).await?;
+            let mut listed: Executors = self.accept(&reply).await?;
+            let (_, releases): (Reply<Executors>, Vec<Option<Release>>) = announcement::split(&reply)?;
+            for (row, release) in listed.executors.iter_mut().zip(releases) {
+                row.process.release = release;
+            }
+            Ok(listed)
+        })
     }
 
-    async fn streams(&self) -> Result<Vec<Stream>> {
-        let reply = self.send(None, Request::Streams).await?;
-        let mut streams: Vec<Stream> = self.accept(&reply).await?;
-        let (_, appended): (Reply<Vec<Stream>>, Vec<(FutureRows, FinalWindows)>) =
-            announcement::split(&reply)?;
-        for (stream, appended) in streams.iter_mut().zip(appended) {
-            (stream.progress.future, stream.progress.finals) = appended;
-        }
-        Ok(streams)
+    fn streams(&self) -> BoxFuture<'_, Result<Vec<Stream>>> {
+        Box::pin(async move {
+            let reply = self.send(None, Request::Streams).await?;
+            let mut streams: Vec<Stream> = self.accept(&reply).await?;
+            let (_, appended): (Reply<Vec<Stream>>, Vec<(FutureRows, FinalWindows)>) =
+                announcement::split(&reply)?;
+            for (stream, appended) in streams.iter_mut().zip(appended) {
+                (stream.progress.future, stream.progress.finals) = appended;
+            }
+            Ok(streams)
+        })
     }
 
     /// Not forwarded: only the leader runs streams, so a deposed one must not take a stream from its successor.
-    async fn claim_stream(&self, id: StreamId) -> Result<Stream> {
-        self.mnode.get()?.claim_stream(id).await
+    fn claim_stream(&self, id: StreamId) -> BoxFuture<'_, Result<Stream>> {
+        Box::pin(async move { self.mnode.get()?.claim_stream(id).await })
     }
 
-    async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()> {
-        self.mnode.get()?.checkpoint_stream(id, epoch, progress).await
+    fn checkpoint_stream(
+        &self,
+        id: StreamId,
+        epoch: u64,
+        progress: StreamProgress,
+    ) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.mnode.get()?.checkpoint_stream(id, epoch, progress).await })
     }
 
-    async fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> Result<()> {
-        self.peers.metadata().level().require(Feature::ServiceHolds)?;
-        self.call(Request::CheckpointAlerts(offsets)).await
+    fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.peers.metadata().level().require(Feature::ServiceHolds)?;
+            self.call(Request::CheckpointAlerts(offsets)).await
+        })
     }
 }
 

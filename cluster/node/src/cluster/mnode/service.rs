@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
@@ -169,18 +168,19 @@ fn redirect_at_shutdown(error: Error) -> Error {
     if error.code() == Code::ShuttingDown { Error::not_leader(MNODE_GROUP, None) } else { error }
 }
 
-#[async_trait]
 impl PeerHandler for MnodeService {
-    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
-        self.answer(&body).await
+    fn call(&self, _from: DnodeId, body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move { self.answer(&body).await })
     }
 
-    async fn stream(
+    fn stream(
         &self,
         _from: DnodeId,
         mut requests: BoxStream<'static, Result<Bytes>>,
-    ) -> Result<BoxStream<'static, Result<Bytes>>> {
-        let missing = || Error::with(Code::InvalidMessage, "the assignment stream has no request");
-        self.watch(decode(&requests.next().await.ok_or_else(missing)??)?)
+    ) -> BoxFuture<'_, Result<BoxStream<'static, Result<Bytes>>>> {
+        Box::pin(async move {
+            let missing = || Error::with(Code::InvalidMessage, "the assignment stream has no request");
+            self.watch(decode(&requests.next().await.ok_or_else(missing)??)?)
+        })
     }
 }

@@ -4,9 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use model::{
     Code, DnodeId, Error, Feature, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold,
     Version, VgroupId,
@@ -131,43 +130,55 @@ impl ClusterVnode {
     }
 }
 
-#[async_trait]
 impl VnodeClient for ClusterVnode {
-    async fn begin_write(&self, request: Arc<WriteRequest>) -> Result<PendingWrite> {
-        if !self.takes_writes {
-            return Err(Error::with(Code::VgroupSplit, format_args!("vgroup={}", self.vgroup)));
-        }
-        self.writes.begin(request).await
+    fn begin_write(&self, request: Arc<WriteRequest>) -> BoxFuture<'_, Result<PendingWrite>> {
+        Box::pin(async move {
+            if !self.takes_writes {
+                return Err(Error::with(Code::VgroupSplit, format_args!("vgroup={}", self.vgroup)));
+            }
+            self.writes.begin(request).await
+        })
     }
 
-    async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()> {
-        let (change, ddl) = (&self.changes.next_change(), &ddl);
-        let local = |vnode: Arc<LocalVnode>| async move {
-            vnode.writable()?.define_once(change.attempt(), ddl.clone(), origin).await.map(drop)
-        };
-        let call = || Ok(Call::Define(change.attempt(), ddl.clone(), origin));
-        change.conclude(self.send(Some(change), call, local).await)
+    fn define(&self, ddl: TableDdl, origin: Origin) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let (change, ddl) = (&self.changes.next_change(), &ddl);
+            let local = |vnode: Arc<LocalVnode>| async move {
+                vnode.writable()?.define_once(change.attempt(), ddl.clone(), origin).await.map(drop)
+            };
+            let call = || Ok(Call::Define(change.attempt(), ddl.clone(), origin));
+            change.conclude(self.send(Some(change), call, local).await)
+        })
     }
 
-    async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
-        let (change, request) = (&self.changes.next_change(), &request);
-        let local = |vnode: Arc<LocalVnode>| async move {
-            vnode.writable()?.delete_once(change.attempt(), request.clone()).await
-        };
-        let call = || Ok(Call::Delete(change.attempt(), request.clone()));
-        change.conclude(self.send(Some(change), call, local).await)
+    fn delete(&self, request: DeleteRequest) -> BoxFuture<'_, Result<DeleteOutcome>> {
+        Box::pin(async move {
+            let (change, request) = (&self.changes.next_change(), &request);
+            let local = |vnode: Arc<LocalVnode>| async move {
+                vnode.writable()?.delete_once(change.attempt(), request.clone()).await
+            };
+            let call = || Ok(Call::Delete(change.attempt(), request.clone()));
+            change.conclude(self.send(Some(change), call, local).await)
+        })
     }
 
-    async fn reserve_times(&self, requests: Vec<vnode::TimesRequest>) -> Result<Vec<i64>> {
-        let requests = &requests;
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.reserve_times(requests.clone()).await };
-        // A repeated request only leaves a gap.
-        self.on_leader(|| Ok(Call::ReserveTimes(requests.clone())), local).await
+    fn reserve_times(&self, requests: Vec<vnode::TimesRequest>) -> BoxFuture<'_, Result<Vec<i64>>> {
+        Box::pin(async move {
+            let requests = &requests;
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.reserve_times(requests.clone()).await };
+            // A repeated request only leaves a gap.
+            self.on_leader(|| Ok(Call::ReserveTimes(requests.clone())), local).await
+        })
     }
 
-    async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>> {
-        let call = || Ok(Call::LookupTables(names.iter().map(|&name| name.to_owned()).collect()));
-        self.on_leader(call, |vnode| async move { vnode.lookup_tables(names).await }).await
+    fn lookup_tables<'a>(
+        &'a self,
+        names: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<Vec<Option<Arc<TableInfo>>>>> {
+        Box::pin(async move {
+            let call = || Ok(Call::LookupTables(names.iter().map(|&name| name.to_owned()).collect()));
+            self.on_leader(call, |vnode| async move { vnode.lookup_tables(names).await }).await
+        })
     }
 
     fn try_lookup_table(&self, name: &str) -> TableLookup {
@@ -178,280 +189,368 @@ impl VnodeClient for ClusterVnode {
         }
     }
 
-    async fn similar_table_name(&self, name: &str) -> Result<Option<String>> {
-        let call = || Ok(Call::SimilarTableName(name.to_owned()));
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.similar_table_name(name).await };
-        self.report(self.on_leader(call, local)).await
+    fn similar_table_name<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Option<String>>> {
+        Box::pin(async move {
+            let call = || Ok(Call::SimilarTableName(name.to_owned()));
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.similar_table_name(name).await };
+            self.report(self.on_leader(call, local)).await
+        })
     }
 
-    async fn list_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.list_tables(first, limit).await };
-        self.on_leader(|| Ok(Call::ListTables { first, limit }), local).await
+    fn list_tables(&self, first: TableUid, limit: usize) -> BoxFuture<'_, Result<Vec<Arc<TableInfo>>>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.list_tables(first, limit).await };
+            self.on_leader(|| Ok(Call::ListTables { first, limit }), local).await
+        })
     }
 
-    async fn list_normal_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.list_normal_tables(first, limit).await };
-        self.on_leader(|| Ok(Call::ListNormalTables { first, limit }), local).await
+    fn list_normal_tables(
+        &self,
+        first: TableUid,
+        limit: usize,
+    ) -> BoxFuture<'_, Result<Vec<Arc<TableInfo>>>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.list_normal_tables(first, limit).await };
+            self.on_leader(|| Ok(Call::ListNormalTables { first, limit }), local).await
+        })
     }
 
-    async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>> {
-        let request = &request;
-        check_table_list_request(request, self.peers.metadata().level())?;
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.select_children(request.clone()).await };
-        self.on_leader(|| Ok(Call::SelectChildren(encode_table_list_request(request)?.into())), local).await
+    fn select_children(&self, request: TableListRequest) -> BoxFuture<'_, Result<Vec<TableUid>>> {
+        Box::pin(async move {
+            let request = &request;
+            check_table_list_request(request, self.peers.metadata().level())?;
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.select_children(request.clone()).await };
+            self.on_leader(|| Ok(Call::SelectChildren(encode_table_list_request(request)?.into())), local)
+                .await
+        })
     }
 
-    async fn locate(&self) -> Result<Location> {
-        let attempt = |leader| async move {
-            if leader == self.peers.id() {
-                return self.vnodes.client(self.vgroup)?.locate().await;
-            }
-            if self.peers.network().leader_of(self.vgroup.0) != Some(leader) {
-                self.call::<Version>(leader, &Call::LogEnd).await?;
-            }
-            Ok(Location::Remote(leader))
-        };
-        self.peers.on_leader(self.vgroup.0, attempt).await
+    fn locate(&self) -> BoxFuture<'_, Result<Location>> {
+        Box::pin(async move {
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    return self.vnodes.client(self.vgroup)?.locate().await;
+                }
+                if self.peers.network().leader_of(self.vgroup.0) != Some(leader) {
+                    self.call::<Version>(leader, &Call::LogEnd).await?;
+                }
+                Ok(Location::Remote(leader))
+            };
+            self.peers.on_leader(self.vgroup.0, attempt).await
+        })
     }
 
-    async fn schema_version(&self, stable: TableUid) -> Result<Option<SchemaVersion>> {
-        let attempt = |leader| async move {
-            if leader == self.peers.id() {
-                self.vnodes.client(self.vgroup)?.schema_version(stable).await
-            } else if self.peers.metadata().level().has(Feature::SchemaChecks) {
-                // Like a scan, it must not wait for metadata that the leader may be unable to get.
-                let call = encode(&(self.vgroup, Call::SchemaVersion(stable)))?;
-                decode(&self.peers.call_after(Version::ZERO, leader, Service::Vnode, call).await?)
-            } else {
-                Ok(None)
-            }
-        };
-        self.peers.on_leader(self.vgroup.0, attempt).await
-    }
-
-    async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>> {
-        let (peers, vnodes) = (Arc::clone(&self.peers), Arc::clone(&self.vnodes));
-        Ok(Box::new(ClusterReader::open(peers, vnodes, self.vgroup, request).await?))
-    }
-
-    async fn row_reader(&self, topic: TopicId) -> Result<Box<dyn RowReader>> {
-        let (peers, vnodes) = (Arc::clone(&self.peers), Arc::clone(&self.vnodes));
-        Ok(Box::new(ClusterRowReader::new(peers, vnodes, self.vgroup, topic)))
-    }
-
-    async fn find_row(&self, search: RowSearch) -> Result<RowPosition> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.find_row(search).await };
-        self.on_leader(|| Ok(Call::FindRow(search)), local).await
-    }
-
-    async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>> {
-        let commits = &commits;
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.commit(commits.clone()).await };
-        // A repeated commit is recognized by its sequence number.
-        self.on_leader(|| Ok(Call::Commit(commits.clone())), local).await
-    }
-
-    async fn offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<GroupOffsets>> {
-        let call = || Ok(Call::Offsets { group: group.to_owned(), topics: topics.to_vec() });
-        self.on_leader(call, |vnode| async move { vnode.offsets(group, topics).await }).await
-    }
-
-    async fn commit_rows(&self, commits: Vec<RowCommit>) -> Result<Vec<Result<Version>>> {
-        let commits = &commits;
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.commit_rows(commits.clone()).await };
-        self.on_leader(|| Ok(Call::CommitRows(commits.clone())), local).await
-    }
-
-    async fn row_offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<Result<Option<RowOffset>>>> {
-        let call = || Ok(Call::RowOffsets { group: group.to_owned(), topics: topics.to_vec() });
-        self.on_leader(call, |vnode| async move { vnode.row_offsets(group, topics).await }).await
-    }
-
-    async fn since(&self, time_ns: i64) -> Result<Since> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.since(time_ns).await };
-        self.on_leader(|| Ok(Call::Since(time_ns)), local).await
-    }
-
-    async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>> {
-        let groups = &groups;
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.progress(groups.clone()).await };
-        self.report(self.on_leader(|| Ok(Call::Progress(groups.clone())), local)).await
-    }
-
-    async fn unread_holds(&self) -> Result<Vec<UnreadHold>> {
-        let attempt = |leader| async move {
-            if leader == self.peers.id() {
-                self.vnodes.client(self.vgroup)?.unread_holds().await
-            } else if self.peers.metadata().level().has(Feature::UnreadPeriod) {
-                self.call(leader, &Call::UnreadHolds).await
-            } else {
-                Ok(Vec::new())
-            }
-        };
-        self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
-    }
-
-    async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>> {
-        let attempt = |leader| async move {
-            if leader == self.peers.id() {
-                self.vnodes.client(self.vgroup)?.topic_sources(topics).await
-            } else {
-                let call = Call::TopicSources(topics.to_vec());
-                topic_failures::decode_sources(&self.exchange(leader, &call).await?)
-            }
-        };
-        self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
-    }
-
-    async fn misfits(&self, check: &model::TypeCheck) -> Result<Vec<model::ColumnId>> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.misfits(check).await };
-        self.on_leader(|| Ok(Call::Misfits(check.clone())), local).await
-    }
-
-    async fn has_topic_table(&self, topic: TopicId) -> Result<bool> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.has_topic_table(topic).await };
-        self.on_leader(|| Ok(Call::HasTopicTable(topic)), local).await
-    }
-
-    async fn log_end(&self) -> Result<Version> {
-        self.on_leader(|| Ok(Call::LogEnd), |vnode| async move { vnode.log_end().await }).await
-    }
-
-    async fn read_changes(&self, request: ChangesRequest) -> Result<ChangeBatch> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.read_changes(request).await };
-        self.on_leader(|| Ok(Call::ReadChanges(request)), local).await
-    }
-
-    async fn await_changes(&self, from: Version) -> Result<()> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.await_changes(from).await };
-        self.on_leader(|| Ok(Call::AwaitChanges(from)), local).await
-    }
-
-    async fn change_lag(&self, from: Version) -> Result<u64> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.change_lag(from).await };
-        self.report(self.on_leader(|| Ok(Call::ChangeLag(from)), local)).await
-    }
-
-    async fn retention(&self, request: vnode::RetentionRequest) -> Result<vnode::Retention> {
-        let request = &request;
-        let attempt = |leader| async move {
-            if leader == self.peers.id() {
-                self.vnodes.client(self.vgroup)?.retention(request.clone()).await
-            } else if self.peers.metadata().level().has(Feature::ExpiredRanges) {
-                self.call(leader, &Call::Retention(request.clone())).await
-            } else {
-                let metadata = self.peers.metadata();
-                let placement = metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?;
-                Ok(vnode::Retention::unknown(&placement.database.options, self.vnodes.clock().now_ns()))
-            }
-        };
-        self.peers.on_leader(self.vgroup.0, attempt).await
-    }
-
-    async fn fence(&self, fence: Fence) -> Result<()> {
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.fence(fence).await };
-        self.on_leader(|| Ok(Call::Fence(fence)), local).await
-    }
-
-    async fn status(&self) -> Result<VnodeStatus> {
-        let attempt = |leader| async move {
-            if leader == self.peers.id() {
-                self.vnodes.client(self.vgroup)?.status().await
-            } else {
-                remote_sizes::decode_status(&self.exchange(leader, &Call::Status).await?)
-            }
-        };
-        self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
-    }
-
-    async fn data_files(&self) -> Result<Vec<FileMeta>> {
-        let attempt = |leader| async move {
-            if leader == self.peers.id() {
-                self.vnodes.client(self.vgroup)?.data_files().await
-            } else {
-                remote_sizes::decode_files(&self.exchange(leader, &Call::DataFiles).await?)
-            }
-        };
-        self.peers.on_leader(self.vgroup.0, attempt).await
-    }
-
-    async fn check(&self) -> Result<Vec<ReplicaDigest>> {
-        // A repeated attempt only logs another marker.
-        let begin = |vnode: Arc<LocalVnode>| async move { vnode.0.begin_check().await };
-        let version: Version = self.on_leader(|| Ok(Call::BeginCheck), begin).await?;
-        let ask = |dnode| async move {
-            let digest = async {
-                if dnode == self.peers.id() {
-                    self.vnodes.get(self.vgroup)?.digest(version).await
+    fn schema_version(&self, stable: TableUid) -> BoxFuture<'_, Result<Option<SchemaVersion>>> {
+        Box::pin(async move {
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    self.vnodes.client(self.vgroup)?.schema_version(stable).await
+                } else if self.peers.metadata().level().has(Feature::SchemaChecks) {
+                    // Like a scan, it must not wait for metadata that the leader may be unable to get.
+                    let call = encode(&(self.vgroup, Call::SchemaVersion(stable)))?;
+                    decode(&self.peers.call_after(Version::ZERO, leader, Service::Vnode, call).await?)
                 } else {
-                    self.call(dnode, &Call::Digest(version)).await
+                    Ok(None)
                 }
             };
-            ReplicaDigest { dnode, digest: digest.await }
-        };
-        let metadata = self.peers.metadata();
-        let dnodes = metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?.replicas.clone();
-        Ok(join_all(Vec::from_iter(dnodes.into_iter().map(ask))).await)
-    }
-
-    async fn inspect_bucket(&self, key: BucketKey) -> Result<Vec<(DnodeId, Vec<vnode::InspectedFile>)>> {
-        let ask = |dnode: DnodeId| async move {
-            if dnode == self.peers.id() {
-                inspect_bucket(&self.vnodes, self.vgroup, key).await
-            } else if self.peers.network().is_reachable(dnode) {
-                self.call(dnode, &Call::InspectBucket(key)).await
-            } else {
-                Err(Error::of(Code::DnodeOffline).hint("start that dnode, or drop it"))
-            }
-        };
-        let metadata = self.peers.metadata();
-        let placement = metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?;
-        let mut dnodes = placement.replicas.clone();
-        dnodes.extend(placement.target.iter().flatten().filter(|dnode| !placement.replicas.contains(dnode)));
-        let answers = join_all(Vec::from_iter(dnodes.iter().copied().map(ask))).await;
-        let mut replicas = Vec::new();
-        for (dnode, answer) in dnodes.into_iter().zip(answers) {
-            let files =
-                answer.map_err(|error| error.about(format_args!("(dnode={dnode} may have a good copy)")))?;
-            replicas.extend(files.map(|files| (dnode, files)));
-        }
-        Ok(replicas)
-    }
-
-    async fn discard_files(&self, discard: vnode::Discard) -> Result<()> {
-        let discard = &discard;
-        let local = |vnode: Arc<LocalVnode>| async move { vnode.discard_files(discard.clone()).await };
-        // A repeated request is refused, or deletes the same range again.
-        self.on_leader(|| Ok(Call::Discard(discard.clone())), local).await
-    }
-
-    async fn maintain(&self, task: Maintenance) -> Result<()> {
-        let log_end = self.log_end().await?;
-        let run = |dnode: DnodeId| async move {
-            if dnode == self.peers.id() {
-                catch_up(&self.vnodes, self.vgroup, log_end).await?.maintain(task).await
-            } else {
-                self.call(dnode, &Call::Maintain { task, log_end }).await
-            }
-        };
-        self.on_replicas(|dnode| self.peers.unless_replaced(self.vgroup.0, dnode, Box::pin(run(dnode)))).await
-    }
-
-    async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()> {
-        let log_end = self.log_end().await?;
-        self.on_replicas(|dnode| async move {
-            if dnode == self.peers.id() {
-                compaction::run_local(catch_up(&self.vnodes, self.vgroup, log_end).await?, time, progress)
-                    .await
-            } else {
-                compaction::run_remote(&self.peers, dnode, self.vgroup, time, log_end, progress).await
-            }
+            self.peers.on_leader(self.vgroup.0, attempt).await
         })
-        .await
     }
 
-    async fn migrate(&self, direction: vnode::Direction) -> Result<vnode::Migrated> {
-        migration::migrate(self, direction).await
+    fn subscribe(&self, request: SubscribeRequest) -> BoxFuture<'_, Result<Box<dyn TopicReader>>> {
+        Box::pin(async move {
+            let (peers, vnodes) = (Arc::clone(&self.peers), Arc::clone(&self.vnodes));
+            Ok(Box::new(ClusterReader::open(peers, vnodes, self.vgroup, request).await?) as _)
+        })
+    }
+
+    fn row_reader(&self, topic: TopicId) -> BoxFuture<'_, Result<Box<dyn RowReader>>> {
+        Box::pin(async move {
+            let (peers, vnodes) = (Arc::clone(&self.peers), Arc::clone(&self.vnodes));
+            Ok(Box::new(ClusterRowReader::new(peers, vnodes, self.vgroup, topic)) as _)
+        })
+    }
+
+    fn find_row(&self, search: RowSearch) -> BoxFuture<'_, Result<RowPosition>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.find_row(search).await };
+            self.on_leader(|| Ok(Call::FindRow(search)), local).await
+        })
+    }
+
+    fn commit(&self, commits: Vec<CommitRequest>) -> BoxFuture<'_, Result<Vec<Result<()>>>> {
+        Box::pin(async move {
+            let commits = &commits;
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.commit(commits.clone()).await };
+            // A repeated commit is recognized by its sequence number.
+            self.on_leader(|| Ok(Call::Commit(commits.clone())), local).await
+        })
+    }
+
+    fn offsets<'a>(
+        &'a self,
+        group: &'a str,
+        topics: &'a [TopicId],
+    ) -> BoxFuture<'a, Result<Vec<GroupOffsets>>> {
+        Box::pin(async move {
+            let call = || Ok(Call::Offsets { group: group.to_owned(), topics: topics.to_vec() });
+            self.on_leader(call, |vnode| async move { vnode.offsets(group, topics).await }).await
+        })
+    }
+
+    fn commit_rows(&self, commits: Vec<RowCommit>) -> BoxFuture<'_, Result<Vec<Result<Version>>>> {
+        Box::pin(async move {
+            let commits = &commits;
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.commit_rows(commits.clone()).await };
+            self.on_leader(|| Ok(Call::CommitRows(commits.clone())), local).await
+        })
+    }
+
+    fn row_offsets<'a>(
+        &'a self,
+        group: &'a str,
+        topics: &'a [TopicId],
+    ) -> BoxFuture<'a, Result<Vec<Result<Option<RowOffset>>>>> {
+        Box::pin(async move {
+            let call = || Ok(Call::RowOffsets { group: group.to_owned(), topics: topics.to_vec() });
+            self.on_leader(call, |vnode| async move { vnode.row_offsets(group, topics).await }).await
+        })
+    }
+
+    fn since(&self, time_ns: i64) -> BoxFuture<'_, Result<Since>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.since(time_ns).await };
+            self.on_leader(|| Ok(Call::Since(time_ns)), local).await
+        })
+    }
+
+    fn progress(&self, groups: Vec<GroupPosition>) -> BoxFuture<'_, Result<Vec<GroupProgress>>> {
+        Box::pin(async move {
+            let groups = &groups;
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.progress(groups.clone()).await };
+            self.report(self.on_leader(|| Ok(Call::Progress(groups.clone())), local)).await
+        })
+    }
+
+    fn unread_holds(&self) -> BoxFuture<'_, Result<Vec<UnreadHold>>> {
+        Box::pin(async move {
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    self.vnodes.client(self.vgroup)?.unread_holds().await
+                } else if self.peers.metadata().level().has(Feature::UnreadPeriod) {
+                    self.call(leader, &Call::UnreadHolds).await
+                } else {
+                    Ok(Vec::new())
+                }
+            };
+            self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
+        })
+    }
+
+    fn topic_sources<'a>(&'a self, topics: &'a [TopicId]) -> BoxFuture<'a, Result<Vec<TopicSource>>> {
+        Box::pin(async move {
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    self.vnodes.client(self.vgroup)?.topic_sources(topics).await
+                } else {
+                    let call = Call::TopicSources(topics.to_vec());
+                    topic_failures::decode_sources(&self.exchange(leader, &call).await?)
+                }
+            };
+            self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
+        })
+    }
+
+    fn misfits<'a>(&'a self, check: &'a model::TypeCheck) -> BoxFuture<'a, Result<Vec<model::ColumnId>>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.misfits(check).await };
+            self.on_leader(|| Ok(Call::Misfits(check.clone())), local).await
+        })
+    }
+
+    fn has_topic_table(&self, topic: TopicId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.has_topic_table(topic).await };
+            self.on_leader(|| Ok(Call::HasTopicTable(topic)), local).await
+        })
+    }
+
+    fn log_end(&self) -> BoxFuture<'_, Result<Version>> {
+        Box::pin(async move {
+            self.on_leader(|| Ok(Call::LogEnd), |vnode| async move { vnode.log_end().await }).await
+        })
+    }
+
+    fn read_changes(&self, request: ChangesRequest) -> BoxFuture<'_, Result<ChangeBatch>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.read_changes(request).await };
+            self.on_leader(|| Ok(Call::ReadChanges(request)), local).await
+        })
+    }
+
+    fn await_changes(&self, from: Version) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.await_changes(from).await };
+            self.on_leader(|| Ok(Call::AwaitChanges(from)), local).await
+        })
+    }
+
+    fn change_lag(&self, from: Version) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.change_lag(from).await };
+            self.report(self.on_leader(|| Ok(Call::ChangeLag(from)), local)).await
+        })
+    }
+
+    fn retention(&self, request: vnode::RetentionRequest) -> BoxFuture<'_, Result<vnode::Retention>> {
+        Box::pin(async move {
+            let request = &request;
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    self.vnodes.client(self.vgroup)?.retention(request.clone()).await
+                } else if self.peers.metadata().level().has(Feature::ExpiredRanges) {
+                    self.call(leader, &Call::Retention(request.clone())).await
+                } else {
+                    let metadata = self.peers.metadata();
+                    let placement = metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?;
+                    Ok(vnode::Retention::unknown(&placement.database.options, self.vnodes.clock().now_ns()))
+                }
+            };
+            self.peers.on_leader(self.vgroup.0, attempt).await
+        })
+    }
+
+    fn fence(&self, fence: Fence) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.fence(fence).await };
+            self.on_leader(|| Ok(Call::Fence(fence)), local).await
+        })
+    }
+
+    fn status(&self) -> BoxFuture<'_, Result<VnodeStatus>> {
+        Box::pin(async move {
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    self.vnodes.client(self.vgroup)?.status().await
+                } else {
+                    remote_sizes::decode_status(&self.exchange(leader, &Call::Status).await?)
+                }
+            };
+            self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
+        })
+    }
+
+    fn data_files(&self) -> BoxFuture<'_, Result<Vec<FileMeta>>> {
+        Box::pin(async move {
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    self.vnodes.client(self.vgroup)?.data_files().await
+                } else {
+                    remote_sizes::decode_files(&self.exchange(leader, &Call::DataFiles).await?)
+                }
+            };
+            self.peers.on_leader(self.vgroup.0, attempt).await
+        })
+    }
+
+    fn check(&self) -> BoxFuture<'_, Result<Vec<ReplicaDigest>>> {
+        Box::pin(async move {
+            // A repeated attempt only logs another marker.
+            let begin = |vnode: Arc<LocalVnode>| async move { vnode.0.begin_check().await };
+            let version: Version = self.on_leader(|| Ok(Call::BeginCheck), begin).await?;
+            let ask = |dnode| async move {
+                let digest = async {
+                    if dnode == self.peers.id() {
+                        self.vnodes.get(self.vgroup)?.digest(version).await
+                    } else {
+                        self.call(dnode, &Call::Digest(version)).await
+                    }
+                };
+                ReplicaDigest { dnode, digest: digest.await }
+            };
+            let metadata = self.peers.metadata();
+            let dnodes =
+                metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?.replicas.clone();
+            Ok(join_all(Vec::from_iter(dnodes.into_iter().map(ask))).await)
+        })
+    }
+
+    fn inspect_bucket(
+        &self,
+        key: BucketKey,
+    ) -> BoxFuture<'_, Result<Vec<(DnodeId, Vec<vnode::InspectedFile>)>>> {
+        Box::pin(async move {
+            let ask = |dnode: DnodeId| async move {
+                if dnode == self.peers.id() {
+                    inspect_bucket(&self.vnodes, self.vgroup, key).await
+                } else if self.peers.network().is_reachable(dnode) {
+                    self.call(dnode, &Call::InspectBucket(key)).await
+                } else {
+                    Err(Error::of(Code::DnodeOffline).hint("start that dnode, or drop it"))
+                }
+            };
+            let metadata = self.peers.metadata();
+            let placement = metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?;
+            let mut dnodes = placement.replicas.clone();
+            dnodes.extend(
+                placement.target.iter().flatten().filter(|dnode| !placement.replicas.contains(dnode)),
+            );
+            let answers = join_all(Vec::from_iter(dnodes.iter().copied().map(ask))).await;
+            let mut replicas = Vec::new();
+            for (dnode, answer) in dnodes.into_iter().zip(answers) {
+                let files = answer
+                    .map_err(|error| error.about(format_args!("(dnode={dnode} may have a good copy)")))?;
+                replicas.extend(files.map(|files| (dnode, files)));
+            }
+            Ok(replicas)
+        })
+    }
+
+    fn discard_files(&self, discard: vnode::Discard) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let discard = &discard;
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.discard_files(discard.clone()).await };
+            // A repeated request is refused, or deletes the same range again.
+            self.on_leader(|| Ok(Call::Discard(discard.clone())), local).await
+        })
+    }
+
+    fn maintain(&self, task: Maintenance) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let log_end = self.log_end().await?;
+            let run = |dnode: DnodeId| async move {
+                if dnode == self.peers.id() {
+                    catch_up(&self.vnodes, self.vgroup, log_end).await?.maintain(task).await
+                } else {
+                    self.call(dnode, &Call::Maintain { task, log_end }).await
+                }
+            };
+            self.on_replicas(|dnode| self.peers.unless_replaced(self.vgroup.0, dnode, Box::pin(run(dnode))))
+                .await
+        })
+    }
+
+    fn compact<'a>(
+        &'a self,
+        time: TimeRange,
+        progress: &'a Arc<CompactionProgress>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let log_end = self.log_end().await?;
+            self.on_replicas(|dnode| async move {
+                if dnode == self.peers.id() {
+                    compaction::run_local(catch_up(&self.vnodes, self.vgroup, log_end).await?, time, progress)
+                        .await
+                } else {
+                    compaction::run_remote(&self.peers, dnode, self.vgroup, time, log_end, progress).await
+                }
+            })
+            .await
+        })
+    }
+
+    fn migrate(&self, direction: vnode::Direction) -> BoxFuture<'_, Result<vnode::Migrated>> {
+        Box::pin(async move { migration::migrate(self, direction).await })
     }
 }
 

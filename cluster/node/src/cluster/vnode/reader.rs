@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use model::{Result, VgroupId};
 use routing::TopicReader;
 use vnode::subscribe::{Read, SubscribeRequest};
@@ -51,29 +51,32 @@ impl ClusterReader {
     }
 }
 
-#[async_trait]
 impl TopicReader for ClusterReader {
-    async fn read(&mut self, deadline_ns: i64) -> Result<Read> {
-        let mut retries = ReadRetries::default();
-        loop {
-            let source = match &mut self.source {
-                Some(source) => source,
-                None => self.connect().await?,
-            };
-            let error = match source.read(deadline_ns).await {
-                Ok(read) if self.cursor.advance(&read) => return Ok(read),
-                Ok(_) => continue,
-                Err(error) => error,
-            };
-            self.source = None;
-            retries.after(error).await?;
-        }
+    fn read(&mut self, deadline_ns: i64) -> BoxFuture<'_, Result<Read>> {
+        Box::pin(async move {
+            let mut retries = ReadRetries::default();
+            loop {
+                let source = match &mut self.source {
+                    Some(source) => source,
+                    None => self.connect().await?,
+                };
+                let error = match source.read(deadline_ns).await {
+                    Ok(read) if self.cursor.advance(&read) => return Ok(read),
+                    Ok(_) => continue,
+                    Err(error) => error,
+                };
+                self.source = None;
+                retries.after(error).await?;
+            }
+        })
     }
 
-    async fn ready(&mut self) {
-        if let Some(source) = &mut self.source {
-            source.ready().await;
-        }
+    fn ready(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(source) = &mut self.source {
+                source.ready().await;
+            }
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use model::{Result, TopicId, VgroupId};
 use routing::{RowReader, VnodeClient as _};
 use vnode::subscribe::{RowBatch, RowRequest};
@@ -42,27 +42,30 @@ impl ClusterRowReader {
     }
 }
 
-#[async_trait]
 impl RowReader for ClusterRowReader {
-    async fn read(&mut self, request: RowRequest) -> Result<RowBatch> {
-        let mut retries = ReadRetries::default();
-        loop {
-            let source = match &mut self.source {
-                Some(source) => source,
-                None => self.connect().await?,
-            };
-            let error = match source.read(request).await {
-                Ok(batch) => return Ok(batch),
-                Err(error) => error,
-            };
-            self.source = None;
-            retries.after(error).await?;
-        }
+    fn read(&mut self, request: RowRequest) -> BoxFuture<'_, Result<RowBatch>> {
+        Box::pin(async move {
+            let mut retries = ReadRetries::default();
+            loop {
+                let source = match &mut self.source {
+                    Some(source) => source,
+                    None => self.connect().await?,
+                };
+                let error = match source.read(request).await {
+                    Ok(batch) => return Ok(batch),
+                    Err(error) => error,
+                };
+                self.source = None;
+                retries.after(error).await?;
+            }
+        })
     }
 
-    async fn ready(&mut self) {
-        if let Some(source) = &mut self.source {
-            source.ready().await;
-        }
+    fn ready(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(source) = &mut self.source {
+                source.ready().await;
+            }
+        })
     }
 }

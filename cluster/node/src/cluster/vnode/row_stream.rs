@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
 use model::{Code, DnodeId, Error, Result, TopicId, VgroupId};
 use routing::{RowReader, VnodeClient as _};
@@ -106,38 +106,41 @@ impl RemoteRowReader {
     }
 }
 
-#[async_trait]
 impl RowReader for RemoteRowReader {
-    async fn read(&mut self, request: RowRequest) -> Result<RowBatch> {
-        if self.asked.is_some_and(|from| from != request.from) {
-            // A fetch cannot be taken back.
-            let peers = Arc::clone(&self.peers);
-            *self = Self::open(&peers, self.leader, self.vgroup, self.topic).await?;
-        }
-        if self.asked.is_none() {
-            self.idle = None;
-        } else if self.received.is_none() {
-            self.received = self.try_reply();
-        }
-        let reply = match (self.received.take(), &self.idle) {
-            (Some(reply), _) => reply,
-            (None, Some(idle)) => return Ok(idle.batch.clone()),
-            (None, None) => self.fetch(Fetch { request, after_change: false }).await,
-        };
-        self.asked = None;
-        let batch = RowBatch::decode(reply?)?;
-        let RowBatch { next, bounds, has_table, .. } = batch;
-        self.idle = (next == bounds.next || !has_table).then(|| Idle {
-            request: RowRequest { from: next, ..request },
-            batch: RowBatch { blocks: Vec::new(), next, bounds, has_table },
-        });
-        Ok(batch)
+    fn read(&mut self, request: RowRequest) -> BoxFuture<'_, Result<RowBatch>> {
+        Box::pin(async move {
+            if self.asked.is_some_and(|from| from != request.from) {
+                // A fetch cannot be taken back.
+                let peers = Arc::clone(&self.peers);
+                *self = Self::open(&peers, self.leader, self.vgroup, self.topic).await?;
+            }
+            if self.asked.is_none() {
+                self.idle = None;
+            } else if self.received.is_none() {
+                self.received = self.try_reply();
+            }
+            let reply = match (self.received.take(), &self.idle) {
+                (Some(reply), _) => reply,
+                (None, Some(idle)) => return Ok(idle.batch.clone()),
+                (None, None) => self.fetch(Fetch { request, after_change: false }).await,
+            };
+            self.asked = None;
+            let batch = RowBatch::decode(reply?)?;
+            let RowBatch { next, bounds, has_table, .. } = batch;
+            self.idle = (next == bounds.next || !has_table).then(|| Idle {
+                request: RowRequest { from: next, ..request },
+                batch: RowBatch { blocks: Vec::new(), next, bounds, has_table },
+            });
+            Ok(batch)
+        })
     }
 
-    async fn ready(&mut self) {
-        let request = self.idle.as_ref().map(|idle| idle.request);
-        if let Some(request) = request.filter(|_| self.received.is_none()) {
-            self.received = Some(self.fetch(Fetch { request, after_change: true }).await);
-        }
+    fn ready(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let request = self.idle.as_ref().map(|idle| idle.request);
+            if let Some(request) = request.filter(|_| self.received.is_none()) {
+                self.received = Some(self.fetch(Fetch { request, after_change: true }).await);
+            }
+        })
     }
 }

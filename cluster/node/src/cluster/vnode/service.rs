@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use model::{Code, DatabaseId, DnodeId, Error, Result, Version, VgroupId};
 use query::distributed::decode_table_list_request;
 use routing::VnodeClient as _;
@@ -36,84 +36,91 @@ impl VnodeService {
     }
 }
 
-#[async_trait]
 impl PeerHandler for VnodeService {
-    async fn call(&self, _: DnodeId, body: Bytes) -> Result<Bytes> {
-        let (vgroup, call): (VgroupId, Call) = decode(&body)?;
-        if let Call::InspectBucket(key) = call {
-            return encode(&inspect_bucket(&self.vnodes, vgroup, key).await?);
-        }
-        if let Call::ConfirmLocal(database) = call {
-            return encode(&confirm_local(&self.vnodes, vgroup, database).await?);
-        }
-        let vnode = self.vnodes.client(vgroup)?;
-        match call {
-            Call::Define(attempt, ddl, origin) => {
-                encode(&vnode.writable()?.define_once(attempt, ddl, origin).await.map(drop)?)
+    fn call(&self, _: DnodeId, body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            let (vgroup, call): (VgroupId, Call) = decode(&body)?;
+            if let Call::InspectBucket(key) = call {
+                return encode(&inspect_bucket(&self.vnodes, vgroup, key).await?);
             }
-            Call::Delete(attempt, request) => encode(&vnode.writable()?.delete_once(attempt, request).await?),
-            Call::ReserveTimes(requests) => encode(&vnode.reserve_times(requests).await?),
-            Call::LookupTables(names) => {
-                encode(&vnode.lookup_tables(&Vec::from_iter(names.iter().map(String::as_str))).await?)
+            if let Call::ConfirmLocal(database) = call {
+                return encode(&confirm_local(&self.vnodes, vgroup, database).await?);
             }
-            Call::SimilarTableName(name) => encode(&vnode.similar_table_name(&name).await?),
-            Call::ListTables { first, limit } => encode(&vnode.list_tables(first, limit).await?),
-            Call::ListNormalTables { first, limit } => encode(&vnode.list_normal_tables(first, limit).await?),
-            Call::SelectChildren(request) => {
-                encode(&vnode.select_children(decode_table_list_request(&request)?).await?)
+            let vnode = self.vnodes.client(vgroup)?;
+            match call {
+                Call::Define(attempt, ddl, origin) => {
+                    encode(&vnode.writable()?.define_once(attempt, ddl, origin).await.map(drop)?)
+                }
+                Call::Delete(attempt, request) => {
+                    encode(&vnode.writable()?.delete_once(attempt, request).await?)
+                }
+                Call::ReserveTimes(requests) => encode(&vnode.reserve_times(requests).await?),
+                Call::LookupTables(names) => {
+                    encode(&vnode.lookup_tables(&Vec::from_iter(names.iter().map(String::as_str))).await?)
+                }
+                Call::SimilarTableName(name) => encode(&vnode.similar_table_name(&name).await?),
+                Call::ListTables { first, limit } => encode(&vnode.list_tables(first, limit).await?),
+                Call::ListNormalTables { first, limit } => {
+                    encode(&vnode.list_normal_tables(first, limit).await?)
+                }
+                Call::SelectChildren(request) => {
+                    encode(&vnode.select_children(decode_table_list_request(&request)?).await?)
+                }
+                Call::Since(time_ns) => encode(&vnode.since(time_ns).await?),
+                Call::FindRow(search) => encode(&vnode.find_row(search).await?),
+                Call::Commit(commits) => encode(&vnode.commit(commits).await?),
+                Call::Offsets { group, topics } => encode(&vnode.offsets(&group, &topics).await?),
+                Call::CommitRows(commits) => encode(&vnode.commit_rows(commits).await?),
+                Call::RowOffsets { group, topics } => encode(&vnode.row_offsets(&group, &topics).await?),
+                Call::Progress(groups) => encode(&vnode.progress(groups).await?),
+                Call::UnreadHolds => encode(&vnode.unread_holds().await?),
+                Call::TopicSources(topics) => {
+                    topic_failures::encode_sources(&vnode.topic_sources(&topics).await?)
+                }
+                Call::HasTopicTable(topic) => encode(&vnode.has_topic_table(topic).await?),
+                Call::Misfits(check) => encode(&vnode.misfits(&check).await?),
+                Call::SchemaVersion(stable) => encode(&vnode.schema_version(stable).await?),
+                Call::LogEnd => encode(&vnode.log_end().await?),
+                Call::ReadChanges(request) => encode(&vnode.read_changes(request).await?),
+                Call::AwaitChanges(from) => encode(&vnode.await_changes(from).await?),
+                Call::ChangeLag(from) => encode(&vnode.change_lag(from).await?),
+                Call::Retention(request) => encode(&vnode.retention(request).await?),
+                Call::Fence(fence) => encode(&vnode.fence(fence).await?),
+                Call::Status => remote_sizes::encode_status(&vnode.status().await?),
+                Call::DataFiles => remote_sizes::encode_files(&vnode.data_files().await?),
+                Call::InspectBucket(_) | Call::ConfirmLocal(_) => {
+                    Err(Error::internal("a call for any dnode has reached a replica"))
+                }
+                Call::Discard(discard) => encode(&vnode.discard_files(discard).await?),
+                Call::BeginCheck => encode(&vnode.0.begin_check().await?),
+                Call::Digest(version) => encode(&vnode.0.digest(version).await?),
+                Call::Maintain { task, log_end } => {
+                    encode(&catch_up(&self.vnodes, vgroup, log_end).await?.maintain(task).await?)
+                }
+                Call::Migrate { direction, log_end } => {
+                    encode(&catch_up(&self.vnodes, vgroup, log_end).await?.migrate(direction).await?)
+                }
             }
-            Call::Since(time_ns) => encode(&vnode.since(time_ns).await?),
-            Call::FindRow(search) => encode(&vnode.find_row(search).await?),
-            Call::Commit(commits) => encode(&vnode.commit(commits).await?),
-            Call::Offsets { group, topics } => encode(&vnode.offsets(&group, &topics).await?),
-            Call::CommitRows(commits) => encode(&vnode.commit_rows(commits).await?),
-            Call::RowOffsets { group, topics } => encode(&vnode.row_offsets(&group, &topics).await?),
-            Call::Progress(groups) => encode(&vnode.progress(groups).await?),
-            Call::UnreadHolds => encode(&vnode.unread_holds().await?),
-            Call::TopicSources(topics) => {
-                topic_failures::encode_sources(&vnode.topic_sources(&topics).await?)
-            }
-            Call::HasTopicTable(topic) => encode(&vnode.has_topic_table(topic).await?),
-            Call::Misfits(check) => encode(&vnode.misfits(&check).await?),
-            Call::SchemaVersion(stable) => encode(&vnode.schema_version(stable).await?),
-            Call::LogEnd => encode(&vnode.log_end().await?),
-            Call::ReadChanges(request) => encode(&vnode.read_changes(request).await?),
-            Call::AwaitChanges(from) => encode(&vnode.await_changes(from).await?),
-            Call::ChangeLag(from) => encode(&vnode.change_lag(from).await?),
-            Call::Retention(request) => encode(&vnode.retention(request).await?),
-            Call::Fence(fence) => encode(&vnode.fence(fence).await?),
-            Call::Status => remote_sizes::encode_status(&vnode.status().await?),
-            Call::DataFiles => remote_sizes::encode_files(&vnode.data_files().await?),
-            Call::InspectBucket(_) | Call::ConfirmLocal(_) => {
-                Err(Error::internal("a call for any dnode has reached a replica"))
-            }
-            Call::Discard(discard) => encode(&vnode.discard_files(discard).await?),
-            Call::BeginCheck => encode(&vnode.0.begin_check().await?),
-            Call::Digest(version) => encode(&vnode.0.digest(version).await?),
-            Call::Maintain { task, log_end } => {
-                encode(&catch_up(&self.vnodes, vgroup, log_end).await?.maintain(task).await?)
-            }
-            Call::Migrate { direction, log_end } => {
-                encode(&catch_up(&self.vnodes, vgroup, log_end).await?.migrate(direction).await?)
-            }
-        }
+        })
     }
 
-    async fn stream(&self, from: DnodeId, mut requests: Messages) -> Result<Messages> {
-        let first = requests.next().await;
-        let first = first.ok_or_else(|| Error::with(Code::BadRequest, "the vnode stream is empty"))?;
-        let (vgroup, open): (VgroupId, Open) = decode(&first?)?;
-        let vnode = self.vnodes.client(vgroup)?;
-        match open {
-            Open::Writes => write_stream::serve(vnode, self.fences.get(from, vgroup), requests).await,
-            Open::Topic(request) => {
-                topic_stream::serve(&vnode, Arc::clone(self.vnodes.clock()), request, requests).await
+    fn stream(&self, from: DnodeId, mut requests: Messages) -> BoxFuture<'_, Result<Messages>> {
+        Box::pin(async move {
+            let first = requests.next().await;
+            let first = first.ok_or_else(|| Error::with(Code::BadRequest, "the vnode stream is empty"))?;
+            let (vgroup, open): (VgroupId, Open) = decode(&first?)?;
+            let vnode = self.vnodes.client(vgroup)?;
+            match open {
+                Open::Writes => write_stream::serve(vnode, self.fences.get(from, vgroup), requests).await,
+                Open::Topic(request) => {
+                    topic_stream::serve(&vnode, Arc::clone(self.vnodes.clock()), request, requests).await
+                }
+                Open::Rows(topic) => row_stream::serve(&vnode, topic, requests).await,
+                Open::Compaction { time, log_end } => {
+                    Ok(compaction::serve(catch_up(&self.vnodes, vgroup, log_end).await?, time))
+                }
             }
-            Open::Rows(topic) => row_stream::serve(&vnode, topic, requests).await,
-            Open::Compaction { time, log_end } => {
-                Ok(compaction::serve(catch_up(&self.vnodes, vgroup, log_end).await?, time))
-            }
-        }
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use model::{Clock, Code, DnodeId, Error, Result, VgroupId};
 use routing::{TopicReader, VnodeClient as _};
 use serde::{Deserialize, Serialize};
@@ -33,21 +34,24 @@ impl LeaderReader {
     }
 }
 
-#[async_trait::async_trait]
 impl TopicReader for LeaderReader {
-    async fn read(&mut self, deadline_ns: i64) -> Result<Read> {
-        if self.vnode.0.serving_term()? != self.term {
-            return Err(Error::not_leader(self.vnode.0.vgroup().0, None));
-        }
-        self.reader.read(deadline_ns).await
+    fn read(&mut self, deadline_ns: i64) -> BoxFuture<'_, Result<Read>> {
+        Box::pin(async move {
+            if self.vnode.0.serving_term()? != self.term {
+                return Err(Error::not_leader(self.vnode.0.vgroup().0, None));
+            }
+            self.reader.read(deadline_ns).await
+        })
     }
 
-    async fn ready(&mut self) {
-        tokio::select! {
-            biased;
-            () = self.reader.ready() => {}
-            () = term_end(&self.vnode.0, self.term) => {}
-        }
+    fn ready(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = self.reader.ready() => {}
+                () = term_end(&self.vnode.0, self.term) => {}
+            }
+        })
     }
 }
 
@@ -135,23 +139,26 @@ impl RemoteReader {
     }
 }
 
-#[async_trait::async_trait]
 impl TopicReader for RemoteReader {
-    async fn read(&mut self, deadline_ns: i64) -> Result<Read> {
-        self.read_max_ns = deadline_ns.saturating_sub(self.clock.now_ns());
-        let reply = match (self.received.take(), &self.idle) {
-            (Some(reply), _) => reply,
-            (None, Some(idle)) => return Ok(idle.clone()),
-            (None, None) => self.fetch().await,
-        };
-        let read = Read::decode(reply?)?;
-        self.idle = matches!(read, Read::CaughtUp(_) | Read::NoTable(_)).then(|| read.clone());
-        Ok(read)
+    fn read(&mut self, deadline_ns: i64) -> BoxFuture<'_, Result<Read>> {
+        Box::pin(async move {
+            self.read_max_ns = deadline_ns.saturating_sub(self.clock.now_ns());
+            let reply = match (self.received.take(), &self.idle) {
+                (Some(reply), _) => reply,
+                (None, Some(idle)) => return Ok(idle.clone()),
+                (None, None) => self.fetch().await,
+            };
+            let read = Read::decode(reply?)?;
+            self.idle = matches!(read, Read::CaughtUp(_) | Read::NoTable(_)).then(|| read.clone());
+            Ok(read)
+        })
     }
 
-    async fn ready(&mut self) {
-        if self.received.is_none() {
-            self.received = Some(self.fetch().await);
-        }
+    fn ready(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.received.is_none() {
+                self.received = Some(self.fetch().await);
+            }
+        })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use mnode::{Mnode, SweepToken};
 use model::{DnodeId, Result};
 use tokio::sync::watch;
@@ -26,32 +26,30 @@ pub(crate) fn run(
     async move { site.sweeper.run(&*site, site.mnode.watch_metadata(), stop).await }
 }
 
-#[async_trait]
 impl MarkerSource for Alone {
-    async fn request_marker(&self) -> Result<()> {
-        self.sweeper.write_marker(self).await
+    fn request_marker(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.sweeper.write_marker(self).await })
     }
 }
 
-#[async_trait]
 impl Site for Alone {
     fn leads(&self) -> bool {
         true
     }
 
-    async fn token(&self) -> Result<SweepToken> {
-        self.mnode.sweep_token().await
+    fn token(&self) -> BoxFuture<'_, Result<SweepToken>> {
+        Box::pin(async move { self.mnode.sweep_token().await })
     }
 
-    async fn replace_token(&self, expected: SweepToken, next: SweepToken) -> Result<()> {
-        self.mnode.replace_sweep_token(expected, next).await
+    fn replace_token(&self, expected: SweepToken, next: SweepToken) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.mnode.replace_sweep_token(expected, next).await })
     }
 
     fn dnodes(&self) -> Result<Vec<DnodeId>> {
         Ok(vec![DnodeId::FIRST])
     }
 
-    async fn census(&self, _dnode: DnodeId, scope: Scope) -> Result<Census> {
-        self.sweeper.census(scope).await
+    fn census(&self, _dnode: DnodeId, scope: Scope) -> BoxFuture<'_, Result<Census>> {
+        Box::pin(async move { self.sweeper.census(scope).await })
     }
 }

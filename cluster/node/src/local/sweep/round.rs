@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::{join_all, try_join_all};
+use futures::future::{BoxFuture, join_all, try_join_all};
 use mnode::SweepToken;
 use model::{Clock as _, Code, DnodeId, Error, Result};
 use routing::SystemClock;
@@ -25,21 +24,20 @@ const RECOVERED_TEXT: &[u8] = b"A server that was made by `tidemark recover` use
     Delete this object only if that server is gone for good.\n";
 
 /// The mnode and the nodes, as the mnode's leader sees them.
-#[async_trait]
 pub(crate) trait Site: Send + Sync {
     /// Whether this node believes that it leads the mnode.
     fn leads(&self) -> bool;
 
     /// As [`mnode::Mnode::sweep_token`].
-    async fn token(&self) -> Result<SweepToken>;
+    fn token(&self) -> BoxFuture<'_, Result<SweepToken>>;
 
     /// As [`mnode::Mnode::replace_sweep_token`].
-    async fn replace_token(&self, expected: SweepToken, next: SweepToken) -> Result<()>;
+    fn replace_token(&self, expected: SweepToken, next: SweepToken) -> BoxFuture<'_, Result<()>>;
 
     /// All nodes, online or not. Current after [`Self::token`].
     fn dnodes(&self) -> Result<Vec<DnodeId>>;
 
-    async fn census(&self, dnode: DnodeId, scope: Scope) -> Result<Census>;
+    fn census(&self, dnode: DnodeId, scope: Scope) -> BoxFuture<'_, Result<Census>>;
 }
 
 /// What a sweep has found, in objects.

@@ -1,7 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use mnode::SweepToken;
@@ -147,34 +146,37 @@ impl State {
     }
 }
 
-#[async_trait]
 impl Site for World {
     fn leads(&self) -> bool {
         true
     }
 
-    async fn token(&self) -> Result<SweepToken> {
-        self.disturb().map(|()| self.state.lock().token)
+    fn token(&self) -> BoxFuture<'_, Result<SweepToken>> {
+        Box::pin(async move { self.disturb().map(|()| self.state.lock().token) })
     }
 
-    async fn replace_token(&self, expected: SweepToken, next: SweepToken) -> Result<()> {
-        self.disturb()?;
-        assert_eq!(std::mem::replace(&mut self.state.lock().token, next), expected);
-        self.disturb()
+    fn replace_token(&self, expected: SweepToken, next: SweepToken) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.disturb()?;
+            assert_eq!(std::mem::replace(&mut self.state.lock().token, next), expected);
+            self.disturb()
+        })
     }
 
     fn dnodes(&self) -> Result<Vec<DnodeId>> {
         Ok(vec![DnodeId(0), DnodeId(1), DnodeId(2)])
     }
 
-    async fn census(&self, dnode: DnodeId, _scope: Scope) -> Result<Census> {
-        self.disturb()?;
-        let (state, at) = (self.state.lock(), usize::try_from(dnode.0).unwrap());
-        if state.silent == Some(at) {
-            return Err(Error::of(Code::DnodeOffline));
-        }
-        let is_receiving = state.travelling.is_some_and(|(_, to)| to == at);
-        Ok(Census { stamp: state.nodes[at].stamp.filter(|_| !is_receiving), ..state.nodes[at].clone() })
+    fn census(&self, dnode: DnodeId, _scope: Scope) -> BoxFuture<'_, Result<Census>> {
+        Box::pin(async move {
+            self.disturb()?;
+            let (state, at) = (self.state.lock(), usize::try_from(dnode.0).unwrap());
+            if state.silent == Some(at) {
+                return Err(Error::of(Code::DnodeOffline));
+            }
+            let is_receiving = state.travelling.is_some_and(|(_, to)| to == at);
+            Ok(Census { stamp: state.nodes[at].stamp.filter(|_| !is_receiving), ..state.nodes[at].clone() })
+        })
     }
 }
 

@@ -7,7 +7,6 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock, Weak};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use model::{Code, Error, Result};
@@ -18,9 +17,8 @@ const MARKER: &str = "marker";
 pub(crate) const PARTIAL_SEPARATOR: char = '~';
 
 /// Asks the mnode's leader for the marker.
-#[async_trait]
 pub(crate) trait MarkerSource: Send + Sync {
-    async fn request_marker(&self) -> Result<()>;
+    fn request_marker(&self) -> BoxFuture<'_, Result<()>>;
 }
 
 /// A store whose answers about missing objects can be trusted.

@@ -1,7 +1,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use vnode::cold::{ListedObject, ObjectName};
@@ -28,13 +28,14 @@ struct Leader {
     has_written: AtomicBool,
 }
 
-#[async_trait]
 impl MarkerSource for Leader {
-    async fn request_marker(&self) -> Result<()> {
-        if self.has_written.swap(true, Ordering::Relaxed) {
-            return Ok(());
-        }
-        self.store.put(&marker_key(NAME.store), Bytes::new()).await
+    fn request_marker(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if self.has_written.swap(true, Ordering::Relaxed) {
+                return Ok(());
+            }
+            self.store.put(&marker_key(NAME.store), Bytes::new()).await
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Origin, Release, Result, TopicId, VgroupId};
 use parking_lot::Mutex;
 use wal::Watermark;
@@ -81,66 +81,88 @@ impl FakeVnodes {
     }
 }
 
-#[async_trait]
 impl VnodeControl for FakeVnodes {
-    async fn ready(&self, vgroup: VgroupId) -> Result<()> {
-        self.0.lock().serving(vgroup).map(drop)
+    fn ready(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.0.lock().serving(vgroup).map(drop) })
     }
 
     fn applied(&self, _: VgroupId) -> Option<Arc<Watermark>> {
         None
     }
 
-    async fn create_vnode(
-        &self,
-        database: &Arc<DatabaseInfo>,
+    fn create_vnode<'a>(
+        &'a self,
+        database: &'a Arc<DatabaseInfo>,
         vgroup: VgroupId,
-        replicas: &[DnodeId],
-    ) -> Result<()> {
-        assert!(database.vgroups.contains(&vgroup));
-        let new =
-            FakeVgroup { voters: replicas.to_vec(), database: Arc::clone(database), stables: 0, topics: 0 };
-        self.change(|world| {
-            world.vgroups.entry(vgroup).or_insert(new);
-            world.serving(vgroup).map(drop)
+        replicas: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            assert!(database.vgroups.contains(&vgroup));
+            let new = FakeVgroup {
+                voters: replicas.to_vec(),
+                database: Arc::clone(database),
+                stables: 0,
+                topics: 0,
+            };
+            self.change(|world| {
+                world.vgroups.entry(vgroup).or_insert(new);
+                world.serving(vgroup).map(drop)
+            })
+            .await
         })
-        .await
     }
 
-    async fn alter_vnode(&self, database: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()> {
-        self.change(|world| {
-            world.vgroups.entry(vgroup).and_modify(|found| found.database = Arc::clone(database));
-            Ok(())
+    fn alter_vnode<'a>(
+        &'a self,
+        database: &'a Arc<DatabaseInfo>,
+        vgroup: VgroupId,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.change(|world| {
+                world.vgroups.entry(vgroup).and_modify(|found| found.database = Arc::clone(database));
+                Ok(())
+            })
+            .await
         })
-        .await
     }
 
-    async fn drop_vnode(&self, vgroup: VgroupId) -> Result<()> {
-        self.change(|world| {
-            world.vgroups.remove(&vgroup);
-            Ok(())
+    fn drop_vnode(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.change(|world| {
+                world.vgroups.remove(&vgroup);
+                Ok(())
+            })
+            .await
         })
-        .await
     }
 
-    async fn apply_stable(&self, vgroup: VgroupId, _: &StableDdl, _: Origin) -> Result<()> {
-        self.change(|world| world.serving(vgroup).map(|found| found.stables = 1)).await
+    fn apply_stable<'a>(
+        &'a self,
+        vgroup: VgroupId,
+        _: &'a StableDdl,
+        _: Origin,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(
+            async move { self.change(|world| world.serving(vgroup).map(|found| found.stables = 1)).await },
+        )
     }
 
-    async fn guard_types(&self, vgroup: VgroupId, _: &[model::TypeCheck]) -> Result<()> {
-        self.ready(vgroup).await
+    fn guard_types<'a>(&'a self, vgroup: VgroupId, _: &'a [model::TypeCheck]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.ready(vgroup).await })
     }
 
-    async fn apply_topic(&self, vgroup: VgroupId, _: &TopicDdl) -> Result<()> {
-        self.change(|world| world.serving(vgroup).map(|found| found.topics = 1)).await
+    fn apply_topic<'a>(&'a self, vgroup: VgroupId, _: &'a TopicDdl) -> BoxFuture<'a, Result<()>> {
+        Box::pin(
+            async move { self.change(|world| world.serving(vgroup).map(|found| found.topics = 1)).await },
+        )
     }
 
-    async fn drop_group(&self, vgroup: VgroupId, _: TopicId, _: &str) -> Result<()> {
-        self.ready(vgroup).await
+    fn drop_group<'a>(&'a self, vgroup: VgroupId, _: TopicId, _: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.ready(vgroup).await })
     }
 
-    async fn set_owner(&self, vgroup: VgroupId, _: &OwnerChange) -> Result<()> {
-        self.ready(vgroup).await
+    fn set_owner<'a>(&'a self, vgroup: VgroupId, _: &'a OwnerChange) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.ready(vgroup).await })
     }
 
     fn is_online(&self, dnode: DnodeId) -> bool {
@@ -155,86 +177,99 @@ impl VnodeControl for FakeVnodes {
         self.0.lock().stalled.contains(&dnode)
     }
 
-    async fn release_of(&self, dnode: DnodeId) -> Result<Release> {
-        Ok(if self.0.lock().old.contains(&dnode) { Release::default() } else { Release::current() })
+    fn release_of(&self, dnode: DnodeId) -> BoxFuture<'_, Result<Release>> {
+        Box::pin(async move {
+            Ok(if self.0.lock().old.contains(&dnode) { Release::default() } else { Release::current() })
+        })
     }
 
-    async fn raise_format(&self, dnode: DnodeId, _: ClusterLevel) -> Result<()> {
-        self.change(|world| {
-            assert!(!world.old.contains(&dnode), "dnode {dnode} cannot decode the request");
-            if world.full_disks.contains(&dnode) {
-                return Err(Error::of(Code::Io));
-            }
-            world.raised.insert(dnode);
+    fn raise_format(&self, dnode: DnodeId, _: ClusterLevel) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.change(|world| {
+                assert!(!world.old.contains(&dnode), "dnode {dnode} cannot decode the request");
+                if world.full_disks.contains(&dnode) {
+                    return Err(Error::of(Code::Io));
+                }
+                world.raised.insert(dnode);
+                Ok(())
+            })
+            .await?;
+            super::until("the reply is released", || !self.0.lock().hold_raised).await;
             Ok(())
         })
-        .await?;
-        super::until("the reply is released", || !self.0.lock().hold_raised).await;
-        Ok(())
     }
 
-    async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {
-        let voters = self.0.lock().serving(vgroup).ok()?.voters.clone();
-        voters.into_iter().find(|id| self.is_online(*id))
-    }
-
-    async fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> Result<()> {
-        self.change(|world| world.serving(vgroup).map(|found| found.voters.sort_by_key(|id| *id != to))).await
-    }
-
-    async fn set_replicas(&self, vgroup: VgroupId, target: &[DnodeId]) -> Result<()> {
-        self.change(|world| {
-            let is_held = world.hold_moves || !world.has_quorum(target);
-            let found = world.serving(vgroup)?;
-            if is_held && found.voters != target {
-                return Err(Error::with(Code::Conflict, "catching up"));
-            }
-            found.voters = target.to_vec();
-            Ok(())
+    fn leader(&self, vgroup: VgroupId) -> BoxFuture<'_, Option<DnodeId>> {
+        Box::pin(async move {
+            let voters = self.0.lock().serving(vgroup).ok()?.voters.clone();
+            voters.into_iter().find(|id| self.is_online(*id))
         })
-        .await
     }
 
-    async fn split_vnode(
-        &self,
-        after: &Arc<DatabaseInfo>,
+    fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.change(|world| world.serving(vgroup).map(|found| found.voters.sort_by_key(|id| *id != to)))
+                .await
+        })
+    }
+
+    fn set_replicas<'a>(&'a self, vgroup: VgroupId, target: &'a [DnodeId]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.change(|world| {
+                let is_held = world.hold_moves || !world.has_quorum(target);
+                let found = world.serving(vgroup)?;
+                if is_held && found.voters != target {
+                    return Err(Error::with(Code::Conflict, "catching up"));
+                }
+                found.voters = target.to_vec();
+                Ok(())
+            })
+            .await
+        })
+    }
+
+    fn split_vnode<'a>(
+        &'a self,
+        after: &'a Arc<DatabaseInfo>,
         parent: VgroupId,
         children: [VgroupId; 2],
-        replicas: &[DnodeId],
-    ) -> Result<()> {
-        self.change(|world| {
-            if world.hold_splits {
-                return Err(Error::with(Code::DnodeOffline, "the replica has not reached the split"));
-            }
-            let parent = world.serving(parent)?.clone();
-            let child = FakeVgroup { voters: replicas.to_vec(), database: Arc::clone(after), ..parent };
-            world.vgroups.extend(children.map(|id| (id, child.clone())));
-            Ok(())
+        replicas: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.change(|world| {
+                if world.hold_splits {
+                    return Err(Error::with(Code::DnodeOffline, "the replica has not reached the split"));
+                }
+                let parent = world.serving(parent)?.clone();
+                let child = FakeVgroup { voters: replicas.to_vec(), database: Arc::clone(after), ..parent };
+                world.vgroups.extend(children.map(|id| (id, child.clone())));
+                Ok(())
+            })
+            .await
         })
-        .await
     }
 
-    async fn is_drained(&self, vgroup: VgroupId) -> Result<bool> {
-        Ok(self.0.lock().drained.contains(&vgroup))
+    fn is_drained(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { Ok(self.0.lock().drained.contains(&vgroup)) })
     }
 
-    async fn final_state(&self, vgroup: VgroupId) -> Result<FinalState> {
-        Ok(FinalState { next_row: u64::from(vgroup.0) * 100, groups: Vec::new() })
+    fn final_state(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<FinalState>> {
+        Box::pin(async move { Ok(FinalState { next_row: u64::from(vgroup.0) * 100, groups: Vec::new() }) })
     }
 
-    async fn empty_groups(&self, _: VgroupId, _: &[IdleGroup]) -> Result<Vec<GroupKey>> {
-        Ok(Vec::new())
+    fn empty_groups<'a>(&'a self, _: VgroupId, _: &'a [IdleGroup]) -> BoxFuture<'a, Result<Vec<GroupKey>>> {
+        Box::pin(async move { Ok(Vec::new()) })
     }
 
-    async fn forget_groups(&self, _: VgroupId, _: &[IdleGroup]) -> Result<Vec<GroupKey>> {
-        Ok(Vec::new())
+    fn forget_groups<'a>(&'a self, _: VgroupId, _: &'a [IdleGroup]) -> BoxFuture<'a, Result<Vec<GroupKey>>> {
+        Box::pin(async move { Ok(Vec::new()) })
     }
 
-    async fn shows_records(&self, vgroup: VgroupId, _: TopicId) -> Result<bool> {
-        Ok(!self.is_drained(vgroup).await?)
+    fn shows_records(&self, vgroup: VgroupId, _: TopicId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { Ok(!self.is_drained(vgroup).await?) })
     }
 
-    async fn has_backlog(&self, vgroup: VgroupId, _: TopicId, _: &str) -> Result<bool> {
-        Ok(!self.is_drained(vgroup).await?)
+    fn has_backlog<'a>(&'a self, vgroup: VgroupId, _: TopicId, _: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { Ok(!self.is_drained(vgroup).await?) })
     }
 }
