@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
+use model::cold::ColdSort as _;
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, VgroupId};
 use query::ast::ObjectName;
 use routing::VnodeClient;
@@ -273,7 +274,7 @@ impl Engine {
                     }
                 }
             }
-            names.sort_unstable();
+            names.cold_sort();
             names.dedup();
             names.truncate(NAMES_MAX);
             names

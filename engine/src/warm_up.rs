@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use model::cold::ColdSort as _;
 use model::{Clock as _, Result, SqlDialect, StableInfo, TableUid, Zone, format_timestamp};
 use query::engine::QueryRequest;
 use query::parser::parse_query_in;
@@ -100,7 +101,7 @@ impl Engine {
             }
             targets.extend(found.into_values());
         }
-        targets.sort_by_key(|target| Reverse(target.file_rows));
+        targets.cold_sort_by_key(|target| Reverse(target.file_rows));
         targets.truncate(STABLES_MAX);
         targets
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::{ColdCollect as _, ColdSort as _};
 use model::{ConsumerId, VgroupId};
 
 /// The vgroups of one (consumer group, topic) pair and who owns each. One entry a vgroup, so that a vgroup with two
@@ -41,11 +42,12 @@ pub fn rebalance(
     vgroups: &BTreeSet<VgroupId>,
 ) -> Assignment {
     let Some(quota) = vgroups.len().checked_div(members.len()) else {
-        return Assignment { owners: vgroups.iter().map(|v| (*v, None)).collect() };
+        return Assignment { owners: vgroups.iter().map(|v| (*v, None)).cold_collect() };
     };
     let mut odd = vgroups.len() % members.len();
 
-    let mut held: BTreeMap<ConsumerId, Vec<VgroupId>> = members.iter().map(|m| (*m, Vec::new())).collect();
+    let mut held: BTreeMap<ConsumerId, Vec<VgroupId>> =
+        members.iter().map(|m| (*m, Vec::new())).cold_collect();
     let mut pool = Vec::new();
     for vgroup in vgroups {
         let owner = current.owners.get(vgroup).copied().flatten();
@@ -57,7 +59,7 @@ pub fn rebalance(
         pool.extend(vgroups.drain(keep..));
     }
     // In vgroup order, so that which vgroup goes where does not depend on who gave it up.
-    pool.sort_unstable();
+    pool.cold_sort();
     let mut pool = pool.into_iter();
     for vgroups in held.values_mut() {
         let missing = quota.saturating_sub(vgroups.len());
@@ -71,7 +73,7 @@ pub fn rebalance(
     let owned = |(member, vgroups): (ConsumerId, Vec<VgroupId>)| {
         vgroups.into_iter().map(move |vgroup| (vgroup, Some(member)))
     };
-    Assignment { owners: held.into_iter().flat_map(owned).collect() }
+    Assignment { owners: held.into_iter().flat_map(owned).cold_collect() }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use model::cold::ColdSort as _;
 use model::integration::SinkType;
 use model::{Code, Error, Result};
 use rules::ScriptSettings;
@@ -367,7 +368,7 @@ fn type_list(key: &str, list: &str) -> Result<Vec<SinkType>> {
             })?),
         }
     }
-    types.sort_unstable();
+    types.cold_sort();
     types.dedup();
     Ok(types)
 }

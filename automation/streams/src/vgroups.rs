@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use engine::Engine;
 use futures::future::try_join_all;
+use model::cold::ColdCollect as _;
 use model::stream::Stream;
 use model::{Code, Error, Result, Version, VgroupId};
 use vnode::Fence;
@@ -69,5 +70,5 @@ pub(crate) async fn source_log_ends(engine: &Engine, database: &str) -> Result<B
     let layout = Arc::clone(&engine.cache().catalog().database(database)?.info);
     let end = |vgroup| async move { Ok::<_, Error>((vgroup, engine.vnode(vgroup)?.log_end().await?)) };
     let ends = Vec::from_iter(layout.vgroups.iter().copied().map(end));
-    Ok(try_join_all(ends).await?.into_iter().collect())
+    Ok(try_join_all(ends).await?.into_iter().cold_collect())
 }

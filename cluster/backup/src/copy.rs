@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use model::backup::{File, Listing, Missing};
+use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
 use tokio::sync::mpsc;
 
@@ -70,9 +71,9 @@ impl<'a> Transfer<'a> {
         let writes = pieces.map(|piece| self.write(piece)).boxed();
         let write = writes.buffer_unordered(WRITERS).try_collect::<Vec<_>>();
         let (missing, mut stored) = futures::try_join!(read, write)?;
-        stored.sort_unstable_by_key(|stored| (stored.file, stored.index));
+        stored.cold_sort_by_key(|stored| (stored.file, stored.index));
         let mut missing = Vec::from_iter(missing.into_iter().flatten());
-        missing.sort_by_key(|missing| missing.vgroup);
+        missing.cold_sort_by_key(|missing| missing.vgroup);
         missing.dedup_by_key(|missing| missing.vgroup);
         Ok((stored, missing))
     }

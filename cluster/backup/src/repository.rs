@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use model::backup::Listing;
+use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
 use s3::S3Options;
 use serde::Serialize;
@@ -105,7 +106,7 @@ impl Repository {
         Box::pin(async move {
             let entries = self.store.list(MANIFESTS).await?;
             let mut ids: Vec<_> = entries.iter().filter_map(|entry| BackupId::of_file(&entry.name)).collect();
-            ids.sort_unstable();
+            ids.cold_sort();
             Ok(ids)
         })
     }

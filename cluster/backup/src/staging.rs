@@ -6,6 +6,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
 
 use crate::files::{clear_dir, create_dir, failed, if_found, is_locked, sync_dir};
@@ -89,7 +90,7 @@ impl Staging {
     fn move_entries(&mut self) -> Result<()> {
         check_empty(&self.target)?;
         let mut names = entries(&self.path)?;
-        names.sort_by_key(|name| name == FORMAT_FILE);
+        names.cold_sort_by_key(|name| name == FORMAT_FILE);
         for name in names {
             let path = self.target.join(&name);
             fs::rename(self.path.join(&name), &path).map_err(failed("create", &path))?;

@@ -6,6 +6,7 @@ mod frozen_tests;
 
 use std::collections::BTreeSet;
 
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Result, Version};
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +51,7 @@ pub(crate) fn decode_stored_membership(bytes: &[u8]) -> Result<StoredMembership>
 }
 
 fn members_of(membership: &Membership) -> Members {
-    let nodes = membership.nodes().map(|(id, _)| *id).collect();
+    let nodes = membership.nodes().map(|(id, _)| *id).cold_collect();
     Members { voters: membership.get_joint_config().clone(), nodes }
 }
 

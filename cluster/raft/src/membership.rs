@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::cold::ColdCollect as _;
 use model::{Code, DnodeId, Error, Result};
 use openraft::{ChangeMembers, EmptyNode};
 
@@ -20,7 +21,8 @@ impl Replica {
         voters: &[DnodeId],
         learners: &[DnodeId],
     ) -> Result<()> {
-        let ids = |nodes: &[DnodeId]| nodes.iter().map(|node| u64::from(node.0)).collect::<BTreeSet<_>>();
+        let ids =
+            |nodes: &[DnodeId]| nodes.iter().map(|node| u64::from(node.0)).cold_collect::<BTreeSet<_>>();
         let (node, voters) = (self.shared.node, ids(voters));
         let all = &voters | &ids(learners);
         let has_others = all != BTreeSet::from([node]);
@@ -32,12 +34,12 @@ impl Replica {
         let _one_at_a_time = self.step("another change is running", self.changing_members.lock()).await?;
         let committed = || self.shared.progress.lock().membership == *self.shared.members();
         self.step("the previous change is not committed", self.await_metrics(&core, committed)).await?;
-        let nodes = || self.shared.members().nodes().map(|(id, _)| *id).collect::<BTreeSet<_>>();
+        let nodes = || self.shared.members().nodes().map(|(id, _)| *id).cold_collect::<BTreeSet<_>>();
         let missing = &all - &nodes();
         if !missing.is_empty() {
             self.change(
                 &core,
-                ChangeMembers::AddNodes(missing.into_iter().map(|id| (id, EmptyNode {})).collect()),
+                ChangeMembers::AddNodes(missing.into_iter().map(|id| (id, EmptyNode {})).cold_collect()),
             )
             .await?;
         }
@@ -63,7 +65,7 @@ impl Replica {
             voters.iter().copied().filter(is_fit).collect::<Vec<_>>()
         };
         if successors().is_empty() {
-            self.set_voters(core, voters.iter().copied().chain([self.shared.node]).collect()).await?;
+            self.set_voters(core, voters.iter().copied().chain([self.shared.node]).cold_collect()).await?;
         }
         let leader = self.transfer_to_one_of(core, &successors()).await?;
         Err(Error::not_leader(self.shared.group, Some(leader)))

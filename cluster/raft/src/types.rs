@@ -1,5 +1,6 @@
 //! openraft's types, filled in. The aliases are what the rest of the crate says.
 
+use model::cold::ColdCollect as _;
 use model::{DnodeId, Version};
 use openraft::EmptyNode;
 use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
@@ -33,7 +34,7 @@ pub(crate) fn dnode(node: u64) -> DnodeId {
 
 /// The membership in which exactly `voters` vote.
 pub(crate) fn membership_of(voters: impl IntoIterator<Item = u64>) -> Membership {
-    Membership::new_with_defaults(vec![voters.into_iter().collect()], [])
+    Membership::new_with_defaults(vec![voters.into_iter().cold_collect()], [])
 }
 
 pub(crate) trait MembershipExt {

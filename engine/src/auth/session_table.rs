@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
 use parking_lot::RwLock;
 
@@ -96,7 +97,7 @@ impl Entries {
         let own = self.by_token.iter().filter(|(_, session)| *session.user == *user);
         let mut idle: Vec<_> =
             own.filter_map(|(token, session)| Some((session.idle_since_ns()?, token.clone()))).collect();
-        idle.sort_unstable();
+        idle.cold_sort();
         idle.truncate(self.count(user).saturating_sub(keep));
         for (_, token) in &idle {
             self.by_token.remove(token);

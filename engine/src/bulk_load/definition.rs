@@ -2,6 +2,7 @@
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType as Arrow;
+use model::cold::ColdSort as _;
 use model::{Code, DataType, Error, Result, TableSchema};
 use query::ast::{AlterTable, ColumnSpec, ObjectName, Statement, first_schema};
 use query::binding::value_lengths;
@@ -70,7 +71,7 @@ impl Definition {
         let time = times.map(|column| column.source).min_by_key(is_date);
         let time =
             time.ok_or_else(|| Error::of(Code::FirstColumn).hint("add a column of an Arrow timestamp type"))?;
-        columns.sort_by_key(|column| (column.source != time, !column.spec.is_key));
+        columns.cold_sort_by_key(|column| (column.source != time, !column.spec.is_key));
         for Column { spec, .. } in columns.iter_mut().chain(&mut tags) {
             lengthen(spec, LENGTH_DEFAULT);
         }

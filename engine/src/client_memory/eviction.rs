@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::Error;
+use model::cold::{ColdCollect as _, ColdSort as _};
 
 pub(super) const TICK: Duration = Duration::from_millis(100);
 /// A holder without progress for this long is stalled.
@@ -64,7 +65,7 @@ impl Evictor {
             let known = self.progress.get(id).filter(|(progress, _)| *progress == holding.progress);
             (*id, known.copied().unwrap_or((holding.progress, self.ticks)))
         });
-        self.progress = progress.collect();
+        self.progress = progress.cold_collect();
         if used <= limit && waiting == 0 {
             return Vec::new();
         }
@@ -95,7 +96,7 @@ impl Evictor {
 /// The largest holders that free `excess`, if all of them together would free `total`. That is less than their sum if they
 /// share messages. The estimate is rough, so much smaller holders wait for the next tick.
 fn largest(mut holders: Vec<(u64, usize)>, total: usize, excess: usize) -> Vec<(u64, usize)> {
-    holders.sort_unstable_by_key(|&(id, bytes)| (Reverse(bytes), id));
+    holders.cold_sort_by_key(|&(id, bytes)| (Reverse(bytes), id));
     let bytes_min = holders.first().map_or(0, |(_, bytes)| bytes.div_ceil(2));
     let mut missing = excess as u128 * sum(&holders) as u128;
     holders.retain(|&(_, bytes)| {

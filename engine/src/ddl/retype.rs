@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, try_join_all};
+use model::cold::ColdCollect as _;
 use model::{
     Code, ColumnId, DataType, DatabaseInfo, Error, Feature, NeededColumn, NeededTable, Result, TableKind,
     TableSchema, TableUid, TypeCheck, VgroupId,
@@ -46,12 +47,12 @@ impl Retype {
             let (at, to) = *wanted.get(column.name.as_str())?;
             (column.data_type.can_become(to) && column.modified(to).is_ok()).then_some((column.id, (at, to)))
         });
-        let (changes, answers) = (changes.collect(), vec![Ok(()); columns.len()]);
+        let (changes, answers) = (changes.cold_collect(), vec![Ok(()); columns.len()]);
         Some(Self { database, vgroups, uid, schema, changes, answers })
     }
 
     fn types(&self) -> BTreeMap<ColumnId, DataType> {
-        self.changes.iter().map(|(id, (_, to))| (*id, *to)).collect()
+        self.changes.iter().map(|(id, (_, to))| (*id, *to)).cold_collect()
     }
 
     fn refuse(&mut self, column: ColumnId, error: Error) {

@@ -1,6 +1,7 @@
 //! The partitions of a managed group, and its positions in them.
 
 use futures::future::BoxFuture;
+use model::cold::ColdSort as _;
 use model::integration::StartOffset;
 use model::{Code, Error, Result, TopicId, Version, VgroupId};
 
@@ -79,7 +80,7 @@ impl Engine {
             }));
         }
         let is_retired = |vgroup| catalog.database_of(vgroup).is_some_and(|db| db.info.is_retired(vgroup));
-        partitions.sort_by_cached_key(|partition| is_retired(partition.vgroup));
+        partitions.cold_sort_by_key(|partition| is_retired(partition.vgroup));
         Ok(partitions)
     }
 }

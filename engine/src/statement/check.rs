@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, Int64Array, StringArray};
 use futures::future::{BoxFuture, join_all};
+use model::cold::ColdSort as _;
 use model::{DataType, DnodeId, Error, Result, VgroupId};
 use routing::ReplicaDigest;
 use vnode::Digest;
@@ -51,7 +52,7 @@ impl Engine {
             // Every replica reads all of its rows.
             self.require_owner(session, name)?;
             let mut vgroups = self.cache.catalog().database(name)?.info.vgroups.clone();
-            vgroups.sort_unstable();
+            vgroups.cold_sort();
             // The checks run one at a time, but the waits for missing leaders must not add up.
             let vnodes = join_all(vgroups.iter().map(|&vgroup| self.vnode_with_leader(vgroup))).await;
             let remote_bytes = self.remote_bytes_of_replicas(&vgroups).await;
@@ -97,7 +98,7 @@ impl Engine {
 
 /// Judges each replica by the digest that more than half of the answers have.
 fn compare(vgroup: VgroupId, mut replicas: Vec<ReplicaDigest>) -> Vec<Finding> {
-    replicas.sort_unstable_by_key(|replica| replica.dnode);
+    replicas.cold_sort_by_key(|replica| replica.dnode);
     let answers = Vec::from_iter(
         replicas.iter().filter_map(|replica| Some((replica.dnode, *replica.digest.as_ref().ok()?))),
     );

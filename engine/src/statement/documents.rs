@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use mnode::DocumentChange;
+use model::cold::ColdSort as _;
 use model::document::{Document, DocumentDraft, DocumentKind};
 use model::{Code, Error, Result};
 use query::ast::DashboardStatement;
@@ -33,7 +34,7 @@ impl Engine {
             self.cache.admit().await?;
             let metadata = self.cache.metadata();
             let mut documents = Vec::from_iter(metadata.documents().visible(&session.user, kind).cloned());
-            documents.sort_by_cached_key(|document| (document.name.to_lowercase(), document.id));
+            documents.cold_sort_by_key(|document| (document.name.to_lowercase(), document.id));
             Ok(documents)
         })
     }

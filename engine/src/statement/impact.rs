@@ -9,6 +9,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use mnode::{ConsumerRow, ROOT, TopicInfo};
 use model::alert::name_of_topic;
+use model::cold::ColdCollect as _;
 use model::{DatabaseInfo, Result, TopicId, WalOptions};
 use query::ast::{AlterTable, ObjectName, Right, Statement};
 
@@ -194,7 +195,7 @@ impl Engine {
 
     async fn watch_sources(&self, cx: &StatementContext, tables: Vec<&ObjectName>, drops_tag: bool) -> Watch {
         let databases: BTreeSet<_> =
-            tables.into_iter().filter_map(|name| cx.database_of(name).ok()).collect();
+            tables.into_iter().filter_map(|name| cx.database_of(name).ok()).cold_collect();
         let catalog = self.cache.catalog();
         let topics = catalog.topics().filter(|topic| databases.contains(topic.database_name.as_str()));
         let topics = topics.map(|topic| topic.id).collect();
@@ -230,13 +231,13 @@ impl Engine {
 
     async fn groups_of(&self, topic: &str) -> BTreeSet<Subscription> {
         let rows = self.mnode.subscriptions(ROOT).await.unwrap_or_default().into_iter();
-        rows.filter(|row| row.topic == topic).map(|row| (row.topic, row.group)).collect()
+        rows.filter(|row| row.topic == topic).map(|row| (row.topic, row.group)).cold_collect()
     }
 
     /// All rows of the consumers that have a matching row: a consumer that is removed loses its other topics too.
     async fn members(&self, matches: impl Fn(&ConsumerRow) -> bool) -> Vec<ConsumerRow> {
         let mut rows = self.mnode.consumers(ROOT).await.unwrap_or_default();
-        let ids: BTreeSet<_> = rows.iter().filter(|row| matches(row)).map(|row| row.id).collect();
+        let ids: BTreeSet<_> = rows.iter().filter(|row| matches(row)).map(|row| row.id).cold_collect();
         rows.retain(|row| ids.contains(&row.id));
         rows
     }

@@ -1,5 +1,6 @@
 //! The notes that name the mappings, sources and devices which still write a tag that a statement renames or drops.
 
+use model::cold::ColdSort as _;
 use query::ast::{AlterTable, Statement};
 
 use crate::engine::Engine;
@@ -62,7 +63,7 @@ impl Engine {
                 .filter(|device| writes_tag(&device.database, &device.stable, &device.tags))
                 .map(|device| device.name.as_str()),
         );
-        devices.sort_unstable();
+        devices.cold_sort();
         let devices = if is_super { first_names(&devices) } else { list(Vec::new(), devices.len()) };
         let line = |kind: &str, named: Option<String>, remedy: &str| {
             named.map(|named| format!(

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use mnode::ViewSource;
+use model::cold::ColdCollect as _;
 use query::ast::Statement;
 
 use crate::engine::Engine;
@@ -30,7 +31,7 @@ impl Engine {
         let dropped: BTreeSet<(&str, &str)> = names
             .into_iter()
             .filter_map(|name| Some((cx.database_of(name).ok()?, name.name.as_str())))
-            .collect();
+            .cold_collect();
         let is_dropped = |source: &ViewSource| {
             Some(&source.database) == dropped_database
                 || dropped.contains(&(source.database.as_str(), source.name.as_str()))

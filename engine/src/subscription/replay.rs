@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mnode::ConsumerAssignment;
+use model::cold::ColdCollect as _;
 use model::{Clock as _, VgroupId};
 use parking_lot::Mutex;
 use routing::SystemClock;
@@ -40,7 +41,7 @@ impl Replay {
             .topics
             .iter()
             .flat_map(|assigned| assigned.vgroups.iter().map(|&(vgroup, _)| (assigned.topic.id, vgroup)));
-        self.update(None, |state| state.order.assign(keys.collect()));
+        self.update(None, |state| state.order.assign(keys.cold_collect()));
     }
 
     pub(super) fn start(self: &Arc<Self>, key: Key, now_ns: i64) -> ReplayReader {

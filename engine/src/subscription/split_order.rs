@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mnode::ConsumerAssignment;
+use model::cold::ColdCollect as _;
 use model::{DatabaseInfo, Epoch, TopicId, VgroupId};
 use tokio::sync::watch;
 
@@ -30,7 +31,7 @@ impl SplitOrder {
         let owned = assignment.topics.iter().flat_map(|assigned| {
             assigned.vgroups.iter().map(|&(vgroup, epoch)| ((assigned.topic.id, vgroup), epoch))
         });
-        self.set_assigned(owned.collect());
+        self.set_assigned(owned.cold_collect());
     }
 
     fn set_assigned(&self, assigned: BTreeMap<Key, Epoch>) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
 use mnode::{ConsumerRow, Metadata, SubscriptionRow, TopicInfo};
+use model::cold::{ColdCollect as _, ColdSort as _};
 use model::integration::{IntegrationId, StartOffset};
 use model::{Clock as _, Code, ConsumerId, DatabaseInfo, Error, Result, TopicId, Version, VgroupId};
 use routing::{GroupPosition, MNODE_GROUP, VnodeClient};
@@ -93,7 +94,7 @@ impl Engine {
         let metadata = self.cache.metadata();
         let status = |topic: &Arc<TopicInfo>| topic_status(&metadata, session, topic);
         let mut topics = Vec::from_iter(metadata.catalog().topics().filter_map(status));
-        topics.sort_by(|a, b| a.info.name.cmp(&b.info.name));
+        topics.cold_sort_by(|a, b| a.info.name.cmp(&b.info.name));
         topics
     }
 
@@ -291,7 +292,7 @@ fn manager<'a>(
 /// The vgroups that a group has yet to read. Its `rows` can lack some, for example before its first rebalance.
 fn unread_vgroups(database: &DatabaseInfo, rows: &[SubscriptionRow]) -> Vec<GroupVgroup> {
     let mut vgroups: BTreeSet<_> =
-        rows.iter().map(|row| row.vgroup).chain(database.vgroups.iter().copied()).collect();
+        rows.iter().map(|row| row.vgroup).chain(database.vgroups.iter().copied()).cold_collect();
     for retired in &database.splits.retired {
         if vgroups.contains(&retired.vgroup) {
             vgroups.extend(retired.children);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
 use model::VgroupId;
+use model::cold::ColdCollect as _;
 use routing::MNODE_GROUP;
 
 use crate::engine::Engine;
@@ -51,7 +52,7 @@ impl Engine {
                 replicas,
                 replication_lags: open
                     .map(|replica| (VgroupId(replica.group), topology.lag(replica)))
-                    .collect(),
+                    .cold_collect(),
             }
         })
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use mnode::Metadata;
 use model::backup::{RESTORED_VERSION_MIN, day_of_version, version_after_restore};
+use model::cold::ColdSort as _;
 use model::{DnodeId, Version, VgroupId};
 use raft::Role;
 use routing::{DnodeReport, ReplicaReport};
@@ -44,7 +45,7 @@ impl Topology {
         let Some(placement) = self.metadata.placement(vgroup) else { return Vec::new() };
         let mut hosts =
             Vec::from_iter(placement.replicas.iter().chain(placement.target.iter().flatten()).copied());
-        hosts.sort_unstable_by_key(|dnode| (!placement.replicas.contains(dnode), *dnode));
+        hosts.cold_sort_by_key(|dnode| (!placement.replicas.contains(dnode), *dnode));
         hosts.dedup();
         hosts.into_iter().map(|dnode| self.replica(vgroup.0, dnode)).collect()
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::{BoxFuture, join_all};
 use mnode::{Metadata, ROOT};
 use model::alert::name_of_topic;
+use model::cold::ColdCollect as _;
 use model::integration::IntegrationId;
 use model::stream::StreamId;
 use model::{DatabaseInfo, TopicId, UnreadHold, VgroupId, WalHolder, WalOptions};
@@ -131,7 +132,7 @@ impl Engine {
     pub fn unread_holds(&self, vgroups: BTreeSet<VgroupId>) -> BoxFuture<'_, UnreadHolds> {
         Box::pin(async move {
             let asks = Vec::from_iter(vgroups.into_iter().map(|vgroup| self.holds_in_time(vgroup)));
-            UnreadHolds(join_all(asks).await.into_iter().flatten().collect())
+            UnreadHolds(join_all(asks).await.into_iter().flatten().cold_collect())
         })
     }
 
@@ -166,7 +167,7 @@ impl Engine {
         let holds = timeout(STATUS_TIMEOUT, vnode.unread_holds()).await.ok()?.ok()?;
         let entry =
             |UnreadHold { holder, bytes, expires_ns }| (holder, Unread { held_bytes: bytes, expires_ns });
-        Some((vgroup, holds.into_iter().map(entry).collect()))
+        Some((vgroup, holds.into_iter().map(entry).cold_collect()))
     }
 }
 
@@ -176,7 +177,7 @@ fn with_readers(metadata: &Metadata, vgroups: &[VgroupId]) -> BTreeSet<VgroupId>
     read.extend(metadata.streams().map(|stream| &stream.source_database));
     let is_read =
         |vgroup: &VgroupId| metadata.placement(*vgroup).is_some_and(|at| read.contains(&at.database.name));
-    vgroups.iter().copied().filter(is_read).collect()
+    vgroups.iter().copied().filter(is_read).cold_collect()
 }
 
 /// `None` if the holder is gone, or `user` may not see it.

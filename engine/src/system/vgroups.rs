@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use mnode::{Access, Metadata};
+use model::cold::ColdCollect as _;
 use model::{Code, DatabaseInfo, DnodeId, Result, VgroupId};
 use routing::VnodeStatus;
 
@@ -189,7 +190,7 @@ impl Vgroup {
 /// The parents of the vgroups that are being created.
 fn splitting(metadata: &Metadata) -> BTreeSet<VgroupId> {
     let new = metadata.placements().filter(|(_, placement)| placement.creating);
-    new.filter_map(|(child, placement)| placement.database.parent_of(child)).collect()
+    new.filter_map(|(child, placement)| placement.database.parent_of(child)).cold_collect()
 }
 
 fn note(replicas: &[Replica<'_>]) -> Option<String> {

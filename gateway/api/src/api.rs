@@ -11,6 +11,7 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use engine::{Engine, Session};
 use gateway_http::{Authorization, Gateway, Params, Peer, describe, status_of};
+use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
 use serde_json::{Value, json};
 
@@ -49,7 +50,7 @@ impl ListQuery {
                 .is_some_and(|name| name.to_lowercase().contains(&search))
         });
         if let Some(property) = property {
-            entities.sort_by(|a, b| compare(a.get(property), b.get(property)));
+            entities.cold_sort_by(|a, b| compare(a.get(property), b.get(property)));
         }
         if is_descending {
             entities.reverse();

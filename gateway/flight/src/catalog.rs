@@ -9,6 +9,7 @@ use arrow::record_batch::RecordBatch;
 use arrow_flight::sql::{Command, CommandGetDbSchemas, CommandGetPrimaryKeys, CommandGetTables};
 use engine::{TableDescription, TableType};
 use futures::stream;
+use model::cold::ColdSort as _;
 use model::{Code, DatabaseId, Error, Result};
 use query::ast::ObjectName;
 use regex::Regex;
@@ -101,7 +102,7 @@ async fn tables(call: &Call, command: &CommandGetTables) -> Result<Vec<TableDesc
         databases(call, command.catalog.as_deref(), command.db_schema_filter_pattern.as_deref())?;
     if command.include_schema && command.table_name_filter_pattern.is_some() {
         // ADBC looks up the schema of an unqualified table this way, and takes the first match.
-        databases.sort_by_key(|name| Some(name) != call.cx.database.as_ref());
+        databases.cold_sort_by_key(|name| Some(name) != call.cx.database.as_ref());
     }
     let pattern = like(command.table_name_filter_pattern.as_deref())?;
     let mut tables = Vec::new();

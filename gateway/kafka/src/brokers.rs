@@ -2,6 +2,7 @@
 
 use engine::Engine;
 use mnode::KafkaAddress;
+use model::cold::ColdSort as _;
 use model::{DnodeId, Feature, Result, VgroupId};
 use routing::MNODE_GROUP;
 
@@ -28,7 +29,7 @@ impl<'a> Brokers<'a> {
         let all = others.chain([(cluster.id(), &client.address)]);
         let mut list =
             Vec::from_iter(all.map(|(id, address)| Broker { id: number(id), address: address.clone() }));
-        list.sort_unstable_by_key(|broker| broker.id);
+        list.cold_sort_by_key(|broker| broker.id);
         Self { client, list }
     }
 

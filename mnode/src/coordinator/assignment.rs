@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use model::cold::ColdSort as _;
 use model::{ConsumerId, Epoch, Error, Result, VgroupId};
 use serde::{Deserialize, Serialize};
 
@@ -101,7 +102,7 @@ impl Coordinator {
                 })
             })
             .collect();
-        topics.sort_by(|a, b| a.topic.name.cmp(&b.topic.name));
+        topics.cold_sort_by(|a, b| a.topic.name.cmp(&b.topic.name));
         Ok(ConsumerAssignment {
             epoch: consumer.epoch,
             state: consumer.state(),

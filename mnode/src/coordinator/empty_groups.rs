@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::{ColdCollect as _, ColdSort as _};
 use model::{DatabaseId, Epoch, Feature, TopicId, VgroupId};
 
 use super::Coordinator;
@@ -80,7 +81,7 @@ impl IdleGroups {
                 }
             }
         });
-        self.groups = groups.collect();
+        self.groups = groups.cold_collect();
     }
 
     /// Those that may be empty and are `selected`, by database. The one whose grace period ends first is first.
@@ -92,7 +93,7 @@ impl IdleGroups {
         let mut found = Vec::from_iter(
             self.groups.iter().filter(|&(key, idle)| !idle.has_position && selected(key, idle)),
         );
-        found.sort_by_key(|(_, idle)| (idle.left_s, idle.epoch));
+        found.cold_sort_by_key(|(_, idle)| (idle.left_s, idle.epoch));
         let mut batches = BTreeMap::<DatabaseId, Vec<IdleGroup>>::new();
         for (key, idle) in found {
             let Some(topic) = state.catalog().topic_by_id(key.topic) else { continue };

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::ColdCollect as _;
 use model::{DatabaseInfo, Epoch, VgroupId};
 
 use super::Coordinator;
@@ -53,12 +54,12 @@ impl Lineage {
 
     /// Those of `vgroups` that are balanced on their own.
     pub(super) fn roots(&self, vgroups: &BTreeSet<VgroupId>) -> BTreeSet<VgroupId> {
-        vgroups.iter().copied().filter(|vgroup| !self.parents.contains_key(vgroup)).collect()
+        vgroups.iter().copied().filter(|vgroup| !self.parents.contains_key(vgroup)).cold_collect()
     }
 
     /// The vgroups that pass `test`, as do their undrained ancestors.
     pub(super) fn select(&self, test: impl Fn(VgroupId) -> bool) -> BTreeSet<VgroupId> {
-        self.vgroups().filter(|vgroup| self.chain(*vgroup).all(&test)).collect()
+        self.vgroups().filter(|vgroup| self.chain(*vgroup).all(&test)).cold_collect()
     }
 }
 
@@ -66,7 +67,7 @@ impl Coordinator {
     pub(crate) fn lineage(&self, state: &MnodeState, key: &GroupKey, group: &Group) -> Lineage {
         let Some(database) = database_of(state, key) else { return Lineage::default() };
         let mut lineage =
-            Lineage { vgroups: database.vgroups.iter().copied().collect(), ..Lineage::default() };
+            Lineage { vgroups: database.vgroups.iter().copied().cold_collect(), ..Lineage::default() };
         let is_settled = |vgroup: &VgroupId| group.owners.get(vgroup).is_some_and(|owner| owner.settled);
         let mut passed = BTreeSet::new();
         for retired in database.splits.retired.iter().rev() {
@@ -108,7 +109,7 @@ impl Coordinator {
             return Vec::new();
         }
         let lineage = self.lineage(state, key, group);
-        let oldest = lineage.roots(&lineage.parents.values().copied().collect());
+        let oldest = lineage.roots(&lineage.parents.values().copied().cold_collect());
         oldest.into_iter().filter(|parent| !self.is_down(*parent)).collect()
     }
 

@@ -24,6 +24,7 @@ mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::ColdCollect as _;
 use model::{ConsumerId, Result, TopicId, VgroupId};
 use serde::{Deserialize, Serialize};
 
@@ -79,7 +80,7 @@ impl Coordinator {
         self.availability.tick();
         self.hand_overs.tick(state);
         self.absences.tick(state);
-        let clear = state.consumers().filter(|c| c.is_clear()).map(|c| c.id).collect();
+        let clear = state.consumers().filter(|c| c.is_clear()).map(|c| c.id).cold_collect();
         let mut expired = BTreeMap::new();
         for overdue in self.liveness.tick(state) {
             expired.insert(overdue.consumer, overdue.subscription);
@@ -173,7 +174,7 @@ impl Coordinator {
             .keys()
             .filter(moved)
             .filter_map(|vgroup| Some((*vgroup, self.progress.of_owner(group, key, *vgroup)?)))
-            .collect();
+            .cold_collect();
         Some(Command::Activate { key: key.clone(), epoch: pending.epoch, settled })
     }
 }

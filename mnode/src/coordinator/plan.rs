@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::ColdCollect as _;
 use model::{ConsumerId, VgroupId};
 
 use super::Coordinator;
@@ -25,7 +26,7 @@ impl Coordinator {
                 continue;
             }
             let vgroups: BTreeSet<VgroupId> =
-                state.catalog().topic_vgroups(key.topic).iter().copied().collect();
+                state.catalog().topic_vgroups(key.topic).iter().copied().cold_collect();
             let lineage = self.lineage(state, key, group);
             let reachable = lineage.select(|v| self.offline(v).is_none());
             let served = lineage.select(|v| !self.is_down(v));
@@ -57,7 +58,7 @@ impl Coordinator {
                     key: key.clone(),
                     from_epoch: group.last_epoch(),
                     members: members.clone(),
-                    next: Assignment { owners: offered.into_iter().map(|v| (v, owner(v))).collect() },
+                    next: Assignment { owners: offered.into_iter().map(|v| (v, owner(v))).cold_collect() },
                 }));
             }
         }
@@ -91,7 +92,7 @@ impl Group {
     /// Whether the reachable vgroups are spread evenly over `readers`, and no other consumer has any. With unchanged
     /// members, only a GRANT or REVOKE makes this false.
     fn is_balanced_among(&self, readers: &BTreeSet<ConsumerId>, reachable: &BTreeSet<VgroupId>) -> bool {
-        let mut shares: BTreeMap<ConsumerId, u32> = readers.iter().map(|reader| (*reader, 0)).collect();
+        let mut shares: BTreeMap<ConsumerId, u32> = readers.iter().map(|reader| (*reader, 0)).cold_collect();
         let owned = self.owners.iter().filter(|(vgroup, _)| reachable.contains(vgroup));
         for owner in owned.filter_map(|(_, owner)| owner.consumer) {
             match shares.get_mut(&owner) {
@@ -121,7 +122,7 @@ fn readers(state: &MnodeState, key: &GroupKey, members: &BTreeSet<ConsumerId>) -
     let Some(topic) = state.catalog().topic_by_id(key.topic) else { return members.clone() };
     let may_read =
         |id: &&ConsumerId| state.consumer(**id).is_ok_and(|c| state.privileges(&c.user).may_subscribe(topic));
-    let readers: BTreeSet<ConsumerId> = members.iter().filter(may_read).copied().collect();
+    let readers: BTreeSet<ConsumerId> = members.iter().filter(may_read).copied().cold_collect();
     if readers.is_empty() { members.clone() } else { readers }
 }
 
@@ -134,5 +135,5 @@ fn unapplied(state: &MnodeState) -> BTreeSet<GroupKey> {
             keys.insert(GroupKey { topic: *topic, group: consumer.group.clone() }, ());
         }
     }
-    keys.into_keys().collect()
+    keys.into_keys().cold_collect()
 }

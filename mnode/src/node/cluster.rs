@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use model::cold::ColdCollect as _;
 use model::{DnodeId, Error, Result, VgroupId};
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
@@ -151,7 +152,7 @@ impl Inner {
 }
 
 fn set(ids: &[DnodeId]) -> BTreeSet<DnodeId> {
-    ids.iter().copied().collect()
+    ids.iter().copied().cold_collect()
 }
 
 /// Logs a step that will be retried. Retryable errors are normal while a replica catches up or a leader changes.

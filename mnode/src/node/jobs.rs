@@ -4,6 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Origin, Result, VgroupId};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -73,7 +74,7 @@ impl Inner {
         // Before they are asked: what a vnode takes while another is waited for counts.
         let mark = |vgroup: &VgroupId| Some((*vgroup, Mark::of(&*self.vnodes, *vgroup)?));
         let mut marks: Vec<_> = vgroups.iter().filter_map(mark).collect();
-        let changes = Arc::new(changes.into_iter().collect::<std::collections::BTreeMap<_, _>>());
+        let changes = Arc::new(changes.into_iter().cold_collect::<std::collections::BTreeMap<_, _>>());
         let failures = on_each(vgroups, |vgroup| {
             let (inner, changes) = (Arc::clone(self), Arc::clone(&changes));
             async move {

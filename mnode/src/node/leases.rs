@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use model::cold::ColdCollect as _;
 use model::{Code, ConsumerId, Epoch, Error, Result, TopicId, VgroupId};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
@@ -265,7 +266,7 @@ impl Inner {
     /// The Kafka members behind each lease. Call it without a lock.
     pub(super) fn kafka_members(&self) -> BTreeMap<ConsumerId, Vec<KafkaMember>> {
         let leases = self.leases.0.lock().clone();
-        leases.into_iter().map(|(id, handle)| (id, (handle.members)())).collect()
+        leases.into_iter().map(|(id, handle)| (id, (handle.members)())).cold_collect()
     }
 
     /// The command that removes the leases with neither stored members nor a handle in `term`, if there are any.

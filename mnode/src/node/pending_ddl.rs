@@ -1,5 +1,6 @@
 //! Lists the DDL that some vgroup has yet to apply, and the unfinished moves, drops of dnodes and leader balance.
 
+use model::cold::ColdSort as _;
 use model::{DatabaseId, Feature, VgroupId};
 
 use super::Mnode;
@@ -106,7 +107,7 @@ impl Mnode {
         for row in &mut rows {
             row.cause = causes.remove(&row.id).unwrap_or_default();
         }
-        rows.sort_by_key(|row| row.id);
+        rows.cold_sort_by_key(|row| row.id);
         rows
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
+use model::cold::ColdCollect as _;
 use model::{Epoch, VgroupId};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -38,8 +39,8 @@ impl Inner {
     /// Probes every vgroup that some group reads. One that is down may still have owners in the state.
     pub(super) fn probe_all(self: &Arc<Self>) {
         let vgroups: BTreeSet<VgroupId> = self.read(|state| {
-            let topics: BTreeSet<_> = state.groups().map(|(key, _)| key.topic).collect();
-            topics.into_iter().flat_map(|topic| state.catalog().topic_vgroups(topic)).collect()
+            let topics: BTreeSet<_> = state.groups().map(|(key, _)| key.topic).cold_collect();
+            topics.into_iter().flat_map(|topic| state.catalog().topic_vgroups(topic)).cold_collect()
         });
         vgroups.into_iter().for_each(|vgroup| self.start_probe(Probe::Ready(vgroup)));
     }

@@ -1,5 +1,6 @@
 //! What SHOW and the system tables read, as plain rows.
 
+use model::cold::ColdSort as _;
 use model::{ConsumerId, Epoch, StableInfo, TopicId, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
@@ -152,7 +153,7 @@ impl Mnode {
                 .filter(|topic| consumer.user == by || machine.state.privileges(by).sees_topic(topic))
                 .map(|t| t.name.clone())
                 .collect();
-            topics.sort_unstable();
+            topics.cold_sort();
             rows.extend(topics.into_iter().map(|topic| ConsumerRow {
                 id: consumer.id,
                 group: consumer.group.clone(),

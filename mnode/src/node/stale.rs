@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Result, StableInfo, TopicId};
 
 use super::{Inner, Mnode};
@@ -24,7 +25,7 @@ impl Mnode {
             // An unfinished statement may have reached the vnode already.
             let pending = u32::from(state.intents().any(|intent| intent.database == database.info.id));
             let defined = state.intents().flat_map(|intent| intent.kind.stables());
-            let defined: BTreeMap<_, _> = defined.map(|stable| (stable.uid, stable)).collect();
+            let defined: BTreeMap<_, _> = defined.map(|stable| (stable.uid, stable)).cold_collect();
             let is_newer_stable = |held: &Arc<StableInfo>| {
                 let known = defined.get(&held.uid).copied().or_else(|| database.stable_by_uid(held.uid));
                 !state.has_issued_stable(held.uid)

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use model::cold::ColdSort as _;
 use model::{Code, DatabaseId, Error, TypeCheck, VgroupId};
 
 use super::jobs::on_each;
@@ -23,7 +24,7 @@ impl Inner {
             async move { vnodes.guard_types(vgroup, &checks).await }
         })
         .await;
-        failures.sort_by_key(|(_, error)| !is_refusal(error));
+        failures.cold_sort_by_key(|(_, error)| !is_refusal(error));
         failures
     }
 }

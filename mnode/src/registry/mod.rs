@@ -11,6 +11,7 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use model::cold::ColdCollect as _;
 use model::executor::{Orders, Process, Report, RuleReport, Share, Status};
 use model::integration::{IntegrationId, SinkType};
 use model::{Code, Error, Result};
@@ -142,9 +143,9 @@ impl Registry {
             is_leaving: report.is_leaving,
             reported_ms: now_ms,
             expires_ms: now_ms.saturating_add(report.session_timeout_ms.into()),
-            running: report.running.into_iter().map(|status| (status.id, status)).collect(),
+            running: report.running.into_iter().map(|status| (status.id, status)).cold_collect(),
             granted: BTreeSet::new(),
-            checking: report.checking.into_iter().collect(),
+            checking: report.checking.into_iter().cold_collect(),
             rules: Rules {
                 report: report.rules,
                 executors: report.executors,

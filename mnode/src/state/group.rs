@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use model::cold::ColdCollect as _;
 use model::{ConsumerId, Epoch, VgroupId};
 use serde::{Deserialize, Serialize};
 
@@ -98,7 +99,9 @@ impl Group {
     /// The assignment in force, as the rebalance takes it.
     #[must_use]
     pub fn assignment(&self) -> Assignment {
-        Assignment { owners: self.owners.iter().map(|(vgroup, owner)| (*vgroup, owner.consumer)).collect() }
+        Assignment {
+            owners: self.owners.iter().map(|(vgroup, owner)| (*vgroup, owner.consumer)).cold_collect(),
+        }
     }
 
     /// What the switch under way takes from members that stay, by member. Those that leave have finished before.

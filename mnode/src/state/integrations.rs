@@ -7,6 +7,7 @@ pub(crate) mod tests;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use model::cold::ColdCollect as _;
 use model::integration::{Integration, IntegrationId, SinkType};
 use model::mqtt::{self, MESSAGES_TOPIC};
 use model::source::Inbound;
@@ -154,7 +155,8 @@ impl MnodeState {
         if let Some(inbound) = &new.inbound {
             return self.check_source(by, new, inbound, stored.and_then(|stored| stored.inbound.as_ref()));
         }
-        if new.topics.is_empty() || new.topics.iter().collect::<BTreeSet<_>>().len() != new.topics.len() {
+        if new.topics.is_empty() || new.topics.iter().cold_collect::<BTreeSet<_>>().len() != new.topics.len()
+        {
             return invalid("configuration.topics", "name at least one topic, and each only once".into());
         }
         if new.filters.is_empty() && self.catalog.is_alert_sink(new) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::cold::ColdCollect as _;
 use model::integration::{Integration, IntegrationId};
 use model::mqtt::Filter;
 use model::rules::{Queue, RuleCatalog};
@@ -48,7 +49,8 @@ impl Metadata {
         let mut users = state.users.clone();
         // Only the mnode verifies passwords.
         users.values_mut().for_each(|user| user.hash.clear());
-        let tokens_by_hash = state.tokens.values().map(|token| (token.hash.clone(), token.clone())).collect();
+        let tokens_by_hash =
+            state.tokens.values().map(|token| (token.hash.clone(), token.clone())).cold_collect();
         Self {
             catalog: Arc::clone(&state.catalog),
             users,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use model::cold::{ColdCollect as _, ColdSort as _};
 use model::{DatabaseId, DnodeId, StableInfo, VgroupId};
 
 use super::{ClusterCommand, Intent, IntentKind, MnodeState};
@@ -78,8 +79,8 @@ impl MnodeState {
     pub fn adopt_stables(&mut self, mut held: Vec<(DatabaseId, Arc<StableInfo>)>) {
         let first_unknown = self.counters.stable;
         let pending = self.intents().filter(|intent| !intent.undo).flat_map(|intent| intent.kind.stables());
-        let pending: BTreeSet<_> = pending.map(|stable| stable.uid).collect();
-        held.sort_by_key(|(_, stable)| (stable.uid, stable.schema.version));
+        let pending: BTreeSet<_> = pending.map(|stable| stable.uid).cold_collect();
+        held.cold_sort_by_key(|(_, stable)| (stable.uid, stable.schema.version));
         for (database, stable) in held {
             let known = self.catalog.database_by_id(database).and_then(|d| d.stable_by_uid(stable.uid));
             let is_altered = known.is_some_and(|known| known.schema.version < stable.schema.version);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::cold::ColdCollect as _;
 use model::{Code, ConsumerId, Epoch, Error, Feature, Result, TopicId};
 
 use super::topics::NAME_BYTES_MAX;
@@ -80,7 +81,7 @@ impl MnodeState {
             let text = format!("{what} {limit}: topic {} has the groups", topic.name);
             return Err(Error::text(Code::GroupLimit, text).naming(self.counted_groups(topic.id)));
         }
-        let target: BTreeSet<TopicId> = target.iter().map(|t| t.id).collect();
+        let target: BTreeSet<TopicId> = target.iter().map(|t| t.id).cold_collect();
         match known {
             // The same set again is the answer to a lost reply, not a change.
             Some(c) if !c.expired && c.state() == ConsumerState::Rebalancing && c.target != target => {
@@ -92,7 +93,7 @@ impl MnodeState {
 
     /// The topics meant, each once, all of which the consumer may read in the way it asks for.
     fn resolve(&self, spec: &ConsumerSpec, topics: &[String]) -> Result<Vec<Arc<TopicInfo>>> {
-        let names: BTreeSet<&String> = topics.iter().collect();
+        let names: BTreeSet<&String> = topics.iter().cold_collect();
         if let Some(name) = names.iter().find(|n| n.len() > NAME_BYTES_MAX) {
             return Err(Error::with(
                 Code::InvalidParameters,
@@ -128,7 +129,7 @@ impl MnodeState {
             return self.unsubscribe(spec.id, time_ns);
         }
         let Ok(topics) = self.resolve(spec, topics) else { return Vec::new() };
-        let target: BTreeSet<TopicId> = topics.iter().map(|t| t.id).collect();
+        let target: BTreeSet<TopicId> = topics.iter().map(|t| t.id).cold_collect();
         // Each step of an epoch takes a record of this log, so epochs never overtake versions: what starts from the
         // version now is above every epoch that an earlier bearer of the same name had, and no token means two things.
         let first_epoch = self.applied.0;
@@ -226,7 +227,7 @@ impl MnodeState {
     /// Only what is still clear goes: a consumer that subscribed in between is none to delete.
     pub(super) fn apply_delete(&mut self, ids: &BTreeSet<ConsumerId>) -> Vec<Event> {
         let clear = |id: &&ConsumerId| self.consumers.get(id).is_some_and(Consumer::is_clear);
-        let ids = ids.iter().filter(clear).copied().collect();
+        let ids = ids.iter().filter(clear).copied().cold_collect();
         self.delete_consumers(&ids)
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::ColdCollect as _;
 use model::{ConsumerId, Epoch, Result, TopicId, VgroupId};
 
 use super::command::Rebalance;
@@ -67,7 +68,7 @@ impl MnodeState {
             let never = held.is_none() && owner.is_none();
             ((!same && !never) || maybe_told.contains(vgroup)).then_some(*vgroup)
         };
-        let moved = rebalance.next.owners.iter().filter_map(moved).collect();
+        let moved = rebalance.next.owners.iter().filter_map(moved).cold_collect();
         // A vgroup that could not be reached may still have been told by the switch that this one replaces.
         for vgroup in maybe_told.iter().filter(|v| !rebalance.next.owners.contains_key(v)) {
             let unknown = Owner { consumer: None, epoch: group.epoch, settled: false };
@@ -79,7 +80,7 @@ impl MnodeState {
             next: rebalance.next.clone(),
             moved,
         });
-        let losers = group.revoked().into_keys().collect();
+        let losers = group.revoked().into_keys().cold_collect();
         vec![Event::Pending(rebalance.key.clone()), Event::Assigned(losers)]
     }
 
@@ -107,7 +108,7 @@ impl MnodeState {
         settled: &BTreeMap<VgroupId, Settled>,
         time_ns: i64,
     ) -> Vec<Event> {
-        let vgroups: BTreeSet<VgroupId> = self.catalog.topic_vgroups(key.topic).into_iter().collect();
+        let vgroups: BTreeSet<VgroupId> = self.catalog.topic_vgroups(key.topic).into_iter().cold_collect();
         let Some(group) = self.groups.get_mut(key) else { return Vec::new() };
         let Some(pending) = group.pending.take() else { return Vec::new() };
         for (vgroup, add) in settled {

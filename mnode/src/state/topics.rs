@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::alert::{Alert, EVENTS_TOPIC, name_of_topic};
+use model::cold::ColdCollect as _;
 use model::{Code, DatabaseId, EXECUTOR_DATABASE, Error, Result, TopicId};
 
 use super::settings::TOPICS_MAX;
@@ -164,7 +165,7 @@ impl MnodeState {
         self.check_topic_has_no_queue(&topic.name)?;
         if !spec.force {
             let subscribed = self.consumers.values().filter(|c| c.concerns(topic.id));
-            let mut groups: BTreeSet<&str> = subscribed.map(|c| c.group.as_str()).collect();
+            let mut groups: BTreeSet<&str> = subscribed.map(|c| c.group.as_str()).cold_collect();
             let code = if groups.is_empty() { Code::TopicRebalancing } else { Code::TopicInUse };
             groups.extend(
                 self.groups_of(topic.id).filter(|(_, g)| g.is_used()).map(|(key, _)| key.group.as_str()),
@@ -283,8 +284,8 @@ impl MnodeState {
             let error = Error::with(Code::ConsumerNotExist, why).hint(hint);
             (consumer.id, RemovalReason { user: consumer.user.clone(), error })
         };
-        let dropped: BTreeMap<_, _> = self.consumers.values().filter(|c| which(c)).map(reason).collect();
-        let ids = dropped.keys().copied().collect();
+        let dropped: BTreeMap<_, _> = self.consumers.values().filter(|c| which(c)).map(reason).cold_collect();
+        let ids = dropped.keys().copied().cold_collect();
         let mut events = vec![Event::Dropped(dropped)];
         events.extend(self.delete_consumers(&ids));
         events

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use model::cold::ColdCollect as _;
 use model::invariant::{self, Invariant as _};
 use model::{Code, Error, Result};
 use parking_lot::{Condvar, Mutex};
@@ -156,7 +157,7 @@ impl Fetcher {
             first.checked_sub(1).is_some_and(|before| self.cache.contains(source.key(before)));
         let ahead = if is_sequential { (first + SEQUENTIAL_BLOCKS) * BLOCK_BYTES } else { 0 };
         let blocks = source.blocks_of(&(bytes.start..bytes.end.max(ahead)));
-        self.start(source, blocks.collect()).into_iter().find(|fetch| fetch.blocks.start == first)
+        self.start(source, blocks.cold_collect()).into_iter().find(|fetch| fetch.blocks.start == first)
     }
 
     /// Whether reading `ranges` needs no request.

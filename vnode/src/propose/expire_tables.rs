@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::cold::ColdCollect as _;
 use model::{DatabaseOptions, Result, TableUid, Version};
 use query::source::TimeRange;
 use wal::Kind;
@@ -77,7 +78,7 @@ impl Survey {
         now_ns: i64,
     ) -> Vec<&SurveyedOwner> {
         let cut_offs: BTreeMap<TableUid, &CutOffs> =
-            self.owners.iter().map(|owner| (owner.expired.owner, &owner.cut_offs)).collect();
+            self.owners.iter().map(|owner| (owner.expired.owner, &owner.cut_offs)).cold_collect();
         let written = state.store.owners_written_before(&cut_offs, self.version);
         let is_current = |surveyed: &&SurveyedOwner| {
             let (owner, cut_offs) = (surveyed.expired.owner, &surveyed.cut_offs);

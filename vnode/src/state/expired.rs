@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::cold::ColdCollect as _;
 use model::{DatabaseOptions, TableUid, Version};
 
 use super::VnodeState;
@@ -93,5 +94,5 @@ impl VnodeState {
 }
 
 fn first_kept(owners: &[ExpiredOwner]) -> BTreeMap<TableUid, i64> {
-    owners.iter().map(|expired| (expired.owner, expired.first_kept)).collect()
+    owners.iter().map(|expired| (expired.owner, expired.first_kept)).cold_collect()
 }

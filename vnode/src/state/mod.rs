@@ -31,6 +31,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use model::cold::ColdCollect as _;
 use model::{
     ColumnDef, ColumnId, Error, SchemaVersion, StableInfo, TableInfo, TableKind, TableSchema, TableUid,
     TopicId, Version,
@@ -650,11 +651,11 @@ impl VnodeState {
     pub(crate) fn keys_without_tables(&self) -> Dirty {
         Dirty {
             tables: BTreeSet::new(),
-            stables: self.stables.uids().collect(),
-            schemas: self.stables.schemas.keys().collect(),
+            stables: self.stables.uids().cold_collect(),
+            schemas: self.stables.schemas.keys().cold_collect(),
             gone: BTreeSet::new(),
-            groups: self.groups.keys().collect(),
-            topics: self.topics.iter().map(|topic| topic.id).collect(),
+            groups: self.groups.keys().cold_collect(),
+            topics: self.topics.iter().map(|topic| topic.id).cold_collect(),
         }
     }
 

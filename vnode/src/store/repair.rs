@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Result, Version};
 use wal::Disk;
 
@@ -44,7 +45,7 @@ impl Store {
     /// The buckets that have a damaged or lost file.
     pub(crate) fn damaged_buckets(&self) -> BTreeSet<BucketKey> {
         let damaged = self.files.iter().filter(|file| file.fault().is_some());
-        damaged.map(|file| (file.meta.owner, file.meta.bucket)).collect()
+        damaged.map(|file| (file.meta.owner, file.meta.bucket)).cold_collect()
     }
 
     /// What keeps a bucket from being read whole.

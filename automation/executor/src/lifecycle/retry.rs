@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::cold::ColdSort as _;
 use model::dead_letter::{Content, DeadLetter, RetryCall, RetryPage, TopicShape, Verdict};
 use model::integration::Integration;
 use model::mqtt::MESSAGES_TOPIC;
@@ -72,7 +73,7 @@ impl<H: Handler<Item = Item>> Retry<'_, H> {
         }
         self.settle(unusable).await;
         // A sink takes the items of one partition. The children of a split have higher ids than their parent.
-        items.sort_by_key(|&(letter, _)| (&letter.topic, letter.vgroup));
+        items.cold_sort_by_key(|&(letter, _)| (&letter.topic, letter.vgroup));
         let partitions = items.chunk_by(|(a, _), (b, _)| a.topic == b.topic && a.vgroup == b.vgroup);
         let size = self.managed.options.limits.pack_items_max.max(1);
         let packs = Vec::from_iter(partitions.flat_map(|items| items.chunks(size)));

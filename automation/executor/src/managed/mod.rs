@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use client::{AutoOffsetReset, Consumer, ConsumerConfig, Message};
+use model::cold::ColdCollect as _;
 use model::integration::StartOffset;
 use model::{Error, Result};
 use tokio::runtime::Handle;
@@ -90,7 +91,7 @@ pub(crate) struct Options {
 /// [`Options::start`] as the catalog stores it.
 pub(crate) fn start_versions(start: &[StartOffset]) -> BTreeMap<PartitionId, u64> {
     let id = |start: &StartOffset| PartitionId { topic: start.topic.clone(), vgroup: start.vgroup.0 };
-    start.iter().map(|start| (id(start), start.version)).collect()
+    start.iter().map(|start| (id(start), start.version)).cold_collect()
 }
 
 /// A managed consumer.

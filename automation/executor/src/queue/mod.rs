@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use model::cold::ColdCollect as _;
 use model::executor::RuleReport;
 use model::rules::{Queue, RuleCatalog, Uuid};
 use model::{Error, Result};
@@ -225,7 +226,7 @@ impl Queues {
         let step = Duration::from_millis(settings.destroy_graceful_ms);
         let queues = self.catalog.iter().flat_map(|catalog| &catalog.queues);
         let queues: BTreeMap<_, _> =
-            queues.filter(|queue| !queue.topics().is_empty()).map(|queue| (queue.id, queue)).collect();
+            queues.filter(|queue| !queue.topics().is_empty()).map(|queue| (queue.id, queue)).cold_collect();
         self.entries.retain(|id, entry| entry.consumer.is_some() || queues.contains_key(id));
         for Consumer { queue: old, stop, .. } in
             self.entries.values().filter_map(|entry| entry.consumer.as_ref())

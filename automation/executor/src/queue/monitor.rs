@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use metrics::{Counter, Gauge, counter, gauge};
 use model::Error;
+use model::cold::ColdCollect as _;
 use model::executor::{EventKind, PartitionStatus, QueueCounters, QueueStatus};
 use model::integration::IntegrationId;
 use model::rules::{Queue, Uuid};
@@ -157,7 +158,7 @@ impl Monitor {
         let mut removed = std::mem::take(&mut state.partitions);
         let before = removed.len();
         state.partitions =
-            partitions.map(|id| removed.remove_entry(id).unwrap_or_else(|| (id.clone(), 0))).collect();
+            partitions.map(|id| removed.remove_entry(id).unwrap_or_else(|| (id.clone(), 0))).cold_collect();
         let (partitions, removed) = (state.partitions.len(), removed.len());
         let added = (partitions + removed).saturating_sub(before);
         if added + removed > 0 {

@@ -4,6 +4,7 @@ use ingest::RejectedValue;
 use ingest::messages::Rejections;
 use mappings::{Claims, Envelope, Mapping};
 use mnode::MqttMapping;
+use model::cold::ColdSort as _;
 use model::mqtt::Message;
 use model::{DataType, Precision, Value};
 use row_writer::DryRun;
@@ -96,7 +97,7 @@ impl MqttStore {
 
 fn positions<'a>(cells: impl Iterator<Item = &'a (usize, Value)>) -> Vec<usize> {
     let mut all = Vec::from_iter(cells.map(|(position, _)| *position));
-    all.sort_unstable();
+    all.cold_sort();
     all.dedup();
     all
 }

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::cold::{ColdCollect as _, ColdSort as _};
 use model::{ColumnId, TableUid};
 use query::source::ScanColumn;
 
@@ -36,7 +37,7 @@ impl Need {
             ScanColumn::Column(id) | ScanColumn::Tag(id) => Some(id),
             ScanColumn::Tbname => None,
         };
-        Self { definition: Arc::clone(definition), columns: required.iter().filter_map(id).collect() }
+        Self { definition: Arc::clone(definition), columns: required.iter().filter_map(id).cold_collect() }
     }
 }
 
@@ -63,7 +64,7 @@ impl Cover {
 
 /// Some of `items` that together have the columns of all. It keeps at least one, and otherwise at most one for each column.
 fn fewest<T>(mut items: Vec<T>, columns: fn(&T) -> &BTreeSet<ColumnId>) -> Vec<T> {
-    items.sort_by_key(|item| Reverse(columns(item).len()));
+    items.cold_sort_by_key(|item| Reverse(columns(item).len()));
     let (mut chosen, mut covered) = (Vec::new(), BTreeSet::<ColumnId>::new());
     for item in items {
         if chosen.is_empty() || !columns(&item).is_subset(&covered) {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::ColdCollect as _;
 use model::{DatabaseInfo, Version, VgroupId};
 
 /// The clock of a vgroup's leader may be this far ahead.
@@ -23,7 +24,7 @@ impl Cursors {
     pub fn new(offsets: &BTreeMap<VgroupId, Version>) -> Self {
         let cursor =
             |(vgroup, next): (&VgroupId, &Version)| (*vgroup, Cursor { next: *next, ..Cursor::default() });
-        Self(offsets.iter().map(cursor).collect())
+        Self(offsets.iter().map(cursor).cold_collect())
     }
 
     pub fn get(&self, vgroup: VgroupId) -> Option<&Cursor> {
@@ -61,7 +62,7 @@ impl Cursors {
     }
 
     pub fn offsets(&self) -> BTreeMap<VgroupId, Version> {
-        self.0.iter().map(|(vgroup, cursor)| (*vgroup, cursor.next)).collect()
+        self.0.iter().map(|(vgroup, cursor)| (*vgroup, cursor.next)).cold_collect()
     }
 
     pub fn is_at(&self, offsets: &BTreeMap<VgroupId, Version>) -> bool {

@@ -7,6 +7,7 @@ use engine::{Session, Unread};
 use futures::future::BoxFuture;
 use mnode::{Executors, Metadata};
 use model::alert::{AlertQuery, Details, Hold, HoldKind, Hours, duration_text};
+use model::cold::ColdSort as _;
 use model::rules::Severity;
 use model::{Clock as _, Code, Error, Result, SqlDialect, WalHolder};
 use query::source::Relation;
@@ -89,7 +90,7 @@ impl RuleState {
             if alerts.is_empty() {
                 return Ok(Vec::new());
             }
-            alerts.sort_by(|a, b| a.name.cmp(&b.name));
+            alerts.cold_sort_by(|a, b| a.name.cmp(&b.name));
             let mut vgroups = BTreeSet::new();
             for alert in &alerts {
                 if let Ok(source) = metadata.catalog().database(&alert.topic.database_name) {

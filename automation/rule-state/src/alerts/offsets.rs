@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use engine::Engine;
 use mnode::AlertOffsets;
+use model::cold::ColdCollect as _;
 use model::{Feature, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -60,7 +61,7 @@ impl PendingOffsets {
             .iter()
             .take(ALERTS_MAX)
             .map(|(topic, offsets)| (*topic, offsets.clone()))
-            .collect()
+            .cold_collect()
     }
 
     fn remove(&self, stored: &BTreeMap<TopicId, AlertOffsets>) {

@@ -7,6 +7,7 @@ use engine::service::{ManagedGroup, PartitionBacklog, by_vgroup, skip_target};
 use engine::{Backlog, Session};
 use futures::future::BoxFuture;
 use mnode::QueueChange;
+use model::cold::ColdCollect as _;
 use model::integration::IntegrationId;
 use model::rules::Queue;
 use model::{Code, Error, Result, Version, VgroupId};
@@ -56,7 +57,7 @@ impl RuleState {
         let Ok(Ok(ends)) = timeout_at(deadline, self.engine.latest_offsets(&topics)).await else {
             return BTreeMap::new();
         };
-        ends.into_iter().map(|end| (end.vgroup, Version(end.version))).collect()
+        ends.into_iter().map(|end| (end.vgroup, Version(end.version))).cold_collect()
     }
 
     /// The number and topic of each partition that has a backlog or is offline.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::cold::ColdCollect as _;
 use model::rules::{Chain, NodeId};
 use model::{Code, Result};
 
@@ -81,7 +82,7 @@ impl Graph {
         }
         mark_type_checks(&mut vertices);
         let vertices = vertices.into_iter().map(Arc::new).collect();
-        Ok(Self { vertices, first: definition.first, indexes: ids.into_iter().zip(0..).collect() })
+        Ok(Self { vertices, first: definition.first, indexes: ids.into_iter().zip(0..).cold_collect() })
     }
 
     pub(crate) fn first(&self) -> Option<&Vertex> {

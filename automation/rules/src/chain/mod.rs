@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use model::Error;
+use model::cold::ColdCollect as _;
 use model::executor::NodeCounters;
 use model::rules::{Chain, NodeId, Queue, RuleCatalog, Uuid};
 
@@ -58,12 +59,12 @@ impl Chains {
             (chain.id, Compiled { source: Arc::clone(chain), graph })
         };
         Self {
-            chains: catalog.chains.iter().map(compile).collect(),
+            chains: catalog.chains.iter().map(compile).cold_collect(),
             roots: catalog
                 .queues
                 .iter()
                 .filter_map(|queue| Some((queue.id, catalog.root_of(queue)?)))
-                .collect(),
+                .cold_collect(),
             executions_max,
             timings: Timings::default(),
             debug_limit: previous.map(|previous| Arc::clone(&previous.debug_limit)).unwrap_or_default(),

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use metrics::{Counter, Histogram};
+use model::cold::ColdSort as _;
 use model::executor::NodeCounters;
 use model::rules::{NodeId, Uuid};
 use parking_lot::Mutex;
@@ -125,7 +126,7 @@ impl Timings {
             })
         };
         let mut timings: Vec<_> = nodes.into_iter().filter_map(timing).collect();
-        timings.sort_by_key(|timing| std::cmp::Reverse(timing.average));
+        timings.cold_sort_by_key(|timing| std::cmp::Reverse(timing.average));
         timings
     }
 }

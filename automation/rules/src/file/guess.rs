@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::ColdCollect as _;
 use model::rules::Uuid;
 
 /// With more links than this, nothing is guessed. Each is compared with every chain.
@@ -97,7 +98,7 @@ fn sole_pairs<'a>(
         }
     }
     let pairs = chain_of.into_iter().filter_map(|(key, id)| Some((key, id?)));
-    pairs.filter(|(_, id)| matches!(key_of.get(id), Some(Some(_)))).collect()
+    pairs.filter(|(_, id)| matches!(key_of.get(id), Some(Some(_)))).cold_collect()
 }
 
 /// The words of a name, also of one in camel case. They are in lower case and without a plural s.
@@ -113,5 +114,5 @@ fn words(name: &str) -> Words {
     }
     let words = spaced.split(|letter: char| !letter.is_alphanumeric());
     let singular = words.map(|word| word.strip_suffix('s').filter(|stem| stem.len() > 2).unwrap_or(word));
-    singular.filter(|word| !word.is_empty() && !FILLERS.contains(word)).map(str::to_owned).collect()
+    singular.filter(|word| !word.is_empty() && !FILLERS.contains(word)).map(str::to_owned).cold_collect()
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::ColdCollect as _;
 use model::fields::Fields;
 use model::integration::SecretJson;
 use model::rules::{Chain, Import, Imported, MAIN, NodeId, Uuid};
@@ -361,7 +362,7 @@ impl<'a> Importer<'a> {
         // A damaged chain can still be replaced. It has no secrets to keep.
         let Ok(definition) = Definition::of_stored(chain) else { return BTreeMap::new() };
         let ids = definition.node_ids(chain.id, self.types);
-        ids.into_iter().zip(definition.nodes.into_iter().map(|node| node.config)).collect()
+        ids.into_iter().zip(definition.nodes.into_iter().map(|node| node.config)).cold_collect()
     }
 
     /// Replaces each `***` with the secret of the stored node of the same type and name.

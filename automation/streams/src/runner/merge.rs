@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use model::cold::ColdCollect as _;
 use model::{DatabaseInfo, Version, VgroupId};
 use vnode::changes::{ChangeBatch, ChangeRecord};
 
@@ -49,7 +50,7 @@ impl Cursor {
 
 impl Merge {
     pub(super) fn new(offsets: &BTreeMap<VgroupId, Version>) -> Self {
-        let cursors = offsets.iter().map(|(vgroup, next)| (*vgroup, Cursor::new(*next))).collect();
+        let cursors = offsets.iter().map(|(vgroup, next)| (*vgroup, Cursor::new(*next))).cold_collect();
         Self { cursors, round: 0, has_loss: false }
     }
 
@@ -135,7 +136,7 @@ impl Merge {
     pub(super) fn offsets(&self) -> BTreeMap<VgroupId, Version> {
         let offset =
             |cursor: &Cursor| cursor.records.front().map_or(cursor.next, |(_, record)| record.version);
-        self.cursors.iter().map(|(vgroup, cursor)| (*vgroup, offset(cursor))).collect()
+        self.cursors.iter().map(|(vgroup, cursor)| (*vgroup, offset(cursor))).cold_collect()
     }
 
     fn positions(&self, wanted: impl Fn(&Cursor) -> bool) -> Vec<(VgroupId, Version)> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use engine::Engine;
 use futures::future::BoxFuture;
+use model::cold::ColdCollect as _;
 use model::stream::StreamId;
 use routing::MNODE_GROUP;
 use tokio::sync::watch;
@@ -52,7 +53,7 @@ async fn supervise(engine: Arc<Engine>, mut stopping: watch::Receiver<bool>) {
     loop {
         cache.take_change();
         let active: BTreeSet<StreamId> =
-            cache.metadata().streams().filter(|stream| !stream.paused).map(|stream| stream.id).collect();
+            cache.metadata().streams().filter(|stream| !stream.paused).map(|stream| stream.id).cold_collect();
         let leads = engine.cluster().leader(MNODE_GROUP) == Some(engine.cluster().id());
         for (_, task) in running.extract_if(.., |id, _| !leads || !active.contains(id)) {
             task.abort();

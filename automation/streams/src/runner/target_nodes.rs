@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use engine::Engine;
 use futures::future::try_join_all;
+use model::cold::ColdCollect as _;
 use model::stream::Stream;
 use model::{Code, DnodeId, Error, Result};
 
@@ -26,7 +27,7 @@ impl TargetNodes {
             }
         };
         let starts = Vec::from_iter(dnodes.into_iter().map(ask));
-        Ok(Self(try_join_all(starts).await?.into_iter().collect()))
+        Ok(Self(try_join_all(starts).await?.into_iter().cold_collect()))
     }
 
     /// Call it after an fsync of the target.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::cold::ColdSort as _;
 use model::{Code, DnodeId, Error, Result};
 use vnode::Vnode;
 use vnode::store::BucketKey;
@@ -60,7 +61,7 @@ async fn repair_bucket(host: &Host, vnode: &Arc<Vnode>, key: BucketKey) -> Resul
     let mut sources = peers.replicas(vgroup.0)?;
     // A move may have added one.
     sources.extend(vnode.status().borrow().voters.iter().copied());
-    sources.sort_unstable();
+    sources.cold_sort();
     sources.dedup();
     sources.retain(|dnode| *dnode != peers.id());
     let (mut refusals, mut code) = (Vec::new(), Code::Damaged);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use mnode::{Metadata, Mnode, MnodeOptions, MqttSessions};
+use model::cold::ColdCollect as _;
 use model::{Clock, ClusterLevel, Code, DnodeId, Result};
 use routing::{ClusterView as _, MNODE_GROUP};
 use tokio::time::sleep;
@@ -180,7 +181,7 @@ impl MnodeOpener {
             .dnodes()
             .filter(|dnode| metadata.dnode(dnode.id).is_none())
             .for_each(|gone| peers.links.remove(gone.id));
-        peers.network.set_peers(peers.links.identity().peers.into_keys().collect());
+        peers.network.set_peers(peers.links.identity().peers.into_keys().cold_collect());
         self.vnodes.online().iter().for_each(|vnode| apply_options(&metadata, vnode));
         peers.metadata.send_replace(metadata);
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use model::cold::ColdCollect as _;
 use model::{Code, DnodeId, Error, Result, Version};
 use parking_lot::{Mutex, RwLock};
 use routing::Freshness;
@@ -135,7 +136,7 @@ impl Links {
     pub fn identity(&self) -> Identity {
         let links = self.links.read();
         let peers = links.iter().map(|(peer, link)| (*peer, link.endpoint().to_string()));
-        Identity { cluster: self.cluster, dnode: self.id, peers: peers.collect() }
+        Identity { cluster: self.cluster, dnode: self.id, peers: peers.cold_collect() }
     }
 
     pub const fn claim(&self, to: Option<DnodeId>) -> Claim {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use mnode::{Mnode, MnodeOptions};
+use model::cold::ColdCollect as _;
 use model::{Clock, ClusterLevel, Code, DnodeId, Error, Result, SharedLevel};
 use parking_lot::Mutex;
 use raft::{Network, Replication};
@@ -162,7 +163,7 @@ impl ClusterNode {
             let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
             network.share_level(level.clone());
             network.compare_clocks(Arc::<SystemClock>::clone(&clock));
-            network.set_peers(links.identity().peers.into_keys().collect());
+            network.set_peers(links.identity().peers.into_keys().cold_collect());
             let (mut monitors, routed) = (JoinSet::new(), Arc::clone(&links));
             monitors.spawn(async move { find_routes(&routed).await });
             monitors.spawn(Arc::clone(&disk_watch).probe(data_dir.lock_file()));

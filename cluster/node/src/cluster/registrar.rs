@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use model::cold::ColdCollect as _;
 use model::{Code, DnodeId, Error, Result, Version};
 use routing::MNODE_GROUP;
 use tokio::sync::watch;
@@ -84,7 +85,7 @@ impl Registrar {
                     Err(error) if error.code() == Code::InvalidConfig && !*current.borrow() => return error,
                     Err(error) => Err(error),
                 };
-                peers.network.set_peers(self.links.identity().peers.into_keys().collect());
+                peers.network.set_peers(self.links.identity().peers.into_keys().cold_collect());
                 match registered {
                     Ok(()) => drop(current.send_replace(true)),
                     Err(error) if error.may_retry() => {

@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use model::cold::ColdSort as _;
 use model::{ClusterLevel, Code, DnodeId, Error, Result, VgroupId};
 use parking_lot::Mutex;
 use query::memory::SPILL_FILE_PREFIX;
@@ -343,7 +344,7 @@ pub fn vnode_folders(path: &Path) -> Result<Vec<VgroupId>> {
         let name = entry.map_err(failed)?.file_name();
         found.extend(name.to_str().and_then(|name| name.parse().ok()).map(VgroupId));
     }
-    found.sort_unstable();
+    found.cold_sort();
     Ok(found)
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use mnode::{Metadata, MnodeRestore};
 use model::backup::{MNODE_GROUP, directory_of};
+use model::cold::ColdCollect as _;
 use model::{Clock as _, Result, Version};
 use raft::RestoreSource;
 use routing::{DATA_FORMAT, SystemClock};
@@ -41,7 +42,7 @@ impl Survey {
         let mut mnode =
             MnodeRestore::read(&disk, source(MNODE_GROUP)).map_err(|error| unusable(&from, error))?;
         let present =
-            self.vgroups.keys().chain(self.rescued.keys()).chain(self.unused.keys()).copied().collect();
+            self.vgroups.keys().chain(self.rescued.keys()).chain(self.unused.keys()).copied().cold_collect();
         mnode.state_mut().keep_vgroups(&present, now_ns);
 
         let (mut ends, mut stables) = (BTreeMap::new(), Vec::new());

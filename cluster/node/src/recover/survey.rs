@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use mnode::{LostVgroup, MnodeState};
 use model::backup::{MNODE_GROUP, directory_of};
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Result, VgroupId};
 use wal::{Disk, LastRecord, StdDisk};
 
@@ -88,9 +89,9 @@ impl Survey {
         let dir = mnode.data_dir.join(directory_of(MNODE_GROUP));
         let state = mnode::stored_state(&disk, &dir).map_err(|error| unusable(&dir, error))?;
         let mut state = state.ok_or_else(no_metadata)?;
-        state.finish_surviving(&replicas.keys().copied().collect(), 0);
+        state.finish_surviving(&replicas.keys().copied().cold_collect(), 0);
         let rescued = find_rescues(&disk, &state, &replicas)?;
-        let lost = state.keep_vgroups(&replicas.keys().chain(rescued.keys()).copied().collect(), 0);
+        let lost = state.keep_vgroups(&replicas.keys().chain(rescued.keys()).copied().cold_collect(), 0);
         // A replacement can have the id of a vgroup that the metadata does not know.
         let replacements = BTreeSet::from_iter(lost.iter().filter_map(|lost| lost.replacement));
         let (mut vgroups, mut unused) = (BTreeMap::new(), BTreeMap::new());

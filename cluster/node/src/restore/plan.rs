@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use model::backup::{Listing, MNODE_GROUP, Missing, directory_of};
+use model::cold::ColdCollect as _;
 use model::{ClockHistory, Code, Error, Result, Version};
 use raft::Until;
 use routing::DATA_FORMAT;
@@ -79,7 +80,7 @@ pub fn plan_restore(listings: &[Listing], until_ns: Option<i64>) -> Result<Resto
     };
     let chains = match until_ns {
         Some(_) => chains_at(listings, &plan)?,
-        None => newest.groups.iter().map(|group| (group.id, whole(listings.len() - 1))).collect(),
+        None => newest.groups.iter().map(|group| (group.id, whole(listings.len() - 1))).cold_collect(),
     };
     if !chains.contains_key(&MNODE_GROUP) {
         return Err(Error::with(Code::Damaged, "the backup has no metadata"));

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use engine::GroupBacklog;
 use model::TopicId;
+use model::cold::ColdSort as _;
 
 use super::timeline::Timeline;
 
@@ -19,7 +20,7 @@ impl Lags {
     /// Keeps the groups that are most behind, and forgets those that are not listed.
     pub fn record(&mut self, now_ms: i64, mut groups: Vec<GroupBacklog>) {
         let mut previous = std::mem::take(&mut self.0);
-        groups.sort_by_key(|group| Reverse(group.versions));
+        groups.cold_sort_by_key(|group| Reverse(group.versions));
         for group in groups.into_iter().take(GROUPS_MAX) {
             let is_known = group.vgroups_unknown == 0 && group.has_position;
             let key = (group.topic, group.group);

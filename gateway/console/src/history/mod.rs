@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::Engine;
+use model::cold::ColdCollect as _;
 use model::{Clock as _, DatabaseId, DnodeId};
 use parking_lot::Mutex;
 use routing::DnodeLoad;
@@ -118,7 +119,7 @@ impl History {
             let database = &metadata.placement(vgroup)?.database;
             is_ingest(&database.name).then_some(database.id)
         });
-        let nodes = loads.iter().map(|load| (load.dnode, Usage::of(load))).collect();
+        let nodes = loads.iter().map(|load| (load.dnode, Usage::of(load))).cold_collect();
         self.loads.lock().push(now_ms, LoadSample { rates, nodes });
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::cold::ColdCollect as _;
 use model::{DatabaseId, DnodeId, VgroupId};
 use routing::DnodeLoad;
 
@@ -27,7 +28,8 @@ impl RateMeter {
         let mut rates: Option<BTreeMap<DatabaseId, f64>> = None;
         for load in loads {
             let rows = load.replicas.iter().map(|at| ((at.vgroup, at.opened_ns), at.written_rows));
-            let previous = self.0.insert(load.dnode, Reading { time_ns: load.time_ns, rows: rows.collect() });
+            let previous =
+                self.0.insert(load.dnode, Reading { time_ns: load.time_ns, rows: rows.cold_collect() });
             let Some(previous) = previous.filter(|previous| previous.time_ns < load.time_ns) else {
                 continue;
             };

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use model::cold::ColdCollect as _;
 use model::{Code, Result};
 
 use super::function::{Written, accepts};
@@ -104,7 +105,7 @@ impl<'a> Columns<'a> {
     /// Where an outer statement finds each name. Of the columns that share a name, it finds only the first.
     pub fn exports(&self, dimensions: &[String]) -> BTreeMap<String, Origin> {
         let mut exports: BTreeMap<String, Origin> =
-            dimensions.iter().map(|tag| (tag.clone(), Origin::Tag)).collect();
+            dimensions.iter().map(|tag| (tag.clone(), Origin::Tag)).cold_collect();
         for (index, (column, _)) in self.columns.iter().enumerate().rev() {
             exports.insert(column.name.clone(), Origin::Column(index));
         }
@@ -115,7 +116,7 @@ impl<'a> Columns<'a> {
     pub fn take_named(&mut self) -> Vec<Column> {
         let fixed = self.columns.iter().filter(|(_, is_fixed)| *is_fixed);
         let mut next_suffixes: BTreeMap<String, usize> =
-            fixed.map(|(column, _)| (column.name.clone(), 1)).collect();
+            fixed.map(|(column, _)| (column.name.clone(), 1)).cold_collect();
         let mut named = Vec::with_capacity(self.columns.len());
         for (mut column, is_fixed) in self.columns.drain(..) {
             if !is_fixed {

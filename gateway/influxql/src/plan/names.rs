@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::ColdCollect as _;
+
 use super::{Origin, Plan, Schema};
 use crate::scalar::{Key, Kind, Type};
 use crate::syntax::ast::Cast;
@@ -69,7 +71,7 @@ impl<'a> Names<'a> {
 
     /// What `GROUP BY *` stands for.
     pub fn tags(&self) -> BTreeSet<&'a str> {
-        self.schema.tags.iter().map(String::as_str).chain(self.dimensions.iter().copied()).collect()
+        self.schema.tags.iter().map(String::as_str).chain(self.dimensions.iter().copied()).cold_collect()
     }
 
     /// What `*` stands for in the select list: the fields and `tags` by name, a field before a tag of its name. Nothing if there
@@ -80,7 +82,7 @@ impl<'a> Names<'a> {
             .fields
             .iter()
             .map(|(name, &data_type)| (name.as_str(), Kind::Field(data_type)))
-            .collect();
+            .cold_collect();
         for (&name, column) in self.columns.iter().filter(|(_, column)| column.listed) {
             let kind = fields.entry(name).or_insert(column.kind);
             *kind = column.kind.max(*kind);

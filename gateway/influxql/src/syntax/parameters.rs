@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Result};
 use serde_json::Value;
 
@@ -32,7 +33,7 @@ impl Parameters {
         match serde_json::from_str(text).map_err(|cause| error(cause.to_string()))? {
             Value::Null => Ok(Self::default()),
             Value::Object(values) => {
-                Ok(Self(values.into_iter().map(|(name, value)| (name, bind(&value))).collect()))
+                Ok(Self(values.into_iter().map(|(name, value)| (name, bind(&value))).cold_collect()))
             }
             _ => Err(error("expected an object".to_owned())),
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use engine::Engine;
 use metrics::{Counter, Gauge, counter, gauge};
 use mnode::KafkaAddress;
+use model::cold::ColdCollect as _;
 use services::Services;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
@@ -46,7 +47,7 @@ impl Shared {
             connections: gauge!("tidemark_kafka_connections"),
             refused: counter!("tidemark_kafka_refused_connections_total"),
             invalid: counter!("tidemark_kafka_invalid_requests_total"),
-            requests: Api::ALL.iter().map(requests).collect(),
+            requests: Api::ALL.iter().map(requests).cold_collect(),
         };
         let engine = Arc::clone(&services.engine);
         let (groups, producers) = (Groups::new(services), Producers::new(services));

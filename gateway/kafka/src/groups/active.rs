@@ -10,6 +10,7 @@ use engine::Engine;
 use mnode::{
     ConsumerRow, ConsumerState, KafkaLease, KafkaMember, KafkaMembers, KafkaTerm, Metadata, TopicInfo,
 };
+use model::cold::ColdCollect as _;
 use model::{Code, ConsumerId, Error, Result, TopicId, Version};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -423,7 +424,7 @@ fn random_id() -> ConsumerId {
 fn new_topics(metadata: &Arc<Metadata>, profile: &Profile) -> BTreeSet<TopicId> {
     let names = profile.protocols.iter().flat_map(|(_, subscription)| subscribed_topics(subscription));
     let readable = names.filter_map(|name| topics::visible(metadata, &profile.user, name)?.ok());
-    readable.map(|topic| topic.info.id).filter(|id| !profile.topics.contains(id)).collect()
+    readable.map(|topic| topic.info.id).filter(|id| !profile.topics.contains(id)).cold_collect()
 }
 
 /// Dropped topics do not count.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use model::cold::ColdCollect as _;
 use tokio::time::Instant;
 
 use super::active::new_member_id;
@@ -82,7 +83,7 @@ impl<'a> JoinGroup<'a> {
     }
 
     pub fn topic_names(&self) -> BTreeSet<&'a str> {
-        self.protocols.iter().flat_map(|&(_, subscription)| subscribed_topics(subscription)).collect()
+        self.protocols.iter().flat_map(|&(_, subscription)| subscribed_topics(subscription)).cold_collect()
     }
 
     pub async fn answer(self, groups: &Groups, request: &Request, out: &mut Writer) {
@@ -163,7 +164,7 @@ impl<'a> JoinGroup<'a> {
             rebalance_timeout_ms: rebalance_timeout_ms
                 .clamp(*SESSION_TIMEOUTS_MS.start(), REBALANCE_TIMEOUT_MS_MAX),
             protocols: self.protocols.iter().map(owned).collect(),
-            topics: topics.iter().map(|topic| topic.info.id).collect(),
+            topics: topics.iter().map(|topic| topic.info.id).cold_collect(),
         };
         Ok((profile, topics))
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset, RowRequest, RowSearch};
 use futures::future::join_all;
 use mnode::{GroupKey, KafkaPartition, KafkaPartitionState};
+use model::cold::ColdCollect as _;
 use model::{Code, Error, VgroupId};
 use tokio::time::{Instant, sleep};
 
@@ -410,9 +411,9 @@ impl<'a> OffsetFetch<'a> {
         let names = stored_groups(client).await?.remove(self.group).unwrap_or_default();
         let with_partitions = |name: String| {
             let partitions = topics::readable(client, &name).ok()?.partitions();
-            Some((name, partitions.into_iter().map(|(index, _)| index).collect()))
+            Some((name, partitions.into_iter().map(|(index, _)| index).cold_collect()))
         };
-        Ok(names.into_iter().filter_map(with_partitions).collect())
+        Ok(names.into_iter().filter_map(with_partitions).cold_collect())
     }
 }
 

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use engine::Engine;
 use mnode::StoredKafkaGroup;
 use model::TopicId;
+use model::cold::ColdCollect as _;
 
 use super::state::Phase;
 
@@ -49,7 +50,9 @@ impl RejoinWindow {
     /// `leases` has the time at which each was taken. `latest` has skipped earlier messages on purpose.
     fn after(interrupted_ns: i64, leases: impl Iterator<Item = (TopicId, i64)>, session_ms: u64) -> Self {
         Self {
-            interrupted_ns: leases.map(|(topic, taken_ns)| (topic, taken_ns.max(interrupted_ns))).collect(),
+            interrupted_ns: leases
+                .map(|(topic, taken_ns)| (topic, taken_ns.max(interrupted_ns)))
+                .cold_collect(),
             period_ms: session_ms.clamp(PERIOD_MS_MIN, PERIOD_MS_MAX),
             ..Self::default()
         }

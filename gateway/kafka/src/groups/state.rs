@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use model::TopicId;
+use model::cold::ColdCollect as _;
 
 use super::member::{ENTRY_BYTES, Member, Profile, Ticket};
 use crate::errors::ErrorCode;
@@ -287,7 +288,7 @@ impl Group {
     }
 
     pub fn topics(&self) -> BTreeSet<TopicId> {
-        self.members.values().flat_map(|member| &member.profile.topics).copied().collect()
+        self.members.values().flat_map(|member| &member.profile.topics).copied().cold_collect()
     }
 
     pub fn reads(&self, topic: TopicId) -> bool {

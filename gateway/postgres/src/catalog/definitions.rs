@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use model::cold::ColdCollect as _;
+
 use super::types::{Oid, TYPES};
 
 pub(super) const PG_CATALOG: &str = "pg_catalog";
@@ -45,5 +47,5 @@ impl Definition {
 /// By name. The two schemas have no name in common.
 pub(super) static DEFINITIONS: LazyLock<BTreeMap<&'static str, Definition>> = LazyLock::new(|| {
     let definitions = include_str!("relations.txt").lines().filter_map(Definition::parse);
-    definitions.map(|definition| (definition.name, definition)).collect()
+    definitions.map(|definition| (definition.name, definition)).cold_collect()
 });

@@ -1,5 +1,6 @@
 //! The placement side of CREATE and ALTER DATABASE.
 
+use model::cold::ColdSort as _;
 use model::{DatabaseChange, Result};
 
 use super::view::not_enough_dnodes;
@@ -32,7 +33,7 @@ impl Inner {
             let place = |_| {
                 let mut replicas = planner.place(replica.into())?;
                 // The first one is the preferred leader.
-                replicas.sort_by_key(|id| !view.may_lead(*id));
+                replicas.cold_sort_by_key(|id| !view.may_lead(*id));
                 Some(replicas)
             };
             let placed: Option<_> = (0..spec.options.vgroups).map(place).collect();

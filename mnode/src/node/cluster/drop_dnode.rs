@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
+use model::cold::ColdCollect as _;
 use model::{Code, DnodeId, Error, Result, VgroupId};
 
 use super::plan::Planner;
@@ -130,7 +131,7 @@ impl Inner {
         };
         let lost: Vec<_> =
             stream::iter(suspects).map(is_lost).buffer_unordered(CALLS_AT_ONCE).collect().await;
-        lost.into_iter().flatten().collect()
+        lost.into_iter().flatten().cold_collect()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use model::cold::{ColdCollect as _, ColdSort as _};
 use model::{DatabaseId, DnodeId, VgroupId};
 
 use super::plan::Layout;
@@ -31,7 +32,7 @@ pub(super) fn balance_leaders(
         let count = |id| led.get(&id).into_iter().flatten().filter(is_sibling).count();
         count(to) < count(from)
     };
-    let mut next = spread(each_even.collect(), candidates, &keeps_database_even);
+    let mut next = spread(each_even.cold_collect(), candidates, &keeps_database_even);
     next.retain(|vgroup, leader| leaders.get(vgroup) != Some(leader));
     next
 }
@@ -45,7 +46,7 @@ fn spread(mut leaders: Leaders, candidates: &Layout, is_allowed: IsAllowed<'_>) 
         let mut led = Led::new();
         leaders.iter().for_each(|(vgroup, leader)| led.entry(*leader).or_default().push(*vgroup));
         let mut busiest_first: Vec<DnodeId> = led.keys().copied().collect();
-        busiest_first.sort_by_key(|id| Reverse(led.get(id).map(Vec::len)));
+        busiest_first.cold_sort_by_key(|id| Reverse(led.get(id).map(Vec::len)));
         match busiest_first.into_iter().find_map(|from| relieve(from, &led, candidates, is_allowed)) {
             Some(chain) => leaders.extend(chain),
             None => return leaders,
@@ -72,7 +73,7 @@ fn relieve(
             !seen.contains(&to) && is_allowed(led, vgroup, dnode, to) && seen.insert(to)
         };
         let mut options: Vec<_> = options.filter(is_new).collect();
-        options.sort_by_key(|(_, to)| count(to));
+        options.cold_sort_by_key(|(_, to)| count(to));
         for (vgroup, to) in options {
             let longer = [chain.as_slice(), &[(vgroup, to)]].concat();
             if count(&to) + 1 < count(&from) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
+use model::cold::ColdCollect as _;
 use model::{Code, DatabaseId, DnodeId, Error, Result, VgroupId};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -110,7 +111,7 @@ impl Inner {
         };
         let leaders: Vec<_> =
             stream::iter(vgroups).map(leader).buffer_unordered(CALLS_AT_ONCE).collect().await;
-        leaders.into_iter().flatten().collect()
+        leaders.into_iter().flatten().cold_collect()
     }
 }
 
@@ -130,7 +131,7 @@ impl Scope {
         let databases = state.catalog().databases().map(|database| &database.info);
         let named = databases.filter(|info| balance.database.as_ref().is_none_or(|name| *name == info.name));
         let databases: BTreeMap<_, _> =
-            named.flat_map(|info| info.vgroups.iter().map(|vgroup| (*vgroup, info.id))).collect();
+            named.flat_map(|info| info.vgroups.iter().map(|vgroup| (*vgroup, info.id))).cold_collect();
         let available: Vec<DnodeId> = view.available().filter(|id| view.may_lead(*id)).collect();
         let may_change =
             |v: &&VgroupId| balance.vgroup.is_none_or(|only| only == **v) && state.move_of(**v).is_none();
@@ -139,7 +140,7 @@ impl Scope {
         });
         let is_electable = |v: &VgroupId| state.replicas(*v).len() > 1 && view.has_quorum(state.replicas(*v));
         let electable = databases.keys().copied().filter(is_electable).collect();
-        let candidates = candidates.collect();
+        let candidates = candidates.cold_collect();
         Self { databases, candidates, electable }
     }
 }

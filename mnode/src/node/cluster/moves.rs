@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::cold::{ColdCollect as _, ColdSort as _};
 use model::{DnodeId, Result, VgroupId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -65,9 +66,9 @@ async fn advance_queue(inner: &Inner, slots: &mut Slots) -> Result<()> {
     let (started, mut queued): (Vec<_>, Vec<_>) =
         inner.view(runnable).into_iter().partition(|(_, pending)| pending.started);
     inner.move_failures.lock().retain(|id, _| started.iter().any(|(_, pending)| pending.id == *id));
-    queued.sort_by_key(|(_, pending)| pending.id);
+    queued.cold_sort_by_key(|(_, pending)| pending.id);
     let free = MOVES_MAX.saturating_sub(slots.taken_by(&started));
-    let ids: BTreeSet<u64> = queued.iter().take(free).map(|(_, pending)| pending.id).collect();
+    let ids: BTreeSet<u64> = queued.iter().take(free).map(|(_, pending)| pending.id).cold_collect();
     if ids.is_empty() { Ok(()) } else { inner.submit_cluster(ClusterCommand::StartMoves { ids }).await }
 }
 

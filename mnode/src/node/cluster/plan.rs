@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::{ColdCollect as _, ColdSort as _};
 use model::{DnodeId, VgroupId};
 
 /// The replicas of each vgroup.
@@ -24,7 +25,8 @@ struct Load {
 
 impl Planner {
     pub(super) fn new(available: impl IntoIterator<Item = DnodeId>, layout: &Layout) -> Self {
-        let mut planner = Self { loads: available.into_iter().map(|id| (id, Load::default())).collect() };
+        let mut planner =
+            Self { loads: available.into_iter().map(|id| (id, Load::default())).cold_collect() };
         layout.values().for_each(|replicas| planner.add(replicas));
         planner
     }
@@ -42,11 +44,13 @@ impl Planner {
     /// The replicas of a new vgroup, with the preferred leader first. `None` if there are too few dnodes.
     pub(super) fn place(&mut self, count: usize) -> Option<Vec<DnodeId>> {
         let mut by_load: Vec<_> = self.loads.iter().collect();
-        by_load.sort_by_key(|(_, load)| (load.is_stalled, load.replicas, load.first));
+        by_load.cold_sort_by_key(|(_, load)| (load.is_stalled, load.replicas, load.first));
         // Among equals, followers go to the dnodes that lead most, which keeps the others free to lead next.
-        by_load.get_mut(1..)?.sort_by_key(|(_, load)| (load.is_stalled, load.replicas, Reverse(load.first)));
+        by_load
+            .get_mut(1..)?
+            .cold_sort_by_key(|(_, load)| (load.is_stalled, load.replicas, Reverse(load.first)));
         let chosen = by_load.get_mut(..count)?;
-        chosen.sort_by_key(|(_, load)| load.first);
+        chosen.cold_sort_by_key(|(_, load)| load.first);
         let replicas: Vec<DnodeId> = chosen.iter().map(|(id, _)| **id).collect();
         self.add(&replicas);
         Some(replicas)
@@ -64,7 +68,9 @@ impl Planner {
         if target.len() > count {
             // Offline dnodes go first, then the stalled, then the busiest.
             target.retain(|id| self.loads.contains_key(id));
-            target.sort_by_key(|id| self.loads.get(id).map(|load| Reverse((load.is_stalled, load.replicas))));
+            target.cold_sort_by_key(|id| {
+                self.loads.get(id).map(|load| Reverse((load.is_stalled, load.replicas)))
+            });
             target.drain(..target.len().saturating_sub(count));
         }
         while target.len() < count {

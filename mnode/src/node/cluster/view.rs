@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::cold::ColdCollect as _;
 use model::{Code, DnodeId, Error, Result};
 
 use super::plan::{Layout, Planner};
@@ -20,14 +21,15 @@ pub(super) struct View<'a> {
 
 impl Inner {
     pub(super) fn view<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> T {
-        let mut online: BTreeSet<DnodeId> = self.read(|state| state.dnodes().map(|dnode| dnode.id).collect());
+        let mut online: BTreeSet<DnodeId> =
+            self.read(|state| state.dnodes().map(|dnode| dnode.id).cold_collect());
         if online.is_empty() {
             online.insert(DnodeId::FIRST);
         } else {
             online.retain(|id| self.vnodes.is_online(*id));
         }
-        let eligible = online.iter().copied().filter(|id| self.vnodes.may_lead(*id)).collect();
-        let stalled = online.iter().copied().filter(|id| self.vnodes.is_stalled(*id)).collect();
+        let eligible = online.iter().copied().filter(|id| self.vnodes.may_lead(*id)).cold_collect();
+        let stalled = online.iter().copied().filter(|id| self.vnodes.is_stalled(*id)).cold_collect();
         self.read(|state| look(&View { state, online, eligible, stalled }))
     }
 }
@@ -59,14 +61,14 @@ impl View<'_> {
     }
 
     pub(super) fn leaving(&self) -> BTreeSet<DnodeId> {
-        self.state.dnodes().filter(|dnode| dnode.leaving).map(|dnode| dnode.id).collect()
+        self.state.dnodes().filter(|dnode| dnode.leaving).map(|dnode| dnode.id).cold_collect()
     }
 
     /// The replicas once all moves have finished. Retired vgroups are left out, because they take no writes.
     pub(super) fn layout(&self) -> Layout {
         let placements = self.state.placements().into_iter();
         let live = placements.filter(|(vgroup, placement)| !placement.database.is_retired(*vgroup));
-        live.map(|(vgroup, _)| (vgroup, self.state.planned_replicas(vgroup).to_vec())).collect()
+        live.map(|(vgroup, _)| (vgroup, self.state.planned_replicas(vgroup).to_vec())).cold_collect()
     }
 
     pub(super) fn planner(&self) -> Planner {

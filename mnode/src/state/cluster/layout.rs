@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::cold::ColdSort as _;
 use model::{Code, DatabaseId, DatabaseInfo, DnodeId, Error, Feature, Result, VgroupId};
 
 use crate::state::databases::VGROUPS_MAX;
@@ -231,6 +232,6 @@ pub(super) fn replaced(database: &DatabaseInfo, lost: VgroupId, vgroup: VgroupId
             *id = vgroup;
         }
     }
-    after.vgroups.sort_unstable();
+    after.vgroups.cold_sort();
     after
 }

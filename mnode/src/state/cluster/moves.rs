@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::cold::ColdCollect as _;
 use model::{Code, DatabaseId, DnodeId, Error, Result, VgroupId};
 
 use crate::state::intent::stale;
@@ -67,7 +68,7 @@ impl MnodeState {
         }
         let started = running.is_some();
         let earlier = running.into_iter().flat_map(|earlier| [earlier.target, earlier.abandoned]).flatten();
-        let abandoned: BTreeSet<DnodeId> = earlier.filter(|id| !replicas.contains(id)).collect();
+        let abandoned: BTreeSet<DnodeId> = earlier.filter(|id| !replicas.contains(id)).cold_collect();
         let id = self.counters.intent;
         self.counters.intent += 1;
         let (target, abandoned) = (target.to_vec(), abandoned.into_iter().collect());

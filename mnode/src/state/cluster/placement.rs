@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::cold::ColdCollect as _;
 use model::{Code, DatabaseInfo, DnodeId, Error, Result, VgroupId};
 
 use crate::state::{IntentKind, MnodeState};
@@ -94,7 +95,7 @@ impl MnodeState {
     /// Checks that `dnodes` can be the replicas of a vgroup with REPLICA `count`.
     pub(in crate::state) fn check_replicas(&self, dnodes: &[DnodeId], count: u8) -> Result<()> {
         dnodes.iter().try_for_each(|id| self.check_staying(*id))?;
-        if dnodes.iter().collect::<BTreeSet<_>>().len() != dnodes.len() {
+        if dnodes.iter().cold_collect::<BTreeSet<_>>().len() != dnodes.len() {
             return Err(Error::with(Code::InvalidPlacement, "a dnode is named twice"));
         }
         if dnodes.len() != usize::from(count) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::cold::ColdCollect as _;
 use model::{Result, StableInfo};
 use stored_types::pb::common as pb;
 use stored_types::{FromStored, ToStored};
@@ -11,7 +12,7 @@ use crate::state::Stables;
 
 impl ToStored<BTreeMap<String, pb::StableInfo>> for Stables {
     fn to_stored(&self) -> BTreeMap<String, pb::StableInfo> {
-        self.keys().zip(self.values()).map(|(name, stable)| (name.clone(), stable.to_stored())).collect()
+        self.keys().zip(self.values()).map(|(name, stable)| (name.clone(), stable.to_stored())).cold_collect()
     }
 }
 

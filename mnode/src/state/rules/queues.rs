@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::cold::ColdSort as _;
 use model::rules::{Binding, LOG_PREFIX, MAIN, MESSAGE_TYPE_BYTES_MAX, Queue, QueueSettings, Uuid};
 use model::{Code, Error, Result};
 
@@ -137,7 +138,7 @@ impl MnodeState {
             QueueChange::Set { new, .. } => queue.settings.clone_from(new),
             QueueChange::Bind { binding, start } => {
                 queue.bindings.push(binding.clone());
-                queue.bindings.sort_by(|a, b| a.topic.cmp(&b.topic));
+                queue.bindings.cold_sort_by(|a, b| a.topic.cmp(&b.topic));
                 queue.start.extend(start.iter().filter(|offset| offset.topic == binding.topic).cloned());
             }
             QueueChange::Unbind(topic) => {

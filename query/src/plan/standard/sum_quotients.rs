@@ -7,6 +7,7 @@ use compute::function::conversion::Target;
 use datafusion::common::{Column, DFSchema, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{Case, Expr, ExprSchemable as _, LogicalPlan, cast};
+use model::cold::ColdSort as _;
 use parking_lot::Mutex;
 use sql::binding::SqlType;
 use sqlparser::ast::BinaryOperator;
@@ -54,7 +55,7 @@ impl SumQuotients {
     fn has_sum(&self, operands: [&Expr; 2], schema: &DFSchema) -> bool {
         let relations = self.relations.lock();
         let mut inputs: Vec<&LogicalPlan> = relations.iter().rev().collect();
-        inputs.sort_by_cached_key(|input| Likeness::of(input.schema(), schema));
+        inputs.cold_sort_by_key(|input| Likeness::of(input.schema(), schema));
         operands.into_iter().any(|operand| self.search().in_expr(operand, schema, &inputs))
     }
 }

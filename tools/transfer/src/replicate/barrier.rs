@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Result};
 
 /// A change of a super table in one vgroup's WAL.
@@ -83,7 +84,7 @@ pub(super) fn partly_committed(neighbors: &BTreeMap<u32, Neighbors>) -> Option<B
         let is_started = neighbors.values().any(|at| !is_same(&at.next));
         let remaining = neighbors.iter().filter(|(_, at)| is_same(&at.next));
         let remaining = remaining.filter_map(|(vgroup, at)| Some((*vgroup, at.next.clone()?)));
-        (is_adjacent_everywhere && is_started).then(|| remaining.collect())
+        (is_adjacent_everywhere && is_started).then(|| remaining.cold_collect())
     })
 }
 

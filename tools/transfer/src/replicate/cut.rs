@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::ColdCollect as _;
 use proto::v1;
 
 use super::layout::Layout;
@@ -20,8 +21,8 @@ pub(super) fn has_progress(offsets: &Offsets) -> bool {
 /// The vgroups with an unfinished snapshot. A descendant's snapshot replaces that of its ancestor.
 pub(super) fn unfinished(layout: &Layout, offsets: &Offsets) -> BTreeSet<u32> {
     let begun: BTreeSet<u32> =
-        offsets.iter().filter(|(_, at)| at.in_snapshot).map(|(vgroup, _)| *vgroup).collect();
-    begun.difference(&layout.ancestors(&begun)).copied().collect()
+        offsets.iter().filter(|(_, at)| at.in_snapshot).map(|(vgroup, _)| *vgroup).cold_collect();
+    begun.difference(&layout.ancestors(&begun)).copied().cold_collect()
 }
 
 /// Whether the unfinished snapshots cover all tables and agree on the super tables.
@@ -29,7 +30,7 @@ pub(super) fn is_consistent(layout: &Layout, offsets: &Offsets) -> bool {
     let snapshots = unfinished(layout, offsets);
     let is_covered = |live: &u32| layout.lineage(*live).any(|vgroup| snapshots.contains(&vgroup));
     let digests: BTreeSet<u64> =
-        snapshots.iter().filter_map(|vgroup| offsets.get(vgroup)).map(|at| at.stables_digest).collect();
+        snapshots.iter().filter_map(|vgroup| offsets.get(vgroup)).map(|at| at.stables_digest).cold_collect();
     layout.live().iter().all(is_covered) && digests.len() == 1
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::Connection;
+use model::cold::ColdCollect as _;
 use model::{Result, quote_text, vgroup_slot};
 
 /// The live vgroups of a database, and the retired ones that they were split from.
@@ -39,7 +40,7 @@ impl Layout {
             .retired
             .iter()
             .flat_map(|parent| parent.children.iter().map(|child| (*child, parent.vgroup)));
-        let parents = links.filter(|(child, parent)| child > parent).collect();
+        let parents = links.filter(|(child, parent)| child > parent).cold_collect();
         Ok(Self { slots: layout.slots, parents, was_split: layout.was_split })
     }
 
@@ -59,7 +60,7 @@ impl Layout {
     }
 
     pub(super) fn live(&self) -> BTreeSet<u32> {
-        self.slots.iter().copied().collect()
+        self.slots.iter().copied().cold_collect()
     }
 
     /// The retired and the live vgroups.
@@ -85,12 +86,12 @@ impl Layout {
     pub(super) fn oldest(&self, vgroups: &BTreeSet<u32>) -> BTreeSet<u32> {
         let is_oldest =
             |vgroup: &u32| self.lineage(*vgroup).skip(1).all(|ancestor| !vgroups.contains(&ancestor));
-        vgroups.iter().copied().filter(is_oldest).collect()
+        vgroups.iter().copied().filter(is_oldest).cold_collect()
     }
 
     /// The vgroups that `vgroups` were split from, directly or not.
     pub(super) fn ancestors(&self, vgroups: &BTreeSet<u32>) -> BTreeSet<u32> {
-        vgroups.iter().flat_map(|vgroup| self.lineage(*vgroup).skip(1)).collect()
+        vgroups.iter().flat_map(|vgroup| self.lineage(*vgroup).skip(1)).cold_collect()
     }
 
     /// `parents` are pairs of child and parent.

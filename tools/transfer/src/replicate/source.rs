@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use client::{Connection, Consumer, Message};
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Result, quote_name};
 use tool_common::note;
 
@@ -31,7 +32,7 @@ impl Source {
     pub(super) async fn offsets(&self, consumer: &Consumer, layout: &Layout) -> Result<Offsets> {
         let vgroups = layout.all();
         let offsets = consumer.group_offsets(&self.topic, &vgroups).await?;
-        Ok(vgroups.into_iter().zip(offsets).collect())
+        Ok(vgroups.into_iter().zip(offsets).cold_collect())
     }
 
     /// The remedy when the target cannot be completed.

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use model::cold::ColdCollect as _;
 use stored_types::pb::vnode as pb;
 use stored_types::{FromStored, ToStored, enumeration, message, oneof};
 
@@ -125,7 +126,7 @@ impl ToStored<pb::Producers> for state::Producers {
             writes: writes.iter().map(ToStored::to_stored).collect(),
         };
         pb::Producers {
-            writes: writes.iter().map(|(producer, writes)| (*producer, stored(writes))).collect(),
+            writes: writes.iter().map(|(producer, writes)| (*producer, stored(writes))).cold_collect(),
             forgotten: forgotten.to_stored(),
         }
     }

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING, UPGRADE};
 use http::{HeaderName, HeaderValue, Method};
 use model::Result;
+use model::cold::ColdSort as _;
 use model::fields::Fields;
 
 use super::client::JSON;
@@ -93,7 +94,7 @@ impl ClientConfig {
         let login = login.as_ref().or(endpoint.login.as_ref());
         let authorization = login.map(|login| authorization(fields, login, &mut secrets)).transpose()?;
         secrets.retain(|secret| !secret.is_empty());
-        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        secrets.cold_sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         let milliseconds = |count: u32| Duration::from_millis(count.into());
         let parallel = fields.integer("maxParallelRequestsCount", 0..=PARALLEL_REQUESTS_MAX)?;
         let response_kib = fields.integer("maxInMemoryBufferSizeInKb", 1..=25_000)?.unwrap_or(256);

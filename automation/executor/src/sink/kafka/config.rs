@@ -3,6 +3,7 @@
 use std::ffi::CString;
 use std::time::Duration;
 
+use model::cold::ColdCollect as _;
 use model::fields::Fields;
 use model::{Error, Result};
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -160,7 +161,7 @@ pub(crate) fn servers(fields: &mut Fields) -> Result<CString> {
 /// The properties that have keys of their own, and the defaults.
 fn basic_properties(fields: &mut Fields) -> Result<Properties> {
     let defaults = CONNECTION_DEFAULTS.into_iter().chain(PRODUCER_DEFAULTS);
-    let mut properties: Properties = defaults.map(|(name, value)| (name, value.to_owned())).collect();
+    let mut properties: Properties = defaults.map(|(name, value)| (name, value.to_owned())).cold_collect();
     let acks = fields.scalar_text("acks")?.unwrap_or_else(|| "all".to_owned());
     if !["0", "1", "-1", "all"].contains(&acks.as_str()) {
         return Err(fields.invalid("acks", "must be one of 0, 1, -1, all"));

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use model::backup::RESTORED_VERSION_MIN;
+use model::cold::ColdSort as _;
 
 /// The versions of one era, which has one position, differ only in these bits.
 pub(super) const ERA_BITS: u32 = 24;
@@ -159,7 +160,7 @@ impl Position {
                 self.gaps.push(next..gap.end);
             }
         }
-        self.gaps.sort_by_key(|gap| std::cmp::Reverse(gap.end.saturating_sub(gap.start)));
+        self.gaps.cold_sort_by_key(|gap| std::cmp::Reverse(gap.end.saturating_sub(gap.start)));
         self.gaps.truncate(GAPS_MAX);
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::cold::ColdCollect as _;
 use model::{Result, Value};
 use tokio_postgres::error::SqlState;
 
@@ -96,7 +97,7 @@ pub(super) async fn verify(connection: &Connection, table: &str) -> Result<()> {
 pub(super) async fn columns(connection: &Connection, table: &str) -> Result<Columns> {
     let query = connection.client.prepare(&format!("SELECT * FROM {table}")).await.map_err(describe)?;
     let of = |sql_type| ColumnType { text: Target::of(sql_type), binary: BinaryType::of(sql_type) };
-    Ok(query.columns().iter().map(|column| (column.name().to_owned(), of(column.type_()))).collect())
+    Ok(query.columns().iter().map(|column| (column.name().to_owned(), of(column.type_()))).cold_collect())
 }
 
 /// Leaves out the columns that a table cannot have, such as `xmin`. Only the rows that need them then fail.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use model::cold::ColdCollect as _;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _, ConsumerContext};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::{Offset, TopicPartitionList};
@@ -143,7 +144,7 @@ fn offsets(list: &TopicPartitionList) -> Offsets {
         Offset::Offset(offset) => Some(((entry.topic().to_owned(), entry.partition()), offset)),
         _ => None,
     });
-    known.collect()
+    known.cold_collect()
 }
 
 pub(super) fn cause(error: KafkaError) -> String {

@@ -17,6 +17,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::cold::ColdCollect as _;
 use model::fields::Fields;
 use model::source_pack::WalEpoch;
 use model::{Code, Error, Result};
@@ -106,7 +107,8 @@ impl KafkaSource {
             return Err(fields.invalid("groupId", "must have at most 255 bytes and no control characters"));
         }
         let defaults = CONNECTION_DEFAULTS.into_iter().chain(DEFAULTS);
-        let mut properties: Properties = defaults.map(|(name, value)| (name, value.to_owned())).collect();
+        let mut properties: Properties =
+            defaults.map(|(name, value)| (name, value.to_owned())).cold_collect();
         properties.extend(
             fields.object("otherProperties", |fields| other_properties(fields, CONSUMER_PROPERTIES))?,
         );

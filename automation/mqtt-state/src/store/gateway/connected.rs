@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use mnode::MqttDevice;
+use model::cold::ColdSort as _;
 use parking_lot::Mutex;
 
 use crate::store::attributes::KnownAttributes;
@@ -60,7 +61,7 @@ impl GatewayIndex {
     /// Each gateway once.
     pub fn of(&self, device: &str) -> Vec<String> {
         let mut gateways = self.0.lock().get(device).cloned().unwrap_or_default();
-        gateways.sort_unstable();
+        gateways.cold_sort();
         gateways.dedup();
         gateways
     }

@@ -9,6 +9,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::Precision;
+use model::cold::ColdCollect as _;
 
 use super::machine::{LastAlarm, Table};
 use super::transition::Transition;
@@ -70,7 +71,7 @@ impl Activity {
             }
         }
         let since = |name: &str| (name.to_owned(), alarms.get(name).map_or(0, |alarm| alarm.start_ms));
-        Self { inactive: names.into_iter().map(since).collect(), is_saved: logged.is_empty() }
+        Self { inactive: names.into_iter().map(since).cold_collect(), is_saved: logged.is_empty() }
     }
 
     /// The events for the tables whose last alarm differs from their last event.

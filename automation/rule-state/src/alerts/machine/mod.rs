@@ -14,6 +14,7 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use model::Precision;
+use model::cold::ColdSort as _;
 
 pub(super) use self::phases::Rule;
 use self::phases::{Phases, to_ms};
@@ -253,7 +254,7 @@ impl Machine {
         }
         if phases.paused_until_ns.take_if(|end_ns| *end_ns <= until_ns).is_some() {
             let mut held = Vec::from_iter(tables.values_mut().filter(|table| table.detail.held.is_some()));
-            held.sort_by(|a, b| a.name.cmp(&b.name));
+            held.cold_sort_by(|a, b| a.name.cmp(&b.name));
             let is_in_hours = phases.uptime.is_in_hours(until_ns);
             for table in held {
                 if !is_in_hours && table.detail.held.take_if(|held| held.start_ms.is_some()).is_some() {

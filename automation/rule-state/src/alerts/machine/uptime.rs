@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use model::alert::Hours;
+use model::cold::ColdSort as _;
 use model::{Error, Result, Zone};
 
 const NS_PER_S: i64 = 1_000_000_000;
@@ -40,7 +41,7 @@ impl Uptime {
     /// The same hours with other outages.
     pub fn with_outages(&self, outages: &[Range<i64>]) -> Self {
         let mut outages = Vec::from_iter(outages.iter().filter(|outage| !outage.is_empty()).cloned());
-        outages.sort_by_key(|outage| outage.start);
+        outages.cold_sort_by_key(|outage| outage.start);
         outages.dedup_by(|next, merged| {
             let overlaps = next.start <= merged.end;
             if overlaps {

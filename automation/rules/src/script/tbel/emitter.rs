@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::Result;
+use model::cold::ColdCollect as _;
 
 use super::Position;
 use super::ast::{Access, Block, Expression, Function, Kind, Operator, Statement, Variable};
@@ -69,11 +70,11 @@ impl<'a> Emitter<'a> {
     fn body(&mut self, function: &Function<'a>) -> Result<()> {
         let names = &function.names;
         let implicit = names.assigned.iter().filter(|name| self.variable(name).is_none());
-        let locals: BTreeSet<_> = names.declared.iter().chain(implicit).copied().collect();
+        let locals: BTreeSet<_> = names.declared.iter().chain(implicit).copied().cold_collect();
         for name in &locals {
             self.write(format!("var v_{name}; "));
         }
-        let variables = locals.iter().chain(&function.parameters).map(|name| (*name, None)).collect();
+        let variables = locals.iter().chain(&function.parameters).map(|name| (*name, None)).cold_collect();
         self.scopes.push(Scope { variables, functions: names.functions.clone() });
         let outer = std::mem::replace(&mut self.types, Inference::new(&function.parameters));
         self.statements(&function.body, true)?;

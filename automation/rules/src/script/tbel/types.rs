@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use model::cold::ColdCollect as _;
+
 use super::ast::{Access, Expression, Kind};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,7 +94,7 @@ pub(super) struct Inference<'a> {
 
 impl<'a> Inference<'a> {
     pub(super) fn new(parameters: &[&'a str]) -> Self {
-        Self { variables: parameters.iter().map(|name| (*name, Type::Unknown)).collect() }
+        Self { variables: parameters.iter().map(|name| (*name, Type::Unknown)).cold_collect() }
     }
 
     pub(super) fn declare(&mut self, name: &'a str, kind: Type) {

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use model::cold::ColdSort as _;
 use vnode::cold::{ListedObject, ObjectName};
 
 use crate::local::checked_text;
@@ -52,7 +53,7 @@ impl Listing {
             let token = key.rsplit_once(TOKEN).and_then(|(_, digits)| u64::from_str_radix(digits, 16).ok());
             listing.tokens.extend(token.filter(|token| token_key(store_id, *token) == key));
         }
-        listing.tokens.sort_unstable();
+        listing.tokens.cold_sort();
         listing
     }
 }

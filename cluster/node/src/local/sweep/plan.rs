@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use mnode::SweepToken;
+use model::cold::ColdCollect as _;
 use model::{Code, DnodeId, Error, Result};
 use vnode::cold::ObjectName;
 
@@ -71,5 +72,10 @@ pub(super) fn unused_since(
     now_ns: i64,
 ) -> UnusedSince {
     let since_ns = |name: &ObjectName| before.get(name).map_or(now_ns, |since_ns| now_ns.min(*since_ns));
-    listing.objects.keys().filter(|name| !used.contains(*name)).map(|name| (*name, since_ns(name))).collect()
+    listing
+        .objects
+        .keys()
+        .filter(|name| !used.contains(*name))
+        .map(|name| (*name, since_ns(name)))
+        .cold_collect()
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
+use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
 use object_store::path::Path;
 use object_store::{ObjectStoreExt as _, PutPayload};
@@ -57,7 +58,7 @@ impl BucketStore {
             }
         }
         // One may be a part of another.
-        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        secrets.cold_sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         let client = match s3::client(bucket, options, limits) {
             Ok(client) => Ok(Box::new(client) as Box<dyn Objects>),
             Err(error) => {

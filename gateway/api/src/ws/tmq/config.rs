@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use client::{ConfigError, ConsumerConfig};
 use engine::Credentials;
+use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
 use serde::Deserialize;
 
@@ -129,7 +130,7 @@ impl Subscribe {
         settings.extend(self.config.iter().flatten().map(|(key, value)| (key.as_str(), value)));
         settings.retain(|(key, _)| !CONNECTOR_KEYS.iter().any(|prefix| key.starts_with(prefix)));
         // The heartbeat interval is checked against the session timeout, so it comes last.
-        settings.sort_by_key(|(key, _)| key.eq_ignore_ascii_case("heartbeat.interval.ms"));
+        settings.cold_sort_by_key(|(key, _)| key.eq_ignore_ascii_case("heartbeat.interval.ms"));
         settings.into_iter().filter_map(|(key, value)| Some((key, given(value)?)))
     }
 }

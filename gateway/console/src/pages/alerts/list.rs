@@ -3,6 +3,7 @@
 use axum::response::Response;
 use maud::{Markup, html};
 use model::alert::{HoldKind, duration_text};
+use model::cold::ColdSort as _;
 use model::{Result, Zone};
 use query::ast::{RuleStatement, Statement};
 use services::ListedAlert;
@@ -53,7 +54,7 @@ async fn list(operator: &Operator) -> Result<Markup> {
     if alerts.is_empty() {
         return Ok(ui::empty("No alert matches", "Change or empty the filter."));
     }
-    alerts.sort_by_cached_key(|alert| (state(alert).0 != Tone::Bad, alert.name.to_lowercase()));
+    alerts.cold_sort_by_key(|alert| (state(alert).0 != Tone::Bad, alert.name.to_lowercase()));
     let is_super = operator.engine.metadata().privileges(&operator.session.user).is_super();
     let pager = Pager::new(&operator.params, "page", alerts.len());
     let (user, zone) = (&operator.session.user, operator.zone);

@@ -6,6 +6,7 @@ use axum::Extension;
 use axum::response::Response;
 use gateway_http::Params;
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use model::document::NAME_BYTES_MAX;
 use model::{Result, SqlDialect, Zone};
 use serde_json::Number;
@@ -92,8 +93,9 @@ async fn target_choice(operator: &Operator) -> Result<Markup> {
     let Operator { engine, session, .. } = operator;
     let mut documents = engine.documents(session, KIND).await?;
     documents.retain(|document| engine.may_change_document(session, document));
-    documents
-        .sort_by_key(|document| (document.owner != *session.user, std::cmp::Reverse(document.updated_ms)));
+    documents.cold_sort_by_key(|document| {
+        (document.owner != *session.user, std::cmp::Reverse(document.updated_ms))
+    });
     Ok(html! {
         div.fields {
             label {
@@ -202,7 +204,7 @@ fn read_thresholds(fields: &Params) -> Result<Thresholds> {
             steps.push(Step { from, colour: colour(&format!("colour_{index}"))? });
         }
     }
-    steps.sort_by(|a, b| a.value().total_cmp(&b.value()));
+    steps.cold_sort_by(|a, b| a.value().total_cmp(&b.value()));
     Ok(Thresholds { base: colour("base_colour")?, steps })
 }
 

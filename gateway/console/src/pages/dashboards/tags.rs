@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use model::{Result, quote_name};
 use query::ast::{ObjectName, relations_named};
 use serde_json::Value;
@@ -88,7 +89,7 @@ pub(super) fn names<'a>(tables: &'a [Table], chosen: Option<&'a str>) -> Vec<&'a
     let mut seen = BTreeSet::new();
     let names = tables.iter().flat_map(Table::selectable_tags).map(|tag| tag.name.as_str());
     let mut names = Vec::from_iter(names.chain(chosen).filter(|name| seen.insert(*name)));
-    names.sort_by_key(|name| *name == GROUP_TAG);
+    names.cold_sort_by_key(|name| *name == GROUP_TAG);
     names
 }
 

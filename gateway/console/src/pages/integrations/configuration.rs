@@ -1,6 +1,7 @@
 //! A saved configuration, with the labels of the form.
 
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use serde_json::Value;
 
 use super::form::{Source, named_template, text_of};
@@ -21,7 +22,7 @@ pub(super) fn render(stored: &Stored) -> Markup {
         let exact = fields.iter().position(|(known, _)| known == path);
         exact.or_else(|| fields.iter().position(|(known, _)| path.starts_with(known)))
     };
-    settings.sort_by_cached_key(|(path, _)| position(path).unwrap_or(usize::MAX));
+    settings.cold_sort_by_key(|(path, _)| position(path).unwrap_or(usize::MAX));
     let rows = html! {
         @for (path, value) in &settings {
             @let field = position(path).and_then(|index| fields.get(index));

@@ -5,6 +5,7 @@ use axum::response::Response;
 use gateway_http::Params;
 use maud::{Markup, html};
 use model::Result;
+use model::cold::ColdSort as _;
 use model::integration::Direction;
 
 use super::status::{self, State, shorten};
@@ -28,7 +29,7 @@ async fn content(operator: &Operator, direction: Direction) -> Result<Markup> {
         }
     };
     let mut all = operator.show(pages.list_sql).await?;
-    all.rows.sort_by_cached_key(|row| (State::of(row), row.text("name").to_lowercase()));
+    all.rows.cold_sort_by_key(|row| (State::of(row), row.text("name").to_lowercase()));
     let may_create = operator.engine.require_create_integration(&operator.session).is_ok();
     let actions = html! { @if may_create { a.button.primary href=(pages.new) { "New " (noun) } } };
     Ok(html! {

@@ -3,6 +3,7 @@
 use engine::{NodeOverview, VgroupOverview};
 use gateway_http::Params;
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 
 use super::facts::{Facts, counted, is_online};
 use super::problems::{REPLICA_LAG_MAX, disk_tone, memory_tone};
@@ -86,7 +87,7 @@ pub(super) fn vgroups_card(facts: &Facts, params: &Params) -> Markup {
     let all = &facts.cluster.vgroups;
     let mut vgroups = Vec::from_iter(all.iter().filter(|at| at.database.to_lowercase().contains(&wanted)));
     let severity = |vgroup: &VgroupOverview| state(vgroup).0.min(Tone::Neutral);
-    vgroups.sort_by_key(|vgroup| severity(vgroup));
+    vgroups.cold_sort_by_key(|vgroup| severity(vgroup));
     let is_folded = |vgroup: &&VgroupOverview| {
         wanted.is_empty() && internal::is_database(&vgroup.database) && severity(vgroup) == Tone::Neutral
     };

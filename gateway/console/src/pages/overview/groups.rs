@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 
 use super::facts::{Facts, counted};
 use crate::health::{Group, Verdict};
@@ -15,8 +16,9 @@ const GROUPS_SHOWN: usize = 5;
 /// The groups by severity, then by lag.
 pub(super) fn worst_first(groups: &[Group]) -> Vec<(Verdict, &Group)> {
     let mut judged = Vec::from_iter(groups.iter().map(|group| (Verdict::of(group), group)));
-    judged
-        .sort_by_key(|(verdict, group)| (verdict.tone().min(Tone::Neutral), Reverse(group.backlog.versions)));
+    judged.cold_sort_by_key(|(verdict, group)| {
+        (verdict.tone().min(Tone::Neutral), Reverse(group.backlog.versions))
+    });
     judged
 }
 

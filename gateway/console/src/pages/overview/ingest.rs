@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cold::ColdSort as _;
 use model::{DatabaseId, DnodeId};
 
 use super::facts::Facts;
@@ -58,9 +59,9 @@ fn busiest<'a>(
         *sums.entry(*id).or_default() += rate;
     }
     let mut busy = Vec::from_iter(databases.iter().filter_map(|found| Some((sums.get(&found.0)?, found))));
-    busy.sort_by(|a, b| b.0.total_cmp(a.0));
+    busy.cold_sort_by(|a, b| b.0.total_cmp(a.0));
     busy.truncate(if busy.len() < 2 { 0 } else { DATABASES_SHOWN });
-    busy.sort_by(|(_, a), (_, b)| a.1.cmp(&b.1));
+    busy.cold_sort_by(|(_, a), (_, b)| a.1.cmp(&b.1));
     busy.into_iter().map(|(_, database)| database).collect()
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use engine::{TableSearch, TableSet, TableType};
+use model::cold::ColdSort as _;
 use model::{Code, Error, Result, SqlDialect};
 use query::ast::{ObjectName, Statement};
 use query::function::{is_aggregate, registered_names, standard_function_names};
@@ -46,7 +47,7 @@ pub(super) async fn words(operator: Operator) -> Reply {
     };
     // Operators are registered as functions too.
     functions.retain(|name| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'));
-    functions.sort_by_cached_key(|name| (!is_aggregate(name), name.len(), name.clone()));
+    functions.cold_sort_by_key(|name| (!is_aggregate(name), name.len(), name.clone()));
     functions.dedup();
     let keywords =
         Vec::from_iter(keywords(dialect).into_iter().map(|of| (of.word, of.is_in_queries, of.is_common)));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use engine::{TablePage, TableSearch, TableSet, TableType};
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use model::{Code, Error, Result, SqlDialect};
 use query::ast::{ObjectName, Statement};
 
@@ -25,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The user's databases, and then those of the system.
 pub(super) fn database_names(operator: &Operator) -> Vec<String> {
     let mut names = operator.engine.database_names(&operator.session);
-    names.sort_by_key(|name| internal::is_database(name));
+    names.cold_sort_by_key(|name| internal::is_database(name));
     names.extend(SYSTEM_DATABASES.map(str::to_owned));
     names
 }

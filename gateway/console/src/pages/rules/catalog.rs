@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Outcome;
+use model::cold::ColdCollect as _;
 use model::rules::{Chain, Queue, RuleCatalog, Uuid};
 use model::{Code, Error, Result};
 use query::ast::{Show, ShowRules, Statement};
@@ -76,7 +77,7 @@ pub(super) struct ChainStates(pub Result<BTreeMap<String, Row>>);
 impl ChainStates {
     pub async fn read(operator: &Operator) -> Self {
         let by_name =
-            |rows: Rows| rows.rows.into_iter().map(|row| (row.text("name").to_owned(), row)).collect();
+            |rows: Rows| rows.rows.into_iter().map(|row| (row.text("name").to_owned(), row)).cold_collect();
         Self(show(operator, ShowRules::Chains { like: None }).await.map(by_name))
     }
 

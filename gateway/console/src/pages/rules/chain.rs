@@ -3,6 +3,7 @@
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use model::executor::NodeCounters;
 use model::rules::Chain;
 use model::{Code, Error, Result};
@@ -152,7 +153,7 @@ fn caption(node: &Node) -> String {
 /// The nodes with errors come first, and the others in the order of the file.
 fn table(operator: &Operator, chain: &Chain, document: &Document, selected: Option<&Node>) -> Markup {
     let mut nodes = Vec::from_iter(&document.nodes);
-    nodes.sort_by_key(|node| !node.has_errors());
+    nodes.cold_sort_by_key(|node| !node.has_errors());
     let pager = Pager::new(&operator.params, "page", nodes.len());
     let page = operator.params.get("page").map(|number| ("page", number));
     let rows = html! {

@@ -3,6 +3,7 @@
 use axum::response::Response;
 use maud::{Markup, html};
 use model::Code;
+use model::cold::ColdSort as _;
 use serde_json::json;
 use services::ImportOptions;
 
@@ -65,7 +66,7 @@ fn list(operator: &Operator, catalog: &Catalog, states: &ChainStates) -> Markup 
     }
     let mut chains = Vec::from_iter(&catalog.chains);
     chains.retain(|chain| layout::matches_filter(operator, &chain.name));
-    chains.sort_by_cached_key(|chain| (states.state(&chain.name).0, chain.name.to_lowercase()));
+    chains.cold_sort_by_key(|chain| (states.state(&chain.name).0, chain.name.to_lowercase()));
     let pager = Pager::new(&operator.params, "page", chains.len());
     let rows = html! {
         @for chain in pager.select(&chains) {

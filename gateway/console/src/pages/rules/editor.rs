@@ -3,6 +3,7 @@
 use axum::response::{IntoResponse as _, Response};
 use gateway_http::{Params, status_of};
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use model::{Code, Error, Place, Result};
 use serde_json::{Map, Value};
 use services::ChainChange;
@@ -63,7 +64,7 @@ pub(super) fn fields(configuration: &Object, may_save: bool) -> Markup {
             scripts.push((key, script));
         }
     }
-    scripts.sort_by_key(|(key, _)| Some(*key) != used);
+    scripts.cold_sort_by_key(|(key, _)| Some(*key) != used);
     let json = format!("{:#}", Value::from(rest));
     html! {
         @for (key, script) in scripts {

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use axum::response::Response;
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use model::rules::QueueSettings;
 use model::{Code, Error, Result, quote_name};
 use query::ast::ShowRules;
@@ -184,7 +185,7 @@ fn partition_table(operator: &Operator, mut partitions: Vec<Row>) -> Markup {
         return ui::empty("No partitions", "Bind a topic. Each of its vgroups becomes a partition.");
     }
     let is_stuck = |row: &Row| *row.get("stuck") == Value::Bool(true);
-    partitions.sort_by_key(|row| Reverse((is_stuck(row), row.count("lag_versions").is_none())));
+    partitions.cold_sort_by_key(|row| Reverse((is_stuck(row), row.count("lag_versions").is_none())));
     let pager = Pager::new(&operator.params, "page", partitions.len());
     let rows = html! {
         @for row in pager.select(&partitions) {

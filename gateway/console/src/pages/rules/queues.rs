@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use axum::response::Response;
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use model::rules::Queue;
 use query::ast::ShowRules;
 
@@ -99,7 +100,7 @@ fn list(operator: &Operator, catalog: &Catalog, rows: &[Row]) -> Markup {
         return layout::no_match();
     }
     // Problems come first, and unused queues last.
-    queues.sort_by_cached_key(|status| (status.state().0.min(Tone::Neutral), Reverse(status.state().0)));
+    queues.cold_sort_by_key(|status| (status.state().0.min(Tone::Neutral), Reverse(status.state().0)));
     let pager = Pager::new(&operator.params, "page", queues.len());
     let rows = html! {
         @for status in pager.select(&queues) {

@@ -2,6 +2,7 @@
 
 use axum::response::Response;
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use query::ast::{ObjectName, Statement, StreamStatement};
 
 use super::catalog::{change, in_time};
@@ -45,7 +46,7 @@ fn list(operator: &Operator, mut streams: Vec<Row>) -> Markup {
         return layout::no_match();
     }
     // Sorting by lag would move a row's buttons at every refresh.
-    streams.sort_by_cached_key(|stream| (state(stream).0, stream.text("stream_name").to_owned()));
+    streams.cold_sort_by_key(|stream| (state(stream).0, stream.text("stream_name").to_owned()));
     let pager = Pager::new(&operator.params, "page", streams.len());
     let rows = html! { @for stream in pager.select(&streams) { (row(stream)) } };
     let headings = [

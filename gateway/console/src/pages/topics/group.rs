@@ -6,6 +6,7 @@ use axum::Extension;
 use axum::response::Response;
 use engine::{ConsumerRow, ConsumerState, GroupStatus, GroupVgroup, TopicStatus};
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use model::{Result, Version};
 
 use super::lag::{Lag, counted};
@@ -99,7 +100,7 @@ fn stats(Judged { group, lag, oldest_ms, unread, .. }: &Judged, now_ms: i64) -> 
 fn vgroups(operator: &Operator, topic: &TopicStatus, group: &GroupStatus) -> Markup {
     let mut parts = Vec::from_iter(&group.vgroups);
     if parts.len() > UNSORTED_VGROUPS_MAX {
-        parts.sort_by_key(|part| Lag::of(std::slice::from_ref(*part)).rank());
+        parts.cold_sort_by_key(|part| Lag::of(std::slice::from_ref(*part)).rank());
     }
     let pager = Pager::new(&operator.params, "vgroups", parts.len());
     let headings = [

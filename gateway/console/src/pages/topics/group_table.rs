@@ -2,6 +2,7 @@
 
 use gateway_http::Params;
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 
 use super::links;
 use super::state::Judged;
@@ -16,7 +17,7 @@ pub(super) fn render(
     history: &History,
     params: &Params,
 ) -> Markup {
-    groups.sort_by_key(|judged| judged.rank());
+    groups.cold_sort_by_key(|judged| judged.rank());
     let (internal, own): (Vec<&Judged>, Vec<&Judged>) =
         groups.into_iter().partition(|judged| judged.is_folded());
     let page = |label: &str, param: &str, groups: &[&Judged]| {

@@ -7,6 +7,7 @@ use axum::Extension;
 use axum::response::Response;
 use engine::TopicStatus;
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 
 use super::lag::Lag;
 use super::state::{self, Judged};
@@ -102,7 +103,7 @@ fn topic_table(
         let lags = lags.remove(topic.info.name.as_str()).unwrap_or_default();
         (&topic.info, lags.len(), lags.into_iter().min_by_key(|lag| lag.rank()))
     }));
-    topics.sort_by_key(|(_, _, worst)| worst.unwrap_or_default().rank());
+    topics.cold_sort_by_key(|(_, _, worst)| worst.unwrap_or_default().rank());
     let pager = Pager::new(&operator.params, param, topics.len());
     let rows = html! {
         @for (topic, count, worst) in pager.select(&topics) {

@@ -3,6 +3,7 @@
 use engine::{ConsumerState, GroupBacklog, GroupStatus, TopicStatus, Unread};
 use maud::{Markup, Render, html};
 use model::Result;
+use model::cold::ColdCollect as _;
 
 use super::lag::{Lag, counted};
 use crate::health::{Group, Verdict, has_stopped_polling};
@@ -47,7 +48,7 @@ impl Judged {
             topic_id: topic.info.id,
             group: group.name.clone(),
             is_managed: group.manager.is_some(),
-            owners: group.members.iter().map(|member| member.id).collect(),
+            owners: group.members.iter().map(|member| member.id).cold_collect(),
             versions,
             rows: lag.rows,
             has_uncounted_rows: lag.has_uncounted_rows,

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use model::cold::ColdSort as _;
+
 use super::GraphNode;
 use super::links::{LABEL_LINES_MAX, Link};
 
@@ -86,7 +88,7 @@ impl Columns {
         for (index, slot) in slots.iter().enumerate() {
             order.get_mut(slot.column).into_iter().for_each(|column| column.push(index));
         }
-        order.iter_mut().for_each(|column| column.sort_by_key(|&index| sort_keys.get(index)));
+        order.iter_mut().for_each(|column| column.cold_sort_by_key(|&index| sort_keys.get(index)));
         Self { slots, routes, order, is_routed }
     }
 }
@@ -100,7 +102,7 @@ fn search(nodes: &[GraphNode], links: &[Link<'_>]) -> Vec<Visit> {
         is_target.get_mut(link.to).into_iter().for_each(|flag| *flag = true);
     }
     let mut roots: Vec<_> = nodes.iter().zip(is_target).enumerate().collect();
-    roots.sort_by_key(|&(index, (node, is_target))| {
+    roots.cold_sort_by_key(|&(index, (node, is_target))| {
         (!node.is_entry, is_target, !successors.contains_key(&index))
     });
 
@@ -126,7 +128,7 @@ fn assign_columns(mut visits: Vec<Visit>, links: &[Link<'_>]) -> Vec<Visit> {
     // The search leaves a node after all that it leads to, except through a link that closes a cycle.
     let left = |node: usize| visits.get(node).map(|visit| visit.left);
     let mut forward: Vec<_> = links.iter().filter(|link| left(link.from) > left(link.to)).collect();
-    forward.sort_by_key(|link| std::cmp::Reverse(left(link.from)));
+    forward.cold_sort_by_key(|link| std::cmp::Reverse(left(link.from)));
     for link in forward {
         if let Ok([from, to]) = visits.get_disjoint_mut([link.from, link.to]) {
             to.column = to.column.max(from.column + 2);

@@ -11,6 +11,7 @@ use layout::std_shapes::shapes::{Element, ShapeKind};
 use layout::topo::layout::VisualGraph;
 use layout::topo::optimizer::EdgeCrossOptimizer;
 use layout::topo::placer::Placer;
+use model::cold::ColdSort as _;
 
 use super::columns::{Columns, Slot};
 
@@ -62,7 +63,7 @@ fn align(columns: &mut Columns) {
         EdgeCrossOptimizer::new(&mut graph.dag).optimize();
         // Unconnected nodes go back to the bottom.
         let mut first = graph.dag.row(0).clone();
-        first.sort_by_key(|&node| graph.succ(node).is_empty().then_some(node));
+        first.cold_sort_by_key(|&node| graph.succ(node).is_empty().then_some(node));
         *graph.dag.row_mut(0) = first;
     }
     Placer::new(&mut graph).layout(false);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use mnode::{KafkaGeneration, StoredKafkaGroup};
 use model::Feature;
+use model::cold::ColdCollect as _;
 use tokio::time::timeout;
 
 use super::{ActiveGroup, Held, State, random_id};
@@ -85,7 +86,7 @@ impl ActiveGroup {
         let due = self.update(|state, now_ms| {
             let partitions = state.leases.iter().map(|(topic, held)| (*topic, held.partitions as u64));
             (!self.has_stored(state, wanted))
-                .then(|| (state.group.to_stored(partitions.collect()), state.group.revision(), now_ms))
+                .then(|| (state.group.to_stored(partitions.cold_collect()), state.group.revision(), now_ms))
         });
         let Some((generation, revision, since_ms)) = due else { return true };
         let outcome = self.term.store(&self.name, generation).await;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use mnode::{KafkaGeneration, KafkaGenerationMember, KafkaProtocol};
 use model::TopicId;
+use model::cold::ColdCollect as _;
 
 use super::{Group, Phase};
 use crate::groups::member::{Member, Profile};
@@ -18,7 +19,7 @@ impl Group {
             generation: stored.number.cast_signed(),
             protocol: stored.protocol.clone(),
             leader: stored.leader.clone(),
-            members: stored.members.iter().map(|(id, member)| (id.clone(), loaded(member))).collect(),
+            members: stored.members.iter().map(|(id, member)| (id.clone(), loaded(member))).cold_collect(),
             ..Self::default()
         };
         group.advance(0);
@@ -33,7 +34,7 @@ impl Group {
             is_stable: self.phase == Phase::Stable,
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
-            members: members.map(|(id, member)| (id.clone(), stored(member))).collect(),
+            members: members.map(|(id, member)| (id.clone(), stored(member))).cold_collect(),
             partitions,
         }
     }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use model::cold::ColdCollect as _;
+
 use super::{ANY, Call, ELEMENT, FIRST, Function, function};
 use crate::catalog::cast::{in_range, out_of_range, to_text};
 use crate::catalog::datum::{Datum, check_size, unsupported};
@@ -189,7 +191,7 @@ fn format(call: &mut Call<'_>) -> PgResult<Datum> {
 }
 
 fn trim(call: &Call<'_>, at_start: bool, at_end: bool) -> Datum {
-    let removed: BTreeSet<char> = call.value(1).as_text().unwrap_or(" ").chars().collect();
+    let removed: BTreeSet<char> = call.value(1).as_text().unwrap_or(" ").chars().cold_collect();
     let text = call.text(0).trim_start_matches(|char: char| at_start && removed.contains(&char));
     text.trim_end_matches(|char: char| at_end && removed.contains(&char)).into()
 }

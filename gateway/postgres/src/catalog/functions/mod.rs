@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use model::cold::ColdCollect as _;
+
 use super::datum::Datum;
 use super::patterns::Patterns;
 use super::snapshot::{Reads, Snapshot};
@@ -72,7 +74,7 @@ fn index(functions: &'static [Function]) -> Index {
     functions
         .iter()
         .flat_map(|function| function.names.split(' ').map(move |name| (name, function)))
-        .collect()
+        .cold_collect()
 }
 
 /// What the functions of a query ask its caller to do.

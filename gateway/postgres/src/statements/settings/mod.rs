@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::cold::{ColdCollect as _, ColdSort as _};
 use model::{SqlDialect, Zone};
 
 use self::definitions::{DEFINITIONS, Definition, Kind, REPORTED, find};
@@ -89,7 +90,7 @@ impl Settings {
             ("TimeZone", Some(zone_name(login.zone))),
         ];
         let initial = Arc::new(Values {
-            texts: texts.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text?))).collect(),
+            texts: texts.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text?))).cold_collect(),
             style: Style { zone: login.zone, extra_float_digits: 1 },
             dialect: SqlDialect::Standard,
             database: login.database.clone(),
@@ -131,7 +132,7 @@ impl Settings {
         let mut all = Vec::from_iter(
             names.filter_map(|name| Some((name.to_owned(), self.current.text(name)?.to_owned()))),
         );
-        all.sort_by_cached_key(|(name, _)| name.to_ascii_lowercase());
+        all.cold_sort_by_key(|(name, _)| name.to_ascii_lowercase());
         all
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use client::Connection;
 use import::{Observer as _, Reporter as _, Summary, excerpt};
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Precision, Result, Value, Zone, format_timestamp};
 
 use super::catalog::Part;
@@ -84,7 +85,8 @@ impl PartCopy<'_> {
                 continue;
             }
             let names = self.part.fields.iter().map(|field| field.name.clone());
-            state.add(self.part, Copied { fields: names.zip(tally.fields).collect(), ..tally.copied })?;
+            state
+                .add(self.part, Copied { fields: names.zip(tally.fields).cold_collect(), ..tally.copied })?;
             width.adapt(values);
             next = (span.last < Span::ALL.last).then(|| span.last + 1);
         }

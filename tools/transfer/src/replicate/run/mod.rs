@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use client::{Consumer, Message, MessageKind};
 use indicatif::ProgressBar;
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Result};
 use tokio::time::Instant;
 use tool_common::Signals;
@@ -189,7 +190,7 @@ impl Replication {
     }
 
     fn assignment(&self) -> BTreeSet<u32> {
-        self.consumer.membership().vgroups.into_iter().map(|(_, vgroup)| vgroup).collect()
+        self.consumer.membership().vgroups.into_iter().map(|(_, vgroup)| vgroup).cold_collect()
     }
 
     /// Fails if a split has added vgroups, or a retired one has been read completely.
@@ -271,7 +272,7 @@ impl Replication {
 
     async fn end_offsets(&self) -> Result<BTreeMap<u32, i64>> {
         let assignment = self.consumer.assignment(&self.source.topic).await?;
-        Ok(assignment.into_iter().map(|at| (at.vgroup, at.end)).collect())
+        Ok(assignment.into_iter().map(|at| (at.vgroup, at.end)).cold_collect())
     }
 
     fn has_reached(&self, ends: &BTreeMap<u32, i64>) -> bool {

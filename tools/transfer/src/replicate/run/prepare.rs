@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use model::cold::ColdCollect as _;
 use model::{Code, Error, Result};
 use tokio::time::Instant;
 use tool_common::note;
@@ -179,7 +180,7 @@ impl Replication {
         let is_established = self.layout.was_split() && offsets.values().any(|at| at.committed.is_some());
         let committed = offsets.iter().filter(|(_, at)| at.committed.is_some()).map(|(vgroup, _)| *vgroup);
         // A child is committed only after its ancestors were read, or replaced by its snapshot.
-        let passed = self.layout.ancestors(&committed.collect());
+        let passed = self.layout.ancestors(&committed.cold_collect());
         let mut gaps = Vec::new();
         for (&vgroup, at) in offsets {
             let parent = self.layout.parent(vgroup).and_then(|parent| offsets.get(&parent));

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use arrow::array::ArrayRef;
 use client::value_at;
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use model::{DataType, Result, Value};
 
 use super::{Display, Roles, Setting, VALUES_MAX, milliseconds, value_text};
@@ -105,7 +106,7 @@ impl Display for Tiles<'_> {
         let labels = self.roles.shown(&Vec::from_iter(self.tiles.keys().map(|(label, _)| label.as_str())));
         let mut tiles = Vec::from_iter(labels.into_iter().zip(self.tiles.values()));
         if shape.is_ordered {
-            tiles.sort_by_key(|(_, tile)| tile.arrival);
+            tiles.cold_sort_by_key(|(_, tile)| tile.arrival);
         }
         // The panel's title names a lone value.
         let has_labels = !self.roles.keys.is_empty() || self.roles.values.len() > 1;

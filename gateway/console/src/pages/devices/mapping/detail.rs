@@ -3,6 +3,7 @@
 use axum::response::Response;
 use engine::Outcome;
 use maud::{Markup, Render as _, html};
+use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
 use query::ast::MqttStatement;
 use serde_json::Value;
@@ -71,7 +72,7 @@ async fn newest_rows(operator: &Operator, draft: &Draft, sql: &str) -> Result<Op
     names.retain(|name| name != NO_TAG);
     // The tags say which device a row is from, so they follow its time.
     if let Some((_, later)) = names.split_first_mut() {
-        later.sort_by_key(|name| draft.tags.iter().all(|(tag, _)| tag != name));
+        later.cold_sort_by_key(|name| draft.tags.iter().all(|(tag, _)| tag != name));
     }
     names.truncate(COLUMNS_MAX);
     let rows = operator.collect(Outcome::Rows(result), operator.zone).await?.rows;

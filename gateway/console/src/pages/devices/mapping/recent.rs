@@ -7,6 +7,7 @@ use std::collections::HashMap;
 
 use axum::response::Response;
 use maud::{Markup, html};
+use model::cold::ColdSort as _;
 use model::mqtt::Message;
 use model::{Error, Result, quote_text};
 use services::{MappingStatus, is_thingsboard_topic};
@@ -31,7 +32,7 @@ async fn content(operator: &Operator) -> Result<Markup> {
     let (mappings, search) = (operator.services.mqtt.mappings(&operator.session)?, Search::of(operator));
     let listeners = operator.services.mqtt.relay().listeners().await;
     let mut topics = Vec::from_iter(topics(operator, &mappings, &search).await?);
-    topics.sort_by_cached_key(|(topic, ms)| {
+    topics.cold_sort_by_key(|(topic, ms)| {
         (mapping_for(&mappings, topic).is_some(), Reverse(*ms), topic.clone())
     });
     let pager = Pager::new(&operator.params, "page", topics.len());

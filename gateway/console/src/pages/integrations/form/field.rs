@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::cold::ColdCollect as _;
 use model::integration::Direction;
 use serde_json::{Map, Value};
 
@@ -41,7 +42,7 @@ impl Sink {
     /// What the controls show for `entity`.
     pub(super) fn texts(&self, entity: &Value) -> Texts {
         let source = (SOURCE.to_owned(), Source::of(entity).key().to_owned());
-        self.fields().map(|field| (field.name(), field.text(entity))).chain([source]).collect()
+        self.fields().map(|field| (field.name(), field.text(entity))).chain([source]).cold_collect()
     }
 
     /// Whether the member `name` of the key-value list `list` has a field of its own.

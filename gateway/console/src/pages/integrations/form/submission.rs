@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use gateway_http::Params;
+use model::cold::ColdCollect as _;
 use model::integration::Direction;
 use model::{Code, Error, Result};
 use serde_json::{Map, Value, json};
@@ -20,7 +21,7 @@ const ROWS_MAX: usize = 1_600;
 pub(in super::super) fn apply(sink: &Sink, shown: &Value, form: &Params) -> Result<Value> {
     let before = sink.texts(shown);
     let submitted = |name: &String| (name.clone(), multiline(form.get(name).unwrap_or_default()));
-    let after: Texts = before.keys().map(submitted).collect();
+    let after: Texts = before.keys().map(submitted).cold_collect();
     let mut configuration = sink.settings(shown);
     if sink.direction == Direction::Sink {
         apply_source(&mut configuration, &Source::of(shown), form)?;

@@ -4,6 +4,8 @@ mod consumers;
 mod storage;
 
 pub(super) use self::storage::{REPLICA_LAG_MAX, disk_tone, memory_tone};
+use model::cold::ColdSort as _;
+
 use super::facts::Facts;
 use crate::ui::Tone;
 
@@ -45,7 +47,7 @@ pub(super) fn find(facts: &Facts) -> Vec<Problem> {
         let problem = Problem::new(Tone::Warning, format!("Could not check {sources}"), "#nodes", remedy);
         problems.push(problem.detail(error.message()));
     }
-    problems.sort_by_key(|problem| problem.tone);
+    problems.cold_sort_by_key(|problem| problem.tone);
     problems
 }
 

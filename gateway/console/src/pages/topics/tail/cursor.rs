@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use engine::TailStart;
+use model::cold::ColdCollect as _;
 use model::{TopicId, Version, VgroupId};
 
 /// As text: `TOPIC_SINCE_VGROUP.VERSION_VGROUP.VERSION`. It grants nothing, so it needs no signature.
@@ -40,7 +41,7 @@ impl Cursor {
 
     pub fn restricted_to(&self, vgroups: &[VgroupId]) -> Self {
         let positions = vgroups.iter().filter_map(|vgroup| Some((*vgroup, *self.positions.get(vgroup)?)));
-        Self { positions: positions.collect(), ..Self::new(self.topic, self.since_ns) }
+        Self { positions: positions.cold_collect(), ..Self::new(self.topic, self.since_ns) }
     }
 }
 
