@@ -41,6 +41,9 @@ pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
         return write!(stdout, "{config}").map_err(tool_common::output_failed);
     }
     log_to_stderr(crate::log_filter::without_noise(filter))?;
+    if let Some(warning) = tool_common::UNOPTIMIZED {
+        tracing::warn!("{warning}");
+    }
     ignore_file_size_signal();
     let (credentials, _reloading) = Credentials::start(&config)?;
     let _watching = super::terminal::stop_when_closed()?;

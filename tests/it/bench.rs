@@ -2,13 +2,14 @@
 
 use serde_json::Value;
 
-use crate::support::{Server, tidemark};
+use crate::support::{IS_OPTIMIZED, Server, tidemark};
 
 const WRITE: [&str; 9] = ["write", "--tables", "10", "--rows", "2000", "--batch", "1000", "-o", "json"];
 
 fn report(output: &std::process::Output) -> (String, Value) {
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{stderr}");
+    assert_eq!(stderr.matches("this build is not optimized").count(), usize::from(!IS_OPTIMIZED), "{stderr}");
     (stderr, serde_json::from_slice(&output.stdout).expect("one JSON object"))
 }
 
@@ -47,8 +48,7 @@ fn it_touches_nothing_but_its_own_database() {
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_every_benchmark_tells_what_was_asked_measured_and_compared() {
+fn every_benchmark_tells_what_was_asked_measured_and_compared() {
     let common = [
         "benchmark",
         "rows",
@@ -96,13 +96,11 @@ fn extended_long_every_benchmark_tells_what_was_asked_measured_and_compared() {
     }
 }
 
-/// The million tables of the issue in small: the benchmark itself makes sure that each search finds what it should, after a
-/// kill and a restart.
+/// The benchmark itself checks that each search finds what it should, after a kill and a restart.
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_tables_made_in_every_way_are_found_by_their_tags() {
+fn tables_made_in_every_way_are_found_by_their_tags() {
     for mode in ["sql", "insert", "columnar"] {
-        let args = ["bench", "tables", "--tables", "12345", "--batch", "1000", "--mode", mode, "--embedded"];
+        let args = ["bench", "tables", "--tables", "2345", "--batch", "1000", "--mode", mode, "--embedded"];
         let output = tidemark().args(args).args(["-o", "json"]).output().expect("it runs");
         let (_, json) = report(&output);
         for name in ["tables_per_s", "restart_from_checkpoint_s", "by_group_ms", "by_name_ms"] {

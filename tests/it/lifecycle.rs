@@ -3,7 +3,7 @@
 use client::{Code, ConnectOptions, Connection, RetryPolicy};
 use futures::FutureExt as _;
 
-use crate::support::{Server, connect, query, tidemark};
+use crate::support::{IS_OPTIMIZED, Server, connect, query, tidemark};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_server_on_one_directory_is_refused() {
@@ -30,6 +30,14 @@ async fn a_second_server_on_one_directory_is_refused() {
     assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
     let connection = connect(&server).await;
     query(&connection, "CREATE DATABASE still_here").await;
+}
+
+#[test]
+fn only_an_unoptimized_server_says_that_it_is() {
+    let mut server = Server::start();
+    server.terminate();
+    let log = server.log();
+    assert_eq!(log.matches("this build is not optimized").count(), usize::from(!IS_OPTIMIZED), "{log}");
 }
 
 #[test]

@@ -1,10 +1,9 @@
 //! `tidemark demo --cluster`.
 
-use crate::support::{Turn, tidemark};
+use crate::support::{IS_OPTIMIZED, Turn, tidemark};
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_the_demo_loses_no_row_and_cleans_up() {
+fn the_demo_loses_no_row_and_cleans_up() {
     let (_turn, scratch) = (Turn::wait(), tempfile::tempdir().unwrap());
     let output = tidemark().args(["demo", "--cluster"]).env("TMPDIR", scratch.path()).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
@@ -17,7 +16,11 @@ fn extended_long_the_demo_loses_no_row_and_cleans_up() {
     assert_eq!([figure("rows acknowledged"), figure("rows stored")], [figure("rows written"); 2]);
     assert_eq!(figure("matching rows delivered"), figure("rows matching the topic"));
     assert_eq!(figure("lost"), 0.0);
-    assert!(figure("delivery resumed after") >= figure("writes resumed after"));
+    if IS_OPTIMIZED {
+        assert!(figure("delivery resumed after") >= figure("writes resumed after"));
+    } else {
+        assert!(!text.contains("resumed after"), "{text}");
+    }
 
     assert_eq!(std::fs::read_dir(scratch.path()).unwrap().count(), 0, "the data is removed");
     let addresses = text.lines().filter_map(|line| line.split_once("--grpc ")?.1.split(' ').next());

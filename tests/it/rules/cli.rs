@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::{Chain, Fixture};
 use crate::integrations::receiver::Receiver;
-use crate::support::{Server, Turn, query, tidemark};
+use crate::support::{IS_OPTIMIZED, Server, Turn, query, tidemark};
 
 pub(super) const ROOM_LIMITS: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/chains/room_limits.json");
@@ -128,4 +128,5 @@ fn the_demo_raises_and_clears_an_alarm() {
         "{text}"
     );
     assert!(text.ends_with("run `tidemark demo --keep`.\n"), "{text}");
+    assert_eq!([" s]", "again after", "took "].map(|time| text.contains(time)), [IS_OPTIMIZED; 3], "{text}");
 }

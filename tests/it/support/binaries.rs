@@ -7,6 +7,9 @@ use std::sync::LazyLock;
 /// Names a binary to test instead, such as that of a release.
 const BINARY_VARIABLE: &str = "TIDEMARK_TEST_BINARY";
 
+/// Whether the binary is optimized. It has the profile of these tests.
+pub const IS_OPTIMIZED: bool = !cfg!(debug_assertions);
+
 /// A failure is kept too, so that a source that does not compile is built once and not for each test.
 static TIDEMARK: LazyLock<Result<PathBuf, String>> =
     LazyLock::new(|| match std::env::var_os(BINARY_VARIABLE) {

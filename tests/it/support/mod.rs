@@ -41,7 +41,7 @@ mod slow_sync;
 mod small_disk;
 mod source_files;
 
-pub use binaries::{example_path, repository, tidemark_path};
+pub use binaries::{IS_OPTIMIZED, example_path, repository, tidemark_path};
 pub use by_hand::{ByHand, Held, patient, send};
 pub use clients::{
     fetch, node_test, pytest, pytest_in, pytest_in_browser, pytest_with, pytest_with_influxdb,

@@ -18,7 +18,7 @@ mod write;
 use std::process::ExitCode;
 
 use model::Result;
-use tool_common::CommandFuture;
+use tool_common::{CommandFuture, UNOPTIMIZED, note};
 
 pub use args::BenchArgs;
 use args::BenchCommand;
@@ -31,6 +31,9 @@ pub fn bench(args: BenchArgs) -> CommandFuture {
 }
 
 async fn run(args: BenchArgs) -> Result<()> {
+    if let Some(warning) = UNOPTIMIZED {
+        note(&format!("warning: {warning}"));
+    }
     let mut target = Target::reach(&args).await?;
     let report = match args.command {
         BenchCommand::Write { tables, rows, batch, clients, mode, order } => {

@@ -26,6 +26,13 @@ pub use flags::{SqlName, machine_zone, parse_dialect, parse_duration, parse_zone
 pub use report::{io_error, is_broken_pipe, note, output_failed, print_error};
 pub use signals::{Signals, stdout_abandoned};
 
+/// The warning for a build whose speed says nothing about the product, or `None` in an optimized build.
+pub const UNOPTIMIZED: Option<&str> = if cfg!(debug_assertions) {
+    Some("this build is not optimized: use `cargo build --release` for real work and benchmarks")
+} else {
+    None
+};
+
 /// A command that is ready to run on a Tokio runtime. It is boxed so that its code is compiled only in its own crate.
 pub type CommandFuture = LocalBoxFuture<'static, model::Result<ExitCode>>;
 

@@ -13,7 +13,7 @@ use crate::check::{wait_for, wrong};
 use crate::meters::Meters;
 use crate::process::{ConsumerProcess, ignore_user_settings};
 use crate::scenario::{CREATE_TOPIC, METERS, WRITE_PAUSE};
-use crate::screen::Screen;
+use crate::screen::{SHOWS_DURATIONS, Screen};
 use crate::tally::Tally;
 
 const NODES: u32 = 3;
@@ -173,10 +173,12 @@ impl Demo {
         ] {
             self.screen.say(format_args!("{what:<32}{count:>8}"));
         }
-        for (what, seconds) in
-            [("writes resumed after", resumed.writes), ("delivery resumed after", resumed.delivery)]
-        {
-            self.screen.say(format_args!("{what:<32}{seconds:>8.2} s"));
+        if SHOWS_DURATIONS {
+            for (what, seconds) in
+                [("writes resumed after", resumed.writes), ("delivery resumed after", resumed.delivery)]
+            {
+                self.screen.say(format_args!("{what:<32}{seconds:>8.2} s"));
+            }
         }
         if lost > 0 || totals.wrong > 0 || stored != acknowledged {
             return Err(wrong("the demo's final check failed; see the summary".to_owned()));

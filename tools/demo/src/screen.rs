@@ -3,6 +3,9 @@
 use std::io::{self, Write as _};
 use std::time::Instant;
 
+/// Durations in an unoptimized build would mislead.
+pub(super) const SHOWS_DURATIONS: bool = tool_common::UNOPTIMIZED.is_none();
+
 /// The terminal. A closed one is no reason to stop counting.
 pub(super) struct Screen {
     started: Instant,
@@ -18,8 +21,8 @@ impl Screen {
     /// Begins a step.
     pub(super) fn step(&mut self, what: &str) {
         self.step += 1;
-        let seconds = self.started.elapsed().as_secs_f64();
-        self.print(format_args!("\n{}. {what}  [{seconds:.1} s]", self.step));
+        let time = if SHOWS_DURATIONS { format!("  [{:.1} s]", self.seconds()) } else { String::new() };
+        self.print(format_args!("\n{}. {what}{time}", self.step));
     }
 
     /// A line of the current step.
@@ -31,6 +34,15 @@ impl Screen {
     pub(super) fn print(&self, line: impl std::fmt::Display) {
         let mut stdout = io::stdout().lock();
         let _ = writeln!(stdout, "{line}").and_then(|()| stdout.flush());
+    }
+
+    /// A line of the current step, followed by the time that has passed since `started`, a value of [`Self::seconds`].
+    pub(super) fn say_timed(&self, line: impl std::fmt::Display, started: f64) {
+        if SHOWS_DURATIONS {
+            self.say(format_args!("{line} after {:.2} s", self.seconds() - started));
+        } else {
+            self.say(line);
+        }
     }
 
     /// Seconds since the demo began.

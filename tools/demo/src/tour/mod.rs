@@ -20,7 +20,7 @@ use crate::check::{PATIENCE, now, wait_for, wrong};
 use crate::meters::Meters;
 use crate::process::{ConsumerProcess, ignore_user_settings};
 use crate::scenario::{CREATE_TOPIC, METERS, WRITE_PAUSE};
-use crate::screen::Screen;
+use crate::screen::{SHOWS_DURATIONS, Screen};
 use crate::tally::{Tally, Totals};
 use crate::webhook::RecoveringWebhook;
 
@@ -105,8 +105,7 @@ impl<'a> Story<'a> {
         let meters = Meters::create(&self.connection, Arc::clone(&self.tally)).await?;
         let started = self.screen.seconds();
         meters.write(HISTORY).await?;
-        let seconds = self.screen.seconds() - started;
-        self.screen.say(format_args!("{} rows acknowledged in {seconds:.2} s", meters.rows()));
+        self.screen.say_timed(format_args!("{} rows acknowledged", meters.rows()), started);
         Ok(meters)
     }
 
@@ -171,7 +170,7 @@ impl<'a> Story<'a> {
             ConsumerProcess::start(name, &self.server.address, "high_voltage", "billing", &self.tally)?;
         self.consumers.push(consumer);
         self.settle(sizes).await?;
-        self.screen.say(format_args!("  ({name} joined, {:.2} s)", self.screen.seconds() - started));
+        self.screen.say_timed(format_args!("  {name} joined"), started);
         Ok(())
     }
 
@@ -182,8 +181,7 @@ impl<'a> Story<'a> {
         }
         let started = self.screen.seconds();
         self.settle(&[2, 2]).await?;
-        let seconds = self.screen.seconds() - started;
-        self.screen.say(format_args!("its vgroups resumed from the committed offsets after {seconds:.1} s"));
+        self.screen.say_timed("its vgroups resumed from the committed offsets", started);
         self.caught_up().await
     }
 
@@ -193,7 +191,7 @@ impl<'a> Story<'a> {
         let started = self.screen.seconds();
         let address = self.server.address.clone();
         self.server = start_server(self.dir, &address)?;
-        self.screen.say(format_args!("ready again after {:.2} s", self.screen.seconds() - started));
+        self.screen.say_timed("ready again", started);
         self.settle(&[2, 2]).await?;
         self.caught_up().await
     }
@@ -309,7 +307,9 @@ impl<'a> Story<'a> {
         }
         self.screen
             .say(format_args!("replay kept its pace            {:>8}", if gaps_ok { "yes" } else { "no" }));
-        self.screen.say(format_args!("took {:.1} s", self.screen.seconds()));
+        if SHOWS_DURATIONS {
+            self.screen.say(format_args!("took {:.1} s", self.screen.seconds()));
+        }
         self.consumers.clear();
         self.server.process.kill()?;
         let stored_ok = u64::try_from(stored) == Ok(written);
