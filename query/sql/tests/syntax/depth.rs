@@ -1,10 +1,16 @@
-//! The limit on nesting. This is no unit test, because the deepest allowed expression needs the stack frames of the
-//! optimized library.
+//! The limit on nesting.
 
 use sql::parser::{parse, parse_expr};
 
+/// What the server gives its threads. An unoptimized parser needs more than half of it.
+const STACK_BYTES: usize = 8 << 20;
+
 #[test]
 fn depth_is_bounded() {
+    std::thread::Builder::new().stack_size(STACK_BYTES).spawn(parse_deep_texts).unwrap().join().unwrap();
+}
+
+fn parse_deep_texts() {
     let deep = 100_000;
     for sql in [
         "(".repeat(deep),
