@@ -21,7 +21,8 @@ jobs:
     container:
       image: rust:1.95-bookworm
       # The tests kill servers, whose children an init process must reap. Chromium needs the shared memory.
-      options: --init --shm-size 1g
+      # The tests of full disks make namespaces, which an unprivileged container may not.
+      options: --init --shm-size 1g --privileged
     steps:
       - uses: actions/checkout@v6
         with:
@@ -32,6 +33,12 @@ jobs:
           apt-get install --yes --no-install-recommends libssl-dev pkg-config python3-pip python3-venv
           rustup component add clippy rustfmt
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          mkdir target
+      # Keeps the compiled dependencies in target, where .ci/run uses them.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          cache-on-failure: true
+          save-if: ${{ github.ref == 'refs/heads/main' }}
       - run: .ci/run
 
   advisories:

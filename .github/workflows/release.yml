@@ -36,6 +36,10 @@ jobs:
     needs: version
     uses: ./.github/workflows/ci.yml
 
+  extended:
+    needs: version
+    uses: ./.github/workflows/extended.yml
+
   packages:
     needs: version
     strategy:
@@ -70,7 +74,7 @@ jobs:
 
   # The only job that may write. It runs no code from the repository or its dependencies.
   draft:
-    needs: [ci, packages]
+    needs: [ci, extended, packages]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
