@@ -146,8 +146,7 @@ async fn topics_and_replication_deliver_the_largest_value() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_more_bytes_than_the_memory_budget_are_written_and_read() {
+async fn more_bytes_than_the_memory_budget_are_written_and_read() {
     const LARGE_ROWS: i64 = 150;
     let server = start(&["--memory-bytes", "100663296"]);
     let connection = connect(&server).await;

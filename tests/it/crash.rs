@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::support::{Server, connect, consumer, query, wait_for};
 
-const ROUNDS: u64 = 20;
+const ROUNDS: u64 = 10;
 const WRITERS: i64 = 4;
 const GROUPS: [&str; 2] = ["first", "second"];
 

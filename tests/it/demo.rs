@@ -104,8 +104,7 @@ async fn wait_for_new_readings(connection: &Connection) {
 }
 
 #[tokio::test]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_the_live_demo_has_data_for_every_page_and_survives_a_visitor() {
+async fn the_live_demo_has_data_for_every_page_and_survives_a_visitor() {
     let (_turn, mut demo) = (Turn::wait(), Demo::start(&[]));
     let console = demo.line("Console:");
     assert_eq!(demo.line("Dashboard:"), format!("{console}console/dashboards/view?name=demo"));
@@ -159,8 +158,7 @@ async fn extended_long_the_live_demo_has_data_for_every_page_and_survives_a_visi
 }
 
 #[tokio::test]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_the_nodes_of_a_live_cluster_stop_when_the_demo_dies() {
+async fn the_nodes_of_a_live_cluster_stop_when_the_demo_dies() {
     let (_turn, demo) = (Turn::wait(), Demo::start(&["--cluster"]));
     let connection = demo.connect().await;
     wait_for_new_readings(&connection).await;

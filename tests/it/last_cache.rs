@@ -114,11 +114,11 @@ fn change(rng: &mut StdRng) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_model_answers_alike() {
-    check_models(16).await;
+    check_models(40).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: compares the same history four times as often"]
+#[ignore = "extended suite: compares the same history ten times as often"]
 async fn extended_every_model_answers_alike_at_every_fourth_step() {
     check_models(4).await;
 }

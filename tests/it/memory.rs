@@ -83,9 +83,7 @@ async fn stands_still(server: &Server) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_results_that_nobody_reads_stay_within_the_memory_of_queries_and_leave_room_for_others()
-{
+async fn results_that_nobody_reads_stay_within_the_memory_of_queries_and_leave_room_for_others() {
     let server = Server::start_with(&["--query-memory-bytes", &BUDGET_BYTES.to_string()]);
     let connection = connect(&server).await;
     write_wide_rows(&connection).await;

@@ -37,8 +37,7 @@ async fn queries_read_more_data_files_than_the_hard_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_more_vgroups_than_the_hard_limit_are_written_consumed_and_restarted() {
+async fn more_vgroups_than_the_hard_limit_are_written_consumed_and_restarted() {
     const ROWS: i64 = 1_000;
     let mut server = limited();
     let rows: String = (0..ROWS).map(|n| format!("d.c{n} USING d.s TAGS ({n}) VALUES (now, 1) ")).collect();

@@ -28,7 +28,7 @@ async fn answers_match_the_captured_ones() {
     assert_differences_are_listed(&Vec::from_iter(&cases), &differences);
 }
 
-/// `cluster::queries` compares the captured queries on three nodes in every run.
+/// `cluster::queries` compares a sample of the captured queries on three nodes in every run.
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "extended suite: each setup creates a database, which is slow in a cluster"]

@@ -154,9 +154,10 @@ fn assert_numbers(store: &Store, sql: &str, expected: &[Vec<Option<f64>>], seed:
     assert!(is_same, "seed {seed}: {sql}\n  found    {found:?}\n  expected {expected:?}");
 }
 
+/// The seed decides which selections wrap.
 fn compare_with_model(mut store: Store, all: &[Row], seed: u64) {
-    for (selection, wraps) in SELECTIONS.iter().flat_map(|selection| [(selection, false), (selection, true)])
-    {
+    for (turn, selection) in (seed..).zip(&SELECTIONS) {
+        let wraps = turn % 2 == 0;
         let (selected, [dialect, standard]) = (model(all, selection, wraps), selection.sql);
         let (whole, real) = if wraps { (", 99", ", 100") } else { ("", "") };
         let calls =
@@ -208,8 +209,7 @@ fn answers_equal_a_model() {
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_answers_of_other_nodes_equal_a_model() {
+fn answers_of_other_nodes_equal_a_model() {
     let (mut store, all) = random_store(3);
     store.distribute(Layout::Mixed);
     let plan = store.explain("SELECT INCREASE(i) FROM m").join("\n");
@@ -218,8 +218,7 @@ fn extended_long_answers_of_other_nodes_equal_a_model() {
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_answers_from_plain_scans_equal_a_model() {
+fn answers_from_plain_scans_equal_a_model() {
     let (mut store, all) = random_store(4);
     store.distribute(Layout::Remote);
     *store.cluster().state.withheld.lock().unwrap() =

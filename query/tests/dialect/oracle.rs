@@ -44,8 +44,7 @@ fn answers_as_captured() {
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_answers_as_captured_when_another_node_leads_all_vgroups() {
+fn answers_as_captured_when_another_node_leads_all_vgroups() {
     check_all(Layout::Remote);
 }
 

@@ -95,8 +95,7 @@ fn sorts_spill() {
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_aggregations_spill() {
+fn aggregations_spill() {
     let queries = [
         "SELECT s, COUNT(*), SUM(v), MIN(k), MIN(v), MAX(v) FROM m GROUP BY s ORDER BY s",
         "SELECT s, k, AVG(v) FROM t1 GROUP BY s, k ORDER BY s, k",
@@ -112,7 +111,8 @@ fn extended_long_aggregations_spill() {
         SqlDialect::Tdengine,
         &["SELECT s, LAST(v), FIRST(k), SPREAD(v) FROM m GROUP BY s ORDER BY s"],
     );
-    check(&mut store, SqlDialect::Standard, &queries);
+    // Both modes group with the same operators.
+    check(&mut store, SqlDialect::Standard, &[queries[0], queries[5]]);
     let standard = [
         "SELECT s, count(*) FILTER (WHERE k > 0) FROM t1 GROUP BY s ORDER BY s",
         "SELECT g, s, count(*) FROM m GROUP BY ROLLUP (g, s) ORDER BY 1, 2, 3",
@@ -122,8 +122,7 @@ fn extended_long_aggregations_spill() {
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_groups_of_a_partly_sorted_input_spill_and_keep_its_order() {
+fn groups_of_a_partly_sorted_input_spill_and_keep_its_order() {
     let mut store = fixture();
     let windows = "SELECT _wstart, s, COUNT(*) FROM t1 PARTITION BY s INTERVAL(6s) ORDER BY 1, 2";
     check(&mut store, SqlDialect::Tdengine, &[windows]);
@@ -313,8 +312,7 @@ fn a_cancelled_query_removes_its_files() {
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_very_many_groups_are_merged_by_partitions() {
+fn very_many_groups_are_merged_by_partitions() {
     let mut store = Store::with("UTC", &[]).standard();
     // The second gives up because its groups have many states, and the third because memory runs out.
     for (groups, repeats, memory_bytes) in

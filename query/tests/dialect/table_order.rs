@@ -145,8 +145,7 @@ fn runs_beyond_query_memory_are_spilled() {
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_keys_that_fit_query_memory_are_sorted_in_passes() {
+fn keys_that_fit_query_memory_are_sorted_in_passes() {
     let (mut store, mut reference) = (fixture(10_000), fixture(10_000));
     let settings = EngineSettings { parallelism: 2, memory_bytes: 1 << 30 };
     reference.engine = Engine::without_rules(&settings, &["ScanInTableOrder"]).unwrap();

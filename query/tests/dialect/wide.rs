@@ -47,8 +47,7 @@ fn read_the_widest_table(sql: &'static str, second: usize, last: Option<usize>) 
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_first_reads_the_widest_table() {
+fn first_reads_the_widest_table() {
     read_the_widest_table("SELECT FIRST(*) FROM w", 1, Some(COLUMNS_MAX - 1));
 }
 
@@ -63,8 +62,7 @@ fn last_row_reads_the_widest_table() {
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_a_window_reads_the_widest_table() {
+fn a_window_reads_the_widest_table() {
     read_the_widest_table("SELECT LAST(*) FROM w INTERVAL(1s)", 2, Some(COLUMNS_MAX - 1));
 }
 
@@ -155,8 +153,7 @@ fn the_deepest_statements_run_on_the_servers_stack() {
 
 /// Conditions that programs write, of thousands of parts: DataFusion would make rows of them and recurse along these.
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_a_condition_of_thousands_of_parts_is_planned_and_runs() {
+fn a_condition_of_thousands_of_parts_is_planned_and_runs() {
     const PARTS: usize = 3_000;
     const SERVERS_STACK_BYTES: usize = 8 << 20;
     let test = || {

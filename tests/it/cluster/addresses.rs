@@ -24,8 +24,7 @@ async fn with_a_table(nodes: u32, options: &str) -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_three_nodes_rotate_and_one_takes_the_address_of_a_dead_one() {
+async fn three_nodes_rotate_and_one_takes_the_address_of_a_dead_one() {
     let mut cluster = with_a_table(3, "VGROUPS 1 REPLICA 3").await;
     cluster.terminate(1);
     [2, 3].into_iter().for_each(|id| cluster.kill(id));

@@ -51,8 +51,7 @@ async fn split_newest(connection: &Connection) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_replicate_follows_splits_and_a_failover() {
+async fn replicate_follows_splits_and_a_failover() {
     let mut cluster = Cluster::start().await;
     let (from, target) = (cluster.connect().await, Server::start());
     let to = connect(&target).await;
@@ -137,8 +136,7 @@ async fn import_and_subscribe_work_across_a_split_with_a_dead_address() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_wal_repair_changes_only_logs_without_other_replicas() {
+async fn wal_repair_changes_only_logs_without_other_replicas() {
     let mut cluster = Cluster::start().await;
     let connection = cluster.connect().await;
     for (database, replicas) in [("three", 3), ("one", 1)] {

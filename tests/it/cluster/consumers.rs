@@ -33,8 +33,7 @@ async fn deliver(connection: &Connection, consumer: &Consumer, value: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_a_stream_and_its_assignment_survive_an_mnode_failover() {
+async fn a_stream_and_its_assignment_survive_an_mnode_failover() {
     let mut cluster = start().await;
     let leader = cluster.leader(MNODE).await;
     let connection = cluster.connect_to(leader % 3 + 1).await;

@@ -27,8 +27,7 @@ fn flip_a_bit(path: &Path, at: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_damaged_files_are_replaced_from_the_peers() {
+async fn damaged_files_are_replaced_from_the_peers() {
     let mut cluster = Cluster::start().await;
     let connection = cluster.connect_to(VICTIM).await;
     let mut dirs = Vec::new();
@@ -81,8 +80,7 @@ async fn extended_long_damaged_files_are_replaced_from_the_peers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_a_damaged_mnode_leader_is_rebuilt_instead_of_passing_its_wal_to_a_new_node() {
+async fn a_damaged_mnode_leader_is_rebuilt_instead_of_passing_its_wal_to_a_new_node() {
     let mut cluster = Cluster::start().await;
     let connection = cluster.connect().await;
     for n in 0..5 {

@@ -4,8 +4,7 @@ use super::{column, live_vgroups};
 use crate::support::{Cluster, query, wait_for};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_a_file_is_given_up_only_once_no_replica_can_have_it() {
+async fn a_file_is_given_up_only_once_no_replica_can_have_it() {
     let mut cluster = Cluster::start().await;
     let connection = cluster.connect_to(1).await;
     query(&connection, "CREATE DATABASE d VGROUPS 1 REPLICA 3").await;

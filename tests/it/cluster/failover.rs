@@ -90,8 +90,7 @@ async fn one_of_two_nodes_writes_alone_and_its_database_is_not_dropped_meanwhile
 
 // Subscription scenarios: 70
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_clients_leave_a_leader_that_hangs() {
+async fn clients_leave_a_leader_that_hangs() {
     let mut cluster = Cluster::start().await;
     let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
     let leader = cluster.leader(1).await;
@@ -103,8 +102,7 @@ async fn extended_long_clients_leave_a_leader_that_hangs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_a_rolling_restart_fails_no_request() {
+async fn a_rolling_restart_fails_no_request() {
     // A proxy would accept connections that a stopping node already refuses.
     let mut cluster =
         Cluster::start_with(ClusterOptions { proxies: false, ..ClusterOptions::default() }).await;

@@ -104,8 +104,7 @@ async fn pipelined_writes_land_once_and_in_order_through_a_failover_and_a_split(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_a_consumer_continues_at_its_position_on_the_next_leader() {
+async fn a_consumer_continues_at_its_position_on_the_next_leader() {
     let (mut cluster, vgroup) = one_vgroup().await;
     let leader = cluster.leader(vgroup).await;
     let connection = cluster.connect_to(leader % 3 + 1).await;

@@ -79,8 +79,7 @@ async fn a_snapshot_is_exported_once_there_is_space() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_full_replicas_elect_a_leader_answer_queries_and_make_room() {
+async fn full_replicas_elect_a_leader_answer_queries_and_make_room() {
     let mut cluster = Cluster::start().await;
     let mut disks = Vec::new();
     for id in 1..=3 {

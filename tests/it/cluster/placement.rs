@@ -150,8 +150,7 @@ async fn a_writer_opened_before_a_split_keeps_its_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_leaders_and_replicas_are_balanced() {
+async fn leaders_and_replicas_are_balanced() {
     let mut cluster = Cluster::start().await;
     let connection = cluster.connect_to(1).await;
     query(&connection, "CREATE DATABASE d VGROUPS 4 REPLICA 3").await;

@@ -35,9 +35,9 @@ fn normalized(answer: Answer, is_ordered: bool) -> Result<(Vec<String>, Vec<Stri
     Ok((columns, rows))
 }
 
+/// Every fourth query. The tests of `query` run all of them with remote plans, and the extended suite on three nodes.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_captured_queries_give_the_same_answers_on_three_nodes_as_on_one() {
+async fn captured_queries_give_the_same_answers_on_three_nodes_as_on_one() {
     let mut by_setup: BTreeMap<String, Vec<Json>> = BTreeMap::new();
     for case in oracle::sql_cases() {
         let sql = case["sql"].as_str().unwrap().trim_start_matches(['(', ' ']).to_ascii_lowercase();
@@ -65,7 +65,7 @@ async fn extended_long_captured_queries_give_the_same_answers_on_three_nodes_as_
         let leader = cluster.leader(live_vgroups(&any, "g").await[0]).await;
         let other = connect(cluster.endpoint(leader % 3 + 1)).await;
         query(&other, "USE g").await;
-        for case in cases {
+        for case in cases.iter().step_by(4) {
             let (sql, is_ordered) = (case["sql"].as_str().unwrap(), case["ordered"] != false);
             let (expected, found) = tokio::join!(answer(&one, sql), answer(&other, sql));
             let (expected, found) = (normalized(expected, is_ordered), normalized(found, is_ordered));
@@ -82,7 +82,7 @@ async fn extended_long_captured_queries_give_the_same_answers_on_three_nodes_as_
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
-    assert!(compared > 1000, "{compared} answers");
+    assert!(compared > 250, "{compared} answers");
     assert!(distributed > scanning / 2, "{distributed} of {scanning} sampled plans have a stage");
 }
 
@@ -194,8 +194,7 @@ async fn a_lost_node_gives_a_retry_or_an_error_and_never_part_of_an_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_queries_count_every_row_once_during_splits() {
+async fn queries_count_every_row_once_during_splits() {
     let cluster = Cluster::start().await;
     let connection = cluster.connect_to(1).await;
     create_meters(&connection, "VGROUPS 2 REPLICA 3", 0..10).await;

@@ -146,8 +146,7 @@ async fn the_last_replica_becomes_a_cluster_that_the_old_nodes_cannot_join() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_each_vgroup_comes_from_the_survivor_with_the_newest_replica() {
+async fn each_vgroup_comes_from_the_survivor_with_the_newest_replica() {
     let mut cluster = Cluster::start_with(ClusterOptions { nodes: 4, ..ClusterOptions::default() }).await;
     let connection = cluster.connect_to(1).await;
     prepare(&connection, "VGROUPS 4 REPLICA 3").await;
@@ -192,8 +191,7 @@ async fn extended_long_each_vgroup_comes_from_the_survivor_with_the_newest_repli
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_lost_children_are_split_again_from_a_replica_that_has_missed_the_split() {
+async fn lost_children_are_split_again_from_a_replica_that_has_missed_the_split() {
     let mut cluster = Cluster::start().await;
     let connection = cluster.connect_to(1).await;
     prepare(&connection, "VGROUPS 1 REPLICA 3").await;

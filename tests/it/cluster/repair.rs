@@ -41,8 +41,7 @@ fn has_repaired_file(cluster: &Cluster, dnode: u32, vgroup: u32) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_two_damaged_replicas_rebuild_a_third_and_the_last_one_left_is_whole() {
+async fn two_damaged_replicas_rebuild_a_third_and_the_last_one_left_is_whole() {
     let mut cluster = Cluster::start().await;
     let vgroup = fill(&cluster, "d").await;
     cluster.terminate(3);

@@ -163,8 +163,7 @@ async fn writers_from_before_and_after_a_split_reach_the_same_tables() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_a_connection_fails_over_with_tls() {
+async fn a_connection_fails_over_with_tls() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start_with(ClusterOptions::with_tls(dir.path())).await;
     // A connection with several addresses uses the first.

@@ -145,8 +145,7 @@ async fn a_bad_file_lists_all_problems_and_stores_nothing() {
 }
 
 #[tokio::test]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_a_log_is_created_at_first_use_grows_and_drains_before_it_is_dropped() {
+async fn a_log_is_created_at_first_use_grows_and_drains_before_it_is_dropped() {
     let (fixture, receiver) = (Fixture::start().await, Receiver::start());
     let retrying = "'processingStrategy.type' = 'RETRY_FAILED_AND_TIMED_OUT', 'retries' = 0, \
                     'pauseBetweenRetries' = 1, 'maxPauseBetweenRetries' = 1, 'packProcessingTimeout' = 60000";

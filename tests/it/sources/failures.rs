@@ -124,8 +124,7 @@ async fn the_sessions_of_a_spread_mqtt_source_outlive_its_executors() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_the_other_executors_take_over_kafka_partitions() {
+async fn the_other_executors_take_over_kafka_partitions() {
     let broker = Kafka::start(&[TOPIC]);
     a_lost_executor_is_replaced(&broker, &broker.source(TOPIC, ", 'spread' = true")).await;
 }

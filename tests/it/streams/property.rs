@@ -14,8 +14,10 @@ const TABLES: i64 = 4;
 const AGGREGATES: &str = "count(*) AS n, sum(v) AS total, min(v) AS low, last(v) AS newest";
 const AGGREGATED: &str = "w, part, n, total, low, newest";
 
-/// Each stream's query, and the columns of its target that the query selects.
-fn queries() -> Vec<(String, &'static str)> {
+/// A stream's query, and the columns of its target that the query selects.
+type Query = (String, &'static str);
+
+fn queries() -> Vec<Query> {
     let windowed = |part: &str, rest: &str| {
         (format!("SELECT _wstart AS w, {part} AS part, {AGGREGATES} FROM d.m {rest}"), AGGREGATED)
     };
@@ -73,6 +75,7 @@ fn seeds() -> std::ops::Range<u64> {
 /// Random changes of the source, remembered for the report of a failure.
 struct Workload {
     seed: u64,
+    queries: Vec<Query>,
     rng: StdRng,
     /// The second up to which rows have arrived in order.
     now: i64,
@@ -81,8 +84,9 @@ struct Workload {
 
 impl Workload {
     /// Creates the source with some rows, and then the streams.
-    async fn start(connection: &Connection, seed: u64, replicas: u32) -> Self {
-        let mut workload = Self { seed, rng: StdRng::seed_from_u64(seed), now: 0, history: Vec::new() };
+    async fn start(connection: &Connection, seed: u64, replicas: u32, queries: Vec<Query>) -> Self {
+        let mut workload =
+            Self { seed, queries, rng: StdRng::seed_from_u64(seed), now: 0, history: Vec::new() };
         query(connection, &format!("CREATE DATABASE d VGROUPS 2 REPLICA {replicas}")).await;
         query(connection, &format!("CREATE DATABASE results VGROUPS 1 REPLICA {replicas}")).await;
         query(connection, "CREATE STABLE d.m (ts TIMESTAMP, v INT, s INT) TAGS (g INT)").await;
@@ -90,7 +94,7 @@ impl Workload {
             query(connection, &format!("CREATE TABLE d.t{table} USING d.m TAGS ({})", table % 2)).await;
         }
         workload.change(connection, 6).await;
-        for (number, (select, _)) in queries().iter().enumerate() {
+        for (number, (select, _)) in workload.queries.iter().enumerate() {
             let options = "TRIGGER AT_ONCE WATERMARK 1s IGNORE EXPIRED 0 IGNORE UPDATE 0 FILL_HISTORY 1";
             query(
                 connection,
@@ -157,7 +161,7 @@ impl Workload {
 
     /// Deletes WAL records that the streams have not read.
     async fn overtake(&mut self, connection: &Connection) {
-        let streams = 0..queries().len();
+        let streams = 0..self.queries.len();
         for number in streams.clone() {
             query(connection, &format!("PAUSE STREAM s{number}")).await;
         }
@@ -175,7 +179,7 @@ impl Workload {
         self.history.push(format!("-- check after {after}"));
         caught_up(connection).await;
         let mut rows = 0;
-        for (number, (select, columns)) in queries().iter().enumerate() {
+        for (number, (select, columns)) in self.queries.iter().enumerate() {
             let expected = sorted_rows(connection, select).await;
             let actual = sorted_rows(connection, &format!("SELECT {columns} FROM results.r{number}")).await;
             let missing = Vec::from_iter(expected.iter().filter(|row| !actual.contains(row)));
@@ -197,7 +201,7 @@ async fn targets_equal_their_queries_after_changes_kills_and_retention() {
     for seed in seeds() {
         let mut server = Server::start();
         let mut connection = connect(&server).await;
-        let mut workload = Workload::start(&connection, seed, 1).await;
+        let mut workload = Workload::start(&connection, seed, 1, queries()).await;
         for _ in 0..3 {
             workload.change(&connection, 12).await;
             workload.check(&connection, "changes").await;
@@ -217,11 +221,12 @@ async fn targets_equal_their_queries_after_changes_kills_and_retention() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_targets_equal_their_queries_after_failover() {
+async fn targets_equal_their_queries_after_failover() {
     for seed in seeds() {
         let mut cluster = crate::support::Cluster::start().await;
-        let mut workload = Workload::start(&cluster.connect().await, seed, 3).await;
+        // A failover is the same for every kind of window. Four consecutive seeds cover all queries.
+        let some = queries().into_iter().skip(usize::try_from(seed % 4).unwrap()).step_by(4).collect();
+        let mut workload = Workload::start(&cluster.connect().await, seed, 3, some).await;
         workload.change(&cluster.connect().await, 12).await;
         let leader = cluster.leader(1).await;
         cluster.kill(leader);

@@ -24,14 +24,14 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-#[ignore = "extended suite: slow in a debug build"]
-fn extended_long_damaged_checkpoint_with_a_trimmed_log_takes_the_vgroup_offline() {
-    for fixture in FIXTURES.map(Fixture::named) {
+fn damaged_checkpoint_with_a_trimmed_log_takes_the_vgroup_offline() {
+    for (turn, fixture) in FIXTURES.map(Fixture::named).iter().enumerate() {
         let mut server = fixture.unpack();
         let [path, data] = ["checkpoint.redb", "data"].map(|name| server.data_dir().join(TRIMMED).join(name));
         let (intact, before) = (fs::read(&path).unwrap(), files(&data));
-        for damaged in [Some(flip(&intact, "Rotterdam")), Some(flip(&intact, ".parquet")), Some(vec![]), None]
-        {
+        // An empty or missing file has no format, so each is tried with one fixture.
+        let no_content = (turn == 0).then(Vec::new);
+        for damaged in [Some(flip(&intact, "Rotterdam")), Some(flip(&intact, ".parquet")), no_content] {
             damaged.as_ref().map_or_else(|| fs::remove_file(&path), |bytes| fs::write(&path, bytes)).unwrap();
             server.start_again();
             let refusal = server.sql_error("SELECT * FROM trimmed_a.ports");

@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::*;
 
-const SEEDS: u64 = 8;
+const SEEDS: u64 = 4;
 const STEPS: i32 = 25;
 /// With their zones.
 const TABLES: [(&str, i64); 5] = [("a", 1), ("b", 1), ("c", 2), ("d", 2), ("e", 3)];

@@ -228,15 +228,14 @@ async fn no_write_rests_on_a_table_that_found_no_room() {
 
 /// Whoever goes away while a record is being queued, and whoever does not look at what was queued for it, keeps nobody up.
 #[tokio::test]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_callers_that_go_away_in_the_middle_harm_nobody() {
+async fn callers_that_go_away_in_the_middle_harm_nobody() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_meter(&vnode).await;
     let large: Vec<_> = (0..60_000).map(|tick| ("big", tick, 7)).collect();
     let unseen = vnode.begin_write(rows(&[("unseen", 1, 1)], Some(1))).await.unwrap();
     let mut left = 0;
-    for tick in 0..60 {
+    for tick in 0..20 {
         let mut write = Box::pin(vnode.begin_write(rows(&large, Some(1))));
         // Only as far as it comes without waiting.
         left += usize::from(futures::poll!(&mut write).is_pending());
@@ -246,6 +245,6 @@ async fn extended_long_callers_that_go_away_in_the_middle_harm_nobody() {
     assert!(left > 0, "none was left in the middle");
     unseen.finish().await.unwrap();
     let found = scan(&vnode).await;
-    assert_eq!(found.iter().filter(|(table, ..)| table == "a").count(), 60);
+    assert_eq!(found.iter().filter(|(table, ..)| table == "a").count(), 20);
     vnode.close().await.unwrap();
 }

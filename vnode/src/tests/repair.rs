@@ -128,8 +128,7 @@ impl Model {
 }
 
 #[tokio::test]
-#[ignore = "extended suite: slow in a debug build"]
-async fn extended_long_three_damaged_replicas_become_whole_while_rows_change() {
+async fn three_damaged_replicas_become_whole_while_rows_change() {
     let mut copies = 0;
     for seed in 0..SEEDS {
         let (cluster, chance) = (Cluster::start(database(1)).await, ChaCha8Rng::seed_from_u64(seed));

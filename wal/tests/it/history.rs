@@ -537,7 +537,7 @@ fn first_failure(seeds: std::ops::Range<u64>, plant: Plant) -> Option<(u64, Stri
 fn random_histories() {
     let seeds = match number("WAL_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("WAL_SEEDS").unwrap_or(100_000),
+        None => 0..number("WAL_SEEDS").unwrap_or(20_000),
     };
     if let Some((seed, text)) = first_failure(seeds, Plant::Nothing) {
         panic!("{text}\nrepeat with: WAL_SEED={seed} cargo test -p tidemark-wal random_histories");

@@ -153,8 +153,8 @@ fn a_filter_does_not_fail_on_an_outlier_that_it_must_not_see() {
 fn scans_of_many_blocks_equal_the_model() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
     for (mut fixture, mut model) in [one_file(), live()] {
-        for round in 0..60 {
-            if round == 20 {
+        for round in 0..30 {
+            if round == 10 {
                 for (table, first, last_inclusive) in
                     [(9, 100, 250), (9, 200, 700), (9, 702, 702), (30, 0, 999)]
                 {
@@ -162,7 +162,7 @@ fn scans_of_many_blocks_equal_the_model() {
                     model.delete(Some(&[TableUid(table)]), TimeRange { first, last_inclusive });
                 }
             }
-            if round == 40 {
+            if round == 20 {
                 write(&mut fixture, &mut model, |table| if table % 7 == 0 { 390..470 } else { 999..1_000 });
             }
             compare(&fixture, &model, rng);

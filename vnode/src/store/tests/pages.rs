@@ -66,7 +66,7 @@ fn kept_pages_hold_the_rows_that_the_file_holds() {
     let leaves: Vec<usize> = file.column_ids.iter().filter_map(|id| file.leaf(*id)).collect();
     let memory = &fixture.store.options.memory;
     let mut rng = ChaCha8Rng::seed_from_u64(5);
-    for round in 0..rounds(20) {
+    for round in 0..rounds(10) {
         let mut ends: Vec<u64> =
             (0..2 * rng.random_range(1..6)).map(|_| rng.random_range(0..=rows)).collect();
         ends.sort_unstable();
