@@ -10,7 +10,7 @@ use client::{ConnectOptions, Connection, Row};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::support::{PATIENCE, Turn, number, query, shares, tidemark, wait_for};
+use crate::support::{IS_OPTIMIZED, PATIENCE, Turn, number, query, shares, tidemark, wait_for};
 
 const FREE_PORT: &str = "127.0.0.1:0";
 
@@ -109,6 +109,9 @@ async fn the_live_demo_has_data_for_every_page_and_survives_a_visitor() {
     let console = demo.line("Console:");
     assert_eq!(demo.line("Dashboard:"), format!("{console}console/dashboards/view?name=demo"));
     let connection = &demo.connect().await;
+    if !IS_OPTIMIZED {
+        assert!(demo.line("Warning:").starts_with("this build is not optimized"));
+    }
     wait_for_row(connection, "SHOW DASHBOARDS", |row| text(row, "name") == "demo").await;
 
     let address = console.strip_prefix("http://").unwrap().trim_end_matches('/');

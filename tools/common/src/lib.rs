@@ -28,7 +28,9 @@ pub use signals::{Signals, stdout_abandoned};
 
 /// The warning for a build whose speed says nothing about the product, or `None` in an optimized build.
 pub const UNOPTIMIZED: Option<&str> = if cfg!(debug_assertions) {
-    Some("this build is not optimized: use `cargo build --release` for real work and benchmarks")
+    Some(
+        "this build is not optimized: for real work and benchmarks, use target/release/tidemark from `cargo build --release`",
+    )
 } else {
     None
 };

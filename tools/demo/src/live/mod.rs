@@ -128,5 +128,8 @@ fn print_welcome(screen: &Screen, addresses: &Addresses, login: &ConnectionSetti
             login.user, login.password
         ));
     }
+    if let Some(warning) = tool_common::UNOPTIMIZED {
+        screen.print(format_args!("Warning:   {warning}"));
+    }
     screen.print("\nPress Ctrl-C to stop.");
 }
