@@ -17,7 +17,7 @@ use super::{ClusterOptions, FakeClock, PATIENCE, Server};
 /// The secret of every test cluster.
 pub const SECRET: &str = "the secret of the test cluster";
 /// Clusters that run at once. More would starve each other's heartbeats on a small machine.
-const CLUSTERS_MAX: usize = 2;
+const CLUSTERS_MAX: usize = 3;
 /// The mnodes of a cluster that has at least as many dnodes.
 const MNODES: usize = 3;
 /// Lines of each node's log that a failed test prints.

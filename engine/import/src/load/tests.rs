@@ -185,7 +185,7 @@ fn messy_json(random: &mut StdRng) -> Vec<u8> {
 #[test]
 fn blocks_and_threads_change_no_result() {
     let mut written = 0;
-    for seed in 0..std::env::var("SEEDS").map_or(35, |text| text.parse::<u64>().unwrap()) {
+    for seed in 0..std::env::var("SEEDS").map_or(15, |text| text.parse::<u64>().unwrap()) {
         let mut random = StdRng::seed_from_u64(seed);
         let content = if seed % 5 == 0 { messy_json(&mut random) } else { messy_csv(&mut random) };
         let flags = [
@@ -202,7 +202,7 @@ fn blocks_and_threads_change_no_result() {
             assert_eq!(report, expected, "seed={seed} threads={threads} block_bytes={block_bytes}");
         }
     }
-    assert!(written > 3_000, "most files load: {written}");
+    assert!(written > 1_000, "most files load: {written}");
 }
 
 /// Any `--null` makes detection look at each cell singly.

@@ -1,5 +1,7 @@
 //! Rows read out of kept pages are those that decoding them anew gives.
 
+use std::sync::LazyLock;
+
 use arrow_select::concat::concat;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use rand::prelude::*;
@@ -11,8 +13,23 @@ use crate::store::file::{Caching, ColumnReader, Decoded, ReadOptions, RowRange, 
 /// So many that their rows need more than one row group.
 const TABLES: u64 = 1_100;
 
-/// A file of two row groups, each of many pages: numbers, texts and booleans, some of them NULL.
+/// A copy of [`flushed`], which takes seconds to write.
 fn fixture() -> Fixture {
+    static FLUSHED: LazyLock<(Manifest, Vec<u8>, u64)> = LazyLock::new(|| {
+        let Fixture { dir, store, version, .. } = flushed();
+        let manifest = store.manifest();
+        let content = std::fs::read(dir.path().join(&manifest.files[0].name)).unwrap();
+        (manifest, content, version)
+    });
+    let (manifest, content, version) = &*FLUSHED;
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join(&manifest.files[0].name), content).unwrap();
+    let store = open(&dir, manifest.clone()).unwrap();
+    Fixture { dir, store, catalogue: Catalogue::new(), version: *version }
+}
+
+/// A file of two row groups, each of many pages: numbers, texts and booleans, some of them NULL.
+fn flushed() -> Fixture {
     let mut fixture = Fixture::new();
     let rows = || (0..i64::try_from(TABLES).unwrap() * DURATION).map(|row| i32::try_from(row).unwrap());
     let column = |name: &str| -> (ColumnId, ArrayRef) {

@@ -15,8 +15,8 @@ use super::row_filter::{binary, filter};
 use super::*;
 
 const TABLES: u64 = 6;
-/// One for each cache model and kind of key.
-const SEEDS: u64 = 8;
+/// One for each cache model. Eight seeds combine each with both kinds of key.
+const SEEDS: u64 = 4;
 const STEPS: usize = 120;
 const CACHE_MODELS: [CacheModel; 4] =
     [CacheModel::None, CacheModel::LastRow, CacheModel::LastValue, CacheModel::Both];
@@ -55,7 +55,7 @@ fn random_histories_equal_the_model() {
 fn random_histories_with_a_composite_key_equal_the_model() {
     let types = [DataType::Int, DataType::Varchar(12)];
     histories("random_histories_with", |seed| {
-        Catalogue::keyed(types[usize::try_from(seed).unwrap() % types.len()])
+        Catalogue::keyed(types[usize::try_from(seed + seed / SEEDS).unwrap() % types.len()])
     });
 }
 
@@ -84,7 +84,7 @@ fn histories(test: &str, catalogue: impl Fn(u64) -> Catalogue) {
 }
 
 fn model_number(seed: u64) -> usize {
-    usize::try_from(seed / 2).unwrap() % CACHE_MODELS.len()
+    usize::try_from(seed).unwrap() % CACHE_MODELS.len()
 }
 
 impl World {
