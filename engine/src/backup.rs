@@ -20,8 +20,7 @@ use crate::session::Session;
 const IDLE_TIMEOUT_NS: i64 = 15 * 60 * 1_000_000_000;
 
 impl Engine {
-    /// Takes the snapshots of a backup. With `allows_missing`, the listing names the vgroups that fail, if the cluster level
-    /// allows that.
+    /// Takes the snapshots of a backup. With `allows_missing`, the listing names the vgroups that fail.
     ///
     /// # Errors
     /// [`Code::NoPrivilege`] unless the user is a super user, [`Code::BackupLimit`], [`Code::ClockUncertain`], or the

@@ -1,14 +1,11 @@
-//! Keeps SQL, rule chains and dashboards that the previous release cannot run out of the catalog, until the upgrade is
-//! finalized.
+//! Keeps SQL and rule chains that the previous release cannot run out of the catalog, until the upgrade is finalized.
 
-use mnode::{DocumentChange, ReloadSpec, RuleChange, StreamChange, TopicSpec, ViewSpec};
-use model::document::DocumentKind;
-use model::{ClusterLevel, Feature, NewerNames, Result, SqlDialect};
+use mnode::{ReloadSpec, RuleChange, StreamChange, TopicSpec, ViewSpec};
+use model::{ClusterLevel, NewerNames, Result, SqlDialect};
 use query::topic::TopicDefinition;
 use routing::MetadataChange;
-use serde_json::Value;
 
-/// Refuses a change that stores one of `names`, or a new option of a dashboard, too early.
+/// Refuses a change that stores one of `names` too early.
 pub(crate) fn check(names: &NewerNames, level: ClusterLevel, change: &MetadataChange) -> Result<()> {
     match change {
         // An alert is a topic too. The topic of a database has no definition.
@@ -26,26 +23,8 @@ pub(crate) fn check(names: &NewerNames, level: ClusterLevel, change: &MetadataCh
         MetadataChange::Rules(RuleChange::SaveChains { chains, .. }) => {
             chains.iter().try_for_each(|chain| names.check_chain(level, chain))
         }
-        MetadataChange::Document(
-            DocumentChange::Create { draft, .. } | DocumentChange::Save { draft, .. },
-        ) if draft.kind == DocumentKind::Dashboard && has_newer_options(&draft.body) => {
-            level.require(Feature::DashboardOptions)
-        }
         _ => Ok(()),
     }
-}
-
-/// Whether a dashboard has a member or a value for which the previous release refuses to show it.
-fn has_newer_options(json: &str) -> bool {
-    let Ok(dashboard) = serde_json::from_str::<Value>(json) else { return false };
-    let is_among = |object: &Value, member: &str, values: &[&str]| {
-        object.get(member).and_then(Value::as_str).is_some_and(|value| values.contains(&value))
-    };
-    let mut panels = dashboard.get("panels").and_then(Value::as_array).into_iter().flatten();
-    dashboard.get("time_zone").is_some()
-        || is_among(&dashboard, "range", &["today", "yesterday", "this_month", "this_year"])
-        || panels
-            .any(|panel| panel.get("thresholds").is_some() || is_among(panel, "type", &["bar", "alarms"]))
 }
 
 #[cfg(test)]

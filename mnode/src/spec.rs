@@ -381,11 +381,11 @@ pub enum ClusterChange {
     },
     /// SPLIT VGROUP
     SplitVgroup(VgroupId),
-    /// KILL TRANSACTION. Needs [`model::Feature::CancelDropDnode`].
+    /// KILL TRANSACTION.
     KillTransaction(u64),
     /// FINALIZE UPGRADE
     FinalizeUpgrade,
-    /// DROP VGROUP .. UNSAFE. Needs [`model::Feature::DropVgroup`].
+    /// DROP VGROUP .. UNSAFE.
     DropVgroup(VgroupId),
 }
 

@@ -212,7 +212,7 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     ) -> BoxFuture<'a, Result<()>>;
 
     /// Those of `groups` for which no consumer has committed in the vgroup or its ancestors, and that have no owner of a
-    /// later epoch. Needs [`model::Feature::EmptyGroupRemoval`].
+    /// later epoch.
     ///
     /// # Errors
     /// If the vgroup does not serve or is lost.
@@ -317,7 +317,7 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
         group: &'a str,
     ) -> BoxFuture<'a, Result<bool>>;
 
-    /// Whether a retired vgroup retains records that `topic` shows. Needs [`model::Feature::EmptyGroupRemoval`].
+    /// Whether a retired vgroup retains records that `topic` shows.
     ///
     /// # Errors
     /// If the vgroup does not serve.

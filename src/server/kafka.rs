@@ -8,7 +8,7 @@ use engine::Engine;
 use futures::future::BoxFuture;
 use gateway_kafka::Settings;
 use mnode::KafkaAddress;
-use model::{Backoff, Feature, Result};
+use model::{Backoff, Result};
 use rand::Rng as _;
 use services::Services;
 use tokio::sync::watch;
@@ -86,9 +86,9 @@ pub(super) async fn register(engine: &Engine, address: KafkaAddress) {
     let _ = timeout(REGISTRATION_WAIT, engine.advertise_kafka(Some(address))).await;
 }
 
-/// Keeps this node's address in the catalog, or removes it with `None`. Warns if other nodes' groups need a listener here.
+/// Keeps this node's address in the catalog, or removes it with `None`.
 pub(super) async fn keep_registered(engine: &Engine, address: Option<KafkaAddress>) {
-    let (mut cache, mut backoff, mut has_warned) = (engine.cache().clone(), None, false);
+    let (mut cache, mut backoff) = (engine.cache().clone(), None);
     loop {
         cache.take_change();
         if let Err(error) = engine.advertise_kafka(address.clone()).await {
@@ -100,17 +100,6 @@ pub(super) async fn keep_registered(engine: &Engine, address: Option<KafkaAddres
             continue;
         }
         backoff = None;
-        let metadata = cache.metadata();
-        let is_left_out = address.is_none()
-            && metadata.kafka().addresses().next().is_some()
-            && !metadata.level().has(Feature::KafkaGroupForwarding);
-        if is_left_out && !has_warned {
-            tracing::warn!(
-                "other dnodes have a Kafka listener; their consumer groups stop while this one leads the mnode, so set \
-                 kafka (--kafka) here too, or run FINALIZE UPGRADE"
-            );
-        }
-        has_warned = is_left_out;
         if cache.changed().await.is_err() {
             return;
         }

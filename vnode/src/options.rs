@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{ClusterLevel, DatabaseInfo, DnodeId, Result, ServiceReader, Version, VgroupId};
+use model::{DatabaseInfo, DnodeId, Result, ServiceReader, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
 use crate::cold::ColdTier;
@@ -43,9 +43,6 @@ pub trait ReaderSource: Send + Sync + fmt::Debug {
 
     /// Whether any node serves topics by row number. Does no I/O.
     fn has_row_readers(&self) -> bool;
-
-    /// The cluster level, also on a single node.
-    fn level(&self) -> ClusterLevel;
 }
 
 /// Confirms what a deletion rests on. A node's own copy of the options, and its replica's keep version, can be outdated.
@@ -55,9 +52,6 @@ pub trait OptionsSource: Send + Sync + fmt::Debug {
     /// # Errors
     /// If that cannot be confirmed.
     fn current(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<Arc<DatabaseInfo>>>;
-
-    /// The cluster level as this node knows it.
-    fn level(&self) -> ClusterLevel;
 
     /// What those of `voters` on other nodes keep of the WAL. It does not wait long for one that is silent.
     ///

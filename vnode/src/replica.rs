@@ -4,10 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{
-    Clock, ClusterLevel, Code, DatabaseInfo, Error, Feature, Result, TableSchema, TableUid, Version,
-    VgroupId, WalHolder,
-};
+use model::{Clock, Code, DatabaseInfo, Error, Result, TableSchema, TableUid, Version, VgroupId, WalHolder};
 use parking_lot::{Mutex, RwLock};
 use raft::Group;
 use tokio::sync::watch;
@@ -87,10 +84,9 @@ impl Replica {
 
     /// See [`ServedRows::upkeep`].
     pub(crate) async fn keep_served_rows(&self) {
-        let level = self.services.source.as_ref().map_or(ClusterLevel::NEWEST, |source| source.level());
         let standing = if !self.group.is_alone() {
             Standing::Replicated
-        } else if level.has(Feature::DenseRowNumbers) && self.group.failure().is_none() {
+        } else if self.group.failure().is_none() {
             // A group without a failure has applied its padding.
             Standing::Alone { next_row: self.state.read().rows.next() }
         } else {
@@ -151,15 +147,6 @@ impl Replica {
 
     pub(crate) fn schemas(&self) -> Schemas {
         Schemas::of(&self.state)
-    }
-
-    /// The cluster level as this node knows it.
-    pub(crate) fn level(&self) -> ClusterLevel {
-        match (&self.authority, &self.services.source) {
-            (Some(authority), _) => authority.level(),
-            (None, Some(source)) => source.level(),
-            (None, None) => ClusterLevel::NEWEST,
-        }
     }
 }
 

@@ -89,19 +89,6 @@ impl Retention {
             digest.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31) ^ value
         })
     }
-
-    /// What the options alone tell. For a cluster in which no table can have its own KEEP yet.
-    #[must_use]
-    pub fn unknown(options: &DatabaseOptions, now_ns: i64) -> Self {
-        Self {
-            deleted: None,
-            unrecorded: Some(Unrecorded::at(options, now_ns, *options.accepted_ticks(now_ns).start())),
-            keep_minutes: options.effective_keep_minutes(None),
-            keep_digest: None,
-            may_hide_rows: true,
-            tables: None,
-        }
-    }
 }
 
 impl Unrecorded {

@@ -74,7 +74,7 @@ struct State {
 pub(crate) enum Standing {
     /// Another leader may serve higher numbers. A replicated WAL loses no row, and so needs no bound.
     Replicated,
-    /// The cluster level is too low, or a jump may have yet to be applied.
+    /// A jump may have yet to be applied.
     Waiting,
     /// It is the only replica, and earlier leaders have served no number above `next_row`.
     Alone { next_row: u64 },

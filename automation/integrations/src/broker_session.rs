@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::executor::{Check, SourceCheck};
 use model::integration::{Integration, IntegrationId, SecretJson, SinkType};
-use model::{Code, Error, Feature, Result};
+use model::{Code, Error, Result};
 
 use crate::definition::{CLIENT, Definition, Object, client_list, configuration_of};
 use crate::service::Integrations;
@@ -29,7 +29,7 @@ impl Integrations {
             && definition.sink == SinkType::Kafka
             && from.eq_ignore_ascii_case("latest")
             && metadata.integration(&definition.name).is_none();
-        if !is_needed || !metadata.level().has(Feature::KafkaSourceStart) {
+        if !is_needed {
             return None;
         }
         let timeout = self.engine.limits().integrations.check_timeout;

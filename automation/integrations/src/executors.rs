@@ -7,7 +7,7 @@ use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Process, Report};
 use model::integration::IntegrationId;
 use model::source_pack::{Outcome, Pack, SessionCall, WalEpoch};
-use model::{Code, Error, Feature, Release, Result};
+use model::{Code, Error, Release, Result};
 use routing::MetadataChange;
 
 use crate::service::Integrations;
@@ -18,7 +18,7 @@ impl Integrations {
         Process {
             address: self.engine.endpoint().to_owned(),
             roles: "mnode,vnode,gateway,executor".into(),
-            release: Some(Release::current()),
+            release: Release::current(),
         }
     }
 
@@ -89,7 +89,7 @@ impl Integrations {
                 return Ok(false);
             };
             let is_known = inbound.sessions.contains(&name);
-            if has_subscribed && !is_known && metadata.level().has(Feature::SourceSessions) {
+            if has_subscribed && !is_known {
                 let change = MetadataChange::Integration(IntegrationChange::AddSession { id, name });
                 self.engine.change_metadata(session, change).await?;
             }

@@ -6,15 +6,15 @@ use futures::future::BoxFuture;
 use mnode::IntegrationChange;
 use model::alert::{Alert, name_of_topic};
 use model::executor::{Check, SourceCheck};
-use model::integration::{Direction, Integration, IntegrationId, PAYLOAD_TEMPLATE, SecretJson, SinkType};
+use model::integration::{Direction, Integration, IntegrationId, SecretJson, SinkType};
 use model::mqtt::Filter;
 use model::source::Inbound;
-use model::{Code, Error, Feature, Result, secrets};
+use model::{Code, Error, Result, secrets};
 use query::ast::IntegrationSource;
 use routing::MetadataChange;
 
 use crate::broker_session::retired_filters;
-use crate::definition::{CLIENT, Definition, Flow, Object, configuration_of, invalid};
+use crate::definition::{CLIENT, Definition, Flow, configuration_of, invalid};
 use crate::service::Integrations;
 use crate::target;
 
@@ -267,9 +267,6 @@ impl Integrations {
             );
         }
         let configuration = definition.validate()?;
-        if sets_payload_template(definition, &old) {
-            self.engine.metadata().level().require(Feature::PayloadTemplate)?;
-        }
         match &definition.flow {
             Flow::Out(source) => self.require_source(session, stored, source)?,
             Flow::In(inbound) => self.admit_target(session, stored, inbound)?,
@@ -428,16 +425,6 @@ fn updated_inbound(stored: &Integration, definition: &Definition) -> Result<Opti
             retired_filters(&old.retired_filters, &configuration, &definition.configuration);
     }
     Ok(Some(inbound))
-}
-
-/// One that is unchanged does not count, because release 0.3.0 has stored it as an unknown key.
-fn sets_payload_template(definition: &Definition, old: &Object) -> bool {
-    let [new, old] =
-        [&definition.configuration, old].map(|all| all.get(CLIENT)?.get(PAYLOAD_TEMPLATE)?.as_str());
-    definition.direction() == Direction::Sink
-        && !matches!(definition.sink, SinkType::Http | SinkType::Postgresql)
-        && new.is_some_and(|text| !text.trim().is_empty())
-        && new != old
 }
 
 /// The default hint of an invalid key names the pages of sinks.

@@ -138,7 +138,7 @@ impl Integrations {
                 partitions.into(),
                 row.heartbeat_age_ms.into(),
                 row.epoch.into(),
-                row.process.release.map(|release| release.name).into(),
+                row.process.release.name.into(),
             ]);
         }
         table.relation(EXECUTORS)

@@ -24,7 +24,12 @@ fn calls_about_rule_state_are_frozen() {
 
 #[test]
 fn the_tables_of_rule_state_are_frozen() {
-    let stables = [HeldMessages::STABLE, crate::alerts::checkpoint::STATE, crate::calls::debug::DEBUG];
+    let stables = [
+        HeldMessages::STABLE,
+        crate::alerts::checkpoint::STATE,
+        crate::calls::debug::DEBUG,
+        crate::state::RECEIPTS,
+    ];
     assert_lines("rule-state-tables", stables.map(|stable| stable.create_statement()));
 }
 

@@ -72,15 +72,14 @@ pub(crate) struct AlertStatus {
 }
 
 impl AlertStatus {
-    /// The counts of rows follow the statuses, where release 0.3.0 ignores them.
+    /// The counts of rows follow the statuses.
     pub fn encode_all(statuses: &BTreeMap<i64, Self>) -> postcard::Result<Vec<u8>> {
         let counts = Vec::from_iter(statuses.values().map(|it| (it.ignored_rows, it.future_rows)));
         postcard::to_stdvec(&(statuses, counts))
     }
 
     pub fn decode_all(bytes: &[u8]) -> postcard::Result<BTreeMap<i64, Self>> {
-        let (mut statuses, rest) = postcard::take_from_bytes::<BTreeMap<i64, Self>>(bytes)?;
-        let counts: Vec<(u64, u64)> = if rest.is_empty() { Vec::new() } else { postcard::from_bytes(rest)? };
+        let (mut statuses, counts): (BTreeMap<i64, Self>, Vec<(u64, u64)>) = postcard::from_bytes(bytes)?;
         for (status, counts) in statuses.values_mut().zip(counts) {
             (status.ignored_rows, status.future_rows) = counts;
         }

@@ -6,7 +6,7 @@ use engine::service::{Found, Purpose};
 use engine::{Outcome, Session, StatementContext};
 use mnode::{ColumnSpec, StableSpec, StreamChange};
 use model::stream::{Backfill, Stream, StreamId, StreamProgress};
-use model::{Code, ColumnDef, DatabaseInfo, Error, Feature, Result, TableSchema, TableUid};
+use model::{Code, ColumnDef, DatabaseInfo, Error, Result, TableSchema, TableUid};
 use query::ast::{CreateStream, Expr, ObjectName, SetExpr, any};
 use query::function::counter::is_counter;
 use query::parser::parse_create_stream;
@@ -40,9 +40,6 @@ impl Streams {
             .and_then(|()| self.engine.require_read(session, target_database))
             .map_err(|error| error.or_at(target.at.0))?;
         let (plan, source) = Box::pin(self.analyze_new_stream(session, cx, &create)).await?;
-        if plan.reads_previous_row() {
-            self.engine.metadata().level().require(Feature::StreamNeighbours)?;
-        }
         if let Some(home) = home.filter(|home| *home != source.database.name && *home != target_database) {
             return Err(Error::not_supported(format_args!(
                 "a stream in {home} that neither reads nor writes it"

@@ -87,7 +87,7 @@ pub struct Listing {
     pub groups: Vec<Group>,
     /// The files of all groups.
     pub files: Vec<File>,
-    /// Empty unless the backup may lack vgroups, which needs [`Feature::PartialBackups`](crate::Feature::PartialBackups).
+    /// Empty unless the backup may lack vgroups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub databases: Vec<Database>,
     /// The vgroups that were offline or damaged. They are not among the groups.

@@ -361,7 +361,7 @@ codes! {
         "call poll() or assignment() first";
     NoCommitted = 0x4011, State, false, "No committed info", "";
     ReplayVgroups = 0x4013, Invalid, false, "Replay need only one vgroup if subscribe super table",
-        "finish the cluster's upgrade with FINALIZE UPGRADE, or create the topic on one child table";
+        "upgrade the server, or create the topic on one child table";
     ReplayKind = 0x4014, Invalid, false, "Replay is disabled if subscribe db or stable",
         "use a topic that is defined with AS SELECT";
     SubscribeFirst = 0x4017, State, false, "Invalid status, please subscribe topic first", "";

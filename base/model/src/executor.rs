@@ -141,10 +141,9 @@ pub struct Process {
     pub address: String,
     /// Its roles, separated by commas.
     pub roles: String,
-    /// Not part of the encoding, which 0.3.0 has fixed. Each transport announces it beside the message, so it is unknown
-    /// once a node of 0.3.0 has passed the message on.
+    /// The postcard form of this type is frozen, so each transport sends this beside the message.
     #[serde(skip)]
-    pub release: Option<Release>,
+    pub release: Release,
 }
 
 impl Process {
@@ -153,7 +152,7 @@ impl Process {
     /// A process that has no other role.
     #[must_use]
     pub fn separate(address: String, release: Release) -> Self {
-        Self { address, roles: Self::SEPARATE_ROLES.to_owned(), release: Some(release) }
+        Self { address, roles: Self::SEPARATE_ROLES.to_owned(), release }
     }
 
     /// Whether it is not a dnode.

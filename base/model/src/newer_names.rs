@@ -9,9 +9,9 @@ use crate::sql_dialect::SqlDialect;
 
 /// What this release adds. Tests fail for a name that is neither here nor in the previous release.
 pub const NEWER_NAMES: NewerNames = NewerNames {
-    tdengine_functions: &["increase", "rate"],
-    standard_functions: &["increase", "rate"],
-    plan_functions: &["counter_rate", "interval_to_char", "interval_trunc", "zone_argument"],
+    tdengine_functions: &[],
+    standard_functions: &[],
+    plan_functions: &[],
     script_functions: &[],
     node_types: &[],
 };

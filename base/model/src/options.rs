@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    AcceptedTimes, Code, Error, Feature, Precision, Result, TableKeeps, TableUid, Zone, format_timestamp,
-};
+use crate::{AcceptedTimes, Code, Error, Precision, Result, TableKeeps, TableUid, Zone, format_timestamp};
 
 /// Everything CREATE DATABASE can say that Tidemark keeps. Options that only tune TDengine's own files are kept to be
 /// shown and have no effect; `docs/sql.md` lists them.
@@ -86,26 +84,13 @@ pub enum DatabaseChange {
     WalRetentionSizeKib(i64),
     WalRollPeriodS(u64),
     WalSegmentSizeKib(u64),
-    /// Needs [`Feature::UnreadPeriod`].
     WalUnreadPeriodS(i64),
-    /// Needs [`Feature::DefaultPolicy`].
     DefaultPolicy(String),
-    /// 0 turns the option off. Needs [`Feature::Tiering`].
+    /// 0 turns the option off.
     SsKeepLocalMinutes(u32),
 }
 
 impl DatabaseChange {
-    /// What the cluster's level must have for this change.
-    #[must_use]
-    pub const fn feature(&self) -> Option<Feature> {
-        match self {
-            Self::WalUnreadPeriodS(_) => Some(Feature::UnreadPeriod),
-            Self::DefaultPolicy(_) => Some(Feature::DefaultPolicy),
-            Self::SsKeepLocalMinutes(_) => Some(Feature::Tiering),
-            _ => None,
-        }
-    }
-
     /// Puts the change into `options`.
     pub fn apply(&self, options: &mut DatabaseOptions) {
         match *self {
@@ -492,7 +477,6 @@ mod tests {
         assert_eq!(sent, DatabaseOptions::default());
         let (mut changed, mut copied) = (sent.clone(), sent);
         for change in options.newer_options() {
-            assert!(change.feature().is_some(), "{change:?}");
             change.apply(&mut changed);
         }
         copied.copy_newer_from(&options);

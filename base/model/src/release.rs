@@ -47,7 +47,7 @@ mod tests {
     fn silence_is_the_release_of_level_10() {
         let silent = Release::announced(String::new(), 0);
         assert_eq!((silent.name.as_str(), silent.level), ("0.3.0", 10));
-        assert!(!silent.supports(ClusterLevel::NEWEST));
+        assert!(!silent.supports(ClusterLevel::PREVIOUS));
         assert!(Release::current().supports(ClusterLevel::NEWEST));
         assert!(Release::announced("later".to_owned(), u32::MAX).supports(ClusterLevel::NEWEST));
     }

@@ -122,8 +122,6 @@ pub struct StreamProgress {
     pub ignored: Ignored,
     /// Records that RESUME STREAM IGNORE UNTREATED has skipped, and whose rows are yet to be counted.
     pub untreated: Vec<Untreated>,
-    /// Stored from [`Feature::FutureRows`](crate::Feature::FutureRows) on. Until then the mnode's leader has it in memory.
-    ///
     /// The postcard form of this type is frozen, so a message that needs this value carries it separately.
     #[serde(skip)]
     pub future: FutureRows,

@@ -16,12 +16,12 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use crate::invalid;
 
 const CURRENT: &str = include_str!(concat!(env!("OUT_DIR"), "/schema.txt"));
-/// The schema of release 0.3.0. It never changes.
-const PREVIOUS: &str = include_str!("../proto/format-10.txt");
+/// The schema of release 0.4.0. It never changes.
+const PREVIOUS: &str = include_str!("../proto/format-11.txt");
 
 static SCHEMA: LazyLock<Schema<'static>> = LazyLock::new(|| Schema::new(CURRENT, PREVIOUS));
 
-/// The name of the first field or enum value in `bytes` that the previous release lacks, such as `mnode.Cluster.level`.
+/// The name of the first field or enum value in `bytes` that the previous release lacks, as `package.Message.field`.
 /// `message` is the full name of their type.
 ///
 /// # Errors
@@ -128,11 +128,13 @@ mod tests {
     }
 
     #[test]
-    fn the_level_is_the_newer_field_of_a_cluster() {
+    fn a_field_that_the_previous_schema_lacks_is_found_in_a_real_message() {
+        let previous = CURRENT.replace("mnode.Cluster 8 level uint32\n", "");
+        let schema = Schema::new(CURRENT, &previous);
         let mut cluster = pb::Cluster { dnodes: [(1, pb::Dnode::default())].into(), ..Default::default() };
-        assert_eq!(newer_field("mnode.Cluster", &cluster.encode_to_vec()).unwrap(), None);
+        assert_eq!(schema.newer_field("mnode.Cluster", &cluster.encode_to_vec()).unwrap(), None);
         cluster.level = 11;
-        let found = newer_field("mnode.Cluster", &cluster.encode_to_vec()).unwrap();
+        let found = schema.newer_field("mnode.Cluster", &cluster.encode_to_vec()).unwrap();
         assert_eq!(found.as_deref(), Some("mnode.Cluster.level"));
     }
 

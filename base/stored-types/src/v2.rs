@@ -172,19 +172,27 @@ impl FromStored<pb::DataType> for DataType {
     }
 }
 
-/// The last level whose release stored no level.
-const LEVEL_IF_MISSING: u32 = 10;
-
 impl ToStored<u32> for ClusterLevel {
     fn to_stored(&self) -> u32 {
-        if self.number() == LEVEL_IF_MISSING { 0 } else { self.number() }
+        self.number()
     }
 }
 
 impl FromStored<u32> for ClusterLevel {
     fn from_stored(stored: u32) -> Result<Self> {
-        let number = stored.max(LEVEL_IF_MISSING);
-        Self::from_number(number)
-            .ok_or_else(|| Error::with(Code::NewerFormat, format_args!("level={number}")))
+        Self::from_number(stored)
+            .ok_or_else(|| Error::with(Code::NewerFormat, format_args!("level={stored}")))
+    }
+}
+
+impl ToStored<u32> for Option<ClusterLevel> {
+    fn to_stored(&self) -> u32 {
+        self.map_or(0, ClusterLevel::number)
+    }
+}
+
+impl FromStored<u32> for Option<ClusterLevel> {
+    fn from_stored(stored: u32) -> Result<Self> {
+        (stored != 0).then(|| ClusterLevel::from_stored(stored)).transpose()
     }
 }

@@ -8,7 +8,7 @@ use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use model::{Code, Feature, Result, SharedLevel};
+use model::{Code, Result};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use wal::disk::Access;
@@ -23,7 +23,8 @@ pub(crate) const DURABLE_END_FILE: &str = "durable-end";
 pub(crate) struct DurableEnd {
     disk: Arc<dyn Disk>,
     path: PathBuf,
-    level: Option<SharedLevel>,
+    /// Only a node of a cluster stores the file.
+    is_in_cluster: bool,
     /// No record that this replica has acknowledged and lost has a higher id.
     doubt: Mutex<Option<LogId>>,
     /// The nodes that have had no log at some time during the doubt. Whatever they have now came from another replica.
@@ -37,11 +38,11 @@ pub(crate) struct DurableEnd {
 }
 
 impl DurableEnd {
-    pub(crate) fn new(disk: Arc<dyn Disk>, path: PathBuf, level: Option<SharedLevel>) -> Self {
+    pub(crate) fn new(disk: Arc<dyn Disk>, path: PathBuf, is_in_cluster: bool) -> Self {
         Self {
             disk,
             path,
-            level,
+            is_in_cluster,
             doubt: Mutex::new(None),
             missing_logs: Mutex::default(),
             stored: Mutex::new(None),
@@ -104,9 +105,7 @@ impl DurableEnd {
 
     fn try_update(&self, wal: &Wal) -> Result<()> {
         let mut stored = self.stored.lock();
-        // The mnode opens its log before it knows the level, but the file shows that the level was reached.
-        let may_store =
-            stored.is_some() || self.level.as_ref().is_some_and(|level| level.get().has(Feature::DurableEnd));
+        let may_store = stored.is_some() || self.is_in_cluster;
         if !may_store && self.doubt().is_none() {
             return Ok(());
         }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use model::{ClockAgreement, Code, DnodeId, Error, Result, SharedLevel};
+use model::{ClockAgreement, Code, DnodeId, Error, Result};
 use parking_lot::{Mutex, RwLock};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -75,7 +75,6 @@ pub struct Network {
     transport: Arc<dyn Transport>,
     groups: RwLock<BTreeMap<u32, Weak<dyn LocalReplica>>>,
     clock: OnceLock<Arc<dyn ComparedClock>>,
-    level: OnceLock<SharedLevel>,
     state: Mutex<State>,
     /// Asks for heartbeats before the next interval.
     announce: Arc<Notify>,
@@ -147,16 +146,8 @@ impl Network {
         };
         let groups = RwLock::new(BTreeMap::new());
         let (state, announce, ticker) = (Mutex::new(state), Arc::default(), Mutex::default());
-        let network = Arc::new(Self {
-            node,
-            transport,
-            groups,
-            clock: OnceLock::new(),
-            level: OnceLock::new(),
-            state,
-            announce,
-            ticker,
-        });
+        let network =
+            Arc::new(Self { node, transport, groups, clock: OnceLock::new(), state, announce, ticker });
         let ticker = tokio::spawn(run(Arc::downgrade(&network), Arc::clone(&network.announce)));
         *network.ticker.lock() = Some(ticker.abort_handle());
         network
@@ -217,16 +208,6 @@ impl Network {
     /// node [should not lead](Self::set_may_lead). Only the first call counts.
     pub fn compare_clocks(&self, clock: Arc<dyn ComparedClock>) {
         self.clock.get_or_init(|| clock).set_agreement(ClockAgreement::Unchecked);
-    }
-
-    /// Tells the cluster level to the groups that are opened from now on. Without it they store only what the previous
-    /// release does. Only the first call counts.
-    pub fn share_level(&self, level: SharedLevel) {
-        self.level.get_or_init(|| level);
-    }
-
-    pub(crate) fn level(&self) -> Option<SharedLevel> {
-        self.level.get().cloned()
     }
 
     /// Tells the peers that this node has no log of `group`. It can get one only from a leader, so a replica that has lost

@@ -61,7 +61,7 @@ fn check_end(shared: &Shared, suspects: Option<SuspectRecords>) -> Result<()> {
     // No record has a higher term than the vote, which is stored first.
     let unbounded = log_id(Version(u64::MAX), shared.vote.lock().map_or(0, |vote| vote.leader_id.term));
     let id_of = |record: LastRecord| log_id(record.version, record.term);
-    // Without the file, as before an upgrade is finalized, only the discarded bytes remember an earlier doubt.
+    // Without the file, as before format 11, only the discarded bytes remember an earlier doubt.
     let earlier = if stored.is_none() { shared.wal.discarded_records().map_err(of_wal)? } else { Vec::new() };
     let suspected =
         earlier.into_iter().chain(suspects).map(|found| found.last.map_or(unbounded, id_of)).max();

@@ -99,8 +99,9 @@ impl Shared {
         progress: Progress,
     ) -> Self {
         let applied = progress.applied.map_or(Version::ZERO, |applied| Version(applied.index));
-        let level = options.replication.network.as_ref().and_then(|network| network.level());
-        let durable_end = DurableEnd::new(Arc::clone(&disk), options.dir.join(DURABLE_END_FILE), level);
+        let is_in_cluster = options.replication.network.is_some();
+        let durable_end =
+            DurableEnd::new(Arc::clone(&disk), options.dir.join(DURABLE_END_FILE), is_in_cluster);
         Self {
             group: options.group,
             node: options.replication.node(),

@@ -132,7 +132,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     postcard::from_bytes(bytes).map_err(|e| malformed("cannot decode the header").caused_by(e))
 }
 
-/// The health of the disk follows the reply, where release 0.3.0 ignores it. A disk without recent waits adds nothing.
+/// The health of the disk follows the reply. A disk without recent waits adds nothing.
 pub(crate) fn encode_heartbeat_reply(reply: &HeartbeatReply, disk: DiskHealth) -> Result<Bytes> {
     if disk == DiskHealth::default() { encode(reply) } else { encode(&(reply, disk)) }
 }

@@ -38,11 +38,10 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
     fn confirm_clock(&self, dnode: DnodeId) -> BoxFuture<'_, Result<bool>>;
 
     /// Makes `dnode` read all its files now, at the highest rate that its settings allow. It checks the length of each
-    /// object in the cold store, and `with_objects` also their content, which needs [`model::Feature::Tiering`].
+    /// object in the cold store, and `with_objects` also their content.
     fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> BoxFuture<'_, Result<()>>;
 
-    /// Asks `dnode` about its cold tier. Fails unless it answers within two seconds. Before
-    /// [`model::Feature::Tiering`] nothing is remote, and the report of another node is empty.
+    /// Asks `dnode` about its cold tier. Fails unless it answers within two seconds.
     fn tier_report(&self, dnode: DnodeId) -> BoxFuture<'_, Result<TierReport>>;
 
     /// Asks `dnode` how far its scrub is. Fails unless it answers within two seconds.

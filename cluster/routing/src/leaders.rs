@@ -22,8 +22,7 @@ pub enum LeaderService {
     RuleState,
     /// The queues of persistent MQTT sessions.
     MqttSessions,
-    /// The Kafka group coordinator, on the leader of [`MNODE_GROUP`](crate::MNODE_GROUP). Needs
-    /// [`model::Feature::KafkaGroupForwarding`].
+    /// The Kafka group coordinator, on the leader of [`MNODE_GROUP`](crate::MNODE_GROUP).
     KafkaGroups,
 }
 

@@ -14,10 +14,7 @@ use mnode::{
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::stream::{Stream, StreamId, StreamProgress};
-use model::{
-    ClusterLevel, ConsumerId, DatabaseChange, Epoch, Feature, NeededTable, Origin, Result, TopicId, Version,
-    VgroupId,
-};
+use model::{ConsumerId, DatabaseChange, Epoch, NeededTable, Origin, Result, TopicId, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog_cache::CatalogCache;
@@ -148,7 +145,7 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
         progress: StreamProgress,
     ) -> BoxFuture<'_, Result<()>>;
 
-    /// Tells WAL retention where alerts resume. Needs [`model::Feature::ServiceHolds`].
+    /// Tells WAL retention where alerts resume.
     fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> BoxFuture<'_, Result<()>>;
 }
 
@@ -258,17 +255,17 @@ pub enum MetadataChange {
         spec: Box<DatabaseSpec>,
         options: Vec<DatabaseChange>,
     },
-    /// KEEP of super tables and tables. Needs [`Feature::TableKeep`].
+    /// KEEP of super tables and tables.
     SetTableKeeps {
         database: String,
         changes: Vec<model::KeepChange>,
     },
-    /// Precedes the first change of a super table's tags. Needs [`Feature::RetaggedSeries`].
+    /// Precedes the first change of a super table's tags.
     MarkRetagged {
         database: String,
         stable: model::TableUid,
     },
-    /// Drops an alert that is being replaced, if it still has this definition. Needs [`Feature::AlertOptions`].
+    /// Drops an alert that is being replaced, if it still has this definition.
     DropAlert {
         topic: TopicId,
         definition_version: u32,
@@ -277,30 +274,14 @@ pub enum MetadataChange {
 
 impl MetadataChange {
     /// The form in which another node gets all of the change.
-    ///
-    /// # Errors
-    /// [`model::Code::UpgradeNotFinalized`] if it has an option that a node at `level` may not know.
-    pub fn for_peer(self, level: ClusterLevel) -> Result<Self> {
-        let require = |changes: &[DatabaseChange]| {
-            changes.iter().filter_map(DatabaseChange::feature).try_for_each(|feature| level.require(feature))
-        };
-        match self {
-            Self::CreateDatabase(spec) => {
-                let options = spec.options.newer_options();
-                require(&options)?;
-                Ok(if options.is_empty() {
-                    Self::CreateDatabase(spec)
-                } else {
-                    Self::CreateDatabaseWithOptions { spec, options }
-                })
-            }
-            Self::AlterDatabase { name, changes } => {
-                require(&changes)?;
-                Ok(Self::AlterDatabase { name, changes })
-            }
-            change @ Self::MarkRetagged { .. } => level.require(Feature::RetaggedSeries).map(|()| change),
-            change @ Self::SetTableKeeps { .. } => level.require(Feature::TableKeep).map(|()| change),
-            change => Ok(change),
+    #[must_use]
+    pub fn for_peer(self) -> Self {
+        let Self::CreateDatabase(spec) = self else { return self };
+        let options = spec.options.newer_options();
+        if options.is_empty() {
+            Self::CreateDatabase(spec)
+        } else {
+            Self::CreateDatabaseWithOptions { spec, options }
         }
     }
 }

@@ -64,8 +64,7 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// Finds the leader, where queries scan this vgroup.
     fn locate(&self) -> BoxFuture<'_, Result<Location>>;
 
-    /// The version of a super table's schema, if the vgroup has that table. Before [`model::Feature::SchemaChecks`], a
-    /// leader on another node gives `None`.
+    /// The version of a super table's schema, if the vgroup has that table.
     fn schema_version(&self, stable: TableUid) -> BoxFuture<'_, Result<Option<SchemaVersion>>>;
 
     /// Starts reading a topic for the consumer that owns this vgroup.
@@ -103,8 +102,7 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// The lag of each consumer group. Searches the WAL for their unread messages, for a bounded time.
     fn progress(&self, groups: Vec<GroupPosition>) -> BoxFuture<'_, Result<Vec<GroupProgress>>>;
 
-    /// Each reader that has something unread, with the WAL that the leader keeps for it. Before
-    /// [`model::Feature::UnreadPeriod`] nothing is kept for readers, and a leader on another node lists none.
+    /// Each reader that has something unread, with the WAL that the leader keeps for it.
     fn unread_holds(&self) -> BoxFuture<'_, Result<Vec<UnreadHold>>>;
 
     /// The state of each topic's source table in this vgroup.
@@ -125,8 +123,7 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// The lag of a stream that resumes at `from`.
     fn change_lag(&self, from: Version) -> BoxFuture<'_, Result<u64>>;
 
-    /// What KEEP hides and has deleted of a super table or table. Reads no file. Before
-    /// [`model::Feature::ExpiredRanges`], a leader on another node gives only [`vnode::Retention::unknown`].
+    /// What KEEP hides and has deleted of a super table or table. Reads no file.
     fn retention(&self, request: vnode::RetentionRequest) -> BoxFuture<'_, Result<vnode::Retention>>;
 
     /// Refuses a stream's changes of lower epochs from now on, and makes all acknowledged changes durable.
@@ -142,10 +139,10 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     fn check(&self) -> BoxFuture<'_, Result<Vec<ReplicaDigest>>>;
 
     /// Reads the files of one bucket on every replica, also on the target of a move. Fails unless all that may hold rows
-    /// answer. Needs [`model::Feature::DropDamagedFile`].
+    /// answer.
     fn inspect_bucket(&self, key: BucketKey) -> BoxFuture<'_, Result<Vec<ReplicaFiles>>>;
 
-    /// Gives up a damaged file. Needs [`model::Feature::DropDamagedFile`].
+    /// Gives up a damaged file.
     fn discard_files(&self, discard: vnode::Discard) -> BoxFuture<'_, Result<()>>;
 
     /// Runs a maintenance task to completion.
@@ -159,7 +156,7 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     ) -> BoxFuture<'a, Result<()>>;
 
     /// Flushes, moves the files of every replica to or from the cold store, and returns the sum. It has no time limit, and
-    /// stops when it is dropped. Needs [`model::Feature::Tiering`].
+    /// stops when it is dropped.
     ///
     /// The error of a replica, also of an offline one, names its dnode. [`vnode::Direction::ToLocal`] succeeds only if no
     /// replica and no running backup still needs an object of this vgroup.

@@ -2,10 +2,7 @@
 
 use client::Column;
 use hashbrown::HashMap;
-use model::{
-    ClusterLevel, Code, DurationLiteral, Error, ErrorKind, Feature, Precision, Result, Value, quote_name,
-    quote_text,
-};
+use model::{Code, DurationLiteral, Error, ErrorKind, Precision, Result, Value, quote_name, quote_text};
 
 use crate::load::Destination;
 use crate::options::{Options, TableName};
@@ -55,12 +52,12 @@ impl<'a> Target<'a> {
         Self { server, into: &args.into, precision_flag: args.precision }
     }
 
-    /// Whether points find a child by its tags after SET TAG. False if the server does not tell its level.
+    /// Whether points find a child by its tags after SET TAG. A server below level 11 accepts [`Self::mark_retagged`] without
+    /// effect.
     pub fn finds_series_by_tags(&self) -> bool {
         let rows =
             self.server.query("SELECT `level` FROM information_schema.ins_cluster").unwrap_or_default();
-        let number = rows.iter().flatten().next().and_then(|level| level.to_string().parse::<u32>().ok());
-        number.and_then(ClusterLevel::from_number).is_some_and(|level| level.has(Feature::RetaggedSeries))
+        rows.iter().flatten().next().and_then(|level| level.to_string().parse::<u32>().ok()) >= Some(11)
     }
 
     /// Makes the server search the super table by tags. It selects no child, so streams and topics see nothing.

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use ingest::points::is_series_name;
 use mnode::StableChange;
-use model::{Code, ColumnDef, Error, Feature, Result, StableInfo};
+use model::{Code, ColumnDef, Error, Result, StableInfo};
 use query::ast::{self, AlterTable, ObjectName};
 use query::literal::{LiteralContext, parse_tag};
 use routing::MetadataChange;
@@ -88,7 +88,6 @@ impl Engine {
         child: Option<&str>,
     ) -> Result<()> {
         let is_needed = child.is_none_or(|child| is_series_name(stable, child))
-            && self.cache.metadata().level().has(Feature::RetaggedSeries)
             && !self.cache.catalog().database(database)?.retagged.contains(&stable.uid);
         if !is_needed {
             return Ok(());

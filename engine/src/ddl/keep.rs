@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
-use model::{ErrorKind, Feature, KeepChange, Result, quote_name};
+use model::{ErrorKind, KeepChange, Result, quote_name};
 use query::ast::{AlterTable, ObjectName, Statement};
 use routing::MetadataChange;
 
@@ -62,7 +62,6 @@ impl Engine {
                 // The statement itself reports that.
                 let Ok(database) = database else { return Ok(KeepPlan::default()) };
                 if let Some(value) = minutes {
-                    metadata.level().require(Feature::TableKeep)?;
                     database.check_table_keep(value)?;
                     if !is_alter {
                         let existing = self.find(&database.info.name, &name.name).await?;

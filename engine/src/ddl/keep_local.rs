@@ -1,6 +1,6 @@
 //! SS_KEEPLOCAL in CREATE DATABASE and ALTER DATABASE. Release 0.3.0 accepted and discarded it, so it is never refused.
 
-use model::{DatabaseChange, Feature, Result};
+use model::{DatabaseChange, Result};
 use query::ast::Statement;
 
 use crate::engine::Engine;
@@ -15,26 +15,18 @@ impl Engine {
         mut statement: Statement,
         option: KeepLocal,
     ) -> Result<Option<String>> {
-        let Some(why) = self.why_discarded(&option.database) else {
+        if !model::is_server_database(&option.database) {
             self.define_without_keeps(session, cx, statement).await?;
             return Ok(if option.is_on { self.missing_store_note().await } else { None });
-        };
+        }
+        // Sessions, alarms and queues must not depend on the cold store.
         discard(&mut statement);
         if matches!(&statement, Statement::AlterDatabase { changes, .. } if changes.is_empty()) {
             self.require_owner(session, &option.database)?;
         } else {
             self.define_without_keeps(session, cx, statement).await?;
         }
-        Ok(Some(format!("SS_KEEPLOCAL has no effect: {why}")))
-    }
-
-    fn why_discarded(&self, database: &str) -> Option<&'static str> {
-        if model::is_server_database(database) {
-            // Sessions, alarms and queues must not depend on the cold store.
-            return Some("the server's own databases stay on the local disk");
-        }
-        let is_known = self.cache.metadata().level().has(Feature::Tiering);
-        (!is_known).then_some("tiering needs a finalized upgrade; run FINALIZE UPGRADE, and set it again")
+        Ok(Some("SS_KEEPLOCAL has no effect: the server's own databases stay on the local disk".to_owned()))
     }
 
     async fn missing_store_note(&self) -> Option<String> {

@@ -16,7 +16,7 @@ pub use extend::find_stable;
 
 use futures::future::BoxFuture;
 use mnode::{Access, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant};
-use model::{Error, Feature, Result};
+use model::{Error, Result};
 use query::ast::{Right, Statement};
 use routing::MetadataChange;
 
@@ -91,9 +91,7 @@ impl Engine {
                     self.drop_stable(session, cx, &name, if_exists).await
                 }
                 Statement::CreateDatabase { if_not_exists, name, mut options, implied_unread_period_s } => {
-                    if let Some(period_s) = implied_unread_period_s
-                        && self.cache.metadata().level().has(Feature::UnreadPeriod)
-                    {
+                    if let Some(period_s) = implied_unread_period_s {
                         options.wal.unread_period_s = period_s;
                     }
                     let spec = Box::new(DatabaseSpec { name, if_not_exists, options: *options });

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use futures::future::{BoxFuture, try_join_all};
 use model::cold::ColdCollect as _;
 use model::{
-    Code, ColumnId, DataType, DatabaseInfo, Error, Feature, NeededColumn, NeededTable, Result, TableKind,
-    TableSchema, TableUid, TypeCheck, VgroupId,
+    Code, ColumnId, DataType, DatabaseInfo, Error, NeededColumn, NeededTable, Result, TableKind, TableSchema,
+    TableUid, TypeCheck, VgroupId,
 };
 
 use super::retype_readers::{Consequences, TargetChange};
@@ -97,9 +97,6 @@ impl Engine {
         };
         let parsed =
             retype.types().into_iter().filter_map(column).find(|(it, to)| it.data_type.parses_to(*to));
-        if parsed.is_some() {
-            self.cache.metadata().level().require(Feature::TextToNumber)?;
-        }
         let vnodes = retype.vgroups.iter().map(|vgroup| self.vnode(*vgroup)).collect::<Result<Vec<_>>>()?;
         match try_join_all(Vec::from_iter(vnodes.iter().map(|vnode| vnode.misfits(&check)))).await {
             Ok(misfits) => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
 use model::integration::StartOffset;
-use model::{Clock as _, Code, Error, Feature, Result, Version, VgroupId};
+use model::{Clock as _, Code, Error, Result, Version, VgroupId};
 use routing::{GroupPosition, GroupProgress};
 use tokio::time::timeout;
 
@@ -90,15 +90,12 @@ impl Engine {
             let progress = self.group_progress(groups).await;
             let now_ns = self.clock.now_ns();
             let mut backlogs = Vec::from_iter(managed.iter().map(|_| Vec::new()));
-            // The child of a split has no start of its own. An older leader would count its parent's versions as lost.
-            let counts_children = self.metadata().level().has(Feature::ServiceHolds);
             for (((index, start, partition, position), progress), before) in
                 partitions.into_iter().zip(progress).zip(committed)
             {
                 // Without a start or an offset, a group begins at the first retained version by definition.
-                let has_start = start.iter().any(|offset| {
-                    partition.matches(offset) || (counts_children && offset.topic == partition.name)
-                });
+                // The child of a split has no start of its own, so any start of its topic counts.
+                let has_start = start.iter().any(|offset| offset.topic == partition.name);
                 let reported =
                     before.ok().filter(|_| has_start || position > Version::ZERO).map(|known| known.skipped);
                 let rows = progress.as_ref().ok().and_then(|known| known.lag_rows);

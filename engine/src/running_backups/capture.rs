@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use model::backup::{Database, Group, Listing, MNODE_GROUP, Missing};
-use model::{Code, DatabaseInfo, Error, Feature, Result, VgroupId};
+use model::{Code, DatabaseInfo, Error, Result, VgroupId};
 use routing::{Snapshot, Snapshots, keep_minutes};
 
 /// Each takes a few fsyncs, and delays the flushes of its vgroup meanwhile.
@@ -39,8 +39,7 @@ pub(crate) async fn capture(
     allows_missing: bool,
 ) -> Result<Capture> {
     let mut mnode = snapshots.take(MNODE_GROUP).await?;
-    let mut failed: Failed =
-        (allows_missing && mnode.level().has(Feature::PartialBackups)).then(BTreeMap::new);
+    let mut failed: Failed = allows_missing.then(BTreeMap::new);
     let first_ids = Vec::from_iter(mnode.contents().catalog.databases.iter().map(|database| database.id));
     // A database that appears later has no rows yet at `taken_ns`. It is left empty, so that DDL cannot delay the backup.
     let missing = |mnode: &Arc<dyn Snapshot>, taken: &Taken| {

@@ -207,33 +207,6 @@ impl Engine {
         })
     }
 
-    /// Refuses to store a query that a node of the previous release could not plan.
-    pub(crate) fn check_overloads<'a>(
-        &'a self,
-        session: &'a Session,
-        cx: &'a StatementContext,
-        query: &'a Query,
-        relations: &'a Relations,
-    ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            let Err(refusal) = self.cache.metadata().level().require(model::Feature::NewerNames) else {
-                return Ok(());
-            };
-            let (query, relations, session) =
-                (query.clone(), relations.clone(), self.plan_session(session, cx));
-            // The caller reports a query that cannot be planned.
-            let is_newer = async move {
-                Ok(query::plan::plan(&query, &relations, &session).is_ok_and(|plan| plan.has_newer_form()))
-            };
-            if self.queries.complete(is_newer).await? {
-                return Err(refusal.about(
-                    "(to_char or date_trunc of an interval, a comparison of rows, or LATERAL with JOIN)",
-                ));
-            }
-            Ok(())
-        })
-    }
-
     /// The session as the planner sees it.
     pub fn plan_session(&self, session: &Session, cx: &StatementContext) -> query::plan::Session {
         let metadata = self.cache.metadata();

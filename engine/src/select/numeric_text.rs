@@ -4,9 +4,7 @@ use arrow::array::AsArray as _;
 use arrow::compute::cast;
 use arrow::datatypes::DataType as Arrow;
 use futures::future::BoxFuture;
-use model::{
-    Code, DataType, Error, Feature, Result, SqlDialect, is_server_database, number_in_text, quote_name,
-};
+use model::{Code, DataType, Error, Result, SqlDialect, is_server_database, number_in_text, quote_name};
 use query::ast::Query;
 use query::parser::parse_query;
 use query::plan::{Relations, relations_named};
@@ -58,9 +56,6 @@ impl Engine {
             let Some((_, column)) = schema.column(&name) else { continue };
             if !column.data_type.is_string() || column.is_key {
                 continue;
-            }
-            if !self.cache.metadata().level().has(Feature::TextToNumber) {
-                return None;
             }
             let has_only_numbers = match self.text_samples.has_only_numbers((uid, column.id), cx.now_ns) {
                 Some(known) => known,

@@ -90,7 +90,6 @@ impl Engine {
             return Err(Error::of(Code::InvalidTopicQuery));
         };
         let relations = self.relations(session, cx, &query, Purpose::Topic).await?;
-        self.check_overloads(session, cx, &query, &relations).await?;
         CompiledTopic::create(&query, sql, &relations, &self.plan_session(session, cx))
     }
 }

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use mnode::{ClusterChange, DnodeRef};
-use model::{Feature, Result};
+use model::Result;
 use query::ast::{ClusterStatement, DnodeName, DropMode};
 use routing::MetadataChange;
 
@@ -17,13 +17,6 @@ impl Engine {
         statement: ClusterStatement,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
-            // The mnode's leader may be of a release that cannot decode the request.
-            if matches!(statement, ClusterStatement::KillTransaction(_)) {
-                self.metadata().level().require(Feature::CancelDropDnode)?;
-            }
-            if matches!(statement, ClusterStatement::DropVgroup(_)) {
-                self.metadata().level().require(Feature::DropVgroup)?;
-            }
             let may_drop_mnode =
                 matches!(statement, ClusterStatement::DropMnode(_) | ClusterStatement::DropDnode(..));
             let offline =

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, Int64Array, StringArray};
 use futures::future::BoxFuture;
-use model::{Code, DataType, DnodeId, Error, Feature, Result, VgroupId, format_timestamp};
+use model::{Code, DataType, DnodeId, Error, Result, VgroupId, format_timestamp};
 use routing::Maintenance;
 use vnode::store::{bucket_in_name, data_file_name};
 use vnode::{Discard, InspectedFile, LostRows};
@@ -30,7 +30,6 @@ impl Engine {
             if !self.metadata().privileges(&session.user).is_super() {
                 return Err(Error::of(Code::NoPrivilege).hint("ask root to run DROP DAMAGED FILE"));
             }
-            self.metadata().level().require(Feature::DropDamagedFile)?;
             let precision = self.cache.catalog().vgroup_database(vgroup)?.info.options.precision;
             let name = &data_file_name(path.rsplit(['/', '\\']).next().unwrap_or(path));
             let key = bucket_in_name(name).ok_or_else(|| no_such_file(name))?;

@@ -4,8 +4,7 @@ use futures::StreamExt as _;
 use futures::future::{BoxFuture, join_all};
 use futures::stream;
 use model::{
-    Clock as _, Code, DatabaseInfo, DatabaseOptions, Error, Feature, Result, VgroupId, minutes_text,
-    quote_name,
+    Clock as _, Code, DatabaseInfo, DatabaseOptions, Error, Result, VgroupId, minutes_text, quote_name,
 };
 use vnode::{Direction, Migrated};
 
@@ -24,7 +23,6 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
             self.require_write(session, name)?;
-            self.cache.metadata().level().require(Feature::Tiering)?;
             let id = self.cache.catalog().database(name)?.info.id;
             let mut info = self.cache.layout(id)?;
             if !is_to_local && self.tier_report().await?.url.is_none() {

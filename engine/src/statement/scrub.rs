@@ -1,7 +1,7 @@
 //! SCRUB, which makes dnodes read all their files now.
 
 use futures::future::{BoxFuture, join_all};
-use model::{Code, DnodeId, Error, Feature, Result};
+use model::{Code, DnodeId, Error, Result};
 
 use super::each_dnode::skipped;
 use crate::engine::Engine;
@@ -19,10 +19,6 @@ impl Engine {
         Box::pin(async move {
             if !self.cache.metadata().privileges(&session.user).is_super() {
                 return Err(Error::of(Code::NoPrivilege).hint("ask root to run SCRUB"));
-            }
-            self.cache.metadata().level().require(Feature::Scrub)?;
-            if reads_objects {
-                self.cache.metadata().level().require(Feature::Tiering)?;
             }
             let dnodes = self.chosen_dnodes(only)?;
             let answers =

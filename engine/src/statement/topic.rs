@@ -113,7 +113,6 @@ impl Engine {
         sql: &str,
     ) -> Result<QueryTopic> {
         let relations = self.relations(session, cx, query, Purpose::Topic).await?;
-        self.check_overloads(session, cx, query, &relations).await?;
         let compiled = CompiledTopic::create(query, sql, &relations, &self.plan_session(session, cx))?;
         let named = relations_named(query);
         let name = named.first().ok_or_else(|| Error::of(Code::InvalidTopicQuery))?;

@@ -51,7 +51,6 @@ impl Engine {
             expansion.enter(&format!("{database}.{}", name.name), &sql, 1)?;
             let relations =
                 self.expand_relations(session, &inner, &query, Purpose::Read, &mut expansion).await?;
-            self.check_overloads(session, &inner, &query, &relations).await?;
             let columns = self.planned_columns(session, &inner, query, relations).await?;
             check_view_columns(columns.iter().map(|column| column.name.as_str()))?;
             let definition = ViewDefinition { sql, dialect, sources };

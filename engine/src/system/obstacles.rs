@@ -1,4 +1,4 @@
-//! What holds up the work on a vgroup. It uses only reports that nodes of the previous release give too.
+//! What holds up the work on a vgroup.
 
 use model::VgroupId;
 use routing::DnodeLoad;

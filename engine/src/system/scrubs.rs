@@ -1,7 +1,7 @@
 //! `ins_scrubs`: how far each dnode has read its files, and what it has found.
 
 use futures::future::join_all;
-use model::{Code, Result};
+use model::Result;
 use routing::ScrubStatus;
 
 use super::table::{Cell, Kind, SystemTable};
@@ -51,7 +51,6 @@ fn status(answer: &Result<ScrubStatus>) -> &'static str {
         Ok(scrub) if scrub.is_requested => "running",
         Ok(scrub) if scrub.is_periodic => "background",
         Ok(_) => "off",
-        Err(error) if error.code() == Code::UpgradeNotFinalized => "unknown",
         Err(_) => "offline",
     }
 }

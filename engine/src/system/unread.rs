@@ -71,8 +71,8 @@ impl UnreadHolds {
     }
 }
 
-/// The earliest expiry for a group that a vgroup does not list. It has no committed offset, its message is newer than the
-/// list, or the cluster level does not allow asking.
+/// The earliest expiry for a group that a vgroup does not list. It has no committed offset, or its message is newer than the
+/// list.
 fn unlisted(wal: &WalOptions, is_holder: bool, oldest_ns: Option<i64>) -> Unread {
     let period_s = if is_holder { wal.unread_retention_s() } else { Some(wal.retention_period_s) };
     let period_ns = period_s.filter(|s| *s >= 0).map(|s| s.saturating_mul(1_000_000_000));

@@ -1,8 +1,7 @@
+use model::Code;
 use model::document::{DocumentDraft, DocumentKind};
-use model::{ClusterLevel, Code};
 
 use super::{Fixture, PASSWORD, log_in};
-use crate::SqlSettings;
 
 #[tokio::test]
 async fn statements_and_calls_share_the_dashboards() {
@@ -39,31 +38,4 @@ async fn statements_and_calls_share_the_dashboards() {
     db.sql("DROP DASHBOARD IF EXISTS lab").await;
     db.sql("DROP DASHBOARD `Plant`").await;
     assert!(db.sql("SHOW DASHBOARDS").await.is_empty());
-}
-
-#[tokio::test]
-async fn new_options_of_a_dashboard_wait_for_their_level() {
-    let old = Fixture::at_level(ClusterLevel::PREVIOUS, SqlSettings::default()).await;
-    let new = Fixture::new().await;
-    let draft =
-        |body: &str| DocumentDraft { kind: DocumentKind::Dashboard, name: "d".into(), body: body.into() };
-    let released = r#"{"range": "24h", "tag": "time_zone", "panels": [{"title": "bar", "type": "value"}]}"#;
-    let stored = old.engine.create_document(&old.root, draft(released)).await.unwrap();
-    for body in [
-        r#"{"time_zone": "Europe/Madrid"}"#,
-        r#"{"range": "this_month"}"#,
-        r#"{"panels": [{}, {"type": "bar"}]}"#,
-        r#"{"panels": [{"type": "alarms"}]}"#,
-        r#"{"panels": [{"thresholds": []}]}"#,
-    ] {
-        let sql = format!("CREATE OR REPLACE DASHBOARD d AS '{body}'");
-        assert_eq!(
-            old.try_sql(&old.root, &sql).await.unwrap_err().code(),
-            Code::UpgradeNotFinalized,
-            "{body}"
-        );
-        let saved = old.engine.save_document(&old.root, stored.id, stored.revision, draft(body)).await;
-        assert_eq!(saved.unwrap_err().code(), Code::UpgradeNotFinalized, "{body}");
-        new.sql(&sql).await;
-    }
 }

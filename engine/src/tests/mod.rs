@@ -39,7 +39,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::util::display::array_value_to_string;
-use model::{ClusterLevel, Origin, Result, SqlDialect, Zone};
+use model::{Origin, Result, SqlDialect, Zone};
 use node::local::LocalNode;
 use node::local::data_dir::DataDir;
 use query::engine::EngineSettings;
@@ -65,11 +65,7 @@ impl Fixture {
     }
 
     async fn with_settings(settings: SqlSettings) -> Self {
-        Self::at_level(ClusterLevel::NEWEST, settings).await
-    }
-
-    async fn at_level(level: ClusterLevel, settings: SqlSettings) -> Self {
-        let fixture = Self::open(tempfile::tempdir().unwrap(), level, settings).await;
+        let fixture = Self::open(tempfile::tempdir().unwrap(), settings).await;
         fixture.sql("CREATE DATABASE d VGROUPS 3 KEEP 36500").await;
         fixture.sql("CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (k INT)").await;
         fixture.sql(&format!("CREATE USER u PASS '{PASSWORD}'")).await;
@@ -86,10 +82,10 @@ impl Fixture {
         for entry in entries.iter().filter(|entry| entry.file_name() != "LOCK") {
             std::fs::rename(entry.path(), dir.path().join(entry.file_name())).unwrap();
         }
-        Self::open(dir, ClusterLevel::NEWEST, SqlSettings::default()).await
+        Self::open(dir, SqlSettings::default()).await
     }
 
-    async fn open(dir: tempfile::TempDir, level: ClusterLevel, settings: SqlSettings) -> Self {
+    async fn open(dir: tempfile::TempDir, settings: SqlSettings) -> Self {
         let limits = Limits {
             memory_bytes: 256 << 20,
             queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
@@ -107,9 +103,7 @@ impl Fixture {
         )
         .await
         .unwrap();
-        if level == ClusterLevel::NEWEST {
-            node.mnode().raise_level_if_alone().await.unwrap();
-        }
+        node.mnode().raise_level_if_alone().await.unwrap();
         let router = Arc::new(RecordingRouter::new(node.components(String::new()).router));
         let engine = Engine::with_settings(
             Components { router: router.clone(), ..node.components(String::new()) },

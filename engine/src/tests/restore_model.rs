@@ -12,7 +12,7 @@ use bytes::Bytes;
 use client::{Code, Consumer, ConsumerConfig, Message};
 use futures::TryStreamExt as _;
 use model::backup::{RESTORED_VERSION_MIN, day_of_version};
-use model::{Clock as _, ClusterLevel, DatabaseInfo, TopicId, VgroupId};
+use model::{Clock as _, DatabaseInfo, TopicId, VgroupId};
 use node::restore::{RestorePlan, finish_restore, plan_restore};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
@@ -161,7 +161,7 @@ impl Run {
         self.restored_s = now_s();
         self.contents = backup.contents.clone();
         self.db.node.close().await.unwrap();
-        self.db = Box::pin(Fixture::open(dir, ClusterLevel::NEWEST, SqlSettings::default())).await;
+        self.db = Box::pin(Fixture::open(dir, SqlSettings::default())).await;
 
         let (topic, mut is_ahead) = (topic_id(&self.db), false);
         for vgroup in database(&self.db).log_vgroups() {

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use model::{ClusterLevel, Code};
+use model::Code;
 use vnode::{DropTable, TableDdl};
 
 use super::no_effect::note;
 use super::{Fixture, for_60_tables};
-use crate::SqlSettings;
 
 async fn refusal(db: &Fixture, sql: &str) -> Code {
     db.try_sql(&db.root, sql).await.unwrap_err().code()
@@ -76,12 +75,6 @@ async fn an_invalid_keep_creates_nothing() {
         assert_eq!(refusal(&db, &sql).await, Code::InvalidTableOption);
     }
     assert_eq!(refusal(&db, "DROP TABLE n").await, Code::TableNotExist);
-
-    let old = Fixture::at_level(ClusterLevel::PREVIOUS, SqlSettings::default()).await;
-    for sql in ["ALTER STABLE s KEEP 30", "CREATE TABLE n (ts TIMESTAMP, v INT) KEEP 30"] {
-        assert_eq!(refusal(&old, sql).await, Code::UpgradeNotFinalized, "{sql}");
-    }
-    assert_eq!(refusal(&old, "DROP TABLE n").await, Code::TableNotExist);
 }
 
 #[tokio::test]

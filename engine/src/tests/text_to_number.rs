@@ -1,10 +1,10 @@
 //! MODIFY COLUMN from text to a number, and the note that advises it.
 
-use model::{ClusterLevel, Code, SqlDialect, Zone};
+use model::{Code, SqlDialect, Zone};
 
 use super::no_effect::note;
 use super::{Fixture, PASSWORD, log_in};
-use crate::{Outcome, SqlSettings};
+use crate::Outcome;
 
 const REMEDY: &str = "ALTER STABLE `d`.`m` MODIFY COLUMN `t` DOUBLE";
 
@@ -83,11 +83,4 @@ async fn a_topic_that_compares_the_column_with_a_word_blocks_the_change() {
     }
     f.sql("CREATE TOPIC numbers AS SELECT t FROM m WHERE t > '9.5' AND id <> 'x'").await;
     f.sql(REMEDY).await;
-}
-
-#[tokio::test]
-async fn the_change_waits_for_the_cluster_level() {
-    let f = with_readings(Fixture::at_level(ClusterLevel::PREVIOUS, SqlSettings::default()).await).await;
-    assert_eq!(f.try_sql(&f.root, REMEDY).await.unwrap_err().code(), Code::UpgradeNotFinalized);
-    assert_eq!(note(&f, "SELECT MAX(t) FROM m").await, "");
 }

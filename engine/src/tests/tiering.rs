@@ -1,10 +1,9 @@
 //! The options and statements of tiering on a server without a cold store, and DEFAULT_POLICY.
 
-use model::{ClusterLevel, Code};
+use model::Code;
 
 use super::Fixture;
 use super::no_effect::note;
-use crate::SqlSettings;
 
 async fn show_create(f: &Fixture, name: &str) -> String {
     f.column(&f.root, &format!("SHOW CREATE DATABASE {name}"), 1).await.unwrap().remove(0)
@@ -32,28 +31,6 @@ async fn the_options_are_shown_only_when_set_and_a_copy_has_them() {
     let noted = note(&f, "CREATE DATABASE `_ingest` VGROUPS 1 SS_KEEPLOCAL 1d").await;
     assert!(noted.contains("stay on the local disk"), "{noted}");
     assert!(!show_create(&f, "`_ingest`").await.contains("SS_KEEPLOCAL"));
-}
-
-#[tokio::test]
-async fn before_their_level_one_option_is_discarded_and_the_rest_is_refused() {
-    let f = Fixture::at_level(ClusterLevel::PREVIOUS, SqlSettings::default()).await;
-    for sql in [
-        "CREATE DATABASE e VGROUPS 1 SS_KEEPLOCAL 30d",
-        "ALTER DATABASE e SS_KEEPLOCAL 30d",
-        "ALTER DATABASE e SS_KEEPLOCAL 30d BUFFER 64",
-    ] {
-        assert!(note(&f, sql).await.contains("FINALIZE UPGRADE"), "{sql}");
-    }
-    let shown = show_create(&f, "e").await;
-    assert!(shown.contains("BUFFER 64") && !shown.contains("SS_KEEPLOCAL"), "{shown}");
-    for sql in [
-        "CREATE DATABASE g DEFAULT_POLICY 'week'",
-        "ALTER DATABASE d DEFAULT_POLICY 'week'",
-        "SSMIGRATE DATABASE d",
-        "SCRUB WITH OBJECTS",
-    ] {
-        assert_eq!(code(&f, sql).await, Code::UpgradeNotFinalized, "{sql}");
-    }
 }
 
 #[tokio::test]

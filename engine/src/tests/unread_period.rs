@@ -1,9 +1,6 @@
 //! The default of WAL_UNREAD_PERIOD, and how the option is shown.
 
-use model::{ClusterLevel, Code};
-
 use super::Fixture;
-use crate::SqlSettings;
 
 async fn period(db: &Fixture, name: &str) -> Vec<String> {
     db.sql(&format!("SELECT wal_unread_period FROM information_schema.ins_databases WHERE name = '{name}'"))
@@ -38,17 +35,4 @@ async fn only_a_database_without_its_own_retention_gets_a_week_and_a_copy_is_equ
     db.sql("ALTER DATABASE d WAL_UNREAD_PERIOD 60").await;
     db.sql("ALTER DATABASE d WAL_RETENTION_PERIOD 10").await;
     assert_eq!(period(&db, "d").await, ["60"]);
-}
-
-#[tokio::test]
-async fn before_its_level_the_option_is_off_and_cannot_be_set() {
-    let db = Fixture::at_level(ClusterLevel::PREVIOUS, SqlSettings::default()).await;
-    assert_eq!(period(&db, "d").await, ["0"]);
-    for sql in ["CREATE DATABASE e WAL_UNREAD_PERIOD 60", "ALTER DATABASE d WAL_UNREAD_PERIOD 60"] {
-        assert_eq!(db.try_sql(&db.root, sql).await.unwrap_err().code(), Code::UpgradeNotFinalized, "{sql}");
-    }
-    db.sql("CREATE DATABASE copied VGROUPS 1 /*! WAL_UNREAD_PERIOD 60 */").await;
-    assert_eq!(period(&db, "copied").await, ["0"]);
-    // The server creates `_executor` this way.
-    db.sql("CREATE DATABASE e VGROUPS 1 WAL_UNREAD_PERIOD 0").await;
 }

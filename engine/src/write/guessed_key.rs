@@ -17,8 +17,8 @@ use arrow::datatypes::{DataType, Int64Type};
 use arrow::util::display::array_value_to_string;
 use futures::future::BoxFuture;
 use model::{
-    Code, ColumnDef, ColumnId, Error, Feature, Result, Retry, TableInfo, TableKind, TableSchema,
-    VgroupOutcomes, Zone, quote_name, quote_text,
+    Code, ColumnDef, ColumnId, Error, Result, Retry, TableInfo, TableKind, TableSchema, VgroupOutcomes, Zone,
+    quote_name, quote_text,
 };
 use proto::keys::RowKeys;
 use query::insert::{InsertPlan, MergedRows, VgroupWrite};
@@ -101,8 +101,7 @@ impl Engine {
 
     /// A session with a fence holds a claim already.
     fn needs_claims(&self, session: &Session) -> bool {
-        let metadata = self.cache.metadata();
-        session.fence.is_none() && metadata.level().has(Feature::TableClaims) && metadata.dnodes().count() > 1
+        session.fence.is_none() && self.cache.metadata().dnodes().count() > 1
     }
 
     /// Writes a plan whose checks need claims. An error says which vgroups were written, in any attempt.

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use engine::Engine;
 use model::executor::{Process, Report};
-use model::rules::CallId;
-use model::{Code, Error, Feature, Release, Result};
+use model::{Code, Error, Release, Result};
 use proto::executor::{Body, executor_server};
 use proto::status::to_status;
 use serde::Serialize;
@@ -29,12 +28,7 @@ impl executor_server::Executor for ExecutorService {
             let release = Release::announced(body.release.clone(), body.supported_level);
             let report = Report { process: Process::separate(address, release), ..decode_body(body)? };
             let orders = self.0.integrations.executor_sync(&session, report).await?;
-            let level = self.0.engine.metadata().level();
-            if level.has(Feature::RuleStateCallIds) {
-                encode_body(&(orders, level.number()))
-            } else {
-                encode_body(&orders)
-            }
+            encode_body(&(orders, self.0.engine.metadata().level().number()))
         };
         reply(synced.await)
     }
@@ -86,8 +80,8 @@ impl executor_server::Executor for ExecutorService {
         refuse_if_stopping(&self.0.engine)?;
         let session = session(&self.0.engine, &request)?;
         let called = async {
-            let (requests, ids): (_, Option<Vec<CallId>>) = decode_extended_body(request.get_ref())?;
-            encode_body(&self.0.rules.rule_calls(&session, requests, ids.unwrap_or_default()).await?)
+            let (requests, ids) = decode_body(request.get_ref())?;
+            encode_body(&self.0.rules.rule_calls(&session, requests, ids).await?)
         };
         reply(called.await)
     }
@@ -118,28 +112,7 @@ pub fn decode_body<T: DeserializeOwned>(body: &Body) -> Result<T> {
     postcard::from_bytes(&body.postcard).map_err(undecodable)
 }
 
-/// Decodes a message, and the value that follows it if the sender has appended one.
-pub fn decode_extended_body<T: DeserializeOwned, E: DeserializeOwned>(body: &Body) -> Result<(T, Option<E>)> {
-    let (message, rest) = postcard::take_from_bytes(&body.postcard).map_err(undecodable)?;
-    let extension = (!rest.is_empty()).then(|| postcard::from_bytes(rest)).transpose();
-    Ok((message, extension.map_err(undecodable)?))
-}
-
 fn undecodable(cause: postcard::Error) -> Error {
     Error::with(Code::BadRequest, format!("cannot decode an executor message: cause={cause}"))
         .hint("run the same release on the executor and the server")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_extension_is_optional_for_both_sides() {
-        let (plain, extended) =
-            (encode_body(&vec![1_u8]).unwrap(), encode_body(&(vec![1_u8], 11_u32)).unwrap());
-        assert_eq!(decode_extended_body::<Vec<u8>, u32>(&plain).unwrap(), (vec![1], None));
-        assert_eq!(decode_extended_body::<Vec<u8>, u32>(&extended).unwrap(), (vec![1], Some(11)));
-        assert_eq!(decode_body::<Vec<u8>>(&extended).unwrap(), [1]);
-    }
 }

@@ -26,7 +26,7 @@ mod sql;
 mod subscription;
 mod writer;
 
-pub use self::executor::{decode_body, decode_extended_body, encode_body};
+pub use self::executor::{decode_body, encode_body};
 pub use self::server::{discover, serve};
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use engine::Engine;
 use mnode::KafkaAddress;
 use model::cold::ColdSort as _;
-use model::{DnodeId, Feature, Result, VgroupId};
+use model::{DnodeId, Result, VgroupId};
 use routing::MNODE_GROUP;
 
 use crate::request::Client;
@@ -73,10 +73,10 @@ impl<'a> Brokers<'a> {
 /// Whether another node leads the mnode and has no listener, so that the brokers forward the requests of groups to it.
 pub(crate) fn forwards_groups(engine: &Engine) -> bool {
     let cluster = engine.cluster();
-    cluster.leader(MNODE_GROUP).filter(|leader| *leader != cluster.id()).is_some_and(|leader| {
-        let metadata = engine.metadata();
-        metadata.kafka().address(leader).is_none() && metadata.level().has(Feature::KafkaGroupForwarding)
-    })
+    cluster
+        .leader(MNODE_GROUP)
+        .filter(|leader| *leader != cluster.id())
+        .is_some_and(|leader| engine.metadata().kafka().address(leader).is_none())
 }
 
 /// The node at which clients reach the groups of this node, which leads the mnode. `None` while all brokers are offline.

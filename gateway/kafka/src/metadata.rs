@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use routing::MNODE_GROUP;
-
 use crate::brokers::{Broker, Brokers};
 use crate::codec::{Decoded, Reader, Writer};
 use crate::errors::ErrorCode;
@@ -118,7 +116,7 @@ pub(crate) fn find_coordinator(request: &Request, out: &mut Writer) -> Decoded<(
     let found = match key_type(request.version, request.reader())? {
         GROUP_KEY => brokers
             .coordinator()
-            .ok_or_else(|| (ErrorCode::CoordinatorNotAvailable, no_coordinator(&request.client))),
+            .ok_or_else(|| (ErrorCode::CoordinatorNotAvailable, "the mnode has no leader".to_owned())),
         // Clients do not retry this code.
         _ => Err((ErrorCode::TransactionalIdAuthorizationFailed, "Tidemark has no transactions".to_owned())),
     };
@@ -141,17 +139,6 @@ pub(crate) fn find_coordinator(request: &Request, out: &mut Writer) -> Decoded<(
 fn key_type(version: i16, mut input: Reader<'_>) -> Decoded<i8> {
     input.string()?;
     if version >= 1 { input.i8() } else { Ok(GROUP_KEY) }
-}
-
-fn no_coordinator(client: &Client) -> String {
-    match client.engine.cluster().leader(MNODE_GROUP) {
-        Some(dnode) if client.engine.metadata().kafka().address(dnode).is_none() => {
-            format!(
-                "dnode {dnode} leads the mnode and has no Kafka listener: start it with --kafka, or run FINALIZE UPGRADE"
-            )
-        }
-        Some(_) | None => "the mnode has no leader".to_owned(),
-    }
 }
 
 fn write_broker(broker: &Broker, out: &mut Writer) {

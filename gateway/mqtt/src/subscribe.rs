@@ -33,8 +33,6 @@ pub(super) struct Change<'a> {
     small_bytes: usize,
     /// Held until the retained messages are counted or queued.
     turn: Option<SemaphorePermit<'a>>,
-    /// Whether there is a session, and its queue takes retained messages.
-    queues_retained: bool,
     first_reads: Vec<FirstRead>,
 }
 
@@ -53,8 +51,7 @@ impl<'a> Change<'a> {
         session: Option<MqttSessionId>,
     ) -> Self {
         let deadline = Instant::now() + state.settings.timeout();
-        let queues_retained = session.is_some() && state.mqtt.sessions().queues_retained();
-        if queues_retained {
+        if session.is_some() {
             subscriptions.rely_on_queue();
         }
         Self {
@@ -65,7 +62,6 @@ impl<'a> Change<'a> {
             deadline,
             small_bytes: UNCOUNTED_BYTES_MAX,
             turn: None,
-            queues_retained,
             first_reads: Vec::new(),
         }
     }
@@ -139,7 +135,7 @@ impl<'a> Change<'a> {
         }
         match self.load_retained(filter).await? {
             Ok(messages) => {
-                if self.queues_retained && options.qos > 0 {
+                if self.session.is_some() && options.qos > 0 {
                     let messages = messages.iter().map(|message| Fingerprint::of(message)).collect();
                     self.first_reads.push(FirstRead { filter: filter.clone(), options, messages });
                 }
@@ -198,7 +194,7 @@ impl<'a> Change<'a> {
         queue: Option<&mut Persistent>,
         count: usize,
     ) -> Result<Option<Range<u64>>, Refusal> {
-        let Some(queue) = queue.filter(|_| self.queues_retained) else {
+        let Some(queue) = queue else {
             return Ok(None);
         };
         let deliveries = self.subscriptions.take_reliable_retained(count);

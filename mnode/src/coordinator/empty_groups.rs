@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::cold::{ColdCollect as _, ColdSort as _};
-use model::{DatabaseId, Epoch, Feature, TopicId, VgroupId};
+use model::{DatabaseId, Epoch, TopicId, VgroupId};
 
 use super::Coordinator;
 use crate::state::settings::REBALANCE_INTERVAL_S;
@@ -63,9 +63,6 @@ impl Removal {
 impl IdleGroups {
     /// Follows the state, and counts `elapsed_s` for the groups that were idle before.
     fn refresh(&mut self, state: &MnodeState, elapsed_s: i64) {
-        if !state.level().has(Feature::EmptyGroupRemoval) {
-            return;
-        }
         // Both are in key order, so this needs no lookup, and copies only the keys of new groups.
         let mut before = std::mem::take(&mut self.groups).into_iter().peekable();
         let groups = state.idle_groups().map(|(key, epoch)| {

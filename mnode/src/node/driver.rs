@@ -41,7 +41,7 @@ pub(super) async fn run(inner: &Arc<Inner>, term: u64) {
     while !*stop.borrow_and_update() && inner.check_term(term).is_ok() {
         if inner.notices.take_membership() {
             if let Err(error) = inner.bootstrap().await {
-                warn!(%error, "cannot create the root user; will retry");
+                warn!(%error, "cannot initialize the metadata; will retry");
             }
             inner.probe_offline();
             inner.rebalance(term).await;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use model::{Code, DatabaseId, Error, Feature, Result, TopicId};
+use model::{Code, DatabaseId, Error, Result, TopicId};
 use tokio::time::{Instant, timeout_at};
 
 use super::jobs::bounded;
@@ -87,9 +87,6 @@ impl Inner {
 
     /// Returns whether all `topics` have room for `group`.
     async fn make_room(&self, term: u64, group: &str, topics: &[String]) -> Result<bool> {
-        if !self.read(MnodeState::level).has(Feature::EmptyGroupRemoval) {
-            return Ok(false);
-        }
         let (applied, mut changes) = (self.group.applied(), self.notices.changes());
         let mut has_ended_leases = false;
         loop {

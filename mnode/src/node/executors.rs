@@ -163,12 +163,11 @@ impl Mnode {
     }
 }
 
-/// The release is unknown only behind a dnode of 0.3.0, which its peers refuse themselves.
 fn check_release(Report { service_id, process, .. }: &Report, level: ClusterLevel) -> Result<()> {
-    let Some(old) = process.release.as_ref().filter(|release| !release.supports(level)) else {
+    if process.release.supports(level) {
         return Ok(());
-    };
-    let release = &old.name;
+    }
+    let release = &process.release.name;
     let text =
         format!("executor {service_id} runs release {release}, which is too old for cluster level {level}");
     Err(Error::text(Code::ClusterMismatch, text).hint("run the release of the servers on this executor"))

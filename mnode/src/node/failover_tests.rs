@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use model::{ClusterLevel, Code, ConsumerId, DnodeId, Error, ManualClock, Result, Version, VgroupId};
+use model::{Code, ConsumerId, DnodeId, Error, ManualClock, Result, Version, VgroupId};
 use parking_lot::Mutex;
 use raft::{Network, Replication, Transport};
 use tokio::time::{sleep, timeout};
@@ -18,7 +18,7 @@ use crate::coordinator::Heartbeat;
 use crate::registry::tests::{check, report};
 use crate::spec::Grant;
 use crate::state::integration_tests::{create, id, integration};
-use crate::state::{ChangeId, ClusterCommand, Command, KafkaGeneration};
+use crate::state::{ChangeId, KafkaGeneration};
 
 const DNODES: [DnodeId; 3] = [DnodeId(1), DnodeId(2), DnodeId(3)];
 const HANG_DEADLINE: Duration = Duration::from_secs(60);
@@ -389,8 +389,6 @@ async fn a_delayed_attempt_is_void_once_its_resend_was_refused() {
 async fn a_deposed_kafka_coordinator_is_not_confirmed_and_stores_nothing() {
     let cluster = Cluster::start().await;
     let (old_id, old) = cluster.leader().await;
-    let raise = Command::Cluster(ClusterCommand::RaiseLevel { level: ClusterLevel::NEWEST });
-    old.mnode.inner.submit(&raise).await.unwrap();
     let (term, catalog) = (old.mnode.kafka_term().unwrap(), old.mnode.catalog());
     let members: KafkaMembers = Arc::new(Vec::new);
     let _lease = term.lease(ConsumerId(1), "g", catalog.topic("t").unwrap(), members).await.unwrap();

@@ -58,7 +58,7 @@ impl KafkaTerm {
     /// Replaces the stored generation of a group. A deposed leader cannot.
     ///
     /// # Errors
-    /// Of the log, or [`model::Code::UpgradeNotFinalized`] without [`model::Feature::KafkaGenerations`].
+    /// Of the log.
     #[inline(never)]
     pub fn store(&self, group: &str, generation: KafkaGeneration) -> BoxFuture<'_, Result<()>> {
         let command =

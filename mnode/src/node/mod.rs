@@ -49,7 +49,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use model::stream::{FinalWindows, FutureRows, StreamId};
 use model::{Clock, ClusterLevel, Code, DatabaseId, DnodeId, Error, Result, SharedLevel, VgroupId};
 use parking_lot::{Mutex, RwLock};
 use raft::{Fsync, Group, GroupOptions, Proposal, Replication, Status};
@@ -58,7 +57,7 @@ use tokio::task::JoinHandle;
 use wal::{Disk, Watermark};
 
 use crate::state::settings::REBALANCE_INTERVAL_S;
-use crate::state::{Catalog, ChangeId, Command, Metadata, MnodeState};
+use crate::state::{Catalog, ChangeId, ClusterCommand, Command, Metadata, MnodeState};
 use crate::vnode_control::{OwnerChange, VnodeControl};
 
 pub use consumers::Listening;
@@ -157,8 +156,6 @@ struct Inner {
     /// Why this node's last attempt at a move failed, by the move's id.
     move_failures: Mutex<BTreeMap<u64, String>>,
     stale_databases: Mutex<BTreeSet<DatabaseId>>,
-    /// The part of the streams' checkpoints that the cluster level does not allow to store yet.
-    unstored_progress: Mutex<BTreeMap<StreamId, (FutureRows, FinalWindows)>>,
     registry: Mutex<Option<Arc<TermRegistry>>>,
     stop: watch::Sender<bool>,
     driver: Mutex<Option<JoinHandle<()>>>,
@@ -229,7 +226,6 @@ impl Mnode {
                 checks: AtomicU64::new(0),
                 move_failures: Mutex::default(),
                 stale_databases: Mutex::default(),
-                unstored_progress: Mutex::default(),
                 registry: Mutex::default(),
                 stop: watch::Sender::new(false),
                 driver: Mutex::default(),
@@ -334,6 +330,12 @@ impl Mnode {
         Arc::clone(self.inner.machine.read().state.catalog())
     }
 
+    /// Whether a level has been logged. Until then, the other nodes may run at level 10.
+    #[must_use]
+    pub fn has_stored_level(&self) -> bool {
+        self.inner.read(MnodeState::has_stored_level)
+    }
+
     /// Whether a database has this vgroup, or one that is being made or dropped.
     #[must_use]
     pub fn knows_vgroup(&self, vgroup: VgroupId) -> bool {
@@ -425,7 +427,15 @@ impl Inner {
         })
     }
 
+    /// Logs what every state must have: a level, and the user `root`.
     async fn bootstrap(&self) -> Result<()> {
+        if !self.read(MnodeState::has_stored_level) {
+            let level = ClusterLevel::PREVIOUS;
+            // A full disk must not keep the node from starting. The next call tries again.
+            if let Err(error) = self.submit(&Command::Cluster(ClusterCommand::RaiseLevel { level })).await {
+                tracing::warn!(%error, "cannot log the cluster level");
+            }
+        }
         if self.read(|state| state.users().next().is_some()) {
             return Ok(());
         }

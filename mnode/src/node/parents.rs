@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use model::{Epoch, Feature, Result, VgroupId};
+use model::{Epoch, Result, VgroupId};
 use tokio::time::timeout;
 
 use super::Inner;
@@ -82,7 +82,7 @@ impl Inner {
 
 /// The members of a managed group all start alike, and read no child while they have its parent.
 fn keeps_skipped_parents(state: &MnodeState, key: &GroupKey) -> bool {
-    state.level().has(Feature::EmptyGroupRemoval) && !state.is_managed_group(&key.group)
+    !state.is_managed_group(&key.group)
 }
 
 fn descendants(state: &MnodeState, key: &GroupKey, parent: VgroupId) -> Vec<VgroupId> {

@@ -1,7 +1,7 @@
 //! Lists the DDL that some vgroup has yet to apply, and the unfinished moves, drops of dnodes and leader balance.
 
 use model::cold::ColdSort as _;
-use model::{DatabaseId, Feature, VgroupId};
+use model::{DatabaseId, VgroupId};
 
 use super::Mnode;
 use super::cluster::drop_transaction;
@@ -95,7 +95,7 @@ impl Mnode {
                 id: drop_transaction(dnode.id),
                 create_time_ns: moves.iter().map(|(_, pending)| pending.create_time_ns).min(),
                 operation: "drop-dnode".into(),
-                is_killable: machine.state.level().has(Feature::CancelDropDnode),
+                is_killable: true,
                 vgroups: moves
                     .iter()
                     .filter(|(_, pending)| pending.started)

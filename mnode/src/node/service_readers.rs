@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{ClusterLevel, Result, ServiceReader, TopicId, VgroupId};
+use model::{Result, ServiceReader, TopicId, VgroupId};
 use parking_lot::RwLock;
 
 use super::Mnode;
@@ -29,12 +29,6 @@ impl ServiceReaders {
     pub fn has_kafka_listener(&self) -> bool {
         self.0.read().state.has_kafka_listener()
     }
-
-    /// The cluster level.
-    #[must_use]
-    pub fn level(&self) -> ClusterLevel {
-        self.0.read().state.level()
-    }
 }
 
 impl fmt::Debug for ServiceReaders {
@@ -53,7 +47,7 @@ impl Mnode {
     /// Stores the offsets of alerts, by their topics. Logs nothing if they are unchanged.
     ///
     /// # Errors
-    /// 0x6F35 before [`model::Feature::ServiceHolds`]; 0x090C on a replica that does not lead.
+    /// 0x090C on a replica that does not lead.
     #[inline(never)]
     pub fn checkpoint_alerts(
         &self,

@@ -1,8 +1,8 @@
 //! Statements on streams, and the claims and checkpoints of their runner.
 
 use futures::future::BoxFuture;
-use model::stream::{FinalWindows, FutureRows, Stream, StreamId, StreamProgress};
-use model::{Feature, Result, truncate};
+use model::stream::{Stream, StreamId, StreamProgress};
+use model::{Result, truncate};
 
 use super::Mnode;
 use crate::state::{Command, StreamChange};
@@ -20,17 +20,7 @@ impl Mnode {
     /// All streams with their latest checkpoints, in name order.
     #[must_use]
     pub fn streams(&self) -> Vec<Stream> {
-        self.inner.read(|state| state.streams().map(|stream| self.with_unstored(stream)).collect())
-    }
-
-    fn with_unstored(&self, stream: &Stream) -> Stream {
-        let mut stream = stream.clone();
-        let StreamProgress { future, finals, .. } = &mut stream.progress;
-        if *future == FutureRows::default() && *finals == FinalWindows::default() {
-            (*future, *finals) =
-                self.inner.unstored_progress.lock().get(&stream.id).cloned().unwrap_or_default();
-        }
-        stream
+        self.inner.read(|state| state.streams().map(|stream| Stream::clone(stream)).collect())
     }
 
     /// Raises a stream's epoch, and returns the stream with that epoch and its latest checkpoint. No two calls return
@@ -46,9 +36,8 @@ impl Mnode {
                 state.streams().find(|stream| stream.id == id).map_or(0, |stream| stream.epoch)
             });
             self.inner.submit(&Command::ClaimStream { id, from_epoch }).await?;
-            self.inner.read(|state| {
-                state.running_stream(id, from_epoch + 1).map(|stream| self.with_unstored(stream))
-            })
+            self.inner
+                .read(|state| state.running_stream(id, from_epoch + 1).map(|stream| Stream::clone(stream)))
         })
     }
 
@@ -66,18 +55,7 @@ impl Mnode {
         Box::pin(async move {
             progress.last_error =
                 progress.last_error.map(|(time_ns, text)| (time_ns, truncate::message(text)));
-            let is_stored = self.inner.read(|state| state.level().has(Feature::FutureRows));
-            let unstored = (!is_stored)
-                .then(|| (std::mem::take(&mut progress.future), std::mem::take(&mut progress.finals)));
-            self.inner.submit(&Command::CheckpointStream { id, epoch, progress }).await?;
-            if let Some(unstored) =
-                unstored.filter(|of| *of != (FutureRows::default(), FinalWindows::default()))
-            {
-                self.inner.unstored_progress.lock().insert(id, unstored);
-            } else {
-                self.inner.unstored_progress.lock().remove(&id);
-            }
-            Ok(())
+            self.inner.submit(&Command::CheckpointStream { id, epoch, progress }).await.map(drop)
         })
     }
 }

@@ -23,7 +23,7 @@ impl Mnode {
     /// Stores `next` if the token is still `expected`.
     ///
     /// # Errors
-    /// 0x03D3 if it is not; 0x6F35 before [`model::Feature::Tiering`]; 0x090C on a replica that does not lead.
+    /// 0x03D3 if it is not; 0x090C on a replica that does not lead.
     #[inline(never)]
     pub fn replace_sweep_token(&self, expected: SweepToken, next: SweepToken) -> BoxFuture<'_, Result<()>> {
         Box::pin(

@@ -28,7 +28,7 @@ pub(crate) fn report(service_id: &str, running: &[IntegrationId]) -> Report {
     Report {
         service_id: service_id.into(),
         incarnation: 1,
-        process: Process::default(),
+        process: Process { release: model::Release::current(), ..Process::default() },
         types: vec![SinkType::Http],
         session_timeout_ms: SESSION_MS,
         wait_ms: 1_000,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::alert::{ALERTS_MAX, Alert, EVENTS_TOPIC, REPLACED_VERSION, name_of_topic};
 use model::integration::Integration;
-use model::{Code, DatabaseId, EXECUTOR_DATABASE, Error, Feature, Result, TopicId, Version, VgroupId};
+use model::{Code, DatabaseId, EXECUTOR_DATABASE, Error, Result, TopicId, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -49,7 +49,7 @@ fn is_readers_alert(topic: &TopicInfo, creator: Privileges<'_>) -> bool {
     name_of_topic(&topic.name).is_some() && (!may_write() || has_lost_owner())
 }
 
-/// Whether a topic with this name and definition is an alert on a query, which reads no WAL. Level 10 has none.
+/// Whether a topic with this name and definition is an alert on a query, which reads no WAL.
 pub(super) fn is_query_alert(name: &str, definition: &str) -> bool {
     // Most definitions need not be parsed.
     name_of_topic(name).is_some()
@@ -58,9 +58,9 @@ pub(super) fn is_query_alert(name: &str, definition: &str) -> bool {
 }
 
 impl MnodeState {
-    /// As [`Metadata::is_readers_alert`], but never at level 10, whose records the previous release applies too.
+    /// As [`Metadata::is_readers_alert`], but never for a record from before format 11.
     pub(super) fn is_readers_alert(&self, topic: &TopicInfo) -> bool {
-        self.level().has(Feature::AlertOptions) && is_readers_alert(topic, self.privileges(&topic.creator))
+        self.has_stored_level() && is_readers_alert(topic, self.privileges(&topic.creator))
     }
 
     /// Whether the topic is an alert that is dropped with its database. An integration or a queue that reads the topic
@@ -112,9 +112,9 @@ impl MnodeState {
             .hint("drop an alert; one alert on a super table covers all its child tables"))
     }
 
-    /// Whether reloading the topic changes an alert. At level 10 it is a reload like any other.
+    /// Whether reloading the topic changes an alert. Before format 11 it was a reload like any other.
     pub(super) fn is_alert_reload(&self, topic: &TopicInfo) -> bool {
-        self.level().has(Feature::AlertOptions) && name_of_topic(&topic.name).is_some()
+        self.has_stored_level() && name_of_topic(&topic.name).is_some()
     }
 
     /// Whether storing these offsets would change nothing.

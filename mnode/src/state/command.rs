@@ -138,15 +138,15 @@ pub enum Command {
     ClaimStream { id: StreamId, from_epoch: u64 },
     /// Stores a stream's progress, if its epoch is still `epoch`.
     CheckpointStream { id: StreamId, epoch: u64, progress: StreamProgress },
-    /// Stores the offsets of alerts, by their topics. Needs [`model::Feature::ServiceHolds`].
+    /// Stores the offsets of alerts, by their topics.
     CheckpointAlerts { offsets: BTreeMap<TopicId, AlertOffsets> },
     /// A command that a node may send more than once. It is applied once.
     Identified(Box<Identified>),
     /// All `vgroups` of the database have forgotten these groups. Those that are still idle in that epoch are removed.
     RemoveGroups { database: DatabaseId, vgroups: Vec<VgroupId>, groups: Vec<IdleGroup> },
-    /// Replaces the stored generation of a Kafka group. Needs [`model::Feature::KafkaGenerations`].
+    /// Replaces the stored generation of a Kafka group.
     StoreKafkaGeneration { group: String, generation: Arc<KafkaGeneration> },
-    /// Replaces the sweep token, if it is still `expected`. Needs [`model::Feature::Tiering`].
+    /// Replaces the sweep token, if it is still `expected`.
     ReplaceSweepToken { expected: SweepToken, next: SweepToken },
 }
 

@@ -85,7 +85,7 @@ pub struct Group {
     pub pending: Option<Pending>,
     /// Totals of former owners.
     pub settled: BTreeMap<VgroupId, Settled>,
-    /// Whether a member has ever timed out. Set only with [`model::Feature::EmptyGroupRemoval`].
+    /// Whether a member has ever timed out.
     pub had_timeout: bool,
 }
 

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use model::{
-    Code, DatabaseId, DatabaseInfo, Error, Feature, Origin, Result, SchemaVersion, StableInfo, TableUid,
-    TopicId, TypeCheck, VgroupId,
+    Code, DatabaseId, DatabaseInfo, Error, Origin, Result, SchemaVersion, StableInfo, TableUid, TopicId,
+    TypeCheck, VgroupId,
 };
 
 use super::{Event, GroupKey, MnodeState};
@@ -172,9 +172,7 @@ impl MnodeState {
 
     /// See [`Metadata::is_altering_stable`](super::Metadata::is_altering_stable).
     pub(super) fn is_altering_stable(&self) -> bool {
-        self.intents().any(|intent| intent.kind.alters_stable())
-            && self.cluster.id.is_some()
-            && self.level().has(Feature::SchemaChecks)
+        self.intents().any(|intent| intent.kind.alters_stable()) && self.cluster.id.is_some()
     }
 
     /// The vgroups that an intent has to visit.

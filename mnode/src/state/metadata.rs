@@ -112,7 +112,7 @@ impl Metadata {
     }
 
     /// Whether the vgroups are applying a new schema of a super table. Another node's catalog may show it at any moment.
-    /// Always false without a cluster, and before [`model::Feature::SchemaChecks`].
+    /// Always false without a cluster.
     #[must_use]
     pub const fn is_altering_stable(&self) -> bool {
         self.is_altering_stable
@@ -269,6 +269,6 @@ impl Metadata {
     /// The current value of one of the [`settings`].
     #[must_use]
     pub fn setting(&self, name: &str) -> i64 {
-        settings::value(&self.settings, self.level, name)
+        settings::value(&self.settings, name)
     }
 }

@@ -135,7 +135,7 @@ impl MnodeState {
     /// Puts every vgroup on dnode 1 alone. Returns the databases that had more replicas.
     fn leave_cluster(&mut self) -> Vec<String> {
         // A surviving vnode can be ahead of this state, and hold what only the newest level has.
-        self.cluster = Cluster { level: ClusterLevel::NEWEST, ..Cluster::default() };
+        self.cluster = Cluster { level: Some(ClusterLevel::NEWEST), ..Cluster::default() };
         Arc::make_mut(&mut self.kafka).addresses.clear();
         let unreplicate = |database: &mut Arc<DatabaseInfo>| Arc::make_mut(database).options.replica = 1;
         for intent in self.intents.values_mut() {

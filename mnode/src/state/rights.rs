@@ -67,9 +67,9 @@ impl MnodeState {
     }
 
     /// Whether `by` may drop a topic or stream of `reader` on `database`, because `by` owns that and `reader` lacks WRITE on
-    /// it. Never at level 10, whose records the previous release applies too.
+    /// it. Never for a record from before format 11.
     pub(super) fn may_drop_reader(&self, by: &str, database: &str, reader: &str) -> bool {
-        self.level().has(model::Feature::AlertOptions)
+        self.has_stored_level()
             && self.catalog.database(database).is_ok_and(|database| {
                 self.privileges(by).require_owner(&database.creator).is_ok()
                     && !self.privileges(reader).access(database).write

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{ClusterLevel, Code, Error, Feature, Result};
+use model::{Code, Error, Result};
 
 use super::MnodeState;
 
@@ -31,8 +31,8 @@ pub const STRONG_PASSWORD: &str = "enableStrongPassword";
 /// Longest SQL statement in bytes.
 pub const SQL_BYTES_MAX: &str = "maxSQLLength";
 
-/// The default of [`TOPICS_MAX`] without [`Feature::MoreTopicsAndGroups`].
-const PREVIOUS_TOPICS_MAX: i64 = 20;
+/// The default of [`TOPICS_MAX`] before format 11.
+const OLD_TOPICS_MAX: i64 = 20;
 
 /// Every setting.
 pub const SETTINGS: &[SettingDef] = &[
@@ -71,20 +71,18 @@ pub fn setting(name: &str) -> Result<&'static SettingDef> {
     })
 }
 
-pub(super) fn value(overrides: &BTreeMap<String, i64>, level: ClusterLevel, name: &str) -> i64 {
-    match overrides.get(name) {
-        Some(value) => *value,
-        // Every replica checks the limit when it applies CREATE TOPIC, also one of the previous release.
-        None if name == TOPICS_MAX && !level.has(Feature::MoreTopicsAndGroups) => PREVIOUS_TOPICS_MAX,
-        None => setting(name).map_or(0, |setting| setting.default),
-    }
+pub(super) fn value(overrides: &BTreeMap<String, i64>, name: &str) -> i64 {
+    overrides.get(name).copied().unwrap_or_else(|| setting(name).map_or(0, |setting| setting.default))
 }
 
 impl MnodeState {
     /// The value in force. Unknown names, which the code does not have, read as 0.
     #[must_use]
     pub fn setting(&self, name: &str) -> i64 {
-        value(&self.settings, self.level(), name)
+        if name == TOPICS_MAX && !self.has_stored_level() && !self.settings.contains_key(name) {
+            return OLD_TOPICS_MAX;
+        }
+        value(&self.settings, name)
     }
 
     pub(super) fn check_set(&self, by: &str, name: &str, value: i64) -> Result<()> {

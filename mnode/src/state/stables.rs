@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Code, DatabaseId, Error, Feature, Origin, Result, StableInfo, TableUid, limits};
+use model::{Code, DatabaseId, Error, Origin, Result, StableInfo, TableUid, limits};
 
 use super::alter::{altered, check_comment, new_schema};
 use super::{Event, IntentKind, MnodeState};
@@ -87,11 +87,6 @@ impl MnodeState {
         let database = self.writable_database(by, database)?;
         let stable = database.stable(name)?;
         altered(&stable.schema, change)?;
-        if let StableChange::ModifyColumn { name, data_type } = change
-            && stable.schema.column(name).is_some_and(|(_, column)| column.data_type.parses_to(*data_type))
-        {
-            self.level().require(Feature::TextToNumber)?;
-        }
         self.check_streams_allow(by, stable.uid, change)?;
         self.check_free(database.info.id)
     }

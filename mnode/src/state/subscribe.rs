@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::cold::ColdCollect as _;
-use model::{Code, ConsumerId, Epoch, Error, Feature, Result, TopicId};
+use model::{Code, ConsumerId, Epoch, Error, Result, TopicId};
 
 use super::topics::NAME_BYTES_MAX;
 use super::{Consumer, ConsumerState, Event, Group, GroupKey, MnodeState};
@@ -12,8 +12,8 @@ use crate::spec::{ConsumerParameters, ConsumerSpec, TopicKind};
 use crate::vnode_control::TopicInfo;
 
 const GROUPS_MAX: usize = 1_000;
-/// Without [`Feature::MoreTopicsAndGroups`].
-const PREVIOUS_GROUPS_MAX: usize = 100;
+/// Before format 11.
+const OLD_GROUPS_MAX: usize = 100;
 const CLIENT_ID_BYTES_MAX: usize = 255;
 
 impl MnodeState {
@@ -41,7 +41,7 @@ impl MnodeState {
 
     /// The groups that a topic may have, apart from those of integrations and queues.
     pub(crate) const fn groups_max(&self) -> usize {
-        if self.level().has(Feature::MoreTopicsAndGroups) { GROUPS_MAX } else { PREVIOUS_GROUPS_MAX }
+        if self.has_stored_level() { GROUPS_MAX } else { OLD_GROUPS_MAX }
     }
 
     /// Whether the limit lets a consumer of `group` subscribe to `topic`.
@@ -102,18 +102,12 @@ impl MnodeState {
         }
         let topics = names.iter().map(|name| self.topic_to_subscribe(&spec.user, name).cloned());
         let topics: Vec<_> = topics.collect::<Result<_>>()?;
-        if spec.parameters.replay {
-            for topic in &topics {
-                match topic.kind {
-                    TopicKind::Query { of_stable } => {
-                        let is_spread = of_stable && self.catalog.topic_vgroups(topic.id).len() != 1;
-                        // The previous release refuses this record when it applies it.
-                        if is_spread && !self.level().has(Feature::ReplayAcrossVgroups) {
-                            return Err(Error::with(Code::ReplayVgroups, &topic.name));
-                        }
-                    }
-                    _ => return Err(Error::with(Code::ReplayKind, &topic.name)),
-                }
+        for topic in topics.iter().filter(|_| spec.parameters.replay) {
+            let TopicKind::Query { of_stable } = topic.kind else {
+                return Err(Error::with(Code::ReplayKind, &topic.name));
+            };
+            if of_stable && !self.has_stored_level() && self.catalog.topic_vgroups(topic.id).len() != 1 {
+                return Err(Error::with(Code::ReplayVgroups, &topic.name));
             }
         }
         Ok(topics)
@@ -204,7 +198,7 @@ impl MnodeState {
     /// Timed-out consumers lose their topics like one that unsubscribes, but stay listed until they are deleted.
     pub(super) fn apply_expire(&mut self, ids: &BTreeMap<ConsumerId, u64>) -> Vec<Event> {
         let mut gone = BTreeSet::new();
-        let stores_timeouts = self.level().has(Feature::EmptyGroupRemoval);
+        let stores_timeouts = self.has_stored_level();
         for (id, subscription) in ids {
             if let Some(consumer) = self.consumers.get_mut(id)
                 && !consumer.expired

@@ -65,7 +65,9 @@ impl MnodeState {
         if taken.is_some() {
             return Err(exists());
         }
-        self.check_no_kafka_mapping(&spec.name)?;
+        if !self.has_stored_level() && self.kafka.mapping(&spec.name).is_some() {
+            return Err(Error::with(Code::KafkaMappingExists, &spec.name));
+        }
         if matches!(spec.kind, TopicKind::Query { .. }) && spec.meta != TopicMeta::Without {
             return Err(Error::of(Code::TopicOptionInvalid));
         }

@@ -17,7 +17,7 @@ use tower::ServiceExt as _;
 use super::{Dnodes, WorkerConnection};
 
 const HEADER: &str = "x-tidemark-plan-encoding";
-/// The major version of DataFusion. Release 0.3.0 has this one, and sends no header.
+/// The major version of DataFusion.
 pub(super) const PLAN_ENCODING: &str = "55";
 
 pub(super) fn announce(headers: &mut HeaderMap) {

@@ -34,8 +34,6 @@ pub(super) struct Context<'a> {
     pub(super) logical_types: RefCell<Vec<Option<SqlType>>>,
     /// The result columns of standard queries, also those of views, that are sums of BIGINT values.
     pub(super) sums: RefCell<Vec<Column>>,
-    /// Whether the query itself, not one of its views, has syntax that the previous release cannot plan.
-    pub(super) has_newer_syntax: Cell<bool>,
     counter: Cell<usize>,
 }
 
@@ -52,7 +50,6 @@ impl<'a> Context<'a> {
             ordered_stables: &[],
             logical_types: RefCell::default(),
             sums: RefCell::default(),
-            has_newer_syntax: Cell::new(false),
             counter: Cell::new(0),
         }
     }

@@ -100,8 +100,6 @@ pub struct Plan {
     pub(crate) single_use: bool,
     /// Whether the query or one of its views is in standard SQL.
     pub(crate) has_standard: bool,
-    /// Whether it has syntax that the previous release cannot plan.
-    pub(crate) has_newer_syntax: bool,
 }
 
 impl Plan {
@@ -115,12 +113,6 @@ impl Plan {
     #[must_use]
     pub fn is_label(&self, index: usize) -> bool {
         labels::is_label(&self.logical, index)
-    }
-
-    /// Whether the previous release refuses its syntax, or the types of the arguments in one of its calls.
-    #[must_use]
-    pub fn has_newer_form(&self) -> bool {
-        self.has_newer_syntax || standard::has_newer_overload(&self.logical)
     }
 }
 
@@ -186,12 +178,5 @@ fn plan_in(cx: &Context<'_>, query: &Query) -> Result<Plan> {
     expansion::check(&logical)?;
     let has_standard = cx.has_standard.get();
     let single_use = has_standard || cx.bind.is_single_use();
-    Ok(Plan {
-        logical: Opaque::new(logical),
-        columns,
-        vnodes: cx.vnodes.get(),
-        single_use,
-        has_standard,
-        has_newer_syntax: cx.has_newer_syntax.get(),
-    })
+    Ok(Plan { logical: Opaque::new(logical), columns, vnodes: cx.vnodes.get(), single_use, has_standard })
 }

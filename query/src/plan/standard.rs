@@ -65,7 +65,6 @@ mod windows;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Column, Result as DfResult};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::sql::planner::SqlToRel;
@@ -83,9 +82,7 @@ pub(crate) use row_query::{RowQuery, plan_row_query};
 
 use compute::expr::Ty;
 use compute::function::conversion::Target;
-use compute::function::standard::NEWER_OVERLOADS;
 use compute::session::Session;
-use compute::tree::{PlanTree as _, Tree as _};
 use sql::ast::StandardQuery;
 use sql::binding::SqlType;
 
@@ -110,8 +107,7 @@ pub(super) fn plan_standard(
     let session = cx.bind.session;
     let sources = source::resolve(cx, query, plan_named)?;
     let times = time_types(&sources, session);
-    let Analyzed { plan, sums, has_moved_lateral } = logical_plan(query, &sources, session, times)?;
-    cx.has_newer_syntax.set(has_moved_lateral || query.compares_rows);
+    let Analyzed { plan, sums } = logical_plan(query, &sources, session, times)?;
 
     let number = cx.unique();
     let (mut columns, mut projection) = (Vec::<Output>::new(), Vec::new());
@@ -154,8 +150,6 @@ struct Analyzed {
     plan: LogicalPlan,
     /// The indexes of the columns that are [sums](sum_quotients).
     sums: Vec<usize>,
-    /// Whether [`lateral`] has changed a FROM list.
-    has_moved_lateral: bool,
 }
 
 /// A panic of DataFusion becomes an error.
@@ -166,7 +160,7 @@ fn logical_plan(
     times: TimeTypes,
 ) -> Result<Analyzed> {
     let mut tree = query.query.clone();
-    let has_moved_lateral = select_list::expand(&mut tree, sources)?;
+    select_list::expand(&mut tree, sources)?;
     syntax::rewrite(&mut tree, session, times)?;
     let provider = Provider::new(sources, session, times);
     let planned = catch_unwind(AssertUnwindSafe(|| {
@@ -179,7 +173,7 @@ fn logical_plan(
             }
             plan = analyze::analyze(unanalyzed(&tree, &provider)?, times)?;
         }
-        Ok(Analyzed { plan, sums, has_moved_lateral })
+        Ok(Analyzed { plan, sums })
     }));
     match planned {
         Ok(planned) => planned.map_err(|error| errors::planning_error(error, query)),
@@ -208,16 +202,4 @@ pub(crate) fn finish_standard(optimized: LogicalPlan) -> DfResult<LogicalPlan> {
     let plan = crate::plan::limit_ranks(plan)?;
     let plan = frames::use_calendar(float_windows::correct_float_windows(plan)?)?;
     windows::use_window_operators(plan)
-}
-
-pub(super) fn has_newer_overload(plan: &LogicalPlan) -> bool {
-    let is_newer =
-        |part: &Expr| matches!(part, Expr::ScalarFunction(call) if NEWER_OVERLOADS.contains(&call.name()));
-    let end = plan.walk_with_subqueries(&mut |node| {
-        node.walk_expressions(&mut |expr| {
-            let is_found = expr.any_node(&mut |part| Ok(is_newer(part)))?;
-            Ok(if is_found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-        })
-    });
-    matches!(end, Ok(TreeNodeRecursion::Stop))
 }

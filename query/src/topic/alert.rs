@@ -1,6 +1,6 @@
 //! The topic of an alert. It delivers every row, with the verdict of its condition in place of a filter.
 //!
-//! Only nodes of release 0.3.0 use that verdict. Later ones evaluate an [`AlertCondition`](super::AlertCondition).
+//! Readers skip that column, which the previous release expects, and evaluate an [`AlertCondition`](super::AlertCondition).
 
 use arrow_schema::{DataType as Arrow, Field};
 use compute::source::ScanColumn;

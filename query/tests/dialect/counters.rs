@@ -221,8 +221,7 @@ fn answers_of_other_nodes_equal_a_model() {
 fn answers_from_plain_scans_equal_a_model() {
     let (mut store, all) = random_store(4);
     store.distribute(Layout::Remote);
-    *store.cluster().state.withheld.lock().unwrap() =
-        model::NEWER_NAMES.withheld_in_plans(model::ClusterLevel::PREVIOUS);
+    *store.cluster().state.withheld.lock().unwrap() = vec!["increase", "rate", "counter_rate"];
     let plan = store.explain("SELECT INCREASE(d) FROM m").join("\n");
     assert!(!plan.contains("Network"), "{plan}");
     compare_with_model(store, &all, 4);

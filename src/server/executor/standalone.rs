@@ -8,13 +8,13 @@ use async_trait::async_trait;
 use client::{Connection, ConnectionSettings, Consumer, ConsumerConfig, Renewable};
 use executor::{Executor, Host};
 use futures::future::OptionFuture;
-use grpc::{decode_body, decode_extended_body, encode_body};
+use grpc::{decode_body, encode_body};
 use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{EXECUTOR_USER, Event, Orders, Report};
 use model::integration::IntegrationId;
 use model::rules::{CallId, Reply, Request};
 use model::source_pack::{Outcome, Pack, SessionCall, WalEpoch};
-use model::{ClusterLevel, Code, Error, Feature, Result, SharedLevel};
+use model::{Code, Error, Result};
 use rand::Rng as _;
 use tokio::sync::Notify;
 use tool_common::Signals;
@@ -41,8 +41,7 @@ pub(in crate::server) async fn run(config: &Config, credentials: &Credentials) -
         super::with_service_id(&config.executor.settings, &format!("{:08x}", rand::rng().random::<u32>()));
     let http = metrics.as_ref().map(|metrics| format!(" http={}", metrics.address())).unwrap_or_default();
     let ready_line = format!("ready executor={}{http}", settings.service_id);
-    let level = SharedLevel::new(ClusterLevel::PREVIOUS);
-    let host = Arc::new(RemoteHost { connection, level, synced: Notify::new() });
+    let host = Arc::new(RemoteHost { connection, synced: Notify::new(), found_level_10: Notify::new() });
     let executor = Executor::start(Arc::<RemoteHost>::clone(&host), settings)?;
     let announce = async {
         host.synced.notified().await;
@@ -52,14 +51,21 @@ pub(in crate::server) async fn run(config: &Config, credentials: &Credentials) -
         tracing::info!("{ready_line}");
         std::future::pending::<()>().await;
     };
-    tokio::select! {
-        () = signals.next() => {}
-        _ = futures::future::join(announce, OptionFuture::from(metrics.map(MetricsListener::serve))) => {}
-    }
+    let outcome = tokio::select! {
+        () = signals.next() => Ok(()),
+        // The server would go on assigning work to an executor that cannot run it.
+        () = host.found_level_10.notified() => Err(at_level_10()),
+        _ = futures::future::join(announce, OptionFuture::from(metrics.map(MetricsListener::serve))) => Ok(()),
+    };
     tracing::info!("stopping");
     executor.stop().await;
     let _ = tokio::time::timeout(LOGOUT_TIMEOUT, host.connection.log_out()).await;
-    Ok(())
+    outcome
+}
+
+fn at_level_10() -> Error {
+    Error::text(Code::ClusterMismatch, "the servers run at level 10, and this release needs level 11")
+        .hint("run the release of the servers on this executor, or upgrade them first")
 }
 
 fn connect_options(config: &Config, credentials: &Credentials) -> Result<(ConnectionSettings, Renewable)> {
@@ -111,20 +117,21 @@ async fn connect(
 #[derive(Debug)]
 struct RemoteHost {
     connection: Connection,
-    /// As the server has told it with the orders.
-    level: SharedLevel,
     /// Notified when the server has accepted a report.
     synced: Notify,
+    /// Notified when orders arrive without a level.
+    found_level_10: Notify,
 }
 
 #[async_trait]
 impl Host for RemoteHost {
     async fn sync(&self, report: Report) -> Result<Orders> {
         let reply = self.connection.executor_sync(encode_body(&report)?).await?;
-        let (orders, level) = decode_extended_body::<Orders, u32>(&reply)?;
-        if let Some(level) = level.and_then(ClusterLevel::from_number) {
-            self.level.raise(level);
-        }
+        let Ok((orders, _level)) = decode_body::<(Orders, u32)>(&reply) else {
+            decode_body::<Orders>(&reply)?;
+            self.found_level_10.notify_one();
+            return Err(at_level_10());
+        };
         self.synced.notify_one();
         Ok(orders)
     }
@@ -138,12 +145,7 @@ impl Host for RemoteHost {
     }
 
     async fn call(&self, requests: Vec<Request>, ids: Vec<CallId>) -> Result<Vec<Result<Reply>>> {
-        let body = if self.level.get().has(Feature::RuleStateCallIds) {
-            encode_body(&(requests, ids))
-        } else {
-            encode_body(&requests)
-        }?;
-        decode_body(&self.connection.call_rules(body).await?)
+        decode_body(&self.connection.call_rules(encode_body(&(requests, ids))?).await?)
     }
 
     async fn ingest(&self, pack: Pack) -> Result<Vec<Outcome>> {
@@ -155,9 +157,6 @@ impl Host for RemoteHost {
     }
 
     async fn source_session(&self, call: SessionCall) -> Result<bool> {
-        if !self.level.get().has(Feature::SourceSessions) {
-            return Ok(false);
-        }
         decode_body(&self.connection.source_session(encode_body(&call)?).await?)
     }
 

@@ -29,8 +29,8 @@ fn format_11_opens_with_all_its_data() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn format_10_starts_on_a_full_disk_and_is_finalized_later() {
-    let mut server = Fixture::named("format-10").unpack();
+fn format_11_starts_on_a_full_disk_and_is_finalized_later() {
+    let mut server = Fixture::named("format-11").unpack();
     server.reconfigure(&WITHOUT_EXECUTOR, None);
     server.limit_files(Some(0));
     server.start_again();
@@ -39,10 +39,10 @@ fn format_10_starts_on_a_full_disk_and_is_finalized_later() {
         let format = fs::read_to_string(server.data_dir().join("FORMAT")).unwrap();
         [level, format].map(|text| text.split_whitespace().last().unwrap().to_owned())
     };
-    assert_eq!(state(&server), ["10", "10"]);
+    assert_eq!(state(&server), ["11", "11"]);
     server.lift_file_limit();
     server.sql("FINALIZE UPGRADE");
-    assert_eq!(state(&server), ["11", "11"]);
+    assert_eq!(state(&server), ["12", "12"]);
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn streams_of_format_9_continue_from_their_checkpoints() {
 }
 
 #[test]
-fn new_and_upgraded_directories_are_private_and_of_format_11() {
+fn new_and_upgraded_directories_are_private_and_of_format_12() {
     let mut upgraded = Fixture::named("format-1").unpack();
     fs::set_permissions(upgraded.data_dir(), fs::Permissions::from_mode(0o755)).unwrap();
     upgraded.start_again();
@@ -85,7 +85,7 @@ fn new_and_upgraded_directories_are_private_and_of_format_11() {
     assert!(new.terminate().success());
     for server in [upgraded, new] {
         let dir = server.data_dir();
-        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 11\n");
+        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 12\n");
         for name in [".", "mnode", "vnode", "mnode/mnode.snapshot", "vnode/2/checkpoint.redb"] {
             assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
         }

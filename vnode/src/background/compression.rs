@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ClusterLevel, Code, Feature, Result};
+use model::{Code, Result};
 use parking_lot::Mutex;
 use raft::DueSegments;
 use tokio::time::Instant;
@@ -103,10 +103,7 @@ impl WalCompressor {
             return None;
         }
         let period_s = replica.database().options.wal.retention_period_s;
-        let due =
-            replica.group.compressible(if period_s < 0 { AGE_MAX_S } else { period_s.min(AGE_MAX_S) })?;
-        let level = replica.authority.as_ref().map_or(ClusterLevel::NEWEST, |authority| authority.level());
-        level.has(Feature::CompressedWal).then_some(due)
+        replica.group.compressible(if period_s < 0 { AGE_MAX_S } else { period_s.min(AGE_MAX_S) })
     }
 
     async fn run(&self, due: DueSegments, progress: &Arc<CompactionProgress>) -> Result<()> {

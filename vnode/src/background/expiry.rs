@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use model::{Code, DatabaseInfo, DatabaseOptions, Error, Feature, Result, Version, WalOptions};
+use model::{Code, DatabaseInfo, DatabaseOptions, Error, Result, Version, WalOptions};
 use tokio::sync::Mutex;
 
 use super::expiry_survey::Surveyor;
@@ -169,11 +169,7 @@ impl Expiry {
         }
         let Some(rows) = rows else { return log };
         let expiration = Expiration { first_kept: cut_off(&database.options, rows.now_ns), ..rows };
-        if self.replica.level().has(Feature::ExpiredRanges) {
-            log.and(Box::pin(self.expire_tables(expiration, &database.options)).await)
-        } else {
-            log.and(self.expire_rows(expiration).await)
-        }
+        log.and(Box::pin(self.expire_tables(expiration, &database.options)).await)
     }
 
     /// Runs `delete` on the WAL. If the work for idle readers fails, they only report a gap that held nothing for them.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use model::{Code, DatabaseOptions, Error, Feature, Result};
+use model::{Code, DatabaseOptions, Error, Result};
 use parking_lot::Mutex;
 use query::source::TimeRange;
 use tokio::sync::OwnedMutexGuard;
@@ -132,7 +132,6 @@ impl Mover {
                 if options.ss_keep_local_minutes.is_none() {
                     return Ok(Migrated::default());
                 }
-                self.replica.level().require(Feature::Tiering)?;
                 let buckets = self.movable_buckets(self.tier()?.options());
                 let paused =
                     || Error::with(Code::ExpiryPaused, "moving files to the cold store is paused too");
@@ -187,9 +186,7 @@ impl Mover {
     /// The old and quiet buckets, by this node's copy of the options, that wait for no repair. `None` if nothing may move.
     fn due_buckets(&self, tier: &TierOptions) -> Option<Vec<BucketKey>> {
         let database = self.replica.database();
-        if database.options.ss_keep_local_minutes.is_none() || !self.replica.level().has(Feature::Tiering) {
-            return None;
-        }
+        database.options.ss_keep_local_minutes?;
         let now_ns = self.replica.clock.expiry_now_ns()?;
         let quiet_ns = i64::try_from(tier.quiet.as_nanos()).unwrap_or(i64::MAX);
         let mut buckets = self.movable_buckets(tier);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::invariant::Invariant as _;
-use model::{Error, Feature, Result, TableUid};
+use model::{Error, Result, TableUid};
 use parking_lot::RwLock;
 use query::source::TimeRange;
 use wal::Kind;
@@ -28,22 +28,11 @@ pub(super) struct Decoder<'a> {
     state: &'a RwLock<VnodeState>,
     names: HashMap<TableUid, Arc<str>>,
     has_missed_table: bool,
-    marks_generated: bool,
-    names_tags: bool,
 }
 
 impl<'a> Decoder<'a> {
     pub(super) fn new(request: &'a ChangesRequest, replica: &'a Replica) -> Self {
-        let has =
-            |feature: Feature| replica.authority.as_ref().is_none_or(|source| source.level().has(feature));
-        Self {
-            request,
-            state: &replica.state,
-            names: HashMap::new(),
-            has_missed_table: false,
-            marks_generated: has(Feature::GeneratedChanges),
-            names_tags: has(Feature::ChangedTags),
-        }
+        Self { request, state: &replica.state, names: HashMap::new(), has_missed_table: false }
     }
 
     /// Whether rows were left out because their table is unknown. The state forgets a dropped table once retention has
@@ -71,7 +60,7 @@ impl<'a> Decoder<'a> {
                 let start = changes.len();
                 self.add_rows(block, body, gap, &mut changes)?;
                 let added = changes.len() - start;
-                if self.marks_generated && block.is_generated && added > 0 {
+                if block.is_generated && added > 0 {
                     changes.insert(start, Change::Generated(added));
                 }
             }
@@ -154,7 +143,7 @@ impl<'a> Decoder<'a> {
             changes.push(Change::Table { name: name.into(), dropped: false });
             tags.extend(changed.into_iter().map(|tag| tag.name));
         }
-        if self.names_tags && !tags.is_empty() {
+        if !tags.is_empty() {
             changes.insert(0, Change::Tags(Vec::from_iter(tags)));
         }
         changes

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{Code, Error, Feature, Result, Version};
+use model::{Code, Error, Result, Version};
 use wal::WalError;
 
 use super::decode::Decoder;
@@ -80,7 +80,6 @@ pub(crate) fn fill(
 pub(crate) fn mark_power_loss(replica: &Replica, from: Version, mut batch: ChangeBatch) -> ChangeBatch {
     if let Some(loss) = replica.power_loss
         && (from..batch.next).contains(&loss.version)
-        && replica.authority.as_ref().is_none_or(|source| source.level().has(Feature::PowerLossChanges))
     {
         let at = batch.records.partition_point(|record| record.version < loss.version);
         let changes = vec![Change::PowerLoss];

@@ -104,12 +104,10 @@ pub enum Change {
     /// A statement created a child table. One that a write creates appears only with its rows.
     Created(Arc<str>),
     /// The server has generated the timestamps of this many [`Change::Rows`], which follow.
-    /// Needs [`model::Feature::GeneratedChanges`].
     Generated(usize),
     /// The names of the tags that have changed in the [`Change::Table`]s which follow in this record.
-    /// Needs [`model::Feature::ChangedTags`].
     Tags(Vec<String>),
     /// The WAL may have lost unsynced records here. A reader may have used them before it went back to an earlier position.
-    /// The record has no other change, and its time is that of the restart. Needs [`model::Feature::PowerLossChanges`].
+    /// The record has no other change, and its time is that of the restart.
     PowerLoss,
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Code, Error, Feature, Result};
+use model::{Code, Error, Result};
 use raft::MakeRoom as _;
 
 use super::{Checkpoints, Header, Snapshot, holds_unread};
@@ -128,7 +128,6 @@ impl Checkpoints {
     /// Like [`tick`](Self::tick), but leaves the data files.
     pub(crate) async fn tick_wal(&self, replica: &Replica) -> Result<()> {
         let kept = self.tick_log(replica).await;
-        // The option implies the cluster level that allows it.
         if holds_unread(&replica.database().options.wal) {
             self.grace.store_start(&replica.disk).await;
         }
@@ -249,13 +248,12 @@ async fn keep_discarded(replica: &Replica) {
 
 /// Captures the applied state. Apply waits meanwhile; proposals in flight do not matter.
 fn capture(replica: &Replica, jobs: &mut Vec<FlushJob>, has_base: bool) -> Result<Captured> {
-    let may_store_expired = replica.level().has(Feature::ExpiredRanges);
     replica.group.checkpoint_with_mut(|state, raft| {
         if let Some(fault) = state.fault() {
             return Err(fault.clone());
         }
         jobs.extend(state.store.freeze());
-        state.stores_expired |= may_store_expired;
+        state.stores_expired = true;
         let dirty = state.take_dirty();
         let snapshot = if has_base { Snapshot::of(state, &dirty) } else { Snapshot::complete(state) };
         state.tables.check()?;

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use model::{Feature, Result, Version, WalOptions};
+use model::{Result, Version, WalOptions};
 use wal::{RetainOutcome, Retention};
 
 use super::Checkpoints;
@@ -145,7 +145,7 @@ impl Checkpoints {
 /// The topics that Kafka clients can consume. Their last messages are looked for before a segment is deleted.
 pub(crate) fn topics_with_tails(replica: &Replica) -> Vec<Arc<TopicDefinition>> {
     let source = replica.services.source.as_ref();
-    if !source.is_some_and(|source| source.has_row_readers() && source.level().has(Feature::TopicTails)) {
+    if !source.is_some_and(|source| source.has_row_readers()) {
         return Vec::new();
     }
     let is_served = |topic: &&Arc<TopicDefinition>| {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Code, Error, Feature, Result, Version, WalHolder};
+use model::{Code, Error, Result, Version, WalHolder};
 use tokio::time::{Instant, timeout};
 use wal::Kind;
 
@@ -138,9 +138,7 @@ impl Holds {
         self.services.search(old, SEARCH_NS_MAX);
         let now_ns = replica.clock.now_ns();
         let mut round = Round { passes: Vec::new(), is_complete: now_ns < services_deadline_ns };
-        let may_log =
-            replica.authority.as_ref().is_none_or(|source| source.level().has(Feature::UnreadPeriod));
-        let Some(term) = replica.group.serving_term().ok().filter(|_| may_log) else { return Ok(round) };
+        let Ok(term) = replica.group.serving_term() else { return Ok(round) };
 
         let (first, deadline_ns) =
             (replica.group.log().first_version(), now_ns.saturating_add(SEARCH_NS_MAX));

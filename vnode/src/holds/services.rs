@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{Feature, Result, ServiceReader, Version, WalHolder};
+use model::{Result, ServiceReader, Version, WalHolder};
 use parking_lot::MutexGuard;
 use query::topic::TopicDefinition;
 use wal::{Kind, WalReader};
@@ -81,9 +81,7 @@ impl ServiceHolds {
     /// below `expired`, which may stay for another reader.
     pub(crate) async fn log_passed(&self, expired: Version, deleting: Version) -> Result<()> {
         let replica = &*self.search.replica;
-        let may_log =
-            replica.services.source.as_ref().is_some_and(|it| it.level().has(Feature::ServiceHolds));
-        if !may_log || replica.group.serving_term().is_err() {
+        if replica.services.source.is_none() || replica.group.serving_term().is_err() {
             return Ok(());
         }
         let Some(ranges) = self.unlogged_ranges(expired, deleting) else { return Ok(()) };

@@ -1,6 +1,6 @@
 //! Validates changes of topics, owners and offsets, and the seal.
 
-use model::{ClusterLevel, Code, Error, Feature, Result, TopicId, TypeCheck, Version};
+use model::{Code, Error, Result, TopicId, TypeCheck, Version};
 use wal::Kind;
 
 use super::{
@@ -129,23 +129,13 @@ pub(crate) fn keep_from(state: &VnodeState, from: Version, is_idle: bool) -> Res
 }
 
 /// Raises a stream's epoch. A sealed vnode refuses, because the children would not inherit it.
-pub(crate) fn fence(
-    state: &VnodeState,
-    context: &Context,
-    fence: Fence,
-    level: ClusterLevel,
-) -> Result<Option<Checked>> {
+pub(crate) fn fence(state: &VnodeState, context: &Context, fence: Fence) -> Result<Option<Checked>> {
     context.check_not_sealed(state)?;
     context.check_fence(state, Some(fence))?;
     if state.fences.epoch(fence.stream) == Some(fence.epoch) {
         return Ok(None);
     }
-    let record = if level.has(Feature::LastingOrderFence) {
-        OffsetRecord::StreamFence(fence)
-    } else {
-        OffsetRecord::Fence(fence)
-    };
-    Checked::new(Kind::Offset, record.encode()).map(Some)
+    Checked::new(Kind::Offset, OffsetRecord::StreamFence(fence).encode()).map(Some)
 }
 
 /// Sets the guards. The caller has checked the stored values.

@@ -195,8 +195,7 @@ pub enum TableDdl {
         using: Option<crate::record::TagsUsing>,
     },
     /// Makes or releases a claim on a table name, which need not exist. Writes no record. Once the claim has ended, the
-    /// holder's requests fail with [`Code::StreamFenced`](model::Code::StreamFenced) and change nothing. This and the
-    /// next two variants need [`model::Feature::TableClaims`].
+    /// holder's requests fail with [`Code::StreamFenced`](model::Code::StreamFenced) and change nothing.
     Claim {
         /// The table.
         name: String,
@@ -210,7 +209,7 @@ pub enum TableDdl {
     /// [`Self::Drop`] by the holder of claims on these names.
     DropClaimed(Vec<DropTable>, u64),
     /// Sets those of the tags that are NULL, unless SET TAG may have made them so. Children and tags that no longer exist are
-    /// skipped. Needs [`model::Feature::RetaggedSeries`].
+    /// skipped.
     FillTags(Vec<ChildTags>),
 }
 

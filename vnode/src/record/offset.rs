@@ -100,16 +100,16 @@ pub enum OffsetRecord {
         /// Text that the client stores with the offset.
         metadata: String,
     },
-    /// Like [`Self::Fence`], but it never evicts the fence of the mnode's orders. Needs [`model::Feature::LastingOrderFence`].
+    /// Like [`Self::Fence`], but it never evicts the fence of the mnode's orders.
     StreamFence(Fence),
     /// Retention deletes records that hold nothing for services which resume before them. The next such record
-    /// replaces the list. Needs [`model::Feature::ServiceHolds`].
+    /// replaces the list.
     Passed(Vec<PassedRange>),
-    /// Retention need not keep these records for these groups. Needs [`model::Feature::UnreadPeriod`].
+    /// Retention need not keep these records for these groups.
     PassGroups(Vec<PassedGroup>),
-    /// A damaged data file is given up. Topics and streams do not see it. Needs [`model::Feature::DropDamagedFile`].
+    /// A damaged data file is given up. Topics and streams do not see it.
     Discard(Discard),
-    /// Expiry of some super tables and normal tables, with what they have lost. Needs [`model::Feature::ExpiredRanges`].
+    /// Expiry of some super tables and normal tables, with what they have lost.
     ExpireTables(Vec<ExpiredOwner>),
 }
 

@@ -39,8 +39,7 @@ pub enum SnapshotStep {
     Forget,
     /// The group has caught up, so retention no longer waits for it.
     ReleaseHold,
-    /// Finishes the snapshot of `version`, which had no message, for a group that has never committed. Needs
-    /// [`model::Feature::EmptyGroupRemoval`].
+    /// Finishes the snapshot of `version`, which had no message, for a group that has never committed.
     EndEmpty {
         /// The version of the snapshot's `Begin`.
         version: Version,
@@ -61,7 +60,7 @@ pub enum SnapshotCursor {
     /// Everything.
     End,
     /// Takes the place of `Row` for a super table with remote files, which is read one period after the other. All its rows
-    /// before the period were delivered, and those within it up to this one. It needs [`model::Feature::Tiering`].
+    /// before the period were delivered, and those within it up to this one.
     RowInPeriod {
         /// The row.
         row: RowPosition,

@@ -126,7 +126,7 @@ pub struct Groups {
     /// Whether a [`GroupPass::to`] may be `None`.
     has_open_pass: bool,
     /// Groups whose offset only marks the start of a snapshot: no consumer has ever committed for them. The offset of an
-    /// empty snapshot from before cluster level 11 counts as committed once a checkpoint is loaded.
+    /// empty snapshot from before format 11 counts as committed once a checkpoint is loaded.
     pub(super) uncommitted: BTreeSet<GroupKey>,
 }
 

@@ -109,7 +109,7 @@ pub struct VnodeState {
     pub(crate) type_guards: TypeGuards,
     pub(crate) passed: Passed,
     pub(crate) expired: ExpiredRows,
-    /// Whether checkpoints have `expired`. That needs [`model::Feature::ExpiredRanges`].
+    /// Whether checkpoints have `expired`. Those from before format 11 do not.
     pub(crate) stores_expired: bool,
     /// Not replicated.
     pub(crate) tails: Tails,

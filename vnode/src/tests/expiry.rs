@@ -1,7 +1,7 @@
 //! Deletion by age: through the log, by confirmed options and by a trusted clock.
 
 use futures::future::BoxFuture;
-use model::{ClusterLevel, Code, DnodeId, Error, Version};
+use model::{Code, DnodeId, Error, Version};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
@@ -30,7 +30,6 @@ struct Authority {
     delivery: Semaphore,
     /// Of the other replicas. `None` while no majority answers.
     holds: Mutex<Option<Vec<WalHold>>>,
-    level: Mutex<ClusterLevel>,
 }
 
 impl OptionsSource for Authority {
@@ -41,10 +40,6 @@ impl OptionsSource for Authority {
             drop(self.delivery.acquire().await.unwrap());
             answer.ok_or_else(|| Error::of(Code::Unreachable))
         })
-    }
-
-    fn level(&self) -> ClusterLevel {
-        *self.level.lock()
     }
 
     fn wal_holds(&self, _: VgroupId, _: Vec<DnodeId>) -> BoxFuture<'_, Result<Vec<WalHold>>> {
@@ -69,7 +64,6 @@ impl Stored {
             calls: watch::Sender::new(0),
             delivery: Semaphore::new(1),
             holds: Mutex::new(Some(Vec::new())),
-            level: Mutex::new(ClusterLevel::PREVIOUS),
         });
         let options = VnodeOptions {
             current_options: Some(Arc::clone(&authority) as _),
@@ -95,21 +89,6 @@ impl Stored {
     fn files_on_disk(&self) -> usize {
         std::fs::read_dir(self.dir.path().join(checkpoint::DATA_DIR)).unwrap().count()
     }
-}
-
-#[tokio::test]
-async fn the_wal_is_compressed_only_from_level_11_on() {
-    let stored = Stored::new().await;
-    let mut database = keeping(100);
-    database.options.wal.retention_period_s = -1;
-    stored.alter(database);
-    stored.clock.advance_ns(DAY_NS);
-    for (level, expected) in [(ClusterLevel::PREVIOUS, 0), (ClusterLevel::NEWEST, 1)] {
-        *stored.authority.level.lock() = level;
-        stored.vnode.maintenance.compress_log().await.unwrap();
-        assert_eq!(super::compression::compressed(stored.dir.path()), expected);
-    }
-    stored.vnode.close().await.unwrap();
 }
 
 #[tokio::test]
@@ -247,13 +226,17 @@ async fn expiry_takes_one_version_for_each_bucket_and_no_reader_sees_it() {
 }
 
 #[tokio::test]
-async fn at_level_10_only_a_bound_on_the_deleted_rows_is_known() {
+async fn a_plain_cut_off_gives_only_a_bound_on_the_deleted_rows() {
     let stored = Stored::new().await;
     let summary = RetentionRequest::summary(METER, None);
     assert_eq!(stored.vnode.retention(&summary).unwrap().unrecorded, None);
-    stored.alter(keeping(30));
-    stored.vnode.tick().await.unwrap();
     let cut_off = propose::expire::cut_off(&keeping(30).options, START_NS);
+    let record = OffsetRecord::Expire { first_kept: cut_off };
+    let proposer = &stored.vnode.replica.proposer;
+    proposer
+        .pipelined(|_, _, _| propose::Checked::new(wal::Kind::Offset, record.encode()).map(Some))
+        .await
+        .unwrap();
     let logged = Unrecorded { before: cut_off, likely_before: cut_off };
     assert_eq!(stored.vnode.retention(&summary).unwrap().unrecorded, Some(logged));
     stored.vnode.close().await.unwrap();
@@ -262,7 +245,7 @@ async fn at_level_10_only_a_bound_on_the_deleted_rows_is_known() {
     drop(vnode);
     let vnode = try_open(dir.path(), &clock, keeping(100)).await.unwrap();
     let Retention { deleted, unrecorded, .. } = vnode.retention(&summary).unwrap();
-    assert_eq!((deleted, unrecorded.map(|bounds| bounds.before)), (None, Some(START_MS - 30 * DAY_MS)));
+    assert_eq!((deleted, unrecorded.map(|bounds| bounds.before)), (None, Some(cut_off)));
     vnode.close().await.unwrap();
 }
 
@@ -530,17 +513,11 @@ async fn a_lone_replica_expires_files_on_a_full_disk() {
 }
 
 #[tokio::test]
-async fn the_level_decides_the_record_of_a_fence() {
+async fn the_fence_of_a_stream_has_its_own_record() {
     let stored = Stored::new().await;
-    let (first, second) = (Fence { stream: 1, epoch: 1 }, Fence { stream: 1, epoch: 2 });
-    for (level, fence, expected) in [
-        (ClusterLevel::PREVIOUS, first, OffsetRecord::Fence(first)),
-        (ClusterLevel::NEWEST, second, OffsetRecord::StreamFence(second)),
-    ] {
-        *stored.authority.level.lock() = level;
-        stored.vnode.fence(fence).await.unwrap();
-        let record = stored.vnode.replica.group.log().get(stored.applied()).unwrap().unwrap();
-        assert_eq!(OffsetRecord::decode(&record.body).unwrap(), expected);
-    }
+    let fence = Fence { stream: 1, epoch: 1 };
+    stored.vnode.fence(fence).await.unwrap();
+    let record = stored.vnode.replica.group.log().get(stored.applied()).unwrap().unwrap();
+    assert_eq!(OffsetRecord::decode(&record.body).unwrap(), OffsetRecord::StreamFence(fence));
     stored.vnode.close().await.unwrap();
 }

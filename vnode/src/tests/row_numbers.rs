@@ -49,7 +49,7 @@ pub(super) async fn kill(vnode: Arc<Vnode>, dir: &Path) {
     std::fs::write(path, reservation).unwrap();
 }
 
-/// Like [`kill`], and the served numbers are unknown, as at level 10. The next opening jumps by [`JUMP_ROWS`].
+/// Like [`kill`], and the served numbers are unknown, as before format 11. The next opening jumps by [`JUMP_ROWS`].
 pub(super) async fn kill_untracked(vnode: Arc<Vnode>, dir: &Path) {
     kill(vnode, dir).await;
     std::fs::remove_file(dir.join(LIMIT_FILE)).unwrap();

@@ -1,14 +1,13 @@
 //! After a crash the row numbers skip only what a client may hold, and never less.
 
-use model::{ClusterLevel, ServiceReader, Version};
+use model::Version;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use wal::Disk;
 use wal_sim::{Op, SimDisk, SimFault};
 
 use super::cluster::{Cluster, NODES, eventually};
 use super::power_loss::{lose_power, reopen, write_each};
-use super::row_numbers::{kill, kill_untracked, values_from};
+use super::row_numbers::{kill_untracked, values_from};
 use super::row_offsets::{resumes_at, row_commit};
 use super::*;
 use crate::served_rows::{LIMIT_FILE, QUIET_NS, RESERVED_ROWS_MAX, RESERVED_ROWS_MIN, ServedRows, Standing};
@@ -243,46 +242,6 @@ async fn a_group_that_has_reached_a_jump_resumes_behind_it() {
     vnode.commit_row(row_commit(2, 3)).await.unwrap();
     assert_eq!(resumes_at(&vnode).await, Some(JUMP_ROWS + 3));
     vnode.close().await.unwrap();
-}
-
-#[derive(Debug)]
-struct PreviousLevel;
-
-impl ReaderSource for PreviousLevel {
-    fn readers(&self, _: VgroupId) -> Vec<ServiceReader> {
-        Vec::new()
-    }
-
-    fn has_row_readers(&self) -> bool {
-        true
-    }
-
-    fn level(&self) -> ClusterLevel {
-        ClusterLevel::PREVIOUS
-    }
-}
-
-#[tokio::test]
-async fn the_previous_level_stores_nothing_and_its_crash_still_jumps_after_the_upgrade() {
-    let dir = tempfile::tempdir().unwrap();
-    for round in 0..2 {
-        let old = VnodeOptions { readers: Some(Arc::new(PreviousLevel)), ..options(dir.path(), database(1)) };
-        let vnode = Vnode::open(old, Arc::new(StdDisk), clock()).await.unwrap();
-        assert_eq!(vnode.next_row(), round * (JUMP_ROWS + 3));
-        if round == 0 {
-            with_meter(&vnode).await;
-        }
-        write_each(&vnode, 0..3).await;
-        vnode.find_row(RowSearch::Next).await.unwrap();
-        vnode.tick().await.unwrap();
-        kill(vnode, dir.path()).await;
-        assert!(StdDisk.list(dir.path()).unwrap().iter().all(|entry| !entry.name.starts_with("served")));
-    }
-    for _ in 0..2 {
-        let vnode = open(dir.path(), &clock()).await;
-        assert_eq!(vnode.next_row(), 2 * (JUMP_ROWS + 3), "only the first start jumps");
-        kill(vnode, dir.path()).await;
-    }
 }
 
 #[tokio::test]

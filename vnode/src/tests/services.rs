@@ -1,6 +1,6 @@
 //! The WAL is kept for the services that the metadata lists.
 
-use model::{ClusterLevel, ServiceReader, Version, WalHolder};
+use model::{ServiceReader, Version, WalHolder};
 use parking_lot::Mutex;
 
 use super::lag::{commit, foreign, with_two_stables};
@@ -13,7 +13,7 @@ use crate::record::Interest;
 const MINUTE_NS: i64 = 60_000_000_000;
 
 #[derive(Debug)]
-struct Listed(Mutex<Vec<ServiceReader>>, ClusterLevel);
+struct Listed(Mutex<Vec<ServiceReader>>);
 
 impl ReaderSource for Listed {
     fn readers(&self, _: VgroupId) -> Vec<ServiceReader> {
@@ -22,10 +22,6 @@ impl ReaderSource for Listed {
 
     fn has_row_readers(&self) -> bool {
         false
-    }
-
-    fn level(&self) -> ClusterLevel {
-        self.1
     }
 }
 
@@ -38,8 +34,8 @@ struct Fixture {
 
 impl Fixture {
     /// Also returns the end of the new WAL.
-    async fn start(level: ClusterLevel) -> (Self, Arc<Vnode>, Version) {
-        let listed = Arc::new(Listed(Mutex::default(), level));
+    async fn start() -> (Self, Arc<Vnode>, Version) {
+        let listed = Arc::new(Listed(Mutex::default()));
         let fixture = Self { dir: tempfile::tempdir().unwrap(), time: clock(), listed };
         let vnode = fixture.open().await;
         with_two_stables(&vnode).await;
@@ -97,7 +93,7 @@ async fn write(vnode: &Arc<Vnode>, tick: i64) -> Version {
 
 #[tokio::test]
 async fn each_service_holds_from_its_first_record_for_as_long_as_it_is_listed() {
-    let (fixture, vnode, from) = Fixture::start(ClusterLevel::NEWEST).await;
+    let (fixture, vnode, from) = Fixture::start().await;
     let topic = TopicId(2);
     let verdicts = select_topic("CREATE TOPIC t AS SELECT ts FROM meter WHERE v > 5", 1);
     vnode.apply_topic(TopicDdl::Create(TopicDefinition { id: topic, ..verdicts })).await.unwrap();
@@ -119,7 +115,7 @@ async fn each_service_holds_from_its_first_record_for_as_long_as_it_is_listed() 
 
 #[tokio::test]
 async fn a_stream_keeps_its_records_and_misses_nothing_in_the_others_after_a_restart() {
-    let (fixture, vnode, from) = Fixture::start(ClusterLevel::NEWEST).await;
+    let (fixture, vnode, from) = Fixture::start().await;
     fixture.list(vec![stream(from)]);
     vnode.write(foreign(1)).await.unwrap();
     fixture.age(&vnode).await;
@@ -139,27 +135,25 @@ async fn a_stream_keeps_its_records_and_misses_nothing_in_the_others_after_a_res
 }
 
 #[tokio::test]
-async fn an_idle_vnode_logs_a_passed_range_once_and_only_at_its_level() {
-    for (level, records) in [(ClusterLevel::NEWEST, 1), (ClusterLevel::PREVIOUS, 0)] {
-        let (fixture, vnode, from) = Fixture::start(level).await;
-        fixture.list(vec![stream(from)]);
-        let written = vnode.write(foreign(1)).await.unwrap().version;
-        for _ in 0..4 {
-            fixture.age(&vnode).await;
-        }
-        assert!(vnode.positions().retained > written);
-        assert_eq!(vnode.positions().end().0 - written.next().0, records);
-        write(&vnode, 1).await;
-        assert!(!read(&vnode, from).await.lost);
-        let vnode = fixture.reopen(vnode).await;
-        assert_eq!(read(&vnode, from).await.lost, records == 0, "only the record outlives a restart");
-        vnode.close().await.unwrap();
+async fn an_idle_vnode_logs_a_passed_range_once() {
+    let (fixture, vnode, from) = Fixture::start().await;
+    fixture.list(vec![stream(from)]);
+    let written = vnode.write(foreign(1)).await.unwrap().version;
+    for _ in 0..4 {
+        fixture.age(&vnode).await;
     }
+    assert!(vnode.positions().retained > written);
+    assert_eq!(vnode.positions().end().0 - written.next().0, 1);
+    write(&vnode, 1).await;
+    assert!(!read(&vnode, from).await.lost);
+    let vnode = fixture.reopen(vnode).await;
+    assert!(!read(&vnode, from).await.lost, "the record outlives a restart");
+    vnode.close().await.unwrap();
 }
 
 #[tokio::test]
 async fn a_passed_range_is_logged_before_its_records_are_deleted() {
-    let (fixture, vnode, from) = Fixture::start(ClusterLevel::NEWEST).await;
+    let (fixture, vnode, from) = Fixture::start().await;
     let relation = model::TableUid(999);
     fixture.list(vec![ServiceReader::Stream { id: 1, relation, child: None, from }, group(from)]);
     let held = write(&vnode, 1).await;
@@ -173,7 +167,7 @@ async fn a_passed_range_is_logged_before_its_records_are_deleted() {
 
 #[tokio::test]
 async fn a_managed_group_holds_and_has_no_gap_before_its_first_commit() {
-    let (fixture, vnode, start) = Fixture::start(ClusterLevel::NEWEST).await;
+    let (fixture, vnode, start) = Fixture::start().await;
     fixture.list(vec![group(start)]);
     vnode.write(foreign(1)).await.unwrap();
     fixture.age(&vnode).await;
@@ -192,7 +186,7 @@ async fn a_managed_group_holds_and_has_no_gap_before_its_first_commit() {
 
 #[tokio::test]
 async fn an_empty_parent_waits_for_a_stream_that_has_lost_nothing_until_the_period_is_over() {
-    let (fixture, vnode, from) = Fixture::start(ClusterLevel::NEWEST).await;
+    let (fixture, vnode, from) = Fixture::start().await;
     vnode.apply_topic(TopicDdl::Drop(T)).await.unwrap();
     fixture.list(vec![stream(from)]);
     vnode.write(foreign(1)).await.unwrap();
@@ -212,7 +206,7 @@ async fn an_empty_parent_waits_for_a_stream_that_has_lost_nothing_until_the_peri
 
 #[tokio::test]
 async fn an_expired_parent_waits_to_report_the_loss_to_a_managed_group_that_has_never_run() {
-    let (fixture, vnode, from) = Fixture::start(ClusterLevel::NEWEST).await;
+    let (fixture, vnode, from) = Fixture::start().await;
     let topic = TopicId(2);
     let all = select_topic("CREATE TOPIC t AS SELECT ts FROM meter", 1);
     vnode.apply_topic(TopicDdl::Drop(T)).await.unwrap();

@@ -1,6 +1,6 @@
 //! A reader by row number fails exactly if retention has deleted a message from its position on.
 
-use model::{ClusterLevel, Code, ServiceReader, Version};
+use model::{Code, ServiceReader, Version};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -15,7 +15,7 @@ const STEPS: usize = 80;
 
 /// A server with a Kafka port.
 #[derive(Debug)]
-struct KafkaPort(ClusterLevel);
+struct KafkaPort;
 
 impl ReaderSource for KafkaPort {
     fn readers(&self, _: VgroupId) -> Vec<ServiceReader> {
@@ -24,10 +24,6 @@ impl ReaderSource for KafkaPort {
 
     fn has_row_readers(&self) -> bool {
         true
-    }
-
-    fn level(&self) -> ClusterLevel {
-        self.0
     }
 }
 
@@ -59,15 +55,13 @@ async fn write(vnode: &Arc<Vnode>, values: &[i32]) -> Version {
 struct Server {
     dir: tempfile::TempDir,
     time: Arc<ManualClock>,
-    level: ClusterLevel,
     database: DatabaseInfo,
 }
 
 impl Server {
     /// Its topic has the groups `g` and `native`.
-    async fn start(level: ClusterLevel, unread_s: i64) -> (Self, Arc<Vnode>) {
-        let server =
-            Self { dir: tempfile::tempdir().unwrap(), time: clock(), level, database: holding(unread_s) };
+    async fn start(unread_s: i64) -> (Self, Arc<Vnode>) {
+        let server = Self { dir: tempfile::tempdir().unwrap(), time: clock(), database: holding(unread_s) };
         let vnode = server.open().await;
         with_meter(&vnode).await;
         vnode.apply_topic(TopicDdl::Create(above(0, 1))).await.unwrap();
@@ -78,7 +72,7 @@ impl Server {
     }
 
     async fn open(&self) -> Arc<Vnode> {
-        let readers = Some(Arc::new(KafkaPort(self.level)) as Arc<dyn ReaderSource>);
+        let readers = Some(Arc::new(KafkaPort) as Arc<dyn ReaderSource>);
         let options = VnodeOptions { readers, ..options(self.dir.path(), self.database.clone()) };
         Vnode::open(options, Arc::new(StdDisk), Arc::clone(&self.time) as _).await.unwrap()
     }
@@ -137,8 +131,7 @@ impl Model {
 
 async fn run(seed: u64) {
     let mut chance = ChaCha8Rng::seed_from_u64(seed);
-    let (server, mut vnode) =
-        Server::start(ClusterLevel::NEWEST, if seed < SEEDS / 2 { 0 } else { 100 }).await;
+    let (server, mut vnode) = Server::start(if seed < SEEDS / 2 { 0 } else { 100 }).await;
     let mut model = Model { offset: vnode.positions().end(), ..Model::default() };
     vnode.commit_row(row_commit(1, 0)).await.unwrap();
     super::lag::commit(&vnode, "native", 1, model.offset).await;
@@ -196,22 +189,20 @@ async fn a_position_is_out_of_range_exactly_if_a_message_was_deleted() {
 }
 
 #[tokio::test]
-async fn a_crash_right_after_the_deletion_keeps_the_place_once_the_level_allows_it() {
-    for (level, expected) in [(ClusterLevel::PREVIOUS, None), (ClusterLevel::NEWEST, Some(vec![]))] {
-        let (server, vnode) = Server::start(level, 0).await;
-        write(&vnode, &[1, -1, -1]).await;
-        server.expire(&vnode).await;
-        crash(vnode).await;
-        let vnode = server.open().await;
-        assert_eq!(vnode.replica.state.read().tails.topics.is_empty(), expected.is_none());
-        assert_eq!((read(&vnode, 0).await, read(&vnode, 1).await), (None, expected));
-        vnode.close().await.unwrap();
-    }
+async fn a_crash_right_after_the_deletion_keeps_the_place() {
+    let (server, vnode) = Server::start(0).await;
+    write(&vnode, &[1, -1, -1]).await;
+    server.expire(&vnode).await;
+    crash(vnode).await;
+    let vnode = server.open().await;
+    assert!(!vnode.replica.state.read().tails.topics.is_empty());
+    assert_eq!((read(&vnode, 0).await, read(&vnode, 1).await), (None, Some(vec![])));
+    vnode.close().await.unwrap();
 }
 
 #[tokio::test]
 async fn the_size_limit_keeps_the_place() {
-    let (mut server, vnode) = Server::start(ClusterLevel::NEWEST, 0).await;
+    let (mut server, vnode) = Server::start(0).await;
     vnode.close().await.unwrap();
     drop(vnode);
     server.database.options.wal.retention_size_kib = 1;
@@ -229,7 +220,7 @@ async fn the_size_limit_keeps_the_place() {
 
 #[tokio::test]
 async fn nothing_is_searched_until_it_is_due_and_a_reload_and_a_crash_keep_the_result() {
-    let (server, vnode) = Server::start(ClusterLevel::NEWEST, 0).await;
+    let (server, vnode) = Server::start(0).await;
     write(&vnode, &[1, -1]).await;
     vnode.flush().await.unwrap();
     vnode.tick().await.unwrap();
@@ -244,7 +235,7 @@ async fn nothing_is_searched_until_it_is_due_and_a_reload_and_a_crash_keep_the_r
 
 #[tokio::test]
 async fn a_reload_applies_only_to_the_rows_that_are_still_there() {
-    let (server, vnode) = Server::start(ClusterLevel::NEWEST, 0).await;
+    let (server, vnode) = Server::start(0).await;
     write(&vnode, &[1, -1]).await;
     server.expire(&vnode).await;
     write(&vnode, &[-1, -9]).await;
@@ -261,7 +252,7 @@ async fn a_reload_applies_only_to_the_rows_that_are_still_there() {
 #[tokio::test]
 async fn the_parent_of_a_split_waits_only_for_a_group_that_has_lost_a_message() {
     for (row, has_lost) in [(0, true), (1, false)] {
-        let (server, vnode) = Server::start(ClusterLevel::NEWEST, 0).await;
+        let (server, vnode) = Server::start(0).await;
         write(&vnode, &[1, -1, -1]).await;
         vnode.commit_row(row_commit(1, row)).await.unwrap();
         vnode.seal().await.unwrap();
@@ -275,7 +266,7 @@ async fn the_parent_of_a_split_waits_only_for_a_group_that_has_lost_a_message() 
 #[tokio::test]
 async fn a_new_leader_knows_the_last_message_of_its_own_segments() {
     let mut cluster = Cluster::start(holding(0)).await;
-    cluster.readers = Some(Arc::new(KafkaPort(ClusterLevel::NEWEST)));
+    cluster.readers = Some(Arc::new(KafkaPort));
     for node in NODES {
         cluster.close(node).await;
         cluster.open(node).await;

@@ -42,7 +42,7 @@ impl Vnode {
         })
     }
 
-    /// Logs that a file is given up. The caller has checked [`model::Feature::DropDamagedFile`], and that no replica has a
+    /// Logs that a file is given up. The caller has checked that no replica has a
     /// good copy. Each replica's checkpoint lists its file until the next flush or tick.
     ///
     /// # Errors

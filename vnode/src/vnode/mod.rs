@@ -191,7 +191,6 @@ impl Vnode {
                 closing,
             });
             // Before `served-limit` gets the new cache id, which hides the failure from the next opening.
-            // That file exists only at cluster level 11, which the node may not know of this early.
             if let Some(loss) = new_loss
                 && let Err(error) = loss.store(&replica.disk, &options.dir).await
             {
@@ -346,9 +345,6 @@ impl Vnode {
     pub fn commit(&self, request: CommitRequest) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let CommitRequest { offset, keep, .. } = request;
-            if matches!(request.snapshot, Some(SnapshotCommit::At(SnapshotCursor::RowInPeriod { .. }))) {
-                self.replica.level().require(model::Feature::Tiering)?;
-            }
             if request.snapshot == Some(SnapshotCommit::Begin) {
                 let begin = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
                     propose::control::commit(state, request, true)

@@ -1,7 +1,7 @@
 //! The methods of a [`Vnode`] for the changes that a node of a cluster may resend in any order.
 
 use futures::future::BoxFuture;
-use model::{Code, Error, Feature, Origin, Result, Version};
+use model::{Code, Error, Origin, Result, Version};
 
 use super::Vnode;
 use crate::propose::{
@@ -84,8 +84,7 @@ impl Vnode {
         let must_sync = ddl.defines_columns();
         // An error waits for the check of the id, as for a DELETE.
         let types = self.check_table(&ddl).await;
-        let records_expiry = self.replica.level().has(Feature::ExpiredRanges);
-        let hiding_ns = records_expiry.then(|| self.replica.clock.hiding_now_ns());
+        let hiding_ns = self.replica.clock.hiding_now_ns();
         let proposer = &self.replica.proposer;
         let check = |state: &VnodeState, context: &Context, overlay: &mut Overlay| {
             let confirmed = types.and_then(|types| types.confirm_for(state, &ddl));
@@ -94,10 +93,7 @@ impl Vnode {
                 if once.is_new(state) {
                     proposer.claims.lock().admit_ddl(context, &ddl)?;
                 }
-                let hidden = match hiding_ns {
-                    Some(now_ns) => propose::hidden_rows::before_drop(state, context, &ddl, now_ns)?,
-                    None => None,
-                };
+                let hidden = propose::hidden_rows::before_drop(state, context, &ddl, hiding_ns)?;
                 let own = propose::ddl::tables(state, context, overlay, ddl)?;
                 Ok(hidden.into_iter().chain(own.into_iter().map(|it| it.with_origin(origin))).collect())
             });

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{ClusterLevel, Code, Error, Result, Version};
+use model::{Code, Error, Result, Version};
 
 use super::Vnode;
 use crate::blocking::blocking;
@@ -89,11 +89,8 @@ impl Vnode {
                 // Every checkpoint comes here, and must not make other writes wait as an exclusive record does.
                 return proposer.sync().await;
             }
-            // Without a cluster, orders have no fence, so either record will do.
-            let level =
-                self.replica.authority.as_ref().map_or(ClusterLevel::PREVIOUS, |authority| authority.level());
             proposer
-                .durable(|state, context, _| propose::control::fence(state, context, fence, level))
+                .durable(|state, context, _| propose::control::fence(state, context, fence))
                 .await
                 .map(drop)
         })

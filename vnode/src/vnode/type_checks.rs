@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use model::{Code, ColumnId, Error, Feature, Result, TableSchema, TypeCheck};
+use model::{Code, ColumnId, Error, Result, TableSchema, TypeCheck};
 
 use super::Vnode;
 use crate::propose::{TableChange, TableDdl};
@@ -102,9 +102,6 @@ impl Vnode {
         Box::pin(async move {
             self.read_barrier().await?;
             let (store, watched) = watch(&mut self.replica.state.write(), needed);
-            if watched.iter().any(|(watch, schema)| parses_text(schema, &watch.check)) {
-                self.replica.level().require(Feature::TextToNumber)?;
-            }
             let search = async {
                 for (watch, schema) in &watched {
                     // The statement has quoted the values before, if its user may read them.
@@ -193,11 +190,6 @@ fn check_of(state: &VnodeState, ddl: &TableDdl) -> Option<TypeCheck> {
         from.is_none_or(|from| from == column.data_type).then_some((column, to))
     });
     TypeCheck::of(uid, changes)
-}
-
-fn parses_text(schema: &TableSchema, check: &TypeCheck) -> bool {
-    let mut columns = check.columns.iter();
-    columns.any(|(id, to)| schema.column_by_id(*id).is_some_and(|(_, it)| it.data_type.parses_to(*to)))
 }
 
 fn lossy(schema: &TableSchema, check: &TypeCheck, id: ColumnId) -> Error {

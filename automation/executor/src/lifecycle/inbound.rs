@@ -127,7 +127,6 @@ impl Owner for SourceOwner {
     }
 
     fn note_session(&self, name: &str, is_held: bool) -> bool {
-        // The cluster level may have risen since the first connection.
         if is_held {
             self.server.spawn(tell_server(self.lifecycle.clone(), name.to_owned()));
         }

@@ -32,8 +32,6 @@ const MARK: &str = "end of the run";
 
 #[derive(Debug, Default)]
 struct Server {
-    /// It stores sessions only once the upgrade is finalized.
-    is_finalized: bool,
     sessions: Mutex<Vec<String>>,
     errors: Mutex<Vec<String>>,
     marked: Notify,
@@ -44,7 +42,7 @@ impl Host for Server {
     async fn source_session(&self, call: SessionCall) -> Result<bool> {
         let mut sessions = self.sessions.lock();
         let is_known = sessions.contains(&call.name);
-        sessions.extend((call.has_subscribed && self.is_finalized).then_some(call.name));
+        sessions.extend(call.has_subscribed.then_some(call.name));
         Ok(is_known)
     }
 
@@ -175,7 +173,7 @@ async fn each_lost_session_is_reported_once_across_stops_and_moves() {
     for seed in variable("SEED").map_or(0..variable("SEEDS").unwrap_or(16), |seed| seed..seed + 1) {
         let (mut rng, listener) =
             (StdRng::seed_from_u64(seed), TcpListener::bind("127.0.0.1:0").await.unwrap());
-        let server = Arc::new(Server { is_finalized: !seed.is_multiple_of(4), ..Server::default() });
+        let server = Arc::new(Server::default());
         let (mut context, mut runs) = (new_executor(&server), Vec::<Run>::new());
         for _ in 0..6 {
             let previous = runs.last().copied();
@@ -195,10 +193,7 @@ async fn each_lost_session_is_reported_once_across_stops_and_moves() {
             let errors = std::mem::take(&mut *server.errors.lock());
             let reports = errors.iter().filter(|error| error.contains("0x710b")).count();
             let is_lost = previous.is_some() && !run.is_session_present;
-            let is_known = server.is_finalized
-                || (!run.is_on_new_executor && previous.is_some_and(|previous| previous.becomes_active));
-            let allowed = usize::from(is_lost && is_known)..=usize::from(is_lost);
-            assert!(allowed.contains(&reports), "seed={seed} {runs:?} {errors:?}");
+            assert_eq!(reports, usize::from(is_lost), "seed={seed} {runs:?} {errors:?}");
         }
     }
 }

@@ -53,7 +53,7 @@ pub(crate) trait Owner: Send + Sync {
     fn note_session(&self, name: &str, is_held: bool) -> bool;
     /// Notes the session as held if the server has been told so, perhaps by another executor.
     async fn recall_session(&self, name: &str) -> Result<()>;
-    /// Returns once the server has stored that the broker holds the session, or if the cluster level is too low for that.
+    /// Returns once the server has stored that the broker holds the session.
     async fn store_session(&self, name: &str) -> Result<()>;
 }
 

@@ -1,5 +1,4 @@
-//! Keeps the packs of one reader in order, although calls can overlap: an executor of release 0.3.0 makes several at
-//! once, and a call whose reply was lost may still be running.
+//! Keeps the packs of one reader in order, although a call whose reply was lost may still be running.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -4,6 +4,7 @@ use format_testing::frozen::{Types, assert_lines};
 use mnode::MqttSessionId;
 
 use super::format::State;
+use super::payload_table::PAYLOADS;
 use super::protocol::{Answers, Batch, Call, Closed, News, Page, SessionStatus};
 use super::table::SESSIONS;
 
@@ -18,5 +19,5 @@ fn calls_about_sessions_and_their_table_are_frozen() {
         .postcard::<Vec<(MqttSessionId, SessionStatus)>>("reply to Describe")
         .postcard::<State>("stored state")
         .assert_frozen("mqtt-sessions");
-    assert_lines("mqtt-session-table", [SESSIONS.create_statement()]);
+    assert_lines("mqtt-session-table", [SESSIONS, PAYLOADS].map(|stable| stable.create_statement()));
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use mnode::MqttSessionId;
-use model::{Code, DatabaseInfo, Error, Feature, Result, VgroupId};
+use model::{Code, DatabaseInfo, Error, Result, VgroupId};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use routing::LeaderService;
@@ -213,9 +213,8 @@ impl Lane {
     }
 
     fn take_batch(&self) -> (WriteId, Batch, Senders) {
-        let level = self.node.engine.metadata().level();
-        let queue_bytes_max = self.limits.bytes.filter(|_| level.has(Feature::SessionQueueBytes));
-        let mut batch = Batch { queue_max: self.limits.messages, queue_bytes_max, ..Batch::default() };
+        let mut batch =
+            Batch { queue_max: self.limits.messages, queue_bytes_max: self.limits.bytes, ..Batch::default() };
         let (mut senders, mut bytes) = (Senders { requests: Vec::new(), copies: Vec::new() }, 0);
         let waiting = &mut *self.waiting.lock();
         for Request { holder, action, answer } in
@@ -276,7 +275,7 @@ impl Lane {
     ) -> Result<Answers> {
         let request = || {
             let attempt = ChangeAttempt { id, number: attempts.fetch_add(1, Ordering::Relaxed) };
-            encode(&(Call::Change(attempt), batch, batch.queue_bytes_max))
+            encode(&(Call::Change(attempt), batch))
         };
         decode(&self.node.leaders.call(LeaderService::MqttSessions, vgroup, &request).await?)
     }

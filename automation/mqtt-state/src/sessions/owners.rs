@@ -16,7 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use super::node::Node;
 use super::owner::Owner;
 use super::payload_cache::PayloadCache;
-use super::protocol::{Batch, Call, decode, encode, malformed};
+use super::protocol::{Call, decode, encode, malformed};
 use super::reclaim::reclaim;
 use super::table::locate;
 use super::watchers::TICK;
@@ -166,13 +166,7 @@ impl LeaderHandler for Owners {
         let (call, rest): (Call, _) = postcard::take_from_bytes(&request).map_err(malformed)?;
         let owner = self.get(vgroup);
         match call {
-            Call::Change(attempt) => {
-                let (mut batch, rest): (Batch, _) = postcard::take_from_bytes(rest).map_err(malformed)?;
-                if !rest.is_empty() {
-                    batch.queue_bytes_max = decode(rest)?;
-                }
-                encode(&owner.change(attempt, batch).await?)
-            }
+            Call::Change(attempt) => encode(&owner.change(attempt, decode(rest)?).await?),
             Call::Read(read) => encode(&owner.read(&read).await?),
             Call::Watch(watch) => encode(&owner.watch(watch).await?),
             Call::Describe => encode(&owner.describe().await?),

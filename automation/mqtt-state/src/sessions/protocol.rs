@@ -43,8 +43,6 @@ pub(super) struct Batch {
     /// Applying one twice has no further effect.
     pub operations: Vec<Operation>,
     pub publications: Vec<Publication>,
-    /// Sent behind the batch, where the previous release ignores it. `None` before [`model::Feature::SessionQueueBytes`].
-    #[serde(skip)]
     pub queue_bytes_max: Option<u64>,
 }
 

@@ -22,8 +22,7 @@ pub struct RetainedCopy {
 }
 
 impl PersistentSessions {
-    /// Appends the copies to the queue of `link`, outside its limit. Returns the sequence behind the last one. Call it only
-    /// if [`Self::queues_retained`].
+    /// Appends the copies to the queue of `link`, outside its limit. Returns the sequence behind the last one.
     ///
     /// # Errors
     /// Those of `link`, or the reason why `_mqtt` is unavailable. Some copies may be queued.

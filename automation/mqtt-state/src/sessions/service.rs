@@ -9,7 +9,7 @@ use engine::service::{CheckedStable, STATUS_TIMEOUT};
 use futures::future::{BoxFuture, join_all};
 use mnode::{MqttSession, MqttSessionId, MqttSessionKey};
 use model::mqtt::DATABASE;
-use model::{Code, DatabaseInfo, Feature, Result, TableInfo, TableKind, VgroupId};
+use model::{Code, DatabaseInfo, Result, TableInfo, TableKind, VgroupId};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use routing::{LeaderService, Leaders};
@@ -103,12 +103,6 @@ impl PersistentSessions {
     #[must_use]
     pub const fn catalog(&self) -> &Arc<SessionCatalog> {
         &self.catalog
-    }
-
-    /// Whether the cluster level allows [`Self::queue_retained`].
-    #[must_use]
-    pub fn queues_retained(&self) -> bool {
-        self.node.engine.metadata().level().has(Feature::QueuedRetained)
     }
 
     /// Resumes or creates the session of a client that connects, and takes it from any other connection. `None` if the
@@ -218,8 +212,7 @@ impl PersistentSessions {
         let Progress { acknowledged, sent, released, received, .. } = progress;
         let progress = SessionProgress { acknowledged, done: Vec::new(), sent, released, received };
         let is_present = was_open && !is_new;
-        let may_have_retained = acknowledged < end && self.queues_retained();
-        let retained_end = if may_have_retained { link.retained_end().await? } else { 0 };
+        let retained_end = if acknowledged < end { link.retained_end().await? } else { 0 };
         Ok(OpenSession {
             link,
             is_present,

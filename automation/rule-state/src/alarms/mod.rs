@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use mnode::Access;
 use model::alert::Details;
 use model::rules::{ALARM_ACK, Alarm, AlarmAction, Call, CallId, Reply, Request, Uuid};
-use model::{Clock as _, Code, DatabaseInfo, Error, Feature, Result, Value};
+use model::{Clock as _, Code, DatabaseInfo, Error, Result, Value};
 
 pub use self::listing::{AlarmCount, AlarmFilter, ListedAlarm};
 use self::row::{ALARMS, COLUMNS, NAME_BYTES_MAX};
@@ -86,16 +86,7 @@ impl RuleState {
 
     /// Applies the steps of alerts in order. Unless `is_quiet`, the changes of announced alarms send events.
     pub(crate) async fn apply_alert_steps(&self, steps: Vec<AlertStep>, is_quiet: bool) -> Result<()> {
-        let has_steps = self.engine.metadata().level().has(Feature::AlarmHistory);
-        let mut operations = Vec::with_capacity(steps.len());
-        for step in steps {
-            if has_steps {
-                operations.push(Operation::AlertStep(step));
-            } else {
-                let calls = step.calls().into_iter().flatten();
-                operations.extend(calls.map(|call| Operation::Alert(step.database, call, step.alert)));
-            }
-        }
+        let operations = Vec::from_iter(steps.into_iter().map(Operation::AlertStep));
         let (answers, mut events) = (self.change_state_table::<Alarms>(&operations).await?, Vec::new());
         for Answer { state, .. } in answers.into_iter().flatten() {
             if !is_quiet && has_events(&state.alarm) {

@@ -35,8 +35,8 @@ pub(crate) enum Operation {
     Call(i64, AlarmCall),
     /// A statement. Unless `databases` is `None`, an alarm outside them counts as missing.
     Mark { id: Uuid, mark: Mark, databases: Option<Vec<i64>> },
-    /// The form of `AlertStep` at level 10, for the alert with the second id. The details of a `Clear` are the reading.
-    Alert(i64, AlarmCall, i64),
+    /// Never sent. It keeps the index of the next variant.
+    Reserved,
     /// Its answer `is_new` if the step has announced the alarm.
     AlertStep(AlertStep),
 }
@@ -142,9 +142,7 @@ impl StateTable for Alarms {
                 let (database, alarm) = (row.database, marked(row.alarm.clone(), mark, now_ns / NS_PER_MS));
                 (Some(row), database, Some(AlarmState { alarm, is_new: false }))
             }
-            Operation::Alert(database, call, alert) => {
-                return self.apply_step(rules, AlertStep::of_call(database, call, alert), changes).await;
-            }
+            Operation::Reserved => return Err(Error::internal("reserved alarm operation")),
             Operation::AlertStep(step) => return self.apply_step(rules, step, changes).await,
         };
         let Some(state) = state else { return Ok(None) };
@@ -182,9 +180,7 @@ impl StateTable for Alarms {
                 };
                 (self.row(rules, key, changes).await?, raised_by)
             }
-            Operation::Alert(database, call, alert) => {
-                return self.recall_step(rules, AlertStep::of_call(database, call, alert), changes).await;
-            }
+            Operation::Reserved => return Err(Error::internal("reserved alarm operation")),
             Operation::AlertStep(step) => return self.recall_step(rules, step, changes).await,
         };
         Ok(row.map(|Row { alarm, .. }| {
@@ -224,15 +220,16 @@ impl Alarms {
         let found = self.row(rules, key, changes).await?.map(|row| row.alarm);
         // The alarm of a chain stands in for a shared one, but not for a private one.
         let found = found.filter(|alarm| owner.is_none() || step.own_details(alarm).is_some());
-        let Versions { alarms, announces } = match (found, step.raise(), step.calls()) {
-            (Some(alarm), ..) => step.apply(alarm, false, now_ns / NS_PER_MS),
-            (None, Some(raise), [Some(call), _]) => {
+        let Versions { alarms, announces } = match (found, step.raise()) {
+            (Some(alarm), _) => step.apply(alarm, false, now_ns / NS_PER_MS),
+            (None, Some(raise)) => {
+                let call = step.raising_call(raise);
                 let created = self.answer(&call, None, owner.as_deref().unwrap_or(""), now_ns)?;
                 let Some(AlarmState { alarm, .. }) = created else { return Ok(None) };
                 let end_ms = raise.time_ms.max(alarm.start_ms);
                 step.apply(Alarm { end_ms, ..alarm }, true, now_ns / NS_PER_MS)
             }
-            (None, ..) => return Ok(None),
+            (None, None) => return Ok(None),
         };
         let Some(alarm) = alarms.last().cloned() else { return Ok(None) };
         let (key, database) = (key_of(alarm.id), step.database);
@@ -363,7 +360,7 @@ fn refuse_forged_details(database: i64, call: &AlarmCall) -> Result<()> {
     else {
         return Ok(());
     };
-    // Executors of 0.3.0 also accept names with escapes, which `Details::parse` does not.
+    // A JSON parser also accepts names with escapes, which `Details::parse` does not.
     let is_alerts = || serde_json::from_str::<Details>(details).is_ok();
     if privacy(details).is_some() || (database == 0 && is_alerts()) {
         return Err(Error::text(Code::PermissionDenied, "only an alert can give an alarm these details")

@@ -8,7 +8,7 @@ use std::time::Duration;
 use engine::Engine;
 use mnode::AlertOffsets;
 use model::cold::ColdCollect as _;
-use model::{Feature, TopicId, Version, VgroupId};
+use model::{TopicId, Version, VgroupId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -45,11 +45,9 @@ impl PendingOffsets {
                 self.added.notified().await;
                 continue;
             }
-            if engine.metadata().level().has(Feature::ServiceHolds) {
-                match engine.mnode().checkpoint_alerts(batch.clone()).await {
-                    Ok(()) => self.remove(&batch),
-                    Err(error) => tracing::debug!(%error, "cannot store the offsets of alerts, will retry"),
-                }
+            match engine.mnode().checkpoint_alerts(batch.clone()).await {
+                Ok(()) => self.remove(&batch),
+                Err(error) => tracing::debug!(%error, "cannot store the offsets of alerts, will retry"),
             }
             sleep(SPACING).await;
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::alert::{Details, Unannounced, with_values};
-use model::{Feature, Precision, Result, Value, Zone, format_timestamp, parse_timestamp};
+use model::{Precision, Result, Value, Zone, format_timestamp, parse_timestamp};
 use serde_json::{Map, Value as Json};
 
 use super::activity::StoredAlarm;
@@ -38,7 +38,6 @@ impl RuleState {
         let tags = tags_of(&self.engine, &names).await;
         let tags = BTreeMap::from_iter(names.iter().map(|(_, name)| *name).zip(tags));
         let is_private = lacks_write(self, definition);
-        let has_history = self.engine.metadata().level().has(Feature::AlarmHistory);
         let mut steps = Vec::<AlertStep>::with_capacity(transitions.len());
         for transition in transitions {
             let (cause, time_ms) = (transition.position.0, transition.time_ms);
@@ -47,7 +46,7 @@ impl RuleState {
                 // The end of a silence must not announce a backfill.
                 let unannounced = match is_silenced && transition.age_ms <= DAY_MS {
                     true => Some(Unannounced::Silenced),
-                    false => (has_history && transition.is_history()).then_some(Unannounced::History),
+                    false => transition.is_history().then_some(Unannounced::History),
                 };
                 let details = Details {
                     text: with_values(&alert.when(), &reading).chars().take(TEXT_CHARS_MAX).collect(),
@@ -62,7 +61,7 @@ impl RuleState {
                     alert_id: alert.id,
                     notify: alert.notify.filter(|_| unannounced.is_none()).map(|id| id.to_string()),
                     unannounced,
-                    private_to: (has_history && is_private).then(|| alert.owner.clone()),
+                    private_to: is_private.then(|| alert.owner.clone()),
                     ..Details::default()
                 };
                 let details = serde_json::to_string(&details).unwrap_or_default();

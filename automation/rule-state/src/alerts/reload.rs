@@ -6,7 +6,7 @@
 use engine::{Session, StatementContext};
 use mnode::{ReloadSpec, TopicKind, TopicSpec};
 use model::alert::{Alert, Hold, HoldKind, REPLACED_VERSION};
-use model::{Code, Error, Feature, Precision, Result};
+use model::{Code, Error, Precision, Result};
 use query::ast::HoldEnd;
 use query::literal::{LiteralContext, Raw};
 use query::topic::TopicDefinition;
@@ -52,9 +52,6 @@ impl RuleState {
             if old.pause(&metadata).is_none() && is_same(&before, after) {
                 return Ok(Replaced::Same);
             }
-            if !metadata.level().has(Feature::AlertOptions) {
-                return Ok(Replaced::NeedsDrop { cause: "the upgrade is not finalized" });
-            }
             let spec = ReloadSpec {
                 name: new.name.clone(),
                 if_exists: false,
@@ -77,9 +74,6 @@ impl RuleState {
             self.engine.await_metadata().await?;
             let metadata = self.engine.metadata();
             let Ok(old) = visible(&metadata, session, name) else { return Ok(None) };
-            if !metadata.level().has(Feature::AlertOptions) {
-                return self.drop_alert(session, name, true).await.map(|()| None);
-            }
             let (topic, definition_version) = (old.topic.id, old.topic.definition_version);
             match self
                 .engine
@@ -106,7 +100,6 @@ impl RuleState {
         kind: HoldKind,
         end: Option<HoldEnd>,
     ) -> Result<Option<String>> {
-        self.engine.metadata().level().require(Feature::AlertOptions)?;
         let until_ms = end.map(|end| end_ms(cx, &end)).transpose()?;
         self.set_hold(session, cx, name, Some(Hold { kind, until_ms })).await
     }

@@ -6,7 +6,7 @@ use mnode::{DropTopicSpec, Executors, Metadata, TopicSpec};
 use model::alert::{ALERTS_MAX, Alert, Hours, TOPIC_PREFIX, name_of_topic};
 use model::integration::{Integration, IntegrationId};
 use model::rules::Severity;
-use model::{Code, Error, Feature, Result, Zone};
+use model::{Code, Error, Result, Zone};
 use query::ast::{AlertHours, CreateAlert};
 use routing::MetadataChange;
 use system_logs::ALARMS;
@@ -190,12 +190,6 @@ fn new_alert(
         let text = format!("the condition of an alert has at most {CONDITION_BYTES_MAX} bytes");
         return Err(Error::text(Code::RuleLimit, text).hint("divide it among several alerts"));
     }
-    if create.sends_activity {
-        metadata.level().require(Feature::ActivityEvents)?;
-    }
-    if create.tag_filter.is_some() || create.hours.is_some() || create.query.is_some() {
-        metadata.level().require(Feature::AlertOptions)?;
-    }
     Ok(Alert {
         id: i64::from_le_bytes(random_bytes().first_chunk().copied().unwrap_or_default()) & ID_MAX,
         owner: session.user.to_string(),
@@ -229,7 +223,6 @@ fn check_room(metadata: &Metadata, session: &Session, spec: &TopicSpec) -> Resul
     let alerts = metadata.catalog().topics().filter(|topic| name_of_topic(&topic.name).is_some());
     let mut others = Vec::from_iter(alerts.filter(|topic| topic.name != spec.name));
     if others.len() >= ALERTS_MAX
-        && metadata.level().has(Feature::AlertOptions)
         && metadata.privileges(&session.user).access(metadata.catalog().database(&spec.database)?).write
     {
         others.retain(|topic| !metadata.is_readers_alert(topic));

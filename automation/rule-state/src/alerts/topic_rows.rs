@@ -12,11 +12,9 @@ use query::source::ScanColumn;
 use routing::VnodeClient;
 use vnode::changes::ChangeRecord;
 use vnode::subscribe::{Batch, Read, ReadOptions, SubscribeRequest};
-use vnode::value_array;
 
 use super::cover::Need;
 use super::rows::{Record, Rows};
-use super::tables::{look_up_tags, stable_of};
 
 /// How long one read of a topic may hold a thread.
 const READ_NS: i64 = 10_000_000;
@@ -69,8 +67,7 @@ impl RowReader<'_> {
                 }
             }
         }
-        let Some(mut rows) = join(parts)? else { return Ok(None) };
-        self.add_missing_tags(sources, &mut rows).await?;
+        let Some(rows) = join(parts)? else { return Ok(None) };
         let record = |run: &[Version]| {
             let record =
                 self.records.get(self.records.partition_point(|it| Some(&it.version) < run.first()))?;
@@ -105,26 +102,6 @@ impl RowReader<'_> {
         }
         TopicRows::concat(batches)
     }
-
-    /// A vnode of release 0.3.0 delivers no tags. Then the present ones are used.
-    async fn add_missing_tags(&self, sources: &[Need], rows: &mut TopicRows) -> Result<()> {
-        let needed = sources.iter().flat_map(|source| source.columns.iter().copied());
-        let missing = BTreeSet::from_iter(needed.filter(|id| !rows.has(*id)));
-        let Some(source) = sources.first().filter(|_| !missing.is_empty()) else { return Ok(()) };
-        let definition = &*source.definition;
-        let Some(stable) = stable_of(self.engine, definition) else { return Ok(()) };
-        let names = BTreeSet::from_iter(rows.tables.iter().flatten());
-        let tables = look_up_tags(self.engine, definition, &names).await?;
-        for tag in stable.schema.tags.iter().filter(|tag| missing.contains(&tag.id)) {
-            let values =
-                Vec::from_iter(rows.tables.iter().map(|name| {
-                    tables.get(name?)?.iter().find(|(id, _)| *id == tag.id).map(|(_, value)| value)
-                }));
-            let array = value_array(&tag.data_type.arrow(definition.precision), values.into_iter());
-            rows.columns.push((ScanColumn::Tag(tag.id), array));
-        }
-        Ok(())
-    }
 }
 
 impl TopicRows {
@@ -147,7 +124,7 @@ impl TopicRows {
         let tables = tables.as_string_opt::<i32>().ok_or_else(malformed)?.slice(0, count);
         let rows = Self { versions, tables, columns };
         // During a reload, the vnode may have another definition than this node.
-        if known.iter().any(|it| !it.is_tag && source.columns.contains(&it.id) && !rows.has(it.id)) {
+        if known.iter().any(|it| source.columns.contains(&it.id) && !rows.has(it.id)) {
             return Err(malformed());
         }
         Ok(Some(rows))

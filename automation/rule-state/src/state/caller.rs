@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use engine::service::CheckedStable;
 use model::rules::CallId;
-use model::{Code, Error, Feature, Result};
+use model::{Code, Error, Result};
 use rand::TryRngCore as _;
 use rand::rngs::OsRng;
 use routing::LeaderService;
@@ -40,7 +40,6 @@ impl RuleState {
             return Ok(None);
         }
         let answer = if T::is_change(operation) {
-            let call = call.filter(|_| self.engine.metadata().level().has(Feature::RuleStateCallIds));
             if call.is_some() {
                 self.logs.ensure_executor_stable(&RECEIPTS).await?;
             }

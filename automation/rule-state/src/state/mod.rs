@@ -24,6 +24,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::batch::Header;
+#[cfg(test)]
+pub(crate) use self::receipts::RECEIPTS;
 pub(crate) use self::recent::Recent;
 pub(crate) use self::rows::{Cells, damaged};
 pub(crate) use self::writer::Writer;

@@ -20,8 +20,8 @@ use crate::service::RuleState;
 /// The rows for one state table.
 const RING_ROWS: i64 = 65_536;
 
-/// The tag is the [`super::Kind`] of the state table. Only calls with an id create it, so a cluster at level 10 has none.
-pub(super) const RECEIPTS: SystemStable = SystemStable {
+/// The tag is the [`super::Kind`] of the state table. Only calls with an id create it.
+pub(crate) const RECEIPTS: SystemStable = SystemStable {
     database: DATABASE,
     name: "receipts",
     columns: &[

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::alert::{Details, Unannounced};
 use model::rules::{AlarmAction, AlarmCall, Call, EntityType, Originator, Reply, Request, Severity, Uuid};
-use model::{Clock as _, ClusterLevel, Code};
+use model::{Clock as _, Code};
 
 use super::{Fixture, PASSWORD, log_in};
 use crate::{AlarmFilter, AlertSupervisor};
@@ -158,17 +158,6 @@ async fn the_last_window_of_a_rollup_is_announced_and_an_old_one_is_not() {
     await_alarms(&f, 2, &format!("originator IN ('a', 'b') AND {ANNOUNCED}"), 0).await;
     await_alarms(&f, 1, SUMMARY, 0).await;
     assert_eq!(count(&f, ANNOUNCED).await, 2);
-}
-
-#[tokio::test]
-async fn level_10_announces_history_and_clears_at_the_time_of_the_server() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk));
-    let f = Fixture::open_at(ClusterLevel::PREVIOUS, dir, disk, |_| {}).await.populated().await;
-    f.sql(HOT).await;
-    let _supervisor = AlertSupervisor::start(&f.services.rules);
-    let started_ms = now_ms(&f);
-    alternate(&f, "t", started_ms - 90 * DAY_MS, 4).await;
-    await_alarms(&f, 2, &format!("clear_ts >= {} AND {ANNOUNCED}", started_ms * 1_000_000), 0).await;
 }
 
 #[tokio::test]

@@ -2,13 +2,12 @@
 
 use std::cell::Cell;
 use std::future::poll_fn;
-use std::sync::Arc;
 use std::task::Poll;
 
 use engine::{Outcome, Session};
 use futures::future::join;
 use model::alert::{Alert, HoldKind};
-use model::{ClusterLevel, Code, SqlDialect, Zone};
+use model::{Code, SqlDialect, Zone};
 
 use super::integrations::start_executor;
 use super::random::{Random, seeds};
@@ -212,24 +211,6 @@ async fn the_owner_of_a_database_may_drop_a_readers_topic_and_stream() {
     for sql in drops.into_iter().chain(["DROP DATABASE e"]) {
         f.try_sql(&owner, sql).await.unwrap();
     }
-}
-
-#[tokio::test]
-async fn level_10_refuses_the_new_options_and_replaces_by_dropping() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk));
-    let f = Fixture::open_at(ClusterLevel::PREVIOUS, dir, disk, |_| {}).await.populated().await;
-    f.sql("CREATE ALERT a ON s WHEN v > 5").await;
-    for sql in [
-        "PAUSE ALERT a",
-        "CREATE ALERT b ON s WHEN NO DATA FOR 1m WHERE k = 1",
-        "CREATE ALERT b ON s WHEN NO DATA FOR 1m BETWEEN '08:00' AND '18:00'",
-        "CREATE ALERT b EVERY 1m AS SELECT v FROM s",
-    ] {
-        assert_eq!(f.refusal_code(&f.root, sql).await, Code::UpgradeNotFinalized, "{sql}");
-    }
-    let id = f.stored_alert("a").id;
-    let note = f.alert_note(SqlDialect::Tdengine, "CREATE OR REPLACE ALERT a ON s WHEN v > 6").await;
-    assert!(note.contains("were cleared") && f.stored_alert("a").id != id, "{note}");
 }
 
 #[tokio::test]

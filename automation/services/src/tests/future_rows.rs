@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use model::stream::FutureRows;
-use model::{Clock as _, ClusterLevel};
+use model::Clock as _;
 
 use super::Fixture;
 use crate::StreamSupervisor;
@@ -22,8 +21,8 @@ struct Hours {
 }
 
 impl Hours {
-    async fn at(level: ClusterLevel) -> Self {
-        let f = Fixture::open_at(level, tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk), |_| {}).await;
+    async fn new() -> Self {
+        let f = Fixture::open(tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk), |_| {}).await;
         let start_ms = f.engine.clock().now_ns() / 1_000_000;
         Self { f: f.populated().await, start_ms }
     }
@@ -63,7 +62,7 @@ async fn a_future_row_is_named_and_stops_no_table() {
         ("COUNT_WINDOW(2)", &["5", "5"]),
     ];
     for (window, totals) in cases {
-        let h = Hours::at(ClusterLevel::NEWEST).await;
+        let h = Hours::new().await;
         h.create("", window).await;
         h.write("wrong", &[(-9, 1), (DECADE, 99)]).await;
         h.write("other", &[(-8, 2), (-7, 3)]).await;
@@ -77,7 +76,7 @@ async fn a_future_row_is_named_and_stops_no_table() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_time_zone_makes_no_row_late() {
-    let h = Hours::at(ClusterLevel::NEWEST).await;
+    let h = Hours::new().await;
     h.create("", "INTERVAL(1m)").await;
     h.write("ahead", &[(14, 9)]).await;
     h.write("other", &[(1, 1)]).await;
@@ -89,24 +88,22 @@ async fn a_wrong_time_zone_makes_no_row_late() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stored_future_row_is_written_when_its_time_has_come() {
-    for level in [ClusterLevel::PREVIOUS, ClusterLevel::NEWEST] {
-        let h = Hours::at(level).await;
-        h.write("forecast", &[(-9, 1), (48, 3), (50, 4)]).await;
-        h.create("FILL_HISTORY 1", "INTERVAL(1m)").await;
-        h.expect(&[]).await;
-        h.write("other", &[(-8, 2)]).await;
-        h.expect(&["1"]).await;
-        assert_eq!([h.status("future_rows").await, h.status("future_table").await], ["2", "forecast"]);
+    let h = Hours::new().await;
+    h.write("forecast", &[(-9, 1), (48, 3), (50, 4)]).await;
+    h.create("FILL_HISTORY 1", "INTERVAL(1m)").await;
+    h.expect(&[]).await;
+    h.write("other", &[(-8, 2)]).await;
+    h.expect(&["1"]).await;
+    assert_eq!([h.status("future_rows").await, h.status("future_table").await], ["2", "forecast"]);
 
-        // As if the clock had been behind. No further row arrives.
-        h.f.engine.clock().jump_ns(72 * HOUR_NS);
-        h.expect(&["1", "2", "3"]).await;
-    }
+    // As if the clock had been behind. No further row arrives.
+    h.f.engine.clock().jump_ns(72 * HOUR_NS);
+    h.expect(&["1", "2", "3"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn at_once_writes_the_window_of_a_future_row_until_it_is_deleted() {
-    let h = Hours::at(ClusterLevel::NEWEST).await;
+    let h = Hours::new().await;
     h.create("TRIGGER AT_ONCE", "INTERVAL(1m)").await;
     h.write("wrong", &[(DECADE, 99)]).await;
     h.expect(&["99"]).await;
@@ -116,7 +113,7 @@ async fn at_once_writes_the_window_of_a_future_row_until_it_is_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn max_delay_writes_the_window_of_a_future_row_after_a_restart() {
-    let h = Hours::at(ClusterLevel::NEWEST).await;
+    let h = Hours::new().await;
     h.create("TRIGGER MAX_DELAY 1h", "INTERVAL(1m)").await;
     h.write("wrong", &[(DECADE, 99)]).await;
     h.expect(&[]).await;
@@ -128,7 +125,7 @@ async fn max_delay_writes_the_window_of_a_future_row_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_result_of_a_future_row_stops_no_downstream_stream() {
-    let h = Hours::at(ClusterLevel::NEWEST).await;
+    let h = Hours::new().await;
     h.create("TRIGGER AT_ONCE", "INTERVAL(1m)").await;
     let query = "SELECT _wstart AS w, SUM(total) AS total FROM r PARTITION BY tbname INTERVAL(1m)";
     h.f.sql(&format!("CREATE STREAM chained INTO r2 AS {query}")).await;
@@ -142,7 +139,7 @@ async fn the_result_of_a_future_row_stops_no_downstream_stream() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_stream_notices_that_the_clock_has_reached_a_future_row() {
-    let h = Hours::at(ClusterLevel::NEWEST).await;
+    let h = Hours::new().await;
     h.create("", "INTERVAL(1m)").await;
     h.write("forecast", &[(-9, 1), (48, 2), (50, 3)]).await;
     let mut supervisor = StreamSupervisor::start(&h.f.engine);
@@ -153,27 +150,10 @@ async fn an_idle_stream_notices_that_the_clock_has_reached_a_future_row() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_leader_at_the_previous_level_finds_future_rows_that_the_clock_has_passed() {
-    let h = Hours::at(ClusterLevel::PREVIOUS).await;
-    h.create("", "INTERVAL(1m)").await;
-    h.write("forecast", &[(-9, 1), (48, 2), (50, 3)]).await;
-    h.expect(&[]).await;
-
-    // Only the former leader knew them.
-    let mnode = h.f.engine.mnode();
-    let mut stream = mnode.claim_stream(mnode.streams().await.unwrap()[0].id).await.unwrap();
-    stream.progress.future = FutureRows::default();
-    mnode.checkpoint_stream(stream.id, stream.epoch, stream.progress).await.unwrap();
-
-    h.f.engine.clock().jump_ns(72 * HOUR_NS);
-    h.expect(&["1", "2"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_stuck_checkpoint_recovers_without_writing_history() {
     // The future row came after another row, or was the first.
     for first_hour in [-3, DECADE] {
-        let h = Hours::at(ClusterLevel::NEWEST).await;
+        let h = Hours::new().await;
         h.write("other", &[(-50, 50)]).await;
         h.create("", "INTERVAL(1m)").await;
         h.write("wrong", &[(DECADE, 99)]).await;
@@ -201,7 +181,7 @@ async fn a_stuck_checkpoint_recovers_without_writing_history() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_that_expired_by_a_clock_years_ahead_are_filled_in() {
-    let h = Hours::at(ClusterLevel::NEWEST).await;
+    let h = Hours::new().await;
     h.create("", "INTERVAL(1m)").await;
     h.write("device", &[(-9, 1)]).await;
     h.f.engine.clock().jump_ns(DECADE * HOUR_NS);
@@ -224,7 +204,7 @@ async fn rows_that_expired_by_a_clock_years_ahead_are_filled_in() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_message_names_only_a_future_row_that_is_stored() {
-    let h = Hours::at(ClusterLevel::NEWEST).await;
+    let h = Hours::new().await;
     h.create("TRIGGER AT_ONCE", "INTERVAL(1m)").await;
     h.write("early", &[(DECADE, 1)]).await;
     h.expect(&["1"]).await;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::executor::{EXECUTOR_USER, Event, EventKind, Process, Report};
 use model::integration::{IntegrationId, SinkType};
-use model::{ClusterLevel, Code, Origin};
+use model::{Code, Origin};
 use serde_json::json;
 
 use super::{Fixture, PASSWORD, log_in};
@@ -16,7 +16,7 @@ pub(super) fn report(checked: Vec<u64>) -> Report {
     Report {
         service_id: "e".into(),
         incarnation: 1,
-        process: Process::default(),
+        process: Process { release: model::Release::current(), ..Process::default() },
         types: SinkType::ALL.into(),
         session_timeout_ms: 60_000,
         wait_ms: 1_000,
@@ -56,24 +56,6 @@ pub(super) async fn with_integration() -> (Fixture, IntegrationId) {
 async fn lag(fixture: &Fixture) -> Option<u64> {
     const LAG_VERSIONS: usize = 9;
     fixture.column(&fixture.root, "SHOW INTEGRATIONS", LAG_VERSIONS).await.unwrap()[0].parse().ok()
-}
-
-#[tokio::test]
-async fn a_payload_template_waits_for_the_cluster_level() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk));
-    let fixture = Fixture::open_at(ClusterLevel::PREVIOUS, dir, disk, |_| {}).await.populated().await;
-    start_executor(&fixture);
-    fixture.sql("CREATE TOPIC t AS STABLE s").await;
-    fixture.sql("CREATE INTEGRATION r TYPE REDIS FROM TOPIC t WITH ('stream' = 's')").await;
-    let statements = [
-        "ALTER INTEGRATION r SET ('payloadTemplate' = '{}')",
-        "CREATE INTEGRATION k TYPE KAFKA FROM TOPIC t WITH ('payloadTemplate' = '{}')",
-    ];
-    for sql in statements {
-        assert_eq!(fixture.try_sql(&fixture.root, sql).await.unwrap_err().code(), Code::UpgradeNotFinalized);
-    }
-    let (newest, _) = with_integration().await;
-    newest.sql(statements[1]).await;
 }
 
 #[tokio::test]

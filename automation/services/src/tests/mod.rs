@@ -39,7 +39,7 @@ use std::time::Duration;
 use arrow::util::display::array_value_to_string;
 use engine::{Engine, IntegrationLimits, Limits, Outcome, Session};
 use model::rules::{Chain, ChainCompiler, Import, Imported, NodeId, RuleCatalog};
-use model::{ClusterLevel, Error, Origin, Result, Zone};
+use model::{Error, Origin, Result, Zone};
 use node::local::LocalNode;
 use node::local::data_dir::DataDir;
 use query::engine::EngineSettings;
@@ -72,20 +72,10 @@ impl Fixture {
         disk: Arc<dyn wal::Disk>,
         edit: impl FnOnce(&mut routing::Components),
     ) -> Self {
-        Self::open_at(ClusterLevel::NEWEST, dir, disk, edit).await
-    }
-
-    async fn open_at(
-        level: ClusterLevel,
-        dir: tempfile::TempDir,
-        disk: Arc<dyn wal::Disk>,
-        edit: impl FnOnce(&mut routing::Components),
-    ) -> Self {
-        Self::open_with_clock(level, dir, disk, Arc::default(), edit).await
+        Self::open_with_clock(dir, disk, Arc::default(), edit).await
     }
 
     async fn open_with_clock(
-        level: ClusterLevel,
         dir: tempfile::TempDir,
         disk: Arc<dyn wal::Disk>,
         clock: Arc<routing::SystemClock>,
@@ -103,9 +93,7 @@ impl Fixture {
         let node = LocalNode::open(DataDir::open(dir.path()).unwrap(), disk, clock, limits.storage_bytes())
             .await
             .unwrap();
-        if level == ClusterLevel::NEWEST {
-            node.mnode().raise_level_if_alone().await.unwrap();
-        }
+        node.mnode().raise_level_if_alone().await.unwrap();
         let settings = ServiceSettings {
             chain_compiler: Arc::new(NoFiles),
             mqtt: MqttStoreSettings::default(),

@@ -338,7 +338,7 @@ async fn a_new_leader_does_not_clear_an_alarm_that_was_raised_since() {
 #[tokio::test]
 async fn only_a_change_with_an_id_leaves_a_receipt() {
     let (f, _network) = start().await;
-    // At level 10, no call has an id.
+    // A call without an id leaves no receipt.
     f.reply(raise(1)).await;
     let receipts = "SELECT `sequence` FROM _executor.receipts";
     assert!(f.try_sql(&f.root, receipts).await.is_err());

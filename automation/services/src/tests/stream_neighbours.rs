@@ -1,8 +1,6 @@
 //! Streams whose windows depend on the rows next to them. Each run continues from the checkpoints, as after a restart.
 
-use std::sync::Arc;
-
-use model::{ClusterLevel, Code, Zone};
+use model::Zone;
 
 use super::Fixture;
 use crate::StreamSupervisor;
@@ -132,20 +130,4 @@ async fn a_stream_that_would_ignore_corrections_gets_a_note() {
     let note = f.note(&format!("CREATE STREAM usual INTO r1 AS {days}")).await.unwrap();
     assert!(note.ends_with("create it with IGNORE EXPIRED 0"), "{note}");
     assert_eq!(f.note(&format!("CREATE STREAM complete IGNORE EXPIRED 0 INTO r2 AS {days}")).await, None);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn such_streams_wait_for_the_upgrade() {
-    let dir = tempfile::tempdir().unwrap();
-    let f =
-        Fixture::open_at(ClusterLevel::PREVIOUS, dir, Arc::new(wal::StdDisk), |_| {}).await.populated().await;
-    let create = |call: &str, window: &str| {
-        format!("CREATE STREAM st INTO r AS SELECT {call} AS total FROM s PARTITION BY tbname {window}")
-    };
-    for call in ["INCREASE(v)", "RATE(v)", "TWA(v)", "ELAPSED(ts)"] {
-        let error = f.try_sql(&f.root, &create(call, "INTERVAL(1h)")).await.unwrap_err();
-        assert_eq!(error.code(), Code::UpgradeNotFinalized, "{call}");
-    }
-    assert_eq!(f.sql("SHOW STABLES").await, ["s"]);
-    f.sql(&create("TWA(v)", "SESSION(ts, 1m)")).await;
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use model::stream::{FinalWindows, Stream};
-use model::{CLOCK_TOLERANCE_NS, Clock as _, DatabaseInfo, Feature, Result, TableKeeps, TableUid, VgroupId};
+use model::{CLOCK_TOLERANCE_NS, Clock as _, DatabaseInfo, Result, TableKeeps, TableUid, VgroupId};
 use query::source::TimeRange;
 use query::stream::is_stream_child;
 use routing::layout::vgroup_for;
@@ -242,10 +242,7 @@ fn has_other_keep(
 pub(super) async fn check_drops(cx: &mut Context<'_>) -> Result<()> {
     if cx.expiry.drops == Drops::New {
         let edge = cx.expiry.dropped_edge();
-        // The target's KEEP may hide such results. That matters only while the vgroups do not record the drop's loss.
-        let may_hide_results = cx.target_keep.shortest_minutes < cx.expiry.keep.usual_minutes
-            && !cx.engine.metadata().level().has(Feature::ExpiredRanges);
-        if may_hide_results || has_results(cx, before(edge)).await? {
+        if has_results(cx, before(edge)).await? {
             (cx.expiry.drops, cx.expiry.dropped_before) = (Drops::Lasting, edge);
         } else {
             cx.expiry.drops = Drops::Passing;

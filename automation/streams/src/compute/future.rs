@@ -43,7 +43,7 @@ impl FutureTracker {
     /// `now` is the clock in ticks.
     pub fn new(progress: &StreamProgress, now: i64) -> Self {
         let mut saved = progress.future.clone();
-        // A checkpoint of level 10 does not say whether there are any.
+        // A checkpoint from before format 11 does not say whether there are any.
         if saved.waiting_from.is_none() && progress.min_time.is_some() {
             saved.waiting_from = Some(now.max(progress.max_time.unwrap_or(i64::MIN).saturating_add(1)));
         }

@@ -76,7 +76,7 @@ use job::Report;
 use lapses::Lapses;
 use mnode::StableChange;
 use model::stream::{FinalWindows, Ignored, Stream, StreamProgress, Trigger};
-use model::{DataType, DatabaseOptions, Error, Feature, Result, VgroupId, Zone};
+use model::{DataType, DatabaseOptions, Error, Result, VgroupId, Zone};
 use neighbours::Neighbours;
 use piece::Piece;
 use query::ast::CreateStream;
@@ -176,9 +176,6 @@ impl Computation {
             let mut schedule = Schedule::new(plan, &create, &stream.progress, cx.now_ns);
             if let Some(backfill) = &stream.progress.backfill {
                 schedule.extend_to(backfill.since.unwrap_or(i64::MIN));
-            }
-            if !engine.metadata().level().has(Feature::FutureRows) {
-                schedule.look_for_future_rows(plan, stream, cx.now_ns);
             }
             let search = Search::new(schedule::gap_ticks(plan));
             let mut neighbours = Neighbours::new(plan);

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use model::VgroupId;
-use model::stream::{Ignored, Stream, StreamProgress, Trigger};
+use model::stream::{Ignored, StreamProgress, Trigger};
 use query::ast::CreateStream;
 use query::source::TimeRange;
 use query::stream::{Partitioning, StreamPlan, WindowKind};
@@ -94,21 +94,6 @@ impl Schedule {
     /// Later rows are future rows. A query without a window needs no watermark, so it has none.
     pub fn horizon(plan: &StreamPlan, clock_ns: i64) -> i64 {
         if plan.window() == WindowKind::Rows { i64::MAX } else { future::horizon(plan.precision(), clock_ns) }
-    }
-
-    /// Call it if checkpoints cannot store future rows. Any row beyond the watermark may then be one, which the clock has
-    /// since passed. Untreated rows look the same, so a stream that has some looks only beyond the clock.
-    pub fn look_for_future_rows(&mut self, plan: &StreamPlan, stream: &Stream, now_ns: i64) {
-        let progress = &stream.progress;
-        let has_untreated = progress.ignored.untreated_rows > 0 || !progress.untreated.is_empty();
-        let after = if has_untreated {
-            plan.precision().ticks_from_ns(now_ns)
-        } else {
-            Self::horizon(plan, stream.created_ns)
-        };
-        if progress.min_time.is_some() {
-            self.future.note_stored_after(after.max(progress.max_time.unwrap_or(i64::MIN)));
-        }
     }
 
     /// Call it before records are noted. Returns whether rows may have expired by a watermark that is too far ahead.

@@ -19,8 +19,7 @@ pub struct Request {
     pub call: Call,
 }
 
-/// Identifies a [`Request`] across its resends. It travels beside the request, and needs
-/// [`Feature::RuleStateCallIds`](crate::Feature::RuleStateCallIds).
+/// Identifies a [`Request`] across its resends. It travels beside the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CallId {
     /// A random number for one sender, which has one batch on its way at a time.

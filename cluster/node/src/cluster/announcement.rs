@@ -1,4 +1,4 @@
-//! How nodes tell each other their release, in places that 0.3.0 ignores.
+//! How nodes tell each other their release.
 //!
 //! A caller sends a header, and a callee sets fields of its response. Nothing is remembered, because a node can go back to
 //! the previous release at any time until the upgrade is finalized.
@@ -20,8 +20,8 @@ pub(super) fn add_to_request(headers: &mut HeaderMap) {
     headers.insert(HEADER, ClusterLevel::NEWEST.number().into());
 }
 
-/// Refuses a caller that is too old for `level`. The version in its claim does not decide this: a node signs with the
-/// previous one until it has applied the record that raises the level.
+/// Refuses a caller that is too old for `level`. The version in its claim does not decide this: a node signs with its
+/// release's previous level until it has applied the record that raises the level.
 pub(super) fn check_caller(metadata: &MetadataMap, level: ClusterLevel) -> Result<()> {
     let announced = metadata.get(HEADER).and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
     let supported = announced.unwrap_or_else(|| Release::default().level);
@@ -30,7 +30,7 @@ pub(super) fn check_caller(metadata: &MetadataMap, level: ClusterLevel) -> Resul
     }
     let text =
         format!("the cluster has level {level}, and this node's release supports only level {supported}");
-    let hint = format!("its upgrade was finalized; run release {} on this node", Release::current().name);
+    let hint = format!("the cluster was upgraded; run release {} on this node", Release::current().name);
     Err(Error::text(Code::ClusterMismatch, text).hint(hint))
 }
 
@@ -59,14 +59,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silent_caller_is_refused_only_at_the_newest_level() {
-        let mut headers = HeaderMap::new();
-        add_to_request(&mut headers);
-        let (silent, new) = (MetadataMap::new(), MetadataMap::from_headers(headers));
-        check_caller(&silent, ClusterLevel::PREVIOUS).unwrap();
-        check_caller(&new, ClusterLevel::PREVIOUS).unwrap();
-        check_caller(&new, ClusterLevel::NEWEST).unwrap();
-        let error = check_caller(&silent, ClusterLevel::NEWEST).unwrap_err();
+    fn a_caller_must_support_the_level() {
+        let admitted = |headers: HeaderMap| {
+            let metadata = MetadataMap::from_headers(headers);
+            [ClusterLevel::PREVIOUS, ClusterLevel::NEWEST].map(|level| check_caller(&metadata, level).is_ok())
+        };
+        let (mut previous, mut current) = (HeaderMap::new(), HeaderMap::new());
+        previous.insert(HEADER, ClusterLevel::PREVIOUS.number().into());
+        add_to_request(&mut current);
+        assert_eq!(
+            [HeaderMap::new(), previous, current].map(admitted),
+            [[false; 2], [true, false], [true; 2]]
+        );
+        let error = check_caller(&MetadataMap::new(), ClusterLevel::PREVIOUS).unwrap_err();
         assert_eq!(error.code(), Code::ClusterMismatch);
         assert!(error.message().ends_with("supports only level 10"), "{error}");
     }

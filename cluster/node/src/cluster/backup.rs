@@ -11,10 +11,9 @@ use model::{ClusterLevel, Code, DnodeId, Error, Result, Version};
 use parking_lot::Mutex;
 use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
-use routing::{FileRange, Snapshot, SnapshotContents, Snapshots};
+use routing::{FileRange, MNODE_GROUP, Snapshot, SnapshotContents, Snapshots};
 use serde::{Deserialize, Serialize};
 
-use super::announcement;
 use super::connection::Lane;
 use super::peers::Peers;
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
@@ -58,10 +57,14 @@ impl ClusterSnapshots {
         let request = stream::iter([encode(&Request::Take { group })?]).boxed();
         let mut call = self.peers.stream(dnode, Service::Backup, request).await?;
         let answer = call.next().await.ok_or_else(|| malformed("no snapshot"))??;
-        let ((id, contents), number): ((u64, SnapshotContents), Option<u32>) = announcement::split(&answer)?;
-        let level = number
-            .map_or(Some(ClusterLevel::PREVIOUS), ClusterLevel::from_number)
-            .ok_or_else(|| malformed("the level of a snapshot"))?;
+        let (id, contents, level): (u64, SnapshotContents, Option<u32>) = decode(&answer)?;
+        // Only the level of the mnode counts. Release 0.4.0 gives level 10 for every vgroup.
+        let level = if group == MNODE_GROUP {
+            level.and_then(ClusterLevel::from_number)
+        } else {
+            Some(ClusterLevel::PREVIOUS)
+        };
+        let level = level.ok_or_else(|| malformed("the level of a snapshot"))?;
         let peers = Arc::clone(&self.peers);
         Ok(Arc::new(RemoteSnapshot { peers, dnode, id, contents, level, _call: Mutex::new(call) }))
     }
@@ -87,8 +90,8 @@ impl PeerHandler for ClusterSnapshots {
                     let mut lent = self.lent.lock();
                     lent.retain(|_, snapshot| snapshot.strong_count() > 0);
                     lent.insert(id, Arc::downgrade(&snapshot));
-                    let (message, level) = (encode(&(id, snapshot.contents()))?, snapshot.level().number());
-                    let answer = stream::iter([announcement::append(&message, &Some(level))]);
+                    let answer =
+                        stream::iter([encode(&(id, snapshot.contents(), Some(snapshot.level().number())))]);
                     Ok(answer.chain(stream::pending()).inspect(move |_| _ = &snapshot).boxed())
                 }
                 Request::Read { snapshot, range } => {

@@ -40,7 +40,7 @@ fn is_obsolete(host: &Host, vnode: &Vnode) -> bool {
     !is_kept || vnode.status().borrow().needs_snapshot
 }
 
-/// Tries every damaged bucket, and returns the first failure. Needs [`model::Feature::BucketRepair`].
+/// Tries every damaged bucket, and returns the first failure.
 pub(super) async fn repair_buckets(host: &Host, vnode: &Arc<Vnode>) -> Result<()> {
     let lost = BTreeSet::from_iter(vnode.lost_files().into_iter().map(|file| file.bucket));
     let (mut outcome, mut is_store_down) = (Ok(()), false);

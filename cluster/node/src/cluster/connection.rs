@@ -20,7 +20,7 @@ use tonic::{ConnectError, Status};
 use tower::ServiceExt as _;
 
 use super::announcement;
-use super::credentials::{Claim, ClusterSecret, HEADER};
+use super::credentials::{Claim, ClusterSecret, HEADER, VERSION_MIN};
 use super::raft_body::{self, Outgoing};
 use super::refusals::Refusals;
 use super::route::Route;
@@ -57,14 +57,16 @@ pub(crate) struct PeerChannel {
 #[derive(Debug)]
 struct Signer {
     secret: ClusterSecret,
-    level: SharedLevel,
+    /// `None` signs as a release that supports only the level before [`model::ClusterLevel::PREVIOUS`].
+    level: Option<SharedLevel>,
     claim: Claim,
     origin: String,
 }
 
 impl Signer {
     fn credentials(&self) -> Result<HeaderValue> {
-        HeaderValue::from_bytes(self.secret.sign(self.level.get(), self.claim, &self.origin)?.as_bytes())
+        let version = self.level.as_ref().map_or(VERSION_MIN, |level| level.get().number());
+        HeaderValue::from_bytes(self.secret.sign(version, self.claim, &self.origin)?.as_bytes())
             .map_err(Error::internal)
     }
 }
@@ -83,7 +85,9 @@ impl tower::Service<http::Request<Body>> for PeerChannel {
         if let Ok(credentials) = self.signer.credentials() {
             request.headers_mut().insert(HEADER, credentials);
         }
-        announcement::add_to_request(request.headers_mut());
+        if self.signer.level.is_some() {
+            announcement::add_to_request(request.headers_mut());
+        }
         raft_body::attach(&mut request);
         if let Some(uri) = self.relayed.and_then(|lane| relay_uri(lane, request.uri())) {
             *request.uri_mut() = uri;
@@ -107,6 +111,15 @@ pub(super) struct Connector {
 impl Connector {
     /// Connects at first use, and again after a failure.
     pub fn connect(&self, endpoint: &str, claim: Claim) -> Result<Connection> {
+        self.connect_at(Some(self.level.clone()), endpoint, claim)
+    }
+
+    /// Makes a connection that only a node at level 10 admits.
+    pub fn connect_at_level_10(&self, endpoint: &str, claim: Claim) -> Result<Connection> {
+        self.connect_at(None, endpoint, claim)
+    }
+
+    fn connect_at(&self, level: Option<SharedLevel>, endpoint: &str, claim: Claim) -> Result<Connection> {
         let target = (self.dialer)(endpoint)?
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
@@ -115,12 +128,8 @@ impl Connector {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT);
-        let signer = Arc::new(Signer {
-            secret: self.secret.clone(),
-            level: self.level.clone(),
-            claim,
-            origin: self.origin.clone(),
-        });
+        let signer =
+            Arc::new(Signer { secret: self.secret.clone(), level, claim, origin: self.origin.clone() });
         signer.credentials()?;
         let channel = PeerChannel { channel: (self.channels)(&target), signer, relayed: None };
         Ok(Connection {

@@ -33,12 +33,9 @@ pub(super) enum Order {
     /// It could undo a newer one if it arrived late, so it is sent with the mnode's version.
     Fenced(Box<vnode::Order>),
     FinalState,
-    /// Sent with the mnode's version too, so that no late order can give a forgotten group an owner. Needs
-    /// [`model::Feature::EmptyGroupRemoval`].
+    /// Sent with the mnode's version too, so that no late order can give a forgotten group an owner.
     ForgetGroups(Vec<(TopicId, String, Epoch)>),
-    /// Needs [`model::Feature::EmptyGroupRemoval`].
     EmptyGroups(Vec<(TopicId, String, Epoch)>),
-    /// Needs [`model::Feature::EmptyGroupRemoval`].
     ShowsRecords(TopicId),
 }
 

@@ -20,6 +20,8 @@ use super::announcement::check_caller;
 use super::keys::Keys;
 
 pub(super) const HEADER: &str = "x-tidemark-peer";
+/// The lowest protocol version in a claim. The previous release signs with it until it has opened its metadata.
+pub(super) const VERSION_MIN: u32 = ClusterLevel::PREVIOUS.number() - 1;
 /// The least time between two log entries about calls from another cluster.
 const FOREIGN_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -69,10 +71,10 @@ impl ClusterSecret {
         self.0.second_executor_password()
     }
 
-    /// `LEVEL.CLUSTER.FROM.TO.ORIGIN.SIGNATURE`, with 0 for an unknown id. `origin` is the caller's advertised address.
-    pub(super) fn sign(&self, level: ClusterLevel, claim: Claim, origin: &str) -> Result<AsciiMetadataValue> {
+    /// `VERSION.CLUSTER.FROM.TO.ORIGIN.SIGNATURE`, with 0 for an unknown id. `origin` is the caller's advertised address.
+    pub(super) fn sign(&self, version: u32, claim: Claim, origin: &str) -> Result<AsciiMetadataValue> {
         let [from, to] = [claim.from, claim.to].map(|id| id.map_or(0, |id| id.0));
-        let text = format!("{level}.{}.{from}.{to}.{origin}", claim.cluster.unwrap_or(0));
+        let text = format!("{version}.{}.{from}.{to}.{origin}", claim.cluster.unwrap_or(0));
         let signature = BASE64.encode(self.0.sign(&text));
         format!("{text}.{signature}").parse().map_err(Error::internal)
     }
@@ -89,7 +91,11 @@ impl ClusterSecret {
         })?;
         let claim = || {
             let mut fields = text.splitn(5, '.');
-            ClusterLevel::from_number(fields.next()?.parse().ok()?)?;
+            fields
+                .next()?
+                .parse()
+                .ok()
+                .filter(|version| (VERSION_MIN..=ClusterLevel::NEWEST.number()).contains(version))?;
             let cluster = Some(fields.next()?.parse().ok()?).filter(|cluster| *cluster != 0);
             let mut dnode = || Some(Some(DnodeId(fields.next()?.parse().ok()?)).filter(|id| id.0 != 0));
             let claim = Claim { cluster, from: dnode()?, to: dnode()? };
@@ -104,7 +110,7 @@ impl ClusterSecret {
                     ClusterLevel::NEWEST
                 ),
             )
-            .hint("run the same release on every node")
+            .hint("stop all nodes, and start them with the same release")
         })
     }
 }
@@ -207,10 +213,16 @@ mod tests {
 
     const SECRET: &str = "0123456789abcdef";
 
+    fn announced() -> MetadataMap {
+        let mut headers = HeaderMap::new();
+        crate::cluster::announcement::add_to_request(&mut headers);
+        MetadataMap::from_headers(headers)
+    }
+
     fn admit(header: Option<AsciiMetadataValue>) -> Result<Claim, Code> {
         let level = SharedLevel::new(ClusterLevel::PREVIOUS);
         let guard = PeerGuard::new(ClusterSecret::new(SECRET).unwrap(), 7, DnodeId(1), level);
-        let mut metadata = MetadataMap::new();
+        let mut metadata = announced();
         header.map(|header| metadata.insert(HEADER, header));
         guard.admit(&metadata).map_err(|error| error.code())
     }
@@ -219,7 +231,7 @@ mod tests {
         Some(
             ClusterSecret::new(secret)
                 .unwrap()
-                .sign(ClusterLevel::PREVIOUS, claim, "db1.example:6030")
+                .sign(ClusterLevel::PREVIOUS.number(), claim, "db1.example:6030")
                 .unwrap(),
         )
     }
@@ -257,28 +269,21 @@ mod tests {
     }
 
     #[test]
-    fn either_level_is_admitted_unless_the_caller_is_too_old() {
+    fn the_announced_level_decides_and_not_the_version_of_the_claim() {
         let (secret, level) = (ClusterSecret::new(SECRET).unwrap(), SharedLevel::new(ClusterLevel::PREVIOUS));
-        let guard = PeerGuard::new(secret.clone(), 7, DnodeId(1), level.clone());
-        let is_admitted = |signed_at: ClusterLevel, announces: bool| {
-            let mut headers = tonic::codegen::http::HeaderMap::new();
-            if announces {
-                crate::cluster::announcement::add_to_request(&mut headers);
-            }
-            let signed = secret.sign(signed_at, Claim { cluster: None, from: None, to: None }, "").unwrap();
-            assert!(signed.to_str().unwrap().starts_with(&format!("{signed_at}.")));
-            let mut metadata = MetadataMap::from_headers(headers);
-            metadata.insert(HEADER, signed);
+        let guard = PeerGuard::new(secret.clone(), 7, DnodeId(1), level);
+        let is_admitted = |version: u32, mut metadata: MetadataMap| {
+            metadata.insert(
+                HEADER,
+                secret.sign(version, Claim { cluster: None, from: None, to: None }, "").unwrap(),
+            );
             guard.admit(&metadata).is_ok()
         };
-        let callers =
-            [(ClusterLevel::PREVIOUS, false), (ClusterLevel::PREVIOUS, true), (ClusterLevel::NEWEST, true)];
-        assert_eq!(callers.map(|(signed_at, announces)| is_admitted(signed_at, announces)), [true; 3]);
-        level.raise(ClusterLevel::NEWEST);
         assert_eq!(
-            callers.map(|(signed_at, announces)| is_admitted(signed_at, announces)),
-            [false, true, true]
+            [9, 10, 11, 12, 13].map(|version| is_admitted(version, announced())),
+            [false, true, true, true, false]
         );
+        assert!(!is_admitted(10, MetadataMap::new()));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::BoxStream;
 use mnode::VnodeControl as _;
 use model::cold::ColdSort as _;
-use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Feature, Release, Result, Version, VgroupId};
+use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Release, Result, Version, VgroupId};
 use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ScrubStatus, TierReport};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
@@ -51,21 +51,16 @@ pub(super) enum HostRequest {
     },
     Load,
     ConfirmClock,
-    /// Needs [`model::Feature::PeerKeepVersions`].
     WalHold(VgroupId),
     /// With the number of a level that the callee has announced.
     RaiseFormat(u32),
-    /// With the replicas after the change that asks. Needs [`Feature::BucketRepair`].
+    /// With the replicas after the change that asks.
     Verify(VgroupId, Vec<DnodeId>, StoreOutage),
-    /// Needs [`Feature::Scrub`].
     StartScrub,
-    /// Needs [`Feature::Scrub`].
     ScrubStatus,
-    /// Whether the replica's WAL has this record intact. Needs [`Feature::BucketRepair`].
+    /// Whether the replica's WAL has this record intact.
     CanRead(VgroupId, Version),
-    /// Needs [`Feature::Tiering`].
     StartScrubWithObjects,
-    /// Needs [`Feature::Tiering`].
     TierReport,
 }
 
@@ -115,11 +110,8 @@ impl Host {
         self.peers.call_after(Version::ZERO, dnode, Service::Host, encode(&request)?).await
     }
 
-    /// Like [`Self::ask_now`], with a short timeout, for a request that another node knows only with `feature`.
-    async fn ask_briefly(&self, dnode: DnodeId, feature: Feature, request: HostRequest) -> Result<Bytes> {
-        if dnode != self.peers.id() {
-            self.peers.metadata().level().require(feature)?;
-        }
+    /// Like [`Self::ask_now`], with a short timeout.
+    async fn ask_briefly(&self, dnode: DnodeId, request: HostRequest) -> Result<Bytes> {
         let reply = timeout(REPORT_TIMEOUT, self.ask_now(dnode, request)).await;
         reply.map_err(|_| Error::with(Code::DnodeOffline, format_args!("dnode={dnode}")))?
     }
@@ -128,7 +120,7 @@ impl Host {
         self.reporter.report(self.peers.mnode.get().ok().as_ref())
     }
 
-    /// Another one of `voters` whose WAL has the record at `version` intact. Needs [`Feature::BucketRepair`].
+    /// Another one of `voters` whose WAL has the record at `version` intact.
     pub async fn voter_with(
         &self,
         vgroup: VgroupId,
@@ -177,15 +169,7 @@ impl Host {
         if dnode == self.peers.id() {
             return self.own_verdict(vgroup, target, outage).await;
         }
-        if self.peers.metadata().level().has(Feature::BucketRepair) {
-            let request = HostRequest::Verify(vgroup, target.to_vec(), outage);
-            return decode(&self.ask_now(dnode, request).await?);
-        }
-        // The previous release only reports the damage that it knows of.
-        let report: DnodeReport = decode(&self.ask_now(dnode, HostRequest::Report).await?)?;
-        let replica = report.replicas.into_iter().find(|replica| replica.group == vgroup.0);
-        let note = replica.ok_or_else(|| Error::not_leader(vgroup.0, None))?.note;
-        Ok(if note.is_empty() { Verdict::Whole } else { Verdict::Damaged(note) })
+        decode(&self.ask_now(dnode, HostRequest::Verify(vgroup, target.to_vec(), outage)).await?)
     }
 
     async fn own_verdict(
@@ -436,27 +420,18 @@ impl ClusterView for Host {
 
     fn start_scrub(&self, dnode: DnodeId, with_objects: bool) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let (feature, request) = match with_objects {
-                true => (Feature::Tiering, HostRequest::StartScrubWithObjects),
-                false => (Feature::Scrub, HostRequest::StartScrub),
-            };
-            self.ask_briefly(dnode, feature, request).await.map(drop)
+            let request =
+                if with_objects { HostRequest::StartScrubWithObjects } else { HostRequest::StartScrub };
+            self.ask_briefly(dnode, request).await.map(drop)
         })
     }
 
     fn tier_report(&self, dnode: DnodeId) -> BoxFuture<'_, Result<TierReport>> {
-        Box::pin(async move {
-            if dnode != self.peers.id() && !self.peers.metadata().level().has(Feature::Tiering) {
-                return Ok(TierReport::default());
-            }
-            decode(&self.ask_briefly(dnode, Feature::Tiering, HostRequest::TierReport).await?)
-        })
+        Box::pin(async move { decode(&self.ask_briefly(dnode, HostRequest::TierReport).await?) })
     }
 
     fn scrub_status(&self, dnode: DnodeId) -> BoxFuture<'_, Result<ScrubStatus>> {
-        Box::pin(
-            async move { decode(&self.ask_briefly(dnode, Feature::Scrub, HostRequest::ScrubStatus).await?) },
-        )
+        Box::pin(async move { decode(&self.ask_briefly(dnode, HostRequest::ScrubStatus).await?) })
     }
 
     fn damaged_replicas(&self) -> u64 {

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
-use model::{Code, DnodeId, Error, Result, Version};
+use model::{ClusterLevel, Code, DnodeId, Error, Result, Version};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -129,6 +129,37 @@ pub(super) fn register<'a>(
             }
         }
     })
+}
+
+/// Fails if one of `endpoints` is a running node at level 10, which must not get what this release stores and sends.
+///
+/// No reply of those releases tells the level, but a node admits a caller of release 0.3.0 only at that level.
+pub(super) async fn refuse_level_10(
+    connector: &Connector,
+    cluster: Option<u64>,
+    endpoints: &[String],
+) -> Result<()> {
+    let claim = Claim { cluster, from: None, to: None };
+    let release = async |connection: Result<Connection>| connection?.release().await;
+    let is_at_level_10 = async |endpoint: &str| {
+        // A node counts each refusal, so one that cannot have that level gets no such call.
+        let may_have_it = match release(connector.connect(endpoint, claim)).await {
+            Ok(release) => !release.supports(ClusterLevel::NEWEST),
+            Err(error) => error.code() == Code::ClusterMismatch,
+        };
+        may_have_it && release(connector.connect_at_level_10(endpoint, claim)).await.is_ok()
+    };
+    let calls =
+        Vec::from_iter(endpoints.iter().map(|endpoint| timeout(CALL_TIMEOUT, is_at_level_10(endpoint))));
+    let Some((endpoint, _)) =
+        endpoints.iter().zip(join_all(calls).await).find(|(_, found)| *found == Ok(true))
+    else {
+        return Ok(());
+    };
+    let text = format!("the cluster runs at level 10, and this release needs level 11: peer={endpoint}");
+    Err(Error::text(Code::ClusterMismatch, text).hint(
+        "run release 0.4.0 on every node and FINALIZE UPGRADE first; or stop all nodes, and start them with this release",
+    ))
 }
 
 /// Replaces the error if `endpoint` is an HTTP port. The gRPC client reports that as a lost connection.

@@ -168,8 +168,7 @@ impl Links {
     }
 
     /// Notes that this node leads the mnode in `term`. Returns when the leases end that earlier leaders have got so far.
-    /// [`Link::lease_end`] does not know of those. A leader of the previous release renews its lease with any answers of
-    /// other nodes, until it steps down.
+    /// [`Link::lease_end`] does not know of those.
     pub fn note_leadership(&self, term: u64) -> Instant {
         self.led_since.lock().note(term, Instant::now())
     }

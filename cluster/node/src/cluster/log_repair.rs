@@ -13,7 +13,7 @@ use super::host::Host;
 use super::snapshot::{self, WAL_DIR};
 use crate::local::scratch::{Scratch, blocking, io_error};
 
-/// Downloads what [`install`] takes. Needs [`model::Feature::BucketRepair`].
+/// Downloads what [`install`] takes.
 pub(super) async fn download(host: &Host, vgroup: VgroupId) -> Result<Scratch> {
     let Host { peers, vnodes, .. } = host;
     let attempt = |leader| async move {

@@ -30,7 +30,7 @@ use super::cut_off::renew_write_lease;
 use super::follow::MnodeOpener;
 use super::freshness::watch_freshness;
 use super::host::Host;
-use super::join::{Attempt, JoinService, Registered, Registration, register};
+use super::join::{Attempt, JoinService, Registered, Registration, refuse_level_10, register};
 use super::leaders::ClusterLeaders;
 use super::links::Links;
 use super::mnode::{ClusterMnode, MnodeService};
@@ -161,7 +161,6 @@ impl ClusterNode {
             // Later, a frozen file system would block a runtime thread here. After a failure, the first use tries again.
             drop(data_dir.scratch_parent(&*disk));
             let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
-            network.share_level(level.clone());
             network.compare_clocks(Arc::<SystemClock>::clone(&clock));
             network.set_peers(links.identity().peers.into_keys().cold_collect());
             let (mut monitors, routed) = (JoinSet::new(), Arc::clone(&links));
@@ -448,6 +447,10 @@ fn identify<'a>(
     Box::pin(async move {
         if let Some(identity) = Identity::read(disk, &data_dir.identity())? {
             check_uncontested(disk, data_dir)?;
+            if data_dir.format() < ClusterLevel::PREVIOUS.number() || !data_dir.has_mnode_log() {
+                let endpoints = Vec::from_iter(identity.peers.values().cloned());
+                refuse_level_10(connector, Some(identity.cluster), &endpoints).await?;
+            }
             return Ok(identity);
         }
         let has_data = data_dir.mnode().exists() || !data_dir.vnodes()?.is_empty();
@@ -470,6 +473,7 @@ fn identify<'a>(
             let registration =
                 Registration { dnode: None, endpoint: endpoint.to_owned(), zone: zone.to_owned() };
             let attempt = || async {
+                refuse_level_10(connector, None, join).await?;
                 match register(connector, None, &registration, join.to_vec()).await {
                     Attempt::Registered(registered) => Ok(registered),
                     Attempt::NoLeader { cause: error, .. } | Attempt::Refused(error) => Err(error),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
-use model::{ClusterLevel, Code, DatabaseInfo, DnodeId, Error, Feature, Result, Version, VgroupId};
+use model::{Code, DatabaseInfo, DnodeId, Error, Result, Version, VgroupId};
 use routing::MNODE_GROUP;
 use tokio::time::timeout;
 use vnode::{OptionsSource, WalHold};
@@ -40,16 +40,9 @@ impl OptionsSource for ConfirmedOptions {
         })
     }
 
-    fn level(&self) -> ClusterLevel {
-        self.peers().map_or(ClusterLevel::PREVIOUS, |peers| peers.metadata().level())
-    }
-
     fn wal_holds(&self, vgroup: VgroupId, voters: Vec<DnodeId>) -> BoxFuture<'_, Result<Vec<WalHold>>> {
         Box::pin(async move {
             let peers = self.peers()?;
-            if !peers.metadata().level().has(Feature::PeerKeepVersions) {
-                return Ok(Vec::new());
-            }
             let request = encode(&HostRequest::WalHold(vgroup))?;
             let mut calls = Vec::new();
             for &dnode in &voters {

@@ -8,7 +8,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use mnode::Metadata;
-use model::{Backoff, Code, DnodeId, Error, Feature, Result, VgroupId};
+use model::{Backoff, Code, DnodeId, Error, Result, VgroupId};
 use rand::Rng as _;
 use routing::ClusterView as _;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
@@ -321,9 +321,8 @@ impl Reconciler {
     /// Opens a replica with its own WAL, or else with the leader's.
     fn open_with_any_log(&self, vgroup: VgroupId) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let has_repair = self.host.peers.metadata().level().has(Feature::BucketRepair);
             match self.open(vgroup).await {
-                Err(error) if has_repair && error.code() == Code::Damaged => {}
+                Err(error) if error.code() == Code::Damaged => {}
                 opened => return opened,
             }
             let permit = self.downloads.acquire().await.map_err(Error::internal)?;
@@ -412,8 +411,7 @@ impl Reconciler {
         if reporter.vnode_damage(&vnode).is_none() {
             return Ok(());
         }
-        let has_repair = peers.metadata().level().has(Feature::BucketRepair);
-        let stopped_at = vnode.take_stopped_version().filter(|_| has_repair);
+        let stopped_at = vnode.take_stopped_version();
         if vnode.serving_term().is_ok() {
             let voters = vnode.status().borrow().voters.clone();
             let mut successor = healthy_voter(peers.id(), vgroup.0, &voters, &self.host.reports().await);
@@ -427,7 +425,7 @@ impl Reconciler {
                 tracing::warn!(%vgroup, %error, "a damaged replica cannot hand over its leadership");
             }
         }
-        let repaired = if has_repair { self.until_stopped(self.repair(&vnode)).await } else { Ok(()) };
+        let repaired = self.until_stopped(self.repair(&vnode)).await;
         let Some(damage) = reporter.vnode_damage(&vnode) else { return Ok(()) };
         if *self.stopping.borrow() {
             return repaired;
@@ -467,7 +465,6 @@ impl Reconciler {
                 (true, false) => Receiver::Empty,
                 (true, true) => Receiver::WithData,
             };
-            let receiver = peers.metadata().level().has(Feature::Tiering).then_some(receiver);
             let attempt = |leader| async move {
                 if leader == peers.id() {
                     return Err(Error::not_leader(vgroup.0, None));
@@ -480,7 +477,7 @@ impl Reconciler {
                 snapshot::download(
                     connection,
                     request,
-                    receiver,
+                    Some(receiver),
                     Arc::clone(vnodes.disk()),
                     vnodes.scratch()?,
                 )

@@ -90,7 +90,8 @@ mod tests {
         let links = Arc::new(Links::new(&Identity { cluster: 7, dnode: DnodeId(2), peers }, connector));
         let refusal = async |secret: &str, cluster: u64, to: u32| {
             let claim = Claim { cluster: Some(cluster), from: Some(DnodeId(1)), to: Some(DnodeId(to)) };
-            let signed = ClusterSecret::new(secret).unwrap().sign(ClusterLevel::PREVIOUS, claim, "").unwrap();
+            let signed =
+                ClusterSecret::new(secret).unwrap().sign(ClusterLevel::PREVIOUS.number(), claim, "").unwrap();
             let request =
                 http::Request::post(format!("{RELAY_PATH}1/a.B/C")).header(HEADER, signed.as_bytes());
             let response = forward(Arc::clone(&links), request.body(Body::empty()).unwrap()).await;

@@ -31,7 +31,7 @@ pub(super) struct SnapshotRequest {
 }
 
 /// What the node that asks for a snapshot can do with remote files. It follows the [`SnapshotRequest`] and a `false` in one
-/// message. It must stay one byte, or they would pass for a [`BucketRequest`]. Needs [`model::Feature::Tiering`].
+/// message. It must stay one byte, or they would pass for a [`BucketRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Receiver {
     /// It could not read them, and would fail queries once it leads.
@@ -168,7 +168,7 @@ pub(super) fn download(
 }
 
 /// Downloads only the WAL and the Raft state of the leader behind `connection`. A `true` follows the [`SnapshotRequest`] in
-/// one message. Needs [`model::Feature::BucketRepair`].
+/// one message.
 pub(super) fn download_log(
     connection: Connection,
     group: u32,
@@ -184,7 +184,7 @@ pub(super) fn download_log(
 }
 
 /// Downloads one time bucket from the replica behind `connection`. The request follows a [`SnapshotRequest`] in one message,
-/// and the description of the copy precedes its directory. Needs [`model::Feature::BucketRepair`].
+/// and the description of the copy precedes its directory.
 pub(super) fn download_bucket(
     connection: Connection,
     group: u32,

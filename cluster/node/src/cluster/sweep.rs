@@ -1,4 +1,4 @@
-//! The calls of the cold store's sweep. They need [`model::Feature::Tiering`].
+//! The calls of the cold store's sweep.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use mnode::SweepToken;
 use model::cold::ColdSort as _;
-use model::{Code, DnodeId, Error, Feature, Result};
+use model::{Code, DnodeId, Error, Result};
 use routing::MNODE_GROUP;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -22,7 +22,7 @@ use crate::local::tier::marker::MarkerSource;
 const CENSUS_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-enum SweepRequest {
+pub(super) enum SweepRequest {
     /// From the mnode's leader.
     Census(Scope),
     /// To the mnode's leader.
@@ -39,7 +39,6 @@ pub(super) struct SweepService {
 
 impl SweepService {
     async fn ask(&self, dnode: DnodeId, request: SweepRequest) -> Result<Bytes> {
-        self.peers.metadata().level().require(Feature::Tiering)?;
         let body = encode(&request)?;
         if dnode == self.peers.id() {
             self.call(dnode, body).await

@@ -18,7 +18,6 @@ pub(crate) enum Service {
     Mqtt = 7,
     Leader = 8,
     Backup = 9,
-    /// Needs [`model::Feature::Tiering`].
     Sweep = 10,
 }
 

@@ -136,10 +136,14 @@ impl DataDir {
         self.transits.stamp()
     }
 
-    /// The file with the progress of the scrub. `None` unless the directory is known to have a format that allows it.
-    pub(super) fn scrub_file(&self) -> Option<PathBuf> {
-        let level = ClusterLevel::from_number(*self.format.try_lock()?)?;
-        level.has(model::Feature::Scrub).then(|| self.path.join("SCRUB"))
+    /// The file with the progress of the scrub.
+    pub(super) fn scrub_file(&self) -> PathBuf {
+        self.path.join("SCRUB")
+    }
+
+    /// The number in `FORMAT`. Blocks while that is raised.
+    pub(crate) fn format(&self) -> u32 {
+        *self.format.lock()
     }
 
     /// Durably raises `FORMAT` to that of `level`. This precedes every write that needs the level, so that an earlier

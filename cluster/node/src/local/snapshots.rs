@@ -96,7 +96,11 @@ fn describe(
         next_version: log.next.0,
         ..Group::default()
     };
-    let (catalog, level) = if id == MNODE_GROUP { read_metadata(&disk, root)? } else { Default::default() };
+    let (catalog, level) = if id == MNODE_GROUP {
+        read_metadata(&disk, root)?
+    } else {
+        (SnapshotCatalog::default(), ClusterLevel::PREVIOUS)
+    };
 
     let mut found = BTreeMap::new();
     for segment in log.closed {

@@ -11,6 +11,7 @@ fn messages_and_memberships_are_frozen() {
     Types::default()
         .postcard::<Request>("request")
         .postcard::<HeartbeatReply>("reply to Heartbeat")
+        .postcard::<crate::stall::DiskHealth>("health of the disk")
         .postcard::<Appended>("reply to Append")
         .postcard::<Voted>("reply to Vote")
         .postcard::<(WireVote, bool)>("reply to Snapshot")

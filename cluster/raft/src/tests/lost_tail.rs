@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use model::{ClusterLevel, SharedLevel};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use wal_sim::Op;
@@ -23,10 +22,9 @@ enum Damage {
     Cut,
 }
 
-async fn three_at(level: ClusterLevel) -> Cluster {
+async fn three() -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.options.wal.segment_bytes_max = 1 << 20;
-    cluster.nodes.values().for_each(|node| node.network.share_level(SharedLevel::new(level)));
     cluster.with_voters(&[1, 2, 3]).await
 }
 
@@ -58,9 +56,9 @@ fn is_in_doubt(cluster: &Cluster, id: u32) -> bool {
 }
 
 /// Nodes 1 and 2 acknowledge records, and node 2 loses them. Nodes 2 and 3 must wait for node 1.
-async fn lose_acknowledged_records(level: ClusterLevel, kind: Damage, restarts: u64, seed: u64) {
+async fn lose_acknowledged_records(kind: Damage, keeps_file: bool, restarts: u64, seed: u64) {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    let mut cluster = three_at(level).await;
+    let mut cluster = three().await;
     cluster.close(3).await;
     let records = random.random_range(1..4_u8);
     cluster.write(records).await;
@@ -68,6 +66,9 @@ async fn lose_acknowledged_records(level: ClusterLevel, kind: Damage, restarts: 
     cluster.crash(1, seed);
     cluster.crash(2, seed);
     damage(&cluster, 2, kind, records, &mut random);
+    if !keeps_file {
+        wal::Disk::remove(&cluster.nodes[&2].disk, &Path::new(DIR).join(DURABLE_END_FILE)).unwrap();
+    }
     cluster.open(3).await.unwrap();
     for _ in 0..restarts {
         cluster.open(2).await.unwrap();
@@ -84,23 +85,23 @@ async fn lose_acknowledged_records(level: ClusterLevel, kind: Damage, restarts: 
     assert_eq!(cluster.converge().await.bodies().len(), usize::from(records), "{kind:?}, seed {seed}");
     until("the doubt ends", || (!is_in_doubt(&cluster, 2)).then_some(())).await;
     let has_file = cluster.nodes[&2].disk.files().iter().any(|(path, _)| path.ends_with(DURABLE_END_FILE));
-    assert_eq!(has_file, level == ClusterLevel::NEWEST);
+    assert!(has_file);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_lost_acknowledged_records_elects_no_leader_without_them() {
     for seed in 0..6 {
         for kind in [Damage::Flip, Damage::Garbage, Damage::Zero, Damage::Cut] {
-            lose_acknowledged_records(ClusterLevel::NEWEST, kind, seed % 3, seed).await;
+            lose_acknowledged_records(kind, true, seed % 3, seed).await;
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn damaged_records_are_noticed_before_the_upgrade_is_finalized() {
+async fn damaged_records_are_noticed_in_a_directory_without_the_file() {
     for seed in 0..4 {
         for kind in [Damage::Flip, Damage::Garbage] {
-            lose_acknowledged_records(ClusterLevel::PREVIOUS, kind, seed % 3, seed).await;
+            lose_acknowledged_records(kind, false, seed % 3, seed).await;
         }
     }
 }
@@ -108,7 +109,7 @@ async fn damaged_records_are_noticed_before_the_upgrade_is_finalized() {
 #[tokio::test(start_paused = true)]
 async fn a_replica_in_doubt_votes_for_one_that_has_its_records() {
     for kind in [Damage::Flip, Damage::Zero, Damage::Cut] {
-        let mut cluster = three_at(ClusterLevel::NEWEST).await;
+        let mut cluster = three().await;
         cluster.write(2).await;
         pass(3).await;
         (1..=3).for_each(|id| cluster.crash(id, 0));
@@ -123,7 +124,7 @@ async fn a_replica_in_doubt_votes_for_one_that_has_its_records() {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_leader_ends_the_doubt_of_its_follower() {
-    let mut cluster = three_at(ClusterLevel::NEWEST).await;
+    let mut cluster = three().await;
     cluster.write(1).await;
     pass(3).await;
     cluster.crash(2, 0);
@@ -141,7 +142,7 @@ fn keep_stale_sector(bytes: &mut [u8]) {
 
 /// All nodes lose power during a write that nobody has acknowledged, and the nodes `started` come back.
 async fn tear_every_tail(started: &[u32], tear: impl Fn(&mut Vec<u8>)) {
-    let mut cluster = three_at(ClusterLevel::NEWEST).await;
+    let mut cluster = three().await;
     cluster.write(1).await;
     pass(3).await;
     let end_file = Path::new(DIR).join(DURABLE_END_FILE);
@@ -171,7 +172,7 @@ async fn torn_tails_on_all_replicas_need_no_operator() {
 
 #[tokio::test(start_paused = true)]
 async fn one_intact_log_that_has_the_torn_record_is_enough() {
-    let mut cluster = three_at(ClusterLevel::NEWEST).await;
+    let mut cluster = three().await;
     cluster.write(1).await;
     pass(3).await;
     (1..=3).for_each(|id| cluster.crash(id, 0));
@@ -186,7 +187,7 @@ async fn one_intact_log_that_has_the_torn_record_is_enough() {
 
 #[tokio::test(start_paused = true)]
 async fn the_durable_end_is_not_opened_for_each_write() {
-    let cluster = three_at(ClusterLevel::NEWEST).await;
+    let cluster = three().await;
     cluster.write(1).await;
     let opens = || cluster.nodes[&1].disk.counts().of(Op::Open);
     let before = opens();
@@ -196,7 +197,7 @@ async fn the_durable_end_is_not_opened_for_each_write() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_without_a_log_is_not_waited_for() {
-    let mut cluster = three_at(ClusterLevel::NEWEST).await;
+    let mut cluster = three().await;
     cluster.write(1).await;
     pass(3).await;
     (1..=3).for_each(|id| cluster.crash(id, 0));
@@ -217,7 +218,7 @@ async fn a_node_without_a_log_is_not_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_without_a_log_does_not_answer_for_one_that_is_down() {
-    let mut cluster = three_at(ClusterLevel::NEWEST).await;
+    let mut cluster = three().await;
     cluster.write(1).await;
     pass(3).await;
     (1..=3).for_each(|id| cluster.crash(id, 0));

@@ -7,8 +7,8 @@ use client::Column;
 use ingest::FoundStable;
 use ingest::points::{Chunk, ChunkContext, Cursor, Decoder as _, Protocol, SeriesCache};
 use model::{
-    ClusterLevel, DatabaseId, DatabaseInfo, DatabaseOptions, ErrorKind, Result, Splits, StableInfo,
-    TableSchema, TableUid, TimeUnit, VgroupId,
+    DatabaseId, DatabaseInfo, DatabaseOptions, ErrorKind, Result, Splits, StableInfo, TableSchema, TableUid,
+    TimeUnit, VgroupId,
 };
 
 use crate::options::{Options, TableName};
@@ -54,7 +54,6 @@ impl Checker {
             }),
             stable: Box::new(move |name| stables.get(name).cloned()),
             cache: Arc::new(SeriesCache::new(1 << 20)),
-            level: ClusterLevel::NEWEST,
             schemas: Arc::default(),
             refused: Arc::default(),
             protocol: "line",

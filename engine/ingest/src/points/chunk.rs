@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 use model::limits::check_table_name;
-use model::{ClusterLevel, Code, DatabaseInfo, Error, Result, TableInfo, TableUid, Value};
+use model::{Code, DatabaseInfo, Error, Result, TableInfo, TableUid, Value};
 
 use super::cache::{Lookup, SeriesCache, Target, digest};
 use super::changed_tags::{MissingTags, TagSearch, has_tags};
@@ -44,8 +44,6 @@ pub struct ChunkContext {
     pub stable: Box<FindStable>,
     /// Known series.
     pub cache: Arc<SeriesCache>,
-    /// Series are looked up again when it rises, because points may then set their NULL tags.
-    pub level: ClusterLevel,
     /// What is known of schemas.
     pub schemas: Arc<SchemaCache>,
     /// The super tables that cannot be created or changed, and why. Only points that need a change are rejected.
@@ -123,7 +121,7 @@ pub struct Chunk {
     unconfirmed_addresses: HashSet<usize>,
     /// Whether cached targets that have a digest are discarded instead.
     repeats_searches: bool,
-    /// A cache key: `scope_bytes` that identify level, database, protocol and options, then the last series text.
+    /// A cache key: `scope_bytes` that identify database, protocol and options, then the last series text.
     key: Vec<u8>,
     scope_bytes: usize,
     /// What the chunk held before the current point.
@@ -472,9 +470,7 @@ impl Chunk {
     pub fn new(context: ChunkContext) -> Self {
         let name_key = context.table_name_key.as_deref().unwrap_or_default();
         let policy = context.policy();
-        let key =
-            format!("{} {} {} {name_key:?}{policy:?}", context.level, context.database.id, context.protocol)
-                .into_bytes();
+        let key = format!("{} {} {name_key:?}{policy:?}", context.database.id, context.protocol).into_bytes();
         Self {
             accepted_ticks: context.database.options.accepted_ticks(context.now_ns),
             context,

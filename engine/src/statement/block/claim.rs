@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Feature, Result};
+use model::Result;
 use rand::Rng as _;
 use vnode::{ClaimMode, Fence, TableDdl};
 
@@ -13,8 +13,7 @@ use crate::session::Session;
 pub(super) struct Claim {
     /// Only for statements that change the claimed table. They fail once another client has changed it.
     pub(super) session: Session,
-    /// `None` until the cluster has [`Feature::TableClaims`]. Nothing is claimed then.
-    holder: Option<u64>,
+    holder: u64,
 }
 
 impl Engine {
@@ -24,10 +23,9 @@ impl Engine {
         table: &Object,
         mode: ClaimMode,
     ) -> Result<Claim> {
-        let holder =
-            self.cache.metadata().level().has(Feature::TableClaims).then(|| rand::rng().random::<u64>());
+        let holder = rand::rng().random::<u64>();
         let mut claim = Claim { session: session.clone(), holder };
-        claim.session.fence = holder.map(Fence::of_claim);
+        claim.session.fence = Some(Fence::of_claim(holder));
         self.send_claim(&claim, table, mode).await?;
         Ok(claim)
     }
@@ -40,9 +38,8 @@ impl Engine {
     }
 
     async fn send_claim(&self, claim: &Claim, table: &Object, mode: ClaimMode) -> Result<()> {
-        let Some(holder) = claim.holder else { return Ok(()) };
         let database = Arc::clone(&self.cache.metadata().catalog().database(&table.database)?.info);
-        let ddl = TableDdl::Claim { name: table.name.clone(), holder, mode };
+        let ddl = TableDdl::Claim { name: table.name.clone(), holder: claim.holder, mode };
         self.define_table(&claim.session, database, &table.name, ddl).await
     }
 }

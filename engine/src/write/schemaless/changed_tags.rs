@@ -8,7 +8,7 @@ use datafusion::error::Result as DfResult;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, Literal, in_list};
 use ingest::points::{Chunk, MissingTags, NewTable, PointError, TagSearch};
-use model::{ColumnDef, DatabaseId, DatabaseInfo, Error, Feature, Precision, Result, Retry, Value};
+use model::{ColumnDef, DatabaseId, DatabaseInfo, Error, Precision, Result, Retry, Value};
 use query::source::{TableFilter, TableListRequest, TagCondition};
 use vnode::{ChildTags, TableDdl, value_array};
 
@@ -80,7 +80,6 @@ impl Engine {
         database: DatabaseId,
         missing: &[MissingTags],
     ) -> Result<Vec<PointError>> {
-        let may_fill = self.cache.metadata().level().has(Feature::RetaggedSeries);
         let mut notes = Vec::new();
         for round in missing.chunks(PAGE_TABLES) {
             let (mut children, mut names) =
@@ -90,13 +89,11 @@ impl Engine {
                 children.push((database, ChildTags { name: table.clone(), uid: *uid, values }));
                 names.push((database, table.as_str()));
             }
-            if may_fill {
-                let filled = self
-                    .define_parts(session, children, |child| &child.name, TableDdl::FillTags, Retry::SetTags)
-                    .await;
-                if let Some(error) = filled.err().filter(Error::may_retry) {
-                    return Err(error);
-                }
+            let filled = self
+                .define_parts(session, children, |child| &child.name, TableDdl::FillTags, Retry::SetTags)
+                .await;
+            if let Some(error) = filled.err().filter(Error::may_retry) {
+                return Err(error);
             }
             let tables = self.lookup_tables(&names).await?;
             for (wanted, found) in round.iter().zip(tables) {

@@ -236,7 +236,6 @@ impl<'a> Writer<'a> {
             database: Arc::clone(&database.info),
             stable: Box::new(move |name| find_stable(&database, name)),
             cache: Arc::clone(&self.engine.schemaless.series),
-            level: self.engine.cache.metadata().level(),
             schemas: Arc::clone(self.engine.schema_cache()),
             refused: Arc::clone(&self.refused),
             protocol: self.decoder.protocol(),

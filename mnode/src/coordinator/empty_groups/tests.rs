@@ -1,4 +1,4 @@
-use model::{ClusterLevel, Code, ConsumerId, DnodeId};
+use model::{Code, ConsumerId, DnodeId};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
@@ -19,14 +19,14 @@ struct Model {
 }
 
 impl Model {
-    /// At level 10.
     fn new(vgroups: u32) -> Self {
-        Self { world: World::new(vgroups), offsets: BTreeSet::new(), running: None }
+        let mut model = Self::without_level(vgroups);
+        model.cluster(ClusterCommand::RaiseLevel { level: model::ClusterLevel::PREVIOUS });
+        model
     }
 
-    fn upgraded(mut self) -> Self {
-        self.cluster(ClusterCommand::RaiseLevel { level: ClusterLevel::NEWEST });
-        self
+    fn without_level(vgroups: u32) -> Self {
+        Self { world: World::new(vgroups), offsets: BTreeSet::new(), running: None }
     }
 
     fn cluster(&mut self, command: ClusterCommand) {
@@ -102,7 +102,7 @@ impl Model {
 
 #[test]
 fn an_empty_group_goes_after_the_grace_period_and_can_still_be_dropped_once() {
-    let mut model = Model::new(2).upgraded();
+    let mut model = Model::new(2);
     model.visit(1, "empty");
     model.visit(2, "read");
     model.offsets.insert((VgroupId(3), model.world.key("read", "t")));
@@ -123,7 +123,7 @@ fn an_empty_group_goes_after_the_grace_period_and_can_still_be_dropped_once() {
 #[test]
 fn a_group_waits_an_hour_for_a_member_that_has_timed_out_unless_its_topic_is_full() {
     for is_full in [false, true] {
-        let mut model = Model::new(1).upgraded();
+        let mut model = Model::new(1);
         model.world.subscribe(1, &["t"]).unwrap();
         model.pass(GRACE_TICKS);
         assert_eq!(model.world.state.consumers().count(), 0);
@@ -141,32 +141,18 @@ fn a_group_waits_an_hour_for_a_member_that_has_timed_out_unless_its_topic_is_ful
 }
 
 #[test]
-fn a_timeout_is_not_stored_before_the_level() {
-    let mut model = Model::new(1);
-    model.world.subscribe(1, &["t"]).unwrap();
-    model.pass(GRACE_TICKS);
-    assert_eq!(model.world.state.consumers().count(), 0);
-    assert!(!model.world.group("t").had_timeout);
-}
-
-#[test]
-fn removal_and_the_higher_limits_wait_for_the_level() {
+fn records_from_before_format_11_keep_their_lower_limits() {
     let limits =
         |model: &Model| (model.world.state.setting(settings::TOPICS_MAX), model.world.state.groups_max());
-    let mut model = Model::new(1);
-    model.visit(1, "old");
-    model.pass(2 * GRACE_TICKS);
-    assert!(!model.hasten());
-    assert_eq!((model.groups(), limits(&model)), (vec!["old"], (20, 100)));
-    let mut model = model.upgraded();
-    model.pass(GRACE_TICKS + 1);
-    assert!(model.groups().is_empty() && model.world.fence.is_empty());
+    let mut model = Model::without_level(1);
+    assert_eq!(limits(&model), (20, 100));
+    model.cluster(ClusterCommand::RaiseLevel { level: model::ClusterLevel::PREVIOUS });
     assert_eq!(limits(&model), (1_000, 1_000));
 }
 
 #[test]
 fn a_split_voids_a_removal_and_the_next_one_asks_the_parent_too() {
-    let mut model = Model::new(1).upgraded();
+    let mut model = Model::new(1);
     model.visit(1, "g");
     assert!(model.hasten() && model.step() && model.step());
     model.cluster(ClusterCommand::Split { vgroup: VgroupId(2) });
@@ -180,7 +166,7 @@ fn a_split_voids_a_removal_and_the_next_one_asks_the_parent_too() {
 
 #[test]
 fn a_group_stays_if_only_the_kafka_catalog_knows_of_its_commit() {
-    let mut model = Model::new(1).upgraded();
+    let mut model = Model::new(1);
     let address = Some(KafkaAddress { host: "h".into(), port: 9092 });
     let change = KafkaChange::Advertise { dnode: DnodeId::FIRST, address };
     model.world.run(Command::Kafka { by: "root".into(), change }).unwrap();
@@ -207,7 +193,7 @@ fn a_removal_waits_for_an_owner_that_is_being_restored() {
 fn exactly_the_groups_without_members_and_offsets_go() {
     let mut removed = 0;
     for seed in 0..100 {
-        let (mut random, mut model) = (StdRng::seed_from_u64(seed), Model::new(3).upgraded());
+        let (mut random, mut model) = (StdRng::seed_from_u64(seed), Model::new(3));
         let mut tokens = Vec::<(VgroupId, GroupKey, ConsumerId, Epoch)>::new();
         for _ in 0..400 {
             let id = random.random_range(0..12_u64);

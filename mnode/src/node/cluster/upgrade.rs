@@ -35,7 +35,7 @@ impl Mnode {
     }
 
     /// Refuses FINALIZE UPGRADE as the leader would for the user `by` and for the dnodes. Any replica can do this, and must
-    /// before it forwards the statement, because a leader of the previous release cannot decode it.
+    /// before it forwards the statement, because a leader of the previous release knows only its own level.
     ///
     /// # Errors
     /// [`Code::NoPrivilege`]; [`Code::UpgradeNotFinalized`] if a dnode is old; [`Code::DnodeOffline`].
@@ -130,13 +130,11 @@ fn require_supported(dnodes: &[(String, Option<Release>)], executors: &[Executor
         }
     }
     for ExecutorRow { service_id, process, .. } in executors {
-        let obstacle = match &process.release {
-            Some(release) if release.supports(LEVEL) => continue,
-            Some(release) => format!("runs release {}", release.name),
-            None => "last reported through a node of the previous release".to_owned(),
-        };
-        code = Code::UpgradeNotFinalized;
-        obstacles.push(format!("executor {service_id} at {} {obstacle}", process.address));
+        if !process.release.supports(LEVEL) {
+            code = Code::UpgradeNotFinalized;
+            let (address, release) = (&process.address, &process.release.name);
+            obstacles.push(format!("executor {service_id} at {address} runs release {release}"));
+        }
     }
     if obstacles.is_empty() {
         return Ok(());

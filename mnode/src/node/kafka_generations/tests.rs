@@ -131,15 +131,6 @@ async fn a_restore_keeps_the_number_and_no_member() {
 }
 
 #[tokio::test]
-async fn nothing_is_stored_at_the_previous_level() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path()).await;
-    let refused = term(&node).store("g", generation(1, 1, 0)).await.unwrap_err();
-    assert_eq!((refused.code(), term(&node).generation("g")), (Code::UpgradeNotFinalized, None));
-    node.mnode.close().await.unwrap();
-}
-
-#[tokio::test]
 async fn the_largest_generations_fit_a_record_and_bring_the_checkpoint_forward() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(&dir).await;

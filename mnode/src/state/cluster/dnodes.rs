@@ -1,6 +1,6 @@
 //! Dnodes join, change their address, become mnodes and leave.
 
-use model::{Code, DnodeId, Error, Feature, Result};
+use model::{Code, DnodeId, Error, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::state::MnodeState;
@@ -183,7 +183,6 @@ impl MnodeState {
     }
 
     pub(super) fn check_cancel_drain(&self, id: DnodeId) -> Result<()> {
-        self.level().require(Feature::CancelDropDnode)?;
         if self.dnode(id)?.leaving {
             return Ok(());
         }

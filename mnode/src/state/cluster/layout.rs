@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::cold::ColdSort as _;
-use model::{Code, DatabaseId, DatabaseInfo, DnodeId, Error, Feature, Result, VgroupId};
+use model::{Code, DatabaseId, DatabaseInfo, DnodeId, Error, Result, VgroupId};
 
 use crate::state::databases::VGROUPS_MAX;
 use crate::state::intent::stale;
@@ -82,7 +82,6 @@ impl MnodeState {
     }
 
     pub(super) fn check_abandon(&self, vgroup: VgroupId, host: DnodeId) -> Result<()> {
-        self.level().require(Feature::DropVgroup)?;
         self.check_vgroup_ids(1)?;
         self.check_staying(host)?;
         let is_placed = self.placements().get(&vgroup).is_some_and(|placement| !placement.creating);

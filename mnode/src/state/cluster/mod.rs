@@ -35,14 +35,21 @@ pub(crate) struct Cluster {
     pub(super) replicas: BTreeMap<VgroupId, Vec<DnodeId>>,
     pub(super) moves: BTreeMap<VgroupId, Move>,
     pub(super) leader_balance: Option<LeaderBalance>,
-    pub(super) level: ClusterLevel,
+    /// `None` in a new state, and in one from before format 11. A leader logs a level when its term begins.
+    pub(super) level: Option<ClusterLevel>,
 }
 
 impl MnodeState {
     /// What the cluster may store and send.
     #[must_use]
-    pub const fn level(&self) -> ClusterLevel {
-        self.cluster.level
+    pub fn level(&self) -> ClusterLevel {
+        self.cluster.level.unwrap_or(ClusterLevel::PREVIOUS)
+    }
+
+    /// False while records from before format 11 are replayed. The rules were stricter then. A record that lost a race was
+    /// refused when it was applied, and must be refused again.
+    pub(crate) const fn has_stored_level(&self) -> bool {
+        self.cluster.level.is_some()
     }
 
     pub(super) fn check_cluster(&self, command: &ClusterCommand) -> Result<()> {
@@ -113,7 +120,7 @@ impl MnodeState {
             ClusterCommand::FinishLeaderBalance { id } => {
                 self.cluster.leader_balance.take_if(|balance| balance.id == *id);
             }
-            ClusterCommand::RaiseLevel { level } => self.cluster.level = self.cluster.level.max(*level),
+            ClusterCommand::RaiseLevel { level } => self.cluster.level = self.cluster.level.max(Some(*level)),
         }
         events
     }

@@ -285,7 +285,7 @@ fn a_lost_vgroup_is_replaced_under_a_pending_alter_without_moving_other_tables()
 }
 
 #[test]
-fn cancelling_a_drain_takes_back_its_moves_from_level_11_on() {
+fn cancelling_a_drain_takes_back_its_moves() {
     let mut log = Log::new(3, &[&[2], &[2], &[3]]);
     let cancel = || ClusterCommand::CancelDrain { dnode: DnodeId(2) };
     log.drain(2, &[]).unwrap();
@@ -293,9 +293,6 @@ fn cancelling_a_drain_takes_back_its_moves_from_level_11_on() {
         log.plan(vgroup, &[1]).unwrap();
     }
     let running = log.start(2);
-    assert_eq!(log.cluster(cancel()), Err(Code::UpgradeNotFinalized));
-
-    log.0.cluster.level = ClusterLevel::NEWEST;
     log.cluster(cancel()).unwrap();
     assert_eq!(log.0.staying_dnodes(), ids(&[1, 2, 3]));
     assert_eq!([2, 3, 4].map(|vgroup| log.0.planned_replicas(VgroupId(vgroup))[0].0), [2, 2, 1]);
@@ -310,27 +307,18 @@ fn cancelling_a_drain_takes_back_its_moves_from_level_11_on() {
 }
 
 #[test]
-fn the_metadata_shows_an_unfinished_alter_only_at_the_new_level() {
-    for (level, is_shown) in [(ClusterLevel::PREVIOUS, false), (ClusterLevel::NEWEST, true)] {
-        let mut log = Log::new(1, &[&[1]]);
-        log.0.cluster.level = level;
-        log.apply(Command::CreateStable { by: ROOT.into(), spec: stable_spec(), has_exact_names: true })
-            .unwrap();
-        assert!(!Metadata::of(&log.0).is_altering_stable());
-        log.finish_intents();
+fn the_metadata_shows_an_unfinished_alter() {
+    let mut log = Log::new(1, &[&[1]]);
+    log.apply(Command::CreateStable { by: ROOT.into(), spec: stable_spec(), has_exact_names: true }).unwrap();
+    assert!(!Metadata::of(&log.0).is_altering_stable());
+    log.finish_intents();
 
-        let before = log.0.metadata_version();
-        let change = crate::spec::StableChange::AddColumn(ColumnSpec::new("w", model::DataType::Int));
-        log.apply(Command::AlterStable { by: ROOT.into(), database: "d".into(), name: "m".into(), change })
-            .unwrap();
-        let metadata = Metadata::of(&log.0);
-        assert_eq!((metadata.is_altering_stable(), metadata.version() > before), (is_shown, is_shown));
-
-        // FINALIZE UPGRADE waits until the nodes have this metadata, which covers a change that began before it.
-        log.cluster(ClusterCommand::RaiseLevel { level: ClusterLevel::NEWEST }).unwrap();
-        let raised = Metadata::of(&log.0);
-        assert!(raised.is_altering_stable() && raised.version() > metadata.version());
-        log.finish_intents();
-        assert!(!Metadata::of(&log.0).is_altering_stable());
-    }
+    let before = log.0.metadata_version();
+    let change = crate::spec::StableChange::AddColumn(ColumnSpec::new("w", model::DataType::Int));
+    log.apply(Command::AlterStable { by: ROOT.into(), database: "d".into(), name: "m".into(), change })
+        .unwrap();
+    let metadata = Metadata::of(&log.0);
+    assert!(metadata.is_altering_stable() && metadata.version() > before);
+    log.finish_intents();
+    assert!(!Metadata::of(&log.0).is_altering_stable());
 }

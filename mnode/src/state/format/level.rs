@@ -8,9 +8,6 @@ use stored_types::v2::encode;
 use super::Snapshot;
 use crate::state::Command;
 
-/// It is logged once every dnode has the newest release.
-const RAISE_LEVEL: &str = "mnode.ClusterCommand.raise_level";
-
 impl Command {
     /// Refuses a command that cannot be logged at `level`.
     pub(crate) fn check_level(&self, level: ClusterLevel) -> Result<()> {
@@ -27,28 +24,13 @@ impl Snapshot {
 
 fn check(level: ClusterLevel, message: &str, bytes: &dyn Fn() -> Vec<u8>) -> Result<()> {
     let Err(refusal) = level.require(Feature::NewerFields) else { return Ok(()) };
-    match newer_field(message, &bytes())? {
-        Some(field) if field != RAISE_LEVEL => Err(refusal.about(format_args!("({field})"))),
-        _ => Ok(()),
-    }
+    newer_field(message, &bytes())?.map_or(Ok(()), |field| Err(refusal.about(format_args!("({field})"))))
 }
 
 #[cfg(test)]
 mod tests {
-    use model::Code;
-
     use super::*;
     use crate::state::MnodeState;
-
-    #[test]
-    fn a_newer_field_is_refused_by_name_until_its_level() {
-        // Field 8 of a cluster is its level.
-        let bytes = || vec![8_u8 << 3, 11];
-        let error = check(ClusterLevel::PREVIOUS, "mnode.Cluster", &bytes).unwrap_err();
-        assert_eq!(error.code(), Code::UpgradeNotFinalized);
-        assert!(error.message().contains("(mnode.Cluster.level)"), "{error}");
-        check(ClusterLevel::NEWEST, "mnode.Cluster", &bytes).unwrap();
-    }
 
     #[test]
     fn what_the_previous_release_has_passes() {

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use model::{Code, DatabaseInfo, DnodeId, Error, Feature, Result};
+use model::{Code, DatabaseInfo, DnodeId, Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::{KafkaAddress, KafkaMapping};
 use crate::state::topics::NAME_BYTES_MAX;
-use crate::state::{Event, IntentKind, MnodeState};
+use crate::state::{Event, Intent, IntentKind, MnodeState};
 use crate::vnode_control::TopicDdl;
 
 pub(super) const MAPPINGS_MAX: usize = 1_000;
@@ -49,30 +49,20 @@ impl MnodeState {
         let name = &mapping.name;
         check_name(name)?;
         self.catalog.database(&mapping.database)?;
-        let is_being_created = self.intents().any(|intent| {
+        let is_being_created = |intent: &Intent| {
             !intent.undo
                 && matches!(&intent.kind, IntentKind::Topic(TopicDdl::Create(topic)) if topic.name == *name)
-        });
-        let is_taken = is_being_created || self.catalog.topic(name).is_ok();
-        // The previous release refuses this record when it applies it.
-        if is_taken && !self.level().has(Feature::SharedKafkaNames) {
-            return Err(Error::with(Code::TopicExists, name)
-                .hint("a mapping can have a topic's name only after FINALIZE UPGRADE"));
+        };
+        if !self.has_stored_level()
+            && (self.intents().any(is_being_created) || self.catalog.topic(name).is_ok())
+        {
+            return Err(Error::with(Code::TopicExists, name));
         }
         if self.kafka.mappings.len() >= MAPPINGS_MAX {
             return Err(Error::with(Code::KafkaMappingInvalid, format_args!("mappings_max={MAPPINGS_MAX}"))
                 .hint("drop the mappings that are no longer used"));
         }
         Ok(())
-    }
-
-    /// Without [`Feature::SharedKafkaNames`], checks that no mapping has the name that a new topic is to get.
-    pub(in crate::state) fn check_no_kafka_mapping(&self, topic: &str) -> Result<()> {
-        match self.kafka.mapping(topic).filter(|_| !self.level().has(Feature::SharedKafkaNames)) {
-            Some(_) => Err(Error::with(Code::KafkaMappingExists, topic)
-                .hint("a topic can have a mapping's name only after FINALIZE UPGRADE")),
-            None => Ok(()),
-        }
     }
 
     pub(in crate::state) fn apply_kafka(&mut self, change: &KafkaChange, time_ns: i64) -> Vec<Event> {

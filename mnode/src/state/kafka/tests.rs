@@ -190,7 +190,7 @@ fn addresses_follow_the_dnodes() {
 }
 
 #[test]
-fn mappings_and_topics_cannot_share_a_name_at_the_previous_level() {
+fn mappings_and_topics_cannot_share_a_name_before_format_11() {
     let mut log = with_topic();
     let create_topic = |name| Command::CreateTopic { by: ROOT.into(), spec: topic_spec(name) };
     assert_eq!(log.kafka(create_mapping("t", true)), Err(Code::TopicExists));

@@ -44,7 +44,7 @@ use datafusion::optimizer::AnalyzerRule;
 use crate::session::Session;
 
 pub use catalog::{aggregate, aggregate_names, scalar, scalar_names, window, window_names};
-pub use overloads::{NEWER_OVERLOADS, for_argument_types};
+pub use overloads::for_argument_types;
 pub(super) use sums::narrowed;
 pub use time::ZONE_ARGUMENT;
 

@@ -24,8 +24,6 @@ pub struct StandardQuery {
     pub offset: usize,
     /// Whether a selected date or `timestamp` is returned as that time in UTC. The session's zone may skip it.
     pub keeps_wall_clocks: bool,
-    /// Whether `text` compares rows, as in `(a, b) = (1, 2)`. The tree compares their fields.
-    pub compares_rows: bool,
 }
 
 impl StandardQuery {

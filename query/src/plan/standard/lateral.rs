@@ -17,15 +17,13 @@ use super::names::folded;
 type Table = (String, Vec<Named>);
 
 /// Adds `item`, with the tables `own`, to the FROM list `items`, with the tables `earlier`. USING must have become ON.
-/// Returns whether it has joined them.
 pub(super) fn push(
     items: &mut Vec<TableWithJoins>,
     mut item: TableWithJoins,
     earlier: &[Table],
     own: &[Table],
-) -> bool {
-    let is_moved = !items.is_empty() && needs_earlier(&mut item, earlier, own);
-    if is_moved {
+) {
+    if !items.is_empty() && needs_earlier(&mut item, earlier, own) {
         qualify_conditions(&mut item, own);
         let mut joins: Vec<Join> = items.drain(1..).map(|other| cross_join(nested(other))).collect();
         joins.push(cross_join(item.relation));
@@ -36,7 +34,6 @@ pub(super) fn push(
     } else {
         items.push(item);
     }
-    is_moved
 }
 
 /// Qualifies the columns in each ON, which is about to see the earlier tables too.

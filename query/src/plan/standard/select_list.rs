@@ -24,12 +24,10 @@ use super::{grouping_sets, lateral, ordering, recursion};
 /// The most columns in one select list. Repeating `*` in nested queries multiplies them.
 const COLUMNS_MAX: usize = 8192;
 
-/// Rewrites every select list of `query`. Returns whether [`lateral`] has changed a FROM list.
-pub(super) fn expand(query: &mut Query, sources: &[Source]) -> Result<bool> {
-    let mut expander =
-        Expander { sources, frames: Vec::new(), cte_names: Vec::new(), has_moved_lateral: false };
-    visit_mut(NodeMut::Query(query), &mut expander)?;
-    Ok(expander.has_moved_lateral)
+/// Rewrites every select list of `query`.
+pub(super) fn expand(query: &mut Query, sources: &[Source]) -> Result<()> {
+    let mut expander = Expander { sources, frames: Vec::new(), cte_names: Vec::new() };
+    visit_mut(NodeMut::Query(query), &mut expander)
 }
 
 struct Expander<'a> {
@@ -38,7 +36,6 @@ struct Expander<'a> {
     frames: Vec<Frame>,
     /// The names of all WITH queries so far.
     cte_names: Vec<String>,
-    has_moved_lateral: bool,
 }
 
 #[derive(Default)]
@@ -121,7 +118,7 @@ impl Expander<'_> {
             let earlier = from.tables.len();
             all.extend(from.add(&mut item)?);
             let (earlier, own) = from.tables.split_at(earlier);
-            self.has_moved_lateral |= lateral::push(&mut select.from, item, earlier, own);
+            lateral::push(&mut select.from, item, earlier, own);
         }
         let mut items = Vec::new();
         for item in std::mem::take(&mut select.projection) {

@@ -69,23 +69,3 @@ fn a_sum_from_a_view_is_not_truncated() {
     let answer = store.query("SELECT total / 4, n / 2 FROM again").unwrap();
     assert_eq!(super::lines(&answer, Zone::UTC), "1.5|1");
 }
-
-#[test]
-fn plans_know_the_forms_that_the_previous_release_lacks() {
-    let store = store("UTC", Layout::Local);
-    for (sql, is_newer) in [
-        ("SELECT to_char(ts, 'DD'), date_trunc('day', ts, s) FROM t", false),
-        ("SELECT to_char(now() - ts, 'DD') FROM t", true),
-        ("SELECT k FROM t WHERE date_trunc('day', now() - ts) > INTERVAL '1 day'", true),
-        ("SELECT k FROM t WHERE (k, g) IN ((1, 1), (2, 2))", true),
-        ("SELECT n FROM t, LATERAL (SELECT count(*) AS n FROM u WHERE u.k = t.k) z", false),
-        (
-            "SELECT n FROM t, LATERAL (SELECT count(*) AS n FROM u WHERE u.k < t.k) z JOIN staff ON id = 1",
-            true,
-        ),
-    ] {
-        let Ok(Statement::Query(query)) = store.parse(sql) else { panic!("not a query: {sql}") };
-        let plan = query::plan::plan(&query, &store.relations(&query).unwrap(), &store.session).unwrap();
-        assert_eq!(plan.has_newer_form(), is_newer, "{sql}");
-    }
-}

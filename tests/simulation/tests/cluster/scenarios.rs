@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join;
 use mnode::{ClusterChange, StableSpec};
-use model::{DnodeId, Error, Feature, Result, TableUid, VgroupId};
+use model::{DnodeId, Error, Result, TableUid, VgroupId};
 use routing::{MNODE_GROUP, MetadataChange};
 use tokio::time::{sleep, timeout};
 
@@ -341,7 +341,6 @@ fn replicas_delete_wal_segments_once_the_others_have_told_their_keep_version() {
         set_up(&cluster, Wal::UntilFlushed).await?;
         let Cast { vgroup, leader, follower, .. } = cast(faults).await?;
         let client = Client::on(&cluster, leader)?;
-        ensure(client.node.metadata().level().has(Feature::PeerKeepVersions), "the replicas ask")?;
         let mut replicas = Vec::new();
         for dnode in [leader, follower] {
             let vnode = cluster.node(dnode).unwrap().server.vnode(vgroup)?;

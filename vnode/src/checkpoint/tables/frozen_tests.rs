@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use format_testing::frozen::assert_lines;
-use model::{ClusterLevel, Origin, ServiceReader, VgroupId};
+use model::Origin;
 use parquet::file::metadata::ParquetMetaDataReader;
 use query::source::TimeRange;
 use redb::{Database, Key, ReadTransaction, ReadableDatabase as _, ReadableTable as _, TableHandle as _};
@@ -16,10 +16,10 @@ use super::{ABOUT, GROUPS, HEADER, SCHEMAS, STABLES, TABLES, TOPICS, Table};
 use crate::checkpoint::{DATA_DIR, FILE};
 use crate::record::{TopicKind, TopicMeta};
 use crate::tests::{clock, database, generated, options, rows, send, with_meter, with_topic};
-use crate::{ChangeAttempt, DeleteRequest, DeleteTarget, ReaderSource, Vnode, VnodeOptions, WriteId};
+use crate::{ChangeAttempt, DeleteRequest, DeleteTarget, Vnode, WriteId};
 
 /// The message under each key of the table `header`.
-const HEADER_MESSAGES: [(&str, &str); 9] = [
+const HEADER_MESSAGES: [(&str, &str); 12] = [
     ("header", "vnode.Header"),
     ("keep", "vnode.KeepVersion"),
     ("rows", "vnode.RowNumbers"),
@@ -29,30 +29,14 @@ const HEADER_MESSAGES: [(&str, &str); 9] = [
     ("generated", "vnode.GeneratedTimes"),
     ("fences", "vnode.Fences"),
     ("type_guards", "vnode.TypeGuards"),
+    ("passed", "vnode.Passed"),
+    ("tails", "vnode.Tails"),
+    ("expired", "vnode.ExpiredRows"),
 ];
-
-/// A node whose cluster is not finalized.
-#[derive(Debug)]
-struct AtPreviousLevel;
-
-impl ReaderSource for AtPreviousLevel {
-    fn readers(&self, _: VgroupId) -> Vec<ServiceReader> {
-        Vec::new()
-    }
-
-    fn has_row_readers(&self) -> bool {
-        false
-    }
-
-    fn level(&self) -> ClusterLevel {
-        ClusterLevel::PREVIOUS
-    }
-}
 
 /// Uses only what the previous release has. Returns the digest.
 async fn write_vnode(dir: &Path) -> String {
-    let options = VnodeOptions { readers: Some(Arc::new(AtPreviousLevel)), ..options(dir, database(1)) };
-    let vnode = Vnode::open(options, Arc::new(wal::StdDisk), clock()).await.unwrap();
+    let vnode = Vnode::open(options(dir, database(1)), Arc::new(wal::StdDisk), clock()).await.unwrap();
     with_meter(&vnode).await;
     with_topic(&vnode, TopicKind::Database, TopicMeta::With).await;
     send(&vnode, 1, &rows(&[("a", 1, 1), ("b", 2, 2), ("b", 3, 3)], Some(1))).await.unwrap();

@@ -14,7 +14,7 @@ mod view;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Feature, Result, Version};
+use model::{Result, Version};
 use tokio::sync::mpsc;
 
 use self::producer::Produced;
@@ -133,7 +133,7 @@ impl SnapshotReader {
         }
         let is_uncommitted =
             view.state().read().groups.is_uncommitted(view.request.topic, &view.request.group);
-        let end = if is_uncommitted && view.shared.replica.level().has(Feature::EmptyGroupRemoval) {
+        let end = if is_uncommitted {
             SnapshotStep::EndEmpty { version: view.version }
         } else {
             SnapshotStep::Commit { version: view.version, cursor: SnapshotCursor::End }

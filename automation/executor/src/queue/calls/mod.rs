@@ -1,7 +1,6 @@
 //! The calls that running messages make to the server. They are sent in batches, one batch at a time, and are repeated for
 //! as long as the server is unavailable. A repeated call keeps its id, so that a change of rule state applies once.
 
-mod alarm_order;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +20,6 @@ use parking_lot::Mutex;
 use rules::{ScriptLane, Services};
 use tokio::time::sleep;
 
-use self::alarm_order::AlarmOrder;
 use super::Shared;
 use crate::backoff::backoff;
 use crate::managed::on_workers;
@@ -187,22 +185,15 @@ impl Lane {
     fn next_batch(&self, requests_max: usize) -> Option<Vec<Waiting>> {
         let mut state = self.state.lock();
         let (mut batch, mut bytes) = (Vec::with_capacity(state.waiting.len().min(requests_max)), 0);
-        let (mut alarms, mut deferred) = (AlarmOrder::default(), Vec::new());
         while batch.len() < requests_max
             && bytes < BATCH_BYTES_MAX
             && let Some(waiting) = state.waiting.pop_front()
         {
-            if waiting.reply.is_canceled() {
-                continue;
-            }
-            if alarms.admits(&waiting.request.call) {
+            if !waiting.reply.is_canceled() {
                 bytes += payload_bytes(&waiting.request.call);
                 batch.push(waiting);
-            } else {
-                deferred.push(waiting);
             }
         }
-        deferred.into_iter().rev().for_each(|waiting| state.waiting.push_front(waiting));
         if batch.is_empty() {
             (state.is_sending, state.outage) = (false, None);
         }

@@ -1,5 +1,4 @@
 use futures::future::join_all;
-use model::rules::{AlarmCall, Severity};
 use tokio::time::timeout;
 
 use super::*;
@@ -93,42 +92,4 @@ async fn an_rpc_request_holds_up_no_other_call() {
         _ = calls.call(Request { call, ..save("a") }) => panic!("the device never answers"),
         saved = calls.call(save("a")) => assert!(saved.is_ok()),
     }
-}
-
-#[tokio::test]
-async fn a_batch_never_both_raises_and_clears_an_alarm() {
-    let (_server, shared) = Server::start();
-    let (calls, mut replies) = (Calls::new(shared), Vec::new());
-    let raise = || AlarmAction::Raise { severity: Severity::Major, start_ms: 0, details: String::new() };
-    let clear = || AlarmAction::Clear { details: None };
-    let actions = [
-        ("a", raise()),
-        ("a", raise()),
-        ("a", clear()),
-        ("b", clear()),
-        ("a", AlarmAction::Current),
-        ("a", raise()),
-    ];
-    for (sequence, (table, action)) in (1..=u64::MAX).zip(actions) {
-        let originator = message("d", table, "").originator;
-        let call = Call::Alarm(AlarmCall {
-            originator,
-            kind: "Hot".into(),
-            cause: sequence,
-            is_quiet: true,
-            action,
-        });
-        let request = Request { chain: Uuid::default(), mark: 0, executions: 0, call };
-        let (reply, replied) = oneshot::channel();
-        replies.push(replied);
-        calls.0.state.lock().waiting.push_back(Waiting {
-            id: CallId { sender: 1, sequence },
-            request,
-            reply,
-        });
-    }
-    let batches = std::iter::from_fn(|| calls.0.next_batch(BATCH_REQUESTS_MAX));
-    let sequences = batches.map(|batch| Vec::from_iter(batch.iter().map(|waiting| waiting.id.sequence)));
-    assert_eq!(Vec::from_iter(sequences), [vec![1, 2, 4], vec![3, 5], vec![6]]);
-    drop(replies);
 }

@@ -69,32 +69,17 @@ impl AlertStep {
         Self { database: row.database, alert, originator, kind, action }
     }
 
-    /// The step for a call of level 10.
-    pub(super) fn of_call(database: i64, call: AlarmCall, alert: i64) -> Self {
-        let AlarmCall { originator, kind, cause, action, .. } = call;
-        let (raise, clear) = match action {
-            AlarmAction::Raise { severity, start_ms, details } => {
-                (Some(Raise { cause, severity, start_ms, time_ms: start_ms, details }), None)
-            }
-            AlarmAction::Clear { details } => (None, Some(Clear { cause, time_ms: None, reading: details })),
-            AlarmAction::Current | AlarmAction::Get(_) => (None, None),
-        };
-        Self { database, alert, originator, kind, action: StepAction::Change { raise, clear } }
-    }
-
-    /// Its raise and its clear as calls of level 10.
-    pub(super) fn calls(&self) -> [Option<AlarmCall>; 2] {
-        let StepAction::Change { raise, clear } = self.action.clone() else { return [None, None] };
-        let call = |cause, action| {
-            let (originator, kind) = (Arc::clone(&self.originator), self.kind.clone());
-            AlarmCall { originator, kind, cause, is_quiet: false, action }
-        };
-        [
-            raise.map(|Raise { cause, severity, start_ms, details, .. }| {
-                call(cause, AlarmAction::Raise { severity, start_ms, details })
-            }),
-            clear.map(|clear| call(clear.cause, AlarmAction::Clear { details: clear.reading })),
-        ]
+    /// The call that creates the alarm of `raise`.
+    pub(super) fn raising_call(&self, raise: &Raise) -> AlarmCall {
+        let Raise { cause, severity, start_ms, details, .. } = raise.clone();
+        let (originator, kind) = (Arc::clone(&self.originator), self.kind.clone());
+        AlarmCall {
+            originator,
+            kind,
+            cause,
+            is_quiet: false,
+            action: AlarmAction::Raise { severity, start_ms, details },
+        }
     }
 
     pub(super) const fn raise(&self) -> Option<&Raise> {

@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use engine::Outcome;
 use model::stream::Backfill;
-use model::{Clock as _, ClusterLevel, Code, Precision, Version, Zone, format_timestamp};
-use node::local::data_dir::DataDir;
+use model::{Clock as _, Code, Precision, Version, Zone, format_timestamp};
 use vnode::changes::{Change, ChangesRequest};
 
 use super::Fixture;
@@ -19,7 +18,6 @@ use crate::StreamSupervisor;
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 const DAILY: &str = "PARTITION BY tbname, k INTERVAL(1d)";
-const LEVELS: [ClusterLevel; 2] = [ClusterLevel::PREVIOUS, ClusterLevel::NEWEST];
 
 /// Has the source `raw.m`, and writes results to `d.r`. Days count from today.
 struct Meters {
@@ -29,26 +27,11 @@ struct Meters {
 
 impl Meters {
     async fn new() -> Self {
-        Self::at(ClusterLevel::NEWEST).await
-    }
-
-    async fn at(level: ClusterLevel) -> Self {
-        let f = Fixture::open_at(level, tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk), |_| {}).await;
+        let f = Fixture::open(tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk), |_| {}).await;
         let f = f.populated().await;
         f.sql("CREATE DATABASE raw VGROUPS 2 DURATION 1d KEEP 100d").await;
         f.sql("CREATE STABLE raw.m (ts TIMESTAMP, v INT, s INT) TAGS (k INT)").await;
         Self { start_ms: f.engine.clock().now_ns() / 1_000_000, f }
-    }
-
-    /// Restarts the node at the newest level.
-    async fn upgraded(self) -> Self {
-        let Self { f: Fixture { engine, services, root, _node: node, _dir: dir }, start_ms } = self;
-        engine.begin_shutdown();
-        node.close().await.unwrap();
-        drop((engine, services, root, node));
-        // Cancelled tasks hold the directory until they are dropped.
-        eventually(async || DataDir::open(dir.path()).is_ok()).await;
-        Self { f: Fixture::open(dir, Arc::new(wal::StdDisk), |_| {}).await, start_ms }
     }
 
     fn time(&self, day: i64, hour: i64) -> i64 {
@@ -142,27 +125,25 @@ async fn eventually(is_true: impl AsyncFn() -> bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_changes_a_window_whose_rows_were_deleted() {
-    for level in LEVELS {
-        let m = Meters::at(level).await;
-        m.create("", "SUM(v)", DAILY).await;
-        m.write("a", &[(-9, 6, 100), (-8, 6, 200), (-2, 6, 4)]).await;
-        assert_eq!(m.run().await, "1:100 1:200 1:4");
-        m.expire("DATABASE raw", -5).await;
-        m.raise_keep().await;
+    let m = Meters::new().await;
+    m.create("", "SUM(v)", DAILY).await;
+    m.write("a", &[(-9, 6, 100), (-8, 6, 200), (-2, 6, 4)]).await;
+    assert_eq!(m.run().await, "1:100 1:200 1:4");
+    m.expire("DATABASE raw", -5).await;
+    m.raise_keep().await;
 
-        m.write("a", &[(-8, 9, 1), (-2, 9, 1)]).await;
-        assert_eq!(m.run().await, "1:100 1:200 1:5");
-        assert_eq!([m.status("status").await, m.status("final_changes").await], ["ready", "1"]);
-        assert!(m.status("message").await.contains("in table a"));
+    m.write("a", &[(-8, 9, 1), (-2, 9, 1)]).await;
+    assert_eq!(m.run().await, "1:100 1:200 1:5");
+    assert_eq!([m.status("status").await, m.status("final_changes").await], ["ready", "1"]);
+    assert!(m.status("message").await.contains("in table a"));
 
-        m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
-        assert_eq!(m.run().await, "1:100 1:200 2:5");
-        m.f.sql("DROP STREAM st").await;
-        m.create("", "SUM(v)", DAILY).await;
-        assert_eq!(m.run().await, "1:100 1:200 2:5");
-        m.f.sql("DROP TABLE raw.a").await;
-        assert_eq!(m.run().await, "1:100 1:200");
-    }
+    m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+    assert_eq!(m.run().await, "1:100 1:200 2:5");
+    m.f.sql("DROP STREAM st").await;
+    m.create("", "SUM(v)", DAILY).await;
+    assert_eq!(m.run().await, "1:100 1:200 2:5");
+    m.f.sql("DROP TABLE raw.a").await;
+    assert_eq!(m.run().await, "1:100 1:200");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -194,17 +175,15 @@ async fn a_changed_tag_moves_the_window_at_the_edge_only_once_keep_is_raised() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_window_that_passed_the_edge_unprocessed_is_reported_and_not_written() {
-    for level in LEVELS {
-        let m = Meters::at(level).await;
-        m.write("a", &[(-5, 6, 1), (-5, 18, 2), (-2, 6, 4)]).await;
-        m.create("", "SUM(v)", DAILY).await;
-        m.keep_from("DATABASE raw", -5).await;
-        assert_eq!(m.run().await, "1:4");
-        assert!(m.status("message").await.contains("final windows"));
-        m.raise_keep().await;
-        assert_eq!(m.run().await, "1:3 1:4");
-        assert!(level == ClusterLevel::PREVIOUS || !m.status("message").await.contains("final windows"));
-    }
+    let m = Meters::new().await;
+    m.write("a", &[(-5, 6, 1), (-5, 18, 2), (-2, 6, 4)]).await;
+    m.create("", "SUM(v)", DAILY).await;
+    m.keep_from("DATABASE raw", -5).await;
+    assert_eq!(m.run().await, "1:4");
+    assert!(m.status("message").await.contains("final windows"));
+    m.raise_keep().await;
+    assert_eq!(m.run().await, "1:3 1:4");
+    assert!(!m.status("message").await.contains("final windows"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -478,27 +457,6 @@ async fn a_second_stream_counts_no_result_twice_that_the_first_has_moved() {
             assert_eq!(m.f.sql("SELECT total FROM r2 ORDER BY w").await, ["3", "4"], "{keys} {step}");
         }
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_idle_stream_stores_what_an_unrecorded_expiry_has_deleted() {
-    let m = Meters::at(ClusterLevel::PREVIOUS).await;
-    m.create("", "SUM(v)", DAILY).await;
-    m.write("a", &[(-9, 6, 100), (-8, 6, 200), (-2, 6, 4)]).await;
-    m.run().await;
-    m.expire("DATABASE raw", -5).await;
-    m.raise_keep().await;
-
-    let m = m.upgraded().await;
-    let mut supervisor = StreamSupervisor::start(&m.f.engine);
-    let mnode = m.f.engine.mnode();
-    eventually(async || mnode.streams().await.unwrap()[0].progress.finals.missing_before.is_some()).await;
-    supervisor.stop().await;
-
-    // No result is older than this row, or newer and without rows.
-    m.write("a", &[(-9, 9, 1), (-8, 9, 1)]).await;
-    m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
-    assert_eq!(m.run().await, "1:100 1:200 2:4");
 }
 
 #[tokio::test(flavor = "multi_thread")]

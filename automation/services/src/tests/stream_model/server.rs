@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;
-use model::{Clock as _, ClusterLevel};
+use model::Clock as _;
 use node::local::data_dir::DataDir;
 use node::restore::{finish_restore, plan_restore};
 use routing::{FileRange, SystemClock};
@@ -242,14 +242,7 @@ impl Drop for Server {
 
 async fn open(dir: TempDir, now_ns: i64, power_losses: u64) -> Fixture {
     let clock = Arc::new(SystemClock::simulated(now_ns));
-    Fixture::open_with_clock(
-        ClusterLevel::NEWEST,
-        dir,
-        Arc::new(RebootedDisk { power_losses }),
-        clock,
-        |_| {},
-    )
-    .await
+    Fixture::open_with_clock(dir, Arc::new(RebootedDisk { power_losses }), clock, |_| {}).await
 }
 
 fn sql_of(change: &Change) -> String {

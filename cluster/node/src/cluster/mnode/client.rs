@@ -17,9 +17,7 @@ use mnode::{
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::stream::{FinalWindows, FutureRows, Stream, StreamId, StreamProgress};
-use model::{
-    Code, ConsumerId, DnodeId, Epoch, Error, Feature, Origin, Release, Result, TopicId, Version, VgroupId,
-};
+use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Release, Result, TopicId, Version, VgroupId};
 use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
 use routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange, MnodeClient, WatchMode};
@@ -146,7 +144,7 @@ impl MnodeClient for ClusterMnode {
             if matches!(change, MetadataChange::Cluster(ClusterChange::FinalizeUpgrade)) {
                 self.mnode.get()?.check_upgrade(user).await?;
             }
-            let change = change.for_peer(self.peers.metadata().level())?;
+            let change = change.for_peer();
             self.change(Request::Execute { user: user.to_owned(), origin, change }).await
         })
     }
@@ -272,7 +270,7 @@ impl MnodeClient for ClusterMnode {
             let mut listed: Executors = self.accept(&reply).await?;
             let (_, releases): (Reply<Executors>, Vec<Option<Release>>) = announcement::split(&reply)?;
             for (row, release) in listed.executors.iter_mut().zip(releases) {
-                row.process.release = release;
+                row.process.release = release.unwrap_or_default();
             }
             Ok(listed)
         })
@@ -306,17 +304,14 @@ impl MnodeClient for ClusterMnode {
     }
 
     fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            self.peers.metadata().level().require(Feature::ServiceHolds)?;
-            self.call(Request::CheckpointAlerts(offsets)).await
-        })
+        Box::pin(async move { self.call(Request::CheckpointAlerts(offsets)).await })
     }
 }
 
 fn encode_request(id: Option<ChangeId>, request: &Request) -> Result<Bytes> {
     let message = encode(&(id, request))?;
     match request {
-        Request::ExecutorSync(report) => announcement::append(&message, &report.process.release),
+        Request::ExecutorSync(report) => announcement::append(&message, &Some(&report.process.release)),
         _ => Ok(message),
     }
 }

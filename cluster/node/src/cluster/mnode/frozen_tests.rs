@@ -5,8 +5,8 @@ use mnode::{
     ChangeId, ConsumerAssignment, ConsumerRow, DatabaseSpec, Executors, HeartbeatReply, SubscriptionRow,
 };
 use model::executor::Orders;
-use model::stream::Stream;
-use model::{ClusterLevel, Code, DatabaseChange, DatabaseOptions, Result, Version};
+use model::stream::{FinalWindows, FutureRows, Stream};
+use model::{DatabaseChange, DatabaseOptions, Result, Version};
 use routing::MetadataChange;
 
 use super::protocol::{Reply, Request, Watch};
@@ -27,37 +27,22 @@ fn calls_of_the_mnode_are_frozen() {
         .postcard::<Orders>("reply to ExecutorSync")
         .postcard::<Executors>("reply to Executors")
         .postcard::<Vec<Stream>>("reply to Streams")
+        .postcard::<Option<model::Release>>("release of an executor")
+        .postcard::<(FutureRows, FinalWindows)>("rest of a stream's progress")
         .assert_frozen("mnode-calls");
 }
 
 #[test]
-fn newer_options_wait_for_their_level_and_then_reach_the_leader() {
-    let create = |unread_period_s| {
+fn options_that_postcard_skips_reach_the_leader() {
+    let sent = |unread_period_s| -> MetadataChange {
         let mut options = DatabaseOptions::default();
         options.wal.unread_period_s = unread_period_s;
-        MetadataChange::CreateDatabase(Box::new(DatabaseSpec {
-            name: "d".into(),
-            if_not_exists: false,
-            options,
-        }))
+        let spec = Box::new(DatabaseSpec { name: "d".into(), if_not_exists: false, options });
+        decode(&encode(&MetadataChange::CreateDatabase(spec).for_peer()).unwrap()).unwrap()
     };
-    let sent = |change: MetadataChange, level| -> Result<MetadataChange> {
-        decode(&encode(&change.for_peer(level)?)?)
-    };
-    let alter = |change| MetadataChange::AlterDatabase { name: "d".into(), changes: vec![change] };
-    for change in [
-        create(-1),
-        alter(DatabaseChange::WalUnreadPeriodS(0)),
-        alter(DatabaseChange::DefaultPolicy("autogen".into())),
-        alter(DatabaseChange::SsKeepLocalMinutes(0)),
-    ] {
-        let code = sent(change, ClusterLevel::PREVIOUS).err().map(|error| error.code());
-        assert_eq!(code, Some(Code::UpgradeNotFinalized));
-    }
-    assert!(matches!(sent(create(0), ClusterLevel::PREVIOUS), Ok(MetadataChange::CreateDatabase(_))));
+    assert!(matches!(sent(0), MetadataChange::CreateDatabase(_)));
     assert!(matches!(
-        sent(create(60), ClusterLevel::NEWEST),
-        Ok(MetadataChange::CreateDatabaseWithOptions { options, .. })
-            if options == [DatabaseChange::WalUnreadPeriodS(60)]
+        sent(60),
+        MetadataChange::CreateDatabaseWithOptions { options, .. } if options == [DatabaseChange::WalUnreadPeriodS(60)]
     ));
 }

@@ -100,7 +100,7 @@ impl MnodeService {
                 Request::Subscriptions { user } => self.reply(mnode.subscriptions(&user).await),
                 Request::ReadBarrier => self.reply(mnode.0.read_barrier().await),
                 Request::ExecutorSync(mut report) => {
-                    report.process.release = release;
+                    report.process.release = release.unwrap_or_default();
                     self.reply(mnode.executor_sync(report).await)
                 }
                 Request::CheckIntegration { id, check } => {
@@ -145,7 +145,7 @@ impl MnodeService {
 
     fn reply_with_releases(&self, result: Result<Executors>) -> Result<Bytes> {
         let rows = result.iter().flat_map(|listed| &listed.executors);
-        let releases = Vec::from_iter(rows.map(|row| row.process.release.clone()));
+        let releases = Vec::from_iter(rows.map(|row| Some(row.process.release.clone())));
         announcement::append(&self.reply(result)?, &releases)
     }
 

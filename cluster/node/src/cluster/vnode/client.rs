@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use model::{
-    Code, DnodeId, Error, Feature, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold,
-    Version, VgroupId,
+    Code, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold, Version,
+    VgroupId,
 };
 use query::distributed::{check_table_list_request, encode_table_list_request};
 use query::source::{TableListRequest, TimeRange};
@@ -245,12 +245,10 @@ impl VnodeClient for ClusterVnode {
             let attempt = |leader| async move {
                 if leader == self.peers.id() {
                     self.vnodes.client(self.vgroup)?.schema_version(stable).await
-                } else if self.peers.metadata().level().has(Feature::SchemaChecks) {
+                } else {
                     // Like a scan, it must not wait for metadata that the leader may be unable to get.
                     let call = encode(&(self.vgroup, Call::SchemaVersion(stable)))?;
                     decode(&self.peers.call_after(Version::ZERO, leader, Service::Vnode, call).await?)
-                } else {
-                    Ok(None)
                 }
             };
             self.peers.on_leader(self.vgroup.0, attempt).await
@@ -337,10 +335,8 @@ impl VnodeClient for ClusterVnode {
             let attempt = |leader| async move {
                 if leader == self.peers.id() {
                     self.vnodes.client(self.vgroup)?.unread_holds().await
-                } else if self.peers.metadata().level().has(Feature::UnreadPeriod) {
-                    self.call(leader, &Call::UnreadHolds).await
                 } else {
-                    Ok(Vec::new())
+                    self.call(leader, &Call::UnreadHolds).await
                 }
             };
             self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
@@ -408,12 +404,8 @@ impl VnodeClient for ClusterVnode {
             let attempt = |leader| async move {
                 if leader == self.peers.id() {
                     self.vnodes.client(self.vgroup)?.retention(request.clone()).await
-                } else if self.peers.metadata().level().has(Feature::ExpiredRanges) {
-                    self.call(leader, &Call::Retention(request.clone())).await
                 } else {
-                    let metadata = self.peers.metadata();
-                    let placement = metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?;
-                    Ok(vnode::Retention::unknown(&placement.database.options, self.vnodes.clock().now_ns()))
+                    self.call(leader, &Call::Retention(request.clone())).await
                 }
             };
             self.peers.on_leader(self.vgroup.0, attempt).await

@@ -3,7 +3,7 @@
 //! Its calls have no deadline. One ends when its node stops answering heartbeats, and its work stops when it is dropped.
 
 use futures::future::join_all;
-use model::{Code, DatabaseId, DnodeId, Error, Feature, Result, VgroupId};
+use model::{Code, DatabaseId, DnodeId, Error, Result, VgroupId};
 use routing::VnodeClient as _;
 use vnode::{Direction, Migrated};
 
@@ -16,7 +16,6 @@ use super::service::{catch_up, confirm_local};
 pub(super) async fn migrate(client: &ClusterVnode, direction: Direction) -> Result<Migrated> {
     let (peers, vnodes, vgroup) = (&client.peers, &client.vnodes, client.vgroup);
     let metadata = peers.metadata();
-    metadata.level().require(Feature::Tiering)?;
     let placement = metadata.placement(vgroup).ok_or_else(|| no_vgroup(vgroup))?;
     let (database, replicas) = (placement.database.id, placement.replicas.clone());
     let log_end = client.log_end().await?;

@@ -1,5 +1,4 @@
-//! The fields of tiering that postcard skips. They follow a reply, and only if a file is remote, which needs
-//! [`model::Feature::Tiering`].
+//! The fields of tiering that postcard skips. They follow a reply, and only if a file is remote.
 
 use bytes::Bytes;
 use model::Result;

@@ -66,23 +66,18 @@ pub(super) enum Call {
         topics: Vec<TopicId>,
     },
     FindRow(RowSearch),
-    /// Needs [`model::Feature::UnreadPeriod`].
     UnreadHolds,
-    /// For any dnode. The reply is `None` if it has no replica. Needs [`model::Feature::DropDamagedFile`].
+    /// For any dnode. The reply is `None` if it has no replica.
     InspectBucket(vnode::store::BucketKey),
-    /// Needs [`model::Feature::DropDamagedFile`].
     Discard(vnode::Discard),
-    /// Needs [`model::Feature::ExpiredRanges`].
     Retention(vnode::RetentionRequest),
-    /// For any replica, once it has applied the versions before `log_end`. Needs [`model::Feature::Tiering`].
+    /// For any replica, once it has applied the versions before `log_end`.
     Migrate {
         direction: vnode::Direction,
         log_end: Version,
     },
-    /// For any dnode. Fails if its replica of the vgroup, or a backup of this database, needs the cold store. Needs
-    /// [`model::Feature::Tiering`].
+    /// For any dnode. Fails if its replica of the vgroup, or a backup of this database, needs the cold store.
     ConfirmLocal(model::DatabaseId),
-    /// Needs [`model::Feature::SchemaChecks`].
     SchemaVersion(TableUid),
 }
 

@@ -1,4 +1,4 @@
-//! [`TopicSource::failures`], which postcard skips. They follow the reply, where release 0.3.0 ignores them.
+//! [`TopicSource::failures`], which postcard skips. They follow the reply.
 
 use bytes::Bytes;
 use model::Result;

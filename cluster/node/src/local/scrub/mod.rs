@@ -333,7 +333,7 @@ impl Task {
     /// Continues from the stored progress, and returns that.
     async fn load(&self) -> Progress {
         let vnodes = &self.scrubber.vnodes;
-        let Some(path) = vnodes.data_dir().scrub_file() else { return Progress::default() };
+        let path = vnodes.data_dir().scrub_file();
         let disk = Arc::clone(vnodes.disk());
         let read = blocking(move || {
             wal::read_file(&*disk, &path).map_err(|e| io_error("cannot read the scrub's progress", &path, e))
@@ -347,7 +347,7 @@ impl Task {
     /// Stores the progress and the known damage, if they differ from `saved`.
     async fn save(&self, saved: &mut Progress) {
         let Scrubber { vnodes, progress, suspect_groups, .. } = &*self.scrubber;
-        let Some(path) = vnodes.data_dir().scrub_file() else { return };
+        let path = vnodes.data_dir().scrub_file();
         let mut current = progress.lock().clone();
         current.suspects.extend(suspect_groups.lock().iter().map(|group| (*group, String::new())));
         for group in self.groups() {

@@ -17,7 +17,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use mnode::Metadata;
-use model::{Clock as _, Code, Error, Feature, Result};
+use model::{Clock as _, Code, Error, Result};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use routing::SystemClock;
@@ -101,10 +101,7 @@ impl Sweeper {
                 .and_then(|metadata| metadata.store_id());
             if let Some(store_id) = known {
                 tier.cold.set_store_id(store_id);
-                tokio::join!(
-                    self.protect_inherited(tier, store_id),
-                    self.sweep_periodically(tier, site, &metadata)
-                );
+                tokio::join!(self.protect_inherited(tier, store_id), self.sweep_periodically(tier, site));
             }
             // Also without sweeps, because the caller's `site` serves the uploads.
             std::future::pending::<()>().await;
@@ -130,12 +127,7 @@ impl Sweeper {
         }
     }
 
-    async fn sweep_periodically(
-        &self,
-        tier: &Tier,
-        site: &dyn Site,
-        metadata: &watch::Receiver<Arc<Metadata>>,
-    ) {
+    async fn sweep_periodically(&self, tier: &Tier, site: &dyn Site) {
         let period = Duration::from_millis(tier.settings.sweep_period_ms);
         if period.is_zero() {
             return;
@@ -143,8 +135,7 @@ impl Sweeper {
         let mut pause = period.min(FIRST_PAUSE_MAX);
         loop {
             sleep(pause).await;
-            let has_level = metadata.borrow().level().has(Feature::Tiering);
-            let is_done = if has_level && site.leads() {
+            let is_done = if site.leads() {
                 let outcome = async { self.round(tier, site)?.sweep().await }.await;
                 self.record(outcome)
             } else {

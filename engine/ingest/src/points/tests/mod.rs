@@ -83,7 +83,6 @@ impl Database {
             database: Arc::new(database),
             stable: Box::new(move |name| find_stable(name, &|name| stables.get(name).cloned())),
             cache: self.cache.clone(),
-            level: model::ClusterLevel::NEWEST,
             schemas: Arc::default(),
             refused: Arc::new(self.refused.clone()),
             protocol: "test",

@@ -78,7 +78,6 @@ fn decode(body: &[u8], version: Declared, bytes_max: usize) -> Result<(usize, u6
             database: database.clone(),
             stable: Box::new(|_| None),
             cache: cache.clone(),
-            level: model::ClusterLevel::NEWEST,
             schemas: Arc::default(),
             refused: Arc::default(),
             protocol: decoder.protocol(),

@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use mnode::{KafkaGeneration, StoredKafkaGroup};
-use model::Feature;
 use model::cold::ColdCollect as _;
 use tokio::time::timeout;
 
@@ -67,25 +66,18 @@ impl ActiveGroup {
     }
 
     pub(super) fn is_stored(&self, state: &State) -> bool {
-        self.has_stored(state, state.group.revision())
-    }
-
-    /// A closed group has lost its members, which must stay in the mnode.
-    fn has_stored(&self, state: &State, revision: u64) -> bool {
-        state.is_closed
-            || state.stored_revision >= revision
-            || !self.engine.metadata().level().has(Feature::KafkaGenerations)
+        has_stored(state, state.group.revision())
     }
 
     /// Returns whether it has succeeded.
     async fn store_revision(&self, wanted: u64) -> bool {
-        if self.has_stored(&self.state.lock(), wanted) {
+        if has_stored(&self.state.lock(), wanted) {
             return true;
         }
         let _turn = self.storing.lock().await;
         let due = self.update(|state, now_ms| {
             let partitions = state.leases.iter().map(|(topic, held)| (*topic, held.partitions as u64));
-            (!self.has_stored(state, wanted))
+            (!has_stored(state, wanted))
                 .then(|| (state.group.to_stored(partitions.cold_collect()), state.group.revision(), now_ms))
         });
         let Some((generation, revision, since_ms)) = due else { return true };
@@ -101,4 +93,9 @@ impl ActiveGroup {
         });
         outcome.is_ok()
     }
+}
+
+/// A closed group has lost its members, which must stay in the mnode.
+const fn has_stored(state: &State, revision: u64) -> bool {
+    state.is_closed || state.stored_revision >= revision
 }

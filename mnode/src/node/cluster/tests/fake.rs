@@ -179,7 +179,7 @@ impl VnodeControl for FakeVnodes {
 
     fn release_of(&self, dnode: DnodeId) -> BoxFuture<'_, Result<Release>> {
         Box::pin(async move {
-            Ok(if self.0.lock().old.contains(&dnode) { Release::default() } else { Release::current() })
+            Ok(if self.0.lock().old.contains(&dnode) { previous_release() } else { Release::current() })
         })
     }
 
@@ -272,4 +272,8 @@ impl VnodeControl for FakeVnodes {
     fn has_backlog<'a>(&'a self, vgroup: VgroupId, _: TopicId, _: &'a str) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move { Ok(!self.is_drained(vgroup).await?) })
     }
+}
+
+pub(super) fn previous_release() -> Release {
+    Release::announced("0.4.0".to_owned(), ClusterLevel::PREVIOUS.number())
 }

@@ -172,7 +172,6 @@ async fn a_lost_vgroup_is_given_up_without_a_spare_dnode() {
     f.run(redistribute(2, &[3])).await;
     f.mnode.create_database(ROOT, database_spec("e", 1, 3)).await.unwrap();
     let give_up = |vgroup| ClusterChange::DropVgroup(VgroupId(vgroup));
-    f.run(ClusterChange::FinalizeUpgrade).await;
     assert_eq!(f.refusal(give_up(2)).await, Code::InvalidPlacement);
     f.kill(3);
     assert_eq!(f.refusal(drop_dnode(3, true, true)).await, Code::NotEnoughDnodes);
@@ -202,7 +201,7 @@ async fn a_move_to_a_dnode_that_dies_reports_it_and_is_redirected() {
 }
 
 #[tokio::test]
-async fn root_cancels_a_pending_drop_once_the_upgrade_is_finalized() {
+async fn root_cancels_a_pending_drop() {
     let f = Fixture::new(2, 2, 1).await;
     f.vnodes.0.lock().hold_moves = true;
     let dropping = f.spawn(drop_dnode(2, false, false));
@@ -211,14 +210,10 @@ async fn root_cancels_a_pending_drop_once_the_upgrade_is_finalized() {
     let [moving, leaving] = &rows[..] else { panic!("{rows:?}") };
     assert_eq!(
         (leaving.id, leaving.operation.as_str(), leaving.is_killable),
-        (2_000_000_002, "drop-dnode", false)
+        (2_000_000_002, "drop-dnode", true)
     );
     assert_eq!(leaving.cause, "dropping dnode 2 (vgroups_left=1): its replicas are moving away");
     let kill = || ClusterChange::KillTransaction(leaving.id);
-    assert_eq!(f.refusal(kill()).await, Code::UpgradeNotFinalized);
-
-    f.run(ClusterChange::FinalizeUpgrade).await;
-    assert!(f.mnode.pending_ddl(ROOT)[1].is_killable);
     assert!(f.mnode.change_cluster("nobody", kill()).await.is_err());
     assert_eq!(f.refusal(ClusterChange::KillTransaction(moving.id)).await, Code::NotSupported);
     f.run(kill()).await;

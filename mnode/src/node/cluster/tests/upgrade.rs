@@ -55,17 +55,17 @@ async fn a_refusal_names_every_old_or_offline_dnode_and_changes_nothing() {
     f.vnodes.0.lock().old.insert(DnodeId(2));
     for error in [f.mnode.check_upgrade(ROOT).await.unwrap_err(), f.finalize_error().await] {
         assert_eq!(error.code(), Code::UpgradeNotFinalized);
-        let names = "dnode 2 at n2:6030 runs release 0.3.0, dnode 4 at n4:6030 is offline";
+        let names = "dnode 2 at n2:6030 runs release 0.4.0, dnode 4 at n4:6030 is offline";
         assert!(error.message().ends_with(names), "{error}");
     }
     assert_eq!(f.upgrade(), (ClusterLevel::PREVIOUS, 0));
 }
 
 #[tokio::test]
-async fn an_old_or_unknown_executor_is_named_and_an_old_one_is_afterwards_refused() {
+async fn an_old_executor_is_named_and_afterwards_refused() {
     let f = Fixture::new(2, 1, 1).await;
-    let sync = |release: Option<Release>| {
-        let process = Process { release, ..Process::separate("10.0.0.9".into(), Release::current()) };
+    let sync = |release: Release| {
+        let process = Process::separate("10.0.0.9".into(), release);
         f.mnode.executor_sync(Report {
             process,
             wait_ms: 0,
@@ -73,20 +73,17 @@ async fn an_old_or_unknown_executor_is_named_and_an_old_one_is_afterwards_refuse
             ..report("e", &[])
         })
     };
-    for (release, obstacle) in
-        [(Some(Release::default()), "runs release 0.3.0"), (None, "last reported through")]
-    {
-        sync(release).await.unwrap();
-        let error = f.finalize_error().await;
-        assert_eq!(error.code(), Code::UpgradeNotFinalized);
-        assert!(error.message().contains(&format!("executor e at 10.0.0.9 {obstacle}")), "{error}");
-        assert_eq!(f.upgrade(), (ClusterLevel::PREVIOUS, 0));
-    }
+    assert_eq!(sync(Release::default()).await.unwrap_err().code(), Code::ClusterMismatch);
+    sync(super::fake::previous_release()).await.unwrap();
+    let error = f.finalize_error().await;
+    assert_eq!(error.code(), Code::UpgradeNotFinalized);
+    assert!(error.message().contains("executor e at 10.0.0.9 runs release 0.4.0"), "{error}");
+    assert_eq!(f.upgrade(), (ClusterLevel::PREVIOUS, 0));
 
-    sync(Some(Release::current())).await.unwrap();
+    sync(Release::current()).await.unwrap();
     f.run(FINALIZE).await;
-    sync(Some(Release::current())).await.unwrap();
-    assert_eq!(sync(Some(Release::default())).await.unwrap_err().code(), Code::ClusterMismatch);
+    sync(Release::current()).await.unwrap();
+    assert_eq!(sync(super::fake::previous_release()).await.unwrap_err().code(), Code::ClusterMismatch);
 }
 
 #[tokio::test]
@@ -134,15 +131,4 @@ async fn it_blocks_joins_and_is_completed_by_a_repetition_after_a_crash_at_each_
         f.join(3).await;
         f.mnode.close().await.unwrap();
     }
-}
-
-#[tokio::test]
-async fn no_record_with_a_newer_field_is_proposed_before_the_level() {
-    let f = Fixture::new(2, 1, 1).await;
-    let newer = crate::Command::Cluster(crate::ClusterCommand::CancelDrain { dnode: DnodeId(2) });
-    let error = f.mnode.inner.proposal(&newer).map(drop).unwrap_err();
-    assert_eq!(error.code(), Code::UpgradeNotFinalized);
-    assert!(error.message().contains("mnode.ClusterCommand.cancel_drain"), "{error}");
-    f.run(FINALIZE).await;
-    f.mnode.inner.proposal(&newer).map(drop).unwrap();
 }

@@ -8,7 +8,7 @@ use crate::spec::ReloadSpec;
 const TOPIC: &str = "_alert.a";
 
 /// The database `d` without topics, on which `ann` has READ.
-fn with_reader(level: ClusterLevel) -> Fixture {
+fn with_reader(level: Option<ClusterLevel>) -> Fixture {
     let mut db = Fixture::new();
     db.0.cluster.level = level;
     db.finish(drop_topic("t")).unwrap();
@@ -69,14 +69,14 @@ fn retain_no_wal() -> Command {
 }
 
 #[test]
-fn a_readers_alert_goes_with_its_database_from_level_11() {
-    let mut db = with_reader(ClusterLevel::PREVIOUS);
+fn a_readers_alert_goes_with_its_database_from_format_11() {
+    let mut db = with_reader(None);
     db.finish(create_alert("ann", TOPIC, &definition("ann"))).unwrap();
     assert_eq!(code(db.run(drop_database())), Code::TopicMustDrop);
     assert_eq!(code(db.run(retain_no_wal())), Code::WalRetentionZero);
 
     // A refused statement leaves the alert.
-    db.0.cluster.level = ClusterLevel::NEWEST;
+    db.0.cluster.level = Some(ClusterLevel::NEWEST);
     db.finish(create_topic("t")).unwrap();
     assert_eq!(code(db.run(drop_database())), Code::TopicMustDrop);
     db.finish(drop_topic("t")).unwrap();
@@ -95,7 +95,7 @@ fn a_readers_alert_goes_with_its_database_from_level_11() {
 
 #[test]
 fn readers_cannot_use_up_the_alerts() {
-    let mut db = with_reader(ClusterLevel::NEWEST);
+    let mut db = with_reader(Some(ClusterLevel::NEWEST));
     let alert = |by: &str, number: usize| create_alert(by, &format!("{TOPIC}{number}"), &definition(by));
     (0..ALERTS_MAX).for_each(|number| db.finish(alert("ann", number)).unwrap());
     assert_eq!(code(db.run(alert("ann", ALERTS_MAX))), Code::RuleLimit);
@@ -104,7 +104,7 @@ fn readers_cannot_use_up_the_alerts() {
 
 #[test]
 fn a_reload_needs_the_present_definition_and_can_change_the_owner() {
-    let mut db = with_reader(ClusterLevel::NEWEST);
+    let mut db = with_reader(Some(ClusterLevel::NEWEST));
     let creator = |db: &Fixture| db.0.catalog.topic(TOPIC).unwrap().creator.clone();
     db.finish(create_alert("ann", TOPIC, &definition("ann"))).unwrap();
     db.finish(reload_alert(ROOT, "ann", 1)).unwrap();
@@ -116,7 +116,7 @@ fn a_reload_needs_the_present_definition_and_can_change_the_owner() {
 
 #[test]
 fn an_alert_on_a_query_needs_and_holds_no_wal() {
-    let mut db = with_reader(ClusterLevel::NEWEST);
+    let mut db = with_reader(Some(ClusterLevel::NEWEST));
     let mut on_query = definition(ROOT);
     on_query["alert"]["query"] = json!({"sql": "", "every_ms": 1_000, "key": [], "database": null});
     db.finish(create_alert(ROOT, TOPIC, &on_query)).unwrap();
@@ -169,7 +169,7 @@ fn alerts_have_their_own_limit_and_keep_their_database() {
 
 #[test]
 fn a_replaced_alert_is_dropped_only_with_the_definition_that_was_read() {
-    let mut db = with_reader(ClusterLevel::NEWEST);
+    let mut db = with_reader(Some(ClusterLevel::NEWEST));
     db.finish(create_alert("ann", TOPIC, &definition("ann"))).unwrap();
     let topic = db.0.catalog.topic(TOPIC).unwrap().id;
     let drop_alert = |definition_version| Command::DropAlert { by: "ann".into(), topic, definition_version };

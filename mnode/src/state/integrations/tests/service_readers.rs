@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use model::{ClusterLevel, ServiceReader};
+use model::ServiceReader;
 
 use super::*;
 use crate::state::{AlertOffsets, ClusterCommand};
@@ -31,8 +31,6 @@ fn an_alert_holds_everything_until_its_offsets_arrive_and_nothing_once_it_is_dro
 
     let by_vgroup = BTreeMap::from([(FIRST, Version(7))]);
     let store = Command::CheckpointAlerts { offsets: BTreeMap::from([(topic, AlertOffsets { by_vgroup })]) };
-    assert_eq!(code(store.check_level(ClusterLevel::PREVIOUS)), Code::UpgradeNotFinalized);
-    db.0.cluster.level = ClusterLevel::NEWEST;
     db.run(store.clone()).unwrap();
     assert_eq!(db.0.service_readers(FIRST), reader(7));
     assert!(db.0.service_readers(SECOND).is_empty());

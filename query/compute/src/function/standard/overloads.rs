@@ -11,9 +11,6 @@ use super::time::{INTERVAL_TRUNC, ZONE_ARGUMENT};
 use super::udf::call;
 use crate::calendar::zone_text;
 
-/// The names in a plan of the overloads that the previous release refuses.
-pub const NEWER_OVERLOADS: [&str; 2] = [interval_pattern::NAME, INTERVAL_TRUNC];
-
 /// Rewrites `expr` itself, not its parts. Runs before type coercion.
 pub fn for_argument_types(expr: Expr, schema: &DFSchema) -> Expr {
     let Expr::ScalarFunction(function) = &expr else { return expr };

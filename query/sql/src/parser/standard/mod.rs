@@ -71,7 +71,7 @@ impl Parser<'_> {
             Parameters::Bound { constants, .. } => Values::Bound(constants),
         };
         let (source, tokens) = tokens::read(self.sql, offset)?;
-        let Parsed { query, tables, compares_rows } = if nesting::check(&tokens)? > INLINE_HEIGHT_MAX {
+        let Parsed { query, tables } = if nesting::check(&tokens)? > INLINE_HEIGHT_MAX {
             on_large_stack(|| parse(&source, tokens, values))?
         } else {
             parse(&source, tokens, values)?
@@ -87,7 +87,6 @@ impl Parser<'_> {
             text: self.source_from(offset).to_owned(),
             offset,
             keeps_wall_clocks: false,
-            compares_rows,
         })
     }
 
@@ -104,7 +103,6 @@ impl Parser<'_> {
 struct Parsed {
     query: Box<Query>,
     tables: Vec<ObjectName>,
-    compares_rows: bool,
 }
 
 fn parse(source: &Source<'_>, tokens: Vec<TokenWithSpan>, values: Values<'_>) -> Result<Parsed> {
@@ -119,9 +117,9 @@ fn parse(source: &Source<'_>, tokens: Vec<TokenWithSpan>, values: Values<'_>) ->
         Err(error) => return Err(syntax_error::convert(&error, source, &parser, &grammar)),
     };
     let start = Some(source.place(0));
-    let compares_rows = rewrite::rewrite(&mut query, values).map_err(|error| error.or_at(start))?;
+    rewrite::rewrite(&mut query, values).map_err(|error| error.or_at(start))?;
     let tables = analyze::tables(&query).map_err(|error| error.or_at(start))?;
-    Ok(Parsed { query, tables, compares_rows })
+    Ok(Parsed { query, tables })
 }
 
 /// sqlparser recurses with large frames, and builds and drops a chain of operators as a tree of that height.

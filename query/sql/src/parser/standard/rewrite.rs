@@ -34,8 +34,7 @@ pub(super) enum Values<'a> {
     Bound(&'a [ast::Expr]),
 }
 
-/// Returns whether `query` compared rows.
-pub(super) fn rewrite(query: &mut Query, values: Values<'_>) -> Result<bool> {
+pub(super) fn rewrite(query: &mut Query, values: Values<'_>) -> Result<()> {
     let is_used =
         if let Values::Bound(constants) = values { vec![false; constants.len()] } else { Vec::new() };
     let mut rewriter = Rewriter {
@@ -45,10 +44,8 @@ pub(super) fn rewrite(query: &mut Query, values: Values<'_>) -> Result<bool> {
         depth: 0,
         last_span: Span::empty(),
         at_parameter: false,
-        compares_rows: false,
     };
-    visit_mut(NodeMut::Query(query), &mut rewriter)?;
-    Ok(rewriter.compares_rows)
+    visit_mut(NodeMut::Query(query), &mut rewriter)
 }
 
 /// Stops a visitor at an error.
@@ -65,7 +62,6 @@ struct Rewriter<'a> {
     last_span: Span,
     /// Whether the next value is a parameter that stays.
     at_parameter: bool,
-    compares_rows: bool,
 }
 
 impl VisitorMut for Rewriter<'_> {
@@ -84,7 +80,7 @@ impl VisitorMut for Rewriter<'_> {
             return ControlFlow::Break(too_deep(DEPTH_MAX, span_place(self.last_span)));
         }
         flow(expand_array_literal(expr))?;
-        self.compares_rows |= row_comparisons::expand(expr);
+        row_comparisons::expand(expr);
         match expr {
             Expr::Identifier(name) => self.last_span = name.span,
             Expr::Value(ValueWithSpan { value: Value::Placeholder(name), span }) => {

@@ -8,19 +8,18 @@ use super::chains::joined;
 const COPIED_BYTES_MAX: usize = 200;
 
 /// Rewrites `(a, b) = (x, y)`, `(a, b) IN ((x, y), ..)` and their negations. Other uses of rows stay.
-/// Returns whether it has rewritten `expr`.
-pub(super) fn expand(expr: &mut Expr) -> bool {
+pub(super) fn expand(expr: &mut Expr) {
     let (left, rows, is_negated) = match &mut *expr {
         Expr::BinaryOp { left, op: op @ (BinaryOperator::Eq | BinaryOperator::NotEq), right } => {
             (left, std::slice::from_mut(&mut **right), *op == BinaryOperator::NotEq)
         }
         Expr::InList { expr: left, list, negated } => (left, list.as_mut_slice(), *negated),
-        _ => return false,
+        _ => return,
     };
-    let Expr::Tuple(fields) = &mut **left else { return false };
+    let Expr::Tuple(fields) = &mut **left else { return };
     let is_alike = |row: &Expr| matches!(row, Expr::Tuple(values) if values.len() == fields.len());
     if fields.is_empty() || !rows.iter().all(is_alike) || (rows.len() > 1 && !fields.iter().all(is_column)) {
-        return false;
+        return;
     }
     let copies = std::iter::repeat_n(std::mem::take(fields), rows.len());
     let conditions = copies.zip(rows).filter_map(|(fields, row)| {
@@ -33,10 +32,9 @@ pub(super) fn expand(expr: &mut Expr) -> bool {
         };
         joined(pairs.map(equal).collect(), &BinaryOperator::And)
     });
-    let Some(any) = joined(conditions.collect(), &BinaryOperator::Or) else { return false };
+    let Some(any) = joined(conditions.collect(), &BinaryOperator::Or) else { return };
     let any = Expr::Nested(Box::new(any));
     *expr = if is_negated { Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(any) } } else { any };
-    true
 }
 
 /// With the parentheses that it may need as text.
