@@ -23,6 +23,7 @@ use crate::execution::result_queue::{ResultReceiver, ResultSender, abandoned, re
 use crate::execution::running_queries::RunningQueries;
 use crate::execution::runtime::QueryRuntime;
 use crate::hooks::Hooks;
+use crate::keyed_lock::KeyedLock;
 use crate::rejected::RejectedSource;
 use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::running_backups::Backups;
@@ -31,7 +32,6 @@ use crate::session::{Session, StatementContext};
 use crate::stored_text;
 use crate::stream_registry::StreamRegistry;
 use crate::text_samples::TextSamples;
-use crate::turns::Turns;
 
 /// A running database without listeners.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ pub struct Engine {
     pub(crate) schemaless: SchemalessState,
     pub(crate) text_samples: TextSamples,
     /// Held from the check of a table's guessed key until the rows are written.
-    pub(crate) key_checks: Turns<(model::DatabaseId, model::TableUid)>,
+    pub(crate) key_checks: KeyedLock<(model::DatabaseId, model::TableUid)>,
     pub(crate) hooks: Hooks,
     requests: RequestBudget,
     client_memory: ClientMemory,
@@ -114,7 +114,7 @@ impl Engine {
             streams: Arc::default(),
             schemaless: SchemalessState::new(limits.queries.memory_bytes),
             text_samples: TextSamples::default(),
-            key_checks: Turns::new(),
+            key_checks: KeyedLock::new(),
             hooks: Hooks::default(),
             shutdown: watch::Sender::new(false),
         });

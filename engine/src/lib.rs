@@ -15,7 +15,7 @@
 //! 5. `resolve`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
 //! 7. `hooks`, `execution`, `auth`, `session`, `connections`, `compactions`, `running_backups`, `stream_registry`,
-//!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`, `turns`,
+//!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`, `keyed_lock`,
 //!    `config`: its parts.
 
 mod auth;
@@ -30,6 +30,7 @@ mod ddl;
 mod engine;
 mod execution;
 mod hooks;
+mod keyed_lock;
 mod managed_groups;
 mod prepared;
 mod privileges;
@@ -51,7 +52,6 @@ mod system_query;
 mod system_stable;
 mod text_samples;
 mod topic_status;
-mod turns;
 mod warm_up;
 mod write;
 

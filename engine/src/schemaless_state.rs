@@ -5,9 +5,9 @@ use std::sync::Arc;
 use ingest::SchemaCache;
 use ingest::points::SeriesCache;
 use model::{Error, Result};
-use tokio::sync::{OwnedMutexGuard, Semaphore};
+use tokio::sync::Semaphore;
 
-use crate::turns::Turns;
+use crate::keyed_lock::{Guard, KeyedLock};
 
 const SERIES_CACHE_BYTES_MAX: usize = 256 << 20;
 
@@ -17,7 +17,7 @@ pub(crate) struct SchemalessState {
     pub schemas: Arc<SchemaCache>,
     /// One permit for each core, so that decoding leaves blocking threads for the WAL and flushes.
     threads: Arc<Semaphore>,
-    ddl_queues: Turns<String>,
+    ddl_queues: KeyedLock<String>,
 }
 
 impl SchemalessState {
@@ -26,7 +26,7 @@ impl SchemalessState {
             series: Arc::new(SeriesCache::new((query_memory_bytes / 8).min(SERIES_CACHE_BYTES_MAX))),
             schemas: Arc::default(),
             threads: Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from))),
-            ddl_queues: Turns::new(),
+            ddl_queues: KeyedLock::new(),
         }
     }
 
@@ -42,7 +42,7 @@ impl SchemalessState {
 
     /// Queues for one DDL statement in a database. The mnode also runs one at a time, but in no order, so among many
     /// writers some would time out. Writes that need no DDL never wait here.
-    pub async fn ddl_turn(&self, database: &str) -> OwnedMutexGuard<()> {
-        self.ddl_queues.take(database.to_owned()).await
+    pub async fn ddl_turn(&self, database: &str) -> Guard<String> {
+        self.ddl_queues.lock(database.to_owned()).await
     }
 }

@@ -8,13 +8,13 @@ use std::sync::{Arc, Weak};
 use futures::future::BoxFuture;
 use model::{Clock as _, Code, Error, Result, Version};
 use routing::{CatalogCache, MnodeClient, VnodeRouter};
-use tokio::sync::OwnedMutexGuard;
 
 pub use crate::auth::secret::{api_token, random_bytes};
 pub use crate::backfill::Backfill;
 use crate::config::Limits;
 use crate::engine::Engine;
 pub use crate::hooks::{ServiceHooks, ServiceStatement};
+pub use crate::keyed_lock::Guard as KeyGuard;
 pub use crate::managed_groups::{ManagedGroup, Partition, PartitionBacklog, by_vgroup, skip_target};
 pub use crate::privileges::writable;
 pub use crate::resolve::{Found, FoundTable, Routed};
@@ -90,7 +90,7 @@ impl Engine {
 
     /// Waits until no other writer on this node runs automatic DDL in `database`.
     #[inline(never)]
-    pub fn ddl_turn<'a>(&'a self, database: &'a str) -> BoxFuture<'a, OwnedMutexGuard<()>> {
+    pub fn ddl_turn<'a>(&'a self, database: &'a str) -> BoxFuture<'a, KeyGuard<String>> {
         Box::pin(async move { self.schemaless.ddl_turn(database).await })
     }
 

@@ -2,7 +2,6 @@
 
 mod executor_passwords;
 mod failure_log;
-mod keyed_lock;
 mod passwords;
 pub(crate) mod secret;
 pub(crate) mod session_table;

@@ -18,7 +18,7 @@ use model::{Code, Error, Result, Version};
 use quick_cache::UnitWeighter;
 use ring::hmac;
 
-use super::keyed_lock::{Guard, KeyedLock};
+use crate::keyed_lock::{Guard, KeyedLock};
 
 const CACHE_ENTRIES: usize = 16_384;
 

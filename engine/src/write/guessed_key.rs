@@ -26,7 +26,6 @@ use query::parser::{GUESSED_KEY_COMMENT, parse_query};
 use rand::Rng as _;
 use routing::TableLookup;
 use routing::layout::divide_block;
-use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep};
 use vnode::{ClaimMode, Fence, TableDdl};
 
@@ -34,6 +33,7 @@ use super::device_columns::may_name_device;
 use super::written::Written;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
+use crate::keyed_lock::Guard;
 use crate::session::{Session, StatementContext};
 
 /// The column of pandas' index, over SQLAlchemy and over ADBC.
@@ -224,7 +224,7 @@ impl Engine {
         session: &Session,
         writes: &[VgroupWrite],
         merged: &[MergedRows],
-    ) -> Result<(Vec<Check>, Vec<OwnedMutexGuard<()>>)> {
+    ) -> Result<(Vec<Check>, Vec<Guard<(model::DatabaseId, model::TableUid)>>)> {
         let (mut checks, mut tables) = (Vec::new(), BTreeSet::new());
         for write in writes {
             for block in &write.blocks {
@@ -247,7 +247,7 @@ impl Engine {
         }
         let mut turns = Vec::with_capacity(tables.len());
         for table in tables {
-            turns.push(self.key_checks.take(table).await);
+            turns.push(self.key_checks.lock(table).await);
         }
         Ok((checks, turns))
     }

@@ -12,7 +12,6 @@ use query::literal::{LiteralContext, Raw};
 use query::topic::TopicDefinition;
 use routing::MetadataChange;
 use serde_json::{Map, Value};
-use tokio::sync::OwnedMutexGuard;
 
 use super::access::{replaceable, visible};
 use crate::alarms::NS_PER_MS;
@@ -143,7 +142,7 @@ impl RuleState {
     }
 
     /// Makes a hold on this node wait while its alert is dropped and created again. On other nodes it finds no alert then.
-    pub(super) async fn hold_turn(&self, name: &str) -> OwnedMutexGuard<()> {
+    pub(super) async fn hold_turn(&self, name: &str) -> engine::service::KeyGuard<String> {
         let turn = format!("hold of alert {name}");
         self.engine.ddl_turn(&turn).await
     }

@@ -6,16 +6,18 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
-#[derive(Clone)]
-pub(super) struct KeyedLock<K>(Arc<Mutex<BTreeMap<K, Entry>>>);
+#[derive(Clone, Debug)]
+pub(crate) struct KeyedLock<K>(Arc<Mutex<BTreeMap<K, Entry>>>);
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Entry {
     lock: Arc<AsyncMutex<()>>,
     guards: usize,
 }
 
-pub(super) struct Guard<K: Ord> {
+/// Holds the lock of one key until it is dropped.
+#[derive(Debug)]
+pub struct Guard<K: Ord> {
     locks: KeyedLock<K>,
     key: K,
     held: Option<OwnedMutexGuard<()>>,
@@ -26,6 +28,7 @@ impl<K: Clone + Ord> KeyedLock<K> {
         Self(Arc::default())
     }
 
+    /// Waits for those who asked for `key` earlier. A caller that needs several keys locks them in ascending order.
     pub async fn lock(&self, key: K) -> Guard<K> {
         let lock = {
             let mut entries = self.0.lock();
