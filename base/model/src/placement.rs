@@ -52,6 +52,16 @@ impl DatabaseInfo {
             .map(|retired| retired.vgroup)
     }
 
+    /// `vgroup`, and then its [ancestors](Self::ancestors).
+    pub fn lineage(&self, vgroup: VgroupId) -> impl Iterator<Item = VgroupId> {
+        std::iter::successors(Some(vgroup), |child| self.parent_of(*child))
+    }
+
+    /// The retired vgroups that `vgroup` descends from, its parent first.
+    pub fn ancestors(&self, vgroup: VgroupId) -> impl Iterator<Item = VgroupId> {
+        self.lineage(vgroup).skip(1)
+    }
+
     /// The layout in which `children` replace `parent`. Residue `r` modulo `m` becomes `r` and `r + m` modulo `2m`, so
     /// no other table moves.
     ///

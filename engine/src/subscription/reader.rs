@@ -18,7 +18,7 @@ use super::message_memory::MessageMemory;
 use super::replay::{Replay, ReplayReader};
 use super::schemas::{Announced, SchemaNumbers};
 use super::skipped_parents::{self, Stored};
-use super::split_order::{self, SplitOrder};
+use super::split_order::SplitOrder;
 use super::{outbox, wire};
 use crate::client_memory::ClientAccount;
 use crate::engine::Engine;
@@ -119,7 +119,7 @@ impl Reader<'_> {
         let database =
             database.ok_or_else(|| Error::with(Code::InvalidVgroup, format!("vgroup={vgroup}")))?;
         self.precision = precision_to_wire(database.options.precision);
-        let ancestors = split_order::ancestors(&database, vgroup);
+        let ancestors = Vec::from_iter(database.ancestors(vgroup));
         if let Some(replay) = &self.replay {
             replay.set_ancestors(&ancestors);
         }
@@ -272,7 +272,7 @@ impl Reader<'_> {
             let database =
                 database.ok_or_else(|| Error::with(Code::InvalidVgroup, format!("vgroup={parent}")))?;
             let mut children = database.vgroups.clone();
-            children.retain(|&child| split_order::ancestors(&database, child).contains(&parent));
+            children.retain(|&child| database.ancestors(child).any(|it| it == parent));
             if !children.is_empty() {
                 let assigned = tokio::select! {
                     assigned = order.assignment((topic, parent), Epoch(self.start.epoch), &children) => assigned,

@@ -9,7 +9,6 @@ use mnode::OffsetReset;
 use model::{Code, ConsumerId, DatabaseInfo, Epoch, Error, Result, TopicId, VgroupId};
 use vnode::CommitRequest;
 
-use super::split_order::ancestors;
 use super::wire::is_outage;
 use crate::engine::Engine;
 use crate::stream_registry::Starts;
@@ -44,7 +43,7 @@ pub(super) async fn stored(engine: &Engine, group: &str, topic: TopicId, vgroup:
 /// The ancestors of `vgroup` in the cached catalog.
 pub(super) fn parents(engine: &Engine, vgroup: VgroupId) -> Vec<VgroupId> {
     let catalog = engine.cache.catalog();
-    catalog.database_of(vgroup).map(|database| ancestors(&database.info, vgroup)).unwrap_or_default()
+    catalog.database_of(vgroup).map(|database| database.info.ancestors(vgroup).collect()).unwrap_or_default()
 }
 
 /// Whether the group has nothing in the retired `parent`, but an offset in a descendant, which therefore serves no snapshot.
@@ -58,7 +57,7 @@ pub(super) async fn is_only_in_wal(
         return Ok(false);
     }
     for vgroup in database.log_vgroups() {
-        if ancestors(database, vgroup).contains(&parent)
+        if database.ancestors(vgroup).any(|it| it == parent)
             && stored(engine, group, topic, vgroup).await? == Stored::Offset
         {
             return Ok(true);
@@ -164,7 +163,7 @@ async fn is_covered(
     let database = engine.cache.catalog().database_of(parent).map(|database| Arc::clone(&database.info));
     let Some(database) = database else { return Ok(true) };
     'live: for &live in &database.vgroups {
-        let line = Vec::from_iter(std::iter::once(live).chain(ancestors(&database, live)));
+        let line = Vec::from_iter(database.lineage(live));
         if !line.contains(&parent) {
             continue;
         }

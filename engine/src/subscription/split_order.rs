@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mnode::ConsumerAssignment;
 use model::cold::ColdCollect as _;
-use model::{DatabaseInfo, Epoch, TopicId, VgroupId};
+use model::{Epoch, TopicId, VgroupId};
 use tokio::sync::watch;
 
 type Key = (TopicId, VgroupId);
@@ -96,11 +96,6 @@ impl SplitOrder {
         // Cannot fail while `self` holds the sender.
         let _ = self.0.subscribe().wait_for(is_turn).await;
     }
-}
-
-/// The retired vgroups that `vgroup` descends from.
-pub(super) fn ancestors(database: &DatabaseInfo, vgroup: VgroupId) -> Vec<VgroupId> {
-    std::iter::successors(database.parent_of(vgroup), |&child| database.parent_of(child)).collect()
 }
 
 #[cfg(test)]

@@ -87,9 +87,6 @@ fn keeps_skipped_parents(state: &MnodeState, key: &GroupKey) -> bool {
 
 fn descendants(state: &MnodeState, key: &GroupKey, parent: VgroupId) -> Vec<VgroupId> {
     let Some(database) = database_of(state, key) else { return Vec::new() };
-    let is_descendant = |vgroup: &VgroupId| {
-        std::iter::successors(database.parent_of(*vgroup), |child| database.parent_of(*child))
-            .any(|ancestor| ancestor == parent)
-    };
+    let is_descendant = |vgroup: &VgroupId| database.ancestors(*vgroup).any(|ancestor| ancestor == parent);
     database.log_vgroups().into_iter().filter(is_descendant).collect()
 }

@@ -54,7 +54,7 @@ fn resume_point(
     vgroup: VgroupId,
 ) -> Option<Version> {
     offsets.get(&vgroup).copied().or_else(|| {
-        let mut ancestors = std::iter::successors(layout.parent_of(vgroup), |child| layout.parent_of(*child));
+        let mut ancestors = layout.ancestors(vgroup);
         ancestors.any(|ancestor| offsets.contains_key(&ancestor)).then_some(Version::ZERO)
     })
 }

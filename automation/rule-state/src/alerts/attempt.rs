@@ -307,9 +307,7 @@ impl Attempt {
         }
         let (layout, cursors) = (&self.layout, &self.cursors);
         let reads = |offline: VgroupId| {
-            cursors.iter().any(|(vgroup, _)| {
-                std::iter::successors(Some(vgroup), |child| layout.parent_of(*child)).any(|it| it == offline)
-            })
+            cursors.iter().any(|(vgroup, _)| layout.lineage(vgroup).any(|it| it == offline))
         };
         let mut times = outages.of(&reads);
         times.extend(self.gap.clone());

@@ -75,7 +75,7 @@ impl Cursors {
         let (mut wanted, mut has_loss) = (BTreeSet::new(), false);
         for &live in vgroups {
             let mut next = None;
-            let mut lineage = std::iter::successors(Some(live), |child| layout.parent_of(*child));
+            let mut lineage = layout.lineage(live);
             has_loss |= !lineage.any(|vgroup| {
                 let cursor = self.0.get(&vgroup);
                 if next.is_none() || !cursor.is_some_and(|cursor| cursor.is_sealed && cursor.is_caught_up) {

@@ -74,7 +74,11 @@ impl Recall<'_> {
         let mut by_offset = BTreeMap::<Option<(VgroupId, Version)>, Tables>::new();
         for (name, recalled) in tables {
             // The alert may still be in the parent of a split.
-            let offset = std::iter::successors(self.layout.vgroup_of(&name), |it| self.layout.parent_of(*it))
+            let offset = self
+                .layout
+                .vgroup_of(&name)
+                .into_iter()
+                .flat_map(|live| self.layout.lineage(live))
                 .find_map(|vgroup| Some((vgroup, *offsets.get(&vgroup)?)));
             by_offset.entry(offset).or_default().insert(name, recalled);
         }

@@ -73,7 +73,7 @@ impl Merge {
             }
         }
         for &vgroup in &layout.vgroups {
-            let mut lineage = std::iter::successors(Some(vgroup), |child| layout.parent_of(*child));
+            let mut lineage = layout.lineage(vgroup);
             if !lineage.any(|vgroup| self.cursors.contains_key(&vgroup)) {
                 self.cursors.insert(vgroup, Cursor::new(Version::ZERO));
                 self.has_loss = true;

@@ -180,9 +180,7 @@ fn find_rescues(
     let mut rescued = BTreeMap::new();
     for database in state.catalog().databases().map(|database| &database.info) {
         for &vgroup in database.vgroups.iter().filter(|vgroup| !replicas.contains_key(vgroup)) {
-            for ancestor in
-                std::iter::successors(database.parent_of(vgroup), |child| database.parent_of(*child))
-            {
+            for ancestor in database.ancestors(vgroup) {
                 let Some(surviving) = replicas.get(&ancestor) else { continue };
                 let Some(newest) = surviving.with_rows(disk, ancestor)? else { continue };
                 let replica = newest.intact(&|replica| verify_files(disk, replica, ancestor, DO_WITHOUT))?;
