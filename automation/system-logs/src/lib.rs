@@ -9,9 +9,10 @@
 //! 2. `queues`, `alarms`: the log of each queue, and the table of alarms.
 //! 3. `events`: the events and dead letters of integrations, sources and queues, in `_executor`.
 //! 4. `rejected`: the values that were not stored as they were sent, in `_ingest`.
-//! 5. `service`: the shared state.
+//! 5. `service`, `cells`: the shared state, and a reader of results.
 
 mod alarms;
+mod cells;
 mod events;
 #[cfg(test)]
 mod frozen_tests;
@@ -21,6 +22,7 @@ mod rejected;
 mod service;
 
 pub use alarms::{ALARM_NAME_BYTES_MAX, ALARMS};
+pub use cells::{CellBatch, Cells};
 pub use events::{EventFilter, EventPage, Progress, Redeliver, Redelivered, Retry, events_query};
 pub use queues::{find_queue, latest_queued_time_ns, queue_rows, read_queued};
 pub use rejected::RejectedLog;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, StringArray};
 use model::rules::{Alarm, EntityType, Originator, Severity, Uuid};
+use system_logs::Cells;
 pub(super) use system_logs::{ALARM_NAME_BYTES_MAX as NAME_BYTES_MAX, ALARMS};
 
-use crate::state::{Cells, KEY_OFFSET_NS};
+use crate::state::KEY_OFFSET_NS;
 
 pub(crate) const NS_PER_MS: i64 = 1_000_000;
 

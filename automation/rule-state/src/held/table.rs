@@ -17,10 +17,11 @@ use model::integration::IntegrationId;
 use model::rules::{Held, HeldCall, MAIN, NodeId, Queued, Reply, RuleCatalog, Uuid};
 use model::{Clock as _, Code, Error, Result};
 use serde::{Deserialize, Serialize};
+use system_logs::Cells;
 
 use super::node::{Entry, NodeMessages};
 use crate::service::RuleState;
-use crate::state::{Cells, Changes, DATABASE, KEY_OFFSET_NS, Kind, Recent, StateTable, TAG, damaged};
+use crate::state::{Changes, DATABASE, KEY_OFFSET_NS, Kind, Recent, StateTable, TAG, damaged};
 
 const MESSAGE_BYTES_MAX: u16 = 65_000;
 const QUEUE_BYTES_MAX: u16 = 64;

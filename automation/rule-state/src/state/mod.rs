@@ -27,7 +27,7 @@ pub(crate) use self::batch::Header;
 #[cfg(test)]
 pub(crate) use self::receipts::RECEIPTS;
 pub(crate) use self::recent::Recent;
-pub(crate) use self::rows::{Cells, damaged};
+pub(crate) use self::rows::damaged;
 pub(crate) use self::writer::Writer;
 use crate::service::RuleState;
 

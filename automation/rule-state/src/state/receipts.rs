@@ -12,9 +12,10 @@ use model::DataType::{BigInt, Timestamp, Varbinary};
 use model::rules::CallId;
 use model::{Result, Value};
 use serde::de::DeserializeOwned;
+use system_logs::Cells;
 
 use super::resends::Resends;
-use super::{Cells, DATABASE, KEY_OFFSET_NS, StateTable, TAG, damaged};
+use super::{DATABASE, KEY_OFFSET_NS, StateTable, TAG, damaged};
 use crate::service::RuleState;
 
 /// The rows for one state table.

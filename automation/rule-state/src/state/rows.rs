@@ -1,40 +1,13 @@
 //! Reads the rows of a state table.
 
-use arrow::array::{Array as _, ArrayRef, AsArray as _};
-use arrow::compute::cast;
-use arrow::datatypes::{DataType, Int64Type};
 use engine::Outcome;
 use model::{Code, Error, Result, Value, Zone};
 use query::ast::Expr;
 use query::parser::parse_prepared;
+use system_logs::{CellBatch, Cells};
 
 use super::DATABASE;
 use crate::service::RuleState;
-
-/// One row of a result. Each method reads the next column, and gives `None` for NULL.
-pub(crate) struct Cells<'a> {
-    columns: std::slice::Iter<'a, ArrayRef>,
-    row: usize,
-}
-
-impl<'a> Cells<'a> {
-    /// Also reads a timestamp, as nanoseconds.
-    pub fn integer(&mut self) -> Option<i64> {
-        Some(self.next_valid()?.as_primitive_opt::<Int64Type>()?.value(self.row))
-    }
-
-    pub fn bytes(&mut self) -> Option<&'a [u8]> {
-        Some(self.next_valid()?.as_binary_opt::<i32>()?.value(self.row))
-    }
-
-    pub fn text(&mut self) -> Option<&'a str> {
-        std::str::from_utf8(self.bytes()?).ok()
-    }
-
-    fn next_valid(&mut self) -> Option<&'a ArrayRef> {
-        self.columns.next().filter(|column| column.is_valid(self.row))
-    }
-}
 
 impl RuleState {
     /// Runs a statement as the system in the database of the state tables, with `values` as its parameters.
@@ -56,13 +29,7 @@ impl RuleState {
             return Err(Error::internal("a query returned no result"));
         };
         while let Some(batch) = rows.query.next().await {
-            let batch = batch?;
-            let columns = batch.columns().iter().map(|column| {
-                let is_integer = matches!(column.data_type(), DataType::Int64 | DataType::Timestamp(..));
-                cast(column, if is_integer { &DataType::Int64 } else { &DataType::Binary })
-            });
-            let columns = columns.collect::<Result<Vec<_>, _>>().map_err(Error::internal)?;
-            (0..batch.num_rows()).try_for_each(|row| read(Cells { columns: columns.iter(), row }))?;
+            CellBatch::new(&batch?)?.rows().try_for_each(&mut read)?;
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Lists dead letters, and reads them for a retry. The queries run as root, so callers first check who owns them.
 
-use arrow::array::{Array as _, ArrayRef, AsArray as _};
+use arrow::array::AsArray as _;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
 use arrow::record_batch::RecordBatch;
@@ -14,6 +14,7 @@ use serde_json::Value as Json;
 
 use super::super::reader::{EventFilter, EventPage, NS_PER_MS, cell, select};
 use super::{DATABASE, EXISTS, FAILED, RETRYING, TABLE};
+use crate::cells::{CellBatch, Cells};
 use crate::service::SystemLogs;
 
 /// The JSON names of the listed columns after `ts`.
@@ -24,33 +25,12 @@ const PAGE_BYTES_MAX: i64 = 8 << 20;
 /// Stands in for the size of a letter of an earlier release.
 const UNKNOWN_BYTES: i64 = 16 << 10;
 
-/// One row of a result. Each method reads the next column, and gives `None` for NULL.
-pub(super) struct Cells<'a> {
-    columns: std::slice::Iter<'a, ArrayRef>,
-    row: usize,
+fn number<T: TryFrom<i64> + Default>(cells: &mut Cells<'_>) -> T {
+    cells.integer().and_then(|number| number.try_into().ok()).unwrap_or_default()
 }
 
-impl<'a> Cells<'a> {
-    /// Also reads a timestamp, as nanoseconds.
-    pub(super) fn integer(&mut self) -> Option<i64> {
-        Some(self.next_valid()?.as_primitive_opt::<Int64Type>()?.value(self.row))
-    }
-
-    pub(super) fn text(&mut self) -> Option<String> {
-        self.bytes().map(|bytes| String::from_utf8_lossy(bytes).into_owned())
-    }
-
-    fn number<T: TryFrom<i64> + Default>(&mut self) -> T {
-        self.integer().and_then(|number| number.try_into().ok()).unwrap_or_default()
-    }
-
-    fn bytes(&mut self) -> Option<&'a [u8]> {
-        Some(self.next_valid()?.as_binary_opt::<i32>()?.value(self.row))
-    }
-
-    fn next_valid(&mut self) -> Option<&'a ArrayRef> {
-        self.columns.next().filter(|column| column.is_valid(self.row))
-    }
+fn lossy_text(cells: &mut Cells<'_>) -> String {
+    String::from_utf8_lossy(cells.bytes().unwrap_or_default()).into_owned()
 }
 
 impl SystemLogs {
@@ -149,15 +129,15 @@ impl SystemLogs {
             format!("{condition} AND ts > {after} AND ts <= {last} ORDER BY ts LIMIT {PAGE_LETTERS_MAX}");
         self.read_letters(id, columns, &range, &mut |mut cells| {
             letters.push(DeadLetter {
-                id: cells.number(),
-                topic: cells.text().unwrap_or_default(),
-                vgroup: cells.number(),
-                version: cells.number(),
-                attempts: cells.number(),
-                retries: cells.number(),
+                id: number(&mut cells),
+                topic: lossy_text(&mut cells),
+                vgroup: number(&mut cells),
+                version: number(&mut cells),
+                attempts: number(&mut cells),
+                retries: number(&mut cells),
                 content: match cells.bytes() {
                     Some(body) => Content::Body(body.to_vec()),
-                    None => Content::Text(cells.text().unwrap_or_default()),
+                    None => Content::Text(lossy_text(&mut cells)),
                 },
             });
             true
@@ -208,12 +188,7 @@ impl SystemLogs {
         let mut batches =
             self.engine.select_as_system(sql, ObjectName::new(Some(DATABASE), TABLE), values).await?;
         while let Some(batch) = batches.next().await.transpose()? {
-            let columns = batch.columns().iter().map(|column| {
-                let is_integer = column.data_type().is_integer() || column.data_type().is_temporal();
-                cast(column, if is_integer { &DataType::Int64 } else { &DataType::Binary })
-            });
-            let columns = columns.collect::<Result<Vec<_>, _>>().map_err(Error::internal)?;
-            if !(0..batch.num_rows()).all(|row| read(Cells { columns: columns.iter(), row })) {
+            if !CellBatch::new(&batch)?.rows().all(&mut *read) {
                 break;
             }
         }
