@@ -15,7 +15,7 @@
 //!    parts of requests and their results.
 //! 4. `value`, `decimal`, `types`: values and their types.
 //! 5. `invariant`, `error`: errors and their codes.
-//! 6. `clock`, `backoff`, `duration`, `time`, `time_pattern`, `tzdb`, `precision`: time.
+//! 6. `log_limit`, `clock`, `backoff`, `duration`, `time`, `time_pattern`, `tzdb`, `precision`: time.
 //! 7. `ids`, `quoting`, `reading_text`, `secret_text`, `series`, `template`, `truncate`, `varint`, `cold`: ids, text,
 //!    integer encoding and sorting.
 //! -->
@@ -42,6 +42,7 @@ pub mod integration;
 #[doc(hidden)]
 pub mod invariant;
 pub mod limits;
+mod log_limit;
 pub mod mqtt;
 mod newer_names;
 mod number_text;
@@ -92,6 +93,7 @@ pub use extension::{ColumnEdit, DefinedStable, NeededColumn, NeededTable, defini
 pub use ids::{
     ColumnId, ConsumerId, DatabaseId, DnodeId, Epoch, SchemaVersion, TableUid, TopicId, Version, VgroupId,
 };
+pub use log_limit::{LogLimit, Moment};
 pub use newer_names::{NEWER_NAMES, NewerNames};
 pub use number_text::{is_placeholder, number_in_text};
 pub use options::{CacheModel, DatabaseChange, DatabaseOptions, WalOptions, minutes_text};

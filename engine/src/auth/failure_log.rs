@@ -2,18 +2,18 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use model::{Clock as _, Result};
-use parking_lot::Mutex;
+use model::{Clock as _, LogLimit, Result};
 use routing::SystemClock;
 
 const COUNTER: &str = "tidemark_auth_failures_total";
-const LINES_PER_SECOND_MAX: u32 = 20;
+const LINES_PER_SECOND_MAX: usize = 20;
 const USER_BYTES_LOGGED: usize = 32;
 
 pub(super) struct FailureLog {
     clock: Arc<SystemClock>,
-    rate: Mutex<RateLimit>,
+    rate: LogLimit<i64>,
 }
 
 /// A login in progress. Dropping it counts as a failure, so that a client cannot hide guesses by disconnecting.
@@ -27,7 +27,7 @@ pub(super) struct Login<'a> {
 impl FailureLog {
     pub fn new(clock: Arc<SystemClock>) -> Self {
         metrics::counter!(COUNTER).increment(0);
-        Self { clock, rate: Mutex::default() }
+        Self { clock, rate: LogLimit::new(LINES_PER_SECOND_MAX, Duration::from_secs(1)) }
     }
 
     pub fn begin<'a>(&'a self, user: &'a str, peer: Option<SocketAddr>) -> Login<'a> {
@@ -43,7 +43,7 @@ impl Login<'_> {
 
     fn record(&self, cause: &str) {
         metrics::counter!(COUNTER).increment(1);
-        let Some(suppressed) = self.log.rate.lock().admit(self.log.clock.now_ns() / 1_000_000_000) else {
+        let Some(suppressed) = self.log.rate.admit(self.log.clock.now_ns()) else {
             return;
         };
         let (user, _) = self.user.split_at(self.user.floor_char_boundary(USER_BYTES_LOGGED));
@@ -58,39 +58,5 @@ impl Drop for Login<'_> {
         if !self.is_finished {
             self.record("the client disconnected");
         }
-    }
-}
-
-#[derive(Default)]
-struct RateLimit {
-    second: i64,
-    lines: u32,
-    suppressed: u64,
-}
-
-impl RateLimit {
-    /// If a line may be logged, returns how many were suppressed before it.
-    fn admit(&mut self, second: i64) -> Option<u64> {
-        if second != self.second {
-            (self.second, self.lines) = (second, 0);
-        }
-        if self.lines == LINES_PER_SECOND_MAX {
-            self.suppressed += 1;
-            return None;
-        }
-        self.lines += 1;
-        Some(std::mem::take(&mut self.suppressed))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_next_line_reports_suppressed_ones() {
-        let mut rate = RateLimit::default();
-        assert_eq!((0..50).filter_map(|_| rate.admit(1)).count(), 20);
-        assert_eq!([rate.admit(2), rate.admit(2)], [Some(30), Some(0)]);
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
+use model::LogLimit;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -30,12 +31,12 @@ pub(super) fn secure(
         return connections.map(|stream| Socket::new(stream.connect_info(), stream)).boxed();
     };
     let mut handshakes = JoinSet::<Result<Socket, Failure>>::new();
-    let mut logged_at = None;
+    let log_limit = LogLimit::new(1, LOG_INTERVAL);
     let sockets = stream::poll_fn(move |cx| {
         loop {
             match handshakes.poll_join_next(cx) {
                 Poll::Ready(Some(Ok(Ok(socket)))) => return Poll::Ready(Some(socket)),
-                Poll::Ready(Some(Ok(Err(failure)))) => failure.log(&mut logged_at),
+                Poll::Ready(Some(Ok(Err(failure)))) => failure.log(&log_limit),
                 Poll::Ready(Some(Err(error))) => {
                     tracing::error!(%error, "the task of a TLS handshake failed")
                 }
@@ -66,11 +67,10 @@ struct Failure {
 }
 
 impl Failure {
-    fn log(&self, logged_at: &mut Option<Instant>) {
+    fn log(&self, limit: &LogLimit) {
         let peer = self.peer.map(tracing::field::display);
-        match self.refusal().filter(|_| logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL)) {
+        match self.refusal().filter(|_| limit.allows(Instant::now().into_std())) {
             Some(cause) => {
-                *logged_at = Some(Instant::now());
                 let hint =
                     "replace tls_cert and send SIGHUP, or correct the caller's CA file, address or clock";
                 tracing::warn!(peer, cause, hint, "a client or node refuses the certificate of this server");

@@ -8,7 +8,7 @@
 //! 3. `fetch`, `groups`, `produce`, `metadata`, `admin`, `unsupported`: each decodes and answers its requests.
 //! 4. `topics`, `brokers`: the topics and nodes that a client sees.
 //! 5. `request`, `api`: a request with its client, and the kinds and versions of requests.
-//! 6. `batch`, `codec`, `errors`, `log_limit`: record batches, primitive types, error codes and the rate of warnings.
+//! 6. `batch`, `codec`, `errors`: record batches, primitive types and error codes.
 
 mod admin;
 mod api;
@@ -20,7 +20,6 @@ mod errors;
 mod fetch;
 mod groups;
 mod listener;
-mod log_limit;
 mod metadata;
 mod produce;
 mod request;

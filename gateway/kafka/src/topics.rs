@@ -7,11 +7,10 @@
 use std::sync::Arc;
 
 use mnode::{Database, KafkaMapping, KafkaPartition, Metadata, TopicInfo, TopicMeta};
-use model::{Code, Error, VgroupId};
+use model::{Code, Error, LogLimit, VgroupId};
 use tokio::time::Instant;
 
 use crate::errors::ErrorCode;
-use crate::log_limit::LogLimit;
 use crate::request::Client;
 
 const NAME_BYTES_MAX: usize = 249;
@@ -100,7 +99,7 @@ pub(crate) fn mapping(client: &Client, name: &str) -> Option<Arc<KafkaMapping>> 
 
 /// As [`mapping`], with the error for a producer.
 pub(crate) fn writable(client: &Client, name: &str) -> Result<Arc<KafkaMapping>, ErrorCode> {
-    static LIMIT: LogLimit = LogLimit::new();
+    static LIMIT: LogLimit = LogLimit::new(1, std::time::Duration::from_secs(10));
     if let Some(mapping) = mapping(client, name) {
         return Ok(mapping);
     }
@@ -109,7 +108,7 @@ pub(crate) fn writable(client: &Client, name: &str) -> Result<Arc<KafkaMapping>,
     if exists || find(client, name).is_err_and(|code| code != ErrorCode::InvalidTopic) {
         return Err(refusal(client, &metadata, exists));
     }
-    if LIMIT.allows(Instant::now()) {
+    if LIMIT.allows(Instant::now().into_std()) {
         tracing::warn!(
             peer = %client.peer,
             name,

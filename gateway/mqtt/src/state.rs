@@ -22,7 +22,7 @@ use super::refusals::RefusalLog;
 use super::resends::Resends;
 use super::session::Now;
 use super::settings::MqttSettings;
-use super::throttle::{FailedLogins, LogLimit};
+use super::throttle::{FailedLogins, client_log_limit};
 
 /// Each such read can hold one packet outside the memory for clients.
 const UNRESERVED_READS_MAX: usize = 4;
@@ -51,7 +51,7 @@ pub(super) struct State {
     pub is_closing: watch::Sender<bool>,
     pub accepted: Counter,
     pub delivered: Counter,
-    log_limit: Mutex<LogLimit>,
+    log_limit: model::LogLimit,
     loaded: Interner,
 }
 
@@ -79,7 +79,7 @@ impl State {
             settings: Arc::new(settings),
             accepted: counter!("tidemark_mqtt_accepted_messages_total"),
             delivered: counter!("tidemark_mqtt_delivered_messages_total"),
-            log_limit: Mutex::default(),
+            log_limit: client_log_limit(),
             loaded: Interner::default(),
         }
     }
@@ -130,7 +130,7 @@ impl State {
     }
 
     pub fn may_log_about(&self, client: &str) -> bool {
-        self.log_limit.lock().allows(client, Instant::now())
+        self.log_limit.allows_once(client, Instant::now().into_std())
     }
 
     /// The error of an operation that took longer than `timeout_ms`.

@@ -1,9 +1,10 @@
 //! Limits on failed logins and on log lines.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use model::LogLimit;
 use tokio::time::Instant;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -47,21 +48,8 @@ impl FailedLogins {
 }
 
 /// Allows one log line a minute for each client, also if it reconnects, and 1,000 in all.
-#[derive(Debug, Default)]
-pub(super) struct LogLimit {
-    logged: HashSet<String>,
-    until: Option<Instant>,
-}
-
-impl LogLimit {
-    pub fn allows(&mut self, client: &str, now: Instant) -> bool {
-        if self.until.is_none_or(|until| now >= until) {
-            *self = Self { logged: HashSet::new(), until: Some(now + MINUTE) };
-        }
-        self.logged.len() < LOGGED_CLIENTS_MAX
-            && !self.logged.contains(client)
-            && self.logged.insert(client.into())
-    }
+pub(super) const fn client_log_limit() -> LogLimit {
+    LogLimit::new(LOGGED_CLIENTS_MAX, MINUTE)
 }
 
 #[cfg(test)]
@@ -79,13 +67,5 @@ mod tests {
         }
         assert!(logins.is_blocked(address, at(168)));
         assert!(!logins.is_blocked(other, at(168)) && !logins.is_blocked(address, at(169)));
-    }
-
-    #[test]
-    fn a_client_is_logged_once_a_minute() {
-        let (mut limit, now) = (LogLimit::default(), Instant::now());
-        let allowed =
-            [("a", now), ("a", now), ("b", now), ("a", now + MINUTE)].map(|(c, at)| limit.allows(c, at));
-        assert_eq!(allowed, [true, false, true, true]);
     }
 }

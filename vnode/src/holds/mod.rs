@@ -28,7 +28,7 @@ use crate::subscribe::UnreadSearch;
 pub(crate) use services::ServiceHolds;
 
 /// While segments are released one by one, the warning repeats at this interval.
-const WARNING_INTERVAL_NS: u64 = 60_000_000_000;
+const WARNING_INTERVAL: std::time::Duration = std::time::Duration::from_secs(60);
 
 /// The holds of one vnode.
 pub(crate) struct Holds {
@@ -38,8 +38,7 @@ pub(crate) struct Holds {
     services: ServiceHolds,
     oldest_group: Mutex<Option<OldestGroup>>,
     schedule: Mutex<Schedule>,
-    /// When the last warning about released segments was logged.
-    released_ns: Mutex<Option<i64>>,
+    release_log: model::LogLimit<i64>,
 }
 
 /// The lowest position of any group, and what it was computed from.
@@ -59,7 +58,7 @@ impl Holds {
             services: ServiceHolds::new(search),
             oldest_group: Mutex::default(),
             schedule: Mutex::default(),
-            released_ns: Mutex::default(),
+            release_log: model::LogLimit::new(1, WARNING_INTERVAL),
         });
         holds.replica.space.register(Arc::<Self>::downgrade(&holds));
         holds
@@ -153,11 +152,9 @@ impl Holds {
     }
 
     fn warn_of_release(&self, first: Version, shortage: Shortage) {
-        let (now_ns, mut released_ns) = (self.replica.clock.now_ns(), self.released_ns.lock());
-        if released_ns.is_some_and(|last_ns| last_ns.abs_diff(now_ns) < WARNING_INTERVAL_NS) {
+        if !self.release_log.allows(self.replica.clock.now_ns()) {
             return;
         }
-        *released_ns = Some(now_ns);
         let reason = match shortage {
             Shortage::Bound => "they exceed wal_unread_bytes",
             Shortage::Disk => "the disk is nearly full",

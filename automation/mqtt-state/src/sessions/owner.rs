@@ -94,7 +94,7 @@ impl Owner {
                 last_write,
                 loads: 0,
                 next_load: Instant::now(),
-                logged: None,
+                full_queue_log: model::LogLimit::new(1, LOG_PERIOD),
             }
             .run(receiver),
         );
@@ -325,8 +325,7 @@ struct Task {
     loads: u64,
     /// While every write fails, as on a full disk, loading takes at most a fifth of the time.
     next_load: Instant,
-    /// When a full queue was last logged.
-    logged: Option<Instant>,
+    full_queue_log: model::LogLimit,
 }
 
 impl Task {
@@ -485,8 +484,7 @@ impl Task {
         }
         let Some(id) = last_full else { return };
         counter!("tidemark_mqtt_dropped_total", "reason" => "session_queue_full").increment(dropped);
-        if self.logged.is_none_or(|logged| logged.elapsed() >= LOG_PERIOD) {
-            self.logged = Some(Instant::now());
+        if self.full_queue_log.allows(Instant::now().into_std()) {
             let catalog = self.shared.node.engine.cache().mqtt_sessions();
             let client = catalog.get(id).map_or("", |session| &*session.key.client_id);
             tracing::warn!(

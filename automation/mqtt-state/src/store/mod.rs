@@ -46,7 +46,6 @@ pub use self::publisher::Publisher;
 use self::retained::RetainedTopics;
 use self::routes::{Routes, Target, private_target};
 use self::topic_limit::TopicLimit;
-use self::unstored::LoggedCauses;
 use crate::device_api::{ApiTopic, SHORT_PREFIX};
 use crate::sessions::PersistentSessions;
 use crate::settings::MqttStoreSettings;
@@ -72,7 +71,8 @@ struct Store {
     routes: Mutex<Option<Arc<Routes>>>,
     retained: RetainedTopics,
     topic_limit: TopicLimit,
-    logged_causes: LoggedCauses,
+    /// One line in ten seconds for each cause. A cause names a limit, a stream or a Tidemark topic, so there are few.
+    logged_causes: model::LogLimit<i64>,
     gateways: Arc<GatewayIndex>,
 }
 
@@ -91,7 +91,8 @@ impl MqttStore {
         sessions: Arc<PersistentSessions>,
         settings: MqttStoreSettings,
     ) -> Self {
-        let (routes, retained, topic_limit, logged_causes) = Default::default();
+        let (routes, retained, topic_limit) = Default::default();
+        let logged_causes = model::LogLimit::new(usize::MAX, std::time::Duration::from_secs(10));
         Self(Arc::new(Store {
             gateways: Arc::default(),
             engine,

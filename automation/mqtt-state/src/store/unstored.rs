@@ -1,30 +1,13 @@
 //! Reports the messages that are acknowledged although they are not stored.
 
-use std::collections::BTreeMap;
-
 use ingest::messages::Rejections;
 use model::mqtt::Message;
 use model::{Clock as _, Code, Error};
-use parking_lot::Mutex;
 
 use super::publisher::Publisher;
 use super::{MqttStore, Store};
 
-/// The log has one line in this time for each cause.
-const LOG_PERIOD_NS: u64 = 10_000_000_000;
 const TOPIC_BYTES_LOGGED: usize = 200;
-
-/// When each cause was last logged. A cause names a limit, a stream or a Tidemark topic, so there are few.
-#[derive(Default)]
-pub(super) struct LoggedCauses(Mutex<BTreeMap<String, i64>>);
-
-impl LoggedCauses {
-    pub fn allows(&self, cause: &str, now_ns: i64) -> bool {
-        let mut logged = self.0.lock();
-        logged.retain(|_, at_ns| now_ns.abs_diff(*at_ns) < LOG_PERIOD_NS);
-        !logged.contains_key(cause) && logged.insert(cause.to_owned(), now_ns).is_none()
-    }
-}
 
 /// Whether a message goes on without the row in `_mqtt` that has this error.
 pub(super) fn is_passed_over(error: &Error, is_refusable: bool) -> bool {
@@ -42,7 +25,7 @@ impl Store {
     /// Counts and logs a message that `_mqtt` has no room for, and adds it to `rejected`.
     pub(super) fn note_unstored(&self, message: &Message, error: Error, rejected: &mut Rejections) {
         metrics::counter!("tidemark_mqtt_refused_messages_total", "reason" => "limit").increment(1);
-        if self.logged_causes.allows(error.message(), self.engine.clock().now_ns()) {
+        if self.logged_causes.allows_once(error.message(), self.engine.clock().now_ns()) {
             let topic = message.topic.get(..message.topic.floor_char_boundary(TOPIC_BYTES_LOGGED));
             let (client, reason) = (&*message.client_id, error.to_string());
             tracing::warn!(client, topic, reason, "MQTT message accepted but not stored");

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
-use model::{ClusterLevel, Code, DnodeId, Error, Result, SharedLevel};
-use parking_lot::Mutex;
+use model::{ClusterLevel, Code, DnodeId, Error, LogLimit, Result, SharedLevel};
 use proto::status::to_status;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -128,7 +127,7 @@ pub struct PeerGuard {
     cluster: u64,
     id: DnodeId,
     level: SharedLevel,
-    foreign_logged_at: Arc<Mutex<Option<Instant>>>,
+    foreign_log: Arc<LogLimit>,
     /// Gets the address of a node of another cluster that expects a dnode here, whenever that is logged.
     foreign_caller: watch::Sender<String>,
 }
@@ -136,7 +135,14 @@ pub struct PeerGuard {
 impl PeerGuard {
     pub(super) fn new(secret: ClusterSecret, cluster: u64, id: DnodeId, level: SharedLevel) -> Self {
         let foreign_caller = watch::Sender::new(String::new());
-        Self { secret, cluster, id, level, foreign_logged_at: Arc::default(), foreign_caller }
+        Self {
+            secret,
+            cluster,
+            id,
+            level,
+            foreign_log: Arc::new(LogLimit::new(1, FOREIGN_LOG_INTERVAL)),
+            foreign_caller,
+        }
     }
 
     /// Changes to the address of a node of another cluster that expects a dnode here, at most once a minute.
@@ -175,12 +181,9 @@ impl PeerGuard {
     }
 
     fn log_foreign_call(&self, cluster: u64, dnode: DnodeId, origin: &str) {
-        let mut logged_at = self.foreign_logged_at.lock();
-        if logged_at.is_some_and(|at| at.elapsed() < FOREIGN_LOG_INTERVAL) {
+        if !self.foreign_log.allows(Instant::now().into_std()) {
             return;
         }
-        *logged_at = Some(Instant::now());
-        drop(logged_at);
         let detail = format!(
             "another cluster expects its dnode {dnode} at this address, so its clients may write to the wrong \
              cluster: peer={origin} peer_cluster={cluster} own_cluster={}",

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mnode::KafkaAddress;
+use model::LogLimit;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
@@ -29,14 +30,13 @@ pub(crate) use self::shared::Shared;
 use self::socket::Socket;
 #[cfg(test)]
 pub(crate) use self::{header::Header, login::decode as decode_login};
-use crate::log_limit::LogLimit;
 use crate::request::Client;
 
 /// For the TLS handshake and the login together.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-static INVALID_REQUESTS: LogLimit = LogLimit::new();
-static OVERDUE_REQUESTS: LogLimit = LogLimit::new();
+static INVALID_REQUESTS: LogLimit = LogLimit::new(1, Duration::from_secs(10));
+static OVERDUE_REQUESTS: LogLimit = LogLimit::new(1, Duration::from_secs(10));
 
 /// Serves a connection until it ends.
 pub(crate) async fn run(shared: Arc<Shared>, stream: TcpStream) {
@@ -60,7 +60,7 @@ pub(crate) async fn run(shared: Arc<Shared>, stream: TcpStream) {
         End::Closed | End::Stopped => {}
         End::Invalid(reason) => {
             shared.metrics.invalid.increment(1);
-            if INVALID_REQUESTS.allows(Instant::now()) {
+            if INVALID_REQUESTS.allows(Instant::now().into_std()) {
                 tracing::warn!(
                     %peer,
                     reason,
@@ -70,7 +70,7 @@ pub(crate) async fn run(shared: Arc<Shared>, stream: TcpStream) {
             }
         }
         End::Overdue => {
-            if OVERDUE_REQUESTS.allows(Instant::now()) {
+            if OVERDUE_REQUESTS.allows(Instant::now().into_std()) {
                 tracing::warn!(
                     %peer,
                     "closing a Kafka connection whose writes cannot begin within their timeout: check the disk and the \

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use model::LogLimit;
 use model::cold::ColdCollect as _;
 use tokio::time::Instant;
 
@@ -17,7 +18,6 @@ use super::registry::{Groups, in_time, topic_error};
 use super::state::{Join, Joined, MEMBERS_MAX, Reply, Sender};
 use crate::codec::{Decoded, Reader, Writer};
 use crate::errors::ErrorCode;
-use crate::log_limit::LogLimit;
 use crate::request::{Client, Request};
 use crate::topics::{self, Topic};
 
@@ -172,7 +172,7 @@ impl<'a> JoinGroup<'a> {
 
 /// Clients also subscribe to topics that do not exist yet, so those are left out. A user who can read none is refused.
 fn readable_topics(client: &Client, names: &BTreeSet<&str>) -> Result<Vec<Topic>, ErrorCode> {
-    static LIMIT: LogLimit = LogLimit::new();
+    static LIMIT: LogLimit = LogLimit::new(1, std::time::Duration::from_secs(10));
     let mut readable = Vec::new();
     for name in names {
         match topics::readable(client, name).map_err(topic_error) {
@@ -183,7 +183,7 @@ fn readable_topics(client: &Client, names: &BTreeSet<&str>) -> Result<Vec<Topic>
     }
     if readable.is_empty()
         && let Some(&name) = names.iter().find(|name| topics::mapping(client, name).is_some())
-        && LIMIT.allows(Instant::now())
+        && LIMIT.allows(Instant::now().into_std())
     {
         tracing::warn!(
             peer = %client.peer,

@@ -9,7 +9,7 @@ use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset, RowRequest, R
 use futures::future::join_all;
 use mnode::{GroupKey, KafkaPartition, KafkaPartitionState};
 use model::cold::ColdCollect as _;
-use model::{Code, Error, VgroupId};
+use model::{Code, Error, LogLimit, VgroupId};
 use tokio::time::{Instant, sleep};
 
 use super::active::ActiveGroup;
@@ -18,7 +18,6 @@ use super::membership::MemberRequest;
 use super::registry::{Groups, in_time, topic_error};
 use crate::codec::{Decoded, Reader, Writer};
 use crate::errors::ErrorCode;
-use crate::log_limit::LogLimit;
 use crate::request::{Client, Request};
 use crate::topics::{self, Topic};
 
@@ -420,10 +419,10 @@ impl<'a> OffsetFetch<'a> {
 /// A running consumer forgets its position when it joins a restored server, and applies its reset policy where the backup has
 /// no commit. The server knows neither that policy nor whether the consumer is new, so it cannot choose an offset.
 fn warn_if_restored(engine: &Engine, group: &str, topic: &str) {
-    static LIMIT: LogLimit = LogLimit::new();
+    static LIMIT: LogLimit = LogLimit::new(1, Duration::from_secs(10));
     let Some(restored_ns) = engine.metadata().restored_ns() else { return };
     let age_ms = engine.now_ms().saturating_sub(restored_ns / 1_000_000);
-    if age_ms < RESTORE_WARNING_MS && LIMIT.allows(Instant::now()) {
+    if age_ms < RESTORE_WARNING_MS && LIMIT.allows(Instant::now().into_std()) {
         tracing::warn!(
             ?group,
             ?topic,

@@ -26,7 +26,7 @@ use super::mailbox::{Delivery, Mailbox};
 use super::packet::{Options, Refusal};
 use super::session::Sent;
 use super::settings::{LISTENER, MqttSettings};
-use super::throttle::LogLimit;
+use super::throttle::client_log_limit;
 
 const NAME_BYTES_LOGGED: usize = 200;
 
@@ -34,7 +34,7 @@ pub(super) struct Balancer {
     table: Mutex<Table>,
     /// The relay holds the balancer.
     relay: Weak<MqttRelay>,
-    log_limit: Mutex<LogLimit>,
+    log_limit: model::LogLimit,
 }
 
 /// One connection's memberships. Dropping it hands what the client has not acknowledged to the other members.
@@ -60,7 +60,7 @@ impl Balancer {
         Self {
             table: Mutex::new(Table::new(settings)),
             relay: Arc::downgrade(relay),
-            log_limit: Mutex::default(),
+            log_limit: client_log_limit(),
         }
     }
 
@@ -127,7 +127,7 @@ impl Balancer {
         };
         metrics::counter!("tidemark_mqtt_dropped_total", "reason" => reason).increment(count);
         let share = share.get(..share.floor_char_boundary(NAME_BYTES_LOGGED)).unwrap_or_default();
-        if self.log_limit.lock().allows(share, Instant::now()) {
+        if self.log_limit.allows_once(share, Instant::now().into_std()) {
             tracing::warn!(share, reason, count, "messages of an MQTT shared subscription were dropped");
         }
     }

@@ -208,7 +208,7 @@ impl Store {
                 (Some(device), _) => report.reject(foreign(gateway, &device.name), rejected),
                 (None, Some(reason)) => {
                     if reason.code() == Code::MqttLimit
-                        && self.logged_causes.allows(reason.message(), self.engine.clock().now_ns())
+                        && self.logged_causes.allows_once(reason.message(), self.engine.clock().now_ns())
                     {
                         tracing::warn!(gateway = gateway.name, %reason, "cannot add the sub-device of an MQTT gateway");
                     }
