@@ -64,7 +64,7 @@ impl RuleState {
                     private_to: is_private.then(|| alert.owner.clone()),
                     ..Details::default()
                 };
-                let details = serde_json::to_string(&details).unwrap_or_default();
+                let details = serde_json::to_string(&details).map_err(model::Error::internal)?;
                 let raise = Raise { cause, severity: alert.severity, start_ms, time_ms, details };
                 StepAction::Change { raise: Some(raise), clear: None }
             } else {

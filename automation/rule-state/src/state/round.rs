@@ -8,6 +8,7 @@ use arrow::array::{ArrayRef, Int64Array};
 use arrow::compute::cast;
 use engine::service::CheckedStable;
 use futures::future::try_join_all;
+use model::invariant::Invariant as _;
 use model::{Code, Error, Precision, Result, StableInfo, TableUid, Value, VgroupId};
 use proto::write::{TableName, TableRun, WriteBlock};
 use rand::TryRngCore as _;
@@ -190,7 +191,10 @@ impl<'a, T: StateTable> Round<'a, T> {
 
     /// Queues the unwritten changes before `end` as one write, with their receipts.
     async fn write(&mut self, id: Option<WriteId>, end: usize) -> Result<()> {
-        let changes = self.changes.get(std::mem::replace(&mut self.written, end)..end).unwrap_or_default();
+        let changes = self
+            .changes
+            .get(std::mem::replace(&mut self.written, end)..end)
+            .invariant("changes are written in order")?;
         if changes.is_empty() {
             return Ok(());
         }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use model::invariant::Invariant as _;
 use model::{Clock as _, Result};
 use query::source::TimeRange;
 use query::stream::{Partitioning, StreamPlan, WindowKind};
@@ -248,14 +249,15 @@ async fn exclude_fragments(
 ) -> Result<()> {
     let mut partitions = Vec::new();
     for (index, found) in fragments {
-        partitions
-            .push((runs.get(*index).map(|run| run.children.clone()).unwrap_or_default(), found.lost_until));
+        partitions.push((
+            runs.get(*index).invariant("an index of a run is valid")?.children.clone(),
+            found.lost_until,
+        ));
     }
     let arounds = results_around(cx, &partitions).await?;
     for ((index, found), around) in fragments.iter().zip(arounds) {
-        let (Some(run), Some((window, evidence))) = (runs.get_mut(*index), found.last_cut(around)) else {
-            continue;
-        };
+        let Some((window, evidence)) = found.last_cut(around) else { continue };
+        let run = runs.get_mut(*index).invariant("an index of a run is valid")?;
         let first = found.lost_until.saturating_add(1);
         let uncovered = before(around.next.unwrap_or(i64::MAX)).intersect(range(first, i64::MAX));
         if evidence == Evidence::EarlierCut && is_returning(cx, open, run, uncovered).await? {
@@ -295,13 +297,16 @@ async fn exclude_remainders(
 ) -> Result<()> {
     let mut partitions = Vec::new();
     for (index, found) in remainders {
-        partitions
-            .push((runs.get(*index).map(|run| run.children.clone()).unwrap_or_default(), found.lost_until));
+        partitions.push((
+            runs.get(*index).invariant("an index of a run is valid")?.children.clone(),
+            found.lost_until,
+        ));
     }
     let arounds = results_around(cx, &partitions).await?;
     let mut cut = hull([]);
     for (&(index, found), around) in remainders.iter().zip(arounds) {
-        let (Some(run), Some(keys)) = (runs.get_mut(index), found.final_keys(around, open)) else { continue };
+        let Some(keys) = found.final_keys(around, open) else { continue };
+        let run = runs.get_mut(index).invariant("an index of a run is valid")?;
         run.final_keys.push(keys);
         cut = hull([cut, range(keys.first, found.window.last_inclusive)]);
         if occasion(cx, open, &|time| has_changed(cx, run, time)).has_outgrown(found, run.scope) {

@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use model::Result;
+use model::invariant::Invariant as _;
 use query::source::TimeRange;
 use query::stream::{Partitioning, WindowKind};
 
@@ -99,7 +100,7 @@ pub(super) async fn report_missing(cx: &mut Context<'_>, runs: &mut [Run<'_>]) -
     let points = first_points(cx, &tables, limit).await?;
     let shared = Vec::from_iter(points.values().flatten().filter(|_| !is_per_table).cloned());
     for index in suspects {
-        let Some(run) = runs.get_mut(index) else { continue };
+        let run = runs.get_mut(index).invariant("an index of a run is valid")?;
         let mut found: Option<(i64, &Arc<str>)> = None;
         for point in run.table.and_then(|table| points.get(table)).unwrap_or(&shared) {
             let window = run.scope.windows.iter().find(|window| window.contains(point.ticks));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
 use model::Result;
+use model::invariant::Invariant as _;
 use proto::size::batch_bytes;
 use proto::write::TableName;
 use query::source::TimeRange;
@@ -217,14 +218,14 @@ impl Job {
             let written = self.keys_by_run(&expected, &difference.writes)?;
             Box::pin(overlaps::report(cx, open, &mut runs, &written)).await?;
         }
-        report_finals(cx, &mut runs, &difference.withheld);
+        report_finals(cx, &mut runs, &difference.withheld)?;
 
         let names = Vec::from_iter(self.partitions.iter().map(|partition| Arc::clone(&partition.child)));
         let (mut stale, mut moved) = (Vec::new(), Vec::new());
         // A changed tag also moves results between shared partitions. A pass forgets its cause in a restart.
         let may_move = (cx.causes.has_table_change || cx.is_pass) && !has_composite_key(cx.plan());
         for &(index, time) in &difference.deletes {
-            let Some(partition) = self.partitions.get(index) else { continue };
+            let partition = self.partitions.get(index).invariant("an index of a partition is valid")?;
             let deletes = if may_move || partition.current.is_some() { &mut moved } else { &mut stale };
             deletes.push((partition.child.name.as_str(), time));
         }
@@ -401,9 +402,12 @@ impl Job {
             let (keys, row_bytes) = (ticks_of(batch.columns().first())?, row_bytes(&batch));
             for rows in plan.partitions(&batch)? {
                 let Some(index) = self.partition_of(cx, &batch, rows.clone())? else { continue };
-                let Some(Partition { table, scope, .. }) = self.partitions.get_mut(index) else { continue };
+                let Partition { table, scope, .. } =
+                    self.partitions.get_mut(index).invariant("an index of a partition is valid")?;
                 let history_end = table.as_deref().map_or(i64::MIN, |table| history.end(table));
-                for (row, &key) in rows.clone().zip(keys.get(rows).unwrap_or_default()) {
+                for (row, &key) in
+                    rows.clone().zip(keys.get(rows).invariant("a partition lies within its batch")?)
+                {
                     if !scope.keys.contains(key) {
                         continue;
                     }
@@ -449,8 +453,12 @@ impl Job {
         let (child, Some(scope)) = (child_of(cx, batch, row)?, &self.others) else { return Ok(None) };
         let Some(child) = child else {
             let keys = ticks_of(batch.columns().first())?;
-            cx.skipped_results +=
-                keys.get(rows).unwrap_or_default().iter().filter(|key| scope.keys.contains(**key)).count();
+            cx.skipped_results += keys
+                .get(rows)
+                .invariant("a partition lies within its batch")?
+                .iter()
+                .filter(|key| scope.keys.contains(**key))
+                .count();
             return Ok(None);
         };
         let mut scope = scope.clone();
@@ -504,12 +512,12 @@ impl Job {
 }
 
 /// Reports the last final window of each partition that has missed a change. `withheld` is that of [`Difference`].
-fn report_finals(cx: &mut Context<'_>, runs: &mut [Run<'_>], withheld: &[(usize, i64)]) {
+fn report_finals(cx: &mut Context<'_>, runs: &mut [Run<'_>], withheld: &[(usize, i64)]) -> Result<()> {
     // After a changed tag, the result is in another partition.
     let shared = runs.iter().filter(|run| run.table.is_none() && !withheld.is_empty());
     let shared: HashSet<i64> = shared.flat_map(|run| &run.stored).copied().collect();
     for &(index, key) in withheld {
-        let Some(run) = runs.get_mut(index) else { continue };
+        let run = runs.get_mut(index).invariant("an index of a run is valid")?;
         let has_result = run.stored.binary_search(&key).is_ok() || shared.contains(&key);
         if run.followers.get(&key).copied().unwrap_or(cx.is_change() || !has_result) {
             run.ignored_key = run.ignored_key.max(Some(key));
@@ -527,6 +535,7 @@ fn report_finals(cx: &mut Context<'_>, runs: &mut [Run<'_>], withheld: &[(usize,
         let table = table.or_else(|| steps.find(|(of, _)| *of == key).map(|(_, table)| table));
         cx.note_final(table.map(|table| &**table).filter(|table| !table.is_empty()), key);
     }
+    Ok(())
 }
 
 /// `None` for INTERVAL and projections, whose scope says everything.

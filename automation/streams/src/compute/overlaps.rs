@@ -4,6 +4,7 @@
 //! recognize every part of a final window. Withholding the others too would cost late and unprocessed rows their results.
 
 use model::Result;
+use model::invariant::Invariant as _;
 use query::stream::{Partitioning, WindowKind};
 
 use super::boundaries::has_boundaries;
@@ -32,7 +33,7 @@ pub(super) async fn report(
     // The keys that have no live result before them in their scope, by run.
     let mut unconfirmed = vec![Vec::new(); runs.len()];
     for &(index, key) in written {
-        let Some(run) = runs.get(index) else { continue };
+        let run = runs.get(index).invariant("an index of a run is valid")?;
         let Some(lost_until) = run.lost_until.filter(|end| *end < key) else { continue };
         if Some(key) <= moved_until {
             doubtful.push((index, key));

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, UInt64Array};
 use arrow::compute::take;
 use futures::future::try_join_all;
+use model::invariant::Invariant as _;
 use model::{Code, Error, Result, TableKind, VgroupId};
 use proto::size::parts;
 use proto::write::{TableName, TableRun, WriteBlock};
@@ -89,7 +90,7 @@ async fn write(cx: &Context<'_>, columns: &[ArrayRef], rows: &[Selected<'_>]) ->
 fn route(cx: &Context<'_>, columns: &[ArrayRef], rows: &[Selected<'_>]) -> Result<Vec<VgroupWrite>> {
     let mut by_vgroup: BTreeMap<VgroupId, Vec<Selected<'_>>> = BTreeMap::new();
     for run in rows.chunk_by(is_same_child) {
-        let Some((child, _)) = run.first() else { continue };
+        let (child, _) = run.first().invariant("a run has a row")?;
         by_vgroup.entry(vgroup_for(&cx.target_database, &child.name)?).or_default().extend(run);
     }
     let mut writes = Vec::new();
@@ -114,7 +115,7 @@ fn block(
     let ids = cx.plan().columns().iter().map(|column| column.id);
     let columns = ids.zip(columns.iter().map(|column| column.slice(part.start, part.len()))).collect();
     let (mut runs, mut end) = (Vec::new(), 0);
-    for run in rows.get(part).unwrap_or_default().chunk_by(is_same_child) {
+    for run in rows.get(part).invariant("a block lies within its rows")?.chunk_by(is_same_child) {
         end += u32::try_from(run.len()).map_err(Error::internal)?;
         runs.extend(run.first().map(|(child, _)| TableRun { table: Arc::clone(child), end }));
     }
