@@ -17,13 +17,30 @@ def settled(check):
     return eventually(check, (AssertionError, *UNAVAILABLE))
 
 
+def start_at_level_10(node):
+    """The first node keeps that level if it cannot replace FORMAT at its start. Nodes that join take it too."""
+    obstacle = node.data / "FORMAT.tmp"
+    obstacle.mkdir(parents=True)
+    (node.data / "FORMAT").write_text("tidemark data format 10\n")
+    node.start(OLD)
+    obstacle.rmdir()
+
+
 class Cluster:
-    def __init__(self, directory, stack, has_proxies):
+    def __init__(self, directory, stack, has_proxies, at_level_10):
         self.directory, self.stack = directory, stack
         self.network = Network(stack) if has_proxies else None
+        self.cold = directory / "cold"
+        self.cold.mkdir()
         self.nodes = []
         for number in range(1, NODES + 1):
-            self.nodes.append(self.join(f"dnode{number}", OLD))
+            node = self.new_node(f"dnode{number}")
+            if at_level_10 and number == 1:
+                start_at_level_10(node)
+            else:
+                node.start(OLD)
+            node.id = next(row["id"] for row in node.sql("SHOW DNODES") if row["endpoint"] == node.endpoint)
+            self.nodes.append(node)
         for node in self.nodes:
             node.seeds = [other.endpoint for other in self.others(node)]
         self.await_healthy()
@@ -35,18 +52,13 @@ class Cluster:
         """A dnode that will join when it starts."""
         node = Dnode(self.directory, self.stack, name)
         node.seeds = [other.endpoint for other in self.nodes]
+        node.variables = {"TIDEMARK_TIERING_URL": str(self.cold), "TIDEMARK_TIERING_FILE_BYTES_MIN": "1"}
         if self.network:
             node.endpoint = self.network.add_proxy(node)
         return node
 
     def new_executor(self, name):
         return Executor(self.directory, self.stack, name, [node.endpoint for node in self.nodes])
-
-    def join(self, name, release):
-        node = self.new_node(name)
-        node.start(release)
-        node.id = next(row["id"] for row in node.sql("SHOW DNODES") if row["endpoint"] == node.endpoint)
-        return node
 
     def others(self, *nodes):
         return [node for node in self.nodes if node not in nodes]
@@ -117,33 +129,30 @@ class Cluster:
         for server in [*self.nodes, self.executor]:
             self.restart(server, NEW)
 
-    def elect_mnode_leader(self, wanted):
-        """No statement moves this leadership, so it pauses leaders until `wanted` wins: a node, or any of a release."""
+    def elect_mnode_leader(self, release):
+        """No statement moves this leadership, so it pauses leaders until a node of `release` wins.
+
+        Nodes campaign in a fixed order, in which the first and the last succeed each other. One must run `release`.
+        """
         for _ in range(ELECTIONS_MAX):
             leader = self.mnode_leader()
-            if leader is wanted or leader.release is wanted:
+            if leader.release is release:
                 return
-            self.depose_mnode_leader()
-        raise AssertionError(f"{wanted} has won none of {ELECTIONS_MAX} elections")
-
-    def depose_mnode_leader(self):
-        """Pauses the leader until it has a successor, and returns that."""
-        leader = self.mnode_leader()
-        note(f"pausing {leader}, which leads the mnode")
-        leader.is_up = False
-        leader.process.send_signal(signal.SIGSTOP)
-        successor = self.mnode_leader()
-        leader.process.send_signal(signal.SIGCONT)
-        leader.is_up = True
-        self.await_healthy()
-        return successor
+            note(f"pausing {leader}, which leads the mnode")
+            leader.is_up = False
+            leader.process.send_signal(signal.SIGSTOP)
+            self.mnode_leader()
+            leader.process.send_signal(signal.SIGCONT)
+            leader.is_up = True
+            self.await_healthy()
+        raise AssertionError(f"the {release} release has won none of {ELECTIONS_MAX} elections")
 
     def formats(self):
         return [node.format() for node in self.nodes]
 
     def await_level(self, level):
-        """Every running node of the new release must report it."""
-        for node in self.running(NEW):
+        """Every running node must report it."""
+        for node in self.nodes:
             if node.is_up:
                 wait_until(f"{node} has level {level}", lambda n=node: n.sql("SHOW CLUSTER")[0]["level"] == level)
                 wait_until(f"{node} exports it", lambda n=node: n.metric("tidemark_cluster_level") == level)

@@ -21,8 +21,9 @@ signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 @pytest.fixture
 def cluster(request, tmp_path):
+    markers = {marker.name for marker in request.node.iter_markers()}
     with ExitStack() as stack:
-        yield Cluster(tmp_path, stack, has_proxies=request.node.get_closest_marker("proxies") is not None)
+        yield Cluster(tmp_path, stack, has_proxies="proxies" in markers, at_level_10="level_10" in markers)
     for log in tmp_path.glob("*.log"):
         assert_no_panic(log.read_text(errors="replace"))
 
@@ -36,6 +37,7 @@ def load(cluster):
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "proxies: the nodes reach each other through proxies")
+    config.addinivalue_line("markers", "level_10: the cluster starts at level 10")
 
 
 @pytest.hookimpl(wrapper=True)

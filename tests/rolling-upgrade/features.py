@@ -1,212 +1,92 @@
-"""The statements that need the new cluster level. To add one, write a function like these.
+"""Features that the load does not use, and for which nodes call each other. To add one, write a function like these.
 
-It prepares the upgraded cluster and yields the statement, which must be refused until FINALIZE UPGRADE. The code after
-`yield` runs once the statement has succeeded. It checks the effect, and leaves the cluster healthy.
+It sends its statements to `node`, checks their effect, and drops what it has created, because it runs several times.
 """
 
 import json
-import shutil
-import subprocess
-from collections.abc import Callable
-from contextlib import contextmanager
+import time
+from hashlib import sha256
 
-from nodes import ENVIRONMENT, NEW
-from waiting import PATIENCE_S, wait_until
+from waiting import eventually, note, wait_until
 
-FEATURES: list[Callable] = []
+FEATURES = []
 
 
 def feature(function):
-    FEATURES.append(contextmanager(function))
+    FEATURES.append(function)
     return function
 
 
-def assert_unread_period(cluster, database, seconds):
-    for node in cluster.nodes:
-        query = f"SELECT wal_unread_period FROM information_schema.ins_databases WHERE name = '{database}'"
-        assert node.sql(query) == [{"wal_unread_period": seconds}]
+def check_all(cluster, node):
+    for check in FEATURES:
+        note(f"checking {check.__name__} through {node}")
+        check(cluster, node)
 
 
 @feature
-def create_with_unread_period(cluster):
-    yield "CREATE DATABASE patient VGROUPS 1 WAL_UNREAD_PERIOD 7200"
-    assert_unread_period(cluster, "patient", 7200)
-
-
-@feature
-def alter_unread_period(cluster):
-    assert_unread_period(cluster, "plant", 0)
-    yield "ALTER DATABASE plant WAL_UNREAD_PERIOD 86400"
-    assert_unread_period(cluster, "plant", 86400)
-
-
-def flushed_vgroup(cluster, database):
-    """Creates a database with one row in a file. Returns its vgroup and the node that holds it."""
-    cluster.sql(f"CREATE DATABASE {database} VGROUPS 1")
-    cluster.sql(f"CREATE TABLE {database}.t (ts TIMESTAMP, v INT)")
-    cluster.sql(f"INSERT INTO {database}.t VALUES (now, 1)")
-    cluster.sql(f"FLUSH DATABASE {database}")
-    [vgroup] = cluster.sql(f"SHOW {database}.VGROUPS")
-    return vgroup["vgroup_id"], cluster.by_id(vgroup["v1_dnode"])
-
-
-@feature
-def drop_vgroup(cluster):
-    vgroup, node = flushed_vgroup(cluster, "lost")
-    node.stop()
-    shutil.rmtree(node.data / f"vnode/{vgroup}")
-    node.start()
-    cluster.mnode_leader()
-    yield f"DROP VGROUP {vgroup} UNSAFE"
-
-    assert cluster.sql("SHOW lost.TABLES") == []
-    cluster.sql("DROP DATABASE lost")
-
-
-@feature
-def partial_backup_and_drop_damaged_file(cluster):
-    vgroup, node = flushed_vgroup(cluster, "rotten")
-    [file] = node.data.glob(f"vnode/{vgroup}/data/*.parquet")
-    intact = file.read_bytes()
-    file.write_bytes(intact[:10] + bytes([intact[10] ^ 1]) + intact[11:])
-
-    def manifests():
-        destination = cluster.directory / "partial-backup"
-        command = [NEW.binary, "backup", destination, "--host", node.grpc]
-        assert subprocess.run(command, env=ENVIRONMENT, check=False).returncode == 1
-        return len(list(destination.glob("manifests/*.json")))
-
-    assert manifests() == 0
-    statement = f"DROP DAMAGED FILE '{file.name}' ON VGROUP {vgroup}"
-    yield f"{statement} DRY RUN"
-
-    assert manifests() == 1
-    assert [row["table_name"] for row in cluster.sql(statement)] == ["t"]
-    assert cluster.sql("SELECT v FROM rotten.t") == []
-    cluster.sql("DROP DATABASE rotten")
-
-
-@feature
-def scrub(cluster):
-    assert "unknown" in [row["status"] for row in cluster.sql("SHOW SCRUBS")]
-    assert not any((node.data / "SCRUB").exists() for node in cluster.nodes)
-    yield "SCRUB"
+def scrub(cluster, node):
+    node.sql("SCRUB")
 
     def has_finished():
-        return all(row["status"] == "background" and row["last_finished"] for row in cluster.sql("SHOW SCRUBS"))
+        return all(row["status"] == "background" and row["last_finished"] for row in node.sql("SHOW SCRUBS"))
 
     wait_until("every node has read its files", has_finished)
 
 
 @feature
-def cancel_drop_dnode(cluster):
-    """A damaged file cannot be copied, so the drop stays pending while every node is online."""
-    spare = cluster.join("spare", NEW)
-    cluster.sql("CREATE DATABASE stuck VGROUPS 1")
-    cluster.sql("CREATE TABLE stuck.t (ts TIMESTAMP, v INT)")
-    cluster.sql("INSERT INTO stuck.t VALUES (now, 1)")
-    cluster.sql("FLUSH DATABASE stuck")
-    [vgroup] = cluster.sql("SHOW stuck.VGROUPS")
-    assert vgroup["v1_dnode"] == spare.id, "a new vgroup goes to the node with the fewest replicas"
-    [file] = spare.data.glob(f"vnode/{vgroup['vgroup_id']}/data/*.parquet")
-    intact = file.read_bytes()
-    file.write_bytes(intact[:10] + bytes([intact[10] ^ 1]) + intact[11:])
-
-    command = [NEW.binary, "sql", "--host", cluster.nodes[0].grpc, "-s", f"DROP DNODE {spare.id}"]
-    drop = cluster.stack.enter_context(subprocess.Popen(command, env=ENVIRONMENT))
-    cluster.stack.callback(drop.kill)
-
-    def pending():
-        return [row["id"] for row in cluster.sql("SHOW TRANSACTIONS") if row["oper"] == "drop-dnode"]
-
-    [transaction] = wait_until("the drop is pending", pending)
-    yield f"KILL TRANSACTION {transaction}"
-
-    assert drop.wait(PATIENCE_S) == 1
-    wait_until("no change is pending", lambda: not cluster.sql("SHOW TRANSACTIONS"))
-    assert [row["status"] for row in cluster.sql("SHOW DNODES") if row["id"] == spare.id] == ["ready"]
-    assert cluster.sql("SHOW stuck.VGROUPS")[0]["v1_dnode"] == spare.id
-    cluster.sql("DROP DATABASE stuck")
-    cluster.sql(f"DROP DNODE {spare.id}")
-    spare.await_exit()
+def database_options(cluster, node):
+    node.sql("CREATE DATABASE yearly VGROUPS 1 WAL_UNREAD_PERIOD 7200")
+    node.sql("ALTER DATABASE yearly DEFAULT_POLICY 'one_year'")
+    for other in cluster.nodes:
+        query = "SELECT wal_unread_period FROM information_schema.ins_databases WHERE name = 'yearly'"
+        assert other.sql(query) == [{"wal_unread_period": 7200}]
+        answer = json.loads(other.request("/query?q=SHOW+RETENTION+POLICIES+ON+yearly"))
+        assert [row[0] for row in answer["results"][0]["series"][0]["values"] if row[-1]] == ["one_year"]
+    node.sql("DROP DATABASE yearly")
 
 
 @feature
-def payload_template(cluster):
-    # A topic of the load, because the old limit leaves no room for another.
-    yield (
-        "CREATE INTEGRATION shaped TYPE REDIS FROM TOPIC everything DISABLED"
-        " WITH ('host' = 'redis.example', 'stream' = 's', 'payloadTemplate' = '[$[v]]')"
-    )
-    assert "payloadTemplate" in str(cluster.sql("SHOW CREATE INTEGRATION shaped"))
-    cluster.sql("DROP INTEGRATION shaped")
+def text_to_number(cluster, node):
+    node.sql("CREATE DATABASE parsed VGROUPS 1 REPLICA 3")
+    node.sql("CREATE STABLE parsed.s (ts TIMESTAMP, v VARCHAR(16)) TAGS (k INT)")
+    node.sql("INSERT INTO parsed.a USING parsed.s TAGS (1) VALUES (now, '21.50') (now + 1s, 'unavailable')")
+    node.sql("ALTER STABLE parsed.s MODIFY COLUMN v DOUBLE")
+    for other in cluster.nodes:
+        assert other.sql("SELECT v FROM parsed.s ORDER BY ts") == [{"v": 21.5}, {"v": None}]
+    node.sql("DROP DATABASE parsed")
 
 
 @feature
-def table_keep(cluster):
-    cluster.sql("CREATE DATABASE brief VGROUPS 1")
-    cluster.sql("CREATE STABLE brief.s (ts TIMESTAMP, v INT) TAGS (k INT)")
-    yield "ALTER STABLE brief.s KEEP 30d"
-    assert " KEEP 30d" in str(cluster.sql("SHOW CREATE STABLE brief.s"))
-    cluster.sql("DROP DATABASE brief")
+def alert_on_a_query(cluster, node):
+    node.sql("CREATE DATABASE asked VGROUPS 1")
+    node.sql("CREATE TABLE asked.t (ts TIMESTAMP, v INT)")
+    node.sql("INSERT INTO asked.t VALUES (now, 1)")
+    # A new name, so that no alarm of an earlier run matches.
+    name = f"asking{time.time_ns()}"
+    node.sql(f"CREATE ALERT {name} EVERY 1s AS SELECT v FROM asked.t")
+    wait_until("the alarm is raised", lambda: node.sql(f"SHOW ALARMS ACTIVE LIKE '{name}'"))
+    node.sql(f"DROP ALERT {name}")
+    node.sql("DROP DATABASE asked")
 
 
 @feature
-def text_to_number(cluster):
-    cluster.sql("CREATE DATABASE parsed VGROUPS 1")
-    cluster.sql("CREATE STABLE parsed.s (ts TIMESTAMP, v VARCHAR(16)) TAGS (k INT)")
-    cluster.sql("INSERT INTO parsed.a USING parsed.s TAGS (1) VALUES (now, '21.50') (now + 1s, 'unavailable')")
-    yield "ALTER STABLE parsed.s MODIFY COLUMN v DOUBLE"
-    assert cluster.sql("SELECT v FROM parsed.s ORDER BY ts") == [{"v": 21.5}, {"v": None}]
-    cluster.sql("DROP DATABASE parsed")
+def tiering(cluster, node):
+    # The hashes make the file larger than its stub.
+    rows = [{"digest": sha256(str(n).encode()).hexdigest()} for n in range(1_000)]
+    values = " ".join(f"({1_700_000_000_000 + n}, '{row['digest']}')" for n, row in enumerate(rows))
+    node.sql("CREATE DATABASE tiered VGROUPS 1 REPLICA 3 KEEP 36500")
+    node.sql("CREATE TABLE tiered.t (ts TIMESTAMP, digest VARCHAR(64))")
+    node.sql(f"INSERT INTO tiered.t VALUES {values}")
+    node.sql("FLUSH DATABASE tiered")
+    node.sql("ALTER DATABASE tiered SS_KEEPLOCAL 1d")
+    node.sql("SSMIGRATE DATABASE tiered")
+    [vgroup] = cluster.vgroup_leaders("tiered")
 
+    def check():
+        for other in cluster.nodes:
+            assert len(list(other.data.glob(f"vnode/{vgroup}/data/*.stub"))) == 1, other
+            assert other.sql("SELECT digest FROM tiered.t ORDER BY ts") == rows
+        assert sum(row["downloaded_bytes"] for row in node.sql("SHOW TIERING")) > 0
 
-@feature
-def pause_alert(cluster):
-    cluster.sql("CREATE DATABASE paused VGROUPS 1")
-    cluster.sql("CREATE TABLE paused.t (ts TIMESTAMP, v INT)")
-    cluster.sql("CREATE ALERT resting ON paused.t WHEN v > 5")
-    yield "PAUSE ALERT resting"
-    assert [row["state"] for row in cluster.sql("SHOW ALERTS LIKE 'resting'")] == ["Paused"]
-    cluster.sql("DROP ALERT resting")
-    cluster.sql("DROP DATABASE paused")
-
-
-@feature
-def alert_on_a_query(cluster):
-    cluster.sql("CREATE DATABASE asked VGROUPS 1")
-    cluster.sql("CREATE TABLE asked.t (ts TIMESTAMP, v INT)")
-    cluster.sql("INSERT INTO asked.t VALUES (now, 1)")
-    yield "CREATE ALERT asking EVERY 1s AS SELECT v FROM asked.t"
-    wait_until("the alarm is raised", lambda: cluster.sql("SHOW ALARMS ACTIVE LIKE 'asking'"))
-    cluster.sql("DROP ALERT asking")
-    cluster.sql("DROP DATABASE asked")
-
-
-def assert_default_policy(cluster, database, name):
-    for node in cluster.nodes:
-        answer = json.loads(node.request(f"/query?q=SHOW+RETENTION+POLICIES+ON+{database}"))
-        assert [row[0] for row in answer["results"][0]["series"][0]["values"] if row[-1]] == [name]
-
-
-@feature
-def create_with_default_policy(cluster):
-    yield "CREATE DATABASE yearly VGROUPS 1 DEFAULT_POLICY 'one_year'"
-    assert_default_policy(cluster, "yearly", "one_year")
-    cluster.sql("DROP DATABASE yearly")
-
-
-@feature
-def alter_default_policy(cluster):
-    cluster.sql("CREATE DATABASE renamed VGROUPS 1 DEFAULT_POLICY 'autogen'")
-    assert_default_policy(cluster, "renamed", "autogen")
-    yield "ALTER DATABASE renamed DEFAULT_POLICY 'one_year'"
-    assert_default_policy(cluster, "renamed", "one_year")
-    cluster.sql("DROP DATABASE renamed")
-
-
-@feature
-def migrate(cluster):
-    """`KeepLocal` in behaviors.py checks that files move."""
-    yield "SSMIGRATE DATABASE plant"
-    assert {row["remote_bytes"] for row in cluster.sql("SHOW TIERING")} == {0}
+    eventually(check)
+    node.sql("DROP DATABASE tiered")

@@ -13,17 +13,22 @@ STATEMENT = "FINALIZE UPGRADE"
 DNODE_OFFLINE, NOT_FINALIZED = 0x0408, 0x6F35
 
 
-def finalize(cluster):
+def finalize(cluster, release=NEW):
+    """All nodes must run `release`."""
     note("finalizing")
     cluster.sql(STATEMENT)
-    assert cluster.formats() == [NEW.level] * len(cluster.nodes)
-    cluster.await_level(NEW.level)
+    assert cluster.formats() == [release.level] * len(cluster.nodes)
+    cluster.await_level(release.level)
     for node in cluster.nodes:
         node.sql(STATEMENT)
 
 
 def assert_refused(cluster, code, obstacle):
     """Through every running node of the new release. The error must name `obstacle`."""
+    for node in cluster.running(OLD):
+        # It succeeds if the mnode's leader is old too, but must change nothing.
+        with suppress(SqlError):
+            node.sql(STATEMENT)
     for node in cluster.running(NEW):
         if node.is_up:
             with pytest.raises(SqlError) as refusal:
@@ -38,11 +43,9 @@ def assert_releases_are_shown(cluster):
     executor = cluster.executor.release.version()
 
     def check():
-        for node in cluster.running(NEW):
+        for node in cluster.nodes:
             assert {row["id"]: row["release"] for row in node.sql("SHOW DNODES")} == dnodes
-        # Only a leader of the new release records what executors announce.
-        if not cluster.running(OLD):
-            shown = {row["service_id"]: row["release"] for row in cluster.sql("SHOW EXECUTORS")}
+            shown = {row["service_id"]: row["release"] for row in node.sql("SHOW EXECUTORS")}
             assert shown.get(cluster.executor.name) == executor
 
     settled(check)
@@ -57,7 +60,8 @@ def all_formats_raised(cluster, leader):
 
 
 def level_logged(cluster, leader):
-    return all_formats_raised(cluster, leader) and "cluster level raised" in leader.log.read_text()
+    # The first node has logged the same for the old level.
+    return all_formats_raised(cluster, leader) and f"cluster level raised level={NEW.level}" in leader.log.read_text()
 
 
 # They read only files. A request could wait for a peer, whose proxy waits for the step.

@@ -7,7 +7,6 @@ import os
 import re
 import secrets
 import subprocess
-import time
 from dataclasses import dataclass
 
 from reserved_port import address, reserved_port
@@ -54,8 +53,8 @@ class Release:
         return self.run("--version").split()[1]
 
 
-OLD = Release("old", os.environ["TIDEMARK_TEST_OLD_BINARY"], 10)
-NEW = Release("new", os.environ["TIDEMARK_TEST_BINARY"], 11)
+OLD = Release("old", os.environ["TIDEMARK_TEST_OLD_BINARY"], 11)
+NEW = Release("new", os.environ["TIDEMARK_TEST_BINARY"], 12)
 
 
 class Server:
@@ -69,7 +68,6 @@ class Server:
         # From the ready line until just before a signal.
         self.is_up = False
         self.starts = 0
-        self.ready_at_s = 0.0
         stack.callback(self.kill)
 
     def __repr__(self):
@@ -93,7 +91,7 @@ class Server:
     def await_ready(self):
         wait_until(f"{self} is ready", lambda: self.is_ready() or self.process.poll() is not None)
         assert self.is_ready(), f"{self} exited with {self.process.returncode}"
-        self.is_up, self.ready_at_s = True, time.monotonic()
+        self.is_up = True
 
     def start(self, release=None):
         self.spawn(release or self.release)
@@ -110,11 +108,6 @@ class Server:
         if self.process:
             self.process.kill()
             self.process.wait()
-
-    def await_exit(self):
-        """For a server that must fail by itself."""
-        wait_until(f"{self} exits", lambda: self.process.poll() is not None)
-        assert self.process.returncode == 1
 
     def refusal(self, release):
         """The log of a start that must fail."""
@@ -147,20 +140,14 @@ class Dnode(Server):
     def __init__(self, directory, stack, name):
         self.addresses = {listener: address(stack.enter_context(reserved_port())) for listener in self.LISTENERS}
         super().__init__(directory, stack, name)
-        self.data, self.cold = directory / name, directory / "cold"
-        self.cold.mkdir(parents=True, exist_ok=True)
-        # The old release ignores these. It would refuse `[tiering]` in a file.
-        self.variables = {"TIDEMARK_TIERING_URL": str(self.cold), "TIDEMARK_TIERING_FILE_BYTES_MIN": "1"}
+        self.data = directory / name
         self.grpc = self.endpoint = self.addresses["grpc"]
         self.id, self.seeds = None, []
-        # The listeners that the next start leaves off.
-        self.closed = set()
 
     def arguments(self):
         arguments = ["--data-dir", self.data, "--advertise", self.endpoint, "--memory-bytes", str(1 << 30)]
         for listener, listen_address in self.addresses.items():
-            if listener not in self.closed:
-                arguments += [f"--{listener}", listen_address]
+            arguments += [f"--{listener}", listen_address]
         return arguments + (["--join", ",".join(self.seeds)] if self.seeds else [])
 
     def port(self, listener):
@@ -173,11 +160,6 @@ class Dnode(Server):
         """The size and the time of each stored file. Even a start that is refused takes the lock."""
         paths = [path for path in self.data.rglob("*") if path.is_file() and path.name != "LOCK"]
         return {path: (path.stat().st_size, path.stat().st_mtime_ns) for path in paths}
-
-    def wal_formats(self, vgroup):
-        """The format number of each closed segment, oldest first. It fails if one is deleted meanwhile."""
-        segments = sorted(self.data.glob(f"vnode/{vgroup}/wal/*.log"))[:-1]
-        return [int.from_bytes(segment.read_bytes()[8:12], "little") for segment in segments]
 
     def request(self, path, body=None):
         """The body of a successful HTTP response."""

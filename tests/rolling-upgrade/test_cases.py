@@ -1,17 +1,14 @@
 """The acceptance cases of a rolling upgrade. Each starts with three nodes and an executor of the old release."""
 
-from contextlib import ExitStack
-
 import pytest
 
+import features
 import finalization
 import operations
 import sql_suite
-from behaviors import BEHAVIORS
-from features import FEATURES
 from finalization import DNODE_OFFLINE, NOT_FINALIZED, assert_refused
 from load import Load
-from nodes import NEW, OLD, SqlError
+from nodes import NEW, OLD
 from waiting import note, wait_until
 
 
@@ -54,15 +51,12 @@ def test_case_2_a_mixed_cluster_does_everything(cluster, load, new_nodes):
 
 
 def test_case_3_the_cluster_can_go_back(cluster, load):
-    behaviors = [behavior(cluster) for behavior in BEHAVIORS]
     cluster.upgrade()
     # Two files in each vgroup, so that the compaction has something to merge.
     cluster.sql("FLUSH DATABASE plant")
     load.await_progress()
     operations.compact(cluster)
     operations.back_up(load, cluster.nodes[0])
-    for behavior in behaviors:
-        behavior.assert_old()
     cluster.executor.kill()
     cluster.executor.start(OLD)
     for node in cluster.nodes:
@@ -72,26 +66,18 @@ def test_case_3_the_cluster_can_go_back(cluster, load):
         OLD.run("verify", node.data)
         node.start(OLD)
         cluster.await_healthy()
-    for behavior in behaviors:
-        behavior.assert_old()
     load.verify()
 
 
-def test_case_4_features_wait_for_finalization(cluster, load):
-    behaviors = [behavior(cluster) for behavior in BEHAVIORS]
-    cluster.upgrade()
-    with ExitStack() as stack:
-        statements = [stack.enter_context(feature(cluster)) for feature in FEATURES]
-        for statement in statements:
-            for node in cluster.nodes:
-                with pytest.raises(SqlError) as refusal:
-                    node.sql(statement)
-                assert refusal.value.code == NOT_FINALIZED
-        finalization.finalize(cluster)
-        for statement in statements:
-            cluster.sql(statement)
-    for behavior in behaviors:
-        behavior.assert_new()
+def test_case_4_features_work_before_and_after_finalization(cluster, load):
+    cluster.restart(cluster.nodes[0], NEW)
+    for release in (OLD, NEW):
+        cluster.elect_mnode_leader(release)
+        features.check_all(cluster, cluster.running(operations.other(release))[0])
+    for server in [*cluster.running(OLD), cluster.executor]:
+        cluster.restart(server, NEW)
+    finalization.finalize(cluster)
+    features.check_all(cluster, cluster.nodes[0])
     load.verify()
 
 
