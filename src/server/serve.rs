@@ -13,7 +13,7 @@ use tool_common::stdout_abandoned;
 use tracing_subscriber::EnvFilter;
 
 use super::args::ServeArgs;
-use super::config::{Config, Layer, Origin, Roles, TieringLayer};
+use super::config::{Config, Layer, Origin, Roles};
 use super::credentials::Credentials;
 use super::held_clock::{ClockChange, HeldClock};
 use super::running::Server;
@@ -114,48 +114,7 @@ fn load(args: &ServeArgs) -> Result<Config> {
         layers.push((Origin::File, Layer::from_file(path)?));
     }
     layers.push((Origin::Environment, Layer::from_environment(|name| std::env::var(name).ok())?));
-    let flags = Layer {
-        data_dir: args.data_dir.clone(),
-        grpc: args.grpc.clone(),
-        http: args.http.clone(),
-        postgres: args.postgres.clone(),
-        postgres_connections_max: args.postgres_connections_max,
-        kafka: args.kafka.clone(),
-        kafka_advertise: args.kafka_advertise.clone(),
-        kafka_connections_max: args.kafka_connections_max,
-        insecure: args.insecure.then_some(true),
-        memory_bytes: args.memory_bytes,
-        query_memory_bytes: args.query_memory_bytes,
-        query_spill_bytes: args.query_spill_bytes.map(|bytes| bytes as u64),
-        wal_unread_bytes: args.wal_unread_bytes.map(|bytes| bytes as u64),
-        result_idle_timeout_ms: args.result_idle_timeout_ms,
-        session_idle_timeout_ms: args.session_idle_timeout_ms,
-        clock_grace_ms: args.clock_grace_ms,
-        scrub_period_ms: args.scrub_period_ms,
-        scrub_rate_bytes: args.scrub_rate_bytes.map(|bytes| bytes as u64),
-        timezone: args.timezone.clone(),
-        insert_file_dir: args.insert_file_dir.clone(),
-        wal_read_mode: args.wal_read_mode.clone(),
-        log: None,
-        http_body_bytes_max: args.http_body_bytes_max,
-        http_connections_max: args.http_connections_max,
-        http_timeout_ms: args.http_timeout_ms,
-        http_allowed_origins: args.http_allowed_origins.clone(),
-        public_metrics: args.public_metrics.then_some(true),
-        tls_cert: args.tls_cert.clone(),
-        tls_key: args.tls_key.clone(),
-        tls_peer_ca: args.tls_peer_ca.clone(),
-        join: args.join.clone(),
-        advertise: args.advertise.clone(),
-        cluster_secret_file: args.cluster_secret_file.clone(),
-        cluster_second_secret_file: args.cluster_second_secret_file.clone(),
-        roles: args.roles.clone(),
-        executor: Layer::mqtt_addresses(
-            [&args.mqtt, &args.mqtt_tls, &args.mqtt_ws, &args.mqtt_wss].map(Clone::clone),
-        ),
-        tiering: TieringLayer::default(),
-    };
-    layers.push((Origin::Flag, flags));
+    layers.push((Origin::Flag, args.settings.clone()));
     Config::merge(layers)
 }
 

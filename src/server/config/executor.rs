@@ -11,8 +11,9 @@ use serde::Deserialize as _;
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 use toml::{Table, Value};
 
+use super::kind::{parse_boolean, parse_number, variable_name};
 use super::mqtt::{ListenerKeys, MqttConfig, MqttPort};
-use super::{Layer, Origin, Setting, print, quoted};
+use super::setting::{Origin, Setting, quoted};
 
 /// The executor's settings, and the source of each.
 #[derive(Clone, Debug)]
@@ -32,7 +33,7 @@ impl ExecutorConfig {
     }
 
     /// Overrides the keys that `table` has.
-    pub(super) fn lay(&mut self, origin: Origin, table: Table) -> Result<()> {
+    pub(super) fn apply(&mut self, origin: Origin, table: Table) -> Result<()> {
         self.values.extend(flatten(table).into_iter().map(|(key, value)| (key, Setting { value, origin })));
         let mut merged = Table::new();
         self.values.iter().for_each(|(key, setting)| insert(&mut merged, key, setting.value.clone()));
@@ -49,25 +50,24 @@ impl fmt::Display for ExecutorConfig {
         let to_toml = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| quoted(&text));
         self.values
             .iter()
-            .try_for_each(|(key, setting)| print(f, &format!("executor.{key}"), setting, to_toml))
+            .try_for_each(|(key, setting)| f.write_str(&setting.line(&format!("executor.{key}"), to_toml)))
     }
 }
 
 /// The keys that variables such as `TIDEMARK_EXECUTOR_INTEGRATIONS_LIMIT` set. `TIDEMARK_MQTT` and its
 /// siblings stand for the flags.
 pub(super) fn from_environment(lookup: &impl Fn(&str) -> Option<String>) -> Result<Table> {
-    let mut table = Layer::mqtt_addresses(MqttPort::ALL.map(|port| lookup(&port.variable())));
+    let mut table = MqttPort::executor_table(|flag| lookup(&variable_name(flag)));
     for (key, default) in default_values()? {
-        let name = format!("TIDEMARK_EXECUTOR_{}", key.replace('.', "_").to_ascii_uppercase());
+        let name = variable_name(&format!("executor.{key}"));
+        let Some(text) = lookup(&name) else { continue };
         let value = match default {
-            Value::Boolean(_) => super::layer::boolean(lookup, &name)?.map(Value::Boolean),
+            Value::Boolean(_) => Value::Boolean(parse_boolean(&name, &text)?),
             Value::Integer(_) => {
-                super::layer::number(lookup, &name, "digits only, without a unit or separators")?
-                    .map(Value::Integer)
+                Value::Integer(parse_number(&name, &text, "digits only, without a unit or separators")?)
             }
-            _ => lookup(&name).map(Value::String),
+            _ => Value::String(text),
         };
-        let Some(value) = value else { continue };
         insert(&mut table, &key, value);
         settings(table.clone()).map_err(|cause| {
             Error::with(Code::InvalidConfig, format!("{name} cause={cause}"))
@@ -133,7 +133,7 @@ fn insert(table: &mut Table, key: &str, value: Value) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Config;
+    use super::super::{Config, Layer};
     use super::*;
 
     fn load(file: &str, variables: &[(&str, &str)]) -> Result<Config> {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use model::{Code, Error, Result};
 
-use super::node_address;
+use super::address::node_address;
 
 /// The value of `kafka_advertise`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,7 +7,8 @@ use gateway_mqtt::{HttpDevices, MqttSettings};
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
 
-use super::{Config, Roles, is_loopback, non_empty, optional_address};
+use super::address::{is_loopback, optional_address};
+use super::kind::non_empty;
 
 /// One of the MQTT listeners, and its names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,9 +34,11 @@ impl MqttPort {
         Self { key: "wss_bind", flag: "mqtt-wss", ready_name: "mqtt-wss", has_tls: true, is_websocket: true },
     ];
 
-    /// The environment variable that stands for its flag.
-    pub(super) fn variable(self) -> String {
-        format!("TIDEMARK_{}", self.flag.replace('-', "_").to_ascii_uppercase())
+    /// The `[executor]` table that `--mqtt` and its siblings stand for. `address` answers for the name of a flag.
+    pub fn executor_table(address: impl Fn(&str) -> Option<String>) -> toml::Table {
+        let entry = |port: Self| Some((port.key.to_owned(), toml::Value::String(address(port.flag)?)));
+        let mqtt: toml::Table = Self::ALL.into_iter().filter_map(entry).collect();
+        toml::Table::from_iter([("mqtt".to_owned(), mqtt.into())])
     }
 }
 
@@ -89,7 +92,7 @@ impl MqttConfig {
         let ListenerKeys { bind, tls_bind, ws_bind, wss_bind, tls_client_ca, wss_client_certificates } = keys;
         let mut listeners = Vec::new();
         for (port, text) in MqttPort::ALL.into_iter().zip([bind, tls_bind, ws_bind, wss_bind]) {
-            let address = optional_address(&format!("executor.mqtt.{}", port.key), Some(text))?.flatten();
+            let address = optional_address(&format!("executor.mqtt.{}", port.key), &text)?;
             listeners.extend(address.map(|address| (port, address)));
         }
         Ok(Self {
@@ -133,37 +136,5 @@ impl MqttConfig {
         };
         let error = Error::text(Code::MqttDenied, format!("the HTTP device API is off: {cause}"));
         Some(error.hint("set executor.mqtt.http_devices = 'on' to accept device tokens on the HTTP port"))
-    }
-
-    /// Checks these settings, and that they go with the rest of `config`.
-    pub(super) fn check(&self, config: &Config) -> Result<()> {
-        let invalid = |detail: &str, hint: &str| Err(Error::with(Code::InvalidConfig, detail).hint(hint));
-        self.settings.check()?;
-        let encrypted = self.listeners.iter().find(|(port, _)| port.has_tls);
-        if let Some((port, _)) = encrypted.filter(|_| config.tls_cert.value.is_none()) {
-            let detail = format!("executor.mqtt.{} needs a certificate", port.key);
-            return invalid(&detail, "add --tls-cert and --tls-key");
-        }
-        if self.tls_client_ca.is_some() && encrypted.is_none() {
-            return invalid(
-                "executor.mqtt.tls_client_ca needs the TLS listener",
-                "add --mqtt-tls ADDR or --mqtt-wss ADDR",
-            );
-        }
-        if config.roles.value == Roles::Executor && !self.listeners.is_empty() {
-            let flags = self.listeners.iter().map(|(port, _)| format!("--{} off", port.flag));
-            return invalid(
-                "a process that only runs an executor has no MQTT listener",
-                &format!("set the address on a dnode, and add {} here", Vec::from_iter(flags).join(" ")),
-            );
-        }
-        let exposed = self.addresses().find(|address| !is_loopback(*address));
-        match exposed.filter(|_| self.settings.anonymous && !config.insecure.value) {
-            Some(address) => invalid(
-                &format!("executor.mqtt.anonymous is set, and {address} is not a loopback address"),
-                "turn it off, or add --insecure to let anybody on the network publish and subscribe",
-            ),
-            None => Ok(()),
-        }
     }
 }

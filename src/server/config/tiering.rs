@@ -4,59 +4,30 @@ use std::fmt;
 
 use model::{Code, Error, Result};
 use node::local::tier::{StoreAddress, TierSettings, Tiering};
-use serde::Deserialize;
 
-use super::layer::{boolean, number};
-use super::{Origin, Setting, lay, print, quoted};
+use super::kind::{bytes, milliseconds, switch, text};
+use super::settings_macro::settings;
 
-/// The keys that one source gives. [`TieringConfig`] documents them.
-#[derive(Clone, Default, Deserialize)]
-#[serde(deny_unknown_fields, expecting = "the table [tiering] with the key url")]
-pub struct TieringLayer {
-    url: Option<String>,
-    endpoint: Option<String>,
-    instance_credentials: Option<bool>,
-    cache_bytes: Option<u64>,
-    file_bytes_min: Option<u64>,
-    quiet_ms: Option<u64>,
-    unused_ms: Option<u64>,
-    sweep_period_ms: Option<u64>,
-    timeout_ms: Option<u64>,
-}
+settings! {
+    /// The settings of tiering. [`TierSettings`] documents the numbers.
+    struct TieringConfig;
+    /// The keys that one source gives.
+    #[serde(expecting = "the table [tiering] with the key url")]
+    struct TieringLayer;
+    prefix = "tiering.";
 
-/// The settings of tiering. The numbers are those of [`TierSettings`].
-#[derive(Clone, Debug)]
-pub struct TieringConfig {
     /// A bucket or a directory. Empty if tiering is off.
-    url: Setting<String>,
+    url: String = String::new(), text("URL");
     /// Empty for that of the environment, or for AWS.
-    endpoint: Setting<String>,
+    endpoint: String = String::new(), text("URL");
     /// Whether to ask AWS for the credentials of the instance, container or pod.
-    instance_credentials: Setting<bool>,
-    cache_bytes: Setting<u64>,
-    file_bytes_min: Setting<u64>,
-    quiet_ms: Setting<u64>,
-    unused_ms: Setting<u64>,
-    sweep_period_ms: Setting<u64>,
-    timeout_ms: Setting<u64>,
-}
-
-impl TieringLayer {
-    pub(super) fn from_environment(lookup: &impl Fn(&str) -> Option<String>) -> Result<Self> {
-        let bytes = |name: &str| number::<u64>(lookup, name, "bytes, such as 1073741824");
-        let milliseconds = |name: &str| number::<u64>(lookup, name, "milliseconds, such as 3600000");
-        Ok(Self {
-            url: lookup("TIDEMARK_TIERING_URL"),
-            endpoint: lookup("TIDEMARK_TIERING_ENDPOINT"),
-            instance_credentials: boolean(lookup, "TIDEMARK_TIERING_INSTANCE_CREDENTIALS")?,
-            cache_bytes: bytes("TIDEMARK_TIERING_CACHE_BYTES")?,
-            file_bytes_min: bytes("TIDEMARK_TIERING_FILE_BYTES_MIN")?,
-            quiet_ms: milliseconds("TIDEMARK_TIERING_QUIET_MS")?,
-            unused_ms: milliseconds("TIDEMARK_TIERING_UNUSED_MS")?,
-            sweep_period_ms: milliseconds("TIDEMARK_TIERING_SWEEP_PERIOD_MS")?,
-            timeout_ms: milliseconds("TIDEMARK_TIERING_TIMEOUT_MS")?,
-        })
-    }
+    instance_credentials: bool = false, switch();
+    cache_bytes: u64 = TierSettings::default().cache_bytes, bytes("1073741824");
+    file_bytes_min: u64 = TierSettings::default().file_bytes_min, bytes("1073741824");
+    quiet_ms: u64 = TierSettings::default().quiet_ms, milliseconds("3600000");
+    unused_ms: u64 = TierSettings::default().unused_ms, milliseconds("3600000");
+    sweep_period_ms: u64 = TierSettings::default().sweep_period_ms, milliseconds("3600000");
+    timeout_ms: u64 = TierSettings::default().timeout_ms, milliseconds("3600000");
 }
 
 impl fmt::Debug for TieringLayer {
@@ -67,34 +38,6 @@ impl fmt::Debug for TieringLayer {
 }
 
 impl TieringConfig {
-    pub(super) fn defaults() -> Self {
-        let settings = TierSettings::default();
-        Self {
-            url: Setting::by_default(String::new()),
-            endpoint: Setting::by_default(String::new()),
-            instance_credentials: Setting::by_default(false),
-            cache_bytes: Setting::by_default(settings.cache_bytes),
-            file_bytes_min: Setting::by_default(settings.file_bytes_min),
-            quiet_ms: Setting::by_default(settings.quiet_ms),
-            unused_ms: Setting::by_default(settings.unused_ms),
-            sweep_period_ms: Setting::by_default(settings.sweep_period_ms),
-            timeout_ms: Setting::by_default(settings.timeout_ms),
-        }
-    }
-
-    /// Overrides the keys that `layer` has.
-    pub(super) fn lay(&mut self, origin: Origin, layer: TieringLayer) {
-        lay(&mut self.url, origin, layer.url);
-        lay(&mut self.endpoint, origin, layer.endpoint);
-        lay(&mut self.instance_credentials, origin, layer.instance_credentials);
-        lay(&mut self.cache_bytes, origin, layer.cache_bytes);
-        lay(&mut self.file_bytes_min, origin, layer.file_bytes_min);
-        lay(&mut self.quiet_ms, origin, layer.quiet_ms);
-        lay(&mut self.unused_ms, origin, layer.unused_ms);
-        lay(&mut self.sweep_period_ms, origin, layer.sweep_period_ms);
-        lay(&mut self.timeout_ms, origin, layer.timeout_ms);
-    }
-
     /// After this, the settings hold no password and can be printed.
     pub(super) fn check(&self) -> Result<()> {
         if !(100..=3_600_000).contains(&self.timeout_ms.value) {
@@ -138,23 +81,9 @@ impl TieringConfig {
     }
 }
 
-impl fmt::Display for TieringConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        print(f, "tiering.url", &self.url, quoted)?;
-        print(f, "tiering.endpoint", &self.endpoint, quoted)?;
-        print(f, "tiering.instance_credentials", &self.instance_credentials, ToString::to_string)?;
-        print(f, "tiering.cache_bytes", &self.cache_bytes, ToString::to_string)?;
-        print(f, "tiering.file_bytes_min", &self.file_bytes_min, ToString::to_string)?;
-        print(f, "tiering.quiet_ms", &self.quiet_ms, ToString::to_string)?;
-        print(f, "tiering.unused_ms", &self.unused_ms, ToString::to_string)?;
-        print(f, "tiering.sweep_period_ms", &self.sweep_period_ms, ToString::to_string)?;
-        print(f, "tiering.timeout_ms", &self.timeout_ms, ToString::to_string)
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::{Config, Layer};
+    use super::super::{Config, Layer, Origin};
     use super::*;
 
     fn load(file: &str, variable: (&str, &str)) -> Result<Config> {
