@@ -14,7 +14,7 @@ use wal::disk::Access;
 
 use super::format::FORMAT;
 use super::grace::Grace;
-use super::held::HeldMark;
+use super::held_mark::HeldMark;
 use super::memory_file::MemoryFile;
 use super::overlay_file::OverlayFile;
 use super::tables::{self, Contents, Reader, of_redb};

@@ -3,56 +3,20 @@
 //! A segment counts as *held* once everything that its deletion needs has been confirmed, and only a reader has kept it.
 //! It can then be released at once, without the clock, the mnode or the other replicas, and also after a restart.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use model::{Result, Version, WalOptions};
-use parking_lot::Mutex;
-use wal::{Disk, Retention, SegmentAge};
+use wal::{Retention, SegmentAge};
 
 use super::Checkpoints;
+use super::held_mark::Held;
 use super::retention::{confirmed_hold, note_deleted, update_keep_version};
 use crate::held_space::Shortage;
-use crate::marker;
 use crate::replica::Replica;
 
-/// A [`marker`] with a [`Held`].
-const FILE: &str = "held";
 const AT_ONCE: Retention = Retention { period_s: 0, size_kb: 0 };
 /// A write that needs room waits this long for an export, or for another deletion.
 const RELEASE_WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// The segments below a version were confirmed to be past a retention period.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Held {
-    below: Version,
-    period_s: i64,
-}
-
-/// The last confirmation. It is stored, because a server that stopped on a full disk often starts with its clock in doubt.
-#[derive(Debug)]
-pub(super) struct HeldMark {
-    path: PathBuf,
-    confirmed: Mutex<Option<Held>>,
-}
-
-impl HeldMark {
-    /// Blocks.
-    pub(super) fn load(disk: &dyn Disk, dir: &Path) -> Self {
-        let path = dir.join(FILE);
-        let stored = marker::read::<2>(disk, &path)
-            .map(|[below, period_s]| Held { below: Version(below.cast_unsigned()), period_s });
-        Self { path, confirmed: Mutex::new(stored) }
-    }
-
-    /// After a failure the earlier file stays, which is still true.
-    async fn store(&self, replica: &Replica, held: Held) {
-        let words = [held.below.get().cast_signed(), held.period_s];
-        if let Err(error) = marker::write(&replica.disk, &self.path, &words).await {
-            tracing::debug!(vgroup = %replica.vgroup, %error, "cannot store which WAL segments are held");
-        }
-    }
-}
 
 /// Whether unread segments are kept for longer than others.
 pub(crate) const fn holds_unread(wal: &WalOptions) -> bool {

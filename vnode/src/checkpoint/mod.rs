@@ -12,6 +12,7 @@ mod fork;
 mod format;
 mod grace;
 mod held;
+mod held_mark;
 mod inspect;
 mod load;
 mod memory_file;

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::MutexGuard;
 
 use super::grace::Grace;
-use super::held::HeldMark;
+use super::held_mark::HeldMark;
 use super::{CheckpointFile, Header, Snapshot};
 use crate::blocking::blocking_and_release;
 use crate::cold::{ObjectName, RemoteContent};

@@ -26,11 +26,10 @@ use model::invariant::Invariant as _;
 use model::varint::{self, zigzag};
 use model::{ColumnId, SchemaVersion, TableUid};
 use proto::frame;
-use serde::{Deserialize, Serialize};
 
 use super::bytes::Cursor;
 use super::meta::NewTable;
-use super::{RecordError, small};
+use super::{RecordError, WriteId, small};
 use crate::block::{BlockRun, RowBlock};
 
 const FORMAT: u8 = 3;
@@ -72,15 +71,6 @@ pub struct WriteRecord {
     pub id: Option<WriteId>,
     /// Children made on the way, before any rows of the record.
     pub creates: Vec<NewTable>,
-}
-
-/// Identifies a write, DELETE or table DDL across its resends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WriteId {
-    /// The random id of the sender.
-    pub producer: u64,
-    /// Increases with each write of the producer. A vnode may see gaps.
-    pub sequence: u64,
 }
 
 /// Rows, and which write brought which of them.

@@ -23,11 +23,12 @@ mod small;
 pub mod snapshot;
 mod tag_update;
 pub mod topic;
+mod write_id;
 
 pub use change::ChangeAttempt;
 pub(crate) use change::{ChangeHeader, OrderHeader};
 pub use column_change::{ColumnChange, SchemaStep};
-pub use data::{BlockHeader, DataHeader, DataRecord, Share, SharedBlock, WriteId, WriteRecord};
+pub use data::{BlockHeader, DataHeader, DataRecord, Share, SharedBlock, WriteRecord};
 pub use delete::{DeleteRecord, DeleteScope, DeletedTable};
 pub use error::RecordError;
 pub(crate) use jump::JumpRecord;
@@ -37,6 +38,7 @@ pub use owner::OwnerRecord;
 pub use snapshot::{RowPosition, SnapshotCursor, SnapshotRecord, SnapshotStep};
 pub use tag_update::{TagReplacement, TagsUsing, UpdatedChild};
 pub use topic::{TopicDefinition, TopicKind, TopicMeta, TopicRecord};
+pub use write_id::WriteId;
 
 /// Bit of a record's header flags: replication brought this Meta or Delete record. A Data record holds several writes and
 /// says it of each in its body.

@@ -73,7 +73,7 @@ fn skip_hidden(
             break;
         }
         reader.seek(*at);
-        let Some(record) = reader.next().map_err(super::core::of_wal)? else { break };
+        let Some(record) = reader.next().map_err(super::wal_error::of_wal)? else { break };
         if record.kind.is_for_consumers() && shows(replica, topic, &record, &mut block_schemas)? {
             break;
         }

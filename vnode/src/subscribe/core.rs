@@ -12,6 +12,7 @@ use super::compiled::{Compiled, Source, TopicCache};
 use super::evaluate::{BlockSchemas, Evaluator, TopicOutput};
 use super::read_tracker::{ReadTracker, span};
 use super::result_cache::{ReaderGuard, ResultKey};
+use super::wal_error::of_wal;
 use super::{Range, Read, ReadOptions, SubscribeRequest};
 use crate::state::{GroupKey, VnodeState};
 
@@ -390,15 +391,6 @@ pub(super) fn check_owner(state: &VnodeState, request: &SubscribeRequest) -> Res
     } else {
         Err(Error::of(Code::ConsumerMismatch))
     }
-}
-
-pub(super) fn of_wal(e: WalError) -> Error {
-    let code = match &e {
-        e if e.is_damage() => Code::Damaged,
-        WalError::Io { .. } => Code::Io,
-        _ => Code::Internal,
-    };
-    Error::with(code, &e).caused_by(e)
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ mod snapshot;
 mod start;
 mod types;
 mod unread;
+mod wal_error;
 
 use std::fmt;
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use model::{
 use serde::{Deserialize, Serialize};
 use wal::{TimeCut, WalError, WalReader};
 
-use super::core::of_wal;
+use super::wal_error::of_wal;
 use crate::replica::Replica;
 
 /// Where the records that were received at or after some time begin.

@@ -4,7 +4,6 @@ use std::sync::{Arc, Weak};
 
 use datafusion::physical_plan::SendableRecordBatchStream;
 use model::{Error, Precision, Result, TableUid};
-use parking_lot::Mutex;
 use query::source::{LatestRows, Summary, SummedBlocks, SummedScan, TimeRange};
 
 use super::chunk::has_room_for_layouts;
@@ -12,15 +11,13 @@ use super::merge_groups::Inputs;
 use super::plan::ScanPlan;
 use super::scanner::Scan;
 use super::stream::{Polling, stream};
+use super::summaries::Shared;
 use crate::store::cache::LastRows;
 use crate::store::deletions::Deletions;
 use crate::store::file::{DataFile, owner_files};
 use crate::store::foreground::ForegroundLoad;
 use crate::store::memtable::Memtable;
 use crate::store::rows::{Selection, bucket_of, bucket_range};
-
-/// A side output that a running scan appends to.
-pub(crate) type Shared<T> = Arc<Mutex<Vec<T>>>;
 
 /// A consistent view of the rows. Later writes, deletions and flushes are invisible, and its files are not deleted
 /// while it exists.

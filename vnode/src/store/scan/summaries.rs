@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 
 use arrow_array::new_null_array;
 use model::{Result, TableUid};
+use parking_lot::Mutex;
 use proto::size::batch_bytes;
 use query::memory::Reservation;
 use query::source::{BlockSum, LatestRows, Summand, SummedBlocks, TimeRange};
@@ -12,7 +14,6 @@ use query::source::{BlockSum, LatestRows, Summand, SummedBlocks, TimeRange};
 use super::output::Output;
 use super::plan::{BATCH_ROWS, SourceRange};
 use super::row_ranges::FileRows;
-use super::snapshot::Shared;
 use crate::store::cache::CacheHits;
 use crate::store::file::{OpenFile, RowRange};
 use crate::store::format::block_sums::converted;
@@ -24,6 +25,9 @@ use crate::store::rows::{MergedBatch, Projection, Run};
 const ROWS_PER_BLOCK_MIN: u64 = 16;
 /// Matching a selected range against the blocks costs about as much as reading this many rows.
 const RANGE_COST_ROWS: u64 = 4;
+
+/// A side output that a running scan appends to.
+pub(crate) type Shared<T> = Arc<Mutex<Vec<T>>>;
 
 /// The request and output for blocks that are returned as sums instead of rows.
 #[derive(Debug)]

@@ -10,9 +10,9 @@ use super::collect::Collector;
 use super::search::{Span, version_after};
 use crate::record::{DataHeader, TopicDefinition};
 use crate::subscribe::UnreadSearch;
-use crate::subscribe::core::of_wal;
 use crate::subscribe::counters::ReadCounters;
 use crate::subscribe::evaluate::{BlockSchemas, Evaluator};
+use crate::subscribe::wal_error::of_wal;
 
 /// The result of a search.
 #[derive(Default)]

@@ -8,8 +8,8 @@ use super::collect::Collector;
 use super::search::Span;
 use crate::record::DataHeader;
 use crate::subscribe::UnreadSearch;
-use crate::subscribe::core::of_wal;
 use crate::subscribe::evaluate::{BlockSchemas, Evaluator};
+use crate::subscribe::wal_error::of_wal;
 
 impl UnreadSearch {
     /// Whether the record at `version` has rows before `row`, and the topic shows none from there on. Blocks.

@@ -12,9 +12,9 @@ use super::{RowBounds, RowPosition, RowSearch};
 use crate::blocking::blocking;
 use crate::record::DataHeader;
 use crate::replica::Replica;
-use crate::subscribe::core::of_wal;
 use crate::subscribe::read_tracker::ReadTracker;
 use crate::subscribe::since::find_since;
+use crate::subscribe::wal_error::of_wal;
 
 /// How many records a vnode remembers.
 const RECENT_MAX: usize = 256;

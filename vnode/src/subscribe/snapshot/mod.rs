@@ -21,24 +21,17 @@ use self::producer::Produced;
 use self::start::Start;
 use self::view::View;
 use super::core::{check_owner, no_topic};
-use super::{Batch, Read, ReadTracker, SubscribeRequest, TopicCache};
+use super::{Batch, Read, SubscribeRequest};
 use crate::propose::control;
 use crate::record::{SnapshotCursor, SnapshotRecord, SnapshotStep};
 use crate::replica::Replica;
 use crate::store::StoreSnapshot;
 
 pub(super) use hold::Hold;
+pub(super) use view::Shared;
 
 /// How long a read waits for a message before other vgroups get their turn.
 const READ_WAIT_MAX: Duration = Duration::from_millis(200);
-
-/// What a reader needs to begin or resume a snapshot.
-#[derive(Clone)]
-pub(super) struct Shared {
-    pub(super) replica: Arc<Replica>,
-    pub(super) topics: Arc<TopicCache>,
-    pub(super) tracker: Arc<ReadTracker>,
-}
 
 /// One consumer's reader of a snapshot.
 pub(super) struct SnapshotReader {

@@ -5,15 +5,23 @@ use std::sync::Arc;
 use model::{Result, TableUid, Version};
 use parking_lot::RwLock;
 
-use super::Shared;
+use crate::replica::Replica;
 use crate::state::{SnapshotState, VnodeState};
-use crate::subscribe::compiled::{Compiled, Source};
+use crate::subscribe::compiled::{Compiled, Source, TopicCache};
 use crate::subscribe::evaluate::{BlockSchemas, Evaluator};
 use crate::subscribe::rows::RunTable;
-use crate::subscribe::{Range, SubscribeRequest};
+use crate::subscribe::{Range, ReadTracker, SubscribeRequest};
 
 /// A snapshot's message is full with this many bytes. A reader holds up to three messages.
 pub(super) const MESSAGE_BYTES_MAX: usize = 2 << 20;
+
+/// What a reader needs to begin or resume a snapshot.
+#[derive(Clone)]
+pub(in crate::subscribe) struct Shared {
+    pub(in crate::subscribe) replica: Arc<Replica>,
+    pub(in crate::subscribe) topics: Arc<TopicCache>,
+    pub(in crate::subscribe) tracker: Arc<ReadTracker>,
+}
 
 pub(super) struct View {
     pub(super) shared: Shared,
