@@ -11,26 +11,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use super::term_registry::TermRegistry;
 use super::{GROUP, Inner, Mnode};
 use crate::registry::{ExecutorRow, Executors, Registry};
 use crate::state::{Command, IntegrationChange, Metadata, MnodeState};
-
-/// The registry of one term, with its clock.
-#[derive(Debug)]
-pub(super) struct TermRegistry {
-    term: u64,
-    started: Instant,
-    registry: Mutex<Registry>,
-    changed: watch::Sender<()>,
-}
-
-impl TermRegistry {
-    /// Runs `step` with the registry and the current time.
-    fn with<T>(&self, step: impl FnOnce(&mut Registry, u64) -> T) -> T {
-        let mut registry = self.registry.lock();
-        step(&mut registry, u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
-    }
-}
 
 /// Ends a check, also if its caller is cancelled.
 struct CheckGuard<'a> {

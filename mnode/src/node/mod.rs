@@ -27,6 +27,7 @@ mod pending_ddl;
 mod probes;
 mod refusals;
 mod restore;
+mod running_probes;
 mod scrub;
 mod service_readers;
 mod show;
@@ -35,6 +36,7 @@ mod stale;
 mod stored;
 mod streams;
 mod sweep_token;
+mod term_registry;
 #[cfg(test)]
 mod tests;
 mod type_guards;
@@ -72,12 +74,12 @@ pub use service_readers::ServiceReaders;
 pub use show::{ConsumerRow, SettingRow, SubscriptionRow, TopicRow};
 pub use stored::stored_state;
 
-use executors::TermRegistry;
 use leases::Leases;
 use machine::{Machine, Outcome};
 use notify::Notices;
 use password::Hasher;
-use probes::Probes;
+use running_probes::Probes;
+use term_registry::TermRegistry;
 
 /// The metadata group's number among the Raft groups; vgroups are 2 and up.
 const GROUP: u32 = 1;

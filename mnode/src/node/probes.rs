@@ -4,36 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
+use model::VgroupId;
 use model::cold::ColdCollect as _;
-use model::{Epoch, VgroupId};
-use parking_lot::Mutex;
-use tokio::task::JoinSet;
 
 use super::Inner;
 use super::jobs::bounded;
-use crate::state::GroupKey;
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Probe {
-    /// Does the vgroup serve?
-    Ready(VgroupId),
-    /// Has the group, as of this epoch, records left to read in the retired vgroup?
-    Backlog(GroupKey, Epoch, VgroupId),
-}
-
-/// The probes in flight, each at most once.
-#[derive(Debug, Default)]
-pub(super) struct Probes {
-    running: Mutex<BTreeSet<Probe>>,
-    tasks: Mutex<JoinSet<()>>,
-}
-
-impl Probes {
-    pub(super) fn cancel(&self) {
-        self.tasks.lock().abort_all();
-        self.running.lock().clear();
-    }
-}
+use super::running_probes::Probe;
 
 impl Inner {
     /// Probes every vgroup that some group reads. One that is down may still have owners in the state.

@@ -40,6 +40,7 @@ mod table_keeps;
 mod tests;
 mod tokens;
 mod topics;
+mod user;
 mod users;
 mod views;
 
@@ -85,7 +86,7 @@ pub use stable_map::Stables;
 pub use streams::StreamChange;
 pub use sweep_token::SweepToken;
 pub use tokens::{Token, TokenOptions, TokenSpec};
-pub use users::{ROOT, User};
+pub use user::{ROOT, User};
 pub use views::{View, ViewDefinition, ViewSource, ViewSpec};
 
 /// What applying a command brought about; the shell acts on it.
