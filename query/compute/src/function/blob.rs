@@ -11,7 +11,7 @@ use super::cast::{cut, to_binary};
 use super::coerce::checked_bigint;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
-use super::string::substr_span;
+use super::text_length::substr_span;
 use crate::expr::{Ty, Typed};
 
 const SUBSTR: Kernel = Kernel::new("blob_substr", substrings);

@@ -20,7 +20,7 @@ use sql::literal::{Raw, parse_binary};
 use super::kernel::Kernel;
 use super::number_text::{general, prefix_double, prefix_integer, prefix_unsigned};
 use super::registry::Registry;
-use super::string::bytes_max;
+use super::text_length::bytes_max;
 use super::vector::{bits, text, widen};
 use super::{blob, decimal};
 use crate::calendar::Calendar;

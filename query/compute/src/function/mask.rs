@@ -6,7 +6,8 @@ use super::call::{Call, range_error, value_error};
 use super::coerce::checked_bigint;
 use super::kernel::Kernel;
 use super::registry::Registry;
-use super::string::{self, bytes_max};
+use super::string;
+use super::text_length::bytes_max;
 use super::text_rows::{Required, texts};
 use crate::expr::{Ty, Typed};
 

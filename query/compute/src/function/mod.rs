@@ -62,6 +62,7 @@ pub mod statistics;
 mod string;
 mod sum;
 mod system;
+mod text_length;
 mod text_rows;
 pub mod time;
 mod time_format;

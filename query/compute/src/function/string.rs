@@ -11,6 +11,7 @@ use super::call::{Call, count_error, type_error, value_error};
 use super::coerce::checked_bigint;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
+use super::text_length::{bytes_max, substr_span};
 use super::text_rows::{Required, map_rows, write_texts};
 use super::vector::{text, widen};
 use crate::error::to_datafusion;
@@ -116,15 +117,6 @@ fn multiplied(ty: Ty, factor: u16) -> DataType {
     match ty.declared() {
         DataType::NChar(n) => DataType::NChar(n.saturating_mul(factor.max(1))),
         _ => DataType::Varchar(bytes_max(ty).saturating_mul(factor.max(1))),
-    }
-}
-
-/// The most UTF-8 bytes in a string of this type.
-pub(super) fn bytes_max(ty: Ty) -> u16 {
-    match ty.declared() {
-        DataType::Varchar(n) => n,
-        DataType::NChar(n) => n.saturating_mul(4),
-        _ => u16::MAX,
     }
 }
 
@@ -293,15 +285,6 @@ fn substr(text: &str, start: i64, length: Option<i64>) -> &str {
     let total = if start < 0 { text.chars().count() } else { 0 };
     let (skip, take) = substr_span(total, start, length.unwrap_or(i64::MAX));
     text::split(text::split(text, skip).1, take).0
-}
-
-/// How many of `total` characters or bytes SUBSTR skips, and how many it takes at most.
-pub(super) fn substr_span(total: usize, start: i64, length: i64) -> (usize, usize) {
-    let size = |number: i64| usize::try_from(number.unsigned_abs()).unwrap_or(usize::MAX);
-    if start == 0 || length < 1 {
-        return (0, 0);
-    }
-    (if start > 0 { size(start) - 1 } else { total.saturating_sub(size(start)) }, size(length))
 }
 
 fn position(needle: &str, text: &str) -> i64 {

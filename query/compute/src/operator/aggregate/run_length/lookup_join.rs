@@ -3,6 +3,7 @@
 //! DataFusion's hash join hashes and compares the key of every row, and copies the text of its matches. This one looks
 //! up each local group of keys once ([`probe`]), and returns the text of both sides as dictionaries ([`table`]).
 
+mod columns;
 mod probe;
 mod table;
 
@@ -31,6 +32,7 @@ use crate::operator::aggregate::rewrite::{AggregateRule, Replacement, swap_input
 use crate::operator::cooperative::yielding;
 use crate::operator::node::Batches;
 use crate::source::ScanColumn;
+use columns::is_text;
 use probe::Prober;
 use table::Table;
 
@@ -87,16 +89,6 @@ fn is_suitable(join: &HashJoinExec, columns: &[Option<ScanColumn>]) -> bool {
         && join.filter().is_none()
         && join.fetch().is_none()
         && join.on().iter().all(repeats)
-}
-
-fn is_text(data_type: &DataType) -> bool {
-    matches!(data_type, DataType::Utf8 | DataType::Binary)
-}
-
-/// The columns that `join` returns, as indexes into those of its build side followed by those of its probe side.
-fn output_columns(join: &HashJoinExec) -> Vec<usize> {
-    let all = || (0..join.join_schema().fields().len()).collect();
-    join.projection.as_ref().map_or_else(all, |kept| kept.to_vec())
 }
 
 /// A hash join that an aggregation can [open](Self::open) with dictionaries. Any other reader gets DataFusion's join.

@@ -1,25 +1,15 @@
 //! COUNT(DISTINCT) of one group whose values do not fit in memory.
 
-use std::sync::Arc;
-
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::compute::{filter, is_not_null};
-use arrow_schema::DataType;
 use datafusion::common::{Result as DfResult, internal_datafusion_err};
-use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 
-use super::Aggregation;
+use super::aggregation::Aggregation;
 use super::buckets::Bucket;
 use super::table::{Definition, Table};
 use crate::error::ensure;
 use crate::operator::spill::parts::Parts;
 use crate::operator::spill::task::{Resources, Step, Task as _};
-
-/// Whether `call` counts distinct values, and its state is the list of them.
-pub(super) fn is_distinct_count(call: &AggregateFunctionExpr) -> bool {
-    let is_list = |fields: Vec<Arc<arrow_schema::Field>>| matches!(fields.as_slice(), [field] if matches!(field.data_type(), DataType::List(_)));
-    call.is_distinct() && call.fun().name() == "count" && call.state_fields().is_ok_and(is_list)
-}
 
 /// Reads the bucket once for each such call, groups the values in its states, and counts the groups.
 pub(super) struct DistinctCounts {

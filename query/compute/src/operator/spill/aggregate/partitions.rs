@@ -13,7 +13,7 @@ use datafusion::common::Result as DfResult;
 use datafusion::common::hash_utils::{RandomState, create_hashes};
 use hashbrown::HashSet;
 
-use super::Aggregation;
+use super::aggregation::Aggregation;
 use super::buckets::{BUCKETS, bucket_of};
 use crate::error::Invariant as _;
 use crate::memory::Spillable;

@@ -12,7 +12,7 @@ use datafusion::common::utils::{get_row_at_idx, normalize_float_zero};
 use datafusion::common::{Result as DfResult, ScalarValue};
 use datafusion::physical_expr::PhysicalExpr;
 
-use super::Aggregation;
+use super::aggregation::Aggregation;
 use crate::operator::spill::task::{Step, Task};
 
 pub(super) struct Segments {

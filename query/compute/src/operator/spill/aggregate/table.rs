@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, Int64Array, RecordBatch};
 use arrow::compute::filter_record_batch;
-use arrow_schema::{Field, Schema, SchemaRef};
+use arrow_schema::{DataType, Field, Schema, SchemaRef};
 use datafusion::common::cast::as_boolean_array;
 use datafusion::common::{Result as DfResult, ScalarValue};
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
@@ -18,7 +18,6 @@ use datafusion::physical_plan::aggregates::{
 };
 use datafusion::physical_plan::{ExecutionPlan as _, InputOrderMode};
 
-use super::distinct::is_distinct_count;
 use crate::error::Invariant as _;
 use crate::operator::aggregate::{group_values, groups_accumulator};
 
@@ -96,6 +95,12 @@ impl Definition {
         }
         found
     }
+}
+
+/// Whether `call` counts distinct values, and its state is the list of them.
+pub(super) fn is_distinct_count(call: &AggregateFunctionExpr) -> bool {
+    let is_list = |fields: Vec<Arc<Field>>| matches!(fields.as_slice(), [field] if matches!(field.data_type(), DataType::List(_)));
+    call.is_distinct() && call.fun().name() == "count" && call.state_fields().is_ok_and(is_list)
 }
 
 pub(super) struct Table {

@@ -12,7 +12,7 @@ use datafusion::physical_plan::ExecutionPlan as _;
 use datafusion::physical_plan::joins::HashJoinExec;
 use futures::{StreamExt as _, stream};
 
-use super::output_columns;
+use super::columns::output_columns;
 use super::table::{NO_ROW, Table, encoded_type};
 use crate::error::Invariant as _;
 use crate::operator::aggregate::run_length::dictionary_expr::InputColumns;

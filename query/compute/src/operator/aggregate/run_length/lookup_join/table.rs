@@ -16,7 +16,7 @@ use hashbrown::hash_table::Entry;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use proto::size::batch_bytes;
 
-use super::{is_text, output_columns};
+use super::columns::{is_text, output_columns};
 use crate::error::to_datafusion;
 use crate::function::Evaluator;
 use crate::memory::{QueryMemory, Reservation};
