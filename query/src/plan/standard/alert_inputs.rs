@@ -8,7 +8,8 @@ use sql::visitor::{NodeMut, VisitorMut, visit_mut};
 use sqlparser::ast::{Expr, Ident};
 
 use super::names::{folded, quoted};
-use super::syntax::{clock_function, plain_call};
+use super::syntax::clock_function;
+use super::syntax_nodes::plain_call;
 
 /// Makes `query` read the clock from the column `now`. Within IS NULL, it renames the columns for which `own` has a name.
 pub(crate) fn name_alert_inputs(

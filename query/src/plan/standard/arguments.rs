@@ -9,8 +9,8 @@ use sqlparser::ast::{self, Function, FunctionArg, FunctionArgExpr, FunctionArgum
 
 use super::literals;
 use super::names::folded_parts;
-use super::operators::{AVERAGED, SUMMED, WITH_DEFAULT};
-use super::syntax::{copy, operator, take};
+use super::operator_names::{AVERAGED, SUMMED, WITH_DEFAULT};
+use super::syntax_nodes::{copy, operator, take};
 use super::types::{NUMERIC_SCALE, TimeTypes, is_interval, scale_of};
 
 /// The digits that DataFusion's AVG adds to a decimal.

@@ -5,8 +5,9 @@ use model::{Code, Error, Result, Zone};
 use sqlparser::ast::{DataType, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, TimezoneInfo, Value};
 
 use super::literals::string;
-use super::names::{folded, folded_parts};
-use super::syntax::{cast, number};
+use super::named_arguments::by_position;
+use super::names::folded_parts;
+use super::syntax_nodes::{cast, number};
 use super::timescale_calls;
 
 const MAKE_INTERVAL: &[&str] = &["years", "months", "weeks", "days", "hours", "mins", "secs"];
@@ -37,36 +38,6 @@ pub(super) fn rewrite(expr: &mut Expr) -> Result<()> {
     };
     list.args = values.into_iter().map(|value| FunctionArg::Unnamed(FunctionArgExpr::Expr(value))).collect();
     Ok(())
-}
-
-fn misused(function: &str, names: &[&str]) -> Error {
-    let hint =
-        format!("give each argument once, and those with names last; the names are {}", names.join(", "));
-    Error::with(Code::ParameterValue, function).hint(hint)
-}
-
-/// Takes the arguments, and returns the one for each of `names`.
-pub(super) fn by_position(
-    function: &str,
-    args: &mut Vec<FunctionArg>,
-    names: &[&str],
-) -> Result<Vec<Option<Expr>>> {
-    let (mut values, mut has_names) = (vec![None; names.len()], false);
-    for (index, arg) in args.drain(..).enumerate() {
-        let (index, value) = match arg {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) if !has_names => (Some(index), value),
-            FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. } => {
-                has_names = true;
-                (names.iter().position(|known| *known == folded(&name)), value)
-            }
-            _ => return Err(misused(function, names)),
-        };
-        match index.and_then(|index| values.get_mut(index)) {
-            Some(slot @ None) => *slot = Some(value),
-            _ => return Err(misused(function, names)),
-        }
-    }
-    Ok(values)
 }
 
 /// Without a zone, the third argument is the origin or the offset.

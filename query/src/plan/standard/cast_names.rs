@@ -15,7 +15,7 @@ use model::Error;
 use sql::visitor::{NodeMut, VisitorMut, visit_mut};
 use sqlparser::ast::{self, Query, Value};
 
-use super::syntax::{operator, take};
+use super::syntax_nodes::{operator, take};
 
 /// The operator that gives `left` an alias.
 pub(super) const NAMED: &str = "NAMED";

@@ -14,8 +14,8 @@ use model::{Code, DECIMAL_DIGITS_MAX, Error, Result};
 use sqlparser::ast::{self, Value, WindowFrameBound, WindowSpec};
 
 use super::literals::string;
-use super::operators::RANGE_KEY;
-use super::syntax::{operator, take};
+use super::operator_names::RANGE_KEY;
+use super::syntax_nodes::{operator, take};
 use super::types::{TimeTypes, is_text, is_time, scale_of};
 
 /// Puts [`RANGE_KEY`] around the key of a frame for each of its offsets.

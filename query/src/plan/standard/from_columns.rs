@@ -16,7 +16,7 @@ use sqlparser::ast::{
 
 use super::names::{folded, folded_parts, quoted, shown_name, unique_name};
 use super::source::Source;
-use super::syntax::{binary, call};
+use super::syntax_nodes::{binary, call};
 
 /// A column and the expression that refers to it.
 #[derive(Clone)]

@@ -16,7 +16,7 @@ use sqlparser::ast::{self, Spanned as _};
 
 use super::literals::string;
 use super::source::column_named;
-use super::syntax::text;
+use super::syntax_nodes::text;
 
 /// Writes an interval literal in the one form that Arrow reads as PostgreSQL does.
 pub(super) fn rewrite(expr: &mut ast::Expr) -> Result<()> {

@@ -9,8 +9,8 @@ use sqlparser::ast::{self, BinaryOperator, DataType, TimezoneInfo, UnaryOperator
 
 use super::comparisons::literal_text;
 use super::operands::common_type_groups;
-use super::operators::TYPED_AS;
-use super::syntax::{self, copy, operator, take};
+use super::operator_names::TYPED_AS;
+use super::syntax_nodes::{self, copy, operator, take};
 use super::types::{is_interval, is_text};
 
 /// The value of a string literal.
@@ -54,7 +54,7 @@ pub(super) fn mark_operands(expr: &mut ast::Expr) {
 /// Reads `expr` as a boolean if it is a string.
 pub(super) fn as_condition(expr: &mut ast::Expr) {
     if string(expr).is_some() {
-        *expr = syntax::cast(take(expr), DataType::Boolean);
+        *expr = syntax_nodes::cast(take(expr), DataType::Boolean);
     }
 }
 
@@ -75,12 +75,12 @@ pub(super) fn mark_values(values: &mut Values) {
         };
         if column.iter().any(is_double) {
             for value in column.iter_mut().filter(|value| !is_double(value)) {
-                **value = syntax::cast(take(value), DoublePrecision);
+                **value = syntax_nodes::cast(take(value), DoublePrecision);
             }
         }
         if column.iter().any(|value| written_type(value).is_some_and(has_zone)) {
             for value in column.iter_mut().filter(|value| written_type(value) == Some(&DataType::Date)) {
-                **value = syntax::cast(take(value), DataType::Timestamp(None, TimezoneInfo::Tz));
+                **value = syntax_nodes::cast(take(value), DataType::Timestamp(None, TimezoneInfo::Tz));
             }
         }
         mark(column);

@@ -14,7 +14,7 @@ use sqlparser::ast::{
 };
 
 use super::names::{folded, folded_parts};
-use super::syntax::{number, operator, take};
+use super::syntax_nodes::{number, operator, take};
 
 /// The operator that reports the type of `left` under the number `right`, and gives `left`.
 pub(super) const PROBE: &str = "PROBE";

@@ -3,7 +3,7 @@
 use model::{Code, Error, Result};
 use sqlparser::ast::{BinaryOperator, Expr, Value};
 
-use super::syntax::{binary, text};
+use super::syntax_nodes::{binary, text};
 
 /// Rewrites `expr` if it matches text against a pattern.
 pub(super) fn rewrite(expr: &mut Expr) -> Result<()> {

@@ -18,7 +18,7 @@ use sqlparser::ast::{
 };
 
 use super::names::folded;
-use super::syntax::{cast, number, take};
+use super::syntax_nodes::{cast, number, take};
 use super::types::NUMERIC_SCALE;
 
 /// Prepares a query of WITH RECURSIVE. `is_recursive` says whether it reads itself.

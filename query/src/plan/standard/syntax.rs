@@ -6,19 +6,15 @@ use compute::session::Session;
 use model::{Error, Precision, Result, Zone, format_timestamp};
 use sql::visitor::{NodeMut, VisitorMut, visit_mut};
 use sqlparser::ast::{
-    BinaryOperator, CastKind, CharacterLength, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArgumentList, FunctionArguments, Ident, LimitClause, ObjectName, Query, Select, SetExpr,
+    BinaryOperator, CastKind, CharacterLength, DataType, Expr, Function, LimitClause, Query, Select, SetExpr,
     TimezoneInfo, UnaryOperator, Value, WindowType,
 };
 
 use super::named_windows::NamedWindows;
-use super::names::folded_parts;
-use super::operators::{AT_TIME_ZONE, BRANCHES, NEGATE, NUMERIC, ROUNDED_TIME};
+use super::operator_names::{AT_TIME_ZONE, BRANCHES, NEGATE, NUMERIC, ROUNDED_TIME};
+use super::syntax_nodes::{binary, call, cast, number, operator, plain_call, take, text};
 use super::types::TimeTypes;
 use super::{arguments, calls, frames, intervals, literals, patterns, time_arguments};
-
-/// The longest argument that is copied for its type. Copies of nested calls would multiply.
-const COPIED_BYTES_MAX: usize = 200;
 
 /// Rewrites `query` and all of its subqueries.
 pub(super) fn rewrite(query: &mut Query, session: &Session, times: TimeTypes) -> Result<()> {
@@ -184,19 +180,6 @@ impl Rewriter<'_> {
     }
 }
 
-/// The name and the arguments of a call without clauses.
-pub(super) fn plain_call(function: &Function) -> Option<(String, Vec<&Expr>)> {
-    let args: Vec<&Expr> = match &function.args {
-        FunctionArguments::None => Vec::new(),
-        FunctionArguments::List(list) => list.args.iter().map(plain_argument).collect::<Option<_>>()?,
-        FunctionArguments::Subquery(_) => return None,
-    };
-    if function.over.is_some() || function.filter.is_some() {
-        return None;
-    }
-    Some((folded_parts(&function.name).pop()?, args))
-}
-
 /// The replacement of a function that reads the clock. `now` gives a timestamp with a zone.
 pub(super) fn clock_function(name: &str, args: &[&Expr], now: &dyn Fn() -> Expr) -> Option<Expr> {
     Some(match (name, args) {
@@ -223,13 +206,6 @@ fn is_double(number: &str) -> bool {
     number.contains(['e', 'E']) || digits > usize::from(model::DECIMAL_DIGITS_MAX)
 }
 
-fn plain_argument(arg: &FunctionArg) -> Option<&Expr> {
-    match arg {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
-        _ => None,
-    }
-}
-
 /// The number of characters that a cast to `data_type` keeps.
 fn text_length(data_type: &DataType) -> Option<u64> {
     use DataType::{Char, CharVarying, Character, CharacterVarying, Varchar};
@@ -254,52 +230,4 @@ fn rounded_time(data_type: &DataType) -> Option<(u64, DataType)> {
         DataType::Time(Some(digits), zone) => Some((digits, DataType::Time(None, zone))),
         _ => None,
     }
-}
-
-/// A copy of `expr`, unless it is long.
-pub(super) fn copy(expr: &Expr) -> Option<Expr> {
-    (expr.to_string().len() <= COPIED_BYTES_MAX).then(|| expr.clone())
-}
-
-/// Moves `expr` out of the tree.
-pub(super) fn take(expr: &mut Expr) -> Expr {
-    std::mem::replace(expr, Expr::value(Value::Null))
-}
-
-pub(super) fn operator(left: Expr, name: &str, right: Expr) -> Expr {
-    binary(left, BinaryOperator::Custom(name.to_owned()), right)
-}
-
-pub(super) fn number(value: u64) -> Expr {
-    Expr::value(Value::Number(value.to_string(), false))
-}
-
-pub(super) fn text(value: &str) -> Expr {
-    Expr::value(Value::SingleQuotedString(value.to_owned()))
-}
-
-pub(super) fn cast(expr: Expr, data_type: DataType) -> Expr {
-    Expr::Cast { kind: CastKind::Cast, expr: Box::new(expr), data_type, array: false, format: None }
-}
-
-pub(super) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Expr {
-    Expr::BinaryOp { left: Box::new(left), op, right: Box::new(right) }
-}
-
-pub(super) fn call(name: &str, args: Vec<Expr>) -> Expr {
-    let args = args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
-    Expr::Function(Function {
-        name: ObjectName::from(vec![Ident::new(name)]),
-        uses_odbc_syntax: false,
-        parameters: FunctionArguments::None,
-        args: FunctionArguments::List(FunctionArgumentList {
-            duplicate_treatment: None,
-            args,
-            clauses: Vec::new(),
-        }),
-        filter: None,
-        null_treatment: None,
-        over: None,
-        within_group: Vec::new(),
-    })
 }

@@ -9,8 +9,8 @@ use datafusion::common::DFSchema;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
 use sqlparser::ast::{self, Value};
 
-use super::operators::TIMES;
-use super::syntax::{operator, plain_call, take};
+use super::operator_names::TIMES;
+use super::syntax_nodes::{operator, plain_call, take};
 use super::types::{TimeTypes, is_instant, is_text, is_time, is_wall_clock, precision_of};
 
 /// Puts [`TIMES`] around `expr` if it is a call that can mix types of times.

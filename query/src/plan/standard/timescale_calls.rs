@@ -8,10 +8,10 @@ use sqlparser::ast::{
     Value,
 };
 
-use super::calls::by_position;
 use super::literals::string;
+use super::named_arguments::by_position;
 use super::names::folded_parts;
-use super::syntax::{call, number};
+use super::syntax_nodes::{call, number};
 
 /// The longest subquery for a neighbour. It is copied, and copies of nested ones would multiply.
 const NEIGHBOUR_BYTES_MAX: usize = 4096;

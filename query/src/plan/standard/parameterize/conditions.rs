@@ -14,7 +14,7 @@ use sqlparser::ast::{
 use super::time_bounds::{TimeColumn, unnested};
 use crate::plan::standard::literals::string;
 use crate::plan::standard::names::{folded, folded_parts};
-use crate::plan::standard::syntax::binary;
+use crate::plan::standard::syntax_nodes::binary;
 use crate::plan::standard::types::TimeTypes;
 
 const TBNAME: &str = "tbname";
