@@ -4,13 +4,13 @@ use encoding_rs::Encoding;
 use model::{Code, Error, Result};
 use text::csv::Dialect;
 
-use super::header::{Sample, is_all_quoted};
+use super::header::Sample;
 use super::header_shape;
 use crate::options::Options;
 use crate::read::csv::CsvReader;
 use crate::read::csv_table::{CsvLayout, has_values, is_border};
 use crate::read::lines::Lines;
-use crate::read::record::{Kind, LINE_BYTES_MAX, Next, Record};
+use crate::read::record::{Kind, LINE_BYTES_MAX, Next, Record, is_all_quoted};
 use crate::read::source::Source;
 
 /// In order of preference.

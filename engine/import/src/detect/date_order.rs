@@ -2,7 +2,7 @@
 
 use model::Result;
 
-use super::Detected;
+use super::detected::Detected;
 use super::profile::ColumnProfile;
 use crate::parse::SECONDS_PER_DAY;
 use crate::parse::calendar::{Calendar, DateOrder, is_time_of_day};

@@ -165,11 +165,6 @@ fn dated_metadata(rows: &[Record], dated: &[&Record], time_column: Option<usize>
     (1..=DATED_METADATA_ROWS_MAX).find(|count| ends_metadata(*count) == Some(true)).unwrap_or(0)
 }
 
-/// Whether the writer quoted every cell, needed or not.
-pub fn is_all_quoted(row: &Record) -> bool {
-    row.len() > 0 && row.cells().all(|cell| cell.kind == Kind::Quoted)
-}
-
 pub fn is_time(text: &str, args: &Options) -> bool {
     Calendar::parse(text).is_some()
         || EpochUnit::of(text).is_some()

@@ -6,7 +6,6 @@ use model::{Error, Result};
 use sql::collisions::{KeySample, combine, combine_bytes};
 
 use super::names::{self, TimeName};
-use super::totals::SUMMED_ROWS_MAX;
 use crate::parse::is_one_of;
 use crate::read::Input;
 use crate::read::block::{Block, RawCell};
@@ -16,6 +15,8 @@ use crate::read::parallel::for_each_block;
 const SEARCHED_ROWS_MAX: u64 = 5_000;
 /// Each takes a pass over the file.
 const SEARCHED_COLUMNS_MAX: usize = 4;
+/// Longer files are not added up to find a row of totals, which takes a pass. A year of quarter hours fits.
+pub(super) const SUMMED_ROWS_MAX: u64 = 50_000;
 
 pub struct Keys {
     /// The time column and the tags.

@@ -2,6 +2,7 @@
 
 mod csv_layout;
 mod date_order;
+mod detected;
 pub(super) mod encoding;
 pub(super) mod exported;
 mod extent;
@@ -30,25 +31,11 @@ use model::{Code, Error, Result};
 use super::message::{excerpt, list};
 use super::options::Options;
 use super::parse::calendar::month_start;
-use super::read::influx::ValueColumns;
-use super::read::{Input, nem12};
+use super::read::{Input, influx, nem12};
 use super::table::Table;
+pub(super) use detected::Detected;
 pub(super) use format::open;
 use profile::Profile;
-
-/// What the columns of the input hold.
-pub(super) struct Detected {
-    pub input: Input,
-    pub profile: Profile,
-    /// The column with the time.
-    pub time: usize,
-    /// Seconds east of UTC that the header states for it.
-    pub offset: Option<i32>,
-    /// The columns of `--tags`.
-    pub tags: Vec<usize>,
-    /// The remaining columns that hold data.
-    pub values: Vec<usize>,
-}
 
 /// Reads all rows and assigns each column its role. `table` is the target, if it exists. A zone that the header names
 /// is set in `args`, and so are the table's tags if the file has them.
@@ -159,7 +146,7 @@ fn assign_roles(
     }
     names::check_unique(&input)?;
     input.refuses_overwrites = table.is_none() && !args.allow_repeats;
-    ValueColumns::add_to(&mut input, table)?;
+    influx::add_value_columns(&mut input, table)?;
     input.time_parts = names::of_flag(&input, "--ts", &args.ts)?;
     let tags = names::of_flag(&input, "--tags", &args.tags)?;
     let mut profile = Profile::of(&input, args, &tags)?;
@@ -188,11 +175,24 @@ fn assign_roles(
     }
     let time = input.time_parts.first().copied().unwrap_or_default();
     let has_role = |column: &usize| tags.contains(column) || input.time_parts.contains(column);
-    ignored.extend(names::index_and_empty(&input, &profile));
+    ignored.extend(index_and_empty(&input, &profile));
     let (ignored, values): (Vec<_>, Vec<_>) = (0..input.names.len())
         .filter(|column| !has_role(column))
         .partition(|column| ignored.contains(column));
     names::check_positions(&input, &values)?;
     notes.extend(names::ignored_note(&input, &ignored));
     Ok(Detected { input, profile, time, offset: None, tags, values })
+}
+
+/// Unnamed columns that are empty or hold the row index of pandas or R.
+fn index_and_empty(input: &Input, profile: &Profile) -> Vec<usize> {
+    let unnamed = profile.columns.iter().filter(|column| input.name(column.index).is_empty());
+    let ignored = unnamed.filter(|column| {
+        if input.csv().is_some_and(|csv| !csv.has_header) {
+            return column.bytes_max == 0;
+        }
+        column.values == 0
+            || ((column.index == 0 || input.csv().is_none()) && column.numbers.unmarked == column.values)
+    });
+    ignored.map(|column| column.index).collect()
 }

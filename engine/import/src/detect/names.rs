@@ -4,7 +4,6 @@ use std::collections::HashSet;
 
 use model::{Code, Error, Result};
 
-use super::profile::Profile;
 use crate::export_schema::Role;
 use crate::message::{bad_line, excerpt, list};
 use crate::parse::is_one_of;
@@ -252,19 +251,6 @@ pub fn influx_metadata(input: &Input) -> Vec<usize> {
         input.csv().is_some_and(CsvLayout::is_influx) && input.names.iter().any(|name| name == "_time");
     let is_metadata = |column: &usize| matches!(input.name(*column), "result" | "table" | "_start" | "_stop");
     (0..input.names.len()).filter(|column| is_raw && is_metadata(column)).collect()
-}
-
-/// Unnamed columns that are empty or hold the row index of pandas or R.
-pub fn index_and_empty(input: &Input, profile: &Profile) -> Vec<usize> {
-    let unnamed = profile.columns.iter().filter(|column| input.name(column.index).is_empty());
-    let ignored = unnamed.filter(|column| {
-        if input.csv().is_some_and(|csv| !csv.has_header) {
-            return column.bytes_max == 0;
-        }
-        column.values == 0
-            || ((column.index == 0 || input.csv().is_none()) && column.numbers.unmarked == column.values)
-    });
-    ignored.map(|column| column.index).collect()
 }
 
 pub fn ignored_note(input: &Input, columns: &[usize]) -> Option<String> {

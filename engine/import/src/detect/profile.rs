@@ -4,7 +4,6 @@ use std::ops::Range;
 
 use model::{Error, Result};
 
-use super::header::is_all_quoted;
 use super::keys::Keys;
 use super::known_words::KnownWords;
 use super::numbers::NumberStats;
@@ -19,7 +18,7 @@ use crate::parse::{boolean_word, is_null_word, is_surely_text};
 use crate::read::Input;
 use crate::read::block::{Block, LineCount, RawCell};
 use crate::read::parallel::for_each_block;
-use crate::read::record::{Cell, Kind};
+use crate::read::record::{Cell, Kind, is_all_quoted};
 use crate::read::typed::{Times, Typed};
 use crate::read::words::Words;
 

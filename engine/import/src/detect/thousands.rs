@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::Result;
 
-use super::Detected;
+use super::detected::Detected;
 use super::profile::ColumnProfile;
 use crate::options::Options;
 use crate::parse::number::DecimalMark;

@@ -8,10 +8,12 @@ use std::collections::HashMap;
 use model::Result;
 use sql::collisions::combine_bytes;
 
+use super::detected::Detected;
+use super::keys::SUMMED_ROWS_MAX;
+use super::names;
 use super::profile::{ColumnProfile, Profile};
 use super::time_column::is_clock;
 use super::times::TimeReading;
-use super::{Detected, names};
 use crate::options::Options;
 use crate::parse::calendar::{Calendar, period_start};
 use crate::parse::number::normalize;
@@ -23,8 +25,6 @@ use crate::table::Table;
 
 /// Rows that are compared at once. Of earlier rows, only the first period of each series is kept.
 const WINDOW_ROWS: usize = 500_000;
-/// Longer files are not added up, which takes a pass. A year of quarter hours fits.
-pub(super) const SUMMED_ROWS_MAX: u64 = 50_000;
 /// With fewer readings, a sum could be chance.
 const SUMMANDS_MIN: u64 = 3;
 

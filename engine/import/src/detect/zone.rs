@@ -2,7 +2,7 @@
 
 use model::{Result, Zone};
 
-use super::Detected;
+use super::detected::Detected;
 use super::names::{self, TimeName};
 use super::profile::{ColumnProfile, Profile};
 use super::times::TimeReading;

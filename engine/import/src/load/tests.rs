@@ -14,7 +14,7 @@ use crate::detect;
 use crate::options::{Options, TableName};
 use crate::plan::{Plan, new_table};
 use crate::read::Input;
-use crate::read::parallel::Parallelism;
+use crate::read::parallelism::Parallelism;
 use crate::read::source::Source;
 
 const NOW_S: i64 = 1_790_000_000;

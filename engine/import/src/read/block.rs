@@ -5,6 +5,7 @@ use std::ops::Range;
 use model::{Error, Result};
 
 use super::record::{Cell, Kind, Record};
+use super::span::Span;
 use super::typed::{TEXT_BYTES_MAX, Typed};
 use super::words::Words;
 use crate::parse::digits::{Digits, WINDOW_BYTES};
@@ -37,27 +38,6 @@ pub struct Block {
     pub ignored: LineCount,
     /// Rows in which a quoted cell contains a line break.
     pub multiline: LineCount,
-}
-
-/// Where a cell is in the text of its block.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Span {
-    pub start: u32,
-    pub end: u32,
-    pub kind: Kind,
-}
-
-impl Span {
-    #[inline(always)]
-    #[expect(clippy::cast_possible_truncation, reason = "the limits on blocks and lines are far below 4 GiB")]
-    pub fn new(start: usize, end: usize, kind: Kind) -> Self {
-        Self { start: start as u32, end: end as u32, kind }
-    }
-
-    #[inline(always)]
-    pub fn range(self) -> Range<usize> {
-        self.start as usize..self.end as usize
-    }
 }
 
 impl Block {

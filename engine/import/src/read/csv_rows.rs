@@ -7,9 +7,10 @@ use std::ops::Range;
 
 use text::csv::Dialect;
 
-use super::block::{Block, Span};
+use super::block::Block;
 use super::csv_table::CsvLayout;
 use super::record::{CELLS_MAX, Kind};
+use super::span::Span;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 /// What [`split_plain`] indexes at once.

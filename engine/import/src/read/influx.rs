@@ -2,9 +2,9 @@
 
 use model::{DataType, Result};
 
-use super::Input;
-use super::block::{Block, Span};
+use super::input::Input;
 use super::lines::Lines;
+use super::value_columns::ValueColumns;
 use crate::table::Table;
 
 const VALUE: &str = "_value";
@@ -36,67 +36,31 @@ impl Class {
     }
 }
 
-/// Where the cells of `_value` go.
-#[derive(Default)]
-pub struct ValueColumns {
-    source: usize,
-    /// The number of columns that the input has after those of the file.
-    pub(super) added: usize,
-    /// The line at which each run of blocks starts, and its column.
-    runs: Vec<(u64, usize)>,
-    /// The columns whose type the file states. Integers are typed by their cells.
-    types: Vec<(usize, DataType)>,
-}
-
-impl ValueColumns {
-    /// Reads the annotations, and adds a column to `input` for each further class. `table` is the target, if it exists.
-    pub fn add_to(input: &mut Input, table: Option<&Table>) -> Result<()> {
-        let Some(csv) = input.csv().filter(|csv| csv.is_influx()) else { return Ok(()) };
-        let Some(source) = input.names.iter().position(|name| name == VALUE) else { return Ok(()) };
-        let runs = annotated_runs(input, csv.dialect.delimiter, source)?;
-        let has = |class: &Class| runs.iter().any(|(_, of)| Class::of(*of) == *class);
-        let classes: Vec<_> = [Class::Number, Class::Bool, Class::Text].into_iter().filter(has).collect();
-        let stored = table.and_then(|table| table.columns.iter().find(|column| column.name == VALUE));
-        let owner = stored.map(|column| Class::of(column.data_type)).or(classes.first().copied());
-        let mut columns = Self { source, ..Self::default() };
-        for class in classes {
-            let column = if Some(class) == owner { source } else { input.names.len() };
-            if column != source {
-                input.names.push(class.column().to_owned());
-                columns.added += 1;
-            }
-            let own: Vec<_> = runs.iter().filter(|(_, of)| Class::of(*of) == class).collect();
-            columns.runs.extend(own.iter().map(|(line, _)| (*line, column)));
-            if own.iter().all(|(_, of)| !of.is_integer()) {
-                columns.types.extend(own.first().map(|(_, of)| (column, *of)));
-            }
+/// Reads the annotations, and adds a column to `input` for each further class. `table` is the target, if it exists.
+pub fn add_value_columns(input: &mut Input, table: Option<&Table>) -> Result<()> {
+    let Some(csv) = input.csv().filter(|csv| csv.is_influx()) else { return Ok(()) };
+    let Some(source) = input.names.iter().position(|name| name == VALUE) else { return Ok(()) };
+    let runs = annotated_runs(input, csv.dialect.delimiter, source)?;
+    let has = |class: &Class| runs.iter().any(|(_, of)| Class::of(*of) == *class);
+    let classes: Vec<_> = [Class::Number, Class::Bool, Class::Text].into_iter().filter(has).collect();
+    let stored = table.and_then(|table| table.columns.iter().find(|column| column.name == VALUE));
+    let owner = stored.map(|column| Class::of(column.data_type)).or(classes.first().copied());
+    let mut columns = ValueColumns { source, ..ValueColumns::default() };
+    for class in classes {
+        let column = if Some(class) == owner { source } else { input.names.len() };
+        if column != source {
+            input.names.push(class.column().to_owned());
+            columns.added += 1;
         }
-        columns.runs.sort_unstable();
-        input.value_columns = columns;
-        Ok(())
-    }
-
-    pub(super) fn declared_type(&self, column: usize) -> Option<DataType> {
-        self.types.iter().find(|(of, _)| *of == column).map(|(_, data_type)| *data_type)
-    }
-
-    /// Gives a block the added columns, and moves each value to its own.
-    pub(super) fn spread(&self, block: &mut Block) {
-        if self.added == 0 {
-            return;
+        let own: Vec<_> = runs.iter().filter(|(_, of)| Class::of(*of) == class).collect();
+        columns.runs.extend(own.iter().map(|(line, _)| (*line, column)));
+        if own.iter().all(|(_, of)| !of.is_integer()) {
+            columns.types.extend(own.first().map(|(_, of)| (column, *of)));
         }
-        let width = block.width + self.added;
-        let mut spans = Vec::with_capacity(block.rows() * width);
-        for (row, line) in block.spans.chunks_exact(block.width).zip(&block.lines) {
-            let run = self.runs.partition_point(|(first, _)| first <= line).checked_sub(1);
-            let column = run.and_then(|run| self.runs.get(run)).map_or(self.source, |(_, column)| *column);
-            let start = spans.len();
-            spans.extend_from_slice(row);
-            spans.resize(start + width, Span::default());
-            spans.swap(start + self.source, start + column);
-        }
-        (block.spans, block.width) = (spans, width);
     }
+    columns.runs.sort_unstable();
+    input.value_columns = columns;
+    Ok(())
 }
 
 /// The lines at which `#datatype` gives `column` another type.

@@ -11,11 +11,12 @@ use model::{Error, Result};
 use serde::de::{DeserializeOwned, Deserializer as _, IgnoredAny, MapAccess, Visitor};
 use serde_json::Value;
 
-use super::Input;
-use super::block::{Block, Span};
+use super::block::Block;
+use super::input::Input;
 use super::json_flat::for_each_member;
 use super::lines::{Lines, invalid_text, line_text};
 use super::record::{CELLS_MAX, Kind, Record, too_many_cells};
+use super::span::Span;
 use crate::message::{bad_line, excerpt};
 
 const KEY_BYTES_MAX: usize = 1_024;

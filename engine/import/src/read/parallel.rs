@@ -3,35 +3,17 @@
 //! The threads take turns at the reader, because only reading from the start tells where a quoted cell ends and which
 //! number a line has. Each then decodes and processes its block while the others read.
 
-use std::num::NonZeroUsize;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use model::{Error, Result};
 use parking_lot::Mutex;
 
 use super::block::Block;
-use super::{Input, Reader};
+use super::input::Input;
+use super::reader::Reader;
 
-/// More threads would wait for the reader or the server.
-const THREADS_MAX: usize = 8;
-const BLOCK_BYTES: usize = 1 << 20;
 /// Results that may wait to be applied, besides one for each thread.
 const QUEUED_BLOCKS: usize = 8;
-
-/// How a pass divides its work. No result depends on it.
-#[derive(Clone, Copy, Debug)]
-pub struct Parallelism {
-    pub threads: usize,
-    /// The memory at which a block is full.
-    pub block_bytes: usize,
-}
-
-impl Default for Parallelism {
-    fn default() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        Self { threads: cores.min(THREADS_MAX), block_bytes: BLOCK_BYTES }
-    }
-}
 
 /// Gives each block to `work` on some thread, and the results to `apply` in file order on this one.
 ///

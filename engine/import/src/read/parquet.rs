@@ -18,10 +18,11 @@ use parquet::arrow::arrow_reader::{
 use parquet::basic::Type as Physical;
 use parquet::schema::types::Type;
 
-use super::block::{Block, Span};
+use super::block::Block;
 use super::int96;
 use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, line_too_long, too_many_cells};
 use super::source::Source;
+use super::span::Span;
 use super::text_views;
 use super::typed::Typed;
 use super::words::Words;

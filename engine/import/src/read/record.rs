@@ -142,3 +142,8 @@ impl Record {
         }
     }
 }
+
+/// Whether the writer quoted every cell, needed or not.
+pub fn is_all_quoted(row: &Record) -> bool {
+    row.len() > 0 && row.cells().all(|cell| cell.kind == Kind::Quoted)
+}

@@ -12,8 +12,8 @@ use arrow::error::ArrowError;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::basic::Encoding;
 
-use super::block::Span;
 use super::record::Kind;
+use super::span::Span;
 
 /// Views keep their pages in memory. So a row group may take this much for each row of a column, on average.
 const ROW_BYTES_MAX: i64 = 256;

@@ -8,8 +8,8 @@ use arrow::util::display::{ArrayFormatter, FormatOptions};
 use chrono::{DateTime, Datelike as _};
 use model::{Error, Result};
 
-use super::block::Span;
 use super::record::Kind;
+use super::span::Span;
 use super::words::Words;
 use crate::parse::SECONDS_PER_DAY;
 use crate::parse::digits::POWERS_OF_TEN;

@@ -6,8 +6,8 @@ use arrow::array::{Array as _, StringViewArray};
 use hashbrown::HashMap;
 use model::{Error, Result};
 
-use super::block::Span;
 use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX};
+use super::span::Span;
 use super::text_views;
 
 /// Short enough that a row of such words cannot be too long.

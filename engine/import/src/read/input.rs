@@ -1,0 +1,99 @@
+//! An input file, with all that is known about how to read it.
+
+use encoding_rs::Encoding;
+use model::DataType;
+
+use super::csv_table::CsvLayout;
+use super::parallelism::Parallelism;
+use super::source::Source;
+use super::value_columns::ValueColumns;
+use crate::export_schema::ExportSchema;
+use crate::parse::calendar::DateOrder;
+
+/// A file format with the settings needed to read it.
+pub(crate) enum Format {
+    Csv(CsvLayout),
+    JsonLines,
+    /// With the column types that the file declares.
+    Parquet(Vec<Option<DataType>>),
+}
+
+/// A file whose format is known. It can be read any number of times.
+pub(crate) struct Input {
+    pub source: Source,
+    pub format: Format,
+    pub encoding: &'static Encoding,
+    /// Whether the encoding is UTF-8 only because the start of the file is.
+    pub is_encoding_assumed: bool,
+    /// Whether this is the CSV that [`super::workbook`] wrote.
+    pub is_sheet: bool,
+    /// Column names; empty for a column without one.
+    pub names: Vec<String>,
+    /// Columns that hold the time together. Their joined text replaces the cell of the first.
+    pub time_parts: Vec<usize>,
+    /// What follows the joined text.
+    pub time_suffix: &'static str,
+    /// The order of dates that are valid in several, if something else in the file shows it.
+    pub date_order: Option<DateOrder>,
+    /// The lines of rows that are not read, in ascending order.
+    pub left_out: Vec<u64>,
+    /// The schema that `tidemark export` stored with the file.
+    pub exported: Option<ExportSchema>,
+    /// For a result of InfluxDB, the columns that `_value` is split into.
+    pub value_columns: ValueColumns,
+    pub parallelism: Parallelism,
+    /// Whether [`super::parallel::for_each_block`] may leave columns typed. No result depends on it.
+    pub keeps_types: bool,
+    /// Whether the import is refused if most rows overwrite each other.
+    pub refuses_overwrites: bool,
+}
+
+impl Input {
+    pub fn new(source: Source, format: Format, encoding: &'static Encoding, names: Vec<String>) -> Self {
+        let (time_parts, parallelism) = Default::default();
+        Self {
+            source,
+            format,
+            encoding,
+            is_encoding_assumed: false,
+            is_sheet: false,
+            names,
+            time_parts,
+            time_suffix: "",
+            date_order: None,
+            left_out: Vec::new(),
+            exported: None,
+            value_columns: ValueColumns::default(),
+            parallelism,
+            keeps_types: true,
+            refuses_overwrites: true,
+        }
+    }
+
+    pub fn file(&self) -> &str {
+        self.source.name()
+    }
+
+    pub fn name(&self, column: usize) -> &str {
+        self.names.get(column).map_or("", String::as_str)
+    }
+
+    pub fn csv(&self) -> Option<&CsvLayout> {
+        if let Format::Csv(layout) = &self.format { Some(layout) } else { None }
+    }
+
+    /// Whether text such as `'=1+1` got its apostrophe to keep spreadsheets from running it.
+    pub fn escapes_formulas(&self) -> bool {
+        self.csv().is_some() && !self.is_sheet
+    }
+
+    pub fn declared_type(&self, column: usize) -> Option<DataType> {
+        if let Some(schema) = &self.exported {
+            return Some(schema.columns.get(column)?.data_type);
+        }
+        match &self.format {
+            Format::Parquet(types) => *types.get(column)?,
+            _ => self.value_columns.declared_type(column),
+        }
+    }
+}
