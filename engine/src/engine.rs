@@ -167,7 +167,7 @@ impl Engine {
         self.auth.session(token, peer)
     }
 
-    /// The session of an executor in this process. It acts as root, does not expire and is not listed in
+    /// The session of an executor in this process. It acts as root, has no idle timeout and is not listed in
     /// SHOW CONNECTIONS. Only such a session may use an integration's consumer group.
     pub fn executor_session(&self) -> Session {
         self.auth.executor_session()

@@ -23,8 +23,8 @@ pub struct Session {
     pub origin: Origin,
     /// Set in the session of a stream, or of the holder of a claim on a table. All its writes and deletes carry it.
     pub(crate) fence: Option<vnode::Fence>,
-    /// Set if the server has generated the timestamps that the session inserts. Each vgroup's leader then moves them
-    /// behind the last generated timestamp of their table.
+    /// Set if the server has generated the timestamps that the session inserts. Each vgroup's leader then moves them past
+    /// the last generated timestamp of their table.
     pub generates_times: bool,
     /// TDengine's BI mode, in which a super table shows `tbname` as a tag.
     pub bi_mode: bool,
@@ -33,8 +33,8 @@ pub struct Session {
     state: Arc<State>,
 }
 
-/// The credential that opened a session, with its `credential_version` at that time.
-pub(crate) enum Proof {
+/// How a session was authenticated, with the `credential_version` at that time.
+pub(crate) enum AuthMethod {
     Password(Version),
     ApiToken {
         hash: String,
@@ -49,7 +49,7 @@ pub(crate) enum Proof {
 }
 
 struct State {
-    proof: Proof,
+    method: AuthMethod,
     cache: CatalogCache,
     clock: Arc<SystemClock>,
     registration: Registration,
@@ -60,13 +60,13 @@ struct State {
 impl Session {
     pub(crate) fn new(
         registration: Registration,
-        proof: Proof,
+        method: AuthMethod,
         cache: CatalogCache,
         clock: Arc<SystemClock>,
     ) -> Self {
         let user = Arc::clone(&registration.connection.user);
         let state = State {
-            proof,
+            method,
             cache,
             clock,
             registration,
@@ -109,7 +109,7 @@ impl Session {
     }
 
     async fn executor_password_removed(&self) {
-        let Proof::ExecutorPassword { is_second } = &self.state.proof else {
+        let AuthMethod::ExecutorPassword { is_second } = &self.state.method else {
             return std::future::pending().await;
         };
         let mut is_second = is_second.clone();
@@ -146,19 +146,19 @@ impl Session {
     }
 
     pub(crate) fn uses_api_token(&self) -> bool {
-        matches!(self.state.proof, Proof::ApiToken { .. })
+        matches!(self.state.method, AuthMethod::ApiToken { .. })
     }
 
     /// Whether an executor opened it.
     #[must_use]
     pub fn is_executor(&self) -> bool {
-        matches!(self.state.proof, Proof::Executor | Proof::ExecutorPassword { .. })
+        matches!(self.state.method, AuthMethod::Executor | AuthMethod::ExecutorPassword { .. })
     }
 
     /// Whether an executor opened it with what is now the second cluster secret.
     #[must_use]
     pub fn uses_second_secret(&self) -> bool {
-        matches!(&self.state.proof, Proof::ExecutorPassword { is_second } if *is_second.borrow())
+        matches!(&self.state.method, AuthMethod::ExecutorPassword { is_second } if *is_second.borrow())
     }
 
     /// When the last other clone was dropped, or `None` while there is one.
@@ -177,11 +177,11 @@ impl Session {
         }
         let metadata = self.state.cache.metadata();
         let user = metadata.user(&self.user).filter(|user| user.enable);
-        match &self.state.proof {
-            Proof::Executor => Some(i64::MAX),
-            Proof::ExecutorPassword { is_second } => is_second.has_changed().is_ok().then_some(i64::MAX),
-            Proof::Password(version) => (user?.credential_version == *version).then_some(i64::MAX),
-            Proof::ApiToken { hash, version } => {
+        match &self.state.method {
+            AuthMethod::Executor => Some(i64::MAX),
+            AuthMethod::ExecutorPassword { is_second } => is_second.has_changed().is_ok().then_some(i64::MAX),
+            AuthMethod::Password(version) => (user?.credential_version == *version).then_some(i64::MAX),
+            AuthMethod::ApiToken { hash, version } => {
                 let token =
                     metadata.token_by_hash(hash).filter(|token| token.credential_version == *version)?;
                 let is_usable =

@@ -1,4 +1,5 @@
-//! Limits each consumer to one consume stream: the one opened last. Commits find there where its readers began.
+//! Limits each consumer to one consume stream: the one opened last. The registry also tells a commit where the stream's
+//! readers started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,19 +13,19 @@ use tokio::sync::oneshot;
 #[derive(Debug, Default)]
 pub(crate) struct StreamRegistry(Mutex<BTreeMap<ConsumerId, Entry>>);
 
-type Entry = (oneshot::Sender<()>, Arc<Starts>);
+type Entry = (oneshot::Sender<()>, Arc<ReaderStarts>);
 
 impl StreamRegistry {
     /// Registers a stream in place of the consumer's previous one.
-    pub(crate) fn register(self: &Arc<Self>, starts: &Arc<Starts>) -> Registration {
+    pub(crate) fn register(self: &Arc<Self>, starts: &Arc<ReaderStarts>) -> Registration {
         let consumer = starts.consumer;
         let (sender, replaced) = oneshot::channel();
         self.0.lock().insert(consumer, (sender, Arc::clone(starts)));
         Registration { registry: Arc::clone(self), consumer, replaced }
     }
 
-    /// Those of the consumer's stream, if this node serves it.
-    pub(crate) fn starts(&self, consumer: ConsumerId) -> Option<Arc<Starts>> {
+    /// The reader starts of the consumer's stream, if this node serves that stream.
+    pub(crate) fn starts(&self, consumer: ConsumerId) -> Option<Arc<ReaderStarts>> {
         self.0.lock().get(&consumer).map(|(_, starts)| Arc::clone(starts))
     }
 
@@ -46,13 +47,14 @@ impl StreamRegistry {
 
 /// How the readers of one stream began.
 #[derive(Debug)]
-pub(crate) struct Starts {
+pub(crate) struct ReaderStarts {
     pub(crate) consumer: ConsumerId,
     pub(crate) group: String,
-    /// Whether the stream is in snapshot mode. Any other discards the unread snapshots of its vgroups.
+    /// Whether the stream is in snapshot mode. A stream in WAL mode discards the unread snapshots of its vgroups.
     pub(crate) reads_snapshots: bool,
     pub(crate) readers: Mutex<BTreeMap<(TopicId, VgroupId), ReaderStart>>,
-    /// The parents of splits whose readers disregard a snapshot's skip, with the epoch of each reader.
+    /// The parents of splits that a consumer in snapshot mode has skipped and that this stream reads from the WAL, with the
+    /// epoch of each reader.
     pub(crate) skipped: Mutex<BTreeMap<(TopicId, VgroupId), Epoch>>,
     /// The vgroups in which a commit under this epoch makes no skip final, apart from those in `skipped`.
     pub(crate) without_skip: Mutex<BTreeSet<(TopicId, VgroupId, Epoch)>>,
@@ -68,11 +70,11 @@ pub(crate) struct ReaderStart {
     pub(crate) is_earliest: bool,
     /// The position that the client asked for.
     pub(crate) position: Option<Version>,
-    /// The group has an offset there, or the vgroup has another owner.
-    pub(crate) is_settled: bool,
+    /// No start offset is left to store: the group has an offset in the vgroup, or the vgroup has another owner.
+    pub(crate) is_done: bool,
 }
 
-impl Starts {
+impl ReaderStarts {
     pub(crate) fn new(consumer: ConsumerId, group: &str, reads_snapshots: bool) -> Arc<Self> {
         Arc::new(Self {
             consumer,
@@ -95,9 +97,9 @@ impl Starts {
         }
     }
 
-    pub(crate) fn settle(&self, key: (TopicId, VgroupId), epoch: Epoch) {
+    pub(crate) fn mark_done(&self, key: (TopicId, VgroupId), epoch: Epoch) {
         if let Some(start) = self.readers.lock().get_mut(&key) {
-            start.is_settled |= start.epoch == epoch;
+            start.is_done |= start.epoch == epoch;
         }
     }
 }
@@ -137,7 +139,7 @@ mod tests {
     #[test]
     fn a_new_stream_replaces_the_previous_one_of_its_consumer() {
         let streams = Arc::<StreamRegistry>::default();
-        let register = |id| streams.register(&Starts::new(ConsumerId(id), "g", false));
+        let register = |id| streams.register(&ReaderStarts::new(ConsumerId(id), "g", false));
         let (mut first, mut other) = (register(1), register(2));
         assert!(first.replaced().now_or_never().is_none());
         let mut second = register(1);

@@ -24,7 +24,7 @@ const TIME_MAX: Duration = Duration::from_secs(2);
 const CACHE_BYTES_MAX: usize = 32 << 20;
 const CACHE_DIVISOR: usize = 64;
 const STABLES_MAX: usize = 4;
-/// Of each super table.
+/// The most vnodes that are read for each super table.
 const VNODES_MAX: usize = 16;
 const COLUMNS_MAX: usize = 32;
 /// One query reads columns with about this many values in a file. A scan cannot be cancelled between its columns.
@@ -124,14 +124,15 @@ impl Target {
     fn add(&mut self, vnode: &Arc<dyn VnodeSource>, rows: NewestRows) {
         if self.relation.vnodes.len() < VNODES_MAX {
             self.relation.vnodes.push(Arc::clone(vnode));
-            // With the latest start, no vnode reads more than it has named.
+            // With the latest start, no vnode reads more rows than it has reported as its newest.
             self.time.first = self.time.first.max(rows.time.first);
             self.time.last_inclusive = self.time.last_inclusive.max(rows.time.last_inclusive);
             self.file_rows = self.file_rows.max(rows.file_rows);
         }
     }
 
-    /// The most useful first: an aggregation, the other numbers, and then code that those have not run.
+    /// The most useful queries first: an aggregation, the other numeric columns, and then queries that load code which
+    /// those have not run.
     fn queries(&self) -> Vec<(SqlDialect, String)> {
         let (standard, dialect, schema) = (SqlDialect::Standard, SqlDialect::Tdengine, &self.stable.schema);
         let numbers = schema.columns.iter().filter(|column| column.data_type.is_numeric());

@@ -37,7 +37,8 @@ impl ExecutorPasswords {
         }
     }
 
-    /// `None` for a wrong password. The channel says whether it is the second, and closes when it is no longer accepted.
+    /// `None` for a wrong password. The channel says whether the password is the second one, and closes when the password
+    /// is no longer accepted.
     pub fn check(&self, password: &str) -> Option<watch::Receiver<bool>> {
         let accepted = self.accepted.read();
         accepted.iter().find(|known| self.matches(known, password)).map(|known| known.is_second.subscribe())

@@ -20,7 +20,7 @@ use self::failure_log::FailureLog;
 use self::passwords::{Attempt, Passwords};
 use self::session_table::SessionTable;
 use crate::connections::{Connection, Connections};
-use crate::session::{Proof, Session};
+use crate::session::{AuthMethod, Session};
 
 /// How long a client waits for a refusal.
 const FAILURE_DELAY: Duration = Duration::from_millis(500);
@@ -80,7 +80,7 @@ impl Authenticator {
         let mut session = match user {
             "" => delay_failure(self.api_token(password, peer)).await?,
             EXECUTOR_USER => match self.executor_passwords.check(password) {
-                Some(is_second) => self.open_executor(Proof::ExecutorPassword { is_second }),
+                Some(is_second) => self.open_executor(AuthMethod::ExecutorPassword { is_second }),
                 None => self.password(user, password, peer).await?,
             },
             _ => self.password(user, password, peer).await?,
@@ -123,13 +123,13 @@ impl Authenticator {
     }
 
     pub fn executor_session(&self) -> Session {
-        self.open_executor(Proof::Executor)
+        self.open_executor(AuthMethod::Executor)
     }
 
-    fn open_executor(&self, proof: Proof) -> Session {
-        // A registry of its own keeps it out of SHOW CONNECTIONS.
+    fn open_executor(&self, method: AuthMethod) -> Session {
+        // A separate registry keeps the session out of SHOW CONNECTIONS.
         let registration = Arc::new(Connections::default()).register(mnode::ROOT, None, self.clock.now_ns());
-        Session::new(registration, proof, self.cache.clone(), Arc::clone(&self.clock))
+        Session::new(registration, method, self.cache.clone(), Arc::clone(&self.clock))
     }
 
     /// The session with which a rule chain acts for its owner.
@@ -137,7 +137,7 @@ impl Authenticator {
         let registration = Arc::new(Connections::default()).register(user, None, self.clock.now_ns());
         Session::new(
             registration,
-            Proof::Password(credential_version),
+            AuthMethod::Password(credential_version),
             self.cache.clone(),
             Arc::clone(&self.clock),
         )
@@ -161,7 +161,7 @@ impl Authenticator {
                 .hint("try again later, or use an API token"))
         });
         delay_failure(
-            login.finish(verified.and_then(|version| self.open(user, peer, Proof::Password(version)))),
+            login.finish(verified.and_then(|version| self.open(user, peer, AuthMethod::Password(version)))),
         )
         .await
     }
@@ -180,14 +180,16 @@ impl Authenticator {
             Some(_) if metadata.user(user).is_some_and(|user| !user.enable) => {
                 Err(Error::of(Code::UserDisabled))
             }
-            Some(token) => self.open(user, peer, Proof::ApiToken { hash, version: token.credential_version }),
+            Some(token) => {
+                self.open(user, peer, AuthMethod::ApiToken { hash, version: token.credential_version })
+            }
         })
     }
 
     /// Fails if the credential has changed since it was verified.
-    fn open(&self, user: &str, peer: Option<SocketAddr>, proof: Proof) -> Result<Session> {
+    fn open(&self, user: &str, peer: Option<SocketAddr>, method: AuthMethod) -> Result<Session> {
         let registration = self.connections.register(user, peer, self.clock.now_ns());
-        let session = Session::new(registration, proof, self.cache.clone(), Arc::clone(&self.clock));
+        let session = Session::new(registration, method, self.cache.clone(), Arc::clone(&self.clock));
         session.check_open().map(|()| session)
     }
 }

@@ -27,7 +27,7 @@ struct Entries {
 }
 
 impl SessionTable {
-    /// With an `idle_timeout` of zero, sessions do not expire.
+    /// With an `idle_timeout` of zero, sessions never time out.
     pub fn new(idle_timeout: Duration, per_user_max: usize) -> Self {
         let idle_timeout_ns =
             i64::try_from(idle_timeout.as_nanos()).ok().filter(|ns| *ns > 0).unwrap_or(i64::MAX);

@@ -1,6 +1,7 @@
-//! Stores rows without a timestamp at the time when their messages were received, although that has passed.
+//! Gives rows without a timestamp the receive time of their messages, when the rows are written later.
 //!
-//! A vgroup's leader generates only timestamps behind a table's last one. So the free ticks before it are found by a query.
+//! A vgroup's leader generates only timestamps after a table's last generated one, so a query finds the unused ticks before
+//! that.
 
 mod probe;
 
@@ -24,7 +25,7 @@ use crate::engine::Engine;
 use crate::write::TimeChooser;
 
 /// A leader generates no timestamp that is a minute old. The second minute allows for clock skew and slow writes.
-const SETTLED_NS: i64 = 120_000_000_000;
+const GENERATED_AGE_NS_MAX: i64 = 120_000_000_000;
 /// The least distance between two rows, as for generated timestamps.
 const STEP_MIN_NS: i64 = 1_000;
 /// The stored rows that one query reads.
@@ -34,7 +35,7 @@ const PAGE_ROWS: usize = 1_024;
 #[derive(Clone, Debug, Default)]
 pub struct Backfill {
     received_ns: Arc<[i64]>,
-    /// The last tick that each table has got. The next search starts behind it.
+    /// The last tick chosen for each table. The next search starts after it.
     last_ticks: Arc<Mutex<BTreeMap<(DatabaseId, String), i64>>>,
 }
 
@@ -67,14 +68,16 @@ impl Backfill {
         let last = self.last_ticks.lock().get(&key).copied();
         let mut ticks = self.search(run, last).await?;
         let now_ns = engine.clock.now_ns();
-        let settled = database.options.precision.ticks_from_ns(now_ns.saturating_sub(SETTLED_NS));
-        if ticks.last().is_some_and(|tick| *tick > settled) {
-            // Other writers could still get these ticks. After a reservation, they get only later ones than it has.
+        let oldest_generated =
+            database.options.precision.ticks_from_ns(now_ns.saturating_sub(GENERATED_AGE_NS_MAX));
+        if ticks.last().is_some_and(|tick| *tick > oldest_generated) {
+            // The leader could still generate these ticks for other writers. Once they are reserved, it generates only
+            // later ones.
             let leader = engine.vnode(database.vgroup_of(table).invariant("a database has vgroups")?)?;
             let request = TimesRequest { table: table.to_owned(), as_of_ns: now_ns, ticks: ticks.clone() };
             let reserved = leader.reserve_times(vec![request]).await?;
             if reserved != ticks {
-                // The reservation has waited for the writes that got their timestamps before it.
+                // Writes that got their timestamps before the reservation are applied now, so a new search sees them.
                 let free = self.search(run, last).await?;
                 ticks = free.into_iter().zip(reserved).map(|(free, reserved)| free.min(reserved)).collect();
             }
@@ -94,7 +97,7 @@ impl Backfill {
             let mut batches = engine.select_as_system(&sql, name, vec![Value::Int(first)]).await?;
             let mut count = 0;
             while let Some(batch) = batches.next().await.transpose()? {
-                ticks_of(batch.columns().first())?.into_iter().for_each(|tick| probe.pass(tick));
+                ticks_of(batch.columns().first())?.into_iter().for_each(|tick| probe.add_stored(tick));
                 count += batch.num_rows();
             }
             has_more = count >= PAGE_ROWS;

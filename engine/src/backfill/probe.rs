@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-/// Gives each row the first free tick from the one that it wants, and behind that of the row before.
+/// Gives each row the first unused tick at or after its wanted tick, and after the tick of the previous row.
 pub(super) struct Probe<'a> {
     wanted: &'a [i64],
     /// The ticks of other rows in the same write.
     taken: &'a BTreeSet<i64>,
-    /// Each row gets a multiple of it.
+    /// Every chosen tick is a multiple of this.
     step: i64,
     /// No row gets an earlier tick.
     next: i64,
@@ -21,7 +21,7 @@ impl<'a> Probe<'a> {
         Self { wanted, taken, step, next, chosen: Vec::with_capacity(wanted.len()) }
     }
 
-    /// The tick that the next row gets unless it is stored. `None` if all rows have one.
+    /// The tick that the next row gets unless a stored row has that tick. `None` if all rows have one.
     pub fn candidate(&self) -> Option<i64> {
         let wanted = *self.wanted.get(self.chosen.len())?;
         let mut tick = wanted.saturating_sub(wanted.rem_euclid(self.step)).max(self.next);
@@ -31,8 +31,8 @@ impl<'a> Probe<'a> {
         Some(tick)
     }
 
-    /// Takes the next stored row.
-    pub fn pass(&mut self, stored: i64) {
+    /// Advances past the tick of the next stored row. Call it in ascending order.
+    pub fn add_stored(&mut self, stored: i64) {
         while let Some(free) = self.candidate().filter(|tick| *tick < stored) {
             self.choose(free);
         }
@@ -41,7 +41,7 @@ impl<'a> Probe<'a> {
         }
     }
 
-    /// The tick of each row, once no further row is stored.
+    /// The tick of each row, after all stored rows have been added.
     pub fn finish(mut self) -> Vec<i64> {
         while let Some(free) = self.candidate() {
             self.choose(free);
@@ -71,7 +71,7 @@ mod tests {
             let mut stored = BTreeSet::from_iter(ticks(12));
             wanted.sort_unstable();
             let mut probe = Probe::new(&wanted, &taken, step, None);
-            stored.iter().for_each(|&tick| probe.pass(tick));
+            stored.iter().for_each(|&tick| probe.add_stored(tick));
             let chosen = probe.finish();
             assert_eq!(chosen.len(), wanted.len());
             for (&tick, &own) in chosen.iter().zip(&wanted) {

@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 
 use super::{ClientMemory, Holder, HolderWatch, Holding};
 
-/// An account that holds more than both this and the budget is evicted rather than let past the budget again. The largest
-/// statement is half of it.
+/// A waiting account that holds more than both this and the budget can be evicted, and gets no priority to exceed the
+/// budget. This is about twice the size of the largest statement.
 const BLOCKED_BYTES_MAX: usize = 130 << 20;
 
 /// What one client holds. Its clones are the same holder.
@@ -78,7 +78,7 @@ impl ClientAccount {
             if let Some(error) = account.0.eviction.get() {
                 return Err(Error::clone(error));
             }
-            let (_place, admitted) = account.0.memory.enqueue(&account, bytes);
+            let (_waiter, admitted) = account.0.memory.enqueue(&account, bytes);
             admitted.await.map_err(Error::internal)
         }
     }
@@ -133,7 +133,8 @@ impl ClientAccount {
         self.0.memory.is_scarce()
     }
 
-    /// The client has sent or read something. A trickle should not count: call it once for [`ClientMemory::SMALL_BYTES`].
+    /// The client has sent or read something. Call this once per [`ClientMemory::SMALL_BYTES`], so that a very slow client
+    /// counts as stalled.
     pub fn note_progress(&self) {
         self.0.progress.store(self.0.progress.load(Relaxed).wrapping_add(1), Relaxed);
     }
@@ -146,7 +147,7 @@ impl ClientAccount {
         self.0.waits.fetch_sub(1, Relaxed);
     }
 
-    /// The reservation of a waiter.
+    /// Creates the reservation for a waiter that leaves the queue.
     pub(super) fn admit(&self, bytes: usize) -> Reservation {
         self.note_progress();
         let reservation = self.charge(bytes);
@@ -154,7 +155,7 @@ impl ClientAccount {
         reservation
     }
 
-    /// What it holds and cannot release, because it waits for more.
+    /// The bytes that the account cannot release, because it is waiting for another reservation.
     pub(super) fn blocked_bytes(&self) -> usize {
         self.0.blocked_bytes()
     }
@@ -165,7 +166,7 @@ impl ClientAccount {
 }
 
 impl Account {
-    /// One of its reservations changes its size.
+    /// Records that one of the account's reservations has been resized.
     fn change(&self, from: usize, to: usize) {
         if from != to {
             let difference = to.wrapping_sub(from);
@@ -221,7 +222,7 @@ impl Reservation {
         self.resize(self.bytes.min(bytes));
     }
 
-    /// Follows memory that exists already. Like [`ClientAccount::charge`], it never waits.
+    /// Sets the size, for memory that is already allocated. Like [`ClientAccount::charge`], it never waits.
     pub fn resize(&mut self, bytes: usize) {
         self.account.0.change(std::mem::replace(&mut self.bytes, bytes), bytes);
     }
@@ -239,7 +240,8 @@ impl Drop for Watcher<'_> {
     }
 }
 
-/// Small accounts share no counter, and many of them cannot keep a large request waiting.
+/// The bytes that count against the budget. Small accounts count as 0, so that they neither contend for the shared counter
+/// nor keep a large request waiting.
 const fn counted(bytes: usize) -> usize {
     if bytes > ClientMemory::SMALL_BYTES { bytes } else { 0 }
 }

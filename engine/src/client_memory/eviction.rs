@@ -10,7 +10,7 @@ use model::cold::{ColdCollect as _, ColdSort as _};
 pub(super) const TICK: Duration = Duration::from_millis(100);
 /// A holder without progress for this long is stalled.
 pub(super) const STALL_TICKS: usize = 30;
-/// An upload gets less time the more is waiting, and at least this.
+/// The stall timeout of an upload shrinks as more bytes wait for the budget, down to this.
 pub(super) const UPLOAD_STALL_TICKS_MIN: usize = 5;
 /// How long subscribers that do make progress may keep memory scarce.
 pub(super) const BACKLOG_TICKS_MAX: usize = 100;
@@ -34,7 +34,7 @@ pub struct Holding {
     pub backlog_bytes: usize,
     /// Changes whenever the client makes progress.
     pub progress: usize,
-    /// Whether the client is sending. The progress of one that reads shows late, behind the socket's buffer.
+    /// Whether the client is sending. A reading client gets more time, because the socket's buffer hides its progress.
     pub is_upload: bool,
 }
 
@@ -48,7 +48,7 @@ pub(super) struct Load {
     pub waiting: usize,
 }
 
-/// Lives for one period of scarcity.
+/// Tracks the holders' progress. A new one is created each time that memory becomes scarce.
 #[derive(Debug, Default)]
 pub(super) struct Evictor {
     ticks: usize,

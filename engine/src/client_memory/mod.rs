@@ -48,7 +48,7 @@ struct Budget {
 /// A holder and its listener.
 type Watched = (&'static str, Weak<dyn Holder>);
 
-/// No reservation may be dropped while it is locked.
+/// The waiting reservations. Dropping a reservation while the queue is locked can deadlock.
 #[derive(Default)]
 struct Queue {
     /// By ascending id.
@@ -68,7 +68,7 @@ struct Waiter {
 }
 
 /// Keeps a waiter in the queue until it is dropped.
-struct Place<'a> {
+struct WaiterGuard<'a> {
     memory: &'a ClientMemory,
     id: u64,
 }
@@ -163,7 +163,11 @@ impl ClientMemory {
         }
     }
 
-    fn enqueue(&self, account: &ClientAccount, bytes: usize) -> (Place<'_>, oneshot::Receiver<Reservation>) {
+    fn enqueue(
+        &self,
+        account: &ClientAccount,
+        bytes: usize,
+    ) -> (WaiterGuard<'_>, oneshot::Receiver<Reservation>) {
         let (admit, admitted) = oneshot::channel();
         let mut queue = self.0.queue.lock();
         let id = queue.next_id;
@@ -173,7 +177,7 @@ impl ClientMemory {
         drop(queue);
         self.admit();
         self.supervise();
-        (Place { memory: self, id }, admitted)
+        (WaiterGuard { memory: self, id }, admitted)
     }
 
     /// Gives their reservations to the waiters that may go on.
@@ -260,7 +264,7 @@ impl fmt::Debug for ClientMemory {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         let mut queue = self.memory.0.queue.lock();
         let index = queue.waiters.binary_search_by_key(&self.id, |waiter| waiter.id).ok();

@@ -1,6 +1,6 @@
 //! Gives tables the columns and tags that ingested values need, with one schema change for a whole request.
 //!
-//! No lock keeps a schema still between the check of the values and the change. A change only says what must exist, and
+//! No lock prevents schema changes between the check of the values and the change. A change only says what must exist, and
 //! the writer checks its values again afterwards. So it is safe beside writers and DDL on any node.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ pub fn find_stable(database: &Database, name: &str) -> Option<FoundStable> {
 
 /// What one table lacks.
 struct Extension {
-    /// The index of its need.
+    /// The index of its `NeededSchema` in the request.
     index: usize,
     table: NeededTable,
     /// The table that it was derived from.
@@ -57,10 +57,10 @@ impl Engine {
                 return Ok(results);
             }
             self.require_write(session, database)?;
-            let _turn = self.schemaless.ddl_turn(database).await;
+            let _ddl_lock = self.schemaless.ddl_turn(database).await;
             let found = Arc::clone(self.cache.catalog().database(database)?);
             let extensions = self.extensions(&found, needs, &mut results).await?;
-            // A rejected value may take its point with it, and a refused request must change nothing.
+            // A refused widening may reject a point, and with it the whole request, which must then change no schema.
             if !self.prepare_widening(session, database, &extensions).await? {
                 return Ok(results);
             }
@@ -119,7 +119,7 @@ impl Engine {
         Ok(extensions)
     }
 
-    /// Whether every column may get its wider number type. The cache learns of those that may not.
+    /// Whether every column may get its wider number type. Refusals are recorded in the schema cache.
     async fn prepare_widening(
         &self,
         session: &Session,
@@ -163,7 +163,7 @@ impl Engine {
         }
         let tables = extensions.iter().map(|extension| extension.table.clone()).collect();
         let answers = match self.mnode.extend_stables(&session.user, session.origin, database, tables).await {
-            Err(error) if is_overtaken(&error) => return Ok(()),
+            Err(error) if is_concurrent_change(&error) => return Ok(()),
             answers => answers?,
         };
         let catalog = self.cache.catalog();
@@ -184,7 +184,7 @@ impl Engine {
 /// The result of a table whose change has failed, or the error of the whole request.
 fn refusal(error: Error) -> Result<Result<()>> {
     use ErrorKind::{Damaged, Denied, Internal};
-    if is_overtaken(&error) {
+    if is_concurrent_change(&error) {
         Ok(Ok(()))
     } else if error.may_retry()
         || matches!(error.code().kind(), Damaged | Denied | Internal)
@@ -196,8 +196,9 @@ fn refusal(error: Error) -> Result<Result<()>> {
     }
 }
 
-/// Whether a change has met another client's write or DDL, or a failover. The next check shows what is still needed.
-fn is_overtaken(error: &Error) -> bool {
+/// Whether a schema change failed because of a concurrent write, concurrent DDL or a failover. The next check shows what is
+/// still needed.
+fn is_concurrent_change(error: &Error) -> bool {
     use Code::{InvalidColumn, LossyTypeChange, OutcomeUnknown, StableNotExist, TableNotExist};
     matches!(error.code(), InvalidColumn | LossyTypeChange | OutcomeUnknown | StableNotExist | TableNotExist)
 }

@@ -59,7 +59,7 @@ impl Engine {
             let (mut plan, metadata) = (KeepPlan { is_alter, ..KeepPlan::default() }, self.cache.metadata());
             for (name, mut minutes) in named_tables(statement) {
                 let database = cx.database_of(name).and_then(|name| writable(&metadata, &session.user, name));
-                // The statement itself reports that.
+                // The statement reports this error when it runs.
                 let Ok(database) = database else { return Ok(KeepPlan::default()) };
                 if let Some(value) = minutes {
                     database.check_table_keep(value)?;
@@ -100,7 +100,7 @@ impl Engine {
         outcome: Result<()>,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            // A table that exists unexpectedly is that of another statement.
+            // After an "exists" error, the table was created by another statement, so its KEEP must not change.
             if outcome
                 .as_ref()
                 .is_err_and(|error| plan.is_alter || matches!(error.code().kind(), ErrorKind::Exists))
@@ -123,7 +123,7 @@ impl Engine {
         })
     }
 
-    /// A vgroup that does not answer costs only its own tables their change.
+    /// If a vgroup does not answer, the tables of the other vgroups are still changed.
     async fn set_keeps(
         &self,
         session: &Session,

@@ -98,7 +98,7 @@ impl Engine {
                     self.change_metadata(session, MetadataChange::CreateDatabase(spec)).await
                 }
                 Statement::DropDatabase { ref name, .. } => {
-                    // The mnode answers a user who may not drop it.
+                    // If the user may not drop the database, the mnode returns the error.
                     if self.require_owner(session, name).is_ok() {
                         self.hooks.check_drop(name, None).await?;
                     }

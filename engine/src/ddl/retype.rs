@@ -13,7 +13,7 @@ use model::{
     TableUid, TypeCheck, VgroupId,
 };
 
-use super::retype_readers::{Consequences, TargetChange};
+use super::retype_readers::{RetypeImpact, TargetChange};
 use crate::engine::Engine;
 use crate::resolve::{Found, FoundTable};
 use crate::session::Session;
@@ -30,7 +30,7 @@ struct Retype {
 }
 
 impl Retype {
-    /// Leaves out the changes that convert nothing or are not allowed. The mnode or the vnode answers those.
+    /// Leaves out the changes that convert nothing or are not allowed. The mnode or the vnode accepts or refuses those.
     fn new(found: Found, columns: &[(&str, DataType)]) -> Option<Self> {
         let (vgroups, database, uid, schema) = match found {
             Found::Stable { database, stable } => {
@@ -107,7 +107,7 @@ impl Engine {
                 }
             }
             Err(error) if error.code() == Code::LossyTypeChange => {
-                // The error quotes stored text.
+                // The error quotes stored text, which a user without READ must not see.
                 let hidden = parsed.filter(|_| self.require_read(session, &retype.database.name).is_err());
                 let error = hidden.map_or(error, |(column, to)| column.lossy_change(to));
                 check.columns.keys().for_each(|column| retype.refuse(*column, error.clone()));
@@ -124,8 +124,8 @@ impl Engine {
             return Ok(true);
         }
         let (schema, types) = (Arc::clone(&retype.schema), retype.types());
-        let planned = self.queries.complete(async move { Ok(Consequences::of(readers, &schema, types)) });
-        let Consequences { refused, targets } = planned.await?;
+        let planned = self.queries.complete(async move { Ok(RetypeImpact::of(readers, &schema, types)) });
+        let RetypeImpact { refused, targets } = planned.await?;
         for (column, error) in refused {
             retype.refuse(column, error);
         }

@@ -86,15 +86,15 @@ pub(super) struct TargetChange {
 }
 
 /// What some changes of type mean for a table's readers.
-pub(super) struct Consequences {
+pub(super) struct RetypeImpact {
     pub(super) refused: Vec<(ColumnId, Error)>,
-    /// For the other changes.
+    /// What the changes that are not refused require of the streams' targets.
     pub(super) targets: Vec<TargetChange>,
 }
 
 type Types = BTreeMap<ColumnId, DataType>;
 
-impl Consequences {
+impl RetypeImpact {
     /// Readers that fail already are ignored. Plans queries, so it needs the stack of a query thread.
     pub(super) fn of(mut readers: Vec<Reader>, schema: &TableSchema, types: Types) -> Self {
         readers.retain(|reader| reader.plan(schema, &Types::new()).is_ok());
@@ -131,12 +131,12 @@ impl Reader {
                 .map(|_| None),
             ReaderQuery::Stream(query) => query.target_change(&self.name, before, after, types),
         };
-        let checked = self.check_words(before, types).and(planned);
+        let checked = self.check_text_comparisons(before, types).and(planned);
         checked.map_err(|cause| self.name.refusal(&cause))
     }
 
     /// `v = 'unavailable'` still compiles for a number column, but would then be true for 0.
-    fn check_words(&self, before: &TableSchema, types: &Types) -> Result<()> {
+    fn check_text_comparisons(&self, before: &TableSchema, types: &Types) -> Result<()> {
         let is_parsed =
             |column: &&ColumnDef| types.get(&column.id).is_some_and(|to| column.data_type.parses_to(*to));
         for column in before.columns.iter().filter(is_parsed) {

@@ -41,7 +41,7 @@ pub(crate) struct QueryRuntime {
     /// The cores that one query may use.
     pub(crate) parallelism: usize,
     metrics: Arc<QueryMetrics>,
-    /// Notified by each query that a statement starts.
+    /// Notified when a statement starts a query, which ends the warm-up.
     started: Notify,
     /// Taken on drop, to shut it down without blocking.
     runtime: Option<Runtime>,

@@ -72,7 +72,8 @@ impl Engine {
                 for partition in self.partitions(&reader.topics).unwrap_or_default() {
                     if is_wanted(partition.vgroup) {
                         let (topic, group) = (partition.topic, reader.name.clone());
-                        // Past the end, nothing is searched, and only the gaps that readers have met count as skipped.
+                        // With a position past the end, the vnode searches no WAL, and counts as skipped only the gaps that
+                        // readers have already reached.
                         let position = Some(Version(u64::MAX));
                         groups.push((partition.vgroup, GroupPosition { topic, group, position }));
                         partitions.push((index, reader.start, partition, Version::default()));

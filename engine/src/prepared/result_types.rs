@@ -23,7 +23,7 @@ pub(super) fn have_same_types(described: &[OutputColumn], actual: &[OutputColumn
         && described.iter().zip(actual).all(|(one, other)| has_same_type(one, other))
 }
 
-/// Drivers recognize PostgreSQL's text for it, and prepare the statement again.
+/// The error for changed result columns. Drivers recognize PostgreSQL's text, and prepare the statement again.
 pub(super) fn changed_result() -> Error {
     Error::text(Code::NotSupported, "cached plan must not change result type")
         .hint("prepare the statement again")

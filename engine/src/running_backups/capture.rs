@@ -13,7 +13,7 @@ use model::backup::{Database, Group, Listing, MNODE_GROUP, Missing};
 use model::{Code, DatabaseInfo, Error, Result, VgroupId};
 use routing::{Snapshot, Snapshots, keep_minutes};
 
-/// Each takes a few fsyncs, and delays the flushes of its vgroup meanwhile.
+/// Each snapshot takes a few fsyncs, and delays the flushes of its vgroup meanwhile.
 const CONCURRENT_SNAPSHOTS: usize = 8;
 const ROUNDS_MAX: usize = 50;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -78,7 +78,7 @@ fn failure_of(failed: &Failed, key: Key) -> Option<&Error> {
     failed.as_ref()?.get(&key)
 }
 
-/// Stops at the first failure that `failed` does not take.
+/// Adds the snapshots of `keys` to `taken`. Stops at the first failure that cannot be recorded in `failed`.
 async fn take_vgroups(
     snapshots: &Arc<dyn Snapshots>,
     keys: Vec<Key>,
@@ -129,7 +129,8 @@ fn assemble(mnode: Arc<dyn Snapshot>, taken: &Taken, failed: &Failed, taken_ns: 
             let snapshot = taken.get(&key);
             let contents = snapshot.map(|snapshot| snapshot.contents());
             let empty = || Group { id: vgroup.0, checkpoint_ns: i64::MAX, ..Group::default() };
-            // Before a split, the parent holds the rows. If it is gone, the child has to answer for that time too.
+            // Before a split, the parent holds the rows. If the parent is gone, the child counts as created with the
+            // database.
             let split_ns = database.parent_of(vgroup).and(contents).and_then(|found| found.log_started_ns);
             groups.push(Group {
                 created_ns: split_ns.unwrap_or(database.create_time_ns),

@@ -14,7 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use self::capture::Capture;
 pub(crate) use self::capture::capture;
 
-/// Each keeps the disk space of the files that compaction and retention remove while it runs.
+/// Each backup keeps the disk space of the files that compaction and retention remove while it runs.
 pub(crate) const BACKUPS_MAX: usize = 4;
 
 /// The running backups of an engine.

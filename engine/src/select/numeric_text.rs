@@ -37,7 +37,8 @@ impl NumericText {
 }
 
 impl Engine {
-    /// The first such column of a query on one table. A failure only omits the advice.
+    /// The first text column that a query on one table uses as a number, and whose sample holds numbers. A failure only
+    /// omits the advice.
     pub(super) async fn numeric_text(
         &self,
         session: &Session,
@@ -105,7 +106,7 @@ impl Engine {
     }
 }
 
-/// As an identifier has, such as `007`.
+/// A leading zero, as in `007`, suggests an identifier rather than a number.
 fn has_leading_zero(text: &str) -> bool {
     matches!(text.as_bytes(), [b'0', b'0'..=b'9', ..])
 }

@@ -85,7 +85,7 @@ impl Engine {
         })
     }
 
-    /// An estimate, which takes each replica to have as many as its leader.
+    /// An estimate, which assumes that each replica has as many remote bytes as its leader.
     async fn remote_bytes_of_replicas(&self, vgroups: &[VgroupId]) -> u64 {
         let statuses = self.statuses(vgroups).await;
         let metadata = self.cache.metadata();

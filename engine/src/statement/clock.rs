@@ -16,7 +16,7 @@ impl Engine {
         only: Option<DnodeId>,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
-            // It lets every database delete rows.
+            // Only root may confirm, because deletion by age then resumes in every database.
             if !self.cache.metadata().privileges(&session.user).is_super() {
                 return Err(Error::of(Code::NoPrivilege).hint("ask root to run CONFIRM CLOCK"));
             }

@@ -22,7 +22,7 @@ use crate::topic_status::{SourceStatus, remedy};
 type Subscription = (String, String);
 
 /// The state before a statement.
-pub(super) enum Watch {
+pub(super) enum Baseline {
     /// It drops tables, columns or tags.
     Sources { before: BTreeMap<TopicId, SourceStatus>, drops_tag: bool },
     /// DROP DATABASE, with the alerts that it may drop.
@@ -55,24 +55,24 @@ struct Note {
 
 impl Engine {
     /// `None` for statements that cannot harm a topic or group. Notes are advisory, so a failed lookup only omits them.
-    pub(super) fn watch_impact<'a>(
+    pub(super) fn impact_baseline<'a>(
         &'a self,
         session: &'a Session,
         cx: &'a StatementContext,
         statement: &'a Statement,
-    ) -> BoxFuture<'a, Option<Watch>> {
+    ) -> BoxFuture<'a, Option<Baseline>> {
         Box::pin(async move {
             Some(match statement {
                 Statement::DropTables(tables) => {
                     let names = tables.iter().map(|table| &table.name).collect();
-                    self.watch_sources(cx, names, false).await
+                    self.sources_baseline(cx, names, false).await
                 }
                 Statement::DropStable { name, .. }
                 | Statement::AlterTable { name, change: AlterTable::DropColumn(_), .. } => {
-                    self.watch_sources(cx, vec![name], false).await
+                    self.sources_baseline(cx, vec![name], false).await
                 }
                 Statement::AlterTable { name, change: AlterTable::DropTag(_), .. } => {
-                    self.watch_sources(cx, vec![name], true).await
+                    self.sources_baseline(cx, vec![name], true).await
                 }
                 Statement::DropDatabase { name, .. } => {
                     self.require_owner(session, name).ok()?;
@@ -81,18 +81,21 @@ impl Engine {
                         metadata.catalog().topics_of(metadata.catalog().database(name).ok()?.info.id);
                     let alerts =
                         Vec::from_iter(topics.filter(|topic| metadata.is_readers_alert(topic)).cloned());
-                    Watch::Alerts(alerts)
+                    Baseline::Alerts(alerts)
                 }
                 Statement::ReloadTopic(reload) => {
-                    Watch::Columns(Arc::clone(self.cache.catalog().topic(&reload.name).ok()?))
+                    Baseline::Columns(Arc::clone(self.cache.catalog().topic(&reload.name).ok()?))
                 }
                 Statement::DropTopic { name, .. } => {
                     self.visible_topic(session, name).ok()?;
-                    Watch::Removal(self.groups_of(name).await, self.members(|row| row.topic == *name).await)
+                    Baseline::Removal(
+                        self.groups_of(name).await,
+                        self.members(|row| row.topic == *name).await,
+                    )
                 }
                 Statement::DropConsumerGroup { topic, group, .. } => {
                     self.visible_topic(session, topic).ok()?;
-                    Watch::Removal(
+                    Baseline::Removal(
                         BTreeSet::new(),
                         self.members(|row| row.topic == *topic && row.group == *group).await,
                     )
@@ -102,15 +105,15 @@ impl Engine {
                 | Statement::DropUser { name: user, .. } => {
                     let mut consumers = self.members(|row| row.user == *user).await;
                     consumers.retain(|row| self.may_consume(row));
-                    Watch::Privilege(consumers)
+                    Baseline::Privilege(consumers)
                 }
                 Statement::AlterUser { name, password: Some(_), .. } => {
-                    Watch::Password(self.members(|row| row.user == *name).await)
+                    Baseline::Password(self.members(|row| row.user == *name).await)
                 }
                 Statement::AlterDatabase { name, .. } | Statement::TrimDatabaseWal(name) => {
                     let database = Arc::clone(&self.cache.catalog().database(name).ok()?.info);
                     let backlogs = self.backlogs(&database).await;
-                    Watch::Retention(database, backlogs)
+                    Baseline::Retention(database, backlogs)
                 }
                 _ => return None,
             })
@@ -121,11 +124,11 @@ impl Engine {
     pub(super) fn report_impact<'a>(
         &'a self,
         session: &'a Session,
-        watch: Watch,
+        baseline: Baseline,
         outcome: Result<Outcome>,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
-            if outcome.is_err() && !matches!(watch, Watch::Sources { .. } | Watch::Retention(..)) {
+            if outcome.is_err() && !matches!(baseline, Baseline::Sources { .. } | Baseline::Retention(..)) {
                 return outcome;
             }
             let catalog = self.cache.catalog();
@@ -133,7 +136,7 @@ impl Engine {
             let is_seen = |note: &Note| {
                 catalog.topic(&note.topic).is_err() || self.visible_topic(session, &note.topic).is_ok()
             };
-            let (seen, hidden): (Vec<_>, Vec<_>) = self.notes(watch).await.into_iter().partition(is_seen);
+            let (seen, hidden): (Vec<_>, Vec<_>) = self.notes(baseline).await.into_iter().partition(is_seen);
             let line = |note: &Note| match name_of_topic(&note.topic) {
                 Some(alert) => format!("alert {alert}: {}", note.text),
                 None => format!("topic {}: {}", note.topic, note.text),
@@ -151,23 +154,23 @@ impl Engine {
         })
     }
 
-    async fn notes(&self, watch: Watch) -> Vec<Note> {
+    async fn notes(&self, baseline: Baseline) -> Vec<Note> {
         let subscription = |row: ConsumerRow| (row.topic, row.group);
-        match watch {
-            Watch::Sources { before, drops_tag } => self.source_notes(&before, drops_tag).await,
-            Watch::Alerts(alerts) => {
+        match baseline {
+            Baseline::Sources { before, drops_tag } => self.source_notes(&before, drops_tag).await,
+            Baseline::Alerts(alerts) => {
                 let text = "dropped with the database, because its owner lacks WRITE on it";
                 Vec::from_iter(
                     alerts.iter().map(|topic| Note { topic: topic.name.clone(), text: text.to_owned() }),
                 )
             }
-            Watch::Columns(before) => match self.cache.catalog().topic_by_id(before.id) {
+            Baseline::Columns(before) => match self.cache.catalog().topic_by_id(before.id) {
                 Some(now) if now.schema_json != before.schema_json => {
                     group_notes("the columns have changed for", self.groups_of(&now.name).await)
                 }
                 _ => Vec::new(),
             },
-            Watch::Removal(groups, mut consumers) => {
+            Baseline::Removal(groups, mut consumers) => {
                 let remaining = self.mnode.consumers(ROOT).await.unwrap_or_default();
                 let remaining = BTreeSet::from_iter(remaining.iter().map(|row| (row.id, &row.topic)));
                 consumers.retain(|row| !remaining.contains(&(row.id, &row.topic)));
@@ -178,28 +181,33 @@ impl Engine {
                 ));
                 notes
             }
-            Watch::Privilege(consumers) => {
+            Baseline::Privilege(consumers) => {
                 let metadata = self.cache.metadata();
                 let is_enabled = |user: &str| metadata.user(user).is_some_and(|user| user.enable);
                 let denied =
                     consumers.into_iter().filter(|row| !is_enabled(&row.user) || !self.may_consume(row));
                 group_notes("the user's consumers may no longer read in", denied.map(subscription))
             }
-            Watch::Password(consumers) => group_notes(
+            Baseline::Password(consumers) => group_notes(
                 "the user's consumers need the new password in",
                 consumers.into_iter().map(subscription),
             ),
-            Watch::Retention(database, backlogs) => self.retention_notes(&database, &backlogs).await,
+            Baseline::Retention(database, backlogs) => self.retention_notes(&database, &backlogs).await,
         }
     }
 
-    async fn watch_sources(&self, cx: &StatementContext, tables: Vec<&ObjectName>, drops_tag: bool) -> Watch {
+    async fn sources_baseline(
+        &self,
+        cx: &StatementContext,
+        tables: Vec<&ObjectName>,
+        drops_tag: bool,
+    ) -> Baseline {
         let databases: BTreeSet<_> =
             tables.into_iter().filter_map(|name| cx.database_of(name).ok()).cold_collect();
         let catalog = self.cache.catalog();
         let topics = catalog.topics().filter(|topic| databases.contains(topic.database_name.as_str()));
         let topics = topics.map(|topic| topic.id).collect();
-        Watch::Sources { before: self.source_statuses(topics).await, drops_tag }
+        Baseline::Sources { before: self.source_statuses(topics).await, drops_tag }
     }
 
     async fn source_notes(&self, before: &BTreeMap<TopicId, SourceStatus>, drops_tag: bool) -> Vec<Note> {
@@ -274,7 +282,8 @@ impl Engine {
         let catalog = self.cache.catalog();
         if let Some(now) = catalog.database_by_id(database.id) {
             let (wal_now, wal_before) = (&now.info.options.wal, &database.options.wal);
-            let exposed = before.iter().filter(|(_, backlog)| backlog.is_kept_less(wal_now, wal_before));
+            let exposed =
+                before.iter().filter(|(_, backlog)| backlog.has_lower_retention(wal_now, wal_before));
             let exposed = Vec::from_iter(exposed.map(|(key, _)| key.clone()));
             if !exposed.is_empty() {
                 return group_notes("the lower WAL retention may delete messages not yet read by", exposed);
@@ -288,7 +297,7 @@ impl Engine {
 
 impl Backlog {
     /// Whether a limit that applies to its unread versions is lower `now`.
-    fn is_kept_less(&self, now: &WalOptions, before: &WalOptions) -> bool {
+    fn has_lower_retention(&self, now: &WalOptions, before: &WalOptions) -> bool {
         let limit = |value: i64| if value > 0 { value } else { i64::MAX };
         let is_lower = |of: fn(&WalOptions) -> i64| limit(of(now)) < limit(of(before));
         (self.unread > 0 && is_lower(|wal| wal.retention_size_kib))
@@ -327,7 +336,11 @@ mod tests {
             (WalOptions { retention_period_s: -1, unread_period_s: 0, ..before }, [false; 3]),
             (WalOptions { unread_period_s: -1, ..before }, [false; 3]),
         ] {
-            assert_eq!(groups.each_ref().map(|group| group.is_kept_less(&now, &before)), expected, "{now:?}");
+            assert_eq!(
+                groups.each_ref().map(|group| group.has_lower_retention(&now, &before)),
+                expected,
+                "{now:?}"
+            );
         }
     }
 }

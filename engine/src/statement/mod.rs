@@ -150,16 +150,16 @@ impl Engine {
                 // A cancellation point: the client may have left while a long statement was parsed.
                 tokio::task::yield_now().await;
             }
-            let watch = self.watch_impact(session, cx, &statement).await;
+            let baseline = self.impact_baseline(session, cx, &statement).await;
             let views = self.dependent_views(session, cx, &statement);
             let mapping_note = self.mapping_note(session, cx, &statement);
-            let keep_notes = self.watch_keep(session, &statement);
+            let keep_notes = self.keep_notes_before(session, &statement);
             let mut outcome = match needs_admission(&statement) {
                 true => self.cache.guard(self.dispatch(session, cx, statement)).await,
                 false => self.dispatch(session, cx, statement).await,
             };
-            if let Some(watch) = watch {
-                outcome = self.report_impact(session, watch, outcome).await;
+            if let Some(baseline) = baseline {
+                outcome = self.report_impact(session, baseline, outcome).await;
             }
             if let Some(before) = keep_notes {
                 outcome = outcome.map(|outcome| self.with_keep_notes(session, &before, outcome));

@@ -135,7 +135,8 @@ impl Engine {
                 }
             };
         }
-        // With a condition that is always false, an import asks for the mark alone.
+        // `tidemark import` uses a condition that is always false to mark the super table as retagged without changing a
+        // tag.
         if request.is_none() || children.iter().any(|(_, child)| is_series_name(stable, &child.name)) {
             self.mark_retagged(session, &relation.database.name, stable, None).await?;
         }
@@ -158,7 +159,7 @@ impl Engine {
             Error::with(Code::InvalidAlter, "the condition must select child tables")
                 .hint("compare tags and tbname with constants of their types")
         };
-        // The condition of a DELETE without a time range is the same thing.
+        // A DELETE without a time range selects child tables in the same way, so its planner is reused.
         let plan = plan_delete(filter, relation, &self.plan_session(session, cx))
             .map_err(|error| if error.code() == Code::DeleteWhere { refusal() } else { error })?;
         if plan.range.is_empty() {

@@ -9,7 +9,7 @@ use crate::session::Session;
 
 impl Engine {
     /// The notes that apply before the statement. `None` if it sets no KEEP.
-    pub(super) fn watch_keep(&self, session: &Session, statement: &Statement) -> Option<Vec<String>> {
+    pub(super) fn keep_notes_before(&self, session: &Session, statement: &Statement) -> Option<Vec<String>> {
         let sets_keep = match statement {
             Statement::AlterDatabase { changes, .. } => {
                 changes.iter().any(|change| matches!(change, DatabaseChange::KeepMinutes(_)))

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::{start_offsets, wire};
 use crate::engine::Engine;
 
-/// How long a heartbeat waits for a vgroup's WAL end. A vgroup without a leader must not cost the consumer its session.
+/// How long a heartbeat waits for a vgroup's WAL end. A vgroup without a leader must not make the consumer time out.
 const LOG_END_WAIT: Duration = Duration::from_millis(500);
 
 /// A user can act only for their own consumers. Those of others appear not to exist.
@@ -32,7 +32,7 @@ pub(super) async fn subscribe(
         Err(error) if error.code() == Code::ConsumerNotExist => false,
         Err(error) => return Err(error),
     };
-    // The last chance for the vgroups that it gives up.
+    // Stored now, because the consumer cannot commit in a vgroup after giving it up.
     if is_member && let Some(starts) = engine.streams.starts(consumer) {
         start_offsets::store(engine, &starts).await;
     }
@@ -59,7 +59,7 @@ pub(super) async fn heartbeat(
 ) -> Result<v1::HeartbeatResponse> {
     let consumer = ConsumerId(request.consumer);
     require_owner(engine, user, consumer).await?;
-    // Only shown for vgroups without a position.
+    // The reset policy is needed only to display the offset of a vgroup without a position.
     let reset = match request.progress.iter().any(|report| report.position.is_none()) {
         true => engine.mnode.assignment(consumer).await?.offset_reset,
         false => OffsetReset::default(),

@@ -45,7 +45,7 @@ impl Sender {
 }
 
 #[derive(Debug)]
-struct Outlet {
+struct ReceiverState {
     /// `None` once closed.
     queue: Option<mpsc::Receiver<Queued>>,
     /// The reason for closing, until the transport has taken it.
@@ -57,20 +57,20 @@ struct Outlet {
 pub(super) fn channel(capacity: usize) -> (Sender, Receiver, Closer) {
     let (sender, queue) = mpsc::channel(capacity);
     let sender = Sender { queue: sender, room: Arc::new(Semaphore::new(QUEUED_BYTES_MAX as usize)) };
-    let outlet = Arc::new(Mutex::new(Outlet { queue: Some(queue), error: None, transport: None }));
-    (sender, Receiver(Arc::clone(&outlet)), Closer(outlet))
+    let state = Arc::new(Mutex::new(ReceiverState { queue: Some(queue), error: None, transport: None }));
+    (sender, Receiver(Arc::clone(&state)), Closer(state))
 }
 
 /// The transport's end.
 #[derive(Debug)]
-pub(super) struct Receiver(Arc<Mutex<Outlet>>);
+pub(super) struct Receiver(Arc<Mutex<ReceiverState>>);
 
 impl Stream for Receiver {
     type Item = Result<v1::ConsumeResponse>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let mut outlet = self.0.lock();
-        let Outlet { queue, error, transport } = &mut *outlet;
+        let mut state = self.0.lock();
+        let ReceiverState { queue, error, transport } = &mut *state;
         let Some(queue) = queue else { return Poll::Ready(error.take().map(Err)) };
         let next = queue.poll_recv(cx);
         if next.is_pending() {
@@ -89,15 +89,15 @@ impl Drop for Receiver {
 
 /// Ends the stream and frees the queue, even while the transport is not polling it.
 #[derive(Debug)]
-pub(super) struct Closer(Arc<Mutex<Outlet>>);
+pub(super) struct Closer(Arc<Mutex<ReceiverState>>);
 
 impl Closer {
     /// Discards the queued messages. The client receives `error` next.
     pub(super) fn close(self, error: Error) {
         let (queue, transport) = {
-            let mut outlet = self.0.lock();
-            outlet.error = Some(error);
-            (outlet.queue.take(), outlet.transport.take())
+            let mut state = self.0.lock();
+            state.error = Some(error);
+            (state.queue.take(), state.transport.take())
         };
         drop(queue);
         if let Some(transport) = transport {

@@ -17,13 +17,13 @@ use super::membership::error_context;
 use super::message_memory::MessageMemory;
 use super::replay::{Replay, ReplayReader};
 use super::schemas::{Announced, SchemaNumbers};
-use super::skipped_parents::{self, Stored};
+use super::skipped_parents::{self, StoredPosition};
 use super::split_order::SplitOrder;
 use super::{outbox, wire};
 use crate::client_memory::ClientAccount;
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::stream_registry::{ReaderStart, Starts};
+use crate::stream_registry::{ReaderStart, ReaderStarts};
 
 /// The state that the readers of one stream share.
 pub(super) struct StreamContext {
@@ -43,7 +43,7 @@ pub(super) struct StreamContext {
     /// Shared while the child of a split is opened, and exclusive while a parent's reader begins the children's snapshots.
     /// Otherwise both could begin one, and the later would replace the one that is being read.
     pub opening: RwLock<()>,
-    pub starts: Arc<Starts>,
+    pub starts: Arc<ReaderStarts>,
     pub outbox: outbox::Sender,
 }
 
@@ -103,7 +103,8 @@ struct Reader<'a> {
     reported: Option<(Range, Idle)>,
     /// Once the vgroup is retired: a version past its last message.
     retired_end: Option<Version>,
-    /// Where the topic's table was last found, if not here. It is asked first, because each question may cross the network.
+    /// Where the topic's table was last found, if not here. That vgroup is asked first, because each lookup may cross the
+    /// network.
     table_vgroup: Option<VgroupId>,
 }
 
@@ -125,7 +126,7 @@ impl Reader<'_> {
         }
         self.check_unread_snapshot(&ancestors).await?;
         let options = self.read_options(&database).await?;
-        // Opened before its turn, so that `latest` means now.
+        // Opened before waiting for the ancestors, so that `latest` is the current end of the WAL.
         let mut source = {
             let may_begin = self.stream.options.snapshot && !ancestors.is_empty();
             let _opening = if may_begin { Some(self.stream.opening.read().await) } else { None };
@@ -134,11 +135,11 @@ impl Reader<'_> {
         if options.snapshot {
             self.begin_snapshots_of_children().await?;
         } else if database.is_retired(vgroup) {
-            self.note_skip().await?;
+            self.record_skip().await?;
         }
-        self.note_start();
+        self.record_start();
         self.check_retired().await?;
-        self.note_turn(&ancestors).await;
+        self.record_without_skip(&ancestors).await;
         let mut has_changed = false;
         loop {
             self.stream.split_order.wait_for_turn((topic, vgroup), Epoch(self.start.epoch), &ancestors).await;
@@ -204,7 +205,7 @@ impl Reader<'_> {
 
     /// Lets the server store the group's start as its offset. A replay stores nothing, an offset would cancel a snapshot, and a
     /// managed group has its start in the metadata.
-    fn note_start(&self) {
+    fn record_start(&self) {
         let StreamContext { engine, group, options, starts, .. } = self.stream;
         let is_earliest = self.start.reset() == v1::ResetPolicy::Earliest;
         if options.replay
@@ -214,7 +215,7 @@ impl Reader<'_> {
             return;
         }
         let (epoch, position) = (Epoch(self.start.epoch), self.start.position.map(Version));
-        starts.add(self.key(), ReaderStart { epoch, is_earliest, position, is_settled: false });
+        starts.add(self.key(), ReaderStart { epoch, is_earliest, position, is_done: false });
     }
 
     /// Whether the group's stored state decides where this reader starts, and the policy is `earliest`.
@@ -222,7 +223,7 @@ impl Reader<'_> {
         self.start.reset() == v1::ResetPolicy::Earliest && self.start.position.is_none()
     }
 
-    /// The stream's options, but without snapshot mode in a parent whose rows no snapshot would bring.
+    /// The stream's options. Snapshot mode is turned off for a parent whose rows no descendant's snapshot would deliver.
     async fn read_options(&self, database: &DatabaseInfo) -> Result<ReadOptions> {
         let (StreamContext { engine, group, options, .. }, key) = (self.stream, self.key());
         let may_skip = options.snapshot && self.is_from_earliest() && database.is_retired(key.1);
@@ -232,20 +233,21 @@ impl Reader<'_> {
         Ok(*options)
     }
 
-    /// Lets a commit in a descendant take back a snapshot's skip of this parent, which this reader disregards.
-    async fn note_skip(&self) -> Result<()> {
+    /// Records that a consumer in snapshot mode has skipped this parent. This reader reads the parent's WAL anyway, so a
+    /// commit in a descendant must take the skip back.
+    async fn record_skip(&self) -> Result<()> {
         let (StreamContext { engine, group, starts, .. }, key) = (self.stream, self.key());
         if self.start.reset() == v1::ResetPolicy::Earliest
-            && skipped_parents::stored(engine, group, key.0, key.1).await? == Stored::Skip
+            && skipped_parents::stored(engine, group, key.0, key.1).await? == StoredPosition::Skip
         {
             starts.skipped.lock().insert(key, Epoch(self.start.epoch));
         }
         Ok(())
     }
 
-    /// When a reader of the WAL has its turn, each ancestor is passed, or its reader has noted any skip. Commits then need
-    /// neither the ancestors nor the mnode's leader to find one.
-    async fn note_turn(&self, ancestors: &[VgroupId]) {
+    /// In WAL mode, waits until each ancestor is finished or unassigned, and adds this vgroup to `without_skip`. The
+    /// ancestors' readers have then recorded any skip, so commits here need not ask the ancestors or the mnode's leader.
+    async fn record_without_skip(&self, ancestors: &[VgroupId]) {
         let (StreamContext { options, split_order: order, starts, .. }, key) = (self.stream, self.key());
         if !options.snapshot && !ancestors.is_empty() {
             let epoch = Epoch(self.start.epoch);
@@ -260,7 +262,7 @@ impl Reader<'_> {
         let (StreamContext { engine, group, split_order: order, .. }, (topic, parent)) =
             (self.stream, self.key());
         if !self.is_from_earliest()
-            || skipped_parents::stored(engine, group, topic, parent).await? != Stored::Skip
+            || skipped_parents::stored(engine, group, topic, parent).await? != StoredPosition::Skip
         {
             return Ok(());
         }
@@ -289,7 +291,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Begins the missing snapshots of `children`. False if one of them is being split, and leaves the rows to its own.
+    /// Begins the missing snapshots of `children`. False if one of them is being split too, and so leaves its rows to its
+    /// own children.
     async fn begin_snapshots(
         &self,
         children: &[VgroupId],
@@ -307,7 +310,7 @@ impl Reader<'_> {
                 let start = v1::ConsumeStart { vgroup: child.0, epoch, ..self.start.clone() };
                 drop(self.open(&start, *options).await?);
             }
-            if skipped_parents::stored(engine, group, topic, child).await? == Stored::Skip {
+            if skipped_parents::stored(engine, group, topic, child).await? == StoredPosition::Skip {
                 return Ok(false);
             }
         }

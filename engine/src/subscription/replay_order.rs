@@ -16,7 +16,7 @@ const START_WAIT_NS: i64 = 1_000_000_000;
 
 pub(super) type Key = (TopicId, VgroupId);
 
-/// Tells a reader from the aborted ones of the same vgroup.
+/// Distinguishes a reader from the aborted readers of the same vgroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ReaderId {
     pub key: Key,
@@ -171,7 +171,8 @@ impl ReplayOrder {
         self.assigned.as_ref().is_some_and(|assigned| assigned.contains(&key))
     }
 
-    /// The writes of a split's child are newer than all of its parent's, so the parent stands for it until its end.
+    /// The writes of a split's child are newer than all of its parent's, so the replay need not wait for the child until
+    /// the parent is at its end.
     fn waits_for_ancestor(&self, topic: TopicId, reader: &Reader) -> bool {
         reader.ancestors.iter().map(|&vgroup| (topic, vgroup)).any(|key| {
             self.is_assigned(key) && self.readers.get(&key).is_none_or(|parent| parent.phase != Phase::AtEnd)

@@ -9,10 +9,10 @@ use tokio::time::timeout;
 use vnode::subscribe::RowSearch;
 use vnode::{RowCommit, RowOffset};
 
-use super::skipped_parents::{self, Stored};
+use super::skipped_parents::{self, StoredPosition};
 use crate::engine::Engine;
 
-/// How long each silent ancestor delays a commit in a child that has an offset.
+/// How long each ancestor that does not answer delays a commit in a child that has an offset.
 const PARENT_WAIT: Duration = Duration::from_millis(500);
 
 impl Engine {
@@ -74,9 +74,9 @@ impl Engine {
         topic: TopicId,
         parent: VgroupId,
     ) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(
-            async move { Ok(skipped_parents::stored(self, group, topic, parent).await? == Stored::Skip) },
-        )
+        Box::pin(async move {
+            Ok(skipped_parents::stored(self, group, topic, parent).await? == StoredPosition::Skip)
+        })
     }
 
     /// Call before `lease` commits in `child`. Replaces each [skip](Self::has_skipped) in its `parents` by the start of the

@@ -18,7 +18,8 @@ pub struct TopicRowReader {
     vgroup: VgroupId,
     /// `None` before the first read and after an error.
     source: Option<Box<dyn RowReader>>,
-    /// The definition of the topic for which another vgroup was found to have the table.
+    /// Set if another vgroup has the topic's table. It holds the topic's definition at that lookup, so that a changed topic
+    /// is looked up again.
     elsewhere: Option<Arc<TopicInfo>>,
 }
 

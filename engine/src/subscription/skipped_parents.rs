@@ -1,7 +1,7 @@
 //! A consumer in snapshot mode skips the parent of a split, and leaves its rows to the snapshots of the descendants.
 //!
-//! The group's next commit in the family makes that skip final. So a parent is skipped only if the descendants can still
-//! have snapshots, and a reader of the WAL takes a skip back before it commits in a descendant.
+//! The group's next commit in the parent or a descendant makes that skip final. So a parent is skipped only if the
+//! descendants can still have snapshots, and a reader of the WAL takes a skip back before it commits in a descendant.
 
 use std::sync::Arc;
 
@@ -11,32 +11,37 @@ use vnode::CommitRequest;
 
 use super::wire::is_outage;
 use crate::engine::Engine;
-use crate::stream_registry::Starts;
+use crate::stream_registry::ReaderStarts;
 
 /// What a group has stored in one vgroup.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stored {
+pub(super) enum StoredPosition {
     Nothing,
-    /// The end of a sealed vnode, which it has not read.
+    /// An offset at the end of a split's parent, which the group has not read.
     Skip,
     Snapshot,
     Offset,
 }
 
-pub(super) async fn stored(engine: &Engine, group: &str, topic: TopicId, vgroup: VgroupId) -> Result<Stored> {
+pub(super) async fn stored(
+    engine: &Engine,
+    group: &str,
+    topic: TopicId,
+    vgroup: VgroupId,
+) -> Result<StoredPosition> {
     let offsets = engine.router.route(vgroup)?.offsets(group, &[topic]).await?;
     if offsets.iter().any(|at| at.snapshot.is_some()) {
-        return Ok(Stored::Snapshot);
+        return Ok(StoredPosition::Snapshot);
     }
     if offsets.iter().all(|at| at.committed.is_none()) {
-        return Ok(Stored::Nothing);
+        return Ok(StoredPosition::Nothing);
     }
     // Unlike a commit, a skip has no row offset.
     let found = engine.row_offsets(group, vec![(vgroup, topic)]).await.pop();
     match found {
-        Some(Ok(None)) => Ok(Stored::Skip),
+        Some(Ok(None)) => Ok(StoredPosition::Skip),
         Some(Err(error)) if is_outage(&error) => Err(error),
-        _ => Ok(Stored::Offset),
+        _ => Ok(StoredPosition::Offset),
     }
 }
 
@@ -53,12 +58,12 @@ pub(super) async fn is_only_in_wal(
     (topic, parent): (TopicId, VgroupId),
     database: &DatabaseInfo,
 ) -> Result<bool> {
-    if stored(engine, group, topic, parent).await? != Stored::Nothing {
+    if stored(engine, group, topic, parent).await? != StoredPosition::Nothing {
         return Ok(false);
     }
     for vgroup in database.log_vgroups() {
         if database.ancestors(vgroup).any(|it| it == parent)
-            && stored(engine, group, topic, vgroup).await? == Stored::Offset
+            && stored(engine, group, topic, vgroup).await? == StoredPosition::Offset
         {
             return Ok(true);
         }
@@ -70,7 +75,7 @@ pub(super) async fn is_only_in_wal(
 pub(super) async fn before_commit(engine: &Engine, vgroup: VgroupId, commit: &CommitRequest) -> Result<()> {
     let (starts, key) = (engine.streams.starts(commit.consumer), (commit.topic, vgroup, commit.epoch));
     if let Some(starts) = &starts {
-        take_back_noted(engine, starts, commit.topic, vgroup).await?;
+        take_back_recorded(engine, starts, commit.topic, vgroup).await?;
         if starts.without_skip.lock().contains(&key) {
             return Ok(());
         }
@@ -86,7 +91,7 @@ pub(super) async fn before_commit(engine: &Engine, vgroup: VgroupId, commit: &Co
     Ok(())
 }
 
-/// Takes back the skips whose rows no snapshot would bring. Returns whether none is left that could become final.
+/// Takes back the skips whose rows no snapshot would deliver. Returns whether none is left that could become final.
 ///
 /// It needs only stored state: after a reconnect, a commit can come before the readers, or to another node. No snapshot
 /// counts if the consumer's stream `discards_snapshots`, because its readers may do so at any moment.
@@ -100,7 +105,8 @@ async fn take_back_uncovered(
     if parents.is_empty() {
         return Ok(true);
     }
-    // Either answer can clear the commit, so it need not wait for a passed parent or for the mnode's leader.
+    // The parents or the mnode can each show that the commit is safe. The first answer is used, so that neither an
+    // unavailable parent nor an mnode without a leader blocks the commit.
     let assignment = tokio::select! {
         biased;
         true = has_no_skip(engine, group, topic, &parents) => return Ok(true),
@@ -113,7 +119,7 @@ async fn take_back_uncovered(
     let mut is_clear = true;
     for parent in parents {
         if let Some(&(_, epoch)) = assigned.vgroups.iter().find(|(owned, _)| *owned == parent) {
-            if stored(engine, group, topic, parent).await? != Stored::Skip {
+            if stored(engine, group, topic, parent).await? != StoredPosition::Skip {
                 continue;
             }
             is_clear = false;
@@ -134,7 +140,7 @@ async fn take_back_uncovered(
 /// Whether each of `parents` answers that the group has no skip there.
 async fn has_no_skip(engine: &Engine, group: &str, topic: TopicId, parents: &[VgroupId]) -> bool {
     for &parent in parents {
-        if matches!(stored(engine, group, topic, parent).await, Ok(Stored::Skip) | Err(_)) {
+        if matches!(stored(engine, group, topic, parent).await, Ok(StoredPosition::Skip) | Err(_)) {
             return false;
         }
     }
@@ -149,7 +155,7 @@ pub(super) async fn may_commit_without(
     child: VgroupId,
 ) -> Result<bool> {
     // An empty snapshot leaves an offset too, so the siblings must also have theirs.
-    Ok(stored(engine, group, topic, child).await? == Stored::Offset
+    Ok(stored(engine, group, topic, child).await? == StoredPosition::Offset
         && is_covered(engine, group, (topic, parent), child).await?)
 }
 
@@ -170,9 +176,9 @@ async fn is_covered(
         for vgroup in line.into_iter().take_while(|&vgroup| vgroup != parent) {
             match stored(engine, group, topic, vgroup).await? {
                 // A reader of the WAL discards the snapshot of a retired vgroup only with its commit.
-                Stored::Snapshot if vgroup == target && vgroup != live => {}
-                Stored::Snapshot | Stored::Offset => continue 'live,
-                Stored::Nothing | Stored::Skip => {}
+                StoredPosition::Snapshot if vgroup == target && vgroup != live => {}
+                StoredPosition::Snapshot | StoredPosition::Offset => continue 'live,
+                StoredPosition::Nothing | StoredPosition::Skip => {}
             }
         }
         return Ok(false);
@@ -181,14 +187,19 @@ async fn is_covered(
 }
 
 /// Takes back the skips that a stream's readers have found in the ancestors of `vgroup`.
-async fn take_back_noted(engine: &Engine, starts: &Starts, topic: TopicId, vgroup: VgroupId) -> Result<()> {
+async fn take_back_recorded(
+    engine: &Engine,
+    starts: &ReaderStarts,
+    topic: TopicId,
+    vgroup: VgroupId,
+) -> Result<()> {
     if starts.skipped.lock().is_empty() {
         return Ok(());
     }
     for parent in parents(engine, vgroup) {
         let epoch = starts.skipped.lock().get(&(topic, parent)).copied();
         let Some(epoch) = epoch else { continue };
-        if stored(engine, &starts.group, topic, parent).await? == Stored::Skip {
+        if stored(engine, &starts.group, topic, parent).await? == StoredPosition::Skip {
             take_back_if_owner(engine, &starts.group, (topic, parent), starts.consumer, epoch).await?;
         }
         starts.skipped.lock().retain(|key, known| (*key, *known) != ((topic, parent), epoch));
@@ -205,7 +216,7 @@ async fn take_back_if_owner(
 ) -> Result<()> {
     match take_back(engine, group, key, consumer, epoch).await {
         Err(error) if error.code() != Code::ConsumerMismatch => Err(error),
-        // The group has passed the parent, or the whole family has another owner.
+        // The group has passed the parent, or another consumer owns the parent and its descendants.
         Ok(()) | Err(_) => Ok(()),
     }
 }
@@ -221,7 +232,7 @@ pub(super) async fn take_back(
     let vnode = engine.router.route(parent)?;
     let mut offsets = vnode.offsets(group, &[topic]).await?;
     let offset = offsets.pop().ok_or_else(|| Error::internal("a vgroup gave no offsets"))?.log_first;
-    // Clients count from 1, so this never replaces a commit of the consumer.
+    // Clients' sequence numbers start at 1, so this never replaces a commit of the consumer.
     let commit = CommitRequest {
         topic,
         group: group.to_owned(),

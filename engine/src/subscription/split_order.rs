@@ -40,7 +40,7 @@ impl SplitOrder {
 
     /// A reader starts, or with `None` stops. The client has discarded what the previous one sent ahead.
     pub(super) fn restart(&self, key: Key, generation: Option<u64>) {
-        // This releases nobody, so nobody is woken.
+        // This change cannot unblock a waiting reader, so none is notified.
         self.0.send_if_modified(|state| {
             state.finished.remove(&key);
             match generation {
@@ -82,7 +82,8 @@ impl SplitOrder {
     }
 
     /// Waits until each of `ancestors` is finished or no longer assigned. Only an assignment that gives the consumer `key`
-    /// under `epoch` counts: an earlier one may not list the ancestors yet, and a later one may withhold the whole family.
+    /// under `epoch` counts: an earlier one may not list the ancestors yet, and a later one may withhold the parent and all
+    /// its descendants.
     pub(super) async fn wait_for_turn(&self, key: Key, epoch: Epoch, ancestors: &[VgroupId]) {
         if ancestors.is_empty() {
             return;

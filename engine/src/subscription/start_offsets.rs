@@ -15,9 +15,9 @@ use model::{Code, Error, Result, TopicId, Version, VgroupId};
 use tokio::time::{sleep, timeout};
 use vnode::{CommitRequest, GroupOffsets};
 
-use super::skipped_parents::{self, Stored};
+use super::skipped_parents::{self, StoredPosition};
 use crate::engine::Engine;
-use crate::stream_registry::{ReaderStart, Starts};
+use crate::stream_registry::{ReaderStart, ReaderStarts};
 
 /// How often a stream looks for the commits of other members, and repeats what has failed.
 const CHECK_PERIOD: Duration = Duration::from_secs(5);
@@ -25,7 +25,7 @@ const CHECK_PERIOD: Duration = Duration::from_secs(5);
 const STORE_WAIT: Duration = Duration::from_secs(2);
 
 /// Call after the consumer has committed. It waits only the first time after a reader has opened.
-pub(super) async fn store_after_commit(engine: &Engine, starts: &Starts) {
+pub(super) async fn store_after_commit(engine: &Engine, starts: &ReaderStarts) {
     starts.has_committed.store(true, Ordering::Relaxed);
     if starts.has_new_reader.swap(false, Ordering::Relaxed) {
         store(engine, starts).await;
@@ -33,7 +33,7 @@ pub(super) async fn store_after_commit(engine: &Engine, starts: &Starts) {
 }
 
 /// Never returns.
-pub(super) async fn store_periodically(engine: &Engine, starts: &Starts) {
+pub(super) async fn store_periodically(engine: &Engine, starts: &ReaderStarts) {
     loop {
         sleep(CHECK_PERIOD).await;
         store(engine, starts).await;
@@ -41,7 +41,7 @@ pub(super) async fn store_periodically(engine: &Engine, starts: &Starts) {
 }
 
 /// Stores the missing offsets of a stream's readers, if the consumer or its group has committed.
-pub(super) async fn store(engine: &Engine, starts: &Starts) {
+pub(super) async fn store(engine: &Engine, starts: &ReaderStarts) {
     let mut topics = Vec::new();
     for (topic, readers) in pending(engine, starts) {
         topics.push(store_topic(engine, starts, topic, readers));
@@ -52,11 +52,11 @@ pub(super) async fn store(engine: &Engine, starts: &Starts) {
 }
 
 /// The readers that may lack an offset, in databases that keep unread WAL.
-fn pending(engine: &Engine, starts: &Starts) -> BTreeMap<TopicId, Vec<(VgroupId, ReaderStart)>> {
+fn pending(engine: &Engine, starts: &ReaderStarts) -> BTreeMap<TopicId, Vec<(VgroupId, ReaderStart)>> {
     let catalog = engine.cache.catalog();
     let mut pending = BTreeMap::<TopicId, Vec<_>>::new();
     let readers = starts.readers.lock();
-    for (&(topic, vgroup), &start) in readers.iter().filter(|(_, start)| !start.is_settled) {
+    for (&(topic, vgroup), &start) in readers.iter().filter(|(_, start)| !start.is_done) {
         let database = catalog.topic_by_id(topic).and_then(|it| catalog.database_by_id(it.database));
         if database.is_some_and(|it| it.info.options.wal.unread_period_s != 0) {
             pending.entry(topic).or_default().push((vgroup, start));
@@ -67,7 +67,7 @@ fn pending(engine: &Engine, starts: &Starts) -> BTreeMap<TopicId, Vec<(VgroupId,
 
 async fn store_topic(
     engine: &Engine,
-    starts: &Starts,
+    starts: &ReaderStarts,
     topic: TopicId,
     readers: Vec<(VgroupId, ReaderStart)>,
 ) {
@@ -82,7 +82,7 @@ async fn store_topic(
                     tracing::debug!(%vgroup, %error, "cannot store a start offset, will retry");
                 }
                 // After a rebalance, the next owner stores it.
-                Ok(()) | Err(_) => starts.settle((topic, vgroup), start.epoch),
+                Ok(()) | Err(_) => starts.mark_done((topic, vgroup), start.epoch),
             }
         });
     }
@@ -106,7 +106,7 @@ async fn has_offset(engine: &Engine, group: &str, topic: TopicId) -> bool {
 
 async fn store_start(
     engine: &Engine,
-    starts: &Starts,
+    starts: &ReaderStarts,
     topic: TopicId,
     vgroup: VgroupId,
     start: ReaderStart,
@@ -116,7 +116,8 @@ async fn store_start(
     if start.is_earliest {
         check_no_skipped_ancestor(engine, &starts.group, topic, vgroup).await?;
     }
-    // Clients count from 1, so this never replaces a commit of the consumer. The epoch fences those of other members.
+    // Clients' sequence numbers start at 1, so this never replaces a commit of the consumer. The epoch fences those of
+    // other members.
     let commit = CommitRequest {
         topic,
         group: starts.group.clone(),
@@ -131,7 +132,7 @@ async fn store_start(
     vnode.commit(vec![commit]).await?.into_iter().collect()
 }
 
-/// While a snapshot's skip of an ancestor stands, the next consumer in snapshot mode needs a snapshot of `vgroup` for the
+/// While an ancestor is skipped, the next consumer in snapshot mode needs a snapshot of `vgroup` for the
 /// ancestor's rows. It would get none if `vgroup` had an offset.
 async fn check_no_skipped_ancestor(
     engine: &Engine,
@@ -140,7 +141,7 @@ async fn check_no_skipped_ancestor(
     vgroup: VgroupId,
 ) -> Result<()> {
     for parent in skipped_parents::parents(engine, vgroup) {
-        if skipped_parents::stored(engine, group, topic, parent).await? == Stored::Skip {
+        if skipped_parents::stored(engine, group, topic, parent).await? == StoredPosition::Skip {
             return Err(Error::of(Code::SnapshotUnfinished));
         }
     }
@@ -175,7 +176,7 @@ mod tests {
     fn the_offset_is_never_after_the_place_where_the_next_owner_would_start() {
         let offset = |is_earliest, position: Option<u64>, start: Option<u64>, committed: Option<u64>| {
             let position = position.map(Version);
-            let reader = ReaderStart { epoch: Epoch(1), is_earliest, position, is_settled: false };
+            let reader = ReaderStart { epoch: Epoch(1), is_earliest, position, is_done: false };
             let stored = GroupOffsets {
                 committed: committed.map(Version),
                 start: start.map(Version),

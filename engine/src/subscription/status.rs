@@ -172,7 +172,7 @@ impl Engine {
         let (Ok(progress), Ok(vnode)) = (&mut part.progress, self.available_vnode(part.vgroup)) else {
             return;
         };
-        let offsets = in_time(part.vgroup.0, vnode.offsets(group, &[topic])).await.unwrap_or_default();
+        let offsets = with_timeout(part.vgroup.0, vnode.offsets(group, &[topic])).await.unwrap_or_default();
         progress.log = offsets.first().map(|offsets| offsets.log_first..offsets.log_end);
     }
 
@@ -184,7 +184,7 @@ impl Engine {
         session.check_open()?;
         let user = &session.user;
         let both = async { tokio::try_join!(self.mnode.subscriptions(user), self.mnode.consumers(user)) };
-        let (rows, consumers) = in_time(MNODE_GROUP, both).await?;
+        let (rows, consumers) = with_timeout(MNODE_GROUP, both).await?;
         let mut found = BTreeMap::<_, (Vec<SubscriptionRow>, Vec<ConsumerRow>)>::new();
         for row in rows.into_iter().filter(|row| is_wanted(&row.topic, &row.group)) {
             found.entry((row.topic.clone(), row.group.clone())).or_default().0.push(row);
@@ -234,7 +234,7 @@ impl Engine {
             let (vgroups, groups): (Vec<VgroupId>, Vec<GroupPosition>) = requests.into_iter().unzip();
             let vgroup = vgroups.first().copied().unwrap_or_default();
             self.available_vnode(vgroup)?;
-            in_time(vgroup.0, vnode.progress(groups)).await
+            with_timeout(vgroup.0, vnode.progress(groups)).await
         });
         let (replies, holds) = tokio::join!(replies, self.unread_holds(vgroups));
         let (metadata, now_ns) = (self.cache.metadata(), self.clock.now_ns());
@@ -260,7 +260,7 @@ impl Engine {
 }
 
 /// Bounds the wait for a request to the leader of a Raft group.
-async fn in_time<T>(group: u32, request: impl Future<Output = Result<T>>) -> Result<T> {
+async fn with_timeout<T>(group: u32, request: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(2 * STATUS_TIMEOUT, request).await.unwrap_or_else(|_| Err(Error::not_leader(group, None)))
 }
 

@@ -21,7 +21,7 @@ use super::{membership, outbox, start_offsets, wire};
 use crate::client_memory::ClientAccount;
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::stream_registry::{Registration, Starts};
+use crate::stream_registry::{ReaderStarts, Registration};
 
 /// Credit beyond this many messages is ignored.
 const CREDIT_MAX: usize = 1 << 16;
@@ -40,7 +40,7 @@ pub(super) fn spawn(
     requests: BoxStream<'static, v1::ConsumeRequest>,
 ) -> outbox::Receiver {
     let consumer = ConsumerId(open.consumer);
-    let starts = Starts::new(consumer, &open.group, open.snapshot);
+    let starts = ReaderStarts::new(consumer, &open.group, open.snapshot);
     let registration = engine.streams.register(&starts);
     let (outbox, responses, closer) = outbox::channel(OUTBOX_MESSAGES);
     let context = Arc::new(StreamContext {

@@ -68,7 +68,8 @@ impl Engine {
             let rows = self.mnode.subscriptions(session.map_or(ROOT, |session| &session.user));
             let rows = timeout(STATUS_TIMEOUT, rows).await.map_err(|_| unavailable())??;
             let vgroups = BTreeSet::from_iter(rows.iter().map(|row| row.vgroup));
-            let (progress, holds) = tokio::join!(self.progress_in_time(&rows), self.unread_holds(vgroups));
+            let (progress, holds) =
+                tokio::join!(self.progress_with_timeout(&rows), self.unread_holds(vgroups));
             let (mut groups, now_ns) = (BTreeMap::new(), self.clock.now_ns());
             for (row, progress) in rows.iter().zip(progress) {
                 let group = groups.entry((&row.topic, &row.group)).or_insert_with(|| empty(row, &metadata));
@@ -83,7 +84,7 @@ impl Engine {
     }
 
     /// `None` for a vgroup that is offline or does not answer in time.
-    async fn progress_in_time(&self, rows: &[SubscriptionRow]) -> Vec<Option<GroupProgress>> {
+    async fn progress_with_timeout(&self, rows: &[SubscriptionRow]) -> Vec<Option<GroupProgress>> {
         let is_asked = Vec::from_iter(rows.iter().map(|row| self.is_available(row.vgroup)));
         let mut groups = Vec::new();
         for (row, _) in rows.iter().zip(&is_asked).filter(|(_, is_asked)| **is_asked) {

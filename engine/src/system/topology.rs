@@ -76,7 +76,7 @@ impl Topology {
     }
 }
 
-/// Bounds the search for the end of a jump.
+/// Bounds the search for the first version after a restore.
 const RESTORE_PLACES_MAX: usize = 64;
 
 /// The versions between `from` and `to`. Across the jump of the last restore, which was at `restored_ns`, only those after
@@ -86,7 +86,8 @@ fn distance(from: Version, to: Version, restored_ns: i64) -> u64 {
     if versions < RESTORED_VERSION_MIN.0 {
         return versions;
     }
-    // The jump ends at one of the places that a restore at that time can have in the day of `to`.
+    // The first version after the restore is not stored. It is the last value up to `to` that `version_after_restore` can
+    // give for that time and for the restore day in `to`.
     let place_after = |version: Version| {
         version_after_restore(Version(version.0.saturating_sub(RESTORED_VERSION_MIN.0)), restored_ns)
     };

@@ -80,7 +80,7 @@ fn unlisted(wal: &WalOptions, is_holder: bool, oldest_ns: Option<i64>) -> Unread
     Unread { held_bytes: 0, expires_ns }
 }
 
-/// What a holder is to a user.
+/// The kind of reader for which WAL is kept, as shown to a user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HolderKind {
     /// A consumer group of clients, or of an integration that the user may not see.
@@ -120,7 +120,7 @@ pub struct HolderStatus {
     pub topic: Option<String>,
     /// The database that it reads.
     pub database: String,
-    /// How long that keeps unread messages. `None` is for ever.
+    /// How long the database keeps unread messages. `None` is for ever.
     pub period_s: Option<i64>,
     /// Its total over the vgroups that have answered.
     pub unread: Unread,
@@ -131,7 +131,7 @@ impl Engine {
     #[inline(never)]
     pub fn unread_holds(&self, vgroups: BTreeSet<VgroupId>) -> BoxFuture<'_, UnreadHolds> {
         Box::pin(async move {
-            let asks = Vec::from_iter(vgroups.into_iter().map(|vgroup| self.holds_in_time(vgroup)));
+            let asks = Vec::from_iter(vgroups.into_iter().map(|vgroup| self.holds_with_timeout(vgroup)));
             UnreadHolds(join_all(asks).await.into_iter().flatten().cold_collect())
         })
     }
@@ -162,7 +162,7 @@ impl Engine {
         totals.into_iter().filter_map(|(holder, unread)| status(&metadata, user, &holder, unread)).collect()
     }
 
-    async fn holds_in_time(&self, vgroup: VgroupId) -> Option<(VgroupId, BTreeMap<WalHolder, Unread>)> {
+    async fn holds_with_timeout(&self, vgroup: VgroupId) -> Option<(VgroupId, BTreeMap<WalHolder, Unread>)> {
         let vnode = self.router.route(vgroup).ok().filter(|_| self.is_available(vgroup))?;
         let holds = timeout(STATUS_TIMEOUT, vnode.unread_holds()).await.ok()?.ok()?;
         let entry =

@@ -9,15 +9,16 @@ const DEVICE_WORDS: &str = "address area asset building cell channel circuit cus
     idx inverter key line location machine meter metric module name no node nr num number panel phase plant port probe \
     pump rack region room sensor serial site slot source station store string symbol tag tank turbine unit user \
     vehicle well zone";
-/// The last words of names of texts and integers that are reported.
+/// The last words of names of columns that hold a reported value, of any type.
 const VALUE_WORDS: &str = "alarm comment count data description error flag flags json message mode msg note notes \
     payload quality reading reason remark result status text total val value";
 
-/// The last words of further names of integers that are reported.
+/// The last words of names of integer columns that hold a measurement.
 const MEASUREMENT_WORDS: &str =
     "battery current energy humidity power pressure rpm rssi speed temp temperature v voltage";
 
-/// Whether the column at `position` may name a device. In doubt it does, because a refusal is better than a lost row.
+/// Whether the column at `position` may name a device. An unclear column counts as one that does, because a refusal is
+/// better than a lost row.
 pub(super) fn may_name_device(columns: &[ColumnDef], position: usize) -> bool {
     let Some([column, later @ ..]) = columns.get(position..) else { return false };
     let word = last_word(&column.name);

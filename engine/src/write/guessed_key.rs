@@ -4,8 +4,9 @@
 //! all devices apart. The table's comment records that the key is a guess.
 //!
 //! No checked write may come between the check of the stored rows and the write that it allows. The sessions of one node
-//! take turns. In a cluster, a claim at the vgroup's leader also refuses the write if another node has begun a check, and
-//! the check is then repeated. Unchecked writes are ignored: they could just as well replace the row a moment later.
+//! hold a lock on the table. In a cluster, a claim at the vgroup's leader also refuses the write if another node has begun
+//! a check, and the check is then repeated. Unchecked writes are ignored: they could just as well replace the row a moment
+//! later.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -71,7 +72,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Written>> {
         Box::pin(async move {
             let merged = std::mem::take(&mut plan.merged);
-            let (checks, _turns) = match cx.is_postgres {
+            let (checks, _guards) = match cx.is_postgres {
                 true => Box::pin(self.begin_checks(session, &plan.writes, &merged)).await?,
                 false => (Vec::new(), Vec::new()),
             };
@@ -95,7 +96,7 @@ impl Engine {
         sql: &str,
     ) -> Result<Written> {
         let plan = self.bind_insert(session, cx, sql, query::insert::parse_insert).await?;
-        let (checks, _turns) = self.begin_checks(session, &plan.writes, &plan.merged).await?;
+        let (checks, _guards) = self.begin_checks(session, &plan.writes, &plan.merged).await?;
         self.write_claimed(session, cx, plan, checks, &|| false).await
     }
 
@@ -158,7 +159,7 @@ impl Engine {
                 break;
             }
             checks.retain(|check| parts.iter().any(|part| check.belongs_to(part)));
-            // A new claim ends that of the other client, so it gets the time to finish.
+            // Back off: a new claim would end the other client's claim before its write has finished.
             let factor = rand::rng().random_range(1.0..4.0_f64);
             sleep(start.elapsed().min(PAUSE_MAX).mul_f64(factor)).await;
         }
@@ -196,7 +197,7 @@ impl Engine {
     }
 
     /// Returns a session whose writes are refused once another client has claimed their table. It needs a claim on each
-    /// table that it writes. These claims hinder nobody and end with the next one, so they are not released.
+    /// table that it writes. These claims block no other writer and end with the next one, so they are not released.
     async fn claim_written(&self, session: &Session, writes: &[VgroupWrite]) -> Result<Session> {
         let mut tables = BTreeMap::new();
         for write in writes {
@@ -236,7 +237,7 @@ impl Engine {
                         table.check_merged(&rows.batches)?;
                     }
                 }
-                if !table.labels(&block.columns).is_empty() {
+                if !table.device_columns(&block.columns).is_empty() {
                     tables.insert((write.database.id, info.uid));
                     let (database, columns) = (write.database.name.clone(), block.columns.clone());
                     if self.require_read(session, &database).is_ok() {
@@ -245,11 +246,11 @@ impl Engine {
                 }
             }
         }
-        let mut turns = Vec::with_capacity(tables.len());
+        let mut guards = Vec::with_capacity(tables.len());
         for table in tables {
-            turns.push(self.key_checks.lock(table).await);
+            guards.push(self.key_checks.lock(table).await);
         }
-        Ok((checks, turns))
+        Ok((checks, guards))
     }
 
     async fn check_all(&self, session: &Session, checks: &[Check]) -> Result<()> {
@@ -280,19 +281,19 @@ impl Engine {
         table: &Table<'_>,
         columns: &Columns,
     ) -> Result<()> {
-        let labels = table.labels(columns);
-        if labels.iter().all(|(_, values)| values.is_empty()) {
+        let device_columns = table.device_columns(columns);
+        if device_columns.iter().all(|(_, values)| values.is_empty()) {
             return Ok(());
         }
         let keys = table.keys(columns)?;
         let cx = self.context(Some(database.to_owned()), Zone::UTC);
-        let query = parse_query(&table.stored_rows_sql(&keys, &labels))?;
+        let query = parse_query(&table.stored_rows_sql(&keys, &device_columns))?;
         let Outcome::Rows(mut stored) = self.select(session, &cx, query).await? else {
             return Err(Error::internal("a query has no result"));
         };
         let rows: HashMap<Key<'_>, usize> = keys.iter().zip(0..).collect();
         while let Some(batch) = stored.query.next().await {
-            table.check_batch(&rows, &labels, batch?.columns())?;
+            table.check_batch(&rows, &device_columns, batch?.columns())?;
         }
         Ok(())
     }
@@ -305,7 +306,7 @@ struct Table<'a> {
 }
 
 /// A column outside the key that may name a device, and the values that are written to it.
-type Label<'a> = (&'a ColumnDef, &'a ArrayRef);
+type DeviceColumn<'a> = (&'a ColumnDef, &'a ArrayRef);
 
 impl<'a> Table<'a> {
     fn of(info: &'a TableInfo) -> Option<Self> {
@@ -313,14 +314,14 @@ impl<'a> Table<'a> {
         info.comment.as_deref()?.ends_with(GUESSED_KEY_COMMENT).then_some(Self { name: &info.name, schema })
     }
 
-    fn labels<'b>(&'b self, columns: &'b Columns) -> Vec<Label<'b>> {
-        let mut labels = Vec::new();
+    fn device_columns<'b>(&'b self, columns: &'b Columns) -> Vec<DeviceColumn<'b>> {
+        let mut device_columns = Vec::new();
         for (position, definition) in self.schema.columns.iter().enumerate() {
             if !definition.is_key && may_name_device(&self.schema.columns, position) {
-                labels.extend(column(columns, definition.id).map(|values| (definition, values)));
+                device_columns.extend(column(columns, definition.id).map(|values| (definition, values)));
             }
         }
-        labels
+        device_columns
     }
 
     fn keys(&self, columns: &Columns) -> Result<Keys> {
@@ -334,10 +335,10 @@ impl<'a> Table<'a> {
         let keys = batches.iter().map(|columns| self.keys(columns)).collect::<Result<Vec<_>>>()?;
         let mut first = HashMap::new();
         for (columns, keys) in batches.iter().zip(&keys) {
-            for (label, values) in self.labels(columns) {
+            for (device_column, values) in self.device_columns(columns) {
                 for (row, key) in keys.iter().enumerate().filter(|(row, _)| values.is_valid(*row)) {
-                    if let Some(earlier) = first.insert((label.id, key), (values, row)) {
-                        self.compare(label, earlier, (values, row))?;
+                    if let Some(earlier) = first.insert((device_column.id, key), (values, row)) {
+                        self.compare(device_column, earlier, (values, row))?;
                     }
                 }
             }
@@ -345,10 +346,10 @@ impl<'a> Table<'a> {
         Ok(())
     }
 
-    /// Selects the key and the labels of all rows that those with `keys` may replace.
-    fn stored_rows_sql(&self, keys: &Keys, labels: &[Label<'_>]) -> String {
+    /// Selects the key and the device columns of all rows that those with `keys` may replace.
+    fn stored_rows_sql(&self, keys: &Keys, device_columns: &[DeviceColumn<'_>]) -> String {
         let key = self.schema.key();
-        let names = key.into_iter().chain(labels.iter().map(|(label, _)| *label));
+        let names = key.into_iter().chain(device_columns.iter().map(|(device_column, _)| *device_column));
         let names = Vec::from_iter(names.map(|column| quote_name(&column.name))).join(", ");
         let (table, times) = (quote_name(self.name), between(keys.times.iter().copied()));
         let mut sql = format!("SELECT _rowts, {names} FROM {table} WHERE _rowts {times}");
@@ -362,7 +363,7 @@ impl<'a> Table<'a> {
     fn check_batch(
         &self,
         rows: &HashMap<Key<'_>, usize>,
-        labels: &[Label<'_>],
+        device_columns: &[DeviceColumn<'_>],
         stored: &[ArrayRef],
     ) -> Result<()> {
         let (keys, stored) = match (self.schema.key(), stored) {
@@ -372,22 +373,28 @@ impl<'a> Table<'a> {
         };
         for (stored_row, key) in keys.iter().enumerate() {
             let Some(&row) = rows.get(&key) else { continue };
-            for (&(label, new), old) in labels.iter().zip(stored) {
-                self.compare(label, (old, stored_row), (new, row))?;
+            for (&(device_column, new), old) in device_columns.iter().zip(stored) {
+                self.compare(device_column, (old, stored_row), (new, row))?;
             }
         }
         Ok(())
     }
 
-    /// Refuses two values of `label` for one key. NULL names no device.
-    fn compare(&self, label: &ColumnDef, old: (&ArrayRef, usize), new: (&ArrayRef, usize)) -> Result<()> {
+    /// Refuses two values of `device_column` for one key. NULL names no device.
+    fn compare(
+        &self,
+        device_column: &ColumnDef,
+        old: (&ArrayRef, usize),
+        new: (&ArrayRef, usize),
+    ) -> Result<()> {
         let text =
             |(values, row): (&ArrayRef, usize)| array_value_to_string(values, row).map_err(Error::internal);
         let (old, new) = (text(old)?, text(new)?);
         if old == new || old.is_empty() || new.is_empty() {
             return Ok(());
         }
-        let (table, label, key) = (self.name, &label.name, self.schema.key().map(|key| key.name.as_str()));
+        let (table, device_column, key) =
+            (self.name, &device_column.name, self.schema.key().map(|key| key.name.as_str()));
         let remedy = if key.is_some_and(|key| INDEX_NAMES.contains(&key)) {
             "pandas numbers each frame from 0: load all as one, with pd.concat(frames, ignore_index=True), or give \
              each frame an index range of its own"
@@ -396,10 +403,12 @@ impl<'a> Table<'a> {
              'device', df.site + '/' + df.sensor), or use a super table"
         };
         let key = key.map(|key| format!(" and {key}")).unwrap_or_default();
-        let what = format!("a row of {table} would replace one with the same time{key}, but another {label}");
+        let what = format!(
+            "a row of {table} would replace one with the same time{key}, but another {device_column}"
+        );
         let quoted = quote_name(table);
         Err(Error::text(Code::RowsCollide, what).hint(format!(
-            "{remedy}; if {label} does not identify a device, turn this check off with \
+            "{remedy}; if {device_column} does not identify a device, turn this check off with \
              ALTER TABLE {quoted} COMMENT ''"
         )))
     }

@@ -15,11 +15,11 @@ use crate::engine::Engine;
 use crate::request_memory::RequestMemory;
 
 const BYTES_MAX: usize = 64 << 20;
-/// The memory of each, with the spare capacity of its collection.
+/// The memory of one series, run and key, including the spare capacity of its collection.
 const SERIES_BYTES: usize = 160;
 const RUN_BYTES: usize = 2 * size_of::<Run>();
 const KEY_BYTES: usize = 24;
-/// Once the memory is used up, one of 2 to this power keys is still remembered.
+/// Once the memory is used up, one key in `2^SAMPLE_BITS` is still remembered.
 const SAMPLE_BITS: u32 = 8;
 const SAMPLED_MAX: usize = 1 << 16;
 /// Spreads timestamps with a regular step evenly (Fibonacci hashing).

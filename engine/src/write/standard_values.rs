@@ -134,7 +134,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Vec<Argument>>> {
         Box::pin(async move {
             let no_row = || Error::internal("the query for the values of a statement has no row");
-            // Its text is not the statement's.
+            // A position in the generated query would be wrong for the client's statement.
             let unplaced = |error: Error| error.with_place(None);
             let mut values = Vec::new();
             for query in template.queries() {

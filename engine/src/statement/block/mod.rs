@@ -2,11 +2,11 @@
 //!
 //! There are no transactions. So in a block, DROP of a table, super table or database waits for COMMIT. If other
 //! statements come first, they must see the effect. A normal or child table is then copied before it is dropped. A super
-//! table or database cannot be copied: the CREATE of its successor waits too, and other statements that need the DROP
+//! table or database cannot be copied: the CREATE of its replacement waits too, and other statements that need the DROP
 //! are refused.
 //!
-//! A rollback removes no row, because other clients may have written since. DELETE never waits, because at COMMIT it
-//! would take their rows too. A `claim` keeps the copy from missing their changes, and the restore from overwriting them.
+//! A rollback removes no row, because other clients may have written since. DELETE never waits, because at COMMIT it would
+//! delete their rows too. A `claim` keeps the copy from missing their changes, and the restore from overwriting them.
 
 mod claim;
 mod copies;
@@ -32,11 +32,11 @@ const COMMIT_FIRST: &str =
 pub struct Destructions(Vec<Step>);
 
 enum Step {
-    Drop(Box<Destruction>),
-    Create(Box<Successor>),
+    Drop(Box<DropStep>),
+    Create(Box<Replacement>),
 }
 
-struct Destruction {
+struct DropStep {
     object: Object,
     is_pending: bool,
     /// The name of the copy, which may be incomplete.
@@ -48,7 +48,7 @@ struct Destruction {
 }
 
 /// A CREATE that waits for COMMIT, because it needs the name of something that cannot be copied.
-struct Successor {
+struct Replacement {
     object: Object,
     cx: StatementContext,
     statement: Statement,
@@ -78,7 +78,7 @@ pub struct Admission {
 }
 
 impl Destructions {
-    /// How many there are. A savepoint keeps this number.
+    /// The number of recorded DROP and CREATE statements. A savepoint stores it.
     pub fn count(&self) -> usize {
         self.0.len()
     }
@@ -94,7 +94,7 @@ impl Destructions {
     /// # Errors
     /// If there is one, unless `sql` is a CREATE, DROP or USE.
     pub fn check_next(&self, cx: &StatementContext, sql: &str) -> Result<()> {
-        match self.successors().next() {
+        match self.replacements().next() {
             Some(object) if !matches!(first_word(sql, cx).as_str(), "CREATE" | "DROP" | "USE") => {
                 Err(needs_commit(object))
             }
@@ -104,37 +104,37 @@ impl Destructions {
 
     fn pending(&self) -> impl Iterator<Item = &Object> {
         self.0.iter().filter_map(|step| match step {
-            Step::Drop(each) if each.is_pending => Some(&each.object),
+            Step::Drop(drop_step) if drop_step.is_pending => Some(&drop_step.object),
             _ => None,
         })
     }
 
-    fn successors(&self) -> impl Iterator<Item = &Object> {
+    fn replacements(&self) -> impl Iterator<Item = &Object> {
         self.0.iter().filter_map(|step| match step {
-            Step::Create(successor) => Some(&successor.object),
+            Step::Create(replacement) => Some(&replacement.object),
             Step::Drop(_) => None,
         })
     }
 
-    fn has_successor(&self, object: &Object) -> bool {
-        self.successors().any(|successor| successor.has_name_of(object))
+    fn has_replacement(&self, object: &Object) -> bool {
+        self.replacements().any(|replacement| replacement.has_name_of(object))
     }
 
     fn defer_drop(&mut self, object: Object) -> Result<()> {
-        if self.has_successor(&object) {
+        if self.has_replacement(&object) {
             return Err(needs_commit(&object));
         }
         if self.pending().all(|known| *known != object) {
-            let each =
-                Destruction { object, is_pending: true, copy: None, original: None, is_replaced: false };
-            self.0.push(Step::Drop(Box::new(each)));
+            let drop_step =
+                DropStep { object, is_pending: true, copy: None, original: None, is_replaced: false };
+            self.0.push(Step::Drop(Box::new(drop_step)));
         }
         Ok(())
     }
 
     /// Refuses to replace a super table with a normal table in PostgreSQL's spelling. Loaders such as pandas do that
     /// without knowing of its children.
-    fn check_successor(&self, cx: &StatementContext, next: &Parsed) -> Result<()> {
+    fn check_replacement(&self, cx: &StatementContext, next: &Parsed) -> Result<()> {
         let Statement::CreateTable { name, .. } = &next.statement else { return Ok(()) };
         let replaced = Object::new(Kind::Stable, cx.database_of(name)?, &name.name);
         if next.has_postgres_syntax && self.pending().any(|object| *object == replaced) {
@@ -205,7 +205,7 @@ impl Engine {
             // Nothing is dropped for a definition that is invalid.
             if verb == "DROP" || (verb == "CREATE" && block.pending().next().is_some()) {
                 let parsed = parser::parse_with_notes(sql, &self.parse_options(cx))?;
-                block.check_successor(cx, &parsed)?;
+                block.check_replacement(cx, &parsed)?;
                 statement = Some(parsed);
             }
             let next = statement.as_ref().map(|parsed| &parsed.statement);
@@ -220,16 +220,19 @@ impl Engine {
             }
             let waiting = self.must_wait(session, cx, block, sql, next).await?;
             if let (Some(object), Some(Parsed { statement, mut notes, .. })) = (waiting, statement) {
-                let successor = Successor { object, cx: cx.clone(), statement };
-                self.try_out(session, &successor).await?;
-                notes.push(format!("{} will be replaced at COMMIT", successor.object.name));
-                block.0.push(Step::Create(Box::new(successor)));
+                let replacement = Replacement { object, cx: cx.clone(), statement };
+                self.trial_create(session, &replacement).await?;
+                notes.push(format!("{} will be replaced at COMMIT", replacement.object.name));
+                block.0.push(Step::Create(Box::new(replacement)));
                 return Ok(Admission {
                     deferred: Some(Outcome::Noted(notes.join("\n"))),
                     warnings: Vec::new(),
                 });
             }
-            Ok(Admission { deferred: None, warnings: self.make_way(session, cx, block, sql).await? })
+            Ok(Admission {
+                deferred: None,
+                warnings: self.drop_pending_tables(session, cx, block, sql).await?,
+            })
         })
     }
 
@@ -244,10 +247,10 @@ impl Engine {
         block: Destructions,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
-            let mut notes = match self.carry_out(session, &block).await {
+            let mut notes = match self.run_deferred(session, &block).await {
                 Ok(notes) => notes,
                 Err(error) => {
-                    // They name the tables in which rows are left.
+                    // The warnings name the tables in which rows are left.
                     let warnings = self.roll_back_block(session, block).await;
                     return Err(warnings
                         .iter()
@@ -255,8 +258,8 @@ impl Engine {
                 }
             };
             for step in &block.0 {
-                if let Step::Drop(each) = step {
-                    notes.extend(self.discard_copy(session, each).await);
+                if let Step::Drop(drop_step) = step {
+                    notes.extend(self.discard_copy(session, drop_step).await);
                 }
             }
             Ok(notes)
@@ -273,39 +276,40 @@ impl Engine {
         Box::pin(async move {
             let mut warnings = Vec::new();
             while let Some(step) = block.0.pop() {
-                let Step::Drop(each) = step else { continue };
-                if let Err(error) = self.restore_table(session, &each, &mut warnings).await {
+                let Step::Drop(drop_step) = step else { continue };
+                if let Err(error) = self.restore_table(session, &drop_step, &mut warnings).await {
                     let (Object { database, name, .. }, copy) =
-                        (&each.object, each.copy.as_deref().unwrap_or("?"));
-                    // The client may have left.
+                        (&drop_step.object, drop_step.copy.as_deref().unwrap_or("?"));
+                    // Also logged, because the client may have disconnected.
                     tracing::warn!(%database, table = %name, copy, %error, "a dropped table was not restored");
                     warnings
                         .push(format!("table {name} was not restored, and its rows are in {copy}: {error}"));
                     continue;
                 }
-                warnings.extend(self.discard_copy(session, &each).await);
+                warnings.extend(self.discard_copy(session, &drop_step).await);
             }
             warnings
         })
     }
 
-    async fn carry_out(&self, session: &Session, block: &Destructions) -> Result<Vec<String>> {
+    async fn run_deferred(&self, session: &Session, block: &Destructions) -> Result<Vec<String>> {
         let mut notes = Vec::new();
         for step in &block.0 {
             match step {
-                Step::Drop(each) if each.is_pending => {
-                    notes.extend(self.destroy(session, &each.object).await?)
+                Step::Drop(drop_step) if drop_step.is_pending => {
+                    notes.extend(self.drop_object(session, &drop_step.object).await?)
                 }
                 Step::Drop(_) => {}
-                Step::Create(successor) => {
-                    self.execute_parsed(session, &successor.cx, successor.statement.clone()).await?;
+                Step::Create(replacement) => {
+                    self.execute_parsed(session, &replacement.cx, replacement.statement.clone()).await?;
                 }
             }
         }
         Ok(notes)
     }
 
-    /// `None` if it is no statement that waits for COMMIT. Empty if it will fail, or finds nothing to drop.
+    /// The objects that `statement` drops. `None` unless it is a DROP that waits for COMMIT. Empty if it will fail, or
+    /// finds nothing to drop.
     async fn dropped_by(
         &self,
         session: &Session,
@@ -401,13 +405,13 @@ impl Engine {
         let created = Object::created_by(cx, next)?;
         let mut waits = false;
         for step in &block.0 {
-            let Step::Drop(each) = step else { continue };
-            let object = &each.object;
-            if !each.is_pending || self.can_copy(session, object) {
+            let Step::Drop(drop_step) = step else { continue };
+            let object = &drop_step.object;
+            if !drop_step.is_pending || self.can_copy(session, object) {
                 continue;
             }
-            let has_successor = block.has_successor(object);
-            let is_in_the_way = match (object.kind, &created) {
+            let has_replacement = block.has_replacement(object);
+            let needs_drop = match (object.kind, &created) {
                 (Kind::Table, _) => true,
                 (Kind::Database, Some(new)) => new.database == object.database,
                 (Kind::Stable, Some(new)) => {
@@ -415,15 +419,15 @@ impl Engine {
                         && new.database == object.database
                         && self.stable_name(&new.database, &new.name).await?.as_ref() == Some(&object.name)
                 }
-                (Kind::Database | Kind::Stable, None) if has_successor => first_word(sql, cx) == "CREATE",
+                (Kind::Database | Kind::Stable, None) if has_replacement => first_word(sql, cx) == "CREATE",
                 (Kind::Database, None) => false,
-                // New children may take the names of its own.
+                // New child tables may reuse the names of the super table's children.
                 (Kind::Stable, None) => may_create_tables(sql, cx) && mentions(sql, cx, "using"),
             };
-            if !is_in_the_way {
+            if !needs_drop {
                 continue;
             }
-            if has_successor || !created.as_ref().is_some_and(|new| new.has_name_of(object)) {
+            if has_replacement || !created.as_ref().is_some_and(|new| new.has_name_of(object)) {
                 return Err(needs_commit(object));
             }
             waits = true;
@@ -435,9 +439,10 @@ impl Engine {
         object.kind == Kind::Table && self.require_read(session, &object.database).is_ok()
     }
 
-    /// Creates it under another name, and drops that. At COMMIT, an error would come after the DROP.
-    async fn try_out(&self, session: &Session, successor: &Successor) -> Result<()> {
-        let Successor { object, cx, statement } = successor;
+    /// Validates a deferred CREATE by running it under another name and dropping the result. At COMMIT, its error would
+    /// come only after the DROP.
+    async fn trial_create(&self, session: &Session, replacement: &Replacement) -> Result<()> {
+        let Replacement { object, cx, statement } = replacement;
         let (mut statement, trial) = (statement.clone(), format!("trial_{}", cx.now_ns));
         let mut database = object.database.as_str();
         match &mut statement {
@@ -451,11 +456,11 @@ impl Engine {
             _ => return Err(Error::internal("the statement creates no table or database")),
         }
         self.execute_parsed(session, cx, statement).await?;
-        self.destroy(session, &Object::new(object.kind, database, &trial)).await.map(drop)
+        self.drop_object(session, &Object::new(object.kind, database, &trial)).await.map(drop)
     }
 
     /// Copies and drops the tables that must be gone before `sql` runs. Returns warnings.
-    async fn make_way(
+    async fn drop_pending_tables(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -464,21 +469,22 @@ impl Engine {
     ) -> Result<Vec<String>> {
         let mut warnings = Vec::new();
         for step in &mut block.0 {
-            let Step::Drop(each) = step else { continue };
-            if each.is_pending && self.can_copy(session, &each.object) {
-                warnings.extend(self.save_and_drop(session, each).await?);
-                each.is_pending = false;
-                if let (Some(copy), Some(_)) = (&each.copy, &each.original) {
-                    let name = &each.object.name;
+            let Step::Drop(drop_step) = step else { continue };
+            if drop_step.is_pending && self.can_copy(session, &drop_step.object) {
+                warnings.extend(self.save_and_drop(session, drop_step).await?);
+                drop_step.is_pending = false;
+                if let (Some(copy), Some(_)) = (&drop_step.copy, &drop_step.original) {
+                    let name = &drop_step.object.name;
                     warnings.push(format!("{name} is dropped now, and {copy} keeps its rows until COMMIT"));
                 }
             }
-            if each.original.is_some()
-                && !each.is_replaced
+            if drop_step.original.is_some()
+                && !drop_step.is_replaced
                 && may_create_tables(sql, cx)
-                && mentions(sql, cx, &each.object.name)
+                && mentions(sql, cx, &drop_step.object.name)
             {
-                each.is_replaced = self.find(&each.object.database, &each.object.name).await?.is_none();
+                drop_step.is_replaced =
+                    self.find(&drop_step.object.database, &drop_step.object.name).await?.is_none();
             }
         }
         Ok(warnings)
@@ -497,8 +503,8 @@ impl Engine {
     }
 
     /// Drops `object`, which may be gone already. Returns the note on the topics and views that it harms.
-    async fn destroy(&self, session: &Session, object: &Object) -> Result<Option<String>> {
-        match self.run_beside(session, object, &object.drop_sql()).await {
+    async fn drop_object(&self, session: &Session, object: &Object) -> Result<Option<String>> {
+        match self.run_in_database_of(session, object, &object.drop_sql()).await {
             Ok(Outcome::Noted(note)) => Ok(Some(note)),
             Err(error) if !matches!(error.code(), Code::DatabaseNotExist | Code::TableNotExist) => Err(error),
             _ => Ok(None),
@@ -506,7 +512,7 @@ impl Engine {
     }
 
     /// Runs a statement of the dialect in the database of `object`.
-    async fn run_beside(&self, session: &Session, object: &Object, sql: &str) -> Result<Outcome> {
+    async fn run_in_database_of(&self, session: &Session, object: &Object, sql: &str) -> Result<Outcome> {
         let cx = self.context(Some(object.database.clone()), Zone::UTC).with_dialect(SqlDialect::Tdengine);
         self.execute(session, &cx, sql).await
     }

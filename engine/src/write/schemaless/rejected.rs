@@ -10,9 +10,9 @@ use super::request::RejectedPoint;
 use crate::engine::Engine;
 use crate::rejected::{IngestProtocol, RejectedSource};
 
-/// The most entries of one request. It can hold a bad point in every few bytes.
+/// The most log entries for one request. A request can hold a bad point in every few bytes.
 const ENTRIES_MAX: usize = 1_000;
-/// The log cuts a longer point, maybe before the value that is at fault. It then gets only that value.
+/// The log cuts a longer point, maybe before the value that is at fault. For such a point, only the value is logged.
 const LONG_POINT_BYTES: usize = 1_000;
 
 /// The rejected log, for the points of one request.
@@ -21,7 +21,7 @@ pub(super) struct PointLog<'a> {
     decoder: Arc<dyn Decoder>,
     database: String,
     user: &'a str,
-    /// With those that are left out.
+    /// The number of entries, including those beyond [`ENTRIES_MAX`] that are not logged.
     entries: usize,
 }
 

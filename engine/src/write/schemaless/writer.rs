@@ -1,8 +1,9 @@
 //! Writes a request chunk by chunk: decode, look up tables, send.
 //!
 //! If a chunk needs a schema change, the rest of the request is read first, so that one change serves all of it. The chunk
-//! is then decoded again. No lock keeps the schema still. Blocks name columns and tags by id, so they stay valid while it
-//! grows. If a vnode refuses its part because of other DDL, only the points of that part are decoded and sent again.
+//! is then decoded again. No lock prevents concurrent schema changes. Blocks name columns and tags by id, so they stay
+//! valid while the schema grows. If a vnode refuses its part because of other DDL, only the points of that part are
+//! decoded and sent again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -108,8 +109,8 @@ impl<'a> Writer<'a> {
 
     /// Decodes the chunk at `from`, or its points `retry`, until it needs no schema change.
     ///
-    /// Only the last pass decides which points are rejected. An earlier one has judged them by a schema that may not come
-    /// true, such as with a widening that is then refused.
+    /// Only the last pass decides which points are rejected. An earlier pass has checked them against a planned schema,
+    /// whose changes may then be refused.
     async fn prepare(&mut self, from: Cursor, retry: Option<Vec<usize>>) -> Result<(Chunk, Option<Cursor>)> {
         let (mut first_pass, may_read_ahead) = (None::<Rejections>, retry.is_none() && from >= self.read_to);
         for _ in 0..=CHANGES_MAX {

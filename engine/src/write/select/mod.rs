@@ -48,7 +48,7 @@ struct Target {
     /// One for each column of the query.
     casts: Vec<ColumnCast>,
     composite_key: Option<ColumnId>,
-    /// Those that follow from the types alone.
+    /// The warnings that follow from the column types alone.
     warnings: Warnings,
 }
 
