@@ -11,8 +11,7 @@ pub struct RowBlock {
     pub owner: TableUid,
     /// Schema in force when it was written.
     pub schema_version: SchemaVersion,
-    /// Whose rows are which: run-end encoded, a table has one run, rows of a run ascend strictly by time, or by time
-    /// and key.
+    /// The table of each row, run-end encoded. A table has one run, whose rows ascend strictly by time, or by time and key.
     pub runs: Vec<BlockRun>,
     /// Supplied columns; the first is the primary timestamp, without nulls.
     pub columns: Vec<(ColumnId, ArrayRef)>,
@@ -26,7 +25,7 @@ pub struct RowBlock {
 pub struct BlockRun {
     /// The table.
     pub table: TableUid,
-    /// First row that is not the table's any more.
+    /// The exclusive end row of the run.
     pub end: u32,
 }
 

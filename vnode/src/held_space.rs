@@ -68,14 +68,14 @@ struct Holder {
 }
 
 /// The room for held segments, and what the other vnodes take of it.
-pub(crate) struct Outlook {
+pub(crate) struct SpaceForecast {
     limit: u64,
     others: Vec<Growth>,
 }
 
-impl Outlook {
-    /// When a vnode loses the oldest of the held segments `own`. By then, none has more than these, because the largest holder
-    /// yields first.
+impl SpaceForecast {
+    /// The seconds until a vnode loses the oldest of its held segments, which grow as `own`. The largest holder is released
+    /// first, so by then no other vnode holds more than this one.
     pub(crate) fn seconds_until_release(&self, own: Growth) -> Option<u64> {
         seconds_until(self.limit, |seconds| {
             let bytes = own.after(seconds);
@@ -141,7 +141,7 @@ impl HeldSpace {
     }
 
     /// `None` if nothing limits the held segments of `vnode`. Blocks.
-    pub(crate) fn outlook(&self, vnode: &dyn HeldSegments) -> Option<Outlook> {
+    pub(crate) fn space_forecast(&self, vnode: &dyn HeldSegments) -> Option<SpaceForecast> {
         let (disk, holders) = (self.measure.as_ref().and_then(|measure| measure()), self.holders());
         let held: u64 = holders.iter().map(|holder| holder.bytes).sum();
         let room = disk.map(|disk| held.saturating_add(disk.free_bytes).saturating_sub(disk.headroom()));
@@ -151,7 +151,7 @@ impl HeldSpace {
             .filter(|holder| !std::ptr::addr_eq(Arc::as_ptr(&holder.segments), std::ptr::from_ref(vnode)));
         let growth =
             |holder: &Holder| Growth { bytes: holder.bytes, bytes_per_day: holder.segments.bytes_per_day() };
-        Some(Outlook { limit, others: others.map(growth).collect() })
+        Some(SpaceForecast { limit, others: others.map(growth).collect() })
     }
 
     fn bound(&self, disk: Option<DiskSize>) -> Option<u64> {
@@ -279,8 +279,8 @@ mod tests {
             (Some(u64::MAX), u64::MAX, None),
         ] {
             let (space, vnodes) = start(bytes_max, free_bytes, [100, 200, 40]);
-            let outlook = space.outlook(&*vnodes[0]).unwrap();
-            let left_s = outlook.seconds_until_release(Growth { bytes: 100, bytes_per_day: 86_400 });
+            let space_forecast = space.space_forecast(&*vnodes[0]).unwrap();
+            let left_s = space_forecast.seconds_until_release(Growth { bytes: 100, bytes_per_day: 86_400 });
             assert_eq!(left_s, expected, "{bytes_max:?} {free_bytes}");
         }
     }

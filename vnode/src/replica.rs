@@ -16,7 +16,7 @@ use crate::options::{OptionsSource, ReaderSource, WalHold};
 use crate::power_loss::PowerLoss;
 use crate::propose::Proposer;
 use crate::record::{OffsetRecord, PassedRange};
-use crate::served_rows::{ServedRows, Standing};
+use crate::served_rows::{ServedRows, TrackingMode};
 use crate::state::VnodeState;
 use crate::store::{SchemaSource, VnodeMemory};
 
@@ -82,17 +82,17 @@ impl Replica {
         self.served.cover(next_row, self.clock.now_ns()).await
     }
 
-    /// See [`ServedRows::upkeep`].
-    pub(crate) async fn keep_served_rows(&self) {
-        let standing = if !self.group.is_alone() {
-            Standing::Replicated
+    /// See [`ServedRows::maintain`].
+    pub(crate) async fn maintain_served_rows(&self) {
+        let mode = if !self.group.is_alone() {
+            TrackingMode::Replicated
         } else if self.group.failure().is_none() {
             // A group without a failure has applied its padding.
-            Standing::Alone { next_row: self.state.read().rows.next() }
+            TrackingMode::Alone { next_row: self.state.read().rows.next() }
         } else {
-            Standing::Waiting
+            TrackingMode::AwaitingJump
         };
-        self.served.upkeep(standing, self.clock.now_ns()).await;
+        self.served.maintain(mode, self.clock.now_ns()).await;
     }
 
     /// What the applied records hold, apart from what is unread.

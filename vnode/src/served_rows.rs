@@ -69,20 +69,20 @@ struct State {
     exact: Option<Arc<dyn DiskFile>>,
 }
 
-/// Whether a replica can know what its vgroup has served.
+/// Whether a replica can track the row numbers that its vgroup has served.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Standing {
+pub(crate) enum TrackingMode {
     /// Another leader may serve higher numbers. A replicated WAL loses no row, and so needs no bound.
     Replicated,
-    /// A jump may have yet to be applied.
-    Waiting,
+    /// It is the only replica, but the padding that moves its row numbers may not be applied yet.
+    AwaitingJump,
     /// It is the only replica, and earlier leaders have served no number above `next_row`.
     Alone { next_row: u64 },
 }
 
-/// What [`ServedRows::upkeep`] has to do.
+/// What [`ServedRows::maintain`] has to do.
 #[derive(Clone, Copy)]
-enum Chore {
+enum TrackingAction {
     Start { next_row: u64 },
     Release,
     Forget,
@@ -121,7 +121,7 @@ impl ServedRows {
         state.is_tracked.then_some(state.served)
     }
 
-    /// Whether the page cache is known to have been lost since the last opening. Ask before the first [`Self::upkeep`].
+    /// Whether the page cache is known to have been lost since the last opening. Ask before the first [`Self::maintain`].
     pub(crate) fn has_lost_cache(&self) -> bool {
         self.state.lock().has_old_cache
     }
@@ -146,7 +146,7 @@ impl ServedRows {
         }
         let this = Arc::clone(self);
         if must_renew {
-            // `stop` waits for it, or makes it do nothing.
+            // The task is not joined: `stop` either waits for it, or makes it do nothing.
             tokio::task::spawn_blocking(move || this.renew(now_ns));
         }
         if is_covered {
@@ -240,10 +240,10 @@ impl ServedRows {
     }
 
     /// Makes the limit equal to the served number, which is raised to `next_row` first.
-    fn settle(&self, next_row: u64) -> Result<()> {
+    fn reset_limit(&self, next_row: u64) -> Result<()> {
         let (served, exact) = {
             let mut state = self.state.lock();
-            // Before the file, so that a reader with a higher number waits for it.
+            // The limit falls in memory first, so that a reader with a higher number waits until the file is written.
             state.served = state.served.max(next_row);
             (state.limit, state.rows) = (state.served, 0);
             (state.is_tracked, state.is_renewing, state.has_old_cache) = (true, false, false);
@@ -265,22 +265,22 @@ impl ServedRows {
         Ok(())
     }
 
-    /// Starts or ends the tracking as `standing` demands, and releases a reservation that is not being used. After a
-    /// failure the files are still safe.
-    pub(crate) async fn upkeep(self: &Arc<Self>, standing: Standing, now_ns: i64) {
-        if self.state.lock().chore(standing, now_ns).is_none() {
+    /// Starts or ends the tracking as `mode` demands, and releases a reservation that is not being used. After a failure
+    /// the files are still safe.
+    pub(crate) async fn maintain(self: &Arc<Self>, mode: TrackingMode, now_ns: i64) {
+        if self.state.lock().next_action(mode, now_ns).is_none() {
             return;
         }
         let work = move |this: &Self| {
-            let chore = this.state.lock().chore(standing, now_ns);
-            match chore {
+            let action = this.state.lock().next_action(mode, now_ns);
+            match action {
                 None => Ok(()),
                 // Back to untracked, so that the next call tries again.
-                Some(Chore::Start { next_row }) => {
-                    this.settle(next_row).or_else(|error| this.forget().and(Err(error)))
+                Some(TrackingAction::Start { next_row }) => {
+                    this.reset_limit(next_row).or_else(|error| this.forget().and(Err(error)))
                 }
-                Some(Chore::Release) => this.settle(0),
-                Some(Chore::Forget) => this.forget(),
+                Some(TrackingAction::Release) => this.reset_limit(0),
+                Some(TrackingAction::Forget) => this.forget(),
             }
         };
         if let Err(error) = self.while_open(work).await {
@@ -298,7 +298,7 @@ impl ServedRows {
     pub(crate) async fn release(self: &Arc<Self>) {
         let release = |this: &Self| {
             let is_reserved = this.state.lock().is_reserved();
-            if is_reserved { this.settle(0) } else { Ok(()) }
+            if is_reserved { this.reset_limit(0) } else { Ok(()) }
         };
         if let Err(error) = self.while_open(release).await {
             tracing::debug!(dir = %self.dir.display(), %error, "cannot release the reserved row numbers");
@@ -357,20 +357,20 @@ impl State {
         self.is_tracked && (self.limit > self.served || self.exact.is_some())
     }
 
-    fn chore(&mut self, standing: Standing, now_ns: i64) -> Option<Chore> {
-        match standing {
-            Standing::Replicated => {
+    fn next_action(&mut self, mode: TrackingMode, now_ns: i64) -> Option<TrackingAction> {
+        match mode {
+            TrackingMode::Replicated => {
                 self.is_growing = false;
-                self.is_tracked.then_some(Chore::Forget)
+                self.is_tracked.then_some(TrackingAction::Forget)
             }
-            Standing::Alone { next_row } if !self.is_tracked && !self.is_growing => {
-                Some(Chore::Start { next_row })
+            TrackingMode::Alone { next_row } if !self.is_tracked && !self.is_growing => {
+                Some(TrackingAction::Start { next_row })
             }
-            Standing::Alone { .. } | Standing::Waiting => {
+            TrackingMode::Alone { .. } | TrackingMode::AwaitingJump => {
                 let is_quiet = now_ns.abs_diff(self.served_ns) >= QUIET_NS.unsigned_abs();
                 // With the old id, a later `kill -9` would look like a power failure.
                 let is_outdated = self.is_tracked && self.has_old_cache;
-                (is_outdated || (is_quiet && self.is_reserved())).then_some(Chore::Release)
+                (is_outdated || (is_quiet && self.is_reserved())).then_some(TrackingAction::Release)
             }
         }
     }

@@ -316,7 +316,7 @@ fn decode_block(tables: Tables, schema: &Arc<BlockSchema>, bytes: Bytes) -> Resu
         return Err(invalid("column count differs from the schema"));
     }
     let sum = |numbers: &[u32]| numbers.iter().copied().map(u64::from).sum::<u64>();
-    // A length that ends within a character has no rest either.
+    // `rest` is `None` if a length is too long or ends within a character.
     let rest =
         tables.name_bytes.iter().try_fold(tables.names.as_str(), |rest, bytes| rest.get(*bytes as usize..));
     let is_consistent = tables.name_bytes.len() == tables.rows.len()

@@ -20,7 +20,7 @@ use crate::store::{
 /// Jobs share one save of the manifest until their inputs take this much. A save costs more with each file and table of
 /// the vnode, and soon more than a small job.
 const UNSAVED_INPUT_BYTES_MAX: u64 = 16 << 20;
-/// With so many files, the timer leaves that save to a running compaction. Lower in tests.
+/// From this many files on, the timer leaves saving the manifest to a running compaction. Lower in tests.
 const MANY_FILES: usize = if cfg!(test) { 32 } else { 1_000 };
 
 /// Runs the compactions of one vnode.
@@ -94,7 +94,7 @@ impl Compactor {
         let mut has_merged = false;
         let mut done = self.run_jobs(scope, progress, &mut has_merged).await;
         if has_merged {
-            // Also after a failure, which may be a full disk.
+            // The manifest is also saved after a failure, because deleting the inputs makes room on a full disk.
             let saved = self.checkpoints.remove_obsolete(&self.replica).await;
             done = done.and(saved);
         }
@@ -166,12 +166,12 @@ impl Compactor {
         let started = tokio::time::Instant::now();
         let is_small = job.is_small();
         let work = move || job.run(&schemas, &progress, |held_bytes| throttle.pause(held_bytes));
-        // After a release, each of thousands of small jobs would have to fault its buffers in again.
+        // Small jobs keep the freed memory. Otherwise each of thousands would have to fault its buffers in again.
         let outcome = if is_small { blocking(work).await } else { blocking_and_release(work).await };
         let outcome =
             outcome.inspect_err(|_| metrics::counter!("tidemark_compaction_failures_total").increment(1));
         let outcome = match outcome {
-            // Less may be left of a file in another bucket.
+            // Go on with the next bucket, where the output may be small enough to fit.
             Err(error) if scope == CompactionScope::Deleted && error.code() == Code::NoDiskSpace => None,
             outcome => outcome?,
         };

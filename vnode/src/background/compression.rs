@@ -89,7 +89,7 @@ impl WalCompressor {
         *self.not_before.lock() = Instant::now();
     }
 
-    /// One whole run, without the timer.
+    /// Runs the compression to its end, without waiting for the timer.
     #[cfg(test)]
     pub(super) async fn run_now(&self) -> Result<()> {
         let _running = self.running.lock().await;

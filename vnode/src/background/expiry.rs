@@ -92,7 +92,8 @@ impl Expiry {
         self.report(done);
     }
 
-    /// Deletes what is due, for TRIM DATABASE. Also fails if only the doubt about the clock keeps flushed rows.
+    /// Deletes what is due, for TRIM DATABASE. Also fails if flushed rows are past KEEP, but stay because the clock is not
+    /// trusted.
     pub(crate) async fn trim(&self) -> Result<()> {
         let _running = self.running.lock().await;
         self.expire().await?;
@@ -104,7 +105,7 @@ impl Expiry {
         if held.owners.is_empty() { Ok(()) } else { Err(self.paused()) }
     }
 
-    /// TRIM DATABASE .. WAL. Also fails if only the doubt about the clock keeps an old, flushed record.
+    /// TRIM DATABASE .. WAL. Also fails if an expired, flushed record stays only because the clock is not trusted.
     pub(crate) async fn trim_log(&self) -> Result<()> {
         let wal = self.confirmed().await?.options.wal;
         let period_s = wal.retention_period_s;
@@ -113,7 +114,7 @@ impl Expiry {
         }
         let searched = self.tails.before_trim(self.checkpoints.trimmable_below(&self.replica)).await;
         let delete = Box::pin(self.checkpoints.trim_log(&self.replica, period_s, searched));
-        self.sparing_readers(&wal, delete).await?;
+        self.delete_without_false_gaps(&wal, delete).await?;
         self.tails.save().await;
         let Replica { clock, group, .. } = &*self.replica;
         if period_s <= 0 || !self.is_paused_leader() {
@@ -165,15 +166,20 @@ impl Expiry {
             } else {
                 Box::pin(self.checkpoints.expire_log(&self.replica, wal, searched))
             };
-            log = log.and(self.sparing_readers(wal, delete).await);
+            log = log.and(self.delete_without_false_gaps(wal, delete).await);
         }
         let Some(rows) = rows else { return log };
         let expiration = Expiration { first_kept: cut_off(&database.options, rows.now_ns), ..rows };
         log.and(Box::pin(self.expire_tables(expiration, &database.options)).await)
     }
 
-    /// Runs `delete` on the WAL. If the work for idle readers fails, they only report a gap that held nothing for them.
-    async fn sparing_readers(&self, wal: &WalOptions, delete: BoxFuture<'_, Result<()>>) -> Result<()> {
+    /// Runs `delete` on the WAL, and moves idle readers past the deleted records that held nothing for them. If moving them
+    /// fails, they only report a gap that lost no message.
+    async fn delete_without_false_gaps(
+        &self,
+        wal: &WalOptions,
+        delete: BoxFuture<'_, Result<()>>,
+    ) -> Result<()> {
         let mut passes = Vec::new();
         // Otherwise `holds` has searched already.
         if !holds_unread(wal) {
@@ -283,7 +289,8 @@ impl Expiry {
         self.checkpoints.remove_obsolete(replica).await
     }
 
-    /// TRIM runs on every replica, but a follower's clock holds back nothing that a query or a consumer sees.
+    /// Whether this replica leads and does not trust its clock. TRIM runs on every replica, but a follower's clock delays
+    /// no deletion that a query or a consumer sees.
     fn is_paused_leader(&self) -> bool {
         self.replica.group.serving_term().is_ok() && self.replica.clock.expiry_now_ns().is_none()
     }

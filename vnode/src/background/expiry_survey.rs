@@ -15,7 +15,7 @@ use crate::store::{CutOffs, OldRows};
 
 /// About the most time ranges of deleted rows that a vnode stores, and the most items in one record.
 const RUNS_MAX: usize = 16_384;
-/// What an owner may store, however small its share of the tables is.
+/// An owner may store this many ranges, however small its share of the tables is.
 const OWNER_RUNS_MIN: usize = 16;
 /// How often one expiry surveys an owner. A survey is outdated if expired rows arrive meanwhile.
 const ATTEMPTS_MAX: u8 = 3;

@@ -80,13 +80,14 @@ pub(super) async fn store(search: &UnreadSearch, passes: Vec<Pass>) -> Result<()
     Ok(())
 }
 
-/// An expired row is committed with an arbitrary deleted version, so only its number can tell.
+/// Whether the group's committed row is at or before a deleted message. The commit of a row that retention has deleted
+/// stores an arbitrary deleted version, so this compares row numbers.
 fn has_lost_row(state: &VnodeState, (topic, group): &GroupKey, first: Version) -> bool {
     let row = state.groups.get(*topic, group).and_then(|group| group.committed.as_ref()?.row());
     row.zip(state.deleted_tail(*topic, first)).is_some_and(|(row, tail)| row < tail.row)
 }
 
-/// Each with its committed offset.
+/// The idle groups, each with its committed offset.
 fn idle_groups(state: &VnodeState) -> Vec<(GroupKey, Version)> {
     let groups = state.topics.iter().flat_map(|topic| {
         let offsets = state.groups.of_topic(topic.id);

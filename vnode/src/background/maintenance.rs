@@ -127,7 +127,7 @@ impl Maintenance {
         } else {
             self.checkpoints.tick(&self.replica).await
         };
-        self.replica.keep_served_rows().await;
+        self.replica.maintain_served_rows().await;
         if self.is_retired.load(Ordering::Relaxed) && self.replica.state.read().sealed_at().is_some() {
             self.checkpoints.release_rows(&self.replica).await?;
         }

@@ -124,7 +124,7 @@ impl Mover {
     /// SSMIGRATE, over the files that the checkpoint covers. It stops when it is dropped.
     pub(crate) async fn migrate(self: &Arc<Self>, direction: Direction) -> Result<Migrated> {
         let stop = StopOnDrop(Arc::default());
-        let running = self.take_turn().await;
+        let running = self.preempt_timer_run().await;
         let work = match direction {
             Direction::ToLocal => Work::Download,
             Direction::ToCold => {
@@ -158,7 +158,7 @@ impl Mover {
         let running = tokio::select! {
             biased;
             () = progress.stopped() => return Ok(()),
-            running = self.take_turn() => running,
+            running = self.preempt_timer_run() => running,
         };
         match self.spawn(running, Work::Compact(buckets), progress, false).await.map_err(raft::of_join)? {
             Err(error) if error.code() == Code::ShuttingDown => Ok(()),
@@ -166,8 +166,8 @@ impl Mover {
         }
     }
 
-    /// A statement does not wait for the timer's run, which can take hours.
-    async fn take_turn(&self) -> OwnedMutexGuard<()> {
+    /// Stops the timer's run, which can take hours, and takes the lock for the run of a statement.
+    async fn preempt_timer_run(&self) -> OwnedMutexGuard<()> {
         let current = self.timer.lock().current.take();
         if let Some(progress) = current {
             progress.stop();
@@ -314,7 +314,7 @@ impl Run {
                     for name in names {
                         defer(&mut failure, self.move_file(&name, Direction::ToLocal).await)?;
                     }
-                    // Compaction has left them alone while they were remote.
+                    // Compaction has skipped these files while they were remote.
                     self.mover.compactor.request();
                     if failure.is_none() {
                         self.await_release().await?;
@@ -352,7 +352,7 @@ impl Run {
     }
 
     async fn compact_bucket(&mut self, key: BucketKey) -> Result<()> {
-        // No bucket would move out again, so together they could fill the disk.
+        // While the clock is not trusted, no bucket would be uploaded again, so the downloads could fill the disk.
         let is_tiered = self.mover.replica.database().options.ss_keep_local_minutes.is_some();
         if is_tiered && self.mover.replica.clock.expiry_now_ns().is_none() {
             return Err(Error::with(Code::ExpiryPaused, "compaction of remote files is paused too"));
@@ -434,7 +434,8 @@ impl Run {
         }
     }
 
-    /// The children of a split may have got the stubs, and the statement that began before its end does not know them.
+    /// Fails if the vgroup is sealed for a split, and was not yet retired when the statement began. Its children may have
+    /// copies of the stubs, and the statement does not visit them.
     fn check_no_split(&self, was_retired: bool) -> Result<()> {
         let replica = &self.mover.replica;
         if was_retired || replica.state.read().sealed_at().is_none() {

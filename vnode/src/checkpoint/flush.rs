@@ -131,7 +131,7 @@ impl Checkpoints {
         if holds_unread(&replica.database().options.wal) {
             self.grace.store_start(&replica.disk).await;
         }
-        self.grace.tidy(&replica.disk).await;
+        self.grace.remove_if_ended(&replica.disk).await;
         kept
     }
 
@@ -184,7 +184,7 @@ impl Checkpoints {
     ) -> Result<bool> {
         let _jobs = self.lock().await?;
         let installed = replica.state.write().store.install_move(&old, moved);
-        // Otherwise this task would be its last reader, and delete it.
+        // Otherwise this task would be the last reader of the old file, and would block on deleting it.
         drop(old);
         self.swap_manifest(replica).await.map(|()| installed)
     }

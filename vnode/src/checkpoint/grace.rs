@@ -98,7 +98,7 @@ impl Grace {
     }
 
     /// Removes the marker once the period is over.
-    pub(super) async fn tidy(&self, disk: &Arc<dyn Disk>) {
+    pub(super) async fn remove_if_ended(&self, disk: &Arc<dyn Disk>) {
         if *self.phase.lock() != Phase::Ended {
             return;
         }

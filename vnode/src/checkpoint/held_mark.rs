@@ -35,7 +35,7 @@ impl HeldMark {
         Self { path, confirmed: Mutex::new(stored) }
     }
 
-    /// After a failure the earlier file stays, which is still true.
+    /// After a failure the earlier file stays, and the confirmation in it is still valid.
     pub(super) async fn store(&self, replica: &Replica, held: Held) {
         let words = [held.below.get().cast_signed(), held.period_s];
         if let Err(error) = marker::write(&replica.disk, &self.path, &words).await {

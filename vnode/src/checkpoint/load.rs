@@ -1,4 +1,4 @@
-//! Opening: the checkpoint, or everything from the log where the checkpoint is lost.
+//! Loads a vnode's state from its checkpoint. If that is lost, the state starts empty and the whole WAL is replayed.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::options::VnodeOptions;
 use crate::state::{RowNumbers, VnodeState};
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions, VnodeMemory};
 
-/// What opening a vnode's files takes.
+/// The inputs for loading a vnode.
 #[derive(Debug)]
 pub(crate) struct Loading {
     vgroup: VgroupId,
@@ -26,7 +26,7 @@ pub(crate) struct Loading {
     pub(super) file: CheckpointFile,
 }
 
-/// Files opened.
+/// The result of loading a vnode.
 #[derive(Debug)]
 pub(crate) struct Loaded {
     pub(crate) state: VnodeState,

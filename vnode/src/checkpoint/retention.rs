@@ -27,7 +27,7 @@ impl Checkpoints {
             return Ok(());
         }
         let by_size = self.by_size(replica);
-        // Afterwards, so that it has every record that the retention rests on.
+        // After the options are read, so that the keep version is at least as new as they are.
         update_keep_version(replica);
         if !replica.group.needs_upkeep(by_size) || self.is_behind_floor(replica) {
             return Ok(());
@@ -167,8 +167,9 @@ pub(super) fn update_keep_version(replica: &Replica) {
     replica.group.set_keep_version(replica.applied_hold().from);
 }
 
-/// Deletes the segments that neither this replica holds, nor one whose log reaches further. Heartbeats alone do not show that:
-/// they are late, a deposed leader trusts itself, and a replica on a full disk deletes while it is behind.
+/// Applies `retention`, but keeps what this replica or one with a longer log holds. It asks the other replicas, because
+/// heartbeats do not show whether this one is current: they arrive late, a deposed leader believes that it still leads, and
+/// a replica on a full disk deletes while it is behind.
 async fn retain(replica: &Replica, retention: Retention, below: Option<Version>) -> Result<()> {
     if replica.authority.is_some() && !replica.group.has_expired(retention) {
         return Ok(());

@@ -1,4 +1,4 @@
-//! What one checkpoint writes: the header, and of everything else what changed since the one before.
+//! What one checkpoint writes: the header, and the entries that have changed since the previous checkpoint.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::store::Manifest;
 /// Small and written with every checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
-    /// Whose it is: a file copied from elsewhere is refused.
+    /// The vgroup, so that a file that was copied from another one is refused.
     pub(crate) vgroup: VgroupId,
     /// Where the replay begins.
     pub(crate) raft: raft::Checkpoint,
@@ -34,12 +34,12 @@ impl Header {
     }
 }
 
-/// Places in the log, as they were when the checkpoint was taken.
+/// WAL positions at the time of the checkpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Marks {
     /// Version after the last record of a kind that topics show.
     pub(crate) shown_end: Version,
-    /// From where on the log survives retention.
+    /// The version from which the WAL is exempt from retention.
     pub(crate) keep: Option<KeepVersion>,
     pub(crate) rows: RowNumbers,
 }
@@ -108,7 +108,7 @@ impl Snapshot {
         Self { tables, ..Self::of(state, &state.keys_without_tables()) }
     }
 
-    /// What `dirty` names, as it is now.
+    /// The current values of the keys in `dirty`.
     pub(crate) fn of(state: &VnodeState, dirty: &Dirty) -> Self {
         let schema =
             |key: &(TableUid, SchemaVersion)| (*key, state.stables.schemas.stored(key.0, key.1).cloned());

@@ -173,7 +173,7 @@ impl BlockCache {
 
     /// Moves the blocks of one response from memory to the disk, as far as it has room. The others are copied, so that
     /// one block does not keep the whole response in memory. Blocks if the cache has a disk.
-    pub(super) fn settle(&self, blocks: &[(BlockKey, Bytes)]) {
+    pub(super) fn persist_or_copy(&self, blocks: &[(BlockKey, Bytes)]) {
         self.persist(blocks);
         for (key, block) in blocks {
             if !self.state.lock().memory.entries.contains_key(key) {

@@ -100,11 +100,11 @@ impl Client {
             Code::ColdObjectLost | Code::ColdStoreUnavailable => error,
             _ => Error::with(Code::ColdStoreUnavailable, error.message()),
         };
-        self.noted(error.about(format_args!("object={object}")))
+        self.record_fault(error.about(format_args!("object={object}")))
     }
 
-    /// Makes `error` the last fault.
-    pub(super) fn noted(&self, error: Error) -> Error {
+    /// Records `error` as the last fault, and returns it.
+    pub(super) fn record_fault(&self, error: Error) -> Error {
         let is_failing = error.code() == Code::ColdStoreUnavailable;
         let fault = Fault { last_error: Some(error.message().to_owned()), is_failing };
         let before = std::mem::replace(&mut *self.fault.lock(), fault);
@@ -115,7 +115,7 @@ impl Client {
     }
 
     fn lost(&self, object: ObjectName, what: impl Display) -> Error {
-        self.noted(Error::with(Code::ColdObjectLost, format_args!("{what}: object={object}")))
+        self.record_fault(Error::with(Code::ColdObjectLost, format_args!("{what}: object={object}")))
     }
 
     /// The error for bytes that have failed their checksum twice.

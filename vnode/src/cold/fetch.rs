@@ -215,7 +215,7 @@ impl Fetcher {
                 Mode::Spawned(runtime) => drop(runtime.spawn(Arc::clone(self).run(Arc::clone(fetch)))),
                 Mode::Simulated => {
                     let blocks = self.finish(fetch, self.client.get_at_once(source.object, fetch.bytes()));
-                    self.cache.settle(&blocks);
+                    self.cache.persist_or_copy(&blocks);
                 }
                 Mode::NoRuntime => {
                     self.finish(fetch, Err(Error::internal("the cold tier was opened outside a runtime")));
@@ -237,9 +237,9 @@ impl Fetcher {
         }
         if self.cache.has_disk() {
             let (fetcher, _writer) = (Arc::clone(&self), self.persisting.lock().await);
-            tokio::task::spawn_blocking(move || fetcher.cache.settle(&blocks)).await.ok();
+            tokio::task::spawn_blocking(move || fetcher.cache.persist_or_copy(&blocks)).await.ok();
         } else {
-            self.cache.settle(&blocks);
+            self.cache.persist_or_copy(&blocks);
         }
     }
 
@@ -279,7 +279,7 @@ impl Fetcher {
             let limit = if is_short { SHORT_WAIT.min(self.client.timeout) } else { self.client.timeout };
             if silence > limit {
                 let object = fetch.source.object.name;
-                return Err(self.client.noted(no_answer(limit).about(format!("object={object}"))));
+                return Err(self.client.record_fault(no_answer(limit).about(format!("object={object}"))));
             }
             if fetch.done.wait_for(&mut outcome, CANCEL_INTERVAL).timed_out() {
                 let before = std::mem::replace(&mut seen, answers());

@@ -72,13 +72,13 @@ impl MemoryStore {
         self.state.lock().requests
     }
 
-    /// All objects by key. It is no request.
+    /// All objects by key. It does not count as a request.
     #[must_use]
     pub fn objects(&self) -> BTreeMap<String, Bytes> {
         self.state.lock().objects.clone()
     }
 
-    /// Replaces or removes an object, and returns the old one. It is no request.
+    /// Replaces or removes an object, and returns the old one. It does not count as a request.
     pub fn replace(&self, key: &str, bytes: Option<Bytes>) -> Option<Bytes> {
         let objects = &mut self.state.lock().objects;
         match bytes {

@@ -16,9 +16,9 @@ use crate::record::{OffsetRecord, PassedGroup};
 
 /// How long one round searches for groups, and again for services.
 const SEARCH_NS_MAX: i64 = 100_000_000;
-/// After a round, the timer leaves a vnode alone for this many times as long.
+/// After a round, the timer starts no other for this multiple of the round's duration.
 const REST_FACTOR: u32 = 9;
-/// The rest also delays deletions, so a round that a hung disk has held up must not cause a long one.
+/// The longest such pause. It also delays deletions, so a round that a hung disk has slowed must not cause a long one.
 const REST_MAX: Duration = Duration::from_secs(2);
 /// The leader also searches at this interval, because a follower's segment can expire while the leader's is still open.
 const INTERVAL_NS: u64 = 600_000_000_000;

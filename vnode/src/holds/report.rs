@@ -8,7 +8,7 @@ use wal::SegmentAge;
 use super::{Holds, managed_groups};
 use crate::checkpoint::holds_unread;
 use crate::growth::{Growth, bytes_per_day, seconds_until};
-use crate::held_space::Outlook;
+use crate::held_space::SpaceForecast;
 
 /// How long one call searches for groups, and again for services. What it does not reach counts as unread.
 const SEARCH_NS_MAX: i64 = 25_000_000;
@@ -29,7 +29,7 @@ struct Forecast {
     written_per_day: u64,
     held_per_day: u64,
     /// `None` if no bound applies.
-    outlook: Option<Outlook>,
+    space_forecast: Option<SpaceForecast>,
 }
 
 impl Forecast {
@@ -44,7 +44,8 @@ impl Forecast {
             return (held_bytes, None);
         }
         let by_age = self.wal.unread_retention_s().map(|period_s| self.end_of(oldest, period_s));
-        // A limit can leave less than a day even to a new message. That must raise no alert for a reader that keeps up.
+        // Under a size limit, even a new message can be less than a day from deletion. That must raise no alert for a
+        // reader that keeps up, so the limits count only for one that is behind.
         let waited_ns = self.now_ns.saturating_sub(oldest.closed_ns);
         let is_behind =
             |cut_ns: &i64| held_bytes > 0 || waited_ns >= BEHIND_NS.min(cut_ns.saturating_sub(self.now_ns));
@@ -66,7 +67,7 @@ impl Forecast {
 
     fn by_bound(&self, oldest: &SegmentAge, held_bytes: u64) -> Option<i64> {
         let growth = Growth { bytes: held_bytes.max(oldest.bytes), bytes_per_day: self.held_per_day };
-        let left_s = self.outlook.as_ref()?.seconds_until_release(growth)?;
+        let left_s = self.space_forecast.as_ref()?.seconds_until_release(growth)?;
         let held_ns =
             if held_bytes > 0 { self.now_ns } else { self.end_of(oldest, self.wal.retention_period_s) };
         Some(later(held_ns.max(self.now_ns), left_s))
@@ -131,7 +132,7 @@ impl Holds {
             grace_ns: self.checkpoints.grace_start_ns(now_ns).unwrap_or(i64::MIN),
             written_per_day,
             held_per_day,
-            outlook: if holds_unread(&wal) { replica.space.outlook(self) } else { None },
+            space_forecast: if holds_unread(&wal) { replica.space.space_forecast(self) } else { None },
         }
     }
 }

@@ -125,7 +125,8 @@ impl ServiceHolds {
                 let request = ChangesRequest { relation, child, from, gap_ticks: i64::MAX };
                 changes::find(replica, &request, end, replica.clock.now_ns().saturating_add(budget_ns))
             }
-            // Dropping a table hides its rows from a topic, so no find is final.
+            // Dropping a table hides its rows from a topic, so a message that was found may disappear, and is searched for
+            // again.
             Interest::Group { topic, group } => {
                 let found = self.search.find_all(&[((*topic, group.clone()), from..end)], budget_ns);
                 // The search would have stepped over records that were deleted meanwhile.

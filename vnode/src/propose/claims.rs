@@ -114,7 +114,7 @@ impl Claims {
             (Some(claim), None)
                 if claim.mode == ClaimMode::Hold && claim.used_ns.abs_diff(context.now_ns) < HOLD_NS =>
             {
-                // Not Conflict, after which a node sends all its queued writes again.
+                // The code is not `Conflict`, because that makes a node resend all its queued writes.
                 return Err(Error::text(Code::Overloaded, format!("{HELD_TEXT} {name}")));
             }
             (Some(_), None) => {

@@ -25,7 +25,8 @@ pub(crate) struct Survey {
 pub(crate) struct SurveyedOwner {
     pub(crate) expired: ExpiredOwner,
     cut_offs: CutOffs,
-    /// That of the ranges which `expired` includes and replaces. A record that has timed out can still bring newer ones.
+    /// The version of the owner's stored loss, which `expired` includes and replaces. A proposal that has timed out can
+    /// still be applied and change it, which makes this survey outdated.
     earlier_version: Option<Version>,
     pub(crate) has_expired_file: bool,
 }
@@ -33,11 +34,11 @@ pub(crate) struct SurveyedOwner {
 /// Which neighbouring tables share a [`LostRun`]. They always have the same cut-off.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Joining {
-    /// Those with equal ranges.
+    /// Tables that have lost the same time range.
     Equal,
-    /// Those that have lost something.
-    Losers,
-    /// Also those between them.
+    /// Tables that have lost any rows.
+    Affected,
+    /// Also the tables between those, which have lost nothing.
     All,
 }
 
@@ -117,7 +118,7 @@ impl Losses<'_> {
             *time = time.map(|time| covering(known, time)).or(known);
             all = time.map(|time| covering(all, time)).or(all);
         }
-        let mut exact = [Joining::Equal, Joining::Losers].into_iter().map(|joining| self.runs(joining));
+        let mut exact = [Joining::Equal, Joining::Affected].into_iter().map(|joining| self.runs(joining));
         let runs = exact.find(|runs| runs.len() <= runs_max).unwrap_or_else(|| self.runs(Joining::All));
         let lost = all.map(|all| LostRanges {
             first_tick: all.first,

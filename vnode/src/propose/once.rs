@@ -94,7 +94,7 @@ impl Once {
     pub(crate) fn answer(self, proposed: Result<Option<Version>>) -> Result<Answer> {
         match proposed {
             Ok(version) => self.known.unwrap_or(Ok(Answer { version, affected_rows: self.affected_rows })),
-            // Such an error says nothing about the earlier attempts.
+            // The proposal has failed, but an earlier attempt may still have been applied.
             Err(error)
                 if self.is_resend() && !matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) =>
             {

@@ -72,7 +72,7 @@ struct Pipeline {
     overlay: Overlay,
     ids: IdsInFlight,
     schemas: SchemaBlocks,
-    /// Those of the applied state, and those of this term's proposals.
+    /// The generated timestamps of the applied state and of this term's proposals.
     generated: GeneratedTimes,
     /// The value of [`VnodeState::own_records`] once everything that was queued in this term is applied.
     queued: u64,
@@ -605,7 +605,7 @@ impl Proposer {
                 return Err(self.not_leader());
             }
         }
-        // Not NotLeader: that promises that the term accepts no later write.
+        // The code is not `NotLeader`, because that promises that the term accepts no later write.
         Err(Error::with(
             Code::Conflict,
             format_args!("no quorum confirmed the leader of vgroup={}", self.vgroup),

@@ -14,7 +14,8 @@ use crate::state::{GeneratedTimes, TimeSpan, table_key};
 
 /// If the sender's clock is further ahead of the leader's, its times are moved back by the difference.
 const SKEW_MAX_NS: i64 = 1_000_000_000;
-/// No generated timestamp is older by the leader's clock. Rows wait less long, so the sender's clock is behind.
+/// A generated timestamp is at most this old by the leader's clock. Rows are never queued that long, so an older one means
+/// that the sender's clock is behind.
 const AGE_MAX_NS: i64 = 60_000_000_000;
 /// A proposal that is further ahead may date from a wrong clock, so it is ignored. A burst then gets the next free ticks.
 const LEAD_MAX_NS: i64 = 180_000_000_000;

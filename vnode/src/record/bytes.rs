@@ -37,7 +37,7 @@ impl<'a> Cursor<'a> {
         Ok(i64::from_le_bytes(bytes.try_into().unwrap_or_default()))
     }
 
-    /// Runs take two of these each, and nearly all are one byte.
+    /// Reads a varint. Each run of rows has two, and nearly all take one byte.
     #[inline]
     pub(super) fn varint(&mut self) -> Result<u64, RecordError> {
         match self.bytes.get(self.at) {
@@ -77,7 +77,8 @@ impl<'a> Cursor<'a> {
         T::try_from(self.varint()?).map_err(|_| RecordError::Invalid("number out of range"))
     }
 
-    /// A count of things that take at least one byte each: no count makes us reserve more than the body is long.
+    /// Reads a count of items that take at least one byte each. It is checked against the length of the body, so a corrupt
+    /// count cannot cause a large allocation.
     pub(super) fn count(&mut self) -> Result<usize, RecordError> {
         let count: usize = self.number()?;
         if count > self.bytes.len().saturating_sub(self.at) {

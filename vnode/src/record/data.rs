@@ -56,12 +56,12 @@ pub struct DataRecord {
     pub blocks: Vec<SharedBlock>,
 }
 
-/// One write: what one request brought, but for its rows.
+/// One write request, without its rows.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct WriteRecord {
     /// Receive time, nanoseconds since the epoch.
     pub received_ns: i64,
-    /// Rows counted for the answer.
+    /// The number of rows that is reported to the client.
     pub affected_rows: u64,
     /// Written by a replication from another cluster: consumers may leave it out.
     pub replicated: bool,
@@ -69,11 +69,11 @@ pub struct WriteRecord {
     pub mark: u32,
     /// Set if the write came through a cluster's write queue, which may resend it.
     pub id: Option<WriteId>,
-    /// Children made on the way, before any rows of the record.
+    /// The child tables that the write creates. They are applied before any rows of the record.
     pub creates: Vec<NewTable>,
 }
 
-/// Rows, and which write brought which of them.
+/// A block of rows, and the write that each row came from.
 #[derive(Clone, Debug)]
 pub struct SharedBlock {
     /// The rows.
@@ -84,12 +84,12 @@ pub struct SharedBlock {
     pub is_generated: bool,
 }
 
-/// The rows of a block that one write brought: those behind the share before, up to `end`.
+/// The rows of a block that came from one write. They begin at the end of the previous share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// Place of the write in its record.
+    /// The index of the write in its record.
     pub write: u32,
-    /// First row of the block that is not the write's any more.
+    /// The exclusive end row of the share.
     pub end: u32,
 }
 
@@ -121,7 +121,7 @@ pub struct BlockHeader {
     pub shares: Vec<Share>,
     /// See [`SharedBlock::is_generated`].
     pub is_generated: bool,
-    /// Rows of the frame before the first and in all; the descriptor may be of some of them.
+    /// The rows of the frame that precede this descriptor's. After [`Self::of_writes`], it covers only a part of the frame.
     skipped: u32,
     frame_rows: u32,
     frame_len: usize,
@@ -132,7 +132,7 @@ impl DataRecord {
     /// The body.
     ///
     /// # Errors
-    /// When a column's type cannot lie in a log, or a block's runs or shares do not rise.
+    /// A column has a type that frames do not carry, or a block's runs or shares do not ascend.
     pub fn encode(&self) -> Result<Bytes, RecordError> {
         let mut out = Vec::with_capacity(self.size_hint());
         match self.first_row {
@@ -167,7 +167,7 @@ impl DataRecord {
         Ok(Bytes::from(out))
     }
 
-    /// What the body takes, or little more: the memtable keeps it, with all the room that was made for it.
+    /// The size of the body, or slightly more. The memtable keeps the buffer, including its unused capacity.
     fn size_hint(&self) -> usize {
         let blocks = self.blocks.iter().map(|block| {
             let RowBlock { columns, runs, .. } = &block.rows;
@@ -181,7 +181,7 @@ impl DataRecord {
     /// Reads a body with all its rows. Their buffers are shared with `body`.
     ///
     /// # Errors
-    /// When the bytes are none.
+    /// The bytes are not a valid body.
     pub fn decode(body: &Bytes) -> Result<Self, RecordError> {
         let DataHeader { first_row, writes, blocks } = DataHeader::decode(body)?;
         let blocks = blocks.into_iter().map(|block| {
@@ -236,7 +236,7 @@ impl WriteRecord {
 
 fn put_block(block: &SharedBlock, out: &mut Vec<u8>) -> Result<(), RecordError> {
     let SharedBlock { rows, shares, is_generated } = block;
-    // Nearly every record has one write, and a small write is to stay small.
+    // Nearly every record has one write. Its share is implied, which keeps small records small.
     let is_shared = !matches!(shares[..], [Share { write: 0, .. }]);
     varint::put(rows.owner.0, out);
     varint::put(u64::from(rows.schema_version.0), out);
@@ -272,7 +272,7 @@ fn put_block(block: &SharedBlock, out: &mut Vec<u8>) -> Result<(), RecordError> 
     Ok(())
 }
 
-/// Rows between the `end` before and the next one, which takes its place.
+/// Appends the number of rows from `end` to `next`, and moves `end` there.
 #[inline]
 fn put_rows(end: &mut u32, next: u32, out: &mut Vec<u8>) -> Result<(), RecordError> {
     let rows = next.checked_sub(*end).filter(|rows| *rows > 0);
@@ -281,7 +281,7 @@ fn put_rows(end: &mut u32, next: u32, out: &mut Vec<u8>) -> Result<(), RecordErr
     Ok(())
 }
 
-/// The end that lies behind `end` by the number of rows at the cursor.
+/// Reads a number of rows, and adds it to `end`.
 #[inline]
 fn next_end(end: u32, cursor: &mut Cursor<'_>) -> Result<u32, RecordError> {
     let rows: u32 = cursor.number()?;
@@ -292,7 +292,7 @@ impl DataHeader {
     /// Reads all but the rows.
     ///
     /// # Errors
-    /// When the bytes are no Data body.
+    /// The bytes are not a valid Data body.
     pub fn decode(body: &Bytes) -> Result<Self, RecordError> {
         let mut cursor = Cursor::new(body);
         let format = cursor.u8()?;
@@ -331,7 +331,7 @@ impl DataHeader {
 }
 
 impl BlockHeader {
-    /// A number of blocks and they themselves. Where a block does not say whose its rows are, they are `write`'s.
+    /// Reads a count and that many descriptors. The rows of a block without shares belong to `write`.
     fn decode_all(cursor: &mut Cursor<'_>, write: u32, blocks: &mut Vec<Self>) -> Result<(), RecordError> {
         let count = cursor.count()?;
         blocks.reserve(count);
@@ -389,7 +389,7 @@ impl BlockHeader {
         self.runs.last().map_or(0, |run| run.end)
     }
 
-    /// The descriptor of those rows alone that these writes brought; `None` where there are none.
+    /// The descriptor of only the rows that came from `writes`; `None` if there are none.
     #[must_use]
     pub fn of_writes(&self, writes: Range<u32>) -> Option<Cow<'_, Self>> {
         let mut own = Share::ranges(&self.shares).filter(|(write, _)| writes.contains(write));
@@ -413,8 +413,8 @@ impl BlockHeader {
         Some(Cow::Owned(part))
     }
 
-    /// The frame in `body`, the body that this descriptor was read from, where all of its rows are this descriptor's. It
-    /// lies on 64 bytes, so that it can be read by itself too.
+    /// The block's frame in `body`, which this descriptor was read from; `None` if the descriptor covers only a part of it.
+    /// The frame is aligned to 64 bytes, so it can be decoded on its own.
     #[must_use]
     pub fn frame(&self, body: &Bytes) -> Option<Bytes> {
         let end = self.frame_at.checked_add(self.frame_len).filter(|end| *end <= body.len())?;
@@ -429,7 +429,7 @@ impl BlockHeader {
         self.rows_of(body, |_| true)
     }
 
-    /// The same with some columns alone, perhaps none: of the others nothing is read but where they end.
+    /// Like [`rows`](Self::rows), but decodes only the `wanted` columns, which may be none.
     ///
     /// # Errors
     /// As [`rows`](Self::rows).
@@ -472,7 +472,7 @@ impl Share {
         }
     }
 
-    /// Each with the rows that are its own.
+    /// The write index and the row range of each share.
     pub fn ranges(shares: &[Self]) -> impl Iterator<Item = (u32, Range<u32>)> {
         let starts = std::iter::once(0).chain(shares.iter().map(|share| share.end));
         shares.iter().zip(starts).map(|(share, start)| (share.write, start..share.end))

@@ -12,7 +12,7 @@ use super::{RecordError, small};
 pub struct DeleteRecord {
     /// The super table, or the normal table.
     pub owner: TableUid,
-    /// Whose rows.
+    /// The tables to delete from.
     pub scope: DeleteScope,
     /// Name of the primary timestamp at that moment, for the event.
     pub timestamp_name: String,
@@ -22,7 +22,7 @@ pub struct DeleteRecord {
     pub last_inclusive: i64,
 }
 
-/// Whose rows a DELETE takes.
+/// The tables that a DELETE applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeleteScope {
     /// The whole super table, or the normal table: one event under this name.
@@ -37,7 +37,7 @@ pub enum DeleteScope {
 /// One child of a [`DeleteScope::Tables`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeletedTable {
-    /// Which.
+    /// The table's uid.
     pub uid: TableUid,
     /// Its name.
     pub name: String,
@@ -61,7 +61,7 @@ impl DeleteRecord {
     /// Reads a body.
     ///
     /// # Errors
-    /// When the bytes are none.
+    /// The bytes are not a valid body.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         small::decode(bytes)
     }

@@ -12,12 +12,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{ColumnChange, RecordError, TagsUsing, UpdatedChild, small};
 
-/// A table that a record creates: explicitly, or on the way of a write.
+/// A table that a record creates: by CREATE TABLE, or implicitly by a write.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NewTable {
     /// Fixed by the proposer, never reused.
     pub uid: TableUid,
-    /// In the case it was given.
+    /// The name, which is case-sensitive.
     pub name: String,
     /// Child or normal.
     pub kind: NewTableKind,
@@ -30,7 +30,7 @@ pub struct NewTable {
 /// What kind of table.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum NewTableKind {
-    /// Of a super table.
+    /// A child table.
     Child {
         /// The super table.
         stable: TableUid,
@@ -39,7 +39,7 @@ pub enum NewTableKind {
         /// All tags; those not given are NULL.
         tags: Arc<[Value]>,
     },
-    /// On its own.
+    /// A normal table.
     Normal {
         /// Its columns; no tags.
         schema: Arc<TableSchema>,
@@ -65,7 +65,7 @@ pub(crate) fn all_tags(tag_count: u16, tags: Vec<(u16, Value)>) -> Arc<[Value]> 
     (0..tag_count).map(value).collect()
 }
 
-/// What changed in a schema; columns and tags by the names that counted before the change.
+/// What changed in a schema; its columns and tags have the names from before the change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SchemaChange {
     /// ADD COLUMN
@@ -77,21 +77,21 @@ pub enum SchemaChange {
     },
     /// DROP COLUMN
     DropColumn {
-        /// Which.
+        /// Its name.
         name: String,
     },
     /// MODIFY COLUMN: a longer VARCHAR or NCHAR.
     ModifyColumn {
-        /// Which.
+        /// Its name.
         name: String,
         /// Its new type.
         data_type: DataType,
     },
     /// RENAME COLUMN
     RenameColumn {
-        /// From.
+        /// The old name.
         name: String,
-        /// To.
+        /// The new name.
         new_name: String,
     },
     /// ADD TAG
@@ -101,21 +101,21 @@ pub enum SchemaChange {
     },
     /// DROP TAG
     DropTag {
-        /// Which.
+        /// Its name.
         name: String,
     },
     /// MODIFY TAG
     ModifyTag {
-        /// Which.
+        /// Its name.
         name: String,
         /// Its new type.
         data_type: DataType,
     },
     /// RENAME TAG
     RenameTag {
-        /// From.
+        /// The old name.
         name: String,
-        /// To.
+        /// The new name.
         new_name: String,
     },
     /// MODIFY COLUMN .. ENCODE, COMPRESS, LEVEL: those that the statement named.
@@ -136,7 +136,7 @@ pub enum SchemaChange {
 /// One tag of SET TAG.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TagChange {
-    /// Which.
+    /// The tag's id.
     pub id: ColumnId,
     /// Its name at that moment.
     pub name: String,
@@ -149,7 +149,7 @@ pub struct TagChange {
 /// One table of DROP TABLE.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DroppedTable {
-    /// Which.
+    /// The table's uid.
     pub uid: TableUid,
     /// Its name.
     pub name: String,
@@ -171,7 +171,7 @@ pub enum MetaRecord {
     },
     /// DROP STABLE with all its children.
     DropStable {
-        /// Which.
+        /// The super table's uid.
         uid: TableUid,
         /// Its name.
         name: String,
@@ -180,7 +180,7 @@ pub enum MetaRecord {
     CreateTables(Vec<NewTable>),
     /// COMMENT and TTL of a table. Before format 10, also any other ALTER TABLE of a normal table.
     AlterTable {
-        /// Which.
+        /// The table's uid.
         uid: TableUid,
         /// Its name.
         name: String,
@@ -195,7 +195,7 @@ pub enum MetaRecord {
     },
     /// ALTER TABLE .. SET TAG of one child.
     SetTags {
-        /// Which.
+        /// The table's uid.
         uid: TableUid,
         /// Its name.
         name: String,
@@ -233,7 +233,7 @@ impl MetaRecord {
     /// Reads a body.
     ///
     /// # Errors
-    /// When the bytes are none.
+    /// The bytes are not a valid body.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         small::decode(bytes)
     }

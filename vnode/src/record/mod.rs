@@ -40,6 +40,6 @@ pub use tag_update::{TagReplacement, TagsUsing, UpdatedChild};
 pub use topic::{TopicDefinition, TopicKind, TopicMeta, TopicRecord};
 pub use write_id::WriteId;
 
-/// Bit of a record's header flags: replication brought this Meta or Delete record. A Data record holds several writes and
-/// says it of each in its body.
+/// The header flag of a Meta or Delete record that was replicated from another cluster. A Data record holds several writes,
+/// so its body has such a flag for each.
 pub const REPLICATED: u8 = 1;

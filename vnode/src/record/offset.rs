@@ -1,4 +1,4 @@
-//! Offset: what a consumer group has got to on one topic.
+//! Offset records: the commits of consumer groups, and the other internal records that topics do not show.
 
 use bytes::Bytes;
 use model::{ConsumerId, Epoch, TableUid, TopicId, TypeCheck, Version};
@@ -21,9 +21,9 @@ pub enum OffsetRecord {
         offset: Version,
         /// Who commits.
         consumer: ConsumerId,
-        /// Under which ownership.
+        /// The consumer's fencing epoch.
         epoch: Epoch,
-        /// Rises with each commit of that consumer: what is not above the last one changes nothing.
+        /// Increases with each commit of the consumer. A commit whose sequence is not above the last one is ignored.
         sequence: u64,
     },
     /// `latest` was resolved for a group that had no offset: it starts here, also after a restart.
@@ -32,7 +32,7 @@ pub enum OffsetRecord {
         topic: TopicId,
         /// Group.
         group: String,
-        /// Where.
+        /// The start position.
         at: Version,
     },
     /// The group is forgotten: offset, owner and start.
@@ -91,7 +91,7 @@ pub enum OffsetRecord {
         offset: Version,
         /// Who commits.
         consumer: ConsumerId,
-        /// Under which ownership.
+        /// The consumer's fencing epoch.
         epoch: Epoch,
         /// As in [`Self::Commit`].
         sequence: u64,
@@ -219,7 +219,7 @@ impl OffsetRecord {
     /// Reads a body.
     ///
     /// # Errors
-    /// When the bytes are none.
+    /// The bytes are not a valid body.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         small::decode(bytes)
     }

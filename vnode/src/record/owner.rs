@@ -31,7 +31,7 @@ impl OwnerRecord {
     /// Reads a body.
     ///
     /// # Errors
-    /// When the bytes are none.
+    /// The bytes are not a valid body.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         small::decode(bytes)
     }

@@ -34,7 +34,7 @@ impl StoredSchema {
     /// Reads a block's bytes.
     ///
     /// # Errors
-    /// When the bytes are none.
+    /// The bytes are not a valid schema block.
     pub fn decode(bytes: &Bytes) -> Result<Self, RecordError> {
         small::decode(bytes)
     }

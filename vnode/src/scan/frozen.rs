@@ -31,7 +31,7 @@ pub(super) struct FrozenScan {
     uids: BTreeMap<Arc<str>, TableUid>,
 }
 
-/// A copy, because the vnode forgets earlier tags along with its WAL.
+/// The names and tags of the scan's tables. They are copied, because the vnode forgets earlier tags along with its WAL.
 #[derive(Debug)]
 struct TableList(BTreeMap<TableUid, SelectedTable>);
 

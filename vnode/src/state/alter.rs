@@ -23,7 +23,7 @@ impl VnodeState {
         else {
             return;
         };
-        // A store that has not heard of these reads its rows correctly, until rows of the new schema come.
+        // After these changes, the store can keep the old schema until rows of the new one arrive.
         let may_wait = match (&step.change, &step.modified) {
             (SchemaChange::AddColumn { .. }, _) => true,
             (SchemaChange::ModifyColumn { .. }, Some(after)) => {
@@ -32,8 +32,8 @@ impl VnodeState {
             _ => step.is_of_tag(),
         };
         let superseded = before.version;
-        if self.unsettled_schema != Some(owner) {
-            self.settle_schema();
+        if self.pending_schema != Some(owner) {
+            self.flush_pending_schema();
         }
         self.preserve_schema(owner);
         self.dirty.schema(owner, superseded);
@@ -45,15 +45,15 @@ impl VnodeState {
             self.stables.advance(owner, step);
             self.dirty.stable(owner);
         }
-        self.unsettled_schema = Some(owner);
+        self.pending_schema = Some(owner);
         if !(record.has_more && may_wait) {
-            self.settle_schema();
+            self.flush_pending_schema();
         }
     }
 
-    /// Tells the store of the last changes of columns. That rewrites the last cache, so a run of changes does it once.
-    pub(super) fn settle_schema(&mut self) {
-        if let Some(owner) = self.unsettled_schema.take()
+    /// Passes the pending schema to the store. That rewrites the last cache, so consecutive changes do it only once.
+    pub(super) fn flush_pending_schema(&mut self) {
+        if let Some(owner) = self.pending_schema.take()
             && let Some(schema) = self.current_schema(owner).cloned()
         {
             self.store.set_schema(owner, &schema);

@@ -20,7 +20,8 @@ pub(crate) struct ExpiredRows {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OwnerLoss {
-    /// Earlier records do not replace it. It is saved whenever files are removed, so it can be ahead of the checkpoint.
+    /// The version that set `lost`. Replaying an earlier record does not replace it: the loss is saved whenever files are
+    /// removed, so it can be ahead of the checkpoint.
     pub(crate) version: Version,
     pub(crate) lost: LostRanges,
 }

@@ -1,4 +1,4 @@
-//! From where on each consumer group needs the WAL.
+//! The first version of the WAL that each consumer group needs.
 //!
 //! A consumer does not commit past records that its topic hides. The leader therefore logs how far they reach. Every
 //! replica may then delete them, and no later reader takes them for a gap.
@@ -29,8 +29,8 @@ impl GroupPass {
         self.to.unwrap_or(Version(u64::MAX))
     }
 
-    /// Whether a reader at `position`, and at `row` if it reads by number, is among the hidden records. An expired row is
-    /// committed with an arbitrary deleted version, so only its number can tell.
+    /// Whether a reader at `position`, and at `row` if it reads by number, is among the hidden records. The commit of a row
+    /// that retention has deleted stores an arbitrary deleted version, so row numbers are compared where they are known.
     pub(crate) fn covers(&self, position: Version, row: Option<u64>) -> bool {
         let has_reached = match (self.row, row) {
             (Some(first), Some(row)) => first <= row,

@@ -1,4 +1,4 @@
-//! Consumer groups as this vnode knows them: who reads, what was committed, where `latest` was.
+//! The consumer groups of this vnode: their owners, committed offsets and start positions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -11,7 +11,7 @@ use crate::record::{OwnerRecord, SnapshotCursor};
 /// One group on one topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupState {
-    /// Who reads; `None` before the first owner and after the last.
+    /// The consumer that owns the vgroup; `None` before the first owner and after the last.
     pub owner: Option<ConsumerId>,
     /// Epoch of the last Owner record.
     pub epoch: Epoch,
@@ -53,7 +53,7 @@ pub struct Committed {
     pub offset: Version,
     /// Who committed.
     pub consumer: ConsumerId,
-    /// With which number.
+    /// The sequence number of the commit.
     pub sequence: u64,
     /// Set if the client has committed a row number. `offset` is then the version that holds that row.
     pub rows: Option<RowMark>,
@@ -82,8 +82,8 @@ impl GroupState {
         self.owner == Some(consumer) && self.epoch == epoch
     }
 
-    /// Whether a commit with this number comes after the last one. Numbers of different consumers do not compare: the
-    /// token has settled which of them may commit.
+    /// Whether a commit with this sequence number comes after the last one. Sequences of different consumers are not
+    /// compared, because the epoch has already decided which of them may commit.
     #[must_use]
     pub fn is_next_commit(&self, consumer: ConsumerId, sequence: u64) -> bool {
         self.committed.as_ref().is_none_or(|last| last.consumer != consumer || last.sequence < sequence)
@@ -103,7 +103,7 @@ impl GroupState {
             && self.committed.as_ref().is_some_and(|last| last.sequence == 0)
     }
 
-    /// Whether a change of owner is news. One with an older epoch has been overtaken, one with the same is a retry.
+    /// Whether a change of owner has a newer epoch. One with an older epoch is outdated, and one with the same is a retry.
     #[must_use]
     pub fn is_new_owner(&self, epoch: Epoch) -> bool {
         epoch > self.epoch
@@ -164,7 +164,7 @@ impl Groups {
         self.changes
     }
 
-    /// Takes in a group from a checkpoint.
+    /// Adds a group from a checkpoint.
     pub(crate) fn restore(&mut self, key: GroupKey, state: GroupState) {
         self.has_had_snapshot |= state.hold_ns.is_some();
         self.has_open_pass |= state.pass.is_some_and(|pass| pass.to.is_none());

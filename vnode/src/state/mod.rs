@@ -1,8 +1,8 @@
-//! What the log amounts to: a deterministic state machine over its records.
+//! The state of a vnode: a deterministic state machine over the records of its WAL.
 //!
-//! Applying is total. What could be wrong with a request was settled before it was proposed; a record that does not
-//! fit all the same changes nothing, and one that does not decode or breaks an invariant is kept as a fault that
-//! stops the vnode from taking writes.
+//! Applying a record returns no error, because requests are validated before they are proposed. A record that still does
+//! not fit the state changes nothing. One that does not decode or breaks an invariant is kept as a fault, which stops the
+//! vnode from taking writes.
 
 mod alter;
 mod change_ids;
@@ -127,8 +127,8 @@ pub struct VnodeState {
     /// of its records are still in flight.
     own_records: u64,
     keep: Option<KeepVersion>,
-    /// The owner whose latest schema the store has yet to learn.
-    unsettled_schema: Option<TableUid>,
+    /// The owner whose latest schema has not been passed to the store yet.
+    pending_schema: Option<TableUid>,
     fault: Option<Error>,
 }
 
@@ -164,7 +164,7 @@ impl VnodeState {
             next_table,
             own_records: 0,
             keep: None,
-            unsettled_schema: None,
+            pending_schema: None,
             fault: None,
         }
     }
@@ -186,7 +186,7 @@ impl VnodeState {
         self.shown_end = shown_end;
     }
 
-    /// From where on the log survives retention, if anybody has asked for that.
+    /// The version from which the WAL is exempt from retention, if a consumer has set one.
     #[must_use]
     pub const fn keep_version(&self) -> Option<KeepVersion> {
         self.keep
@@ -218,7 +218,7 @@ impl VnodeState {
         self.fault.as_ref().or_else(|| self.tables.fault())
     }
 
-    /// Takes in one record.
+    /// Applies one record.
     pub fn apply_record(&mut self, version: Version, time_ns: i64, kind: Kind, body: &Bytes) {
         self.applied = version;
         if kind.is_for_consumers() {
@@ -258,7 +258,7 @@ impl VnodeState {
             self.fences.raise(Fence::of_orders(issued_at));
         }
         if kind != Kind::Meta {
-            self.settle_schema();
+            self.flush_pending_schema();
         }
         match kind {
             Kind::Data => self.apply_data(version, time_ns, DataRecord::decode(body)?)?,
@@ -317,7 +317,7 @@ impl VnodeState {
 
     fn apply_meta(&mut self, version: Version, time_ns: i64, record: MetaRecord) -> model::Result<()> {
         if !matches!(record, MetaRecord::ChangeColumn(_)) {
-            self.settle_schema();
+            self.flush_pending_schema();
         }
         match record {
             MetaRecord::ChangeColumn(change) => self.change_column(&change),
@@ -365,7 +365,7 @@ impl VnodeState {
 
     fn create_table(&mut self, version: Version, time_ns: i64, table: NewTable) {
         self.next_table = self.next_table.max(table.uid.counter().saturating_add(1));
-        // Cannot be, short of a proposal whose outcome was unknown and which came twice: the first one stands.
+        // A duplicate arises only if a proposal with an unknown outcome was repeated. The first one wins.
         if self.tables.find(&table.name).is_some() || self.tables.knows(table.uid) {
             return;
         }
@@ -445,7 +445,7 @@ impl VnodeState {
 
     fn apply_delete(&mut self, version: Version, record: DeleteRecord) {
         let range = record.range();
-        // A child that is deleted from by its own name is a list of one.
+        // A DELETE that names one child has the scope `Tables`, so `Whole` always means all rows of the owner.
         let scope = match record.scope {
             DeleteScope::Whole { .. } => Hidden::All,
             DeleteScope::Tables(tables) => Hidden::Tables(tables.iter().map(|table| table.uid).collect()),
@@ -518,7 +518,7 @@ impl VnodeState {
         let pruned = self.tables.prune(first);
         for uid in pruned.gone {
             self.dirty.table(uid);
-            // Rows in files need a normal table's schemas no longer than the table lives.
+            // The rows of a dropped normal table are never read from files, so its schemas can go with it.
             self.stables.schemas.forget(uid);
             self.dirty.owner_gone(uid);
         }
@@ -571,8 +571,7 @@ impl VnodeState {
         Some(SelectedTable { uid, name, tags })
     }
 
-    /// Some children of a super table, which know their values of the tags that `conditions` are about: see
-    /// [`Tables::zone`].
+    /// A zone of a super table's children, with an index of each tag in `conditions`. See [`Tables::zone`].
     pub(crate) fn zone(
         &self,
         stable: TableUid,
@@ -632,7 +631,8 @@ impl raft::StateMachine for VnodeState {
         is_full
     }
 
-    /// Without a bound, the new numbers must also lie beyond any earlier jumps that a repair has discarded.
+    /// Makes the row numbers jump past those that clients may hold. Without `served_bound`, they must also pass any earlier
+    /// jumps that a repair has discarded.
     fn padding_note(&self, terms: u64) -> Bytes {
         self.jump_by(match self.served_bound {
             Some(bound) => bound.saturating_sub(self.rows.next()),
@@ -668,7 +668,7 @@ impl VnodeState {
         dirty
     }
 
-    /// These were not stored after all.
+    /// Marks the keys as changed again, after their checkpoint has failed.
     pub(crate) fn still_dirty(&mut self, dirty: Dirty) {
         self.dirty.tables.extend(dirty.tables);
         self.dirty.stables.extend(dirty.stables);

@@ -63,7 +63,7 @@ impl Stables {
         self.by_uid.keys().copied()
     }
 
-    /// Takes in an entry as a checkpoint has it.
+    /// Adds an entry from a checkpoint.
     pub(crate) fn restore(&mut self, uid: TableUid, entry: StableEntry) {
         if entry.dropped_at.is_none() {
             self.by_name.insert(entry.info.name.clone(), uid);
@@ -99,7 +99,7 @@ impl Stables {
         }
     }
 
-    /// Forgets what only records before `first` needed. Answers what went.
+    /// Forgets what only records before `first` needed. Returns the super tables that were removed.
     pub(super) fn prune(&mut self, first: Version) -> Vec<TableUid> {
         let gone: Vec<_> = self
             .by_uid

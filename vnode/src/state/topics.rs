@@ -27,7 +27,7 @@ impl Topics {
         self.by_id.values()
     }
 
-    /// Takes in a topic from a checkpoint.
+    /// Adds a topic from a checkpoint.
     pub(crate) fn restore(&mut self, definition: TopicDefinition) {
         self.by_id.insert(definition.id, Arc::new(definition));
     }

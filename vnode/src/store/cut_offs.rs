@@ -10,7 +10,7 @@ use super::rows::{bucket_of, bucket_range};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CutOffs {
     common: i64,
-    /// The children that have another one.
+    /// The children whose cut-off differs from `common`.
     others: BTreeMap<TableUid, i64>,
 }
 
@@ -24,7 +24,7 @@ impl CutOffs {
         self.others.get(&table).copied().unwrap_or(self.common)
     }
 
-    /// That of the tables which are not among the [`others`](Self::others).
+    /// The cut-off of the tables that are not among the [`others`](Self::others).
     pub(crate) const fn common(&self) -> i64 {
         self.common
     }
@@ -44,7 +44,7 @@ impl CutOffs {
         self.others.values().copied().fold(self.common, i64::max)
     }
 
-    /// For each table, the one that keeps more.
+    /// For each table, the earlier of its two cut-offs.
     pub(crate) fn earlier_of(&self, other: &Self) -> Self {
         let tables = self.others().chain(other.others());
         Self::new(

@@ -121,8 +121,8 @@ impl Store {
         if let Some(tables) = &discard.deleted_tables {
             self.delete(version, owner, DeleteScope::Tables(tables.as_slice().into()), time);
         } else {
-            // The first resumes loads that the damage has stopped. The second is needed because a value that the file had
-            // overwritten with NULL can be the last one again.
+            // `delete` resumes the cache loads that the damage has stopped. `drop_owner` is needed because an older value
+            // that the file had overwritten with NULL can become the last value again.
             self.last.delete(owner, &DeleteScope::All, time);
             self.last.drop_owner(owner);
         }

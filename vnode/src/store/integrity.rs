@@ -43,7 +43,7 @@ impl Store {
         self.files_with(DataFile::fault)
     }
 
-    /// Only the latter.
+    /// The current files whose object is known to be lost.
     pub(crate) fn lost_files(&self) -> Vec<DamagedFile> {
         self.files_with(DataFile::lost)
     }
@@ -58,7 +58,7 @@ impl Store {
 
     /// The names of the files in which a read has failed with an I/O error since the last call.
     pub(crate) fn take_suspects(&self) -> Vec<String> {
-        self.files.iter().filter(|file| file.take_suspicion()).map(|file| file.meta.name.clone()).collect()
+        self.files.iter().filter(|file| file.take_read_failure()).map(|file| file.meta.name.clone()).collect()
     }
 
     /// The current file with this name. It is not deleted while the caller holds it.

@@ -29,7 +29,7 @@ pub(crate) struct ExpiredTimes {
     pub(crate) times: Vec<Option<TimeRange>>,
     /// The names of the old files that have nothing to lose.
     pub(crate) clean: BTreeSet<String>,
-    /// Whether any file has.
+    /// Whether any file has rows to lose.
     pub(crate) is_due: bool,
 }
 

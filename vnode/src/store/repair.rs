@@ -79,7 +79,7 @@ impl Store {
 
     pub(crate) const fn end_repair(&mut self) {
         self.repairing = None;
-        // The damage may have stopped them.
+        // The damage may have suspended the loads of the last cache.
         self.last.resume_loads();
     }
 

@@ -67,7 +67,7 @@ fn uncertain_until(
     time_ns: i64,
 ) -> Result<Option<i64>, WalError> {
     let (steps, now_ns, history) = (wal.clock_steps(), clock.now_ns(), clock.history());
-    let doubt = cut.doubt(&steps, now_ns).map(|times| *times.end());
+    let uncertain = cut.doubt(&steps, now_ns).map(|times| *times.end());
     // Nothing tells for how long the clock had been wrong before it was corrected. A seek to the start skips nothing.
     let set_back =
         steps.last().filter(|step| step.version > cut.version && cut.version > wal.first_version());
@@ -82,5 +82,5 @@ fn uncertain_until(
         _ => None,
     };
     let repeated = if time_ns < history.began_ns { wal.doubt_of_repeated_times(cut)? } else { None };
-    Ok(doubt.max(set_back).max(jumped).max(repeated.map(|times| history.began_ns.min(*times.end()))))
+    Ok(uncertain.max(set_back).max(jumped).max(repeated.map(|times| history.began_ns.min(*times.end()))))
 }

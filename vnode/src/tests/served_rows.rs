@@ -10,7 +10,9 @@ use super::power_loss::{lose_power, reopen, write_each};
 use super::row_numbers::{kill_untracked, values_from};
 use super::row_offsets::{resumes_at, row_commit};
 use super::*;
-use crate::served_rows::{LIMIT_FILE, QUIET_NS, RESERVED_ROWS_MAX, RESERVED_ROWS_MIN, ServedRows, Standing};
+use crate::served_rows::{
+    LIMIT_FILE, QUIET_NS, RESERVED_ROWS_MAX, RESERVED_ROWS_MIN, ServedRows, TrackingMode,
+};
 use crate::state::JUMP_ROWS;
 use crate::subscribe::RowSearch;
 
@@ -28,7 +30,7 @@ async fn run_files(seed: u64, disk: SimDisk) -> Result<(), String> {
     let has_faults = seed.is_multiple_of(2);
     let (mut now_ns, mut next_row, mut told) = (START_NS, 0_u64, 0);
     let mut served = load(now_ns);
-    served.upkeep(Standing::Alone { next_row }, now_ns).await;
+    served.maintain(TrackingMode::Alone { next_row }, now_ns).await;
     for step in 0..60 {
         match random.random_range(0..10) {
             0..5 => {
@@ -40,7 +42,7 @@ async fn run_files(seed: u64, disk: SimDisk) -> Result<(), String> {
             }
             5 => {
                 now_ns += [1, QUIET_NS / 10, QUIET_NS][random.random_range(0..3_usize)];
-                served.upkeep(Standing::Alone { next_row }, now_ns).await;
+                served.maintain(TrackingMode::Alone { next_row }, now_ns).await;
             }
             6 if has_faults => (0..3).for_each(|_| fail_some_change(&disk, &mut random, 2)),
             6 => served.release().await,
@@ -172,7 +174,7 @@ async fn a_power_loss_leaves_no_gap_unless_a_reader_was_active() {
 async fn a_steady_reader_causes_few_syncs() {
     let (disk, dir) = (SimDisk::new(), Path::new("/vnode"));
     let served = ServedRows::load(Arc::new(disk.clone()), dir, START_NS).unwrap();
-    served.upkeep(Standing::Alone { next_row: 0 }, START_NS).await;
+    served.maintain(TrackingMode::Alone { next_row: 0 }, START_NS).await;
     for next_row in (0..2_000_000).step_by(1_000) {
         served.cover(next_row, START_NS).await.unwrap();
     }
@@ -248,7 +250,7 @@ async fn a_group_that_has_reached_a_jump_resumes_behind_it() {
 async fn a_limit_that_is_damaged_or_copied_counts_for_nothing() {
     let [original, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let load = |dir: &Path| ServedRows::load(Arc::new(StdDisk), dir, START_NS).unwrap();
-    load(original.path()).upkeep(Standing::Alone { next_row: 7 }, START_NS).await;
+    load(original.path()).maintain(TrackingMode::Alone { next_row: 7 }, START_NS).await;
     let path = original.path().join(LIMIT_FILE);
     std::fs::copy(&path, copy.path().join(LIMIT_FILE)).unwrap();
     assert_eq!((load(original.path()).bound(), load(copy.path()).bound()), (Some(7), None));
@@ -264,7 +266,7 @@ async fn an_older_limit_that_is_put_back_counts_for_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let load = || ServedRows::load(Arc::new(StdDisk), dir.path(), START_NS).unwrap();
     let (served, path) = (load(), dir.path().join(LIMIT_FILE));
-    served.upkeep(Standing::Alone { next_row: 7 }, START_NS).await;
+    served.maintain(TrackingMode::Alone { next_row: 7 }, START_NS).await;
     let older = std::fs::read(&path).unwrap();
     served.cover(100, START_NS).await.unwrap();
     served.stop().await;
@@ -278,7 +280,7 @@ async fn a_failed_sync_at_opening_keeps_the_bound_but_not_the_reservation() {
     let disk = SimDisk::new();
     let load = || ServedRows::load(Arc::new(disk.clone()), Path::new("/vnode"), START_NS).unwrap();
     let served = load();
-    served.upkeep(Standing::Alone { next_row: 0 }, START_NS).await;
+    served.maintain(TrackingMode::Alone { next_row: 0 }, START_NS).await;
     served.cover(10, START_NS).await.unwrap();
     served.stop().await;
 

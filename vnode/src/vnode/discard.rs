@@ -27,7 +27,7 @@ impl Vnode {
             let mut files = {
                 let state = self.replica.state.read();
                 let files = Vec::from_iter(verified.iter().map(|file| describe(&state, file)));
-                // They lack a table that could not be read.
+                // The descriptions would lack the rows of a table that could not be read.
                 state.tables.check()?;
                 files
             };

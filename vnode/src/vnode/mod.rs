@@ -74,7 +74,8 @@ fn find_power_loss(
 ) -> Option<PowerLoss> {
     let is_always_synced = options.level == 2 && options.fsync_period_ms == 0;
     let padding = log.padding_at(next.max(log.first_version())).filter(|_| !is_always_synced)?;
-    // Most such stops are crashes of the process alone, after which a recomputation would add the ignored rows.
+    // Without a page cache id, no power loss is assumed. Most unclean stops are crashes of the process alone, and making
+    // streams recompute would add the rows that they had ignored.
     if served.lacks_cache_id() {
         tracing::warn!(
             %vgroup,
@@ -196,7 +197,7 @@ impl Vnode {
             {
                 tracing::warn!(%vgroup, %error, "cannot record the power failure; let all streams catch up before the next restart");
             }
-            replica.keep_served_rows().await;
+            replica.maintain_served_rows().await;
             let checkpoints = Arc::new(loaded.checkpoints);
             checkpoints.remove_orphans(&replica).await;
             let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
@@ -221,7 +222,8 @@ impl Vnode {
                 Arc::clone(&mover),
                 flush_trigger,
             );
-            // Segments that have expired meanwhile can yield to a write only after an expiry has confirmed that.
+            // Segments that have expired meanwhile can be released for a write only after an expiry has confirmed their
+            // age.
             if holds_unread(&wal) && replica.group.has_closed_segment() {
                 maintenance.wake();
             }

@@ -130,7 +130,7 @@ impl Vnode {
         if let Some(fault) = state.fault() {
             return Err(fault.clone());
         }
-        // Its buckets would pass for empty ones.
+        // After a split has deleted this replica's files, the caller would take its time buckets for empty ones.
         if state.split.seal.as_ref().is_some_and(|seal| seal.rows_released) {
             return Err(Error::text(Code::Conflict, "the replica has deleted its data files after a split"));
         }

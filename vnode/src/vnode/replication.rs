@@ -49,7 +49,7 @@ impl Vnode {
             let stays = learners.is_empty() && self.status().borrow().voters == voters;
             self.replica.served.set_growing(self.replica.group.is_alone() && !stays).await?;
             self.replica.group.set_members(voters, learners).await?;
-            self.replica.keep_served_rows().await;
+            self.replica.maintain_served_rows().await;
             Ok(())
         })
     }

@@ -38,7 +38,7 @@ impl Vnode {
             let found = self.find_row(RowSearch::Number(request.row.min(self.next_row()))).await?;
             let mut offset = found.version;
             if found.is_trimmed && !self.hides_deleted_rows(topic, request.row) {
-                // The row's version is unknown. A deleted one makes the group's loss show as a gap.
+                // The row's version is unknown. Committing any deleted version makes the group's loss show as a gap.
                 let GroupOffsets { committed, log_first, .. } = self.offsets(topic, &group);
                 let deleted = log_first.prev().unwrap_or_default();
                 offset = committed.map_or(deleted, |committed| committed.min(deleted));

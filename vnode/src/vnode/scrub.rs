@@ -118,7 +118,7 @@ impl Vnode {
     #[inline(never)]
     pub fn can_read(&self, version: Version) -> BoxFuture<'_, bool> {
         let log = self.replica.group.log();
-        // A bad sector in a mapped file would be a signal.
+        // Reading a bad sector through a memory map would raise SIGBUS.
         let read = blocking(move || log.reader(version).unmapped().next().map_err(failed));
         Box::pin(async move { matches!(read.await, Ok(Some(_))) })
     }

@@ -133,7 +133,8 @@ impl Vnode {
             let checked = counted.and_then(|(plan, found)| {
                 context.check_not_sealed(state)?;
                 context.check_fence(state, fence)?;
-                // It was dropped while its rows were counted. A copy may still have them.
+                // The table was dropped while its rows were counted. A copy of it may still have them, so the DELETE must
+                // not succeed.
                 if let Some(name) = named.filter(|name| !plan.covers(state, name)) {
                     return Err(Error::with(Code::TableNotExist, name));
                 }

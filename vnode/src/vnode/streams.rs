@@ -86,7 +86,8 @@ impl Vnode {
             };
             let proposer = &self.replica.proposer;
             if is_current {
-                // Every checkpoint comes here, and must not make other writes wait as an exclusive record does.
+                // A stream calls this for each of its checkpoints, so it must not block other writes as an exclusive record
+                // does.
                 return proposer.sync().await;
             }
             proposer

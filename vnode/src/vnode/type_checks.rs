@@ -64,7 +64,7 @@ impl Vnode {
                     None => misfits(&store, &schema, check).await.map(Ok),
                 }
             };
-            in_time(Box::pin(search), store.has_remote_files(check.owner)).await?
+            with_search_timeout(Box::pin(search), store.has_remote_files(check.owner)).await?
         })
     }
 
@@ -104,7 +104,7 @@ impl Vnode {
             let (store, watched) = watch(&mut self.replica.state.write(), needed);
             let search = async {
                 for (watch, schema) in &watched {
-                    // The statement has quoted the values before, if its user may read them.
+                    // This error quotes no values. The statement's own check does, if its user may read them.
                     if unparsed_text(&store, schema, &watch.check).await?.is_some() {
                         return Ok(Some(
                             Error::with(Code::LossyTypeChange, "text does not convert")
@@ -118,7 +118,7 @@ impl Vnode {
                 Ok(None)
             };
             let is_remote = watched.iter().any(|(watch, _)| store.has_remote_files(watch.check.owner));
-            let refusal = in_time(Box::pin(search), is_remote).await?;
+            let refusal = with_search_timeout(Box::pin(search), is_remote).await?;
             refusal
                 .map_or_else(|| Ok(CheckedTypes(watched.into_iter().map(|(watch, _)| watch).collect())), Err)
         })
@@ -143,7 +143,7 @@ fn watch(
 
 /// Rows that cannot be searched refuse the change, because the mnode would retry any other error. A fault of the cold store
 /// keeps its code.
-async fn in_time<T>(search: BoxFuture<'_, Result<T>>, has_remote_files: bool) -> Result<T> {
+async fn with_search_timeout<T>(search: BoxFuture<'_, Result<T>>, has_remote_files: bool) -> Result<T> {
     let too_long = || format!("that takes more than {} s", SEARCH_MAX.as_secs());
     match tokio::time::timeout(SEARCH_MAX, search).await {
         Ok(Ok(found)) => Ok(found),

@@ -1,9 +1,9 @@
 //! The children of a super table, and an index of their tags.
 //!
-//! They stand in zones of some thousands. Of a tag that a condition is about, a zone finds out which values there are and
-//! which tables have each; the condition is then evaluated for values, not for tables. What a zone has found out it keeps
-//! until one of its tables changes. So nothing is paid for tags that nobody asks for, nor by whoever creates tables, and
-//! there is no second idea of what a comparison means.
+//! The children are divided into *zones* of a few thousand. When a condition first uses a tag, a zone builds an inverted
+//! index of it: the distinct values, and the tables that have each. The condition is then evaluated once per value instead
+//! of once per table. A zone keeps its indexes until one of its tables changes. So unused tags and the creation of tables
+//! cost no indexing, and the query's own expression decides each comparison.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +21,8 @@ use super::raw_tags::RawTags;
 use crate::arrays::{evaluate_predicate, value_array};
 use crate::store::KeyedTag;
 
-/// Tables of a zone. More make a change dearer, after which a zone is looked at anew; fewer make more zones to ask.
+/// The most tables in a zone. A larger zone takes longer to index again after a change, and smaller ones mean more zones to
+/// search.
 const ZONE_TABLES: usize = if cfg!(test) { 8 } else { 4_096 };
 /// A zone keeps a tag for scans if it has at least this many tables for each value.
 const TABLES_PER_VALUE_MIN: usize = if cfg!(test) { 1 } else { 8 };
@@ -29,27 +30,27 @@ const TABLES_PER_VALUE_MIN: usize = if cfg!(test) { 1 } else { 8 };
 /// Children of one super table.
 #[derive(Debug, Default)]
 pub(super) struct Children {
-    /// None is empty, and none has a uid that is not below all of the next.
+    /// In uid order, without overlap. No zone is empty.
     zones: Vec<Arc<Zone>>,
     len: usize,
 }
 
-/// Looks children up, each near the one before: those that a write is for follow each other as a rule.
+/// Looks up children, starting at the previous result. The tables of a write usually have consecutive uids.
 pub(crate) struct ChildFinder<'a> {
     /// `None` where there are none.
     children: Option<&'a Children>,
-    /// Zone, and place in it, where the next one is looked for first.
+    /// The zone and the position in it at which the next lookup starts.
     next: (usize, usize),
 }
 
-/// Some children, as they are until one of them changes: then there is another zone in the place of this one.
+/// A range of children with the indexes of their tags. Shared with readers and copied on write.
 #[derive(Default)]
 pub(crate) struct Zone {
     /// Ascending.
     tables: Vec<TableUid>,
-    /// Of the tags that somebody asked for.
+    /// The index of each tag that a condition has used.
     values: Mutex<Vec<(ColumnId, Arc<TagValues>)>>,
-    /// Of the tags that scans have read.
+    /// The values of each tag that a scan has read.
     scanned: Mutex<Vec<ScannedTag>>,
 }
 
@@ -67,17 +68,17 @@ struct ScannedTag {
 pub(crate) struct Matching {
     /// In uid order.
     pub(crate) tables: Vec<TableUid>,
-    /// All conditions hold for all of them: none was passed over.
+    /// Whether every condition was evaluated, so that all of `tables` match.
     pub(crate) is_exact: bool,
 }
 
-/// The values that one tag has in a zone.
+/// The inverted index of one tag in a zone.
 struct TagValues {
-    /// Each once.
+    /// The distinct values.
     values: ArrayRef,
-    /// For each value where its places end among `places`.
+    /// For each value, the end of its entries in `places`.
     ends: Vec<usize>,
-    /// Of tables in the zone, by their values.
+    /// The positions of the zone's tables, grouped by value.
     places: Vec<u16>,
 }
 
@@ -115,7 +116,7 @@ impl Children {
 
     pub(super) fn insert(&mut self, uid: TableUid) {
         let full = match self.zone_of(uid) {
-            // Uids of new tables rise: what comes behind a full zone begins the next one.
+            // New tables have the highest uids. One that follows a full zone starts a new zone instead of splitting it.
             Some((at, zone)) if zone.tables.len() < ZONE_TABLES || zone.tables.last() > Some(&uid) => {
                 let tables = Zone::change(zone);
                 let Err(place) = tables.binary_search(&uid) else { return };
@@ -142,7 +143,7 @@ impl Children {
         self.len -= 1;
     }
 
-    /// A table has other tags.
+    /// Discards the indexes of the zone of a table whose tags have changed.
     pub(super) fn changed(&mut self, uid: TableUid) {
         if let Some((_, zone)) = self.zone_of(uid) {
             Zone::change(zone);
@@ -182,7 +183,7 @@ impl Zone {
         Self { tables, values: Mutex::default(), scanned: Mutex::default() }
     }
 
-    /// Its tables, to be changed. Who holds the zone goes on with it as it was.
+    /// Discards the zone's indexes, and returns its tables for a change. A reader that holds the zone keeps the old one.
     fn change(zone: &mut Arc<Self>) -> &mut Vec<TableUid> {
         let zone = Arc::make_mut(zone);
         zone.values.get_mut().clear();
@@ -239,8 +240,8 @@ impl Zone {
         Some((Arc::new(KeyedTag { values, keys }), created_at))
     }
 
-    /// Finds out the values of the tags that `conditions` are about, where it has not yet.
-    pub(super) fn learn(
+    /// Builds the missing indexes of the tags in `conditions`.
+    pub(super) fn index_tags(
         &self,
         conditions: &[TagCondition],
         place_of: impl Fn(SchemaVersion, ColumnId) -> Option<usize>,
@@ -266,8 +267,8 @@ impl Zone {
         Ok(())
     }
 
-    /// The tables that `conditions` do not rule out. A condition is passed over where nothing has been found out of its tag,
-    /// or where it cannot be evaluated: whoever looks at tables one by one will tell why.
+    /// The tables that `conditions` do not rule out. A condition is skipped if its tag has no index or its evaluation
+    /// fails. The caller then evaluates the filter for each table, which reports the error.
     pub(crate) fn matching(&self, conditions: &[TagCondition]) -> Matching {
         let (mut matching, mut is_exact) = (None::<BooleanBuffer>, true);
         for condition in conditions {
@@ -280,7 +281,7 @@ impl Zone {
             };
         }
         let tables = match matching {
-            // It was made with a bit for each table.
+            // The bitmap has a bit for each table, so the index is in bounds.
             Some(matching) => matching.set_indices().map(|at| self.tables[at]).collect(),
             None => self.tables.clone(),
         };
@@ -288,7 +289,7 @@ impl Zone {
     }
 }
 
-/// Without what the values are, since the copy is made to be changed.
+/// Leaves out the indexes, because a zone is cloned only to be changed.
 impl Clone for Zone {
     fn clone(&self) -> Self {
         Self::of(self.tables.clone())
@@ -301,7 +302,7 @@ impl fmt::Debug for Zone {
     }
 }
 
-/// Values of a tag while a zone's tables are looked at, as their bytes: floats have no equality that would do.
+/// Collects the distinct values of a tag. They are compared as encoded bytes, because floats are not `Eq`.
 #[derive(Default)]
 struct Found<'a> {
     numbers: HashMap<&'a [u8], usize>,
@@ -312,7 +313,7 @@ struct Found<'a> {
 
 impl<'a> Found<'a> {
     fn add(&mut self, value: &'a [u8]) {
-        // Tables made one after the other have equal tags more often than not.
+        // Consecutive tables often have equal tags, which saves the hash lookup.
         let last = self.tables.last().copied().filter(|last| self.values.get(*last) == Some(&value));
         let number = last.unwrap_or_else(|| {
             let next = self.values.len();
@@ -326,7 +327,7 @@ impl<'a> Found<'a> {
     }
 
     fn by_value(self, condition: &TagCondition) -> Result<TagValues> {
-        // First how many tables have a value, then where they begin. While places are put in that moves on to where they end.
+        // A counting sort. `ends` first holds each value's count, then its start, and after `places` is filled its end.
         let mut ends = vec![0_usize; self.values.len()];
         for number in &self.tables {
             *ends.get_mut(*number).invariant("a table has a value")? += 1;

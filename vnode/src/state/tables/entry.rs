@@ -12,9 +12,9 @@ pub struct TableEntry {
     pub info: Arc<TableInfo>,
     /// Schema version of the super table whose order the tags are in.
     pub tags_schema: SchemaVersion,
-    /// From which version on the tags are these.
+    /// The version that set the current tags.
     pub since: Version,
-    /// What they were before, oldest first.
+    /// The earlier tags, oldest first.
     pub older: Vec<OlderTags>,
     /// When it was dropped.
     pub dropped_at: Option<Version>,
@@ -110,9 +110,9 @@ impl TableEntry {
         }
     }
 
-    /// Forgets tags that only records before `first` needed. Answers whether there were any.
+    /// Forgets tags that only records before `first` needed. Returns whether there were any.
     pub(super) fn prune(&mut self, first: Version) -> bool {
-        // What held from `since` on until the next entry is not needed once that next one begins by `first`.
+        // An entry is no longer needed if the next one begins at or before `first`.
         let held = self.older.len();
         let mut next = self.since;
         let mut keep = held;

@@ -1,7 +1,7 @@
 //! Child and normal tables: by name, by uid, and as they were at any version that the log still has.
 //!
-//! There may be millions of children, of which few are looked at at a time. So they are kept as postcard,
-//! in bytes that lie close together, and made into a [`TableEntry`] where somebody asks.
+//! There may be millions of children, of which few are used at a time. So they are kept postcard-encoded in contiguous
+//! pages, and decoded to a [`TableEntry`] on demand.
 
 mod children;
 mod entry;
@@ -28,10 +28,10 @@ pub use self::entry::{OlderTags, TableAt, TableEntry, TagsAt};
 pub(crate) use self::loader::TablesLoader;
 pub(crate) use self::packed::Packed;
 
-/// Which table, and of which super table.
+/// Identifies a table and its super table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TableKey {
-    /// Which.
+    /// The table's uid.
     pub uid: TableUid,
     /// Its super table, `None` for a normal table.
     pub stable: Option<TableUid>,
@@ -41,16 +41,16 @@ pub struct TableKey {
 #[derive(Debug, Default)]
 pub struct Tables {
     entries: Entries,
-    /// Those that exist, by their names, which their entries have.
+    /// The name index of the tables that exist. The names themselves are only in `entries`.
     by_name: HashTable<Named>,
     hasher: RandomState,
     children: BTreeMap<TableUid, Children>,
-    /// Entries that hold something which pruning takes one day: all that were dropped are among them.
-    aging: BTreeSet<TableUid>,
+    /// The tables that were dropped or have earlier tags. Only these need pruning.
+    with_history: BTreeSet<TableUid>,
     normal: usize,
 }
 
-/// A table that exists. The hash of its name is kept, so that growing does not look at a million names.
+/// An entry of the name index. It keeps the hash, so that growing the index need not read a million names.
 #[derive(Clone, Copy, Debug)]
 struct Named {
     hash: u64,
@@ -164,8 +164,8 @@ impl Tables {
     /// A table as it was at `version`; `None` before it was made. One that was dropped by then is shown as it was last.
     #[must_use]
     pub fn at(&self, uid: TableUid, version: Version) -> Option<TableAt> {
-        let young = if self.aging.contains(&uid) { None } else { self.entries.child(uid) };
-        if let Some(((_, name, _, stable), (tags, _, created_at, _, _, schema))) = young {
+        let unchanged = if self.with_history.contains(&uid) { None } else { self.entries.child(uid) };
+        if let Some(((_, name, _, stable), (tags, _, created_at, _, _, schema))) = unchanged {
             let tags = TagsAt { values: tags.into(), schema };
             let table = TableAt { name: name.into(), stable: Some(stable), tags, dropped_at: None };
             return (created_at <= version).then_some(table);
@@ -183,7 +183,7 @@ impl Tables {
 
     /// Whether a table was dropped or had other tags at a version that the log still has.
     pub(crate) fn has_history(&self, uid: TableUid) -> bool {
-        self.aging.contains(&uid)
+        self.with_history.contains(&uid)
     }
 
     /// Whether a table exists or is still in the log.
@@ -195,7 +195,7 @@ impl Tables {
     /// Whether a table exists.
     #[must_use]
     pub fn exists(&self, uid: TableUid) -> bool {
-        if self.aging.contains(&uid) { self.get(uid).is_some() } else { self.knows(uid) }
+        if self.with_history.contains(&uid) { self.get(uid).is_some() } else { self.knows(uid) }
     }
 
     /// The table called `name`.
@@ -204,7 +204,7 @@ impl Tables {
         self.entries.get(self.find(name)?.uid)
     }
 
-    /// Uid and super table of the table called `name`: quicker than all that is known of it.
+    /// The uid and super table of the table called `name`. Faster than [`Self::named`], which decodes the whole entry.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<TableKey> {
         let hash = self.hasher.hash_one(name);
@@ -243,11 +243,11 @@ impl Tables {
         // Only tables that may have been dropped are looked at in full.
         let was_dropped =
             || self.entry(uid).is_none_or(|entry| entry.dropped_at.is_some_and(|at| at <= version));
-        if self.aging.contains(&uid) && was_dropped() { None } else { self.name(uid) }
+        if self.with_history.contains(&uid) && was_dropped() { None } else { self.name(uid) }
     }
 
-    /// The `at`-th zone of a super table's children, in uid order; `None` behind the last. It knows the values of the tags
-    /// that `conditions` are about; `place` tells where a tag stands in the super table's schema of some version.
+    /// Zone number `at` of a super table's children, in uid order; `None` past the last. It has an index of each tag in
+    /// `conditions`. `place` gives the position of a tag in a version of the super table's schema.
     pub(crate) fn zone(
         &self,
         stable: TableUid,
@@ -258,7 +258,7 @@ impl Tables {
         let Some(zone) = self.children.get(&stable).and_then(|children| children.zone(at)) else {
             return Ok(None);
         };
-        zone.learn(conditions, place, self.raw_tags())?;
+        zone.index_tags(conditions, place, self.raw_tags())?;
         Ok(Some(Arc::clone(zone)))
     }
 
@@ -375,7 +375,7 @@ impl Tables {
         all
     }
 
-    /// Takes in a new table.
+    /// Adds a new table.
     pub(crate) fn put(&mut self, entry: TableEntry) {
         let named = self.put_unnamed(entry);
         self.index_names(named);
@@ -385,7 +385,7 @@ impl Tables {
     fn put_unnamed(&mut self, entry: TableEntry) -> Option<Named> {
         let uid = entry.info.uid;
         if !entry.is_live() || !entry.older.is_empty() {
-            self.aging.insert(uid);
+            self.with_history.insert(uid);
         }
         let named = entry.is_live().then(|| self.hasher.hash_one(&entry.info.name));
         let stable = entry.stable();
@@ -404,7 +404,7 @@ impl Tables {
         }
     }
 
-    /// Changes what is known of a table that exists.
+    /// Changes the entry of a table that exists.
     fn change(&mut self, uid: TableUid, change: impl FnOnce(&mut TableEntry)) -> Option<TableKey> {
         let mut entry = self.get(uid)?.into_owned();
         change(&mut entry);
@@ -413,7 +413,7 @@ impl Tables {
         Some(key)
     }
 
-    /// Changes what does not have a history.
+    /// Changes properties whose earlier values are not kept. Tags need [`Self::set_tags`].
     pub(super) fn change_info(&mut self, uid: TableUid, change: impl FnOnce(&mut TableInfo)) {
         self.change(uid, |entry| change(Arc::make_mut(&mut entry.info)));
     }
@@ -428,14 +428,14 @@ impl Tables {
     ) {
         let changed = self.change(uid, |entry| entry.set_tags(tags, tags_schema, version));
         if let Some(stable) = changed.and_then(|key| key.stable) {
-            self.aging.insert(uid);
+            self.with_history.insert(uid);
             if let Some(children) = self.children.get_mut(&stable) {
                 children.changed(uid);
             }
         }
     }
 
-    /// DROP TABLE. Answers the owner of its rows.
+    /// DROP TABLE. Returns the owner of its rows.
     pub(super) fn drop(&mut self, uid: TableUid, version: Version) -> Option<TableUid> {
         let name = self.get(uid)?.info.name.clone();
         let hash = self.hasher.hash_one(&name);
@@ -451,11 +451,11 @@ impl Tables {
             }
             None => self.normal = self.normal.saturating_sub(1),
         }
-        self.aging.insert(uid);
+        self.with_history.insert(uid);
         Some(key.stable.unwrap_or(uid))
     }
 
-    /// DROP STABLE: its children go. Answers which.
+    /// Drops the children of a super table, and returns them.
     pub(super) fn drop_children(&mut self, stable: TableUid, version: Version) -> Vec<TableUid> {
         let children = self.children.remove(&stable).map(|children| children.uids()).unwrap_or_default();
         for uid in &children {
@@ -464,10 +464,10 @@ impl Tables {
         children
     }
 
-    /// Forgets what only records before `first` needed. Answers the tables that went altogether, and those that changed.
+    /// Forgets what only records before `first` needed. Returns the tables that were removed, and those that changed.
     pub(super) fn prune(&mut self, first: Version) -> Pruned {
         let mut pruned = Pruned::default();
-        for uid in std::mem::take(&mut self.aging) {
+        for uid in std::mem::take(&mut self.with_history) {
             let Some(mut entry) = self.entries.get(uid).map(Cow::into_owned) else { continue };
             if entry.dropped_at.is_some_and(|at| at < first) {
                 self.entries.remove(uid);
@@ -476,7 +476,7 @@ impl Tables {
             }
             let changed = entry.prune(first);
             if !entry.older.is_empty() || !entry.is_live() {
-                self.aging.insert(uid);
+                self.with_history.insert(uid);
             }
             if changed {
                 self.entries.put(entry);

@@ -5,14 +5,13 @@
 
 use model::TableUid;
 
-/// Entries of a page. More make a change in the middle slower, fewer make more pages to look through.
+/// The entries in a full page. Larger pages make a change in the middle slower, and smaller ones mean more pages to search.
 const PAGE_ENTRIES: usize = 256;
 
 /// Byte strings by uid.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Packed {
-    /// The uid that each page began with: all entries of the pages before are below it, and none of those from it on,
-    /// the first page excepted.
+    /// The lower bound of each page's uids, ascending. The first page may also hold lower ones.
     firsts: Vec<TableUid>,
     pages: Vec<Page>,
 }
@@ -41,12 +40,12 @@ impl Packed {
         pages.iter().flat_map(Page::iter).filter(move |(uid, _)| *uid >= first)
     }
 
-    /// Puts an entry in the place of the one there was.
+    /// Adds or replaces an entry.
     pub(crate) fn insert(&mut self, uid: TableUid, bytes: &[u8]) {
         let at = self.page_of(uid);
         let next = match self.pages.get_mut(at) {
             None => Some((uid, Page::of(uid, bytes))),
-            // What comes behind a full page begins the next one.
+            // An entry that follows a full page starts a new page instead of splitting it.
             Some(full) if full.entries.len() >= PAGE_ENTRIES && full.last() < Some(uid) => {
                 full.shrink();
                 Some((uid, Page::of(uid, bytes)))
@@ -80,7 +79,7 @@ impl Packed {
     }
 }
 
-/// Reads entries, each near the one before.
+/// Reads entries, and tries the page of the previous one first.
 pub(super) struct PackedReader<'a> {
     packed: &'a Packed,
     page: usize,
@@ -112,7 +111,7 @@ impl Page {
         self.entries.last().map(|(uid, _)| *uid)
     }
 
-    /// Where an entry is, or would be. Most often no uid is missing between the first and it.
+    /// Where an entry is, or would be. Uids are usually consecutive, so the distance from the first one is tried first.
     fn find(&self, uid: TableUid) -> Result<usize, usize> {
         let from_first = self.entries.first().and_then(|(first, _)| uid.0.checked_sub(first.0));
         let guess = from_first.and_then(|distance| usize::try_from(distance).ok()).unwrap_or(0);
@@ -130,7 +129,7 @@ impl Page {
         self.find(uid).ok().map(|at| self.bytes_at(at))
     }
 
-    /// The bytes of the entry at `at`, which is there.
+    /// The bytes of the entry at `at`, which must exist.
     fn bytes_at(&self, at: usize) -> &[u8] {
         &self.bytes[self.start(at)..self.entries[at].1]
     }
@@ -154,7 +153,7 @@ impl Page {
         }
     }
 
-    /// Gives other bytes to the entry at `at`, which is there.
+    /// Replaces the bytes of the entry at `at`, which must exist.
     fn replace(&mut self, at: usize, bytes: &[u8]) {
         let start = self.start(at);
         let end = self.entries.get(at).map_or(start, |(_, end)| *end);

@@ -1,10 +1,10 @@
-//! Tags of children where they lie, without making values of them: to learn a million takes a look at each.
+//! Reads the encoded tags of children in place. Indexing a tag visits every child, so decoding them would be too slow.
 
 use model::{SchemaVersion, TableUid, Version};
 
 use super::packed::{Packed, PackedReader};
 
-/// How the bytes of a child begin: uid, name, kind, super table. Read without the rest, which takes memory.
+/// The first fields of an encoded child: uid, name, kind, super table. Unlike the rest, they decode without allocating.
 pub(super) type Head<'a> = (TableUid, &'a str, u32, TableUid);
 
 /// What [`RawTags::read`] finds beside the tags.
@@ -15,10 +15,10 @@ pub(crate) struct RawChild<'a> {
     pub(crate) schema: SchemaVersion,
 }
 
-/// Reads children's tags as they are now, each child near the one before.
+/// Reads the current tags of children. It is fastest in uid order.
 pub(crate) struct RawTags<'a> {
     children: PackedReader<'a>,
-    /// Of the child that was read last.
+    /// The encoded tags of the child that was read last.
     values: Vec<&'a [u8]>,
 }
 

@@ -49,7 +49,7 @@ fn remembers_tags_by_version_and_forgets_them_with_the_log() {
     assert_eq!((tag_at(&tables, 7), tag_at(&tables, 8)), (int(1), int(1)));
     tables.prune(Version(9));
     assert_eq!(tag_at(&tables, 9), int(2));
-    assert!(tables.aging.is_empty());
+    assert!(tables.with_history.is_empty());
 }
 
 #[test]

@@ -178,7 +178,7 @@ impl PageCache {
 
     /// Whether `bytes` that are read for the first time are worth caching. They never evict anything, and leave room for
     /// what one query may add.
-    pub(crate) fn welcomes_first_read(&self, bytes: u64) -> bool {
+    pub(crate) fn admits_first_read(&self, bytes: u64) -> bool {
         self.expects_repeats.load(Ordering::Relaxed)
             && bytes.saturating_add(self.bytes() as u64) <= self.bytes_max as u64 - self.fill_bytes_max()
     }
@@ -298,13 +298,13 @@ mod tests {
     }
 
     #[test]
-    fn first_reads_are_welcome_after_a_repeat_and_while_there_is_room() {
+    fn first_reads_are_admitted_after_a_repeat_and_while_there_is_room() {
         let cache = PageCache::new(1 << 20);
-        assert!(!cache.welcomes_first_read(1));
+        assert!(!cache.admits_first_read(1));
         cache.expect_repeats();
-        assert!(cache.welcomes_first_read(1 << 19));
+        assert!(cache.admits_first_read(1 << 19));
         cache.insert_array(cache.file(), block(0), array(1_000));
-        assert!(cache.welcomes_first_read(1 << 18) && !cache.welcomes_first_read(1 << 19));
+        assert!(cache.admits_first_read(1 << 18) && !cache.admits_first_read(1 << 19));
     }
 
     #[test]

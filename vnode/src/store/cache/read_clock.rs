@@ -17,7 +17,7 @@ pub(super) struct ReadClock {
     bytes: Mutex<u64>,
     /// The bytes of hits that are not counted yet. Concurrent updates may make it inexact.
     hit_bytes: AtomicU64,
-    /// By how much the last misses were too high. The next miss takes it back.
+    /// By how much recent misses were overestimated. The next miss subtracts it.
     excess_bytes: AtomicU64,
 }
 
@@ -45,7 +45,7 @@ impl ReadClock {
         let hits = self.hit_bytes.swap(0, Ordering::Relaxed).min(self.cache_bytes);
         let counted = hits.min(bytes.saturating_mul(HITS_PER_MISS_MAX));
         self.hit_bytes.fetch_add(hits - counted, Ordering::Relaxed);
-        // The estimate of a miss stops at half the cache, so no more can be too much.
+        // The estimate of a miss is capped at half the cache, so the excess cannot be larger.
         let excess = self.excess_bytes.swap(0, Ordering::Relaxed).min(self.cache_bytes / 2);
         let mut total = self.bytes.lock();
         let before = total.saturating_sub(excess);

@@ -327,7 +327,7 @@ impl ColumnReader {
                 let bytes = sparse.held_bytes();
                 if fills || bytes <= SMALL_SPARSE_BYTES_MAX {
                     self.file.cache.insert_value(self.file.number, part, Arc::new(sparse.clone()), bytes);
-                    // `uncached_bytes` has taken the block for a dense one.
+                    // `uncached_bytes` has estimated the size of a dense block, so the cache's clock must be corrected.
                     let has_keys = sparse.values().as_dictionary_opt::<Int32Type>().is_some();
                     let row_bytes =
                         if has_keys { size_of::<i32>() as u64 } else { self.file.row_bytes(self.leaf) };

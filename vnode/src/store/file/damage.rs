@@ -27,7 +27,7 @@ impl Damage {
     }
 
     /// Whether a read has failed since the last call, and the file is not known to be damaged.
-    pub(super) fn take_suspicion(&self) -> bool {
+    pub(super) fn take_read_failure(&self) -> bool {
         self.is_suspect.swap(false, Ordering::Relaxed) && self.get().is_none()
     }
 

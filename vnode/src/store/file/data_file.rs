@@ -226,7 +226,7 @@ impl DataFile {
         }
         let (file, footer) = self.recorded(self.check())?;
         let metadata = self.decode_footer(&footer)?;
-        // The block sums, the page index and the footer follow it.
+        // The stub starts at the table index, which the block sums, the page index and the footer follow.
         Ok((file, section_in(&self.path, &metadata, table_index::KEY)?.offset))
     }
 
@@ -296,8 +296,8 @@ impl DataFile {
     }
 
     /// Whether a read has failed with an I/O error since the last call.
-    pub(crate) fn take_suspicion(&self) -> bool {
-        self.damage.take_suspicion()
+    pub(crate) fn take_read_failure(&self) -> bool {
+        self.damage.take_read_failure()
     }
 
     /// The corruption detected so far, if any.

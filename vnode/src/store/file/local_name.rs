@@ -1,7 +1,7 @@
 //! Decides when a local file is deleted. A file can come back from the cold tier under its old name while a reader still
 //! holds the handle from before it left, so several handles can stand for it.
 
-/// Shared by the handles of one file, which are known by their incarnations.
+/// Shared by the handles of one file. Each is identified by its incarnation number.
 #[derive(Debug, Default)]
 pub(super) struct LocalName {
     holders: Vec<u64>,

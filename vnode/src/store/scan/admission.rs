@@ -7,8 +7,8 @@ use query::source::TimeRange;
 
 use crate::store::file::{Admission, Caching, LastRead, OpenFile, RowRange, uncached_bytes};
 
-/// What a query may add to the cache of rows that are read for the first time, unless the cache welcomes more. Touching
-/// new memory costs more than decoding, and many rows are never read again.
+/// What a query may add to the cache of rows that are read for the first time, unless the cache admits first reads.
+/// Touching new memory costs more than decoding, and many rows are never read again.
 const FIRST_READ_BYTES_MAX: u64 = 1 << 20;
 /// While the cache has room, a query may use 1/n of its allowance for rows that are read for the first time.
 const SPECULATIVE_DIVISOR: u64 = 4;
@@ -56,7 +56,7 @@ pub(super) fn caching(
     if last_read == LastRead::Recent && bytes > FIRST_READ_BYTES_MAX {
         file.cache.expect_repeats();
     }
-    let may_speculate = !is_sparse && file.cache.welcomes_first_read(bytes);
+    let may_speculate = !is_sparse && file.cache.admits_first_read(bytes);
     match memory
         .admit_to_cache(bytes, allowance(last_read, bytes, may_speculate, file.cache.fill_bytes_max()))
     {
@@ -69,7 +69,7 @@ pub(super) fn caching(
 fn allowance(last_read: LastRead, bytes: u64, may_speculate: bool, whole: u64) -> u64 {
     let allowance = match last_read {
         LastRead::Recent => whole,
-        // Each run may add one read, however large, so the scan is cached in the end.
+        // Each run of the query may add one read, however large, so the whole scan is eventually cached.
         LastRead::Earlier => (whole / DISTANT_DIVISOR).max(bytes),
         LastRead::Distant => whole / DISTANT_DIVISOR,
         LastRead::Never if may_speculate => whole / SPECULATIVE_DIVISOR,

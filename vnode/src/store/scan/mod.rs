@@ -1,13 +1,12 @@
 //! The read path.
 //!
-//! A `snapshot` pins memtables and files. The `scanner` splits them into `merge_groups` that overlap in time, and
-//! `sources` decides how each is read: by a `direct_scan` of a file, by `chunk` or by an `unordered_scan` of a memtable,
-//! or by a `merge` of `file_source`s, chunks and `memtable_source`s. A direct scan reads each table's newest rows from
-//! its `tail`, and `newest` names those that are worth reading ahead.
-//! The rows pass the `row_filter`, `coalesce` combines what is left, and `output`
-//! adds the `tag_columns`. `pruning` skips rows by statistics and for ORDER BY .. LIMIT. `stream` adapts the scanner
-//! to DataFusion, and `block_scan` to subscriptions. For files in the cold tier, `remote` limits how far a scan reads
-//! ahead, and `superseded` leaves out what LAST does not need.
+//! A `snapshot` pins memtables and files. The `scanner` splits them into `merge_groups` that overlap in time, and `sources`
+//! decides how each is read: by a `direct_scan` of a file, by `chunk` or by an `unordered_scan` of a memtable, or by a
+//! `merge` of `file_source`s, chunks and `memtable_source`s. A direct scan reads each table's newest rows from its `tail`,
+//! and `newest` selects those that are worth reading ahead. The rows pass the `row_filter`, `coalesce` combines what is
+//! left, and `output` adds the `tag_columns`. `pruning` skips rows by statistics and for ORDER BY .. LIMIT. `stream` adapts
+//! the scanner to DataFusion, and `block_scan` to subscriptions. For files in the cold tier, `remote` limits how far a scan
+//! reads ahead, and `superseded` leaves out what LAST does not need.
 
 mod admission;
 mod bitmask;

@@ -1,4 +1,4 @@
-//! Names the newest rows in files, which a server reads ahead after it starts.
+//! Selects the newest rows in files, which a server reads into the cache after it starts.
 
 use query::source::{NewestRows, TimeRange};
 
@@ -7,9 +7,9 @@ use crate::store::manifest::FileMeta;
 
 /// A smaller file is read quickly anyway.
 const FILE_ROWS_MIN: u64 = 1 << 15;
-/// At most 1/n of a file is named, so that a scan of it reads tails.
+/// At most 1/n of a file is selected, so that a scan of it reads tails.
 const FILE_DIVISOR: u64 = 16;
-/// About how many rows of each table are named.
+/// About how many rows of each table are selected.
 const TABLE_ROWS_MIN: u64 = 4;
 const TABLE_ROWS_MAX: u64 = 100;
 /// The same for all tables together.

@@ -77,7 +77,7 @@ pub(super) struct TableBatch {
 }
 
 impl Output {
-    /// Batches will carry the columns that `projection` has afterwards. It gets those that `plan` outputs.
+    /// Adds the data columns that `plan` outputs to `projection`. Batches carry all columns that it then has.
     pub(super) fn new(plan: &ScanPlan, precision: Precision, projection: &mut Projection) -> Self {
         let origin = |column: &ScanColumn| match column {
             ScanColumn::Tbname => Origin::Tbname,

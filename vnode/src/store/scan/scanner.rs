@@ -410,7 +410,7 @@ impl Scan {
                 room = room.saturating_sub(reader.read_ahead(room)?);
             }
         }
-        // A group and its part take one turn each.
+        // Dividing a group and opening its part take one iteration each.
         for _ in 0..2 * OPENED_MAX {
             if room == 0 || self.opened.len() >= OPENED_MAX || !self.may_open_ahead() {
                 break;

@@ -53,7 +53,7 @@ impl UnorderedScan {
             let Some(tables) = output.numbered_tables(&tables, &plan.tables)? else { return Ok(None) };
             let blocks = blocks.into_iter().map(|block| {
                 let rank = Rank { generation: memtable.generation, seq: block.seq };
-                // After a failure the rows are merged, which reports it.
+                // After a failure the scan falls back to the merge, which reports the error.
                 let set = project(&block, &range.projection).ok()?;
                 Some((Segment { start: 0, end: set.len, rows: Arc::new(set), rank }, block))
             });

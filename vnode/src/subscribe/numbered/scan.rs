@@ -112,7 +112,7 @@ impl Scanner {
         }
         self.starts.push((next, at));
         if let Some(span) = last {
-            // A commit is likely to ask for it.
+            // The client's next commit is likely to search for a row of this record.
             tracker.rows.remember(span);
         }
         Ok((collector.finish()?, next))

@@ -253,7 +253,7 @@ impl ChunkReader {
                 // Touching new memory costs more than copying a page again, unless that means encoding it.
                 let is_kept = caching == Caching::Fill
                     && (values_of(&array).is_some()
-                        || self.rows.memtable.cache().0.welcomes_first_read(bytes as u64)
+                        || self.rows.memtable.cache().0.admits_first_read(bytes as u64)
                         || self.rows.record_read(read.id, page, &self.memory));
                 if is_kept {
                     self.rows.keep(part, Arc::new(Arc::clone(&array)), bytes, &self.memory);
