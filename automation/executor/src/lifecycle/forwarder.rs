@@ -11,8 +11,9 @@ use model::integration::IntegrationId;
 use model::{Error, Result};
 use tokio::time::Instant;
 
-use super::monitor::Counters;
-use super::{Context, Lifecycle, Monitor};
+use super::Lifecycle;
+use super::context::Context;
+use super::monitor::{Counters, Monitor};
 use crate::envelope::write_payload;
 use crate::events::dead_letter;
 use crate::item::{Item, Splitter, notifications};

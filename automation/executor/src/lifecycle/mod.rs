@@ -1,5 +1,6 @@
 //! Runs one revision of an integration or a source: starts it, starts it again after a failure, and stops it.
 
+mod context;
 mod forwarder;
 mod inbound;
 mod monitor;
@@ -7,74 +8,38 @@ mod retry;
 #[cfg(test)]
 mod session_model;
 
-use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::try_join;
-use model::executor::{EventKind, Phase};
-use model::integration::{Integration, IntegrationId};
+use model::executor::Phase;
+use model::integration::Integration;
 use model::{Code, Error, Result};
-use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::Settings;
 use crate::backoff::reinit_backoff;
 use crate::config::{Config, Input};
 use crate::delivery::Delivery;
-use crate::events::{Events, event_bytes};
 use crate::managed::{Limits, Managed, Options, on_workers, panicked, start_versions};
 use crate::pack::{Attempts, Batching, Policy};
 use crate::sink::Sink;
 use crate::sink_context::OpenContext;
 use crate::source::Lease;
 use crate::stop::Stop;
-use crate::{Host, Settings};
+pub(crate) use context::Context;
 use forwarder::Forwarder;
 pub(crate) use monitor::Monitor;
 use retry::Retry;
 
 /// How long a sink may take to close its connections.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
-const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
-/// A call ends with the dead letter that reaches this.
-const RECORD_BYTES_MAX: usize = 8 << 20;
 /// The default size of a transactional sink's packs. A crash repeats nothing there, however large they are.
 const TRANSACTION_MESSAGES: usize = 10_000;
-
-/// What the integrations and queues of an executor share.
-#[derive(Debug)]
-pub(crate) struct Context {
-    pub(crate) host: Arc<dyn Host>,
-    pub(crate) settings: Settings,
-    pub(crate) events: Events,
-    /// Notified when an integration's phase changes.
-    pub(crate) phase_changed: Notify,
-    /// The sessions in which its MQTT sources have subscribed.
-    pub(crate) mqtt_sessions: Mutex<BTreeSet<String>>,
-}
-
-impl Context {
-    /// Returns once the events are stored. No rate limit applies.
-    pub(crate) async fn record(&self, id: IntegrationId, events: Vec<EventKind>) -> Result<()> {
-        let mut events = events.into_iter();
-        while events.len() > 0 {
-            let (mut call, mut bytes) = (Vec::new(), 0);
-            while bytes < RECORD_BYTES_MAX
-                && let Some(kind) = events.next()
-            {
-                bytes += event_bytes(&kind);
-                call.push(self.events.event(id, kind));
-            }
-            let recorded = timeout(RECORD_TIMEOUT, self.host.record(call)).await;
-            recorded.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "timed out")))?;
-        }
-        Ok(())
-    }
-}
 
 /// One revision of an integration on this executor.
 #[derive(Clone)]

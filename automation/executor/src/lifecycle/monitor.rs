@@ -10,7 +10,7 @@ use model::integration::IntegrationId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::Context;
+use super::context::Context;
 use crate::pack::Attempt;
 use crate::work::PartitionId;
 

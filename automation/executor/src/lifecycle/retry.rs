@@ -14,7 +14,7 @@ use model::{Code, Error, Result};
 use serde_json::Value as Json;
 use tokio::time::timeout;
 
-use super::Context;
+use super::context::Context;
 use crate::backoff::backoff;
 use crate::item::Item;
 use crate::managed::{Handler, Managed, on_workers};

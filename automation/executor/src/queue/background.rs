@@ -9,8 +9,8 @@ use rules::{Background, BackgroundNode};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
-use super::Shared;
 use super::calls::Calls;
+use super::shared::Shared;
 
 /// The pause before a node that has panicked runs again.
 const RESTART_PAUSE: Duration = Duration::from_secs(10);

@@ -1,70 +1,47 @@
 //! Processes the queues of rule chains.
 //!
 //! The layers, from the top:
-//! - [`Queues`] follows the catalog. `chains` compiles it, and `background` runs the nodes that need no input.
+//! - [`Queues`] follows the catalog. `loader` compiles it, and `background` runs the nodes that need no input.
 //! - `consumer` is a queue's managed consumer, and `messages` converts what it reads.
 //! - `runner` runs the attempts of a pack, and `calls` takes the requests of its nodes to the server.
+//! - `shared` holds what all queues use, and `chains` holds the compiled rule chains.
 //! - `plan` decides what to submit, retry and give up. It is synchronous.
 
 mod background;
 mod calls;
 mod chains;
 mod consumer;
+mod loader;
 mod messages;
 mod monitor;
 mod plan;
 mod runner;
+mod shared;
 #[cfg(test)]
 mod testing;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use model::cold::ColdCollect as _;
 use model::executor::RuleReport;
 use model::rules::{Queue, RuleCatalog, Uuid};
 use model::{Error, Result};
-use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
 
 use self::background::BackgroundNodes;
-use self::chains::{Active, Loader};
+use self::loader::Loader;
 pub(crate) use self::messages::messages_of;
 use self::monitor::Monitor;
 use self::runner::{Detached, Runner};
+use self::shared::Shared;
 use crate::lifecycle::Context;
 use crate::stop::{Stop, request_stop};
 use crate::workers::Workers;
-
-/// What the queues of an executor share.
-struct Shared {
-    context: Arc<Context>,
-    /// Makes the calls to the server.
-    server: Handle,
-    /// Runs the nodes.
-    workers: Handle,
-    active: Arc<Active>,
-    is_only_executor: AtomicBool,
-    /// Counts the partitions that this executor has begun to read.
-    assignment_epoch: AtomicU64,
-}
-
-impl Shared {
-    fn new(context: Arc<Context>, workers: Handle) -> Self {
-        Self {
-            context,
-            server: Handle::current(),
-            workers,
-            active: Arc::default(),
-            is_only_executor: AtomicBool::new(false),
-            assignment_epoch: AtomicU64::new(0),
-        }
-    }
-}
 
 /// The queues, chains and background nodes of this executor. Its threads start with the first catalog.
 pub(crate) struct Queues {

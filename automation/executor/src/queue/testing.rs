@@ -18,7 +18,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use super::Shared;
+use super::shared::Shared;
 use crate::events::Events;
 use crate::lifecycle::Context;
 use crate::{Host, Settings};

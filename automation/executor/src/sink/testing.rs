@@ -22,11 +22,12 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 
+use super::interface::Sink;
 use super::tls::provider;
-use super::{Results, Sink};
 use crate::Settings;
 use crate::config::{Config, Input};
 use crate::item::Item;
+use crate::pack::Results;
 use crate::sink_context::OpenContext;
 
 /// Opens a sink with this `clientConfiguration`.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::Error;
 use parking_lot::Mutex;
 
-use super::Owner;
+use super::owner::Owner;
 
 pub(super) struct Health {
     owner: Arc<dyn Owner>,

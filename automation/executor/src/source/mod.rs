@@ -6,93 +6,37 @@
 //!
 //! `mqtt` and `kafka` fill batches, `writer` has them stored, and `health` collects what is wrong.
 
+mod config;
 mod health;
 mod kafka;
 mod mqtt;
+mod owner;
+mod reading;
 #[cfg(test)]
 mod testing;
 mod writer;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use model::executor::{EventKind, Share};
 use model::fields::Fields;
 use model::integration::{IntegrationId, SecretJson, SinkType};
 use model::{Code, Error, Result};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
+pub(crate) use self::config::Identity;
 use self::health::Health;
 use self::kafka::KafkaSource;
 use self::mqtt::MqttSource;
+pub(crate) use self::owner::{Counts, Owner};
+use self::reading::Reading;
+pub(crate) use self::reading::{Lease, panicked};
+use crate::Settings;
 use crate::managed::on_workers;
 use crate::stop::Stop;
-use crate::{Host, Settings};
 
 /// The most messages in a pack, and the default.
 const PACK_MESSAGES_MAX: u32 = 10_000;
-
-/// What a source stores through and reports to.
-#[async_trait]
-pub(crate) trait Owner: Send + Sync {
-    fn host(&self) -> &dyn Host;
-    /// Returns once the dead letters are stored.
-    async fn record(&self, letters: Vec<EventKind>) -> Result<()>;
-    /// A source has started once the broker has accepted its subscription. It stays so during an outage.
-    fn set_state(&self, has_started: bool, problem: Option<Error>);
-    fn set_lag(&self, records: u64);
-    fn count(&self, counts: Counts);
-    /// Records an ERROR event if the rate limits allow it.
-    fn failed(&self, error: &Error);
-    /// Records an ERROR event about messages that the broker no longer has.
-    fn lost(&self, error: &Error);
-    /// Notes whether the broker is known to hold the MQTT session `name`, and returns the previous note. The server is told of
-    /// a held one.
-    fn note_session(&self, name: &str, is_held: bool) -> bool;
-    /// Notes the session as held if the server has been told so, perhaps by another executor.
-    async fn recall_session(&self, name: &str) -> Result<()>;
-    /// Returns once the server has stored that the broker holds the session.
-    async fn store_session(&self, name: &str) -> Result<()>;
-}
-
-/// The messages of one attempt at a pack, by outcome.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counts {
-    pub(crate) stored: u64,
-    pub(crate) dead_letters: u64,
-    pub(crate) to_retry: u64,
-}
-
-/// What the server's last orders allow this executor.
-#[derive(Clone, Debug)]
-pub(crate) struct Lease {
-    /// From then on, another executor may run its sources.
-    pub(crate) end: Instant,
-    /// Its place among the executors of each spread source.
-    pub(crate) shares: Vec<(IntegrationId, Share)>,
-}
-
-/// What a source is opened with, besides its configuration.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Identity<'a> {
-    pub(crate) id: IntegrationId,
-    pub(crate) name: &'a str,
-    /// Tells a restored server from the original, whose sources have the same ids.
-    pub(crate) origin_ns: i64,
-    /// Milliseconds since the epoch.
-    pub(crate) created_ms: i64,
-    /// The MQTT filters that the broker's session may still have.
-    pub(crate) retired_filters: &'a [String],
-}
-
-impl Identity<'_> {
-    /// The default MQTT client id and Kafka group.
-    fn broker_name(&self) -> String {
-        format!("tidemark-{:x}-{}", self.origin_ns, self.id)
-    }
-}
 
 /// Where and for how long a source runs.
 pub(crate) struct Run {
@@ -116,18 +60,6 @@ pub(crate) struct Source {
 enum Client {
     Mqtt(Arc<MqttSource>),
     Kafka(Arc<KafkaSource>),
-}
-
-/// What the tasks and threads of a running source share.
-struct Reading {
-    id: IntegrationId,
-    revision: u64,
-    pack_messages_max: usize,
-    owner: Arc<dyn Owner>,
-    health: Arc<Health>,
-    /// Runs the calls to the server.
-    server: Handle,
-    stop: Stop,
 }
 
 impl Source {
@@ -218,23 +150,4 @@ impl Source {
             }
         }
     }
-}
-
-/// Reads the required list `key` of up to `count_max` distinct strings.
-fn list(fields: &mut Fields, key: &str, count_max: usize) -> Result<Vec<String>> {
-    let value = fields.value(key).ok_or_else(|| fields.invalid(key, "is required"))?;
-    let mut items = model::source::list(&value).unwrap_or_default();
-    if items.is_empty() || items.len() > count_max {
-        return Err(
-            fields.invalid(key, format_args!("must list 1 to {count_max} strings, separated by commas"))
-        );
-    }
-    items.sort();
-    items.dedup();
-    Ok(items)
-}
-
-/// The panic's own text is left out, because it may hold a secret or a message.
-pub(crate) fn panicked() -> Error {
-    Error::internal("the source panicked")
 }

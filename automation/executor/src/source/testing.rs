@@ -15,8 +15,11 @@ use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use super::Source;
+use super::config::Identity;
 use super::health::{Health, Running};
-use super::{Counts, Identity, Owner, Reading, Source};
+use super::owner::{Counts, Owner};
+use super::reading::Reading;
 use crate::stop::Stop;
 use crate::{Host, Settings};
 

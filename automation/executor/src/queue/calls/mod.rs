@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use rules::{ScriptLane, Services};
 use tokio::time::sleep;
 
-use super::Shared;
+use super::shared::Shared;
 use crate::backoff::backoff;
 use crate::managed::on_workers;
 use crate::slow_call::await_reporting;

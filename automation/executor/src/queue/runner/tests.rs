@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 
 use super::*;
-use crate::queue::chains::Loader;
+use crate::queue::loader::Loader;
 use crate::queue::testing::{Server, message, settings};
 
 /// What the nodes of a test share.

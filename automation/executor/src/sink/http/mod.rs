@@ -23,9 +23,10 @@ pub(crate) use self::client::{Body, HEADER_VALUE, HttpClient, JSON, Response, pu
 use self::config::{BODY_KEY, URL_KEY};
 pub(crate) use self::config::{ClientConfig, HttpConfig};
 pub(crate) use self::endpoint::URL_VALUE;
-use super::{Batching, Results, Sink};
+use super::interface::Sink;
 use crate::envelope::Encoder;
 use crate::item::Item;
+use crate::pack::{Batching, Results};
 use crate::sink_context::OpenContext;
 use crate::template::{Renderer, Scope, Template};
 

@@ -32,9 +32,10 @@ pub(crate) use self::config::{
 pub(crate) use self::guard::bootstrap;
 use self::producer::{Producer, Report, Ticket, is_about_batch};
 pub(crate) use self::properties::{Properties, parse as other_properties};
-use super::{Batching, Results, Sink};
+use super::interface::Sink;
 use crate::envelope::Encoder;
 use crate::item::Item;
+use crate::pack::{Batching, Results};
 use crate::sink_context::OpenContext;
 use crate::template::Renderer;
 

@@ -30,9 +30,10 @@ use self::packet::Publish;
 pub(crate) use self::packet::{PINGREQ, Version, is_forbidden};
 pub(crate) use self::publisher::Publisher;
 use self::session::{Report, Request, Session};
-use super::{Batching, Results, Sink};
+use super::interface::Sink;
 use crate::envelope::Encoder;
 use crate::item::{Item, Position};
+use crate::pack::{Batching, Results};
 use crate::sink_context::OpenContext;
 use crate::template::{Piece, Renderer, Scope};
 

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use super::Failure;
+use super::failure::Failure;
 use crate::Settings;
 use crate::address::{address, host};
 use crate::sink::address_guard::{AddressGuard, LocalAddress};

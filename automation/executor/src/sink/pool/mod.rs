@@ -5,6 +5,7 @@
 //! messages are sent again in smaller groups, which finds a message that is the cause.
 
 mod endpoint;
+mod failure;
 #[cfg(test)]
 mod tests;
 
@@ -20,9 +21,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 pub(super) use self::endpoint::{Connector, Endpoint, Stream};
-use super::{Batching, Results, Sink};
+pub(super) use self::failure::Failure;
+use super::interface::Sink;
 use crate::backoff::backoff;
 use crate::item::Item;
+use crate::pack::{Batching, Results};
 
 const CONNECTIONS_MAX: usize = 4;
 /// The default size of a pack. Each pack costs a round trip to the server and a commit.
@@ -33,7 +36,6 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const RECONNECT_PAUSE_FIRST: Duration = Duration::from_millis(250);
 const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(5);
 
-const CONNECT_HINT: &str = "check the server, and host, port, ssl and credentials";
 const LOG_HINT: &str = "the server's log has the reason";
 
 /// A protocol, with the configuration of one integration.
@@ -62,17 +64,6 @@ pub(super) trait Connection: Send {
     async fn recovered(&mut self) {}
 
     async fn close(&mut self) {}
-}
-
-/// Why a call on a connection has ended early.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Failure {
-    /// The connection has ended, or the server has broken the protocol.
-    Lost(String),
-    /// The server has refused something without saying what. The connection can be used again.
-    Rejected(String),
-    /// The server takes no messages at present.
-    Unavailable { cause: String, hint: &'static str },
 }
 
 /// The results of one call of the sink. Items are known by their index in that call.
@@ -104,21 +95,6 @@ struct Pool {
 struct Outage {
     failure: Failure,
     connection: Option<Box<dyn Connection>>,
-}
-
-impl Failure {
-    /// The server has not answered for `waited`.
-    pub(super) fn stalled(waited: Duration) -> Self {
-        let cause = format!("no answer within {} ms", waited.as_millis());
-        Self::Unavailable { cause, hint: "check the server, or raise packProcessingTimeoutMs" }
-    }
-
-    fn cause_and_hint(&self) -> (&str, &'static str) {
-        match self {
-            Self::Lost(cause) | Self::Rejected(cause) => (cause, CONNECT_HINT),
-            Self::Unavailable { cause, hint } => (cause, hint),
-        }
-    }
 }
 
 impl Answers<'_> {

@@ -16,7 +16,7 @@ use super::position::{NO_KEY, Position, RowId, hash};
 use super::table::{self, Columns};
 use super::{check, copy};
 use crate::item::Item;
-use crate::sink::Results;
+use crate::pack::Results;
 use crate::work::PartitionId;
 
 /// How long a session relies on what it has read about the table's columns.

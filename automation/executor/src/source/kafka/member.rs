@@ -11,22 +11,31 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext, Rebalance}
 use rdkafka::error::KafkaError;
 use rdkafka::message::BorrowedMessage;
 use rdkafka::{ClientContext, Message as _, TopicPartitionList};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::blocking::wait;
+use super::client::KafkaSource;
 use super::cluster::{self, Offsets, Partition};
 use super::headers::headers;
-use super::{DURABLE_TIMEOUT, Ended, KafkaSource, make_durable};
 use crate::managed::on_workers;
 use crate::sink::kafka::Callbacks;
-use crate::source::Reading;
 use crate::source::health::Problem;
+use crate::source::reading::Reading;
 use crate::source::writer::Writer;
 
 /// How long the packs may take that were read before a stop.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(10);
 /// A waiting thread looks for a stop at this interval.
 pub(super) const WAIT_STEP: Duration = Duration::from_millis(100);
+const DURABLE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Why a member has left its group.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Ended {
+    Stopped,
+    /// The server may have lost rows that were stored, so reading must resume at the committed offsets.
+    Rewind,
+}
 
 pub(super) type Consumer = BaseConsumer<Member>;
 
@@ -240,4 +249,9 @@ impl ConsumerContext for Member {
         self.resume(consumer);
         self.progress.lock().assigned = assigned;
     }
+}
+
+pub(super) async fn make_durable(reading: Arc<Reading>) -> Result<WalEpoch> {
+    let synced = timeout(DURABLE_TIMEOUT, reading.owner.host().make_durable(reading.id)).await;
+    synced.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "syncing the WAL timed out")))
 }

@@ -3,24 +3,26 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::Result;
 use model::source_pack::WalEpoch;
+use model::{Error, Result};
 use rdkafka::consumer::Consumer as _;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::blocking::wait;
+use super::client::KafkaSource;
 use super::cluster::{self, Offsets};
-use super::member::{Consumer, Member, WAIT_STEP};
-use super::{Ended, KafkaSource, RETRY_PAUSE, no_thread, watcher};
+use super::member::{Consumer, Ended, Member, WAIT_STEP};
+use super::watcher;
 use crate::sink::kafka::bootstrap;
-use crate::source::Reading;
+use crate::source::reading::Reading;
 
 /// How long a poll waits while a pack is being stored, because its end cannot wake the poll.
 const BUSY_POLL: Duration = Duration::from_millis(5);
 /// A pause discards what librdkafka has fetched, so the thread first waits this long for the writer.
 const PAUSE_DELAY: Duration = Duration::from_secs(1);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Returns after it has left the group.
 pub(super) fn run(source: Arc<KafkaSource>, reading: Arc<Reading>, epoch: WalEpoch) -> Result<Ended> {
@@ -140,4 +142,8 @@ fn handle(consumer: &Consumer, error: &KafkaError) {
         Some(code) => member.polling.report(&member.failed(code)),
         None => member.polling.report(&member.failed(error)),
     }
+}
+
+pub(super) fn no_thread(error: std::io::Error) -> Error {
+    Error::internal(format_args!("cannot start the source's thread: {error}"))
 }

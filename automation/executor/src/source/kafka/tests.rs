@@ -1,10 +1,16 @@
+use std::sync::Arc;
+use std::time::Duration;
+
 use model::integration::SinkType;
+use model::{Code, Result};
 use rdkafka::ClientConfig;
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 use serde_json::{Value, json};
 
-use super::*;
+use super::{KafkaSource, cluster};
+use crate::sink::kafka::{Callbacks, bootstrap};
 use crate::source::Client;
 use crate::source::testing::{ID, open};
 

@@ -14,8 +14,8 @@ use super::{MqttSource, READ_BYTES};
 use crate::backoff::backoff;
 use crate::sink::mqtt::{Connection, write_or_flush};
 use crate::source::health::Problem;
+use crate::source::reading::{Lease, Reading};
 use crate::source::writer::Writer;
-use crate::source::{Lease, Reading};
 use crate::stop::Stop;
 
 /// The resolution of the session's timers.

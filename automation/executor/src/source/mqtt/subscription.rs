@@ -5,7 +5,7 @@ use model::fields::Fields;
 use model::mqtt::{Filter, is_system_topic};
 
 use crate::sink::mqtt::is_forbidden;
-use crate::source::list;
+use crate::source::config::list;
 
 const KEY: &str = "filters";
 const FILTERS_MAX: usize = 100;

@@ -15,7 +15,7 @@ use model::{Code, Error, Result};
 use tokio::task::JoinSet;
 
 use self::store::Store;
-use super::{Reading, panicked};
+use super::reading::{Reading, panicked};
 
 /// The name and the value of a Kafka header.
 pub(super) type Header<'a> = (Cow<'a, str>, &'a [u8]);

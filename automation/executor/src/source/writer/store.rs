@@ -13,7 +13,8 @@ use tokio::time::sleep;
 
 use crate::backoff::backoff;
 use crate::slow_call::await_reporting;
-use crate::source::{Counts, Reading};
+use crate::source::owner::Counts;
+use crate::source::reading::Reading;
 
 /// A longer call is reported as a problem. The server may throttle a pack for two minutes.
 const SLOW_CALL: Duration = Duration::from_secs(180);
