@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-use super::process::{Answer, Call, pool};
-use super::result::{Returned, ScriptResult};
-use super::{Script, argument_bytes, convert};
+use super::prepared::{Call, Script, argument_bytes};
+use super::process::pool;
+use super::result::{Answer, Returned, ScriptResult, convert};
 
 const BATCH_CALLS_MAX: usize = 1_024;
 /// A batch takes no further call once it has this size.

@@ -6,7 +6,8 @@ use std::sync::{Arc, Weak};
 
 use model::Result;
 
-use super::sandbox::{Program, Sandbox};
+use super::program::Program;
+use super::sandbox::Sandbox;
 
 /// The most sandboxes of one process. The least recently used one makes room.
 pub(super) const SANDBOXES_MAX: usize = 512;

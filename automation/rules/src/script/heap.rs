@@ -9,7 +9,8 @@ use rquickjs::allocator::RustAllocator;
 use rquickjs::{Context, Function, Runtime};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::process::watchdog::{self, Budget};
+use super::process::watchdog;
+use super::program::Budget;
 
 /// A quarter of a thread's stack. QuickJS counts it from where the runtime was created.
 const STACK_BYTES: usize = 512 << 10;

@@ -8,9 +8,8 @@ use model::rules::{MESSAGE_TYPE_BYTES_MAX, Message, Metadata};
 use rquickjs::Value;
 use serde::{Deserialize, Serialize};
 
-use super::failed;
 use super::json::{Parser, Writer, has_long_digit_run, member};
-use super::sandbox::Input;
+use super::program::{Input, failed};
 
 /// The most messages or relations that one call may return.
 const ITEMS_MAX: u32 = 10_000;
@@ -49,6 +48,17 @@ pub(crate) enum Returned {
     Changes(Vec<Change>),
 }
 
+/// Why a call has no result.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Failure {
+    /// The script exceeded the time, memory or stack limit, or has crashed its process.
+    Fault(Error),
+    /// It threw an exception, or its arguments or its result are not valid.
+    Exception(Error),
+}
+
+pub(super) type Answer = Result<Returned, Failure>;
+
 impl Shape {
     /// Whether numbers of the message can be in the result.
     pub(super) const fn has_numbers(self) -> bool {
@@ -69,6 +79,11 @@ impl Shape {
             Self::Changes => Returned::Changes(Vec::<Change>::read(value, reader)?),
         })
     }
+}
+
+pub(super) fn convert<T: ScriptResult>(returned: Returned) -> Result<T, Error> {
+    T::of(returned)
+        .ok_or_else(|| Error::internal("a script process returned another type than was asked for"))
 }
 
 /// Why a result cannot be converted.

@@ -3,62 +3,23 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use model::rules::Message;
 use model::{Code, Error, Result};
 use rquickjs::object::Property;
 use rquickjs::{Coerced, Context, Ctx, FromJs, Function, Object, Persistent, Value};
-use serde::{Deserialize, Serialize};
 
+use super::calendar;
 use super::heap::Heap;
 use super::json::{Numbers, Parser, Writer, text_member};
-use super::process::watchdog::Budget;
-use super::result::{Reader, Returned, Shape, Unreadable};
+use super::program::{Input, Program, compiles_too_long, failed};
+use super::result::{Failure, Reader, Returned, Shape, Unreadable};
 use super::tbel::Library;
-use super::{calendar, failed};
-use crate::script_settings::ScriptSettings;
 
 /// A sandbox whose script keeps more than this between calls is replaced.
 const RETAINED_BYTES_MAX: usize = 256 << 10;
 /// Compiling may take this long, even if a call may not.
 const COMPILE_TIME_MIN: Duration = Duration::from_millis(500);
-/// What a process may grow by during any call. The limits of the script add to it.
-const GROWTH_BYTES_MIN: u64 = 128 << 20;
 /// The file name that `eval` gives the script in stack traces.
 const FILE: &str = "<input>";
-
-/// What a sandbox is built from.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Program {
-    /// JavaScript whose value is a function. Its second line is the script's first.
-    pub(super) function: String,
-    /// Present for a translated TBEL script.
-    pub(super) library: Option<Library>,
-    /// Whether it is JavaScript that may format a date for a locale.
-    pub(super) has_intl: bool,
-    /// Which of the three arguments it may read.
-    pub(super) reads: [bool; 3],
-    pub(super) limits: ScriptSettings,
-}
-
-/// What a script gets of a message.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Input<'a> {
-    pub(super) data: &'a str,
-    pub(super) kind: &'a str,
-    /// Empty if the script cannot read it.
-    #[serde(borrow)]
-    metadata: Vec<(&'a str, &'a str)>,
-    pub(super) is_stored: bool,
-}
-
-/// Why a call has no result.
-#[derive(Serialize, Deserialize)]
-pub(super) enum Failure {
-    /// The script exceeded the time, memory or stack limit, or has crashed its process.
-    Fault(Error),
-    /// It threw an exception, or its arguments or its result are not valid.
-    Exception(Error),
-}
 
 /// A compiled script. The fields are dropped in this order.
 pub(super) struct Sandbox {
@@ -76,41 +37,6 @@ struct Functions {
     script: Persistent<Function<'static>>,
     /// See [`Parser::support`].
     support: Persistent<Function<'static>>,
-}
-
-impl Program {
-    pub(super) fn timeout(&self) -> Duration {
-        Duration::from_millis(self.limits.timeout_ms.into())
-    }
-
-    /// QuickJS limits its own heap. The budget also covers copies of it, and JSON that is parsed outside it.
-    fn budget(&self, time: Duration) -> Budget {
-        let ScriptSettings { max_memory_bytes, max_arguments_chars, max_result_chars, .. } = self.limits;
-        let json_chars = u64::from(max_arguments_chars) + u64::from(max_result_chars);
-        Budget { time, bytes: GROWTH_BYTES_MIN + 4 * u64::from(max_memory_bytes) + 64 * json_chars }
-    }
-
-    pub(super) fn out_of_time(&self) -> Error {
-        failed(format_args!("it ran longer than {} ms", self.limits.timeout_ms))
-            .hint("look for an endless loop, or raise executor.script.timeout_ms")
-    }
-
-    pub(super) fn out_of_memory(&self) -> Error {
-        failed(format_args!("it needs more than {} bytes of memory", self.limits.max_memory_bytes))
-            .hint("build smaller values, or raise executor.script.max_memory_bytes")
-    }
-}
-
-pub(super) fn compiles_too_long() -> Error {
-    Error::with(Code::ScriptSyntax, "compiling it takes too long")
-}
-
-impl<'a> Input<'a> {
-    pub(super) fn of(message: &'a Message, program: &Program) -> Self {
-        let [_, reads_metadata, _] = program.reads;
-        let metadata = if reads_metadata { message.metadata.iter().collect() } else { Vec::new() };
-        Self { data: &message.data, kind: &message.kind, metadata, is_stored: message.is_stored }
-    }
 }
 
 impl Sandbox {
@@ -314,6 +240,7 @@ mod tests {
 
     use super::*;
     use crate::script::{Language, Script, Signature};
+    use crate::script_settings::ScriptSettings;
     use crate::testing::message;
 
     #[test]

@@ -1,3 +1,4 @@
+use model::Code;
 use serde_json::{Value, json};
 
 use super::*;

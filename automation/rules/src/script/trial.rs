@@ -7,8 +7,8 @@ use model::rules::{EntityType, Message, Originator, POST_TELEMETRY, Uuid};
 use model::{Code, Result};
 use serde_json::{Value, json};
 
-use super::result::metadata_of;
-use super::{Change, Language, Relations, Script, Signature};
+use super::prepared::{Language, Script, Signature};
+use super::result::{Change, Relations, metadata_of};
 use crate::script_settings::ScriptSettings;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

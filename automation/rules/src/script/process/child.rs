@@ -9,10 +9,11 @@ use std::{io, thread};
 use model::Error;
 use rustix::process::{Resource, Rlimit, getppid, setrlimit};
 
+use super::watchdog;
 use super::wire::{self, EncodedCall, End, ProgramId, Reply, Request};
-use super::{Answer, watchdog};
-use crate::script::result::Returned;
-use crate::script::sandbox::{Failure, Program, Sandbox};
+use crate::script::program::Program;
+use crate::script::result::{Answer, Failure, Returned};
+use crate::script::sandbox::Sandbox;
 use crate::script::{cache, heap};
 
 /// In tests, a message with this data kills the process.

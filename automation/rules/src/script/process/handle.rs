@@ -14,9 +14,10 @@ use parking_lot::Mutex;
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
+use super::command_line::arguments;
 use super::wire::{self, EncodedCall, ProgramId, Reply, Request};
-use super::{Call, arguments};
-use crate::script::sandbox::{Input, Program};
+use crate::script::prepared::Call;
+use crate::script::program::{Input, Program};
 
 /// All that a child gets of the environment, which may hold secrets.
 const VARIABLES: [&str; 4] = ["TZ", "TZDIR", "LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH"];

@@ -9,11 +9,12 @@ use model::{Code, Error, Result};
 use parking_lot::{Condvar, Mutex};
 use rustix::process::Signal;
 
+use super::command_line::is_served;
 use super::handle::Process;
 use super::wire::{End, Reply};
-use super::{Answer, Call, is_served};
-use crate::script::failed;
-use crate::script::sandbox::{Failure, compiles_too_long};
+use crate::script::prepared::Call;
+use crate::script::program::{compiles_too_long, failed};
+use crate::script::result::{Answer, Failure};
 
 /// Runs the calls of messages. See [`Pool::run`].
 pub(in crate::script) fn run(calls: &[Call]) -> Result<Vec<Answer>> {

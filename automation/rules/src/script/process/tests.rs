@@ -10,8 +10,10 @@ use tokio::time::{sleep, timeout};
 use super::child::FATAL_DATA;
 use super::handle::Process;
 use super::pool::Pool;
-use super::*;
-use crate::script::{Batcher, Language, Signature};
+use super::serve_if_script_process;
+use crate::script::prepared::Call;
+use crate::script::result::{Answer, Returned, Shape};
+use crate::script::{Batcher, Language, Script, Signature};
 use crate::script_settings::ScriptSettings;
 use crate::testing::message;
 
@@ -42,7 +44,7 @@ async fn pack(script: &Script, data: &[&str]) -> Vec<Result<Value>> {
     join_all(messages.iter().map(|message| batcher.call::<Value>(script, message))).await
 }
 
-/// See [`OWN_TEST`].
+/// See `OWN_TEST` in `command_line`.
 #[test]
 fn a_script_runs_in_a_child_process() {
     serve_if_script_process(None);

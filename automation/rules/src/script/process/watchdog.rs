@@ -11,8 +11,9 @@ use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::Answer;
 use super::wire::{self, End, Reply};
+use crate::script::program::Budget;
+use crate::script::result::Answer;
 
 const TICK: Duration = Duration::from_millis(10);
 /// A batch starts no further call after this many ticks, so that others get the process.
@@ -28,15 +29,6 @@ struct Batch {
     ticks: u32,
     answers: Vec<Answer>,
     step: Option<Step>,
-}
-
-/// What one compilation or call may use.
-#[derive(Clone, Copy)]
-pub(in crate::script) struct Budget {
-    /// CPU time. Wall time would fail good scripts on an overloaded or suspended machine.
-    pub(in crate::script) time: Duration,
-    /// How much the process may grow.
-    pub(in crate::script) bytes: u64,
 }
 
 struct Step {

@@ -9,9 +9,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Answer;
-use crate::script::result::Shape;
-use crate::script::sandbox::{Input, Program};
+use crate::script::program::{Input, Program};
+use crate::script::result::{Answer, Shape};
 
 const LENGTH_BYTES: usize = size_of::<u32>();
 /// The most that is allocated for a frame before its bytes arrive.
