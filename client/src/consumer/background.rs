@@ -8,10 +8,10 @@ use std::sync::Arc;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
 
-use super::CommitCallback;
 use super::driver::Shared;
+use super::key::Key;
 use super::offsets::Commit;
-use super::state::Key;
+use super::settings::CommitCallback;
 
 /// Commits that are not sent yet, with their callbacks.
 #[derive(Debug, Default)]

@@ -8,8 +8,7 @@ use std::sync::Arc;
 
 use model::Result;
 
-use super::CommitCallback;
-use super::settings::{AutoOffsetReset, ConfigError, ConsumerSettings};
+use super::settings::{AutoOffsetReset, CommitCallback, ConfigError, ConsumerSettings};
 use crate::options::ConnectOptions;
 
 /// Snapshot mode is this value in the top byte of `fetch_max_wait_ms`, which is outside the range of that setting.

@@ -15,10 +15,11 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::background::Background;
-use super::hand_over::{OfflineVgroup, Release};
+use super::hand_over::Release;
 use super::offsets::Commit;
 use super::settings::ConsumerSettings;
 use super::state::{Outgoing, Request, State};
+use super::unavailable::OfflineVgroup;
 use super::wire::{self, Decoded, Decoder};
 use crate::retry::{RetryPolicy, cost_of_outage, is_transient};
 

@@ -4,32 +4,12 @@
 //! ones. The position is then committed if auto-commit is on, and the vgroup is released, so that its next owner starts
 //! after that position. The coordinator waits only a few seconds for the release.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use model::{Code, Error};
-use proto::v1;
-
+use super::key::Key;
 use super::offsets::Commit;
-use super::state::{Key, Reading, Request, State};
-
-/// A subscribed vgroup that cannot deliver: its vnode is offline, or its WAL is unreadable at this consumer's position.
-#[derive(Clone, Debug)]
-pub struct OfflineVgroup {
-    /// The topic.
-    pub topic: String,
-    /// The vgroup.
-    pub vgroup: u32,
-    /// The cause.
-    pub error: Error,
-}
-
-/// A hand-over that takes vgroups from this consumer.
-#[derive(Clone, Copy, Debug)]
-struct HandOver {
-    number: u64,
-    /// The application has processed their messages, and the release is under way or sent.
-    released: bool,
-}
+use super::state::{Reading, Request, State};
+use super::unavailable::{OfflineVgroup, UnavailableVgroups};
 
 /// The release of revoked vgroups, and the commits to send before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,30 +17,6 @@ pub(crate) struct Release {
     pub(crate) topic: u64,
     pub(crate) hand_over: u64,
     pub(crate) commits: Vec<Commit>,
-}
-
-/// The revoked and offline vgroups of an assignment.
-#[derive(Debug, Default)]
-pub(super) struct UnavailableVgroups {
-    hand_overs: BTreeMap<u64, HandOver>,
-    revoked: BTreeSet<Key>,
-    offline: BTreeMap<Key, OfflineVgroup>,
-}
-
-impl UnavailableVgroups {
-    /// Adds those of one topic.
-    pub(super) fn add(&mut self, topic: &v1::AssignedTopic) {
-        let key = |vgroup| Key { topic: topic.id, vgroup };
-        self.revoked.extend(topic.vgroups.iter().filter(|v| v.revoked).map(|v| key(v.vgroup)));
-        if let Some(number) = topic.hand_over {
-            self.hand_overs.insert(topic.id, HandOver { number, released: false });
-        }
-        self.offline.extend(topic.offline.iter().map(|offline| {
-            let error = offline.error.clone().map(proto::status::from_detail);
-            let error = error.unwrap_or_else(|| Error::of(Code::InvalidVgroup));
-            (key(offline.vgroup), OfflineVgroup { topic: topic.name.clone(), vgroup: offline.vgroup, error })
-        }));
-    }
 }
 
 impl State {

@@ -2,24 +2,13 @@
 
 use model::{Code, Error, Result};
 
+use super::Consumer;
+use super::membership::ConsumerState;
 use super::message::{Message, offset};
-use super::{Consumer, ConsumerState};
+use super::position::TimeOffset;
 
 const REPLAY_SPEED_MIN: f64 = 0.001;
 const REPLAY_SPEED_MAX: f64 = 1_000_000.0;
-
-/// Where a write time lies in the WAL of one vgroup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct TimeOffset {
-    /// The vgroup.
-    pub vgroup: u32,
-    /// The first version that the server received at or after the time, or the end of the WAL if there is none.
-    pub offset: i64,
-    /// Whether records that the server received at or after the time may be missing: retention has deleted them, or they
-    /// are in the parent of a split that is not assigned.
-    pub is_trimmed: bool,
-}
 
 impl Consumer {
     /// Looks up a write time in each assigned vgroup of `topic`. `time_ns` counts nanoseconds since the epoch, like

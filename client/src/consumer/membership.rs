@@ -17,3 +17,14 @@ pub struct Membership {
     /// Topics that deliver nothing because their table was dropped.
     pub topics_without_table: BTreeSet<String>,
 }
+
+/// The lifecycle state of a consumer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConsumerState {
+    /// Not subscribed.
+    Init,
+    /// Subscribed.
+    Ready,
+    /// Closed, or removed from its group. A removed consumer can subscribe again.
+    Closed,
+}

@@ -7,8 +7,8 @@ use std::sync::{Arc, OnceLock};
 use arrow_array::RecordBatch;
 use model::{Code, Error, Precision, Result};
 
-use super::snapshot::{Position, SnapshotSpan};
-use super::state::{Key, TopicInfo};
+use super::key::{Key, TopicInfo};
+use super::position::{Position, SnapshotSpan};
 use crate::decode::{Column, Layout};
 use crate::row::{Row, rows_of};
 

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use model::Result;
 use proto::v1;
 
+use super::key::Key;
 use super::offsets::Commit;
-use super::snapshot::Position;
-use super::state::{Key, Reading};
+use super::position::Position;
+use super::state::Reading;
 use super::{Consumer, message};
 
 /// Not part of the SDK's stable interface.

@@ -10,11 +10,13 @@ mod hand_over;
 #[cfg(test)]
 mod hand_over_tests;
 mod history;
+mod key;
 mod membership;
 mod message;
 mod mirror;
 mod offsets;
 mod pipelining;
+mod position;
 mod relay;
 mod settings;
 mod snapshot;
@@ -23,6 +25,7 @@ mod snapshot_tests;
 mod state;
 #[cfg(test)]
 mod state_tests;
+mod unavailable;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -43,37 +46,24 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 pub use config::ConsumerConfig;
-pub use hand_over::OfflineVgroup;
-pub use history::TimeOffset;
-pub use membership::Membership;
+pub use membership::{ConsumerState, Membership};
 pub use message::{Block, Message, MessageKind, Skipped};
 pub use offsets::VgroupAssignment;
-pub use settings::{AutoOffsetReset, ConfigError, ConsumerSettings};
+pub use position::TimeOffset;
+pub use settings::{AutoOffsetReset, CommitCallback, ConfigError, ConsumerSettings};
+pub use unavailable::OfflineVgroup;
 
 use crate::connection::Connection;
 use crate::retry::RetryPolicy;
 use background::Background;
 use driver::Shared;
 use grpc::GrpcService;
+use key::Key;
 use offsets::Commit;
 use state::{Settings, State, Step};
 
-/// Called exactly once with the result of a commit. It gets an error if the consumer is dropped first.
-pub type CommitCallback = Arc<dyn Fn(Result<()>) + Send + Sync>;
-
 /// Messages as a stream, see [`Consumer::stream`].
 pub type Messages<'a> = BoxStream<'a, Result<Message>>;
-
-/// The lifecycle state of a consumer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ConsumerState {
-    /// Not subscribed.
-    Init,
-    /// Subscribed.
-    Ready,
-    /// Closed, or removed from its group. A removed consumer can subscribe again.
-    Closed,
-}
 
 /// The timeout of each poll in [`Consumer::stream`].
 const STREAM_POLL: Duration = Duration::from_secs(1);
@@ -718,7 +708,7 @@ impl Drop for Waiting<'_> {
 }
 
 /// The request for the offsets of `keys`.
-fn offsets_request(group: &str, keys: &[state::Key], since_ns: Option<i64>) -> v1::OffsetsRequest {
+fn offsets_request(group: &str, keys: &[Key], since_ns: Option<i64>) -> v1::OffsetsRequest {
     let of = keys.iter().map(|key| v1::TopicVgroup { topic: key.topic, vgroup: key.vgroup }).collect();
     v1::OffsetsRequest { group: group.to_owned(), of, since_ns }
 }
@@ -727,7 +717,7 @@ impl Shared {
     #[inline(never)]
     fn fetch_offsets<'a>(
         &'a self,
-        keys: &'a [state::Key],
+        keys: &'a [Key],
         since_ns: Option<i64>,
     ) -> BoxFuture<'a, Result<Vec<v1::Offsets>>> {
         Box::pin(async move {
@@ -744,7 +734,7 @@ impl Shared {
     }
 
     /// Fetches the offsets of `keys`, and records them in the state.
-    async fn refresh_offsets(&self, keys: &[state::Key], since_ns: Option<i64>) -> Result<Vec<v1::Offsets>> {
+    async fn refresh_offsets(&self, keys: &[Key], since_ns: Option<i64>) -> Result<Vec<v1::Offsets>> {
         let offsets = self.fetch_offsets(keys, since_ns).await?;
         let mut state = self.state.lock();
         for (key, offsets) in keys.iter().zip(&offsets) {

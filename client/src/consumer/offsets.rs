@@ -3,11 +3,13 @@
 use model::{Code, Error, Result};
 use proto::v1;
 
-use super::history::TimeOffset;
+use super::key::Key;
+use super::membership::ConsumerState;
 use super::message::{Message, offset};
+use super::position::{LogRange, Position, TimeOffset};
 use super::settings::AutoOffsetReset;
-use super::snapshot::{Position, snapshot_error};
-use super::state::{Key, LogRange, Phase, Reading, State, VgroupState};
+use super::snapshot::snapshot_error;
+use super::state::{Phase, Reading, State, VgroupState};
 
 /// A commit to send, with the position to record when it succeeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -299,11 +301,11 @@ impl State {
     }
 
     /// The lifecycle state that the application sees.
-    pub(crate) fn consumer_state(&self) -> super::ConsumerState {
+    pub(crate) fn consumer_state(&self) -> ConsumerState {
         match self.phase {
-            Phase::Init | Phase::Idle => super::ConsumerState::Init,
-            Phase::Ready => super::ConsumerState::Ready,
-            Phase::Closed(..) => super::ConsumerState::Closed,
+            Phase::Init | Phase::Idle => ConsumerState::Init,
+            Phase::Ready => ConsumerState::Ready,
+            Phase::Closed(..) => ConsumerState::Closed,
         }
     }
 }

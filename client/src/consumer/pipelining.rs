@@ -2,7 +2,7 @@
 
 use model::{Code, Error, Result};
 
-use super::snapshot::Position;
+use super::position::Position;
 use super::state::{State, VgroupState};
 use super::{Consumer, Message};
 

@@ -7,8 +7,10 @@ use std::time::Duration;
 use model::{Code, Error, Result};
 use proto::v1;
 
-use super::CommitCallback;
 use crate::settings::ConnectionSettings;
+
+/// Called exactly once with the result of a commit. It gets an error if the consumer is dropped first.
+pub type CommitCallback = Arc<dyn Fn(Result<()>) + Send + Sync>;
 
 /// Where a group starts reading a vgroup that has no committed offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

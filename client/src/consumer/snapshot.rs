@@ -7,44 +7,11 @@
 use model::{Code, Error, Result};
 use proto::v1;
 
+use super::key::Key;
 use super::message::Message;
+use super::position::{Position, SnapshotSpan};
 use super::settings::AutoOffsetReset;
-use super::state::{Key, State, VgroupState};
-
-/// A position that can be committed or resumed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Position {
-    /// -1 means the start of the WAL.
-    pub(crate) offset: i64,
-    /// Empty outside a snapshot.
-    pub(crate) cursor: Vec<u8>,
-}
-
-impl Position {
-    pub(crate) const fn in_wal(offset: i64) -> Self {
-        Self { offset, cursor: Vec::new() }
-    }
-}
-
-/// The positions before and after a snapshot message.
-#[derive(Clone, Debug)]
-pub(crate) struct SnapshotSpan {
-    /// `None` for the consumer's first message of the vgroup, which follows the committed offset.
-    pub(crate) before: Option<Position>,
-    /// The cursor after the message.
-    pub(crate) cursor: Vec<u8>,
-}
-
-/// A vgroup's progress in its snapshot.
-#[derive(Debug, Default)]
-pub(super) struct SnapshotProgress {
-    /// The cursor of [`VgroupState::position`].
-    pub(super) cursor: Vec<u8>,
-    /// Whether reading starts with a snapshot; `None` until the server has reported it.
-    pub(super) is_first: Option<bool>,
-    /// Set while the latest message is from the snapshot.
-    pub(super) latest: Option<SnapshotSpan>,
-}
+use super::state::{State, VgroupState};
 
 pub(super) fn snapshot_error(key: Key) -> Error {
     Error::of(Code::SnapshotMode).hint(format!(

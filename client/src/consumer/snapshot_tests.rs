@@ -4,7 +4,8 @@ use model::Code;
 use proto::v1;
 
 use super::offsets::Commit;
-use super::state::{Event, LogRange, Request, Settings};
+use super::position::LogRange;
+use super::state::{Event, Request, Settings};
 use super::state_tests::{Rig, key, message, settings};
 
 const VGROUP: u32 = 2;

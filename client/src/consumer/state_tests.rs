@@ -6,10 +6,12 @@ use std::time::Duration;
 use model::{Code, Error};
 use proto::v1;
 
+use super::key::Key;
 use super::message::{Message, MessageKind, Skipped};
 use super::offsets::Commit;
+use super::position::LogRange;
 use super::settings::AutoOffsetReset;
-use super::state::{Event, Key, LogRange, Outgoing, Received, Request, Settings, State, Step};
+use super::state::{Event, Outgoing, Received, Request, Settings, State, Step};
 
 pub(super) const TOPIC: u64 = 7;
 

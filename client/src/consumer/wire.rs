@@ -7,10 +7,12 @@ use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event as Wire;
 
+use super::key::Key;
 use super::message::{Block, MessageKind, RecordRun, SharedBatch, Skipped, offset};
 use super::offsets::Commit;
+use super::position::LogRange;
 use super::settings::{AutoOffsetReset, ConsumerSettings};
-use super::state::{Event, Key, LogRange, Received, Request, Settings};
+use super::state::{Event, Received, Request, Settings};
 use crate::decode::Layout;
 
 /// A decoded response.

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use model::{Code, Error};
 use proto::v1;
 
-use super::{Key, Request, State};
+use super::{Request, State};
+use crate::consumer::key::Key;
 
 impl State {
     /// Builds the next heartbeat.

@@ -16,37 +16,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Code, Error, Precision};
+use model::{Code, Error};
 
 pub(crate) use self::poll::Step;
 pub(crate) use self::receive::{Event, Received};
 pub(crate) use self::stream::{Outgoing, Request};
 pub(super) use self::vgroup::{Reading, VgroupState};
-use super::hand_over::UnavailableVgroups;
+use super::key::{Key, TopicInfo};
 use super::settings::AutoOffsetReset;
-
-/// One vgroup of one topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key {
-    pub(crate) topic: u64,
-    pub(crate) vgroup: u32,
-}
-
-impl Key {
-    /// The key for errors of a whole topic, whichever of its vgroups are assigned. No vgroup has the number 0.
-    const fn of_topic(topic: u64) -> Self {
-        Self { topic, vgroup: 0 }
-    }
-}
-
-/// A subscribed topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct TopicInfo {
-    pub(crate) id: u64,
-    pub(crate) name: String,
-    pub(crate) database: String,
-    pub(crate) precision: Precision,
-}
+use super::unavailable::UnavailableVgroups;
 
 /// The settings that affect the state machine.
 #[derive(Clone, Debug)]
@@ -59,13 +37,6 @@ pub(crate) struct Settings {
     pub(crate) replay_speed: Option<f64>,
     pub(crate) snapshot: bool,
     pub(crate) messages_ahead: u32,
-}
-
-/// The versions in a WAL: `first..end`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LogRange {
-    pub(crate) first: u64,
-    pub(crate) end: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use model::{Code, Error, Result};
 
-use super::{Key, Phase, Queued, Reading, Received, State, VgroupState};
+use super::{Phase, Queued, Reading, Received, State, VgroupState};
+use crate::consumer::key::Key;
 use crate::consumer::message::Message;
 use crate::consumer::offsets::Commit;
-use crate::consumer::snapshot::SnapshotSpan;
+use crate::consumer::position::SnapshotSpan;
 
 /// What a poll does next.
 #[derive(Debug)]

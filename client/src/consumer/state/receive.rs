@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use model::{Code, Error, ErrorKind};
 
-use super::{Key, LogRange, Queued, Reading, State};
-use crate::consumer::hand_over::OfflineVgroup;
+use super::{Queued, Reading, State};
+use crate::consumer::key::Key;
 use crate::consumer::message::{Block, MessageKind, RecordRun, Skipped};
+use crate::consumer::position::LogRange;
+use crate::consumer::unavailable::OfflineVgroup;
 
 /// A validated and decoded message that is not delivered yet.
 #[derive(Clone, Debug)]

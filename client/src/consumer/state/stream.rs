@@ -3,7 +3,8 @@
 use model::Error;
 use proto::v1;
 
-use super::{Key, Reading, State, VgroupState};
+use super::{Reading, State, VgroupState};
+use crate::consumer::key::Key;
 use crate::consumer::membership::Membership;
 
 /// A request for the consume stream. Requests are sent in the order in which they are queued.

@@ -7,8 +7,9 @@ use std::time::Duration;
 use model::{Code, Error, Result};
 use proto::v1;
 
-use super::{Closed, Key, Phase, Request, State, TopicInfo, VgroupState};
-use crate::consumer::hand_over::{OfflineVgroup, UnavailableVgroups};
+use super::{Closed, Phase, Request, State, VgroupState};
+use crate::consumer::key::{Key, TopicInfo};
+use crate::consumer::unavailable::{OfflineVgroup, UnavailableVgroups};
 
 impl State {
     /// Records that the consumer is about to ask for `topics`, or with `None` that its request has failed.

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use model::Error;
 
-use super::LogRange;
 use crate::consumer::message::offset;
-use crate::consumer::snapshot::{Position, SnapshotProgress};
+use crate::consumer::position::{LogRange, Position, SnapshotProgress};
 
 /// After a commit, filtered records advance the position only in steps of at least this size. A commit is such a
 /// record, so an idle consumer would otherwise commit for ever.
