@@ -14,7 +14,7 @@ use super::catalog::{Catalog, ChainStates, in_time};
 use super::document::{Document, Node};
 use super::layout::{Tab, number};
 use super::revision::Revision;
-use super::{editor, input, new_node};
+use super::{editor, input, new_node, node_panel};
 use crate::ui::graph::{self, GraphEdge, GraphNode};
 use crate::ui::{self, Action, Pager, Section, Tone};
 use crate::web::{Failure, Form, Operator, Reply, navigate};
@@ -87,7 +87,7 @@ fn render(operator: &Operator, Reading { snapshot, states, reports }: &Reading) 
                 @if let Some(kind) = operator.params.get("add").filter(|_| catalog.may_import) {
                     (new_node::panel(&revision, kind, after))
                 } @else if let Some(node) = selected {
-                    (editor::panel(&revision, node, named("to")))
+                    (node_panel::panel(&revision, node, named("to")))
                 } @else if wanted.is_some() {
                     (ui::notice(Tone::Warning, "The chain no longer has the selected node."))
                 }

@@ -8,10 +8,7 @@ use model::{Code, Error, Place, Result};
 use serde_json::{Map, Value};
 use services::ChainChange;
 
-use super::connections;
-use super::document::Node;
-use super::node_types::NodeType;
-use super::revision::{self, Revision, integer};
+use super::revision::{self, integer};
 use crate::ui;
 use crate::web::{Form, Operator, Reply, fragment, navigate};
 
@@ -30,25 +27,6 @@ type Object = Map<String, Value>;
 pub(super) fn href(chain: &str, node: u64, more: &[(&str, &str)]) -> String {
     let node = node.to_string();
     revision::href(chain, &[[("node", node.as_str())].as_slice(), more].concat())
-}
-
-/// The panel of a selected node. `target` is preselected for a new connection.
-pub(super) fn panel(revision: &Revision<'_>, node: &Node, target: Option<&Node>) -> Markup {
-    let may_save = revision.catalog.may_import;
-    let subtitle = match NodeType::find(&node.class) {
-        Some(known) => format!("{} · {}", known.name, known.summary),
-        None => format!("{} · Not supported: every message leaves by Failure", node.class),
-    };
-    let content = html! {
-        form #node .stack method="post" action=(PATH) {
-            (revision.fields(Some(node)))
-            (fields(&node.configuration, may_save))
-            div data-output {}
-            div { @if may_save { button.primary { "Save" } } @else { span.muted { "Saving needs CREATE INTEGRATION." } } }
-        }
-        @if may_save { (connections::forms(revision, node, target)) }
-    };
-    revision.panel(&node.name, &subtitle, &content)
 }
 
 /// The fields that [`submit`] reads.

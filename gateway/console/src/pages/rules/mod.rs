@@ -10,6 +10,7 @@ mod import;
 mod input;
 mod layout;
 mod new_node;
+mod node_panel;
 mod node_types;
 mod queue;
 mod queues;
