@@ -2,8 +2,8 @@
 
 use model::{Result, Zone};
 
+use super::encoder::{Encoder, Format, Series, check_row_size};
 use super::number::{infinity, write_decimal, write_integer};
-use super::{Encoder, Format, Series, check_row_size};
 use crate::scalar::Value;
 
 #[derive(Default)]

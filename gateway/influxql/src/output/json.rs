@@ -3,9 +3,9 @@
 use model::{Code, Error, Result, Zone};
 use text::json::write_string;
 
+use super::encoder::{Encoder, Format, Series, check_row_size};
 use super::number::{infinity, write_float, write_integer};
 use super::time::TimeWriter;
-use super::{Encoder, Format, Series, check_row_size};
 use crate::scalar::Value;
 
 const PARTIAL: &[u8] = br#","partial":true"#;

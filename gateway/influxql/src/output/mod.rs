@@ -1,16 +1,19 @@
 //! Encodes the results of a request as they are computed, and sends them with backpressure.
 
 mod csv;
+mod encoder;
 mod indent;
 mod json;
 mod number;
 mod sink;
 mod time;
 
-use model::{Code, Error, Result, Zone};
+use model::{Result, Zone};
 use tokio::sync::oneshot;
 
 use self::csv::Csv;
+use self::encoder::Encoder;
+pub(crate) use self::encoder::{Format, Series};
 use self::json::Json;
 use self::sink::Sink;
 pub(crate) use self::sink::Start;
@@ -19,48 +22,6 @@ use crate::scalar::Value;
 
 /// Text is sent, and other tasks get their turn, once there is this much.
 const PART_BYTES: usize = 128 << 10;
-/// A statement can repeat a long string in any number of columns.
-const ROW_BYTES_MAX: usize = 32 << 20;
-
-/// The header of a series.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Series<'a> {
-    /// Omitted if it is empty.
-    pub name: &'a str,
-    /// Sorted by key. An absent tag has the empty value.
-    pub tags: &'a [(String, String)],
-    /// With the name of the time column, if the rows have a time.
-    pub columns: &'a [String],
-}
-
-/// How the client wants its results.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Format {
-    pub is_csv: bool,
-    pub is_pretty: bool,
-    pub accepts_gzip: bool,
-    /// Times are integers in a unit of this many nanoseconds, instead of RFC 3339.
-    pub epoch_ns: Option<i64>,
-    /// JSON is sent as lines with at most this many rows.
-    pub chunk_rows: Option<usize>,
-}
-
-/// A format of results. Its methods append to `out`.
-trait Encoder: Send + Sync {
-    fn begin_statement(&mut self, id: usize);
-    fn set_zone(&mut self, zone: Zone);
-    /// Only remembers the header.
-    fn series(&mut self, series: Series<'_>);
-    /// Writes the remembered header without rows.
-    fn no_rows(&mut self, out: &mut Vec<u8>);
-    fn row(&mut self, time_ns: Option<i64>, values: &[Value], out: &mut Vec<u8>) -> Result<()>;
-    fn end_statement(&mut self, warnings: &[String], out: &mut Vec<u8>);
-    /// Forgets the statement's rows, because their text was discarded.
-    fn restart_statement(&mut self);
-    /// Ends the statement with an error. Returns false if the format cannot do that after the rows written so far.
-    fn fail_statement(&mut self, message: &str, out: &mut Vec<u8>) -> bool;
-    fn finish(&mut self, out: &mut Vec<u8>);
-}
 
 /// The body of a response.
 pub(crate) struct Output {
@@ -144,15 +105,6 @@ impl Output {
         self.encoder.finish(&mut self.text);
         self.sink.finish(self.text).await
     }
-}
-
-/// Checks a string before it is appended to the row that begins at `start`.
-fn check_row_size(string: &str, start: usize, out: &[u8]) -> Result<()> {
-    if out.len() - start + string.len() <= ROW_BYTES_MAX {
-        return Ok(());
-    }
-    Err(Error::with(Code::RequestTooLarge, format!("a row of the result exceeds {ROW_BYTES_MAX} bytes"))
-        .hint("select fewer strings"))
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use gateway_http::GZIP_BYTES_MIN;
 use model::{Code, Error, Result};
 use tokio::sync::oneshot;
 
-use super::Format;
+use super::encoder::Format;
 use super::indent::Indenter;
 use crate::context::{Context, Memory};
 
