@@ -12,39 +12,16 @@ use model::rules::{SERVER_PREFIX, SHARED_PREFIX, Scope, scope_of};
 use model::{Code, Error, Result, TableKind};
 use parking_lot::Mutex;
 use row_writer::{Destination, device_series, is_child_of, named_tags};
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Value as Json, json};
 
 use super::decode::document;
+use super::known_attributes::{Attributes, KnownAttributes};
 use super::publisher::Publisher;
 use super::routes::Target;
-use super::{MqttStore, Store};
+use super::state::{MqttStore, Store};
 
 /// A request is parsed without a reservation of memory.
 const REQUEST_BYTES_MAX: usize = 64 << 10;
-
-type Attributes = Map<String, Json>;
-
-/// A device, and the shared attributes that one of its connections is known to have.
-#[derive(Debug)]
-pub struct KnownAttributes {
-    /// As it was defined when it connected.
-    pub device: Arc<MqttDevice>,
-    shared: Mutex<Attributes>,
-}
-
-impl KnownAttributes {
-    /// Replaces them, and returns what the device is told: the changed ones, and then the names of the removed ones.
-    fn update(&self, mut current: Attributes) -> Vec<Json> {
-        current.retain(|_, value| !value.is_null());
-        let mut known = self.shared.lock();
-        let changed = current.iter().filter(|(key, value)| known.get(*key) != Some(value));
-        let changed = Map::from_iter(changed.map(|(key, value)| (key.clone(), value.clone())));
-        let deleted = Vec::from_iter(known.keys().filter(|key| !current.contains_key(*key)).cloned());
-        *known = current;
-        let changed = (!changed.is_empty()).then_some(Json::Object(changed));
-        changed.into_iter().chain((!deleted.is_empty()).then(|| json!({"deleted": deleted}))).collect()
-    }
-}
 
 /// Which attributes a request asks for. `None` stands for all of a scope.
 pub(super) enum Query<'a> {

@@ -15,15 +15,16 @@ use mappings::{Claims, decoded_bytes};
 use mnode::MqttDevice;
 use model::mqtt::Message;
 use model::{Code, Error, Result};
-use row_writer::{Bound, Receipt, Reservation, Table, is_bad_content};
+use row_writer::{Bound, Receipt, is_bad_content};
 use tokio::sync::Notify;
 
-use super::Store;
 use super::attributes::client_attributes;
 use super::decode::{Decoder, document, series_bytes};
 use super::gateway::Position;
 use super::publisher::Publisher;
 use super::routes::{Routes, Target, unawaited_response};
+use super::state::Store;
+use super::topic_limit::Checked;
 use super::unstored::is_passed_over;
 
 /// A payload of up to this length takes no more memory than the buffers of its connection.
@@ -32,9 +33,6 @@ const UNRESERVED_BYTES_MAX: usize = 128;
 const UNRESERVED_SERIES_BYTES: usize = 64 << 10;
 /// The most payload bytes, and about the most values, of the messages that share one schema change.
 const LOOK_AHEAD_MAX: usize = 64 << 10;
-
-/// Rows whose table is known to take them.
-pub(super) type Checked = ((Arc<Table>, Option<Reservation>), Bound);
 
 pub(super) struct Batch<'a> {
     store: &'a Store,

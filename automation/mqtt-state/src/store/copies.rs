@@ -13,8 +13,14 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::publisher::Publisher;
-use super::{Origin, Store};
+use super::state::Store;
 use crate::sessions::{FanOut, QueuedCopies};
+
+#[derive(Clone, Copy)]
+pub(super) enum Origin {
+    Client { is_refusable: bool },
+    Will,
+}
 
 /// The copies of one batch.
 pub(super) enum Copies {

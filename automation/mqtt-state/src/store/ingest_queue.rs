@@ -19,7 +19,7 @@ use super::decode::document;
 use super::publisher::Publisher;
 use super::readings::{Reading, Times, push_readings};
 use super::routes::{Routes, Target};
-use super::{MqttStore, Store};
+use super::state::{MqttStore, Store};
 use crate::device_api::GatewayTopic;
 
 const RPC_REQUEST: &str = "TO_SERVER_RPC_REQUEST";

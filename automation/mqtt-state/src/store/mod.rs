@@ -8,16 +8,21 @@
 mod activity;
 mod attributes;
 mod batch;
+mod connected;
 mod copies;
 mod decode;
 mod gateway;
 mod ingest_queue;
+mod known_attributes;
 mod preview;
 mod publisher;
 mod readings;
 mod retained;
 mod routes;
+mod state;
 mod system;
+mod table_name;
+mod topic_counts;
 mod topic_limit;
 mod unstored;
 
@@ -30,23 +35,20 @@ use ingest::messages::Rejections;
 use mnode::MqttMapping;
 use model::mqtt::Message;
 use model::{Code, Error, Result};
-use parking_lot::Mutex;
 use routing::relay::MqttRelay;
 use row_writer::{Receipt, RowWriter, is_bad_content};
 use system_logs::SystemLogs;
 use tokio::sync::Notify;
 
 pub use self::activity::MappingCounts;
-pub use self::attributes::KnownAttributes;
 use self::batch::{Batch, stopped};
-use self::copies::Copies;
-use self::gateway::GatewayIndex;
+use self::copies::{Copies, Origin};
+pub use self::known_attributes::KnownAttributes;
 pub use self::preview::{MappingPreview, PreviewColumn, PreviewRow};
 pub use self::publisher::Publisher;
-use self::retained::RetainedTopics;
-use self::routes::{Routes, Target, private_target};
-use self::topic_limit::TopicLimit;
-use crate::device_api::{ApiTopic, SHORT_PREFIX};
+use self::routes::Target;
+pub use self::state::MqttStore;
+use self::state::Store;
 use crate::sessions::PersistentSessions;
 use crate::settings::MqttStoreSettings;
 
@@ -56,31 +58,6 @@ const RETYPE_PAUSES_MS: [u64; 5] = [0, 20, 100, 500, 2_000];
 /// One result for each submitted message, once all are durable or have failed. The content of a message is never the
 /// cause of an error.
 pub type Outcomes = BoxFuture<'static, Vec<Result<()>>>;
-
-/// Stores the messages of all MQTT connections of a node. It runs no task while nothing is queued.
-#[derive(Clone)]
-pub struct MqttStore(Arc<Store>);
-
-struct Store {
-    engine: Arc<Engine>,
-    logs: Arc<SystemLogs>,
-    writer: Arc<RowWriter>,
-    relay: Arc<MqttRelay>,
-    sessions: Arc<PersistentSessions>,
-    settings: MqttStoreSettings,
-    routes: Mutex<Option<Arc<Routes>>>,
-    retained: RetainedTopics,
-    topic_limit: TopicLimit,
-    /// One line in ten seconds for each cause. A cause names a limit, a stream or a Tidemark topic, so there are few.
-    logged_causes: model::LogLimit<i64>,
-    gateways: Arc<GatewayIndex>,
-}
-
-#[derive(Clone, Copy)]
-enum Origin {
-    Client { is_refusable: bool },
-    Will,
-}
 
 impl MqttStore {
     pub(crate) fn new(
@@ -252,18 +229,6 @@ fn spawned(outcomes: Outcomes, count: usize) -> Outcomes {
 }
 
 impl Store {
-    /// Waits until this node has the subscriptions that were acknowledged before `messages` arrived, if a persistent
-    /// session could queue one of them.
-    async fn await_subscriptions(&self, publisher: &Publisher, messages: &[Arc<Message>]) -> Result<()> {
-        let cache = self.engine.cache();
-        if cache.are_mqtt_sessions_current()
-            || messages.iter().all(|message| message.qos == 0 || self.is_private(publisher, &message.topic))
-        {
-            return Ok(());
-        }
-        cache.confirm_mqtt_sessions().await
-    }
-
     /// Replaces the errors of failed writes by the results of their messages.
     async fn settle_all(&self, publisher: &Publisher, messages: &[Arc<Message>], results: &mut [Result<()>]) {
         for (result, message) in results.iter_mut().zip(messages) {
@@ -290,32 +255,5 @@ impl Store {
         }
         self.reject(publisher, message, error);
         Ok(())
-    }
-
-    fn reject(&self, publisher: &Publisher, message: &Message, error: Error) {
-        let (routes, mut rejected) = (self.routes(), Rejections::default());
-        rejected.payload(&message.payload, error);
-        let target = routes.target(publisher.device.as_deref(), &message.topic);
-        self.writer.record(&publisher.source(target, message), &rejected);
-    }
-
-    fn is_private(&self, publisher: &Publisher, topic: &str) -> bool {
-        let Some(device) = publisher.device.as_deref() else { return false };
-        ApiTopic::of(topic, device.is_gateway).is_some()
-            || (topic.starts_with(SHORT_PREFIX)
-                && private_target(&self.engine.metadata(), device, topic).is_some())
-    }
-
-    /// The routes for the current metadata.
-    fn routes(&self) -> Arc<Routes> {
-        let metadata = self.engine.metadata();
-        let mut cached = self.routes.lock();
-        match cached.as_ref().filter(|routes| routes.is_for(&metadata)) {
-            Some(routes) => Arc::clone(routes),
-            None => {
-                let routes = Routes::new(metadata, self.engine.time_zone(), cached.as_deref());
-                Arc::clone(cached.insert(Arc::new(routes)))
-            }
-        }
     }
 }

@@ -9,7 +9,7 @@ use model::mqtt::Message;
 use model::{DataType, Precision, Value};
 use row_writer::DryRun;
 
-use super::MqttStore;
+use super::state::MqttStore;
 
 /// The rows that a mapping makes of a message.
 #[derive(Debug)]

@@ -9,9 +9,9 @@ use model::mqtt::{DATABASE, Message};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::gateway::Connected;
+use super::connected::Connected;
 use super::routes::Target;
-use super::system::LastTable;
+use super::table_name::LastTable;
 use crate::device_api::TopicForm;
 
 /// The client of one connection.

@@ -3,7 +3,6 @@
 //! A topic's child table has one row, which each retained message overwrites. Clearing makes the row expire.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _, Int64Array};
@@ -13,15 +12,15 @@ use arrow::record_batch::RecordBatch;
 use futures::future::BoxFuture;
 use ingest::messages::Rejections;
 use model::mqtt::{DATABASE, Filter, Message, OVERFLOW_COLUMN, Properties, overflowed_topic};
-use model::{Clock as _, Code, Error, Result, TableUid, VARCHAR_TAG_BYTES_MAX, Value};
+use model::{Clock as _, Code, Error, Result, VARCHAR_TAG_BYTES_MAX, Value};
 use query::ast::ObjectName;
 use row_writer::Bound;
 use system_logs::mqtt::{MessageTable, RETAINED, has_overflow};
-use tokio::sync::Mutex;
 
-use super::batch::Checked;
-use super::system::table_name;
-use super::{MqttStore, Store};
+use super::state::{MqttStore, Store};
+use super::table_name::table_name;
+use super::topic_counts::RetainedCount;
+use super::topic_limit::Checked;
 
 /// The timestamp of every row: 2200-01-01, which KEEP does not reach.
 const ROW_TIME_NS: i64 = 7_258_118_400 * NS_PER_SECOND;
@@ -30,18 +29,6 @@ const NS_PER_SECOND: i64 = 1_000_000_000;
 const RECOUNT_NS: i64 = 10 * NS_PER_SECOND;
 /// The same at the limit, where expired messages may have made room.
 const RECOUNT_AT_LIMIT_NS: i64 = NS_PER_SECOND;
-
-/// The topics that count against `retained_max`.
-#[derive(Default)]
-pub(super) struct RetainedTopics(Mutex<Count>);
-
-#[derive(Default)]
-struct Count {
-    stable: Option<TableUid>,
-    counted_ns: i64,
-    /// By table name: until when a recount keeps the entry without finding it, because its write may be in flight.
-    tables: HashMap<String, i64>,
-}
 
 impl MqttStore {
     /// The unexpired retained messages of all nodes that match a filter, in topic order.
@@ -163,10 +150,10 @@ impl Store {
         }
     }
 
-    async fn admit(&self, count: &mut Count, bound: &Bound, expires_ns: i64) -> Result<()> {
+    async fn admit(&self, count: &mut RetainedCount, bound: &Bound, expires_ns: i64) -> Result<()> {
         let (name, max, now_ns) = (&bound.child.name, self.settings.retained_max, bound.checked_ns);
         if count.stable != Some(bound.stable.uid) {
-            *count = Count { stable: Some(bound.stable.uid), ..Count::default() };
+            *count = RetainedCount { stable: Some(bound.stable.uid), ..RetainedCount::default() };
         }
         if !count.tables.contains_key(name) {
             let age_ns = now_ns.saturating_sub(count.counted_ns);
@@ -185,7 +172,7 @@ impl Store {
         Ok(())
     }
 
-    async fn recount(&self, count: &mut Count, now_ns: i64) -> Result<()> {
+    async fn recount(&self, count: &mut RetainedCount, now_ns: i64) -> Result<()> {
         let mut tables = count.tables.clone();
         tables.retain(|_, kept_until_ns| *kept_until_ns > now_ns);
         let stable = ObjectName::new(Some(DATABASE), RETAINED.name);

@@ -3,19 +3,18 @@
 //! The node keeps an upper estimate: the vnodes' last count, plus every table that it has admitted since. Below the
 //! limit it admits a table without asking whether that exists.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use model::mqtt::DATABASE;
-use model::{Clock as _, Code, DatabaseId, Error, Result, VgroupId};
+use model::{Clock as _, Code, Error, Result, VgroupId};
 use query::source::TableListRequest;
 use row_writer::{Bound, Reservation, Table};
 use system_logs::mqtt::MessageTable;
-use tokio::sync::Mutex;
 
-use super::Store;
+use super::state::Store;
+use super::topic_counts::TableCount;
 
 /// How long a node in a cluster relies on its count, which misses the tables that other nodes create.
 const RECOUNT_NS: u64 = 10_000_000_000;
@@ -25,25 +24,8 @@ const RECOUNT_AT_LIMIT_NS: u64 = 1_000_000_000;
 const SETTLE_PAUSE: Duration = Duration::from_millis(20);
 const SETTLE_PAUSES_MAX: usize = 5;
 
-#[derive(Default)]
-pub(super) struct TopicLimit(Mutex<Count>);
-
-#[derive(Default)]
-struct Count {
-    database: Option<DatabaseId>,
-    counted_ns: i64,
-    counted: BTreeMap<VgroupId, usize>,
-    /// Admitted tables that `counted` may lack.
-    admitted: usize,
-    /// A clone counts a table that its vnode may not have yet.
-    reservations: Reservation,
-}
-
-impl Count {
-    fn estimate(&self) -> usize {
-        self.counted.values().sum::<usize>().saturating_add(self.admitted)
-    }
-}
+/// Rows whose table is known to take them.
+pub(super) type Checked = ((Arc<Table>, Option<Reservation>), Bound);
 
 impl Store {
     /// The table of the rows, after checking that its name is not another table's, or that `_mqtt` has room for it.
@@ -107,7 +89,7 @@ impl Store {
     }
 
     /// A vgroup that does not answer keeps its last count, so that it does not stop the writes to the others.
-    async fn count_topics(&self, count: &mut Count, bound: &Bound) {
+    async fn count_topics(&self, count: &mut TableCount, bound: &Bound) {
         // Read first, so that a table that is created meanwhile is counted twice rather than missed.
         let in_flight = count.reservations.in_flight();
         let vgroups = &bound.database.vgroups;

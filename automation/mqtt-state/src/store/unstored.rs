@@ -5,7 +5,7 @@ use model::mqtt::Message;
 use model::{Clock as _, Code, Error};
 
 use super::publisher::Publisher;
-use super::{MqttStore, Store};
+use super::state::{MqttStore, Store};
 
 const TOPIC_BYTES_LOGGED: usize = 200;
 

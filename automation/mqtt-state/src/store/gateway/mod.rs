@@ -4,7 +4,6 @@
 //! catalog (`registry`), and makes it one of those that are `connected` through the gateway. Its values are then stored
 //! like those of any device, or are `queued` for the rule chains.
 
-mod connected;
 mod queued;
 mod registry;
 mod reports;
@@ -22,14 +21,14 @@ use model::{Clock as _, Code, Error, Result};
 use row_writer::{Bound, Destination, device_series, is_bad_content};
 use serde_json::Value as Json;
 
-pub(super) use self::connected::{Connected, GatewayIndex};
 use self::registry::{foreign, may_serve};
-use self::reports::{Report, reports};
-use super::attributes::{KnownAttributes, client_attributes, request_document, sub_device_query};
+use self::reports::{Report, Served, reports};
+use super::attributes::{client_attributes, request_document, sub_device_query};
 use super::decode::document;
+use super::known_attributes::KnownAttributes;
 use super::publisher::Publisher;
 use super::routes::{Target, unawaited_response};
-use super::{MqttStore, Store};
+use super::state::{MqttStore, Store};
 use crate::device_api::{ApiTopic, GatewayTopic};
 
 /// The most payload bytes of the messages whose new devices are added together.
@@ -42,9 +41,6 @@ pub(super) struct Position<'a> {
     /// The new devices of the messages before this index have been considered.
     pub added_ahead: &'a mut usize,
 }
-
-/// A report, and the device that it is about.
-type Served<'a> = (Report<'a>, Arc<MqttDevice>);
 
 impl MqttStore {
     /// The reply to `v1/gateway/attributes/request`. A request that is malformed, or names a foreign device, has none and

@@ -11,13 +11,12 @@ use model::Result;
 use model::mqtt::Message;
 use row_writer::Bound;
 
-use super::Served;
-use super::reports::reports;
+use super::reports::{Served, reports};
 use crate::device_api::GatewayTopic;
-use crate::store::Store;
 use crate::store::decode::document;
 use crate::store::publisher::Publisher;
 use crate::store::readings::push_document;
+use crate::store::state::Store;
 
 /// The most devices that are bound at a time.
 const CONCURRENT_MAX: usize = 256;

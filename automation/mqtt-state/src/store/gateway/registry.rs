@@ -12,7 +12,7 @@ use model::{Code, Error, Result, StableInfo, TableInfo, TableKind, Value};
 use routing::MetadataChange;
 
 use super::reports::Report;
-use crate::store::Store;
+use crate::store::state::Store;
 
 /// Keeps one gateway from filling the catalog.
 const SUB_DEVICES_MAX: usize = 10_000;

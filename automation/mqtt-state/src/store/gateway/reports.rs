@@ -1,7 +1,10 @@
 //! Divides the message of a gateway by the sub-devices that it is about.
 
+use std::sync::Arc;
+
 use ingest::RejectedValue;
 use ingest::messages::{Rejections, json};
+use mnode::MqttDevice;
 use model::{Code, Error, Result};
 use serde_json::Value as Json;
 
@@ -16,6 +19,9 @@ pub(super) struct Report<'a> {
     /// Its telemetry or attributes, or else the whole message.
     pub body: &'a Json,
 }
+
+/// A report, and the device that it is about.
+pub(super) type Served<'a> = (Report<'a>, Arc<MqttDevice>);
 
 /// What has another shape is rejected, so that it adds no device.
 pub(super) fn reports<'a>(

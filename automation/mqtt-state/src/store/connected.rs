@@ -7,15 +7,15 @@ use mnode::MqttDevice;
 use model::cold::ColdSort as _;
 use parking_lot::Mutex;
 
-use crate::store::attributes::KnownAttributes;
+use super::known_attributes::KnownAttributes;
 
 /// The sub-devices of one connection, by name.
 #[derive(Debug)]
-pub(in crate::store) struct Connected(Mutex<BTreeMap<String, Entry>>);
+pub(super) struct Connected(Mutex<BTreeMap<String, Entry>>);
 
 /// For each sub-device on this node, the name of the gateway of each connection that has it.
 #[derive(Debug, Default)]
-pub(in crate::store) struct GatewayIndex(Mutex<HashMap<String, Vec<String>>>);
+pub(super) struct GatewayIndex(Mutex<HashMap<String, Vec<String>>>);
 
 /// Leaves the index when it is dropped.
 #[derive(Debug)]
