@@ -6,9 +6,17 @@ use std::sync::Arc;
 use model::DnodeId;
 use tokio::time::Instant;
 
-use super::RelayReceiver;
+use super::item::Relayed;
 use super::outbox::Batch;
 use super::shares::Parcel;
+
+/// A node's MQTT server, as the relay sees it. Neither method may block.
+pub trait RelayReceiver: Send + Sync {
+    /// Items of one node, in the order in which it sent them.
+    fn receive(&self, items: Vec<Relayed>);
+    /// Messages were lost: close the QoS 1 subscribers.
+    fn gap(&self);
+}
 
 pub(super) struct Inbox {
     receiver: Arc<dyn RelayReceiver>,

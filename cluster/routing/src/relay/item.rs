@@ -5,11 +5,28 @@ use std::sync::Arc;
 use model::mqtt::Message;
 use serde::{Deserialize, Serialize};
 
-use super::Relayed;
 use super::shares::Parcel;
 
 /// The memory of an item apart from its text and payload.
 const ITEM_BYTES: usize = 320;
+
+/// What one node tells the others.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Relayed {
+    /// A message for their subscribers.
+    Publish(Arc<Message>),
+    /// A client has connected, and takes over older connections with its id.
+    Connected {
+        /// The client identifier.
+        client_id: Arc<str>,
+        /// `device:NAME`, `user:NAME`, or empty for an anonymous client.
+        owner: String,
+        /// When it connected, in nanoseconds since the epoch.
+        at_ns: i64,
+    },
+    /// A consumer group with this name was dropped.
+    GroupDropped(String),
+}
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Item {

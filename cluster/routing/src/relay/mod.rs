@@ -8,6 +8,7 @@
 mod inbox;
 mod item;
 mod outbox;
+mod protocol;
 pub mod rpc;
 mod sender;
 mod shares;
@@ -19,101 +20,26 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::future::{BoxFuture, join_all};
+use model::DnodeId;
 use model::mqtt::Message;
-use model::{DnodeId, Result};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::inbox::Inbox;
+pub use self::inbox::RelayReceiver;
 use self::item::Item;
+pub use self::item::Relayed;
 use self::outbox::{Batch, Outbox};
+pub use self::protocol::{RelayReply, RelayRequest, RelayTransport};
 use self::sender::Sender;
+use self::shares::Directory;
 pub use self::shares::{Claim, Parcel, ShareHost, ShareMembers};
-use self::shares::{Directory, ShareList};
 
-const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const LISTENERS_TIMEOUT: Duration = Duration::from_secs(2);
 /// About the time in which a node that has stopped answering counts as offline.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
 const FLUSH_PAUSE: Duration = Duration::from_millis(5);
-
-/// What one node tells the others.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Relayed {
-    /// A message for their subscribers.
-    Publish(Arc<Message>),
-    /// A client has connected, and takes over older connections with its id.
-    Connected {
-        /// The client identifier.
-        client_id: Arc<str>,
-        /// `device:NAME`, `user:NAME`, or empty for an anonymous client.
-        owner: String,
-        /// When it connected, in nanoseconds since the epoch.
-        at_ns: i64,
-    },
-    /// A consumer group with this name was dropped.
-    GroupDropped(String),
-}
-
-/// A node's MQTT server, as the relay sees it. Neither method may block.
-pub trait RelayReceiver: Send + Sync {
-    /// Items of one node, in the order in which it sent them.
-    fn receive(&self, items: Vec<Relayed>);
-    /// Messages were lost: close the QoS 1 subscribers.
-    fn gap(&self);
-}
-
-/// A call from one relay to another. The order of the variants is part of the peer protocol.
-#[derive(Debug, Serialize, Deserialize)]
-pub enum RelayRequest {
-    /// Asks for the addresses of the MQTT listeners.
-    Listeners,
-    /// The next items of the caller's outbox.
-    Deliver(Batch),
-    /// A message for the connections of one device.
-    ToDevice {
-        /// The device's name.
-        device: String,
-        /// An RPC request or response.
-        message: Arc<Message>,
-    },
-    /// A device's response to an RPC request of the callee.
-    RpcResponse {
-        /// The device's name.
-        device: String,
-        /// The id of the request.
-        id: u32,
-        /// The body of the response.
-        payload: Vec<u8>,
-    },
-}
-
-/// The answer to a [`RelayRequest`].
-#[derive(Debug, Serialize, Deserialize)]
-pub enum RelayReply {
-    /// The `HOST:PORT` of each MQTT listener.
-    Listeners(Vec<String>),
-    /// The callee has accepted the request.
-    Delivered,
-    /// The callee has no recipient for the request.
-    NoListener,
-    /// Like `Delivered`, with the callee's shared subscriptions.
-    Shares(ShareList),
-}
-
-/// Reaches the relays of the other nodes.
-#[async_trait]
-pub trait RelayTransport: Send + Sync {
-    /// All other nodes, online or not.
-    fn peers(&self) -> Vec<DnodeId>;
-    /// Whether `peer` answers heartbeats. Does no I/O.
-    fn is_online(&self, peer: DnodeId) -> bool;
-    /// Calls [`MqttRelay::handle`] on the node `to`.
-    async fn call(&self, to: DnodeId, request: RelayRequest) -> Result<RelayReply>;
-}
 
 /// Connects this node's MQTT listeners with those of the other nodes. It sends nothing on a single node.
 #[derive(Default)]

@@ -16,7 +16,8 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::{CALL_TIMEOUT, MqttRelay, RelayReply, RelayRequest};
+use super::MqttRelay;
+use super::protocol::{CALL_TIMEOUT, RelayReply, RelayRequest};
 
 /// The topic of a request in either direction, followed by its id.
 pub const REQUEST_TOPIC: &str = "v1/devices/me/rpc/request/";

@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::outbox::{Batch, Outbox};
+use super::protocol::{CALL_TIMEOUT, RelayReply, RelayRequest, RelayTransport};
 use super::shares::Directory;
-use super::{CALL_TIMEOUT, RelayReply, RelayRequest, RelayTransport};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// How often a node without a listener is asked whether it has one now.

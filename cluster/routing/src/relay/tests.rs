@@ -1,7 +1,8 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
-use model::{Code, Error};
+use async_trait::async_trait;
+use model::{Code, Error, Result};
 
 use super::outbox::{AGE_MAX, QUEUE_BYTES_MAX};
 use super::*;
