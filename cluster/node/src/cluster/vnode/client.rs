@@ -1,14 +1,11 @@
 //! The client of one vgroup, wherever its leader is.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use model::{
     Code, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold, Version,
-    VgroupId,
 };
 use query::distributed::{check_table_list_request, encode_table_list_request};
 use query::source::{TableListRequest, TimeRange};
@@ -25,32 +22,20 @@ use vnode::{
     WriteRequest,
 };
 
-use super::change::{Change, ChangeIds};
+use super::change::Change;
 use super::failover::is_leader_lost;
-use super::pipeline::Pipeline;
+use super::handle::ClusterVnode;
 use super::reader::ClusterReader;
 use super::request::Call;
 use super::router::no_vgroup;
 use super::row_reader::ClusterRowReader;
 use super::service::{catch_up, inspect_bucket};
 use super::{compaction, migration, remote_sizes, topic_failures};
-use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, decode, encode};
 use crate::local::vnode_client::LocalVnode;
-use crate::local::vnodes::Vnodes;
 
 /// SHOW statements report a vgroup as offline after this long. It covers an election.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
-
-pub(super) struct ClusterVnode {
-    pub vgroup: VgroupId,
-    pub peers: Arc<Peers>,
-    pub vnodes: Arc<Vnodes>,
-    pub writes: Arc<Pipeline>,
-    pub changes: Arc<ChangeIds>,
-    /// False if the vgroup was already split when this client was made. The children may not know its pipeline.
-    pub takes_writes: bool,
-}
 
 impl ClusterVnode {
     /// Sends a read, or a change that the vnode recognizes by its content.
@@ -90,14 +75,6 @@ impl ClusterVnode {
             outcome
         };
         self.peers.on_leader(self.vgroup.0, attempt).await
-    }
-
-    pub async fn call<T: DeserializeOwned>(&self, to: DnodeId, call: &Call) -> Result<T> {
-        decode(&self.exchange(to, call).await?)
-    }
-
-    async fn exchange(&self, to: DnodeId, call: &Call) -> Result<Bytes> {
-        self.peers.call(to, Service::Vnode, encode(&(self.vgroup, call))?).await
     }
 
     /// Gives up early on a request for an error hint or a system table, which must work while a vgroup has no leader.
@@ -543,11 +520,5 @@ impl VnodeClient for ClusterVnode {
 
     fn migrate(&self, direction: vnode::Direction) -> BoxFuture<'_, Result<vnode::Migrated>> {
         Box::pin(async move { migration::migrate(self, direction).await })
-    }
-}
-
-impl fmt::Debug for ClusterVnode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClusterVnode").field("vgroup", &self.vgroup).finish_non_exhaustive()
     }
 }

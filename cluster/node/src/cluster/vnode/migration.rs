@@ -7,7 +7,7 @@ use model::{Code, DatabaseId, DnodeId, Error, Result, VgroupId};
 use routing::VnodeClient as _;
 use vnode::{Direction, Migrated};
 
-use super::client::ClusterVnode;
+use super::handle::ClusterVnode;
 use super::request::Call;
 use super::router::no_vgroup;
 use super::service::{catch_up, confirm_local};

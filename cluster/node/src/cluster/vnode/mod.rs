@@ -9,6 +9,7 @@ mod compaction;
 mod failover;
 #[cfg(test)]
 mod frozen_tests;
+mod handle;
 mod migration;
 mod pipeline;
 mod reader;

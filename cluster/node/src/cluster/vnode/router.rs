@@ -10,7 +10,7 @@ use parking_lot::RwLock;
 use routing::{VnodeClient, VnodeRouter};
 
 use super::change::ChangeIds;
-use super::client::ClusterVnode;
+use super::handle::ClusterVnode;
 use super::pipeline::Pipeline;
 use crate::cluster::peers::Peers;
 use crate::local::vnodes::Vnodes;
