@@ -14,9 +14,9 @@ use tokio::task::JoinSet;
 use wal::Version;
 
 use crate::core::Core;
-use crate::doubt;
 use crate::error::of_fatal;
 use crate::format::position_of;
+use crate::lost_tail;
 use crate::network::Network;
 use crate::replica::Replica;
 use crate::stall::DiskStanding;
@@ -72,7 +72,7 @@ impl Replica {
             members.membership().has_voter(shared.node)
                 || shared.progress.lock().membership.membership().has_voter(shared.node)
         };
-        (is_due && votes() && shared.durable_end.doubt().is_none()).then_some(Action::Campaign)
+        (is_due && votes() && shared.durable_end.lost_tail_end().is_none()).then_some(Action::Campaign)
     }
 
     /// Runs until the replica is detached.
@@ -80,8 +80,8 @@ impl Replica {
         // A transfer waits for the status that this loop publishes, so it runs as a task of its own.
         let mut hand_over = JoinSet::new();
         let mut resolving = JoinSet::new();
-        if self.shared.durable_end.doubt().is_some() {
-            resolving.spawn(doubt::resolve(Arc::clone(&self.shared), Arc::clone(&network)));
+        if self.shared.durable_end.lost_tail_end().is_some() {
+            resolving.spawn(lost_tail::resolve(Arc::clone(&self.shared), Arc::clone(&network)));
         }
         while !self.is_detached() {
             let core = self.current();

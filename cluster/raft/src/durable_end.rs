@@ -1,6 +1,6 @@
 //! The last record that a replica may have acknowledged, kept apart from the log so that the log cannot shrink unnoticed.
 //!
-//! A replica whose log ends before that record is *in doubt*. It votes as if it still had the record, and does not
+//! A replica whose log ends before that record has a *lost tail*. It votes as if it still had the record, and does not
 //! campaign. This follows "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan et al., FAST 2018).
 
 use std::collections::BTreeSet;
@@ -26,8 +26,9 @@ pub(crate) struct DurableEnd {
     /// Only a node of a cluster stores the file.
     is_in_cluster: bool,
     /// No record that this replica has acknowledged and lost has a higher id.
-    doubt: Mutex<Option<LogId>>,
-    /// The nodes that have had no log at some time during the doubt. Whatever they have now came from another replica.
+    lost_tail_end: Mutex<Option<LogId>>,
+    /// The nodes that have had no log at some time since this replica found its lost tail. Whatever they have now came from
+    /// another replica.
     missing_logs: Mutex<BTreeSet<u64>>,
     /// The content of the file. Locked while it is written.
     stored: Mutex<Option<LogId>>,
@@ -43,7 +44,7 @@ impl DurableEnd {
             disk,
             path,
             is_in_cluster,
-            doubt: Mutex::new(None),
+            lost_tail_end: Mutex::new(None),
             missing_logs: Mutex::default(),
             stored: Mutex::new(None),
             file: Mutex::new(None),
@@ -66,22 +67,22 @@ impl DurableEnd {
         Ok(stored)
     }
 
-    pub(crate) fn doubt(&self) -> Option<LogId> {
-        *self.doubt.lock()
+    pub(crate) fn lost_tail_end(&self) -> Option<LogId> {
+        *self.lost_tail_end.lock()
     }
 
-    pub(crate) fn begin_doubt(&self, upto: LogId) {
-        *self.doubt.lock() = Some(upto);
+    pub(crate) fn set_lost_tail(&self, upto: LogId) {
+        *self.lost_tail_end.lock() = Some(upto);
     }
 
     /// Takes in that no lost record after `upto` is committed, or can be recovered.
-    pub(crate) fn limit_doubt(&self, upto: Option<LogId>) {
-        let mut doubt = self.doubt.lock();
-        *doubt = (*doubt).min(upto);
+    pub(crate) fn limit_lost_tail(&self, upto: Option<LogId>) {
+        let mut lost_tail_end = self.lost_tail_end.lock();
+        *lost_tail_end = (*lost_tail_end).min(upto);
     }
 
     pub(crate) fn note_missing_log(&self, node: u64) {
-        if self.doubt().is_some() {
+        if self.lost_tail_end().is_some() {
             self.missing_logs.lock().insert(node);
         }
     }
@@ -92,11 +93,11 @@ impl DurableEnd {
 
     /// Whether a candidate whose log ends with `last` has every committed record that this replica may have lost.
     pub(crate) fn is_covered_by(&self, last: Option<LogId>) -> bool {
-        last >= self.doubt()
+        last >= self.lost_tail_end()
     }
 
-    /// Ends a doubt that the log has caught up with, and writes the file. Only a doubt is fsynced at once. After a failure
-    /// the next call tries again. Blocks.
+    /// Clears a lost tail that the log has caught up with, and writes the file. An overwrite is fsynced at once only while
+    /// the replica has a lost tail. After a failure the next call tries again. Blocks.
     pub(crate) fn update(&self, wal: &Wal) {
         if let Err(error) = self.try_update(wal) {
             tracing::debug!(path = %self.path.display(), %error, "cannot store the durable end of the log");
@@ -106,18 +107,18 @@ impl DurableEnd {
     fn try_update(&self, wal: &Wal) -> Result<()> {
         let mut stored = self.stored.lock();
         let may_store = stored.is_some() || self.is_in_cluster;
-        if !may_store && self.doubt().is_none() {
+        if !may_store && self.lost_tail_end().is_none() {
             return Ok(());
         }
         let durable = last_durable(wal, *stored)?;
-        self.doubt.lock().take_if(|doubt| Some(*doubt) <= durable);
-        let doubt = self.doubt();
-        let Some(end) = doubt.or(durable).filter(|end| may_store && Some(*end) != *stored) else {
+        self.lost_tail_end.lock().take_if(|lost_tail_end| Some(*lost_tail_end) <= durable);
+        let lost_tail_end = self.lost_tail_end();
+        let Some(end) = lost_tail_end.or(durable).filter(|end| may_store && Some(*end) != *stored) else {
             return Ok(());
         };
         let bytes = format::encode_durable_end(&end);
         let written = if stored.is_some() {
-            self.overwrite(&bytes, doubt.is_some())
+            self.overwrite(&bytes, lost_tail_end.is_some())
         } else {
             wal::write_file_atomic(&*self.disk, &self.path, &bytes)
         };

@@ -73,7 +73,7 @@ impl Replica {
                 wire::encode(&self.check_snapshot(term, wire::checked_id(last, term)?).await?)
             }
             GroupRequest::Transfer { term, last } => {
-                if self.shared.durable_end.doubt().is_some() {
+                if self.shared.durable_end.lost_tail_end().is_some() {
                     return Err(Error::with(Code::Conflict, "replica may have lost acknowledged records"));
                 }
                 let leader = Vote::new_committed(term, from);
@@ -139,7 +139,7 @@ impl Replica {
         supports
     }
 
-    /// Says where the log ends, which another replica in doubt needs to know.
+    /// Says where the log ends, which another replica with a lost tail needs to know.
     async fn refuse_vote(&self, core: &Core) -> Result<Voted> {
         // An empty log never gets a vote, so this changes nothing.
         let request =

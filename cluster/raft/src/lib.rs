@@ -12,8 +12,8 @@
 //! 1. `compression`, `upkeep`, `group`, `erased`: the API, and its non-generic, boxed futures.
 //! 2. `inbound`, `driver`, `membership`, `leadership`, `replica`: one open replica. The first four add its methods for
 //!    the requests of peers, elections and recovery, changes of members, and the status.
-//! 3. `doubt`, `core`, `direct`: the questions of a replica that has lost records, one run of openraft, and the proposals
-//!    of a group of one, which bypass it.
+//! 3. `lost_tail`, `core`, `direct`: the recovery of a replica that has lost records, one run of openraft, and the
+//!    proposals of a group of one, which bypass it.
 //! 4. `peer`, `log_store`, `log_reader`, `recovery`, `machine`: openraft's traits, and the replay of the log.
 //! 5. `restore`, `snapshot`, `coverage`, `floor`, `state_files`: the files of a replica directory.
 //! 6. `shared`, `durable_end`, `syncer`, `options`: the state that outlives a core, the last acknowledged record, batched
@@ -30,7 +30,6 @@ mod compression;
 mod core;
 mod coverage;
 mod direct;
-mod doubt;
 mod driver;
 mod durable_end;
 mod entry;
@@ -44,6 +43,7 @@ mod leadership;
 mod liveness;
 mod log_reader;
 mod log_store;
+mod lost_tail;
 mod machine;
 mod membership;
 mod network;

@@ -51,8 +51,8 @@ pub(crate) fn open(
     Ok((shared, report))
 }
 
-/// Puts the replica [in doubt](crate::durable_end) if its log may have been longer. `suspects` are the records that this
-/// opening has discarded.
+/// Records a [lost tail](crate::durable_end) if the log may have been longer. `suspects` are the records that this opening
+/// has discarded.
 fn check_end(shared: &Shared, suspects: Option<SuspectRecords>) -> Result<()> {
     let stored = shared.durable_end.load()?;
     if shared.members().membership().has_only_voter(shared.node) {
@@ -61,7 +61,7 @@ fn check_end(shared: &Shared, suspects: Option<SuspectRecords>) -> Result<()> {
     // No record has a higher term than the vote, which is stored first.
     let unbounded = log_id(Version(u64::MAX), shared.vote.lock().map_or(0, |vote| vote.leader_id.term));
     let id_of = |record: LastRecord| log_id(record.version, record.term);
-    // Without the file, as before format 11, only the discarded bytes remember an earlier doubt.
+    // Without the file, as before format 11, only the discarded bytes show an earlier lost tail.
     let earlier = if stored.is_none() { shared.wal.discarded_records().map_err(of_wal)? } else { Vec::new() };
     let suspected =
         earlier.into_iter().chain(suspects).map(|found| found.last.map_or(unbounded, id_of)).max();
@@ -69,7 +69,7 @@ fn check_end(shared: &Shared, suspects: Option<SuspectRecords>) -> Result<()> {
     if let Some(upto) = stored.max(suspected).filter(|upto| Some(*upto) > last) {
         let (group, next) = (shared.group, shared.wal.next_version());
         tracing::warn!(group, %next, "log may have lost acknowledged records; this replica votes only for one that has them, until a leader or all other replicas have answered");
-        shared.durable_end.begin_doubt(upto);
+        shared.durable_end.set_lost_tail(upto);
         shared.update_durable_end();
         // What was read may be only in the page cache.
         shared.durable_end.flush();

@@ -50,7 +50,7 @@ pub fn adopt_snapshot(disk: &Arc<dyn Disk>, staged: &Path, old: &Path) -> Result
     {
         state_files::write_vote(&**disk, staged, &vote)?;
     }
-    // The old replica may be in doubt about records that the new log lacks too.
+    // The old replica may have lost records that the new log lacks too.
     let copied = wal::read_file(&**disk, &old.join(DURABLE_END_FILE)).and_then(|end| {
         end.map_or(Ok(()), |end| wal::write_file_atomic(&**disk, &staged.join(DURABLE_END_FILE), &end))
     });

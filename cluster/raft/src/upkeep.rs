@@ -152,8 +152,8 @@ impl<S: StateMachine> Group<S> {
         keep.into_iter().chain(self.shared.needed_by_followers()).min()
     }
 
-    /// Deletes segments that are past `retention` and lie wholly below the floor and the keep version. While the clock
-    /// is in doubt, none is deleted for its age.
+    /// Deletes segments that are past `retention` and lie wholly below the floor and the keep version. While the clock is
+    /// not trusted, none is deleted for its age.
     ///
     /// # Errors
     /// I/O errors.

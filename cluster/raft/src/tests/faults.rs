@@ -187,8 +187,8 @@ async fn sync_before_apply_never_shows_an_unsynced_record() {
     let (group, state) = bench.open().await.unwrap();
     group.propose(data("synced")).await.unwrap();
     disk.fail_nth(wal_sim::Op::Sync, 0, wal_sim::SimFault::Errno(5));
-    group.propose(data("in doubt")).await.unwrap_err();
+    group.propose(data("unsynced")).await.unwrap_err();
     assert_eq!(state.read().bodies(), ["synced"]);
     group.propose(data("healed")).await.unwrap();
-    assert_eq!(state.read().bodies(), ["synced", "in doubt", "healed"]);
+    assert_eq!(state.read().bodies(), ["synced", "unsynced", "healed"]);
 }

@@ -51,8 +51,8 @@ fn damage(cluster: &Cluster, id: u32, damage: Damage, records: u8, random: &mut 
     assert!(is_damaged);
 }
 
-fn is_in_doubt(cluster: &Cluster, id: u32) -> bool {
-    cluster.group(id).shared.durable_end.doubt().is_some()
+fn has_lost_tail(cluster: &Cluster, id: u32) -> bool {
+    cluster.group(id).shared.durable_end.lost_tail_end().is_some()
 }
 
 /// Nodes 1 and 2 acknowledge records, and node 2 loses them. Nodes 2 and 3 must wait for node 1.
@@ -83,7 +83,7 @@ async fn lose_acknowledged_records(kind: Damage, keeps_file: bool, restarts: u64
     }
     cluster.open(1).await.unwrap();
     assert_eq!(cluster.converge().await.bodies().len(), usize::from(records), "{kind:?}, seed {seed}");
-    until("the doubt ends", || (!is_in_doubt(&cluster, 2)).then_some(())).await;
+    until("the lost tail is resolved", || (!has_lost_tail(&cluster, 2)).then_some(())).await;
     let has_file = cluster.nodes[&2].disk.files().iter().any(|(path, _)| path.ends_with(DURABLE_END_FILE));
     assert!(has_file);
 }
@@ -107,7 +107,7 @@ async fn damaged_records_are_noticed_in_a_directory_without_the_file() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_in_doubt_votes_for_one_that_has_its_records() {
+async fn a_replica_with_a_lost_tail_votes_for_one_that_has_its_records() {
     for kind in [Damage::Flip, Damage::Zero, Damage::Cut] {
         let mut cluster = three().await;
         cluster.write(2).await;
@@ -123,15 +123,15 @@ async fn a_replica_in_doubt_votes_for_one_that_has_its_records() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_leader_ends_the_doubt_of_its_follower() {
+async fn an_idle_leader_resolves_the_lost_tail_of_its_follower() {
     let mut cluster = three().await;
     cluster.write(1).await;
     pass(3).await;
     cluster.crash(2, 0);
     damage(&cluster, 2, Damage::Garbage, 1, &mut ChaCha8Rng::seed_from_u64(0));
     cluster.open(2).await.unwrap();
-    assert!(is_in_doubt(&cluster, 2));
-    until("the doubt ends", || (!is_in_doubt(&cluster, 2)).then_some(())).await;
+    assert!(has_lost_tail(&cluster, 2));
+    until("the lost tail is resolved", || (!has_lost_tail(&cluster, 2)).then_some(())).await;
     assert_eq!(cluster.converge().await.bodies().len(), 1);
 }
 
@@ -166,7 +166,7 @@ async fn torn_tails_on_all_replicas_need_no_operator() {
     let shorten = |bytes: &mut Vec<u8>| bytes.truncate(bytes.len() - 100);
     tear_every_tail(&[1, 2, 3], shorten).await;
     tear_every_tail(&[2, 3], shorten).await;
-    // These may be damaged records, so every replica is in doubt.
+    // These may be damaged records, so every replica assumes a lost tail.
     tear_every_tail(&[1, 2, 3], |bytes| keep_stale_sector(bytes)).await;
 }
 
@@ -207,7 +207,7 @@ async fn a_node_without_a_log_is_not_waited_for() {
         cluster.open(id).await.unwrap();
     }
     pass(10).await;
-    assert!(is_in_doubt(&cluster, 2));
+    assert!(has_lost_tail(&cluster, 2));
     assert!([2, 3].into_iter().all(|id| cluster.group(id).serving_term().is_err()));
 
     cluster.nodes[&1].network.report_missing_log(GROUP).await;
@@ -226,5 +226,5 @@ async fn a_node_without_a_log_does_not_answer_for_one_that_is_down() {
     cluster.open(2).await.unwrap();
     cluster.nodes[&1].network.report_missing_log(GROUP).await;
     pass(10).await;
-    assert!(is_in_doubt(&cluster, 2));
+    assert!(has_lost_tail(&cluster, 2));
 }

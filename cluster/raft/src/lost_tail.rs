@@ -1,4 +1,4 @@
-//! How a replica [in doubt](crate::durable_end) learns from the others which of its lost records matter.
+//! How a replica with a [lost tail](crate::durable_end) learns from the others which of its lost records matter.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ const ASK_PAUSE: Duration = Duration::from_millis(300);
 const FIRST_WARNING: Duration = Duration::from_secs(10);
 const WARNING_PERIOD: Duration = Duration::from_secs(60);
 
-/// Runs until the doubt has ended.
+/// Runs until the replica has no lost tail.
 pub(crate) async fn resolve(shared: Arc<Shared>, network: Arc<Network>) {
     let mut warn_at = Instant::now() + FIRST_WARNING;
-    while shared.durable_end.doubt().is_some() {
+    while shared.durable_end.lost_tail_end().is_some() {
         let silent = ask_voters(&shared, &network).await.unwrap_or_else(|error| {
             tracing::debug!(group = shared.group, %error, "cannot ask the other replicas for their logs");
             Vec::new()
@@ -70,7 +70,7 @@ async fn ask_voters(shared: &Arc<Shared>, network: &Network) -> Result<Vec<u64>>
 }
 
 async fn limit(shared: &Arc<Shared>, upto: Option<LogId>) -> Result<()> {
-    shared.durable_end.limit_doubt(upto);
+    shared.durable_end.limit_lost_tail(upto);
     let update = |shared: &Shared| {
         shared.update_durable_end();
         Ok(())
