@@ -55,11 +55,11 @@ impl<T> FilterTrie<T> {
         });
     }
 
-    /// Removes the values of `filter` for which `is_it` returns true.
-    pub fn remove(&mut self, filter: &Filter, is_it: impl Fn(&T) -> bool) {
+    /// Removes the values of `filter` for which `is_match` returns true.
+    pub fn remove(&mut self, filter: &Filter, is_match: impl Fn(&T) -> bool) {
         self.0.update(filter, |values| {
             let mut values = values?;
-            values.retain(|value| !is_it(value));
+            values.retain(|value| !is_match(value));
             (!values.is_empty()).then_some(values)
         });
     }
@@ -133,8 +133,8 @@ impl<V> FilterMap<V> {
         if self.nodes.get(parent)?.children[Kind::of(level) as usize] == 0 {
             return None;
         }
-        let is_it = |at: &usize| self.nodes.get(*at).is_some_and(|node| node.edge() == (parent, level));
-        self.edges.find(self.hasher.hash_one((parent, level)), is_it).copied()
+        let is_match = |at: &usize| self.nodes.get(*at).is_some_and(|node| node.edge() == (parent, level));
+        self.edges.find(self.hasher.hash_one((parent, level)), is_match).copied()
     }
 
     fn add_child(&mut self, parent: usize, level: &str) -> usize {

@@ -14,9 +14,10 @@ use tokio::sync::{Notify, oneshot};
 /// A batch takes no further change once it has this size.
 const BATCH_BYTES: usize = 512 << 10;
 const WAITING_BYTES_MAX: usize = 64 << 20;
-/// What a change counts for besides its filters and ids.
+/// The bytes that are counted for a change in addition to its filters and ids.
 const CHANGE_BYTES: usize = 512;
-/// A batch is refused if this node did not know its own last one: after a restart, or after an unknown outcome.
+/// The mnode refuses a batch that does not name the previous batch of this node. That can happen after a restart, or after
+/// an unknown outcome.
 const ATTEMPTS: usize = 3;
 
 pub(super) struct Batcher {
@@ -34,7 +35,7 @@ struct State {
     /// The number of waiting or sent changes of each session that has some.
     unfinished: HashMap<MqttSessionKey, usize>,
     /// The sessions whose subscriptions a failed batch may still change. The next applied batch rules that out.
-    in_doubt: HashSet<MqttSessionId>,
+    unknown_outcomes: HashSet<MqttSessionId>,
 }
 
 struct Waiter {
@@ -89,8 +90,8 @@ impl Batcher {
     }
 
     /// Whether the cache may not show the final subscriptions of this session.
-    pub fn is_in_doubt(&self, id: MqttSessionId) -> bool {
-        self.state.lock().in_doubt.contains(&id)
+    pub fn has_unknown_outcome(&self, id: MqttSessionId) -> bool {
+        self.state.lock().unknown_outcomes.contains(&id)
     }
 
     async fn send_all(self: Arc<Self>) {
@@ -142,8 +143,8 @@ impl Batcher {
     ) {
         let mut state = self.state.lock();
         match outcomes {
-            Ok(_) => state.in_doubt.clear(),
-            Err(_) => state.in_doubt.extend(changes.iter().filter_map(|change| match change {
+            Ok(_) => state.unknown_outcomes.clear(),
+            Err(_) => state.unknown_outcomes.extend(changes.iter().filter_map(|change| match change {
                 MqttSessionChange::Subscribe { id, .. } | MqttSessionChange::Unsubscribe { id, .. } => {
                     Some(*id)
                 }

@@ -19,7 +19,7 @@ pub struct SessionMatch {
     pub qos: u8,
     /// Whether the message keeps its retain flag.
     pub retain: bool,
-    /// Those of all matching subscriptions, ascending and without repeats.
+    /// The identifiers of all matching subscriptions, ascending and without repeats.
     pub subscription_ids: Vec<u32>,
 }
 

@@ -141,7 +141,9 @@ impl SessionCatalog {
                 // This cache can have a subscription while another node still acknowledges messages without it.
                 session.subscription(filter) == Some(new) && !(new.is_queued && self.cache.is_in_cluster())
             });
-            if subscriptions.is_empty() || (is_in_force && is_current && !self.batcher.is_in_doubt(id)) {
+            if subscriptions.is_empty()
+                || (is_in_force && is_current && !self.batcher.has_unknown_outcome(id))
+            {
                 return Ok(());
             }
             let subscriptions = subscriptions
@@ -163,7 +165,7 @@ impl SessionCatalog {
         Box::pin(async move {
             let is_current = self.cache.are_mqtt_sessions_current();
             let session = self.settled_by_id(id).await?;
-            if is_current && !self.batcher.is_in_doubt(id) {
+            if is_current && !self.batcher.has_unknown_outcome(id) {
                 filters.retain(|filter| session.subscription(filter).is_some());
             }
             if filters.is_empty() {
@@ -180,7 +182,8 @@ impl SessionCatalog {
     #[inline(never)]
     pub fn end(&self, mut ids: Vec<MqttSessionId>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            // Only for one session, which its client may be about to open again.
+            // With a key, an open of the same session waits for this change. Only a single session gets one, since its
+            // client may be about to connect again.
             let key = {
                 let sessions = self.current();
                 ids.retain(|id| !sessions.has_ended(*id));

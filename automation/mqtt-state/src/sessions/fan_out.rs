@@ -13,7 +13,7 @@ use super::payload_table;
 use super::protocol::{Blob, Publication, is_worth_sharing};
 use crate::session_catalog::SessionMatch;
 
-/// What a copy counts for besides its message.
+/// The bytes that are counted for a copy in addition to its message.
 const COPY_BYTES: usize = 128;
 
 /// Takes the messages of one publisher in order. It waits for room in the lanes, so that its memory is bounded.
@@ -21,7 +21,7 @@ pub(crate) struct FanOut<'a> {
     lanes: Arc<Lanes>,
     parts: BTreeMap<VgroupId, Part>,
     queued: QueuedCopies,
-    /// Called each time that a lane has had room.
+    /// Called each time that a lane has accepted copies.
     progressed: &'a (dyn Fn() + Sync),
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct QueuedCopies(Vec<(Vec<usize>, oneshot::Receiver<Result<()>>)>)
 struct Part {
     lane: Arc<Lane>,
     publications: Vec<Publication>,
-    /// That of each publication.
+    /// For each publication, the index of its message among the publisher's.
     indexes: Vec<usize>,
     bytes: usize,
 }
@@ -48,7 +48,7 @@ impl<'a> FanOut<'a> {
         let message = Blob(encode_message(message)?);
         let may_share = is_worth_sharing(message.0.len(), sessions.len())
             && Box::pin(payload_table::ensure(&self.lanes.node.engine)).await;
-        // A part that ended among the copies of a shared message would store it again.
+        // The limit is higher for a shared message, because each part that has some of its copies stores the payload again.
         let bytes_max = if may_share { 2 * BATCH_BYTES + message.0.len() } else { BATCH_BYTES };
         for SessionMatch { id, qos, retain, subscription_ids } in sessions {
             let lane = self.lanes.of(id)?;

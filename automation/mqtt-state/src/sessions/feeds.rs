@@ -32,8 +32,8 @@ struct State {
     next_number: u64,
     /// The vgroups that have a task.
     watched: BTreeSet<VgroupId>,
-    /// Those whose owner may have missed the end of a connection.
-    in_doubt: BTreeSet<VgroupId>,
+    /// The vgroups whose owner may have missed the end of a connection. Their next watch sends the list of connections.
+    needs_resync: BTreeSet<VgroupId>,
 }
 
 struct Entry {
@@ -74,9 +74,9 @@ impl Feeds {
     }
 
     /// Sends the list of connections again with the next watch of each vgroup.
-    pub fn doubt_all(&self) {
+    pub fn resync_all(&self) {
         let state = &mut *self.state.lock();
-        state.in_doubt.clone_from(&state.watched);
+        state.needs_resync.clone_from(&state.watched);
     }
 
     fn ensure_task(self: &Arc<Self>, state: &mut State, vgroup: VgroupId) {
@@ -102,7 +102,7 @@ impl Feeds {
                     backoff.reset();
                     let state = self.state.lock();
                     for (number, event) in events {
-                        state.entries.get(&number).into_iter().for_each(|entry| entry.tell(event));
+                        state.entries.get(&number).into_iter().for_each(|entry| entry.notify(event));
                     }
                 }
                 Ok(News::Restart) => {}
@@ -118,12 +118,12 @@ impl Feeds {
     /// `None` ends the task.
     fn next_watch(self: &Arc<Self>, vgroup: VgroupId, cursor: Option<u64>, is_idle: bool) -> Option<Since> {
         let state = &mut *self.state.lock();
-        let cursor = if state.in_doubt.remove(&vgroup) { None } else { cursor };
+        let cursor = if state.needs_resync.remove(&vgroup) { None } else { cursor };
         if let Some(cursor) = cursor.filter(|_| !is_idle) {
             return Some(Since::Cursor(cursor));
         }
         let Ok(layout) = locate(&self.node.engine).map(|table| table.database) else {
-            state.entries.values().for_each(|entry| entry.tell(Event::Closed(Closed::Ended)));
+            state.entries.values().for_each(|entry| entry.notify(Event::Closed(Closed::Ended)));
             state.watched.remove(&vgroup);
             return None;
         };
@@ -139,18 +139,19 @@ impl Feeds {
             let sessions = state.entries.values().map(|entry| entry.session);
             for vgroup in BTreeSet::from_iter(sessions.filter_map(|id| vgroup_of(&layout, id).ok())) {
                 // A task that was running may have begun before these connections were in its vgroup.
-                state.in_doubt.insert(vgroup);
+                state.needs_resync.insert(vgroup);
                 self.ensure_task(state, vgroup);
             }
         }
         None
     }
 
-    /// Does without the owner, which may be gone with its table.
+    /// Closes the connections whose sessions have ended in the catalog. The owner cannot report that if `_mqtt.sessions`
+    /// was dropped.
     fn close_ended(&self) {
         let (catalog, state) = (self.node.engine.cache().mqtt_sessions(), self.state.lock());
         let ended = state.entries.values().filter(|entry| catalog.has_ended(entry.session));
-        ended.for_each(|entry| entry.tell(Event::Closed(Closed::Ended)));
+        ended.for_each(|entry| entry.notify(Event::Closed(Closed::Ended)));
     }
 }
 
@@ -168,7 +169,7 @@ impl State {
 }
 
 impl Entry {
-    fn tell(&self, event: Event) {
+    fn notify(&self, event: Event) {
         self.signal.send_modify(|signal| match event {
             Event::Messages(end) => signal.end = signal.end.max(end),
             Event::Closed(closed) => signal.closed = signal.closed.or(Some(closed)),
@@ -181,7 +182,7 @@ impl Registration {
     pub fn attached(&self, end: u64) {
         if let Some(entry) = self.feeds.state.lock().entries.get_mut(&self.connection.number) {
             entry.is_attached = true;
-            entry.tell(Event::Messages(end));
+            entry.notify(Event::Messages(end));
         }
     }
 }

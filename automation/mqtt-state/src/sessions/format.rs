@@ -14,7 +14,7 @@ use super::sequences::Sequences;
 use super::spans::Spans;
 
 const VERSION: u8 = 1;
-/// That of a copy with a [`Reference`] in place of its message.
+/// The version byte of a copy with a [`Reference`] in place of its message.
 const REFERENCE_VERSION: u8 = 2;
 
 /// All that a session stores besides its messages.
@@ -26,7 +26,7 @@ pub(super) struct State {
     pub last_ns: i64,
     /// The messages that are neither acknowledged nor dropped.
     pub pending: Sequences,
-    /// Ascending. Each pending message has one at or shortly before it.
+    /// A sparse index from sequences to timestamps, ascending. Each pending message has a mark at or shortly before it.
     pub marks: Vec<Mark>,
     /// The messages below it may have been sent.
     pub sent: u64,
@@ -35,7 +35,8 @@ pub(super) struct State {
     /// The packet ids of inbound QoS 2 messages that await PUBREL.
     pub received: Vec<u16>,
     pub expiry_sec: u32,
-    /// When the last connection ended. While there is one, when this must be renewed, so that it bounds a crash.
+    /// When the last connection ended. During a connection, the time of the next renewal, which limits how long the session
+    /// outlives a crash.
     pub seen_ns: i64,
     pub connection: Option<Connection>,
     /// The [retained copies](is_retained_copy) that are not acknowledged. The limit of the queue neither counts nor drops

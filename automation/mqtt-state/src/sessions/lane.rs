@@ -42,7 +42,7 @@ pub(super) struct Lanes {
     by_vgroup: BTreeMap<VgroupId, Arc<Lane>>,
 }
 
-/// It has a task only while something waits.
+/// The ordered queue of this node's changes for one vgroup. It has a task only while changes are queued.
 pub(super) struct Lane {
     node: Arc<Node>,
     feeds: Arc<Feeds>,
@@ -89,7 +89,7 @@ struct Copies {
     answer: oneshot::Sender<Result<()>>,
 }
 
-/// Who waits for a batch.
+/// The callers that wait for the outcome of a batch.
 struct Senders {
     /// In the order of the first operations.
     requests: Vec<(Arc<Holder>, oneshot::Sender<Result<Answer>>)>,
@@ -158,7 +158,7 @@ impl Lane {
         answered
     }
 
-    /// Has the latest progress saved soon.
+    /// Schedules a save of the latest progress, with the next batch or after [`NOTE_DELAY`].
     pub fn note(self: &Arc<Self>, holder: &Arc<Holder>) {
         self.add(|waiting| waiting.noted.push(Arc::clone(holder)));
     }
@@ -291,7 +291,7 @@ impl Lane {
             let _ = sender.send(answer);
         }
         if outcome.is_err() {
-            self.feeds.doubt_all();
+            self.feeds.resync_all();
         }
         if outcome.is_err() && !copies.is_empty() {
             // Their publishers send them again, and later messages must not overtake those.

@@ -33,7 +33,7 @@ pub(super) struct Ledger {
     /// The sessions whose state must be written.
     changed: BTreeSet<MqttSessionId>,
     rows: BTreeMap<MqttSessionId, Vec<Row>>,
-    /// Those that `rows` refer to.
+    /// The shared payloads that `rows` refer to.
     payloads: Vec<Payload>,
     /// The sessions with messages that are being written.
     uncommitted: Vec<MqttSessionId>,
@@ -42,7 +42,7 @@ pub(super) struct Ledger {
     pub counts: Counts,
 }
 
-/// What follows from the queues. [`Ledger::update`] keeps it current.
+/// Lookups and totals that are derived from the queues. [`Ledger::update`] keeps it current.
 #[derive(Debug, Default)]
 struct Index {
     /// The sessions without a connection, by when they expire.
@@ -67,12 +67,12 @@ enum Place {
     Connected { process: u64 },
 }
 
-/// What has happened since the owner last took them.
+/// The counts for metrics and logs, since the owner last reported them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counts {
     pub opened: u64,
     pub queued: u64,
-    /// By the limits of the queue.
+    /// The messages that the limits of their queue have dropped.
     pub dropped: u64,
     pub last_full: Option<MqttSessionId>,
     /// Pending messages that were no longer in their table.
@@ -82,7 +82,8 @@ pub(super) struct Counts {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Now {
     pub ns: i64,
-    /// A session that has not expired by then can resume. `None` while the clock is in doubt.
+    /// The time by which expiry is decided: a session with a later deadline can resume. `None` while the clock is not
+    /// trusted.
     pub expiry_ns: Option<i64>,
 }
 
@@ -98,7 +99,8 @@ pub(super) struct Changes {
 #[derive(Debug)]
 pub(super) struct Payload {
     pub message: Bytes,
-    /// That of its latest copy, so that KEEP does not remove it before them if the clock was set back.
+    /// The timestamp of its latest copy, so that KEEP does not remove the payload before its copies if the clock was set
+    /// back.
     pub time_ns: i64,
     pub listed: PayloadCopies,
 }
@@ -134,7 +136,7 @@ impl Ledger {
         self.rows.remove(&id);
         self.ended.push(id);
         if let Some(connection) = queue.connection() {
-            self.watchers.tell(connection, Event::Closed(Closed::Ended));
+            self.watchers.notify(connection, Event::Closed(Closed::Ended));
         }
     }
 
@@ -276,7 +278,7 @@ impl Ledger {
             let Some(queue) = self.queues.get_mut(&id) else { continue };
             queue.commit();
             if let Some(connection) = queue.connection() {
-                self.watchers.tell(connection, Event::Messages(queue.readable()));
+                self.watchers.notify(connection, Event::Messages(queue.readable()));
             }
         }
     }
@@ -304,7 +306,7 @@ impl Ledger {
             let Some(connection @ ConnectionId { number, .. }) = queue.connection() else { continue };
             let is_listed = roster.held.binary_search_by_key(&number, |held| held.number).is_ok();
             if is_listed || number >= roster.next_number {
-                self.watchers.tell(connection, Event::Messages(queue.readable()));
+                self.watchers.notify(connection, Event::Messages(queue.readable()));
             } else {
                 self.disconnect(id, now_ns);
             }
@@ -313,13 +315,13 @@ impl Ledger {
             let connection = ConnectionId { process, number: held.number };
             let queue = self.queues.get(&held.session).ok_or(Closed::Ended);
             if let Err(closed) = queue.and_then(|queue| queue.check(connection)) {
-                self.watchers.tell(connection, Event::Closed(closed));
+                self.watchers.notify(connection, Event::Closed(closed));
             }
         }
         cursor
     }
 
-    /// `None` while there is nothing to tell.
+    /// Takes the events for the connections of `process`. `None` while there are none.
     pub fn take_news(&mut self, process: u64, cursor: u64) -> Option<News> {
         self.watchers.take_news(process, cursor)
     }
@@ -389,7 +391,7 @@ impl Ledger {
             return Err(Closed::Ended);
         }
         if let Some(previous) = queue.connection() {
-            self.watchers.tell(previous, Event::Closed(Closed::TakenOver));
+            self.watchers.notify(previous, Event::Closed(Closed::TakenOver));
         }
         if is_held && !is_forced {
             self.update(id, Queue::evict);
@@ -397,7 +399,7 @@ impl Ledger {
         }
         let attached = self.update(id, |queue| queue.connect(connection, expiry_sec, now.ns));
         let attached = attached.ok_or(Closed::Ended)?;
-        self.watchers.hear(connection.id.process);
+        self.watchers.mark_alive(connection.id.process);
         self.changed.insert(id);
         self.counts.opened += u64::from(!attached.was_open);
         Ok(Answer::Attached(attached))

@@ -46,7 +46,7 @@ pub struct QueuedMessage {
     pub qos: u8,
     /// The retain flag of its delivery.
     pub retain: bool,
-    /// Those of the subscriptions that matched it.
+    /// The identifiers of the subscriptions that matched it.
     pub subscription_ids: Vec<u32>,
 }
 
@@ -130,7 +130,8 @@ impl SessionLink {
 
     /// The next messages that are not acknowledged, from the sequence `from` on. The last one may exceed `bytes_max`.
     ///
-    /// It waits for a message, except that it returns none once if the rest of the backlog is gone. Call it once at a time.
+    /// It waits for a message. The exception is a read that finds the rest of the backlog gone, which returns an empty
+    /// list. Calls must not overlap.
     #[inline(never)]
     pub fn read(
         &self,
@@ -184,7 +185,7 @@ impl SessionLink {
         })
     }
 
-    /// Has the progress stored within a second.
+    /// Stores the progress in the background, within a second.
     pub fn note(&self, progress: &SessionProgress) {
         if !self.holder.set_progress(progress.into()) {
             self.lane.note(&self.holder);

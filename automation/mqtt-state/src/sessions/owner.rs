@@ -60,9 +60,9 @@ struct Shared {
 }
 
 struct Loaded {
-    /// Counts the task's loads. After a failed write, it loads again in the same tenure.
+    /// Counts the task's loads. After a failed write, it loads again under the same [`Leadership`].
     number: u64,
-    tenure: Tenure,
+    leadership: Leadership,
     table: CheckedStable,
     /// The snapshot that the ledger has followed.
     catalog: Arc<MqttSessions>,
@@ -71,13 +71,13 @@ struct Loaded {
 
 /// A ledger is valid for as long as this stays the same.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Tenure {
+struct Leadership {
     stable: TableUid,
     term: u64,
 }
 
 struct Job {
-    /// Without one, the round only confirms that this node leads.
+    /// Without a change, the round only confirms that this node leads.
     change: Option<(ChangeAttempt, Batch)>,
     answer: oneshot::Sender<Result<Answers>>,
 }
@@ -114,9 +114,9 @@ impl Owner {
     pub async fn read(&self, read: &Read) -> Result<Result<Page, Closed>> {
         let begin = |loaded: &mut Loaded| {
             let reading = loaded.ledger.read(read)?;
-            Ok::<_, Closed>((reading, loaded.tenure, Arc::clone(&loaded.table.stable)))
+            Ok::<_, Closed>((reading, loaded.leadership, Arc::clone(&loaded.table.stable)))
         };
-        let (reading, tenure, stable) = match self.shared.with(begin) {
+        let (reading, leadership, stable) = match self.shared.with(begin) {
             Ok(Ok(begun)) => begun,
             // A ledger may be out of date, so only a confirmed one refuses.
             _ => match self.confirm().await.and_then(|()| self.shared.with(begin))? {
@@ -132,7 +132,7 @@ impl Owner {
         let (engine, vgroup) = (&self.shared.node.engine, self.shared.vgroup);
         let rows = table::read(engine, &stable, vgroup, read.session, scan.clone()).await?;
         let finish = |loaded: &mut Loaded| {
-            (loaded.tenure == tenure).then(|| loaded.ledger.finish_scan(read, &scan, rows))
+            (loaded.leadership == leadership).then(|| loaded.ledger.finish_scan(read, &scan, rows))
         };
         self.shared.with(finish)?.ok_or_else(|| Error::not_leader(vgroup.0, None))
     }
@@ -149,7 +149,7 @@ impl Owner {
             payloads.retain(|listed| !loaded.ledger.needs(listed));
             loaded.number
         })?;
-        self.settle(number, payloads).await
+        self.confirm_written(number, payloads).await
     }
 
     /// Rows that no session will ever need again. The caller deletes them, and calls [`Self::note_deleted`].
@@ -160,7 +160,7 @@ impl Owner {
     ) -> Result<Vec<(MqttSessionId, FinishedRows)>> {
         let (number, rows) =
             self.shared.with(|loaded| (loaded.number, loaded.ledger.finished_rows(bytes_min, count_max)))?;
-        self.settle(number, rows).await
+        self.confirm_written(number, rows).await
     }
 
     pub fn note_deleted(&self, id: MqttSessionId, rows: &FinishedRows) -> Result<()> {
@@ -215,7 +215,7 @@ impl Owner {
         let is_led = self.is_led();
         let ticked = self.shared.with(|loaded| {
             loaded.ledger.tick(engine.clock().now_ns());
-            let is_current = is_led && loaded.tenure.stable == table.stable.uid;
+            let is_current = is_led && loaded.leadership.stable == table.stable.uid;
             (loaded.ledger.pending(), !is_current || loaded.ledger.has_work())
         });
         let (pending, needs_round) = ticked.unwrap_or((0, is_led));
@@ -239,14 +239,14 @@ impl Owner {
 
     /// Some sessions that have expired. They no longer resume. The caller ends them, and calls [`Self::remove`].
     pub async fn expired(&self, now_ns: i64) -> Result<Vec<MqttSessionId>> {
-        let expire = |loaded: &mut Loaded| (loaded.tenure, loaded.ledger.expire(now_ns, ENDS_MAX));
-        let (tenure, ids) = self.shared.with(expire)?;
+        let expire = |loaded: &mut Loaded| (loaded.leadership, loaded.ledger.expire(now_ns, ENDS_MAX));
+        let (leadership, ids) = self.shared.with(expire)?;
         if ids.is_empty() {
             return Ok(ids);
         }
         // They may have resumed under another leader.
         self.confirm().await?;
-        self.shared.with(|loaded| if loaded.tenure == tenure { ids } else { Vec::new() })
+        self.shared.with(|loaded| if loaded.leadership == leadership { ids } else { Vec::new() })
     }
 
     /// Forgets sessions and drops their tables. After a restore, the catalog may never have had them.
@@ -262,7 +262,7 @@ impl Owner {
         self.shared.opened_since_flush.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reset).is_ok()
     }
 
-    /// Has the task run a round.
+    /// Makes the task run a round.
     pub fn wake(&self) {
         // If the queue is full, a round follows anyway.
         let _ = self.jobs.try_send(Job { change: None, answer: oneshot::channel().0 });
@@ -273,8 +273,9 @@ impl Owner {
         self.submit(None).await.map(drop)
     }
 
-    /// Returns what the ledger `number` has said, once it is written. A ledger may be stale, or ahead of a write that fails.
-    async fn settle<T>(&self, number: u64, found: Vec<T>) -> Result<Vec<T>> {
+    /// Returns `found` once the ledger's changes are written, or nothing if the ledger of load `number` was replaced. That
+    /// ledger may have been stale, or ahead of a write that failed.
+    async fn confirm_written<T>(&self, number: u64, found: Vec<T>) -> Result<Vec<T>> {
         if found.is_empty() {
             return Ok(found);
         }
@@ -320,7 +321,7 @@ impl Loaded {
 
 struct Task {
     shared: Arc<Shared>,
-    /// Of the writes that belong to no batch.
+    /// The last id for writes that belong to no batch.
     last_write: WriteId,
     loads: u64,
     /// While every write fails, as on a full disk, loading takes at most a fifth of the time.
@@ -363,9 +364,9 @@ impl Task {
     async fn load(&mut self) -> Result<u64> {
         let (node, vgroup) = (&self.shared.node, self.shared.vgroup);
         let (term, table) = (node.leaders.confirm(vgroup).await?, locate(&node.engine)?);
-        let (tenure, catalog) =
-            (Tenure { stable: table.stable.uid, term }, node.engine.cache().mqtt_sessions());
-        if self.shared.with(|loaded| loaded.tenure == tenure).unwrap_or(false) {
+        let (leadership, catalog) =
+            (Leadership { stable: table.stable.uid, term }, node.engine.cache().mqtt_sessions());
+        if self.shared.with(|loaded| loaded.leadership == leadership).unwrap_or(false) {
             return self.shared.with(|loaded| loaded.follow(catalog, vgroup)).map(|()| term);
         }
         sleep_until(self.next_load).await;
@@ -379,7 +380,7 @@ impl Task {
             ledger.keep_only(node.process, node.engine.clock().now_ns());
         }
         self.loads += 1;
-        let mut loaded = Loaded { number: self.loads, tenure, table, catalog: Arc::default(), ledger };
+        let mut loaded = Loaded { number: self.loads, leadership, table, catalog: Arc::default(), ledger };
         loaded.follow(catalog, vgroup);
         self.shared.replace(Some(loaded));
         self.next_load = Instant::now() + (4 * started.elapsed()).min(LOAD_PAUSE_MAX);

@@ -24,7 +24,7 @@ use crate::session_catalog::SessionCatalog;
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two passes that delete finished messages is this many times the last pass, within these bounds.
-const RECLAIM_REST: u32 = 20;
+const RECLAIM_PAUSE_FACTOR: u32 = 20;
 const RECLAIM_PAUSE_MIN: Duration = Duration::from_secs(2);
 const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Compaction learns of deletions with the next flush, which a quiet vnode needs once it has deleted this much.
@@ -55,7 +55,7 @@ impl Owners {
                 }
             }
         };
-        let chores = async {
+        let cleanups = async {
             loop {
                 self.table_exists().await;
                 sleep(TICK).await;
@@ -64,7 +64,7 @@ impl Owners {
         };
         tokio::select! {
             () = ticks => {}
-            () = chores => {}
+            () = cleanups => {}
             () = Box::pin(self.reclaim_space()) => {}
         }
     }
@@ -91,7 +91,7 @@ impl Owners {
                     unflushed.insert(vgroup, bytes);
                 }
             }
-            pause = (busy * RECLAIM_REST).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
+            pause = (busy * RECLAIM_PAUSE_FACTOR).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
         }
     }
 

@@ -14,7 +14,8 @@ use super::sequences::Sequences;
 
 /// How long a [`Watch`] waits for news. Its repetition shows that the process is alive.
 pub(super) const WATCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// A shared payload costs a table and a further read. So its message must have this size, and its copies that size together.
+/// A shared payload costs a table and a further read. So a message is shared only from the first of these sizes on, and
+/// only if its copies together reach the second.
 const SHARED_MESSAGE_BYTES_MIN: usize = 4 << 10;
 const SHARED_COPIES_BYTES_MIN: usize = 64 << 10;
 
@@ -61,7 +62,7 @@ pub(super) enum Action {
     Attach {
         window: u16,
         expiry_sec: u32,
-        /// Otherwise a live connection is only asked to leave, so that it can store its progress.
+        /// If false, a live connection is only asked to leave, so that it can store its progress.
         is_forced: bool,
         /// Whether a session without a stored state has ended, rather than just begun.
         needs_state: bool,
@@ -110,7 +111,7 @@ pub(super) struct Attached {
 pub(super) enum Closed {
     TakenOver,
     Ended,
-    /// The owner has taken it for disconnected.
+    /// The owner considers the connection ended.
     Lost,
 }
 
@@ -162,7 +163,7 @@ pub(super) struct Watch {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Since {
     Start(Roster),
-    /// That of the last [`News`].
+    /// The cursor of the last [`News`].
     Cursor(u64),
 }
 
@@ -178,7 +179,7 @@ pub(super) struct Roster {
 pub(super) struct Held {
     pub session: MqttSessionId,
     pub number: u64,
-    /// Otherwise the owner may not know it yet.
+    /// If false, the owner may not know the connection yet.
     pub is_attached: bool,
 }
 

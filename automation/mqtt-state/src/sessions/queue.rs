@@ -30,7 +30,7 @@ pub(super) struct Queue {
     /// The messages below it are written. A later sequence is used again if its write fails.
     readable: u64,
     unmarked_bytes: usize,
-    /// Of the retained copies that were added since there was none, or since the load.
+    /// The size of the retained copies that were added since the queue last had none, or since it was loaded.
     retained_bytes: usize,
     phase: Phase,
 }
@@ -49,7 +49,7 @@ enum Phase {
 struct Reader {
     /// The connection may have the messages below it.
     fetched: u64,
-    /// Behind the last message that it has read.
+    /// Where the next scan can start: just after the last message that the connection has read.
     position: Option<Mark>,
     /// The newest messages, without gaps, so that a connection that keeps up needs no scan.
     tail: VecDeque<Row>,
@@ -84,7 +84,7 @@ pub(super) enum Reading {
 pub(super) struct Scan {
     pub sequences: Range<u64>,
     pub times_ns: RangeInclusive<i64>,
-    /// They are among this many first rows.
+    /// The scan needs at most this many rows from the start of `times_ns`.
     pub rows_max: u64,
     /// It stops after the row with which the messages reach this size, shared payloads included.
     pub bytes_max: usize,

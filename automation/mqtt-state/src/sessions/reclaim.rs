@@ -15,7 +15,8 @@ use super::{payload_table, table};
 
 /// The payloads whose lists of copies are in memory together.
 const PAYLOADS_PER_STEP: usize = 64;
-/// Each DELETE leaves a tombstone, which costs every scan a little. So fewer bytes wait for more, or for KEEP.
+/// Each DELETE leaves a tombstone, which costs every scan a little. So a smaller run of rows stays until it has grown, or
+/// KEEP removes it.
 const DELETE_BYTES_MIN: u64 = 256 << 10;
 const DELETES_PER_PASS: usize = 32;
 

@@ -17,7 +17,7 @@ pub struct RetainedCopy {
     pub message: Arc<Message>,
     /// 1 or 2.
     pub qos: u8,
-    /// That of the subscription, if it has one.
+    /// The identifier of the subscription, if it has one.
     pub subscription_ids: Vec<u32>,
 }
 
@@ -36,7 +36,7 @@ impl PersistentSessions {
             let (id, mut results, progressed) = (link.id(), vec![Ok(()); copies.len()], || ());
             let mut fan_out = self.fan_out(&progressed).await?;
             for (index, RetainedCopy { message, qos, subscription_ids }) in copies.into_iter().enumerate() {
-                // The missing flag tells it from a live message.
+                // A copy that has the retain flag while its message has none is recognized as a retained copy.
                 let message = Message { retain: false, ..Arc::unwrap_or_clone(message) };
                 let session = SessionMatch { id, qos, retain: true, subscription_ids };
                 fan_out.push(index, &message, vec![session]).await?;

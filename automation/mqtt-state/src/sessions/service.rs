@@ -58,7 +58,7 @@ pub struct SessionTerms {
 pub struct OpenSession {
     /// Reads and acknowledges its messages.
     pub link: SessionLink,
-    /// Whether an earlier connection has left it.
+    /// Whether the session was resumed, which is MQTT's Session Present.
     pub is_present: bool,
     /// With its subscriptions.
     pub session: Arc<MqttSession>,
@@ -235,7 +235,7 @@ impl PersistentSessions {
 
     fn lanes(&self, layout: &Arc<DatabaseInfo>) -> Arc<Lanes> {
         let mut lanes = self.lanes.lock();
-        // A caller can be late with a database that was dropped, whose id is lower.
+        // A slow caller can still have the layout of a dropped `_mqtt`, whose id is lower.
         if let Some(lanes) = lanes.as_ref().filter(|lanes| lanes.layout.id >= layout.id) {
             return Arc::clone(lanes);
         }

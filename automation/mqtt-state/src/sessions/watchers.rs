@@ -10,7 +10,7 @@ use super::protocol::{Event, News, WATCH_TIMEOUT};
 pub(super) const TICK: Duration = Duration::from_millis(500);
 /// The longest silence of a process that is alive.
 const ALIVE_TICKS: u128 = WATCH_TIMEOUT.as_millis() / TICK.as_millis() + 2;
-/// After this, its connections count as ended. It is longer than a search for the leader.
+/// After this many silent ticks, a process's connections count as ended. It is longer than a search for the leader.
 const LOST_TICKS: u128 = ALIVE_TICKS + 30;
 
 #[derive(Debug)]
@@ -21,9 +21,9 @@ pub(super) struct Watchers {
 
 #[derive(Debug, Default)]
 struct Watcher {
-    /// That of the last answer. A watch with another one has missed it.
+    /// The cursor of the last answer. A watch with another cursor has missed that answer.
     cursor: Option<u64>,
-    /// The latest for each connection.
+    /// The latest undelivered event, by the number of the connection.
     events: BTreeMap<u64, Event>,
     silent_ticks: u128,
 }
@@ -40,7 +40,7 @@ impl Watchers {
         self.by_process.entry(process).or_insert_with(silent);
     }
 
-    pub fn hear(&mut self, process: u64) {
+    pub fn mark_alive(&mut self, process: u64) {
         self.by_process.entry(process).or_default().silent_ticks = 0;
     }
 
@@ -48,7 +48,7 @@ impl Watchers {
         self.by_process.get(&process).is_some_and(|watcher| watcher.silent_ticks <= ALIVE_TICKS)
     }
 
-    pub fn tell(&mut self, connection: ConnectionId, event: Event) {
+    pub fn notify(&mut self, connection: ConnectionId, event: Event) {
         let Some(watcher) = self.by_process.get_mut(&connection.process) else { return };
         let known = watcher.events.entry(connection.number).or_insert(event);
         if let Event::Messages(_) = known {
@@ -64,7 +64,7 @@ impl Watchers {
         self.last_cursor
     }
 
-    /// `None` while there is nothing to tell.
+    /// Takes the events for the connections of `process`. `None` while there are none.
     pub fn take_news(&mut self, process: u64, cursor: u64) -> Option<News> {
         let watcher = self.by_process.get_mut(&process).filter(|watcher| watcher.cursor == Some(cursor));
         let Some(watcher) = watcher else { return Some(News::Restart) };

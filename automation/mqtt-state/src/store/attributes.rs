@@ -100,7 +100,8 @@ impl Store {
         self.writer.set_tags(&to, &series, &fields, false, rejected).await.map(drop)
     }
 
-    /// If they cannot be read now, none is known. All are reported later then, so that no change is missed.
+    /// Reads the shared attributes of the devices. If that fails, none counts as known, so the next update reports all and
+    /// misses no change.
     pub(super) async fn known_attributes(&self, devices: Vec<Arc<MqttDevice>>) -> Vec<Arc<KnownAttributes>> {
         let borrowed = Vec::from_iter(devices.iter().map(Arc::as_ref));
         let mut tags = self.tags(&borrowed).await.unwrap_or_default().into_iter();

@@ -25,7 +25,7 @@ use super::publisher::Publisher;
 use super::routes::{Routes, Target, unawaited_response};
 use super::state::Store;
 use super::topic_limit::Checked;
-use super::unstored::is_passed_over;
+use super::unstored::may_skip_row;
 
 /// A payload of up to this length takes no more memory than the buffers of its connection.
 const UNRESERVED_BYTES_MAX: usize = 128;
@@ -43,7 +43,7 @@ pub(super) struct Batch<'a> {
     memory: Option<(usize, RequestMemory)>,
     /// The messages before this index have been considered for a shared schema change.
     looked_ahead: usize,
-    /// The same for the new sub-devices of a gateway.
+    /// The messages before this index have been searched for a gateway's new sub-devices.
     added_ahead: usize,
 }
 
@@ -91,7 +91,7 @@ impl<'a> Batch<'a> {
                     }
                 }
             };
-            // The step may have changed the metadata, or outlasted a change.
+            // The metadata may have changed while the step waited, also through the step itself.
             if has_waited {
                 routes = self.store.routes();
             }
@@ -188,18 +188,18 @@ impl<'a> Batch<'a> {
                 Ok(row) => all.push(row),
                 // The topic needs a table in `_mqtt` only because of this payload.
                 Err(error)
-                    if is_passed_over(&error, false) && !is_read && matches!(target, Target::Mapping(_)) =>
+                    if may_skip_row(&error, false) && !is_read && matches!(target, Target::Mapping(_)) =>
                 {
                     store.note_unstored(message, error, &mut rejected);
                 }
-                Err(error) if is_passed_over(&error, is_refusable) => unstored = Some(error),
+                Err(error) if may_skip_row(&error, is_refusable) => unstored = Some(error),
                 Err(error) => return Err(error),
             }
             self.publisher.note_progress();
         }
         if message.retain && !target.is_private() {
             match Box::pin(store.retained_row(message, &mut uncopied)).await {
-                Err(error) if is_passed_over(&error, is_refusable) => unstored = unstored.or(Some(error)),
+                Err(error) if may_skip_row(&error, is_refusable) => unstored = unstored.or(Some(error)),
                 row => all.extend(row?),
             }
         }

@@ -27,7 +27,7 @@ pub(super) enum Copies {
     Queued(QueuedCopies),
     /// The batch has a retained message, or must not overtake a batch that has one.
     Deferred(Deferred),
-    /// Those of the messages with these indexes could not be queued.
+    /// The copies of the messages with these indexes could not be queued.
     Failed(Vec<usize>, Box<Error>),
 }
 
@@ -36,7 +36,7 @@ pub(super) struct Deferred {
     has_retained: bool,
     /// Closes once the publisher's earlier copies are on their way.
     earlier: Option<oneshot::Receiver<()>>,
-    /// Dropping it tells the next batch the same.
+    /// Dropping it closes `earlier` of the next batch.
     turn: oneshot::Sender<()>,
 }
 
@@ -111,7 +111,7 @@ impl Store {
             if let Some(earlier) = earlier {
                 let _ = earlier.await;
             }
-            // A SUBSCRIBE may have outlasted this node's lease while the rows were written.
+            // While the rows were written, this node may have lost its lease and missed a SUBSCRIBE on another node.
             if matches!(origin, Origin::Client { .. }) {
                 self.await_subscriptions(publisher, messages).await?;
             }

@@ -67,7 +67,7 @@ impl Store {
         Ok(all)
     }
 
-    /// Returns once they are durable.
+    /// Queues the rows of [`Self::events`], and returns once they are durable.
     pub(super) async fn queue_events(&self, events: Vec<Bound>) -> Result<()> {
         let (receipt, stored) = Receipt::new(1);
         for bound in events {

@@ -198,7 +198,7 @@ impl MqttStore {
             if !matches!(copies, Copies::Deferred(_)) {
                 let outcomes: Outcomes = Box::pin(async move {
                     let mut results = stored.await;
-                    store.settle_all(&publisher, &messages, &mut results).await;
+                    store.resolve_failures(&publisher, &messages, &mut results).await;
                     copies.settle(&mut results).await;
                     results
                 });
@@ -212,7 +212,7 @@ impl MqttStore {
                     store.queue_deferred(origin, &publisher, &messages, copies).await
                 };
                 let mut results = stored.await;
-                store.settle_all(&publisher, &messages, &mut results).await;
+                store.resolve_failures(&publisher, &messages, &mut results).await;
                 let copies = store.queue_deferred(origin, &publisher, &messages, copies).await;
                 copies.settle(&mut results).await;
                 results
@@ -230,16 +230,26 @@ fn spawned(outcomes: Outcomes, count: usize) -> Outcomes {
 
 impl Store {
     /// Replaces the errors of failed writes by the results of their messages.
-    async fn settle_all(&self, publisher: &Publisher, messages: &[Arc<Message>], results: &mut [Result<()>]) {
+    async fn resolve_failures(
+        &self,
+        publisher: &Publisher,
+        messages: &[Arc<Message>],
+        results: &mut [Result<()>],
+    ) {
         for (result, message) in results.iter_mut().zip(messages) {
             if let Err(error) = result {
-                *result = Box::pin(self.settle(publisher, message, error.clone())).await;
+                *result = Box::pin(self.retry_or_reject(publisher, message, error.clone())).await;
             }
         }
     }
 
     /// The result of a message whose write has failed. DDL can make rows invalid after they were checked.
-    async fn settle(&self, publisher: &Publisher, message: &Arc<Message>, mut error: Error) -> Result<()> {
+    async fn retry_or_reject(
+        &self,
+        publisher: &Publisher,
+        message: &Arc<Message>,
+        mut error: Error,
+    ) -> Result<()> {
         for pause_ms in RETYPE_PAUSES_MS {
             if error.code() != Code::TypeChanged {
                 break;

@@ -26,7 +26,7 @@ pub(super) struct Times<'a> {
     pub rules: &'a TimeRules,
     /// The start of its database's KEEP.
     pub oldest_ns: i64,
-    /// It decides a local time that occurs twice.
+    /// The receive time, which resolves a local time that occurs twice.
     pub received_ns: i64,
 }
 
@@ -70,7 +70,8 @@ pub(super) fn push_document(
     all.extend(readings.into_iter().map(|(ts_ns, values)| Reading { ts_ns, values: text(values) }));
 }
 
-/// Also returns whether the member `ts` is a value. One that could be a time never is, because saving would take it for that.
+/// Also returns whether the member `ts` is a value. A `ts` that is a valid time is never a value, because the rule chain
+/// would save it as the timestamp.
 fn time_ns(entry: &Entry<'_>, times: Times<'_>, rejected: &mut Rejections) -> (Option<i64>, bool) {
     let ticks = |time: &Datum<'_>| times.rules.ticks(time, Precision::Ns, times.received_ns);
     let mut reject =

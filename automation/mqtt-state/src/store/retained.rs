@@ -91,7 +91,7 @@ impl MqttStore {
 
 impl Store {
     /// The row that keeps or clears a retained message. `None` if there is nothing to clear. A message that the table
-    /// cannot be widened for clears its predecessor, which would otherwise pass for the latest.
+    /// cannot be widened for clears its predecessor, which subscribers would otherwise get as the latest.
     pub(super) async fn retained_row(
         &self,
         message: &Message,

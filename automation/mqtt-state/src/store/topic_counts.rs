@@ -29,7 +29,7 @@ pub(super) struct TableCount {
     pub counted: BTreeMap<VgroupId, usize>,
     /// Admitted tables that `counted` may lack.
     pub admitted: usize,
-    /// A clone counts a table that its vnode may not have yet.
+    /// Each clone stands for an admitted table whose first write is still in flight.
     pub reservations: Reservation,
 }
 

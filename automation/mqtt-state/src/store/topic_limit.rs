@@ -24,7 +24,7 @@ const RECOUNT_AT_LIMIT_NS: u64 = 1_000_000_000;
 const SETTLE_PAUSE: Duration = Duration::from_millis(20);
 const SETTLE_PAUSES_MAX: usize = 5;
 
-/// Rows whose table is known to take them.
+/// Rows, with the table that [`Store::table`] has checked for them.
 pub(super) type Checked = ((Arc<Table>, Option<Reservation>), Bound);
 
 impl Store {

@@ -9,8 +9,8 @@ use super::state::{MqttStore, Store};
 
 const TOPIC_BYTES_LOGGED: usize = 200;
 
-/// Whether a message goes on without the row in `_mqtt` that has this error.
-pub(super) fn is_passed_over(error: &Error, is_refusable: bool) -> bool {
+/// Whether a message is still accepted if its row in `_mqtt` fails with this error.
+pub(super) fn may_skip_row(error: &Error, is_refusable: bool) -> bool {
     error.code() == Code::MqttTooLarge || (error.code() == Code::MqttLimit && !is_refusable)
 }
 

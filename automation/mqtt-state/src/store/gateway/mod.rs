@@ -1,8 +1,8 @@
 //! ThingsBoard's gateway API, through which one connection acts for many sub-devices.
 //!
-//! A message is divided into `reports`, one for each sub-device. The first report of a name adds that device to the
-//! catalog (`registry`), and makes it one of those that are `connected` through the gateway. Its values are then stored
-//! like those of any device, or are `queued` for the rule chains.
+//! A message is divided into `reports`, one for each sub-device. The first report of a name adds that device to the catalog
+//! (`registry`), and records it as connected through the gateway. Its values are then stored like those of any device, or
+//! are `queued` for the rule chains.
 
 mod queued;
 mod registry;
@@ -82,7 +82,7 @@ impl MqttStore {
         all
     }
 
-    /// Whether the device `name` is one of those.
+    /// Whether the device `name` is one of [`Self::sub_devices`].
     #[must_use]
     pub fn has_sub_device(&self, publisher: &Publisher, name: &str) -> bool {
         publisher.connected.device(name).is_some_and(|device| self.is_current(publisher, &device))
@@ -287,7 +287,7 @@ impl Store {
         self.set_attributes(device, &members, rejected).await.map(|()| None)
     }
 
-    /// Fails with the reason why no request has taken it.
+    /// Passes a sub-device's RPC response to the request that waits for it. Fails with the reason if that is not possible.
     async fn pass_gateway_response(&self, gateway: &MqttDevice, report: &Report<'_>) -> Result<()> {
         let (id, data) = report.rpc_response()?;
         let metadata = self.engine.metadata();

@@ -1,7 +1,7 @@
 //! Adds sub-devices to the catalog, and decides which devices a gateway may act for.
 //!
-//! A gateway chooses the names and types of its devices. So a name gives it no table that belongs to something else, and a
-//! type no super table that was not meant for gateways.
+//! A gateway chooses the names and types of its devices. So a name must not give it access to a table that belongs to
+//! something else, and a type must not give it access to a super table that was not meant for gateways.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
@@ -159,7 +159,7 @@ impl<'a> Placement<'a> {
         })
     }
 
-    /// The super table of an existing table, if the gateway may continue that.
+    /// The super table of an existing table, if the gateway may write to that table.
     fn stable_of(&self, table: &TableInfo) -> Option<&'a str> {
         let TableKind::Child { stable, tags, .. } = &table.kind else { return None };
         let stable = self.database.stable_by_uid(*stable)?;

@@ -23,7 +23,7 @@ pub(super) struct Report<'a> {
 /// A report, and the device that it is about.
 pub(super) type Served<'a> = (Report<'a>, Arc<MqttDevice>);
 
-/// What has another shape is rejected, so that it adds no device.
+/// The reports in a message. A malformed entry is rejected, so that it adds no device.
 pub(super) fn reports<'a>(
     topic: GatewayTopic,
     document: &'a Json,
