@@ -37,12 +37,12 @@ pub(super) struct ClusterSnapshots {
     peers: Arc<Peers>,
     vnodes: Arc<Vnodes>,
     /// The snapshots that other nodes hold here. Ids are random, so none is valid after a restart.
-    lent: Mutex<BTreeMap<u64, Weak<dyn Snapshot>>>,
+    held_for_peers: Mutex<BTreeMap<u64, Weak<dyn Snapshot>>>,
 }
 
 impl ClusterSnapshots {
     pub fn new(peers: Arc<Peers>, vnodes: Arc<Vnodes>) -> Self {
-        Self { peers, vnodes, lent: Mutex::default() }
+        Self { peers, vnodes, held_for_peers: Mutex::default() }
     }
 
     async fn take_here(&self, group: u32) -> Result<Arc<dyn Snapshot>> {
@@ -87,15 +87,15 @@ impl PeerHandler for ClusterSnapshots {
                 Request::Take { group } => {
                     let snapshot = self.take_here(group).await?;
                     let id: u64 = OsRng.unwrap_err().random();
-                    let mut lent = self.lent.lock();
-                    lent.retain(|_, snapshot| snapshot.strong_count() > 0);
-                    lent.insert(id, Arc::downgrade(&snapshot));
+                    let mut held_for_peers = self.held_for_peers.lock();
+                    held_for_peers.retain(|_, snapshot| snapshot.strong_count() > 0);
+                    held_for_peers.insert(id, Arc::downgrade(&snapshot));
                     let answer =
                         stream::iter([encode(&(id, snapshot.contents(), Some(snapshot.level().number())))]);
                     Ok(answer.chain(stream::pending()).inspect(move |_| _ = &snapshot).boxed())
                 }
                 Request::Read { snapshot, range } => {
-                    let found = self.lent.lock().get(&snapshot).and_then(Weak::upgrade);
+                    let found = self.held_for_peers.lock().get(&snapshot).and_then(Weak::upgrade);
                     let released =
                         || Error::with(Code::BackupExpired, format_args!("dnode={}", self.peers.id()));
                     found.ok_or_else(released)?.read(range).await

@@ -92,7 +92,8 @@ async fn copy_from(host: &Host, vnode: &Arc<Vnode>, key: BucketKey, source: Dnod
     let (connection, repair) = (peers.links.connection(source, Lane::Bulk)?, vnode.begin_repair(key)?);
     let (group, disk, staged) = (vnode.vgroup().0, Arc::clone(vnodes.disk()), vnodes.scratch()?);
     let download = snapshot::download_bucket(connection, group, repair.request(), disk, staged);
-    // Not the installation, which would go on in a directory that is being replaced.
+    // Only the download can be cancelled. A cancelled installation would keep running in a directory that is being
+    // replaced.
     let (copy, staged) = unless_obsolete(host, vnode, download).await?;
     repair.install(copy, staged.path().to_owned()).await
 }

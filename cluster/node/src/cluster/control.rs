@@ -30,7 +30,7 @@ pub(super) enum Order {
     Seal,
     IsDrained,
     HasBacklog(TopicId, String),
-    /// It could undo a newer one if it arrived late, so it is sent with the mnode's version.
+    /// An order that could undo a newer one if it arrived late, so it is sent with the mnode's version.
     Fenced(Box<vnode::Order>),
     FinalState,
     /// Sent with the mnode's version too, so that no late order can give a forgotten group an owner.

@@ -32,10 +32,11 @@ pub(super) fn renew_write_lease<'a>(peers: &'a Peers, lease: &'a WriteLease) -> 
         loop {
             // In this order, `newest` includes what the answers have reported.
             let answered_at =
-                group_heard_at(Vec::from_iter(peers.links.all().values().map(|link| link.answered_at())));
+                quorum_heard_at(Vec::from_iter(peers.links.all().values().map(|link| link.answered_at())));
             let freshness = *peers.links.freshness.borrow();
             let confirmed_at = freshness.confirmed_until.and_then(|until| until.checked_sub(LEASE));
-            // A contact is kept until its version arrives, because a stream of changes always has a newer one.
+            // A contact stays pending until this node has the metadata version that it reported. Under constant changes,
+            // the latest contact would always be ahead, and the lease would never be renewed.
             let (version, heard_at) =
                 pending.take().unwrap_or((freshness.newest, answered_at.max(confirmed_at)));
             if peers.metadata().version() < version {
@@ -55,15 +56,16 @@ pub(super) fn renew_write_lease<'a>(peers: &'a Peers, lease: &'a WriteLease) -> 
 }
 
 /// The fewest of `dnodes` that take writes without the mnode's leader. One of two does, so that the other can restart.
-const fn group_min(dnodes: usize) -> usize {
+const fn lease_quorum(dnodes: usize) -> usize {
     dnodes.div_ceil(2)
 }
 
-/// When this node last was in such a group, by the time at which each peer answered.
-fn group_heard_at(mut answers: Vec<Option<Instant>>) -> Option<Instant> {
+/// When this node last heard from a [`lease_quorum`] that includes itself. `answers` has the time of each peer's last
+/// answer.
+fn quorum_heard_at(mut answers: Vec<Option<Instant>>) -> Option<Instant> {
     answers.push(Some(Instant::now()));
     answers.sort_unstable();
-    *answers.get(answers.len() - group_min(answers.len()))?
+    *answers.get(answers.len() - lease_quorum(answers.len()))?
 }
 
 /// The dnodes that have not confirmed this node's metadata.
@@ -163,7 +165,7 @@ impl Dropped {
 
     fn require_leases_end(&self, missed: &Missed, dnodes: usize, outcome: &str) -> Result<()> {
         let Missed { silent, joined_since, .. } = missed;
-        if silent.len() < group_min(dnodes.saturating_sub(*joined_since)) || !self.can_commit_on(silent) {
+        if silent.len() < lease_quorum(dnodes.saturating_sub(*joined_since)) || !self.can_commit_on(silent) {
             return Ok(());
         }
         let names = Vec::from_iter(silent.iter().map(ToString::to_string)).join(",");
@@ -195,11 +197,11 @@ mod tests {
         let heard = Instant::now();
         sleep(INTERVAL).await;
         for answers in [Vec::new(), vec![None], vec![Some(heard)]] {
-            assert_eq!(group_heard_at(answers), Some(Instant::now()), "one or two dnodes need no peer");
+            assert_eq!(quorum_heard_at(answers), Some(Instant::now()), "one or two dnodes need no peer");
         }
         for (dnodes, needed) in [(3, 1), (4, 1), (5, 2), (6, 2), (7, 3)] {
             let with =
-                |peers: usize| group_heard_at((1..dnodes).map(|n| (n <= peers).then_some(heard)).collect());
+                |peers: usize| quorum_heard_at((1..dnodes).map(|n| (n <= peers).then_some(heard)).collect());
             assert_eq!((with(needed - 1), with(needed)), (None, Some(heard)), "{dnodes} dnodes");
         }
     }

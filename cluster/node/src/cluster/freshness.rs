@@ -1,4 +1,4 @@
-//! Judges whether this node's metadata is current, and whether the node can serve.
+//! Decides whether this node's metadata is current, and whether the node can serve.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -84,7 +84,7 @@ pub(super) fn check_ready(peers: &Peers) -> Result<()> {
 struct Lag(Option<(Version, Instant)>);
 
 impl Lag {
-    /// How long that version has been missing. A node that keeps up with a stream of changes has no lag to speak of.
+    /// How long that version has been missing. A node that keeps up with a stream of changes has almost no lag.
     fn update(&mut self, own: Version, newest: Version, now: Instant) -> Duration {
         self.0 = self.0.filter(|(wanted, _)| own < *wanted).or((own < newest).then_some((newest, now)));
         self.0.map_or(Duration::ZERO, |(_, since)| now - since)

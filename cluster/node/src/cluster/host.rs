@@ -30,7 +30,7 @@ use crate::local::scratch::blocking;
 use crate::local::vnodes::Vnodes;
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Each pins files that compaction has replaced.
+/// Limits concurrent exports, because each one pins files that compaction has replaced.
 const EXPORTS_MAX: usize = 4;
 
 /// An empty body is also a request: it returns once the callee has the caller's metadata.

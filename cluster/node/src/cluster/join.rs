@@ -114,7 +114,7 @@ pub(super) fn register<'a>(
                     calls.extend(endpoints.values().filter(|e| asked.insert((*e).clone())).cloned().map(ask));
                     answered.extend(endpoints.remove_entry(&responder));
                 }
-                // One stale address may belong to a stranger by now.
+                // One stale address may belong to a node of another cluster by now.
                 Err(error) if error.code() == Code::ClusterMismatch => mismatch = Some(error),
                 Err(error) if !error.may_retry() => return Attempt::Refused(error),
                 Err(error) => cause = Some(error),

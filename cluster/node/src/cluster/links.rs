@@ -185,7 +185,7 @@ impl Links {
     pub fn with_lease(&self, peer: DnodeId, answer: &[u8]) -> Bytes {
         let now = Instant::now();
         let left = self.leader_lease_end.lock().map_or(Duration::ZERO, |end| end.duration_since(now));
-        // Also without a lease: after a transfer, the peer still has that of the previous leader.
+        // Recorded even if no lease is granted: after a leader transfer, the peer still has the previous leader's lease.
         if let Ok(link) = self.link(peer) {
             *link.leased_at.lock() = Some(now);
         }

@@ -3,8 +3,8 @@
 //! Each module imports only those listed after it:
 //!
 //! 1. `node`: starts and stops the rest.
-//! 2. `reconcile`, `bucket_repair`, `log_repair`, `follow`, `registrar`, `contest`: keep the replicas, the metadata and
-//!    the registration of this node up to date, and stop a node that has taken another cluster's address.
+//! 2. `reconcile`, `bucket_repair`, `log_repair`, `follow`, `registrar`, `address_conflict`: keep the replicas, the metadata
+//!    and the registration of this node up to date, and stop a node that has taken another cluster's address.
 //! 3. `options`, `join`, `backup`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`, `sweep`: the peer
 //!    services and their clients.
 //! 4. `server`, `discovery`, `snapshot`, `freshness`, `cut_off`, `peers`: the gRPC services, directory transfer, the age
@@ -13,11 +13,11 @@
 //! 6. `links`, `connection`, `route`, `credentials`, `keys`, `refusals`, `announcement`, `raft_body`, `wire`, `rebuild`,
 //!    `verification`, `mnode_slot`: connections and the types below them.
 
+mod address_conflict;
 mod announcement;
 mod backup;
 mod bucket_repair;
 mod connection;
-mod contest;
 mod control;
 mod credentials;
 mod cut_off;

@@ -21,9 +21,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 use wal::Disk;
 
+use super::address_conflict::{advise_join, await_conflict, check_no_conflict, is_founded, mark_founded};
 use super::backup::ClusterSnapshots;
 use super::connection::{ChannelFactory, Connector, Dialer};
-use super::contest::{advise_join, await_contest, check_uncontested, is_founded, mark_founded};
 use super::control::{ClusterControl, ControlService};
 use super::credentials::{ClusterSecret, PeerGuard};
 use super::cut_off::renew_write_lease;
@@ -59,7 +59,7 @@ use crate::local::write_lease::WriteLease;
 /// How long a node without metadata waits for the cluster, whose other nodes may be starting too.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 const JOIN_PAUSE: Duration = Duration::from_millis(200);
-/// How long the ready line waits for a quorum and for the replicas to open.
+/// How long the startup waits for a quorum and for the replicas to open.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long it then waits for the peers to count this node as online, which takes two of their heartbeats.
 const ONLINE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -105,7 +105,7 @@ pub struct ClusterNode {
     dropped: watch::Receiver<Option<Error>>,
     stopping: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
-    /// Tasks that hold nothing half done. They run until the groups are closed.
+    /// Tasks that can be aborted at any point. They run until the groups are closed.
     monitors: Mutex<JoinSet<()>>,
 }
 
@@ -166,7 +166,7 @@ impl ClusterNode {
             let (mut monitors, routed) = (JoinSet::new(), Arc::clone(&links));
             monitors.spawn(async move { find_routes(&routed).await });
             monitors.spawn(Arc::clone(&disk_watch).probe(data_dir.lock_file()));
-            monitors.spawn(disk_watch.judge(Some(Arc::clone(&network))));
+            monitors.spawn(disk_watch.monitor(Some(Arc::clone(&network))));
 
             let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
             let replication = Replication { network: Some(Arc::clone(&network)), initial_voters: Vec::new() };
@@ -243,10 +243,10 @@ impl ClusterNode {
             let (vnodes, until) = (Arc::clone(&host.vnodes), stopped(stop.clone()));
             tasks.spawn(async move {
                 let dropped = registrar.run(&joins, &vnodes, &set_current);
-                let contested = await_contest(foreign_callers, &joins.peers, &vnodes);
+                let conflict = await_conflict(foreign_callers, &joins.peers, &vnodes);
                 tokio::select! {
                     error = dropped => drop(set_dropped.send_replace(Some(error))),
-                    error = contested, if started_empty => drop(set_dropped.send_replace(Some(error))),
+                    error = conflict, if started_empty => drop(set_dropped.send_replace(Some(error))),
                     () = until => {}
                 }
             });
@@ -446,7 +446,7 @@ fn identify<'a>(
 ) -> BoxFuture<'a, Result<Identity>> {
     Box::pin(async move {
         if let Some(identity) = Identity::read(disk, &data_dir.identity())? {
-            check_uncontested(disk, data_dir)?;
+            check_no_conflict(disk, data_dir)?;
             if data_dir.format() < ClusterLevel::PREVIOUS.number() || !data_dir.has_mnode_log() {
                 let endpoints = Vec::from_iter(identity.peers.values().cloned());
                 refuse_level_10(connector, Some(identity.cluster), &endpoints).await?;

@@ -16,7 +16,7 @@ use super::mnode::ClusterMnode;
 use super::peers::Peers;
 use super::wire::{Service, decode, encode};
 
-/// The vnode's flushes wait meanwhile.
+/// How long to wait for another replica's WAL hold. It is short, because the vnode's flushes wait meanwhile.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The peers are set once the mnode is open, which is before any vnode opens.

@@ -221,7 +221,8 @@ impl Peers {
         }
     }
 
-    /// Waits until every other node has this node's metadata, or no longer takes its own for current. Returns the latter.
+    /// Waits until every other node has this node's metadata, or has lost its lease. Returns the nodes that have not
+    /// confirmed it.
     pub fn publish_metadata(&self) -> BoxFuture<'_, Vec<DnodeId>> {
         Box::pin(async move {
             let version = self.metadata_version();
@@ -232,8 +233,8 @@ impl Peers {
         })
     }
 
-    /// Waits until every other node has the metadata of `version` and has answered the call, or has lost its lease.
-    /// Returns the latter.
+    /// Waits until every other node has the metadata of `version` and has answered the call, or has lost its lease. Returns
+    /// the nodes that have not answered.
     pub fn confirm_everywhere(
         &self,
         version: Version,

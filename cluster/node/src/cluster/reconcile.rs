@@ -62,7 +62,7 @@ enum Action {
     Open,
     InstallSnapshot,
     Rebuild,
-    /// Never gives up the replica, because its successor may get the same objects.
+    /// Repairs lost objects. It never discards the replica, because a snapshot could refer to the same objects.
     RepairObjects,
     ReleaseRows,
     Remove,
@@ -100,7 +100,7 @@ pub(super) struct Reconciler {
     host: Host,
     opens: Semaphore,
     downloads: Semaphore,
-    /// Apart from `downloads`, because their sources may wait for the cold store.
+    /// Separate from `downloads`, because the sources of these repairs may wait for the cold store.
     object_repairs: Semaphore,
     stopping: watch::Receiver<bool>,
 }
@@ -136,7 +136,7 @@ impl Reconciler {
                         Ok(()) => drop(released.remove(&vgroup)),
                         Err::<_, Error>(error) => {
                             tracing::warn!(%vgroup, ?action, %error, "cannot update a replica, retrying");
-                            // A missing leader is cheap to wait for.
+                            // The backoff starts again if there was no leader, because such an attempt costs little.
                             let mut backoff = earlier
                                 .filter(|_| error.code() != Code::NotLeader)
                                 .unwrap_or_else(|| Backoff::new(INTERVAL..=RETRY_PAUSE_MAX, rand::rng().random()));
@@ -265,7 +265,7 @@ impl Reconciler {
         let error = match vnodes.slot(vgroup) {
             // Its directory might open, but it is the one that was given up.
             Some(Slot::Restoring(reason)) if reason.code() == Code::Damaged => {
-                if self.take_back(vgroup).await {
+                if self.reopen_discarded(vgroup).await {
                     return Ok(());
                 }
                 reason
@@ -298,7 +298,7 @@ impl Reconciler {
     }
 
     /// Opens a replica that was given up, if its source has turned out to be damaged too. It may hold what that one lacks.
-    async fn take_back(&self, vgroup: VgroupId) -> bool {
+    async fn reopen_discarded(&self, vgroup: VgroupId) -> bool {
         let Host { vnodes, reporter, .. } = &self.host;
         let is_needed = vnodes.data_dir().vnode(vgroup).exists()
             && is_leader_damaged(vgroup.0, &self.host.reports().await);
@@ -311,7 +311,7 @@ impl Reconciler {
         }
         let Ok(vnode) = vnodes.get(vgroup) else { return false };
         tracing::warn!(%vgroup, "reopened a damaged replica, because its leader is damaged too");
-        // It has forgotten where its damage is.
+        // The reopened replica does not know where its damage is, so a scrub must find it again.
         if let Err(error) = self.until_stopped(vnode.scrub_now()).await {
             reporter.set_damage(vgroup.0, Some(Error::relayed(Code::Damaged, error.message())));
         }

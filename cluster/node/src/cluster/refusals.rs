@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// How long a refusal explains other errors. While its cause lasts, each heartbeat renews it.
-const MEMORY: Duration = Duration::from_secs(3);
+const REFUSAL_LIFETIME: Duration = Duration::from_secs(3);
 /// The least time between two log entries about one peer and cause.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -73,7 +73,7 @@ impl Refusals {
         let refusals = self.by_endpoint.lock();
         refusals
             .get(peer)
-            .filter(|refusal| refusal.seen_at.elapsed() < MEMORY)
+            .filter(|refusal| refusal.seen_at.elapsed() < REFUSAL_LIFETIME)
             .map(|refusal| refusal.error.clone())
     }
 }
@@ -105,7 +105,7 @@ mod tests {
             "another peer or cause"
         );
         assert_eq!(refusals.recent("b:1").unwrap().message(), "foreign");
-        advance(MEMORY).await;
+        advance(REFUSAL_LIFETIME).await;
         assert!(refusals.recent("b:1").is_none());
     }
 }

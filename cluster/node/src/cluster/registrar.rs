@@ -45,7 +45,8 @@ impl Registrar {
             }
             Attempt::Refused(error) => {
                 if error.code() == Code::ClusterMismatch {
-                    // A registration names no callee. This call tells a stranger that it has the address of a peer.
+                    // A registration names no callee. These calls do, so a node of another cluster learns that it has taken
+                    // a peer's address.
                     let peers = self.links.identity().peers;
                     let calls = Vec::from_iter(
                         peers.iter().map(|(id, endpoint)| is_running(&self.links, *id, endpoint)),
@@ -100,7 +101,7 @@ impl Registrar {
                     Err(error) if error.may_retry() => {
                         tracing::debug!(%error, "cannot reach the mnode leader")
                     }
-                    // By cause, because the peer is not known here.
+                    // The log is limited for each cause, because the peer is not known here.
                     Err(error) if refusals.record(error.message(), &error) => {
                         tracing::warn!(%error, "a peer refuses this node")
                     }
@@ -129,7 +130,8 @@ impl Registrar {
         let endpoints = match leader {
             Some(leader) => vec![leader.to_string()],
             None => {
-                // After a swap, a peer is at this node's former address, which only the metadata has.
+                // After two nodes have swapped addresses, a peer is at this node's former address, which only the metadata
+                // has.
                 let (mut endpoints, metadata) = (self.everyone(), joins.peers.metadata());
                 let recorded = metadata.dnodes().filter(|dnode| dnode.has_address());
                 endpoints.extend(recorded.map(|dnode| dnode.endpoint.clone()));

@@ -31,7 +31,7 @@ pub(super) struct SnapshotRequest {
 }
 
 /// What the node that asks for a snapshot can do with remote files. It follows the [`SnapshotRequest`] and a `false` in one
-/// message. It must stay one byte, or they would pass for a [`BucketRequest`].
+/// message. It must stay one byte, or the two would be decoded as a [`BucketRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Receiver {
     /// It could not read them, and would fail queries once it leads.

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::peers::Peers;
 use super::wire::{PeerHandler, Service, decode, encode};
-use crate::local::sweep::{Census, Scope, Site, Sweeper};
+use crate::local::sweep::{Census, Scope, SweepContext, Sweeper};
 use crate::local::tier::marker::MarkerSource;
 
 /// A node lists its whole data directory for a census.
@@ -78,7 +78,7 @@ impl MarkerSource for SweepService {
     }
 }
 
-impl Site for SweepService {
+impl SweepContext for SweepService {
     fn leads(&self) -> bool {
         let Ok(mnode) = self.peers.mnode.get() else { return false };
         let leader = mnode.status().borrow().leader;

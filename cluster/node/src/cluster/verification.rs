@@ -11,9 +11,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use vnode::Vnode;
 
-/// How long one question waits for the scrub.
+/// How long one request waits for the scrub.
 const WAIT_MAX: Duration = Duration::from_secs(2);
-/// A change that is still pending asks more often. A later one needs a scrub of its own.
+/// A run that no request has used for this long is forgotten. A pending change asks more often, and a later change needs
+/// its own scrub.
 const UNUSED_MAX: Duration = Duration::from_secs(30);
 
 /// What is known of one replica.
@@ -41,7 +42,7 @@ impl StoreOutage {
         if deletes_online { Self::Wait } else { Self::Proceed }
     }
 
-    fn excuses(self, error: &Error) -> bool {
+    fn tolerates(self, error: &Error) -> bool {
         self == Self::Proceed
             && matches!(error.code(), Code::ColdStoreUnavailable | Code::TieringNotConfigured)
     }
@@ -56,7 +57,7 @@ struct Run {
     /// The replicas after the change.
     target: Vec<DnodeId>,
     outage: StoreOutage,
-    /// A rebuilt replica is another one.
+    /// The replica that is scrubbed. A rebuilt replica is a new `Vnode`, and needs a new run.
     vnode: Weak<Vnode>,
     used: Instant,
     outcome: watch::Receiver<Option<Result<()>>>,
@@ -106,12 +107,12 @@ impl Verifications {
         };
         runs.insert(vnode.vgroup(), run);
         let vnode = Arc::clone(vnode);
-        // It outlasts the question, and ends with the vnode or when its run is forgotten.
+        // The scrub outlasts the request, and ends with the vnode or when its run is forgotten.
         tokio::spawn(async move {
             let scrubbing = async {
                 vnode.scrub_now().await?;
                 match vnode.check_objects(false).await {
-                    Err(error) if outage.excuses(&error) => Ok(()),
+                    Err(error) if outage.tolerates(&error) => Ok(()),
                     checked => checked,
                 }
             };
@@ -195,10 +196,10 @@ mod tests {
         let replicas = [1, 2, 3].map(DnodeId);
         let outage = |target: &[DnodeId]| StoreOutage::of_move(&replicas, target, |dnode| dnode.0 != 3);
         let unavailable = Error::of(Code::ColdStoreUnavailable);
-        assert!(outage(&[1, 2, 4].map(DnodeId)).excuses(&unavailable));
-        assert!(!outage(&[1, 2, 4].map(DnodeId)).excuses(&Error::of(Code::Io)));
-        assert!(!outage(&[1, 3, 4].map(DnodeId)).excuses(&unavailable));
-        assert!(!outage(&[DnodeId(1)]).excuses(&unavailable));
+        assert!(outage(&[1, 2, 4].map(DnodeId)).tolerates(&unavailable));
+        assert!(!outage(&[1, 2, 4].map(DnodeId)).tolerates(&Error::of(Code::Io)));
+        assert!(!outage(&[1, 3, 4].map(DnodeId)).tolerates(&unavailable));
+        assert!(!outage(&[DnodeId(1)]).tolerates(&unavailable));
     }
 
     #[test]

@@ -21,7 +21,7 @@ use super::vnodes::Vnodes;
 impl Vnodes {
     /// Gives a vnode that is its vgroup's only replica the catalog's super tables, topics and owners, and removes the super
     /// tables and topics that were dropped. It misses such changes if it was offline at the time, restored from a backup or
-    /// repaired. One that cannot write now is told at the next start.
+    /// repaired. A vnode that cannot write now catches up at the next start.
     pub(crate) fn catch_up<'a>(
         &'a self,
         mnode: &'a Mnode,
@@ -76,7 +76,7 @@ impl Vnodes {
         self.get(vgroup)?.carry_out(order, issued_at).await.map(drop)
     }
 
-    /// The vnode, or `None` if the vgroup is [lost](Self::is_lost). That must not make anything undroppable.
+    /// The vnode, or `None` if the vgroup is [lost](Self::is_lost). A lost vgroup must not make a DROP fail.
     fn get_unless_lost(&self, vgroup: VgroupId) -> Result<Option<Arc<Vnode>>> {
         if self.is_lost(vgroup) { Ok(None) } else { self.get(vgroup).map(Some) }
     }

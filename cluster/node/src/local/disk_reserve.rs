@@ -31,7 +31,8 @@ const RESERVE_BYTES_MAX: u64 = 256 << 20;
 const RESERVE_SHARE: u64 = 16;
 /// While more is free, the file holds only a part of the reserve.
 pub(super) const AMPLE_BYTES: u64 = 8 << 30;
-/// That part. It is enough for elections, commits and deletions, if another program takes all the rest at once.
+/// Above [`AMPLE_BYTES`], the file holds 1/n of the reserve. That is enough for elections, commits and deletions if another
+/// program takes all the free space at once.
 const AMPLE_SHARE: u64 = 4;
 /// What a WAL preallocates at a time on a disk that is nearly full.
 pub(super) const SMALL_STEP_BYTES: u64 = 64 << 10;
@@ -56,7 +57,7 @@ pub(super) struct Room {
     free_bytes: u64,
     /// What the file holds, or 0 without it.
     held_bytes: u64,
-    /// Since the measurement.
+    /// The bytes that were written since the measurement.
     written_bytes: u64,
 }
 
@@ -84,7 +85,7 @@ impl Room {
         self.available_bytes() < self.reserve_bytes() / 2
     }
 
-    /// Whether the end is so near that preallocation should be sparing.
+    /// Whether so little space is left that WALs should preallocate in small steps.
     pub fn is_tight(self) -> bool {
         self.available_bytes() < self.tight_bytes()
     }

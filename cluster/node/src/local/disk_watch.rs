@@ -35,8 +35,8 @@ impl DiskWatch {
         self.health.lock().stall()
     }
 
-    /// Judges the disk, and tells the node's Raft groups through `network`. Never returns.
-    pub async fn judge(self: Arc<Self>, network: Option<Arc<Network>>) {
+    /// Samples the health of the disk, and tells the node's Raft groups through `network`. Never returns.
+    pub async fn monitor(self: Arc<Self>, network: Option<Arc<Network>>) {
         let mut health = DiskHealth::default();
         loop {
             sleep(SAMPLE_INTERVAL).await;
@@ -63,7 +63,7 @@ impl DiskWatch {
                 wait.await;
             }
             let (disk, path) = (self.disk(), path.clone());
-            // An error is an answer too, and whoever needs the disk reports it.
+            // A disk that returns an error is not stalled, and the code that needs the disk reports such errors.
             if let Ok(Err(error)) = tokio::task::spawn_blocking(move || rewrite(&*disk, &path)).await {
                 tracing::debug!(%error, "the probe of the disk failed");
             }

@@ -33,8 +33,8 @@ pub struct LocalNode {
     clock_keeper: ClockKeeper,
     stopping: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
-    /// Judges the disk until the node is dropped.
-    _judging: JoinSet<()>,
+    /// Monitors the disk until the node is dropped.
+    _disk_monitor: JoinSet<()>,
 }
 
 impl LocalNode {
@@ -52,8 +52,8 @@ impl LocalNode {
     ) -> BoxFuture<'static, Result<Self>> {
         Box::pin(async move {
             // Without a probe, because no other node could take over. An idle node still stores its clock.
-            let (disk_watch, mut judging) = (DiskWatch::new(disk), JoinSet::new());
-            judging.spawn(Arc::clone(&disk_watch).judge(None));
+            let (disk_watch, mut disk_monitor) = (DiskWatch::new(disk), JoinSet::new());
+            disk_monitor.spawn(Arc::clone(&disk_watch).monitor(None));
             let disk = disk_watch.disk();
             check_alone(&*disk, &data_dir)?;
             data_dir.check_mnode()?;
@@ -102,7 +102,7 @@ impl LocalNode {
                 clock_keeper,
                 stopping,
                 tasks: Mutex::new(tasks),
-                _judging: judging,
+                _disk_monitor: disk_monitor,
             })
         })
     }

@@ -25,8 +25,8 @@ pub(super) struct Expected {
     pub checksum: u32,
 }
 
-/// The bytes in `range`, which is within the file. A range from 0 reads the whole file, and a wrong checksum takes the place
-/// of its last bytes.
+/// The bytes in `range`, which is within the file. A range from 0 reads the whole file, and if the checksum is wrong, the
+/// stream ends with an error instead of the last bytes.
 pub(super) fn read(fetch: Fetch, file: Expected, range: Range<u64>) -> BoxStream<'static, Result<Bytes>> {
     let is_verified = range.start == 0;
     let end = if is_verified { file.bytes } else { range.end };

@@ -126,7 +126,8 @@ impl Reporter {
         report
     }
 
-    /// Role times are as precise as this is called often.
+    /// Describes all replicas. A role counts from the first call that sees it, so its start is only as precise as the
+    /// interval between calls.
     pub fn report(&self, mnode: Option<&Mnode>) -> DnodeReport {
         let mut replicas = vec![mnode_report(self, mnode)];
         replicas
@@ -184,7 +185,8 @@ fn vnode_report(reporter: &Reporter, vgroup: VgroupId, slot: &Slot) -> ReplicaRe
     }
 }
 
-/// Leaves an open replica alone, because its note means damage to the other nodes.
+/// Shows a failed copy in the replica's note. An open replica gets no note, because other nodes read any note on it as
+/// damage.
 fn add_failure(replicas: &mut Vec<ReplicaReport>, failure: &CopyFailure) {
     let (group, cause) = (failure.vgroup.0, failure.error.message());
     let note = format!("restoring: the last attempt failed: {cause}");

@@ -50,7 +50,7 @@ impl LocalSnapshot {
         })
     }
 
-    /// The stream keeps this snapshot, whose stub keeps the objects.
+    /// The stream holds this snapshot, whose stubs keep a sweep from deleting the objects.
     fn read_remote(
         self: Arc<Self>,
         meta: Arc<FileMeta>,
@@ -70,7 +70,8 @@ impl LocalSnapshot {
         remote_file::read(fetch, expected, range.offset..range.offset.saturating_add(range.len))
     }
 
-    /// After damage in a file, makes the replica check and record its own, which is the same unless it was replaced.
+    /// If `outcome` is damage in an exported file, scrubs the replica's file of that name, so that the replica records the
+    /// damage.
     async fn checked<T>(&self, file: usize, outcome: Result<T>) -> Result<T> {
         let directory = format!("{}/", model::backup::directory_of(self.contents.group.id));
         if outcome.as_ref().is_err_and(|error| error.code() == Code::Damaged)
@@ -192,7 +193,7 @@ impl Reader {
     }
 }
 
-/// The identity of a file that has no other. Blocks.
+/// A hash that identifies a file in a backup, for files other than data files and closed segments. Blocks.
 pub(super) fn content_hash(disk: &dyn Disk, path: &Path, len: u64) -> Result<String> {
     let file = disk.open(path, Access::Read).map_err(|e| read_failed(path, e))?;
     let (mut hash, mut offset) = (digest::Context::new(&digest::SHA256), 0);

@@ -54,10 +54,10 @@ impl LocalSnapshots {
             // Before the export, so that SSMIGRATE cannot miss it.
             let pin = self.vnodes.backup_pins().pin(vnode.database().id);
             let exported = vnode.export_for_backup(export.path()).await;
-            let is_news = exported.as_ref().is_err_and(|error| error.code() == model::Code::Damaged)
+            let is_new_damage = exported.as_ref().is_err_and(|error| error.code() == model::Code::Damaged)
                 && vnode.damage().is_none();
             let replica = Replica::Vnode(vnode);
-            if is_news {
+            if is_new_damage {
                 replica.scrub_log().await;
             }
             let exported = exported?;

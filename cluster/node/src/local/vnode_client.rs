@@ -63,7 +63,8 @@ impl LocalVnode {
         self.metered(vnode.begin_write_in(term, id, request).await)
     }
 
-    /// A replica that does not serve leaves the answer to the vnode.
+    /// Checks that there is disk space for the write. A replica that does not lead skips the check, so that the vnode
+    /// returns its own error.
     async fn admit(&self, request: &WriteRequest) -> Result<()> {
         if self.0.serving_term().is_err() {
             return Ok(());

@@ -12,7 +12,7 @@ pub(crate) struct WriteMeter {
     rows: AtomicU64,
     /// The rows of all replicas.
     total_rows: Counter,
-    /// Spares a successful write the lock.
+    /// Lets a successful write skip locking `error`.
     has_error: AtomicBool,
     error: Mutex<Option<Error>>,
 }

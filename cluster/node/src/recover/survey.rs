@@ -14,7 +14,7 @@ use wal::{Disk, LastRecord, StdDisk};
 use crate::local::data_dir::{self, Lock};
 
 const DO_WITHOUT: &str = "move that directory elsewhere to recover without it, or restore a backup";
-/// Not for a vgroup that is split again, because a split reads all its files.
+/// This hint is not given for a vgroup that is split again, because a split reads all its files.
 const KEEP_OR_DO_WITHOUT: &str =
     "try --keep-damaged-files, move that directory elsewhere to recover without it, or restore a backup";
 
@@ -150,7 +150,8 @@ fn lock_all(disk: &Arc<dyn Disk>, data_dirs: &[PathBuf]) -> Result<Vec<Lock>> {
     Ok(locks)
 }
 
-/// By Raft's rule for elections. If a majority of a group has survived, its newest replica has every acknowledged record.
+/// The newest replicas of each group, compared by last term and version as in a Raft election. If a majority of a group has
+/// survived, its newest replica has every acknowledged record.
 fn newest_replicas(disk: &Arc<dyn Disk>, data_dirs: &[PathBuf]) -> Result<BTreeMap<VgroupId, Newest>> {
     let mut newest: BTreeMap<VgroupId, Newest> = BTreeMap::new();
     for data_dir in data_dirs {

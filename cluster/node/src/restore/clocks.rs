@@ -35,7 +35,7 @@ pub(super) fn warning(newest: &Listing, time_ns: i64) -> Option<String> {
     ))
 }
 
-/// Whether the records around `time_ns` may be of a release in which record times never fell.
+/// Whether the records around `time_ns` may be from a release that never let record times decrease.
 pub(super) fn may_repeat_times(listing: &Listing, time_ns: i64) -> bool {
     listing.clocks.iter().all(|history| time_ns < history.began_ns)
 }

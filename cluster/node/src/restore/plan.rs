@@ -208,7 +208,7 @@ impl RestorePlan {
         Ok(())
     }
 
-    /// Turns the doubt of a group about its clock into the refusal of this restore. Other errors pass.
+    /// Turns a group's [`Code::ClockUncertain`] into the refusal of this restore. Other errors are returned unchanged.
     pub(super) fn explain(&self, id: u32, error: Error) -> Error {
         if error.code() != Code::ClockUncertain {
             return error;

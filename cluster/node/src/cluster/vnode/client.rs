@@ -143,7 +143,7 @@ impl VnodeClient for ClusterVnode {
         Box::pin(async move {
             let requests = &requests;
             let local = |vnode: Arc<LocalVnode>| async move { vnode.reserve_times(requests.clone()).await };
-            // A repeated request only leaves a gap.
+            // Safe to retry: a repeated request only leaves some times unused.
             self.on_leader(|| Ok(Call::ReserveTimes(requests.clone())), local).await
         })
     }

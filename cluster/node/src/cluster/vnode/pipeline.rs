@@ -126,8 +126,8 @@ impl Pipeline {
         Ok(Box::pin(waiter.wait(local, answer)))
     }
 
-    /// A local write takes no permit. The vnode accounts for its memory, and only its caller could release one, who may
-    /// be waiting here with the next write.
+    /// A local write takes no permit. The vnode accounts for its memory, and a permit could deadlock: only the caller would
+    /// release it, and that caller may be waiting here with its next write.
     async fn reserve(&self, request: &WriteRequest) -> Result<Option<Permit>> {
         if matches!(self.queue.lock().link(), Some(Link::Local { .. })) {
             return Ok(None);

@@ -110,7 +110,7 @@ impl RowReader for RemoteRowReader {
     fn read(&mut self, request: RowRequest) -> BoxFuture<'_, Result<RowBatch>> {
         Box::pin(async move {
             if self.asked.is_some_and(|from| from != request.from) {
-                // A fetch cannot be taken back.
+                // A fetch cannot be cancelled, so a read at another position needs a new stream.
                 let peers = Arc::clone(&self.peers);
                 *self = Self::open(&peers, self.leader, self.vgroup, self.topic).await?;
             }

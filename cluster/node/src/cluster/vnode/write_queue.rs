@@ -89,7 +89,7 @@ pub(super) struct WriteQueue<L> {
     /// By sequence number, from 1.
     writes: BTreeMap<u64, Write>,
     last_sequence: u64,
-    /// The last write that succeeded. Earlier ones are decided, even if their callers have yet to look.
+    /// The last write that succeeded. Earlier ones are decided, even if their callers have not polled their outcomes yet.
     acknowledged: u64,
     generation: u64,
     link: Option<L>,

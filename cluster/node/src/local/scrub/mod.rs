@@ -44,7 +44,7 @@ pub(crate) type MnodeSource = Box<dyn Fn() -> Option<Mnode> + Send + Sync>;
 pub(crate) struct Scrubber {
     vnodes: Arc<Vnodes>,
     status: Mutex<ScrubStatus>,
-    /// Its suspects are those from before the start that have not been read again.
+    /// Its `suspects` are the files that were damaged before the start and have not been read again.
     progress: Mutex<Progress>,
     /// The groups with damage that their replica has not recorded.
     suspect_groups: Mutex<BTreeSet<u32>>,
@@ -200,7 +200,7 @@ impl Task {
         {
             let mut progress = progress.lock();
             (progress.after, progress.finished_ns) = (None, Some(finished_ns));
-            // Such a replica was dropped or moved, or its failure to open is shown.
+            // A replica that is not open by now was dropped or moved, or is already reported as failing to open.
             progress.suspects.retain(|(group, _)| self.replica(*group).is_some());
         }
         status.lock().failure.take_if(|_| !has_failed);
@@ -229,7 +229,7 @@ impl Task {
                 }
                 self.scrubber.progress.lock().suspects.remove(&suspect);
             }
-            // The stub of a lost object is intact.
+            // Reading the files does not find a lost object, because its stub is intact.
             groups.dedup();
             self.check_objects(groups, false).await;
             sleep(RETRY_PAUSE).await;
@@ -252,7 +252,7 @@ impl Task {
         has_failed
     }
 
-    /// Keeps a bad sector that a query or a consumer has met from waiting for its turn in the pass.
+    /// Scrubs the files in which a query or a consumer has had an I/O error, without waiting for the pass to reach them.
     async fn follow_failed_reads(&self) {
         loop {
             sleep(FAILED_READS_PERIOD).await;

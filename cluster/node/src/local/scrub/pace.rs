@@ -27,7 +27,7 @@ pub(super) struct RateLimit {
     /// 0 for no limit.
     bytes_per_s: u64,
     /// The bytes read since the last wait.
-    unpaid: Mutex<u64>,
+    burst_bytes: Mutex<u64>,
     is_stopped: Mutex<bool>,
     stopping: Condvar,
 }
@@ -45,12 +45,13 @@ impl RateLimit {
 
     /// The wait before `bytes` may be read.
     fn charge(&self, bytes: u64) -> Option<Duration> {
-        let mut unpaid = self.unpaid.lock();
-        *unpaid = unpaid.saturating_add(bytes);
-        if *unpaid < BURST_BYTES {
+        let mut burst_bytes = self.burst_bytes.lock();
+        *burst_bytes = burst_bytes.saturating_add(bytes);
+        if *burst_bytes < BURST_BYTES {
             return None;
         }
-        let micros = std::mem::take(&mut *unpaid).saturating_mul(1_000_000).checked_div(self.bytes_per_s);
+        let micros =
+            std::mem::take(&mut *burst_bytes).saturating_mul(1_000_000).checked_div(self.bytes_per_s);
         micros.map(Duration::from_micros)
     }
 }

@@ -7,7 +7,7 @@ use mnode::{Mnode, SweepToken};
 use model::{DnodeId, Result};
 use tokio::sync::watch;
 
-use super::{Census, Scope, Site, Sweeper};
+use super::{Census, Scope, SweepContext, Sweeper};
 use crate::local::tier::marker::MarkerSource;
 
 struct Alone {
@@ -21,9 +21,9 @@ pub(crate) fn run(
     mnode: Mnode,
     stop: watch::Receiver<bool>,
 ) -> impl Future<Output = ()> + Send + 'static {
-    let site = Arc::new(Alone { sweeper, mnode });
-    site.sweeper.set_marker_source(Arc::<Alone>::downgrade(&site));
-    async move { site.sweeper.run(&*site, site.mnode.watch_metadata(), stop).await }
+    let context = Arc::new(Alone { sweeper, mnode });
+    context.sweeper.set_marker_source(Arc::<Alone>::downgrade(&context));
+    async move { context.sweeper.run(&*context, context.mnode.watch_metadata(), stop).await }
 }
 
 impl MarkerSource for Alone {
@@ -32,7 +32,7 @@ impl MarkerSource for Alone {
     }
 }
 
-impl Site for Alone {
+impl SweepContext for Alone {
     fn leads(&self) -> bool {
         true
     }

@@ -35,7 +35,7 @@ pub(crate) struct Census {
     /// Taken before the names. `None` while files are moving to, from or within the node. Two equal stamps mean that none
     /// have moved in between.
     pub stamp: Option<u64>,
-    /// Why nothing may be deleted.
+    /// Why the sweep must be postponed, if it must.
     pub doubt: Option<String>,
     /// The objects that are being uploaded.
     pub uploads: Vec<(u64, u128)>,
@@ -44,9 +44,9 @@ pub(crate) struct Census {
 }
 
 pub(super) async fn take(vnodes: &Vnodes, clock: &SystemClock, scope: Scope) -> Result<Census> {
-    let (stamp, doubt) = (vnodes.data_dir().transit_stamp(), doubt(vnodes, clock));
+    let (stamp, reason) = (vnodes.data_dir().transit_stamp(), reason_to_postpone(vnodes, clock));
     if scope == Scope::Stamp {
-        return Ok(Census { stamp, doubt, ..Census::default() });
+        return Ok(Census { stamp, doubt: reason, ..Census::default() });
     }
     // First, because an upload ends only after its stub exists.
     let uploads = vnodes.cold().map(|cold| cold.uploads()).unwrap_or_default();
@@ -59,17 +59,17 @@ pub(super) async fn take(vnodes: &Vnodes, clock: &SystemClock, scope: Scope) -> 
     let fields = |name: ObjectName| (name.store, name.number);
     Ok(Census {
         stamp,
-        doubt,
+        doubt: reason,
         uploads: uploads.into_iter().map(fields).collect(),
         stubs: stubs.into_iter().map(fields).collect(),
     })
 }
 
-fn doubt(vnodes: &Vnodes, clock: &SystemClock) -> Option<String> {
+fn reason_to_postpone(vnodes: &Vnodes, clock: &SystemClock) -> Option<String> {
     if clock.expiry_now_ns().is_none() {
         return Some("its clock is in doubt".to_owned());
     }
-    // Its directory may be elsewhere, and come back.
+    // The directory of an offline vgroup may have been moved away with its stubs, and be put back later.
     let closed = vnodes.slots().into_iter().find(|(_, slot)| !matches!(slot, Slot::Online(_)));
     closed.map(|(vgroup, _)| format!("vgroup {vgroup} is offline"))
 }
@@ -97,7 +97,7 @@ pub(super) fn find_stubs(
     Ok(())
 }
 
-/// Follows a symbolic link. A disk that fails must not pass for one without stubs. Blocks.
+/// Follows a symbolic link. A disk that fails must not be mistaken for one without stubs. Blocks.
 fn leads_to_dir(path: &Path) -> Result<bool> {
     match std::fs::metadata(path) {
         Ok(target) => Ok(target.is_dir()),

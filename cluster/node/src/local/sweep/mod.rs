@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 pub(crate) use self::census::{Census, Scope};
-pub(crate) use self::round::Site;
+pub(crate) use self::round::SweepContext;
 use self::round::{Round, Swept};
 use super::tier::Tier;
 use super::tier::marker::MarkerSource;
@@ -66,7 +66,7 @@ impl Sweeper {
         census::take(&self.vnodes, &self.clock, scope).await
     }
 
-    /// Sets whom an upload asks if the store has no marker.
+    /// Sets where an upload requests the marker if the store has none.
     pub fn set_marker_source(&self, source: Weak<dyn MarkerSource>) {
         if let Some(tier) = self.vnodes.tier() {
             tier.marked.set_source(source);
@@ -74,7 +74,7 @@ impl Sweeper {
     }
 
     /// Writes the store's marker, unless files were moved to another store. This node must lead the mnode.
-    pub async fn write_marker(&self, site: &dyn Site) -> Result<()> {
+    pub async fn write_marker(&self, context: &dyn SweepContext) -> Result<()> {
         let dnode = self.vnodes.dnode();
         let tier = self.vnodes.tier().ok_or_else(|| {
             Error::with(
@@ -82,13 +82,13 @@ impl Sweeper {
                 format_args!("the mnode's leader has no store: dnode={dnode}"),
             )
         })?;
-        self.round(tier, site)?.write_marker().await
+        self.round(tier, context)?.write_marker().await
     }
 
     /// Gives the tier its store id, and sweeps while this node leads. Ends when `stop` is set or dropped.
     pub async fn run(
         &self,
-        site: &dyn Site,
+        context: &dyn SweepContext,
         mut metadata: watch::Receiver<Arc<Metadata>>,
         mut stop: watch::Receiver<bool>,
     ) {
@@ -101,9 +101,9 @@ impl Sweeper {
                 .and_then(|metadata| metadata.store_id());
             if let Some(store_id) = known {
                 tier.cold.set_store_id(store_id);
-                tokio::join!(self.protect_inherited(tier, store_id), self.sweep_periodically(tier, site));
+                tokio::join!(self.protect_inherited(tier, store_id), self.sweep_periodically(tier, context));
             }
-            // Also without sweeps, because the caller's `site` serves the uploads.
+            // Also without sweeps, because the caller's `context` serves the uploads.
             std::future::pending::<()>().await;
         };
         let stopped = async { drop(stop.wait_for(|stop| *stop).await) };
@@ -127,7 +127,7 @@ impl Sweeper {
         }
     }
 
-    async fn sweep_periodically(&self, tier: &Tier, site: &dyn Site) {
+    async fn sweep_periodically(&self, tier: &Tier, context: &dyn SweepContext) {
         let period = Duration::from_millis(tier.settings.sweep_period_ms);
         if period.is_zero() {
             return;
@@ -135,8 +135,8 @@ impl Sweeper {
         let mut pause = period.min(FIRST_PAUSE_MAX);
         loop {
             sleep(pause).await;
-            let is_done = if site.leads() {
-                let outcome = async { self.round(tier, site)?.sweep().await }.await;
+            let is_done = if context.leads() {
+                let outcome = async { self.round(tier, context)?.sweep().await }.await;
                 self.record(outcome)
             } else {
                 metrics::gauge!("tidemark_tier_sweep_stopped").set(0.0);
@@ -146,10 +146,10 @@ impl Sweeper {
         }
     }
 
-    fn round<'a>(&'a self, tier: &'a Tier, site: &'a dyn Site) -> Result<Round<'a>> {
+    fn round<'a>(&'a self, tier: &'a Tier, context: &'a dyn SweepContext) -> Result<Round<'a>> {
         let unknown = || Error::with(Code::ColdStoreUnavailable, "the mnode's leader is still starting");
         Ok(Round {
-            site,
+            context,
             store: &tier.marked,
             store_id: tier.cold.store_id().ok_or_else(unknown)?,
             clock: &self.clock,

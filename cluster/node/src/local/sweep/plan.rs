@@ -47,8 +47,8 @@ pub(super) fn next_token(own: SweepToken, random: u32) -> SweepToken {
 pub(super) fn names_in_use(answers: &[(DnodeId, Census, Census)]) -> Result<BTreeSet<ObjectName>> {
     let mut used = BTreeSet::new();
     for (dnode, first, second) in answers {
-        if let Some(doubt) = first.doubt.as_ref().or(second.doubt.as_ref()) {
-            return Err(postponed(format!("on dnode {dnode}, {doubt}")));
+        if let Some(reason) = first.doubt.as_ref().or(second.doubt.as_ref()) {
+            return Err(postponed(format!("on dnode {dnode}, {reason}")));
         }
         if first.stamp.is_none() || first.stamp != second.stamp {
             return Err(postponed(format!("dnode {dnode} is copying or removing a replica")));

@@ -24,7 +24,7 @@ const RECOVERED_TEXT: &[u8] = b"A server that was made by `tidemark recover` use
     Delete this object only if that server is gone for good.\n";
 
 /// The mnode and the nodes, as the mnode's leader sees them.
-pub(crate) trait Site: Send + Sync {
+pub(crate) trait SweepContext: Send + Sync {
     /// Whether this node believes that it leads the mnode.
     fn leads(&self) -> bool;
 
@@ -44,14 +44,14 @@ pub(crate) trait Site: Send + Sync {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Swept {
     pub used: usize,
-    /// Those that are not due yet.
+    /// The unused objects that are not due for deletion yet.
     pub unused: usize,
     pub deleted: usize,
     pub deleted_bytes: u64,
 }
 
 pub(super) struct Round<'a> {
-    pub site: &'a dyn Site,
+    pub context: &'a dyn SweepContext,
     pub store: &'a MarkedStore,
     pub store_id: u64,
     pub clock: &'a SystemClock,
@@ -78,7 +78,7 @@ pub(super) async fn stop_other_sweeps(store: &MarkedStore, own_id: u64, census: 
 
 impl Round<'_> {
     pub async fn sweep(&self) -> Result<Swept> {
-        let own = self.site.token().await?;
+        let own = self.context.token().await?;
         // Before the census, so that each listed object has its upload or its stub there.
         let listed = self.store.inner.list(&ObjectName::key_prefix(self.store_id)).await?;
         let mut listing = Listing::of(self.store_id, listed);
@@ -113,13 +113,13 @@ impl Round<'_> {
 
     /// Writes the marker, unless a node has a stub whose marker is not in this store.
     pub async fn write_marker(&self) -> Result<()> {
-        let own = self.site.token().await?;
+        let own = self.context.token().await?;
         if self.store.has_marker(self.store_id).await? {
             return Ok(());
         }
         let is_first = own == SweepToken::default();
         let mut store_ids = BTreeSet::new();
-        for census in self.ask(&self.site.dnodes()?, Scope::Names).await {
+        for census in self.ask(&self.context.dnodes()?, Scope::Names).await {
             match census {
                 Ok(census) => store_ids.extend(census.stubs.into_iter().map(|(store_id, _)| store_id)),
                 // No store has had the marker, so a silent node has moved no file.
@@ -134,7 +134,7 @@ impl Round<'_> {
         if !is_first {
             return Ok(());
         }
-        match self.site.replace_token(own, plan::next_token(own, self.random)).await {
+        match self.context.replace_token(own, plan::next_token(own, self.random)).await {
             // Another upload has asked at the same time.
             Err(error) if error.code() == Code::Conflict => Ok(()),
             outcome => outcome,
@@ -157,7 +157,7 @@ impl Round<'_> {
             listing.tokens.push(own.current);
         }
         let next = plan::next_token(own, self.random);
-        self.site.replace_token(own, next).await?;
+        self.context.replace_token(own, next).await?;
         self.put_token(next.current).await?;
         self.delete_tokens(listing).await.map(|()| next)
     }
@@ -178,11 +178,11 @@ impl Round<'_> {
     }
 
     async fn names_in_use(&self, token: SweepToken) -> Result<BTreeSet<ObjectName>> {
-        let dnodes = self.site.dnodes()?;
+        let dnodes = self.context.dnodes()?;
         let first = self.ask(&dnodes, Scope::Names).await.into_iter().collect::<Result<Vec<_>>>()?;
         let second = self.ask(&dnodes, Scope::Stamp).await.into_iter().collect::<Result<Vec<_>>>()?;
         self.check_token(token).await?;
-        if self.site.dnodes()? != dnodes {
+        if self.context.dnodes()? != dnodes {
             return Err(postponed("a node has joined or left".to_owned()));
         }
         let answers = dnodes.into_iter().zip(first).zip(second);
@@ -193,7 +193,7 @@ impl Round<'_> {
         let mut calls = Vec::new();
         for &dnode in dnodes {
             calls.push(async move {
-                let answer = self.site.census(dnode, scope).await;
+                let answer = self.context.census(dnode, scope).await;
                 answer
                     .map_err(|error| postponed(format!("dnode {dnode} does not answer: {}", error.message())))
             });
@@ -202,7 +202,7 @@ impl Round<'_> {
     }
 
     async fn check_token(&self, expected: SweepToken) -> Result<()> {
-        if self.site.token().await? == expected {
+        if self.context.token().await? == expected {
             return Ok(());
         }
         Err(postponed("another node has swept meanwhile".to_owned()))

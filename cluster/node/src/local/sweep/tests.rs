@@ -80,7 +80,7 @@ impl World {
         let (random, unused) =
             (self.state.lock().rng.random(), Duration::from_secs(UNUSED_HOURS.cast_unsigned() * 3_600));
         let round =
-            Round { site: self, store: &store, store_id: STORE_ID, clock: &self.clock, unused, random };
+            Round { context: self, store: &store, store_id: STORE_ID, clock: &self.clock, unused, random };
         if writes_marker {
             round.write_marker().await.map(|()| Swept::default())
         } else {
@@ -146,7 +146,7 @@ impl State {
     }
 }
 
-impl Site for World {
+impl SweepContext for World {
     fn leads(&self) -> bool {
         true
     }
@@ -257,7 +257,7 @@ async fn sweeps_delete_exactly_the_unused_objects_whatever_fails_or_moves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_node_a_doubt_or_a_jump_of_the_clock_deletes_nothing() {
+async fn a_silent_node_a_reason_to_postpone_or_a_jump_of_the_clock_deletes_nothing() {
     let world = World::used();
     assert_eq!(world.sweep_after(0).await.unwrap().unused, 1);
     world.clock.jump_ns(100 * HOUR_NS);
@@ -266,8 +266,8 @@ async fn a_silent_node_a_doubt_or_a_jump_of_the_clock_deletes_nothing() {
     world.state.lock().silent = Some(2);
     assert!(world.sweep_after(UNUSED_HOURS).await.unwrap_err().message().contains("dnode 2 does not answer"));
     world.state.lock().silent = None;
-    world.state.lock().nodes[1].doubt = Some("a doubt".to_owned());
-    assert_eq!(world.sweep_after(0).await.unwrap_err().message(), "on dnode 1, a doubt");
+    world.state.lock().nodes[1].doubt = Some("a reason".to_owned());
+    assert_eq!(world.sweep_after(0).await.unwrap_err().message(), "on dnode 1, a reason");
     world.state.lock().nodes[1].doubt = None;
     assert_eq!(world.sweep_after(1).await.unwrap().deleted, 1);
 }

@@ -1,7 +1,8 @@
 //! Tells a wrong bucket or an unmounted directory from a lost object.
 //!
 //! The objects of each store id have the object `<store>/marker` beside them. Without it, a missing object proves nothing,
-//! and nothing is uploaded. Only the mnode's leader writes it, and only while no node has a stub that it would vouch for.
+//! and nothing is uploaded. Only the mnode's leader writes it, and only while no node has a stub whose object must be in
+//! another store.
 
 use std::fmt;
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! The threads of a cold store. However long the store hangs, it holds none of the server's.
+//! The threads of a cold store. However long the store hangs, it blocks none of the server's threads.
 
 use std::time::Duration;
 

@@ -50,17 +50,17 @@ pub(super) async fn advise_join(peers: &Peers) {
     }
 }
 
-/// Fails if the directory was stopped by [`await_contest`], until the operator decides. Blocks.
-pub(super) fn check_uncontested(disk: &dyn Disk, data_dir: &DataDir) -> Result<()> {
+/// Fails if the directory was stopped by [`await_conflict`], until the operator decides. Blocks.
+pub(super) fn check_no_conflict(disk: &dyn Disk, data_dir: &DataDir) -> Result<()> {
     let file = data_dir.identity().with_file_name(FILE);
     match wal::read_file(disk, &file).map_err(|cause| io_error("cannot read a file", &file, cause))? {
-        Some(content) => Err(contested(&String::from_utf8_lossy(&content), &file)),
+        Some(content) => Err(conflict_error(&String::from_utf8_lossy(&content), &file)),
         None => Ok(()),
     }
 }
 
 /// Returns why the node must stop. `callers` gets the address of each node of another cluster that expects a dnode here.
-pub(super) async fn await_contest(
+pub(super) async fn await_conflict(
     mut callers: watch::Receiver<String>,
     peers: &Peers,
     vnodes: &Vnodes,
@@ -74,7 +74,7 @@ pub(super) async fn await_contest(
             Vec::from_iter(metadata.catalog().databases().map(|database| database.info.name.as_str()));
         let content = format!("{peer}\n{}", databases.join(","));
         let (disk, file) = (Arc::clone(vnodes.disk()), vnodes.data_dir().identity().with_file_name(FILE));
-        let refusal = contested(&content, &file);
+        let refusal = conflict_error(&content, &file);
         let write = move || {
             wal::write_file_atomic(&*disk, &file, content.as_bytes())
                 .map_err(|cause| io_error("cannot write a file", &file, cause))
@@ -88,7 +88,7 @@ pub(super) async fn await_contest(
 }
 
 /// `content` is that of [`FILE`].
-fn contested(content: &str, file: &Path) -> Error {
+fn conflict_error(content: &str, file: &Path) -> Error {
     let mut lines = content.lines().map(str::trim);
     let peer = lines.next().unwrap_or_default();
     let written = match lines.next().filter(|databases| !databases.is_empty()) {
