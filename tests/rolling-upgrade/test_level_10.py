@@ -7,6 +7,7 @@ import pytest
 
 from finalization import NOT_FINALIZED, finalize
 from nodes import NEW, OLD, SqlError
+from waiting import wait_until
 
 pytestmark = pytest.mark.level_10
 
@@ -100,4 +101,25 @@ def test_case_7_a_stopped_cluster_comes_back_at_level_11(cluster):
     assert " KEEP 30d" in str(killed.sql("SHOW CREATE STABLE kept.s"))
     cluster.restart(killed, NEW)
     finalize(cluster)
+    assert_intact(cluster)
+
+
+def test_case_7_a_new_executor_stops(cluster):
+    cluster.executor.stop()
+    log = cluster.executor.refusal(NEW)
+    assert "0x6f30" in log and "level 10" in log
+
+
+def test_case_7_a_new_node_stops_when_old_nodes_start_after_it(cluster):
+    cluster.executor.stop()
+    for node in cluster.nodes:
+        node.stop()
+    early, *others = cluster.nodes
+    early.start(NEW)
+    for node in others:
+        node.start(OLD)
+    wait_until(f"{early} exits", lambda: early.process.poll() is not None)
+    assert early.process.returncode == 1 and "the cluster runs at level 10" in early.log.read_text()
+    early.start(OLD)
+    cluster.await_healthy()
     assert_intact(cluster)
