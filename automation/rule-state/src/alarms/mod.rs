@@ -14,6 +14,7 @@ use engine::{Outcome, Session};
 use futures::future::BoxFuture;
 use mnode::Access;
 use model::alert::Details;
+use model::invariant::Invariant as _;
 use model::rules::{ALARM_ACK, Alarm, AlarmAction, Call, CallId, Reply, Request, Uuid};
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, Value};
 
@@ -207,7 +208,8 @@ impl RuleState {
         let (mut ranges, mut is_in_range) = (Vec::<RangeInclusive<i64>>::new(), false);
         let sql = "SELECT row_key, clear_ts, db_id, details FROM alarms ORDER BY row_key";
         self.read_state_rows(sql, Vec::new(), |mut cells| {
-            let (key, clear_ns, database) = (cells.integer().unwrap_or(0), cells.integer(), cells.integer());
+            let key = cells.integer().invariant("a state row has its key")?;
+            let (clear_ns, database) = (cells.integer(), cells.integer());
             // The time of a reading can be long before the alarm was stored.
             let mut stored_ns =
                 || Some(Details::parse(cells.text()?)?.clear_stored_ms?.saturating_mul(NS_PER_MS));

@@ -60,6 +60,7 @@ pub(super) async fn labels(engine: &Engine, alarms: &[Named<'_>]) -> Vec<String>
         labels.push(label);
     }
     for (position, tags) in positions.into_iter().zip(tags_of(engine, &names).await) {
+        debug_assert!(position < labels.len(), "each alarm has a label");
         if let Some(label) = labels.get_mut(position) {
             *label = Details { tags, ..Details::default() }.series(label);
         }

@@ -7,6 +7,7 @@ use arrow::array::ArrayRef;
 use async_trait::async_trait;
 use engine::service::SystemStable;
 use model::alert::Details;
+use model::invariant::Invariant as _;
 use model::rules::{Alarm, AlarmAction, AlarmCall, AlarmState, Uuid};
 use model::{Clock as _, Code, Error, Result, Value};
 use quick_cache::Weighter;
@@ -91,6 +92,7 @@ impl StateTable for Alarms {
         let last = "SELECT LAST(row_key) FROM alarms";
         rules
             .read_state_rows(last, Vec::new(), |mut cells| {
+                // An empty table may give NULL.
                 alarms.last_key = cells.integer().unwrap_or(0);
                 Ok(())
             })
@@ -100,7 +102,7 @@ impl StateTable for Alarms {
         let since = vec![Value::Int(rules.engine.clock().now_ns().saturating_sub(CLEARED_NS))];
         rules
             .read_state_rows(&sql, since, |mut cells| {
-                let key = cells.integer().unwrap_or(0);
+                let key = cells.integer().invariant("a state row has its key")?;
                 alarms.remember(key, Row::read(cells).ok_or_else(|| damaged(ALARMS.name, key))?);
                 Ok(())
             })

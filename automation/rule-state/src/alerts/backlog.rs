@@ -37,6 +37,7 @@ impl Backlog {
         while taken.len() < count {
             let Some(name) = self.urgent.first().or(self.tables.keys().next()).cloned() else { break };
             let mut queue = self.tables.remove(&name).unwrap_or_default();
+            debug_assert!(!queue.is_empty(), "a table in the backlog has a transition");
             let end = queue.len().min(count - taken.len());
             taken.extend(queue.drain(..end));
             if queue.is_empty() {

@@ -37,6 +37,7 @@ impl Cursors {
 
     /// Moves to the end of a read.
     pub fn advance(&mut self, vgroup: VgroupId, end: Cursor) {
+        debug_assert!(self.0.contains_key(&vgroup), "a vgroup that was read has a cursor");
         if let Some(cursor) = self.0.get_mut(&vgroup) {
             *cursor = Cursor { read_until_ns: cursor.read_until_ns.max(end.read_until_ns), ..end };
         }

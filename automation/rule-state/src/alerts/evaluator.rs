@@ -151,7 +151,7 @@ impl Evaluator {
         let written =
             move |column: ScanColumn| if column == time { Some(&rows.time) } else { rows.column(column) };
         let (definition, alert) = (&self.definition, &self.alert);
-        let mut runs = rows.runs(&versions).iter().filter(|run| reads(definition, alert, &run.table));
+        let mut runs = rows.runs(&versions)?.iter().filter(|run| reads(definition, alert, &run.table));
         let (readings, columns) =
             self.latest.take(rows, &mut runs, &|id| written(ScanColumn::Column(id)), precision)?;
         if readings.is_empty() {

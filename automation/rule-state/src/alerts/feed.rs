@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use engine::Engine;
 use futures::future::try_join_all;
+use model::invariant::Invariant as _;
 use model::{Error, Result, Version, VgroupId};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -69,7 +70,7 @@ impl Request {
             let _permit = readers.acquire().await.map_err(Error::internal)?;
             all = reader.read(&cover.all, versions).await?;
             for (name, versions) in written_children(&batch.records, cover) {
-                let Some(sources) = cover.children.get(&name) else { continue };
+                let sources = cover.children.get(&name).invariant("a written child is in the cover")?;
                 children.extend(reader.read(sources, versions).await?.map(|rows| (name, rows)));
             }
         }

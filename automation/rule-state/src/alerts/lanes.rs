@@ -93,6 +93,7 @@ impl Lanes {
     }
 
     pub fn end(&mut self, lane: Lane) {
+        debug_assert!(lane.index < self.reading.len(), "only a lane that has begun ends");
         if let Some(reading) = self.reading.get_mut(lane.index) {
             *reading = None;
         }

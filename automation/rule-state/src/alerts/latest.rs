@@ -148,7 +148,7 @@ impl Latest {
                 cell.late_before = cell.late_before.filter(|late_before| *late_before <= ahead_max);
             }
             let mut newest = 0;
-            for (index, (row, ticks)) in rows.of(run).enumerate() {
+            for (index, (row, ticks)) in rows.of(run)?.enumerate() {
                 let (is_future, mut has_value, mut is_new) = (ticks > ahead_max, false, false);
                 *newest_row = Some(ticks).max(*newest_row);
                 if !is_future {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::alert::{Details, Unannounced, with_values};
+use model::invariant::Invariant as _;
 use model::{Precision, Result, Value, Zone, format_timestamp, parse_timestamp};
 use serde_json::{Map, Value as Json};
 
@@ -48,16 +49,12 @@ impl RuleState {
                     true => Some(Unannounced::Silenced),
                     false => transition.is_history().then_some(Unannounced::History),
                 };
+                let tags = transition.tags.as_ref().or(tags.get(&*transition.table));
                 let details = Details {
                     text: with_values(&alert.when(), &reading).chars().take(TEXT_CHARS_MAX).collect(),
                     condition: alert.when().chars().take(CONDITION_CHARS_MAX).collect(),
                     reading,
-                    tags: transition
-                        .tags
-                        .as_ref()
-                        .or(tags.get(&*transition.table))
-                        .cloned()
-                        .unwrap_or_default(),
+                    tags: tags.invariant("the tags of each raise are given or looked up")?.clone(),
                     alert_id: alert.id,
                     notify: alert.notify.filter(|_| unannounced.is_none()).map(|id| id.to_string()),
                     unannounced,

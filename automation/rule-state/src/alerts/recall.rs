@@ -212,9 +212,9 @@ impl Recall<'_> {
         if let Some(rows) = read.map_err(|fault| fault.error)?
             && let Some(values) = rows.column(ScanColumn::Column(self.column))
         {
-            for run in rows.runs(&(version..version.next())) {
+            for run in rows.runs(&(version..version.next()))? {
                 let Some(table) = tables.get_mut(&*run.table) else { continue };
-                let newer = rows.of(run).filter(|&(row, ticks)| {
+                let newer = rows.of(run)?.filter(|&(row, ticks)| {
                     ticks <= self.until_ticks
                         && values.is_valid(row)
                         && table.may_improve(TimeRange { first: ticks, last_inclusive: ticks })

@@ -6,7 +6,7 @@ use arrow::array::RecordBatch;
 use engine::service::STATUS_TIMEOUT;
 use mnode::Metadata;
 use model::rules::Alarm;
-use model::{Precision, Result, Value};
+use model::{Precision, Result, Value, invariant};
 use query::ast::{CreateStream, SetExpr, Window, WindowDuration};
 use query::parser::parse_create_stream;
 use query::stream::value_at;
@@ -75,7 +75,9 @@ impl Recency {
     }
 
     fn add_tables(&mut self, batch: &RecordBatch) -> Result<()> {
-        let [names, values] = batch.columns() else { return Ok(()) };
+        let [names, values] = batch.columns() else {
+            return Err(invariant::broken("the query of recent tables has two columns"));
+        };
         for row in 0..batch.num_rows() {
             if let Value::Text(name) = value_at(names.as_ref(), row)?
                 && !value_at(values.as_ref(), row)?.is_null()

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::{Array as _, ArrayRef, AsArray as _, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType as Arrow, Int64Type};
+use model::invariant::Invariant as _;
 use model::{Error, Result, Version};
 use query::source::ScanColumn;
 
@@ -62,7 +63,7 @@ impl Rows {
             // A write is in time order only among the rows that have the same columns.
             rows.sort_by_key(|row| (names.value(*row), ticks.value(*row)));
             for run in rows.chunk_by(|a, b| names.value(*a) == names.value(*b)) {
-                let table = Arc::from(run.first().map_or("", |row| names.value(*row)));
+                let table = Arc::from(names.value(*run.first().invariant("a run has a row")?));
                 runs.push(Run { table, version, received_ns, within_order: first..first + run.len() });
                 first += run.len();
             }
@@ -71,15 +72,17 @@ impl Rows {
     }
 
     /// The runs of the records with these versions, in order.
-    pub fn runs(&self, versions: &Range<Version>) -> &[Run] {
+    pub fn runs(&self, versions: &Range<Version>) -> Result<&[Run]> {
         let first_at = |version: Version| self.runs.partition_point(|run| run.version < version);
-        self.runs.get(first_at(versions.start)..first_at(versions.end)).unwrap_or_default()
+        self.runs
+            .get(first_at(versions.start)..first_at(versions.end))
+            .invariant("a range of versions ascends")
     }
 
     /// The index and the timestamp of each row of `run`, in time order.
-    pub fn of(&self, run: &Run) -> impl Iterator<Item = (usize, i64)> {
-        let rows = self.order.get(run.within_order.clone()).unwrap_or_default();
-        rows.iter().map(move |row| (*row, self.ticks.value(*row)))
+    pub fn of(&self, run: &Run) -> Result<impl Iterator<Item = (usize, i64)>> {
+        let rows = self.order.get(run.within_order.clone()).invariant("a run lies within its rows")?;
+        Ok(rows.iter().map(move |row| (*row, self.ticks.value(*row))))
     }
 
     pub fn column(&self, wanted: ScanColumn) -> Option<&ArrayRef> {

@@ -16,6 +16,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use mnode::Metadata;
+use model::invariant::Invariant as _;
 use model::rules::{AlarmCall, Call, CallId, Chain, HeldCall, NodeId, Originator, Reply, Request, Uuid};
 use model::{Code, Error, Result};
 
@@ -102,7 +103,7 @@ impl RuleState {
             let metadata = self.metadata_with(&chains).await;
             let owners = chains.into_iter().map(|id| (id, self.chain_owner(&metadata, id))).collect();
             let batch = Batch { rules: self, metadata, owners, ids };
-            let mut sequences = divide(&batch, &requests);
+            let mut sequences = divide(&batch, &requests)?;
             sequence::look_up_tables(&batch, &mut sequences).await;
             let mut running = FuturesUnordered::from_iter(sequences.into_iter().map(Sequence::run));
             let mut replies = Vec::with_capacity(requests.len());
@@ -146,7 +147,7 @@ impl RuleState {
     }
 }
 
-fn divide<'a>(batch: &'a Batch<'a>, requests: &'a [Request]) -> Vec<Sequence<'a>> {
+fn divide<'a>(batch: &'a Batch<'a>, requests: &'a [Request]) -> Result<Vec<Sequence<'a>>> {
     let (mut sequences, mut indexes, mut previous) = (Vec::new(), HashMap::new(), None);
     for (position, request) in requests.iter().enumerate() {
         let key = Key::of(position, &request.call);
@@ -157,9 +158,7 @@ fn divide<'a>(batch: &'a Batch<'a>, requests: &'a [Request]) -> Vec<Sequence<'a>
         if index == sequences.len() {
             sequences.push(Sequence::new(batch));
         }
-        if let Some(sequence) = sequences.get_mut(index) {
-            sequence.push(position, request);
-        }
+        sequences.get_mut(index).invariant("each key has a sequence")?.push(position, request);
     }
-    sequences
+    Ok(sequences)
 }

@@ -4,6 +4,7 @@ use arrow::datatypes::DataType;
 use engine::RejectedSource;
 use ingest::messages::Rejections;
 use ingest::{Role, stored_column};
+use model::invariant::Invariant as _;
 use model::rules::{HistoryQuery, Originator, Point, history_sql};
 use model::{Code, Error, Precision, Result, Value};
 use proto::value::value_at;
@@ -100,7 +101,7 @@ impl TableAccess<'_> {
         let name = ObjectName::new(Some(&table.database.name), &table.info.name);
         let mut batches = self.rules.engine.select_column(sql, name, &column.name, values).await?;
         while let Some(batch) = batches.next().await.transpose()? {
-            let Some((values, times)) = batch.columns().split_first() else { continue };
+            let (values, times) = batch.columns().split_first().invariant("a query selects a column")?;
             for row in 0..batch.num_rows() {
                 let value = match (value_at(values, row), values.data_type()) {
                     (Value::Text(digits), DataType::Decimal128(..)) => Some(digits),

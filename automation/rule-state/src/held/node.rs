@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::invariant::Invariant as _;
 use model::rules::Uuid;
 use model::{Code, Error, Result};
 
@@ -76,6 +77,8 @@ impl NodeMessages {
     }
 
     pub fn insert(&mut self, id: i64, entry: Entry) {
+        // Rows that a user has inserted can share an id, and the indexes must not keep the replaced one.
+        self.remove(id);
         let (ids, bytes) = self.by_originator.entry(entry.originator).or_default();
         ids.insert(id);
         *bytes += entry.bytes();
@@ -88,7 +91,9 @@ impl NodeMessages {
         let entry = self.by_id.remove(&id)?;
         self.by_due.remove(&(entry.due_ms, id));
         self.bytes -= entry.bytes();
-        if let Some((ids, bytes)) = self.by_originator.get_mut(&entry.originator) {
+        let own = self.by_originator.get_mut(&entry.originator);
+        debug_assert!(own.is_some(), "a held message is indexed by its originator");
+        if let Some((ids, bytes)) = own {
             ids.remove(&id);
             *bytes -= entry.bytes();
             if ids.is_empty() {
@@ -99,24 +104,27 @@ impl NodeMessages {
     }
 
     /// The first messages that are due, or all messages of their originators.
-    pub fn due(&self, now_ms: i64, is_per_originator: bool) -> Vec<(i64, &Entry)> {
+    pub fn due(&self, now_ms: i64, is_per_originator: bool) -> Result<Vec<(i64, &Entry)>> {
+        let indexed = |id: i64| self.by_id.get(&id).invariant("an indexed message is held");
         let (mut due, mut bytes, mut taken) = (Vec::new(), 0, BTreeSet::new());
         for &(_, id) in self.by_due.range(..=(now_ms, i64::MAX)) {
             if due.len() >= DUE_MAX || bytes >= DUE_BYTES {
                 break;
             }
-            let Some(entry) = self.by_id.get(&id) else { continue };
+            let entry = indexed(id)?;
             if !is_per_originator {
                 due.push((id, entry));
                 bytes += entry.bytes();
-            } else if taken.insert(entry.originator)
-                && let Some((ids, own_bytes)) = self.by_originator.get(&entry.originator)
-            {
-                due.extend(ids.iter().filter_map(|id| Some((*id, self.by_id.get(id)?))));
+            } else if taken.insert(entry.originator) {
+                let own = self.by_originator.get(&entry.originator);
+                let (ids, own_bytes) = own.invariant("a held message is indexed by its originator")?;
+                for &id in ids {
+                    due.push((id, indexed(id)?));
+                }
                 bytes += own_bytes;
             }
         }
-        due
+        Ok(due)
     }
 }
 
@@ -136,7 +144,7 @@ mod tests {
     }
 
     fn due(node: &NodeMessages, now_ms: i64, is_per_originator: bool) -> Vec<i64> {
-        node.due(now_ms, is_per_originator).into_iter().map(|(id, _)| id).collect()
+        node.due(now_ms, is_per_originator).unwrap().into_iter().map(|(id, _)| id).collect()
     }
 
     #[test]
@@ -149,6 +157,15 @@ mod tests {
         assert_eq!(due(&node, 20, true), [2, 1, 3]);
         assert!(node.remove(1).is_some() && node.remove(1).is_none());
         assert_eq!(due(&node, 20, true), [2]);
+    }
+
+    #[test]
+    fn a_message_replaces_one_with_the_same_id() {
+        let mut node = NodeMessages::default();
+        node.insert(1, entry(1, 10, 1));
+        node.insert(1, entry(2, 20, 1));
+        assert_eq!(due(&node, 20, false), [1]);
+        assert!(node.remove(1).is_some() && due(&node, 20, true).is_empty());
     }
 
     #[test]

@@ -14,6 +14,7 @@ use engine::service::SystemStable;
 use model::DataType::{BigInt, Timestamp, Varbinary, Varchar};
 use model::executor::{Event, EventKind};
 use model::integration::IntegrationId;
+use model::invariant::Invariant as _;
 use model::rules::{Held, HeldCall, MAIN, NodeId, Queued, Reply, RuleCatalog, Uuid};
 use model::{Clock as _, Code, Error, Result};
 use serde::{Deserialize, Serialize};
@@ -89,7 +90,7 @@ impl StateTable for HeldMessages {
         let sql = "SELECT row_key, `chain`, `node`, id, due_ms, `queue`, originator, `message` FROM held";
         rules
             .read_state_rows(sql, Vec::new(), |mut cells| {
-                let key = cells.integer().unwrap_or(0);
+                let key = cells.integer().invariant("a state row has its key")?;
                 held.last_key = held.last_key.max(key);
                 match read(key, cells).ok_or_else(|| damaged(Self::STABLE.name, key))? {
                     Row(Some((node, id, entry))) => held.insert(node, id, entry),
@@ -155,6 +156,7 @@ impl StateTable for HeldMessages {
             }
             HeldCall::Due { now_ms, is_per_originator } => {
                 let due = self.nodes.get(&node).map(|messages| messages.due(now_ms, is_per_originator));
+                let due = due.transpose()?;
                 let held =
                     due.into_iter().flatten().map(|(id, Entry { key, due_ms, queue, encoded, .. })| {
                         let queued = Queued::decode(encoded).map_err(|_| damaged(Self::STABLE.name, *key))?;
@@ -306,7 +308,7 @@ impl HeldMessages {
             let mut orphans = Vec::from_iter(self.nodes.keys().copied());
             orphans.retain(|node| node.chain == chain && !existing.contains(node));
             for node in orphans {
-                let ids = self.nodes.get(&node).map(NodeMessages::ids).unwrap_or_default();
+                let ids = self.nodes.get(&node).invariant("an orphan is one of the nodes")?.ids();
                 let error = format!("the rule node that held the message was removed: chain={chain}");
                 self.give_up(rules, node, &ids, &error, changes).await?;
                 if let Some(state) = self.nodes.remove(&node).and_then(|messages| messages.state) {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, BinaryArray, Int64Array};
 use engine::service::SystemStable;
 use model::DataType::{BigInt, Timestamp, Varbinary};
+use model::invariant::Invariant as _;
 use model::rules::CallId;
 use model::{Result, Value};
 use serde::de::DeserializeOwned;
@@ -57,7 +58,7 @@ impl Receipts {
         let mut receipts = Self::default();
         rules
             .read_state_rows(sql, vec![Value::Int(T::KIND as i64)], |mut cells| {
-                let key = cells.integer().unwrap_or(0);
+                let key = cells.integer().invariant("a state row has its key")?;
                 let (number, id, subject) = read(cells).ok_or_else(|| damaged(RECEIPTS.name, key))?;
                 receipts.last_number = receipts.last_number.max(number);
                 resends.mark_applied(id, subject);

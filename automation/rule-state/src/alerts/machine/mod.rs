@@ -248,7 +248,9 @@ impl Machine {
     pub fn expire(&mut self, until_ns: i64) {
         let Self { tables, phases, .. } = self;
         while phases.timers.first().is_some_and(|(timer_ns, _)| *timer_ns <= until_ns) {
-            if let Some(table) = phases.timers.pop_first().and_then(|(_, name)| tables.get_mut(&name)) {
+            let table = phases.timers.pop_first().and_then(|(_, name)| tables.get_mut(&name));
+            debug_assert!(table.is_some(), "a timer belongs to a table");
+            if let Some(table) = table {
                 phases.fire_if_due(table, until_ns);
             }
         }

@@ -72,6 +72,7 @@ impl Phases {
 
     /// Ends a wait at `at_ns` by raising the alarm, as of the table's last reading.
     pub fn fire(&mut self, table: &mut Table, at_ns: i64) {
+        debug_assert!(matches!(table.phase, Phase::Waiting { .. }), "only a table that waits fires");
         let Phase::Waiting { ticks, values, .. } = self.enter(table, Phase::Firing) else { return };
         let position = table.position;
         let change = if self.rule.is_no_data {
