@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::latest::{Latest, Reached};
 use super::machine::{Detail, Table};
+use super::outages::Outages;
 use crate::service::RuleState;
 use crate::state::{DATABASE, KEY_OFFSET_NS, TAG};
 
@@ -20,6 +21,8 @@ use crate::state::{DATABASE, KEY_OFFSET_NS, TAG};
 const FORMAT: u8 = 1;
 const EXTENSION_FORMAT: u8 = 1;
 const CHUNK_BYTES: u16 = 60_000;
+/// The [`Outages`] are stored like the checkpoint of an alert with this id, which no alert has.
+const OUTAGES_ID: i64 = -1;
 
 /// The tag is the alert's id. The rows with the `saved_ns` of the first one are the chunks of the last checkpoint.
 pub(crate) const STATE: SystemStable = SystemStable {
@@ -115,6 +118,16 @@ impl RuleState {
         Ok(Checkpoint::decode(&self.checkpoint_bytes(alert).await?))
     }
 
+    /// Stores the outages, with the last time at which the alerts ran.
+    pub(super) async fn save_outages(&self, outages: &Outages, alive_ns: i64) -> Result<()> {
+        self.save_checkpoint(OUTAGES_ID, &outages.encode(alive_ns)?).await
+    }
+
+    /// The time and the outages that [`Self::save_outages`] stored last.
+    pub(super) async fn load_outages(&self) -> Result<Option<(i64, Outages)>> {
+        Ok(Outages::decode(&self.checkpoint_bytes(OUTAGES_ID).await?))
+    }
+
     /// The last checkpoint as it was encoded, or nothing.
     pub(super) async fn checkpoint_bytes(&self, alert: i64) -> Result<Vec<u8>> {
         let (mut first_ns, mut bytes) = (None, Vec::new());
@@ -136,7 +149,7 @@ impl RuleState {
         let sql = "SELECT part, MAX(saved_ns) FROM alert_state GROUP BY part";
         self.read_state_rows(sql, Vec::new(), |mut cells| {
             let (alert, saved_ns) = (cells.integer(), cells.integer());
-            alerts.extend(alert.filter(|_| saved_ns < Some(time_ns)));
+            alerts.extend(alert.filter(|id| *id != OUTAGES_ID && saved_ns < Some(time_ns)));
             Ok(())
         })
         .await?;

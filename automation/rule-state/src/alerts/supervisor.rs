@@ -20,7 +20,7 @@ use super::checkpoint::STATE;
 use super::definition::{Definition, alarms_vgroup};
 use super::run::{Order, TableRun};
 use super::task::{Shared, Task};
-use super::uptime::{RECORD_ID, Uptime};
+use super::uptime::Uptime;
 use crate::service::{AlertStatus, RuleState};
 
 /// How often a node with alerts checks whether it leads the alarms.
@@ -285,7 +285,7 @@ impl Supervisor {
         let old =
             rules.checkpoints_before(rules.engine.clock().now_ns().saturating_sub(ORPHAN_AGE_NS)).await?;
         let alerts = BTreeSet::from_iter(Definition::all(&rules.engine.metadata()).map(|it| it.alert.id));
-        self.dropped.extend(old.into_iter().filter(|id| *id != RECORD_ID && !alerts.contains(id)));
+        self.dropped.extend(old.into_iter().filter(|id| !alerts.contains(id)));
         while let Some(id) = self.dropped.pop() {
             rules.drop_checkpoint(id).await?;
         }

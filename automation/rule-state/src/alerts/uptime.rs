@@ -17,8 +17,6 @@ use tokio::time::{Instant, sleep};
 use super::outages::Outages;
 use crate::service::RuleState;
 
-/// The record is stored like the checkpoint of an alert with this id, which no alert has.
-pub(super) const RECORD_ID: i64 = -1;
 /// What takes this much longer than it should was frozen or offline.
 pub(super) const STALL: Duration = Duration::from_secs(3);
 const TICK: Duration = Duration::from_secs(1);
@@ -122,8 +120,7 @@ impl Uptime {
         self.enter().await?;
         let _writing = self.term.lock().await;
         let outages = self.outages();
-        let bytes = outages.encode(self.rules.engine.clock().now_ns())?;
-        self.rules.save_checkpoint(RECORD_ID, &bytes).await?;
+        self.rules.save_outages(&outages, self.rules.engine.clock().now_ns()).await?;
         let mut state = self.state.lock();
         state.is_saved = Arc::ptr_eq(&state.outages, &outages);
         Ok(())
@@ -168,7 +165,7 @@ impl Uptime {
 
     async fn load(&self) -> Result<Outages> {
         let (engine, created_ns) = (&self.rules.engine, self.first_alert_ns());
-        let stored = Outages::decode(&self.rules.checkpoint_bytes(RECORD_ID).await?);
+        let stored = self.rules.load_outages().await?;
         let is_set_back = created_ns > engine.clock().now_ns();
         let (alive_ns, mut outages) =
             match stored.filter(|(alive_ns, _)| *alive_ns >= created_ns || is_set_back) {

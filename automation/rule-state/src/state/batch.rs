@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use vnode::{ChangeAttempt, WriteId};
 
-use super::{Kind, malformed};
+use super::{Kind, encode, malformed};
 
 /// The operations in one request, so that a position is a byte. With the longest rows, that is 16 MB.
 pub(super) const BATCH_MAX: usize = 256;
@@ -29,6 +29,15 @@ pub(crate) struct Header {
 pub(super) struct Sent<O> {
     pub operation: O,
     pub call: Option<CallId>,
+}
+
+impl<O: Serialize> Sent<O> {
+    pub fn encode(&self) -> Result<Vec<u8>> {
+        match self.call {
+            Some(call) => encode(&(&self.operation, call)),
+            None => encode(&self.operation),
+        }
+    }
 }
 
 impl<O: DeserializeOwned> Sent<O> {

@@ -13,7 +13,7 @@ use routing::layout::vgroup_for;
 use tokio::sync::{mpsc, oneshot};
 use vnode::{ChangeAttempt, WriteId};
 
-use super::batch::{Answers, BATCH_MAX, Header, batch_id};
+use super::batch::{Answers, BATCH_MAX, Header, Sent, batch_id};
 use super::receipts::RECEIPTS;
 use super::{Kind, StateTable, encode, locate, malformed};
 use crate::service::{QueuedChange, RuleState};
@@ -43,10 +43,7 @@ impl RuleState {
             if call.is_some() {
                 self.logs.ensure_executor_stable(&RECEIPTS).await?;
             }
-            let encoded = match call {
-                Some(call) => encode(&(operation, call)),
-                None => encode(operation),
-            }?;
+            let encoded = Sent { operation, call }.encode()?;
             self.queue_change::<T>(encoded).await?
         } else {
             let answer = self.call_leader::<T>(None, &[&encode(operation)?]).await?.pop().flatten();
