@@ -9,7 +9,7 @@ impl RuleState {
     #[inline(never)]
     pub fn clean_up(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if let Err(error) = self.expire_alarms().await {
+            if let Err(error) = self.delete_obsolete_alarms().await {
                 tracing::warn!(%error, "cannot delete expired alarms");
             }
             if let Err(error) = self.check_held_messages().await {

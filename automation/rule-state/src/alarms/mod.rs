@@ -194,7 +194,7 @@ impl RuleState {
     }
 
     /// Deletes the alarms that were cleared long ago, and those of dropped databases.
-    pub(crate) async fn expire_alarms(&self) -> Result<()> {
+    pub(crate) async fn delete_obsolete_alarms(&self) -> Result<()> {
         if ALARMS.find(&self.engine.metadata())?.is_none() {
             return Ok(());
         }
@@ -213,11 +213,11 @@ impl RuleState {
             // The time of a reading can be long before the alarm was stored.
             let mut stored_ns =
                 || Some(Details::parse(cells.text()?)?.clear_stored_ms?.saturating_mul(NS_PER_MS));
-            let is_expired = clear_ns
+            let is_obsolete = clear_ns
                 .is_some_and(|ns| ns < cutoff_ns && stored_ns().is_none_or(|ns| ns < cutoff_ns))
                 || database.is_some_and(|id| (1..newest).contains(&id) && !known.contains(&id));
-            let extended = if is_expired && is_in_range { ranges.pop() } else { None };
-            is_in_range = is_expired && ranges.len() < DELETES_MAX;
+            let extended = if is_obsolete && is_in_range { ranges.pop() } else { None };
+            is_in_range = is_obsolete && ranges.len() < DELETES_MAX;
             if is_in_range {
                 ranges.push(extended.map_or(key, |range| *range.start())..=key);
             }

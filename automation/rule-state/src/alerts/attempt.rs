@@ -202,7 +202,7 @@ impl Attempt {
     }
 
     /// Fires the timers that precede every unread record. Returns whether there was one.
-    pub fn expire(&mut self, outages: &Arc<Outages>, now_ns: i64) -> bool {
+    pub fn fire_timers(&mut self, outages: &Arc<Outages>, now_ns: i64) -> bool {
         self.follow_outages(outages);
         self.cursors.forget_after(now_ns);
         // Unread records may be from before the clock was set back.
@@ -211,7 +211,7 @@ impl Attempt {
         }
         let Some(timer_ns) = self.next_timer_ns() else { return false };
         let Some(until_ns) = self.cursors.read_until_ns().filter(|ns| *ns >= timer_ns) else { return false };
-        self.evaluator.expire(until_ns);
+        self.evaluator.fire_timers(until_ns);
         self.queued.extend(self.evaluator.take_transitions());
         true
     }

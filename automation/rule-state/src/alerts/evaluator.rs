@@ -306,9 +306,9 @@ impl Evaluator {
     }
 
     /// Raises the alarms that are due, and ends a pause. Every record that was received before `until_ns` must have been read.
-    pub fn expire(&mut self, until_ns: i64) {
+    pub fn fire_timers(&mut self, until_ns: i64) {
         let paused_until_ns = self.machine.paused_until_ns();
-        self.machine.expire(until_ns);
+        self.machine.fire_timers(until_ns);
         self.is_unsaved |= self.machine.paused_until_ns() != paused_until_ns;
     }
 
@@ -323,7 +323,7 @@ impl Evaluator {
         self.is_unsaved |= self.machine.rewind(now_ns);
     }
 
-    /// When [`Self::expire`] may next have work.
+    /// When [`Self::fire_timers`] may next have work.
     pub fn next_timer_ns(&self) -> Option<i64> {
         self.machine.next_timer_ns()
     }

@@ -166,7 +166,7 @@ impl Member {
             attempt.follow_layout(layout);
         }
         if self.reader().is_some()
-            && self.attempt.as_mut().is_some_and(|it| it.expire(&turn.outages, turn.now_ns))
+            && self.attempt.as_mut().is_some_and(|it| it.fire_timers(&turn.outages, turn.now_ns))
         {
             self.is_reported = false;
         }

@@ -79,7 +79,7 @@ fn run(rng: &mut StdRng) -> Disk {
             machine.hear(Row { table, ticks: at * 1_000, position, received_ns: at * SECOND });
         }
         read = disk.rows.len();
-        machine.expire(second * SECOND);
+        machine.fire_timers(second * SECOND);
         let mut crashes = || !is_last && rng.random_bool(0.04);
         let mut has_crashed = crashes();
         for transition in machine.take_transitions() {

@@ -174,8 +174,8 @@ impl Driver {
         self.write(row.ts, &[row])
     }
 
-    pub fn expire(&mut self, now: i64) -> String {
-        self.evaluator.expire(now * SECOND);
+    pub fn fire_timers(&mut self, now: i64) -> String {
+        self.evaluator.fire_timers(now * SECOND);
         self.changes()
     }
 

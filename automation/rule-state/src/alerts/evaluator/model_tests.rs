@@ -111,7 +111,7 @@ fn the_same_readings_give_the_same_alarms_live_in_one_upload_and_after_an_outage
         let (case, log, _) = random_case(seed, 0.0);
         let [mut live, mut upload, mut outage] = [(); 3].map(|()| case.driver());
         for row in &log {
-            live.expire(row.ts);
+            live.fire_timers(row.ts);
             live.live(*row);
         }
         upload.write(86_400, &Vec::from_iter(log.iter().rev().copied()));
@@ -124,7 +124,7 @@ fn the_same_readings_give_the_same_alarms_live_in_one_upload_and_after_an_outage
         let expected = case.expected(&log);
         assert!(!expected.is_empty(), "seed={seed}");
         for (name, mut driver) in [("live", live), ("upload", upload), ("outage", outage)] {
-            driver.expire(100_000);
+            driver.fire_timers(100_000);
             assert_eq!(driver.history, expected, "seed={seed} {name}");
         }
     }
@@ -140,7 +140,7 @@ fn late_and_future_rows_follow_the_rule_through_crashes() {
             now = received.max(now);
             driver.read(received, &[*row]);
             if rng.random_bool(0.5) {
-                driver.evaluator.expire(received * SECOND);
+                driver.evaluator.fire_timers(received * SECOND);
             }
             let mut transitions = driver.evaluator.take_transitions();
             let crashes = rng.random_bool(0.05);
@@ -156,7 +156,7 @@ fn late_and_future_rows_follow_the_rule_through_crashes() {
                 saved = driver.version;
             }
         }
-        driver.expire(100_000);
+        driver.fire_timers(100_000);
         assert_eq!(driver.history, case.expected(&log), "seed={seed}");
         let rows_of =
             |table| Vec::from_iter((0..).zip(log.iter().copied()).filter(|(_, row)| row.table == table));
@@ -171,7 +171,7 @@ fn late_and_future_rows_follow_the_rule_through_crashes() {
 fn play(driver: &mut Driver, log: &[Written], from: i64, until: i64) {
     driver.version = from.unsigned_abs();
     for row in log.iter().filter(|row| (from..until).contains(&row.ts)) {
-        driver.expire(row.ts);
+        driver.fire_timers(row.ts);
         driver.live(*row);
     }
 }
@@ -196,7 +196,7 @@ fn a_pause_leaves_the_alarms_of_its_last_duration_that_outlast_it_also_through_a
         play(&mut driver, &log, change, crash);
         driver.open(END);
         play(&mut driver, &log, change, END);
-        driver.expire(100_000);
+        driver.fire_timers(100_000);
 
         let mut expected = case.expected(&log);
         for alarms in expected.values_mut() {
@@ -222,7 +222,7 @@ fn a_condition_that_is_replaced_in_a_pause_raises_only_after_a_reading_and_loses
         driver.alert().hold = Some(pause_until(end));
         driver.restart(change, change);
         play(&mut driver, &log, change, end);
-        driver.expire(end);
+        driver.fire_timers(end);
 
         for table in TABLES {
             let rows =

@@ -119,7 +119,7 @@ fn a_future_row_hides_nothing() {
     assert_eq!([d.evaluator.future_rows(), d.evaluator.ignored_rows()], [1, 0]);
 
     let mut d = driver("a > 50", 3_600);
-    assert_eq!([d.live(a(1, 90)), d.write(2, &[a(9 * DAY, 90)]), d.expire(3_601)], ["", "", "+1"]);
+    assert_eq!([d.live(a(1, 90)), d.write(2, &[a(9 * DAY, 90)]), d.fire_timers(3_601)], ["", "", "+1"]);
 }
 
 #[test]
@@ -130,17 +130,17 @@ fn a_duration_passes_between_readings_but_not_in_an_outage() {
     let mut d = driver("a > 30", 5);
     d.live(a(0, 40));
     d.restart(2, 9);
-    assert_eq!([d.expire(9), d.live(a(9, 20)), d.expire(99)], ["", "", ""]);
+    assert_eq!([d.fire_timers(9), d.live(a(9, 20)), d.fire_timers(99)], ["", "", ""]);
     d.live(a(100, 40));
     d.restart(102, 200);
-    assert_eq!([d.expire(202), d.expire(203)], ["", "+100"]);
+    assert_eq!([d.fire_timers(202), d.fire_timers(203)], ["", "+100"]);
 }
 
 #[test]
 fn a_wait_that_history_has_begun_raises_a_historical_alarm() {
     let mut d = driver("a > 30", 5);
     d.write(DAY, &[a(1, 40)]);
-    d.evaluator.expire((DAY + 5) * SECOND);
+    d.evaluator.fire_timers((DAY + 5) * SECOND);
     assert!(d.evaluator.take_transitions()[0].is_history());
 }
 
@@ -149,7 +149,7 @@ fn no_restart_resets_a_silence_and_no_backfill_ends_it() {
     let mut d = driver("", 8);
     d.live(at(100));
     d.restart(105, 106);
-    assert_eq!([d.expire(108), d.expire(109)], ["", "+109"]);
+    assert_eq!([d.fire_timers(108), d.fire_timers(109)], ["", "+109"]);
     assert_eq!((d.write(110, &[at(7)]), d.evaluator.ignored_rows()), (String::new(), 1));
 
     // The row that clears the alarm is read again after the crash.
@@ -158,7 +158,7 @@ fn no_restart_resets_a_silence_and_no_backfill_ends_it() {
     assert_eq!(d.live(at(111)), "-111");
     d.open(118);
     d.version = version;
-    assert_eq!([d.live(at(111)), d.expire(118), d.expire(119)], ["", "", "+119"]);
+    assert_eq!([d.live(at(111)), d.fire_timers(118), d.fire_timers(119)], ["", "", "+119"]);
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn a_clock_that_is_set_back_hides_no_row_and_no_silence() {
     d.live(Written { table: "u", ..at(DAY) });
     d.evaluator.rewind(100 * SECOND);
     d.live(at(104));
-    assert_eq!([d.expire(107), d.expire(108), d.expire(112)], ["", "+108", "+112"]);
+    assert_eq!([d.fire_timers(107), d.fire_timers(108), d.fire_timers(112)], ["", "+108", "+112"]);
     assert_eq!(d.evaluator.ignored_rows(), 0);
 }
 
@@ -183,7 +183,7 @@ fn a_pause_that_ends_outside_the_hours_raises_nothing() {
         d.alert().hold = Some(Hold { kind: HoldKind::Paused, until_ms: Some(end * 1_000) });
         d.open(0);
         d.live(at(1));
-        assert_eq!([d.expire(end), d.expire(DAY + 4_200)], expected);
+        assert_eq!([d.fire_timers(end), d.fire_timers(DAY + 4_200)], expected);
     }
 }
 
@@ -197,11 +197,14 @@ fn no_data_follows_its_tag_filter_and_its_hours() {
     let tags = |g: i64| vec![(G, Value::Int(g))];
     d.evaluator.set_tables(&BTreeMap::from([("t".into(), tags(1)), ("u".into(), tags(2))]), 0).unwrap();
     d.live(Written { table: "u", g: 2, ..at(1) });
-    assert_eq!([d.expire(4_199), d.expire(9_000)], ["", "+4200"]);
+    assert_eq!([d.fire_timers(4_199), d.fire_timers(9_000)], ["", "+4200"]);
 
     d.evaluator.set_table("t", &tags(2), Version(8), 9_000 * SECOND).unwrap();
     d.evaluator.set_table("u", &tags(1), Version(9), 9_000 * SECOND).unwrap();
-    assert_eq!([d.changes(), d.expire(DAY + 4_199), d.expire(DAY + 4_200)], ["-9000", "", "+90600"]);
+    assert_eq!(
+        [d.changes(), d.fire_timers(DAY + 4_199), d.fire_timers(DAY + 4_200)],
+        ["-9000", "", "+90600"]
+    );
 }
 
 #[test]
@@ -214,13 +217,13 @@ fn the_end_of_a_pause_brings_the_alarms_in_line() {
     let rows = [a(3, 1), of("u", a(4, 9)), of("v", a(5, 9))];
     assert_eq!(rows.map(|row| d.live(row)), ["", "", ""]);
     d.restart(6, 7);
-    assert_eq!([d.live(of("u", a(8, 9))), d.live(of("v", a(8, 1))), d.expire(9)], ["", "", ""]);
+    assert_eq!([d.live(of("u", a(8, 9))), d.live(of("v", a(8, 1))), d.fire_timers(9)], ["", "", ""]);
 
     d.alert().hold = None;
     d.restart(10, 10);
-    assert_eq!(d.expire(10), "-3 +4");
+    assert_eq!(d.fire_timers(10), "-3 +4");
     d.open(11);
-    assert_eq!([d.expire(11), d.live(of("u", a(12, 1)))], ["", "-12"], "a crash repeats nothing");
+    assert_eq!([d.fire_timers(11), d.live(of("u", a(12, 1)))], ["", "-12"], "a crash repeats nothing");
 }
 
 #[test]
@@ -230,14 +233,18 @@ fn the_duration_at_the_end_of_a_pause_decides() {
             let mut d = driver(condition, 10);
             d.alert().hold = Some(Hold { kind: HoldKind::Paused, until_ms: None });
             d.open(0);
-            assert_eq!([d.live(a(1, 9)), d.expire(20)], ["", ""]);
+            assert_eq!([d.live(a(1, 9)), d.fire_timers(20)], ["", ""]);
             d.alert().duration_ms = duration * 1_000;
             d.restart(21, 21);
             d.alert().hold = None;
             d.restart(50, 50);
             let raised = raised.replace("END", &(1 + duration).to_string());
             let expected = if duration < 50 { [raised.as_str(), "", ""] } else { ["", "", raised.as_str()] };
-            assert_eq!([d.expire(50), d.expire(100), d.expire(101)], expected, "{condition} {duration}");
+            assert_eq!(
+                [d.fire_timers(50), d.fire_timers(100), d.fire_timers(101)],
+                expected,
+                "{condition} {duration}"
+            );
         }
     }
 }
@@ -247,10 +254,10 @@ fn a_pause_does_not_delay_the_alarm_of_a_clock_that_runs_ahead() {
     let mut d = driver("a > 5", 10);
     d.alert().hold = Some(Hold { kind: HoldKind::Paused, until_ms: None });
     d.open(0);
-    assert_eq!([d.write(1, &[a(50, 9)]), d.expire(20)], ["", ""]);
+    assert_eq!([d.write(1, &[a(50, 9)]), d.fire_timers(20)], ["", ""]);
     d.alert().hold = None;
     d.restart(21, 21);
-    assert_eq!(d.expire(21), "+50");
+    assert_eq!(d.fire_timers(21), "+50");
 }
 
 #[test]
@@ -260,9 +267,9 @@ fn a_pause_raises_no_alarm_whose_readings_were_all_deleted() {
             let mut d = driver("a > 5", duration);
             d.alert().hold = Some(Hold { kind: HoldKind::Paused, until_ms: Some(30_000) });
             d.open(0);
-            assert_eq!([d.live(a(1, 9)), d.live(a(4, 9)), d.expire(20)], ["", "", ""]);
+            assert_eq!([d.live(a(1, 9)), d.live(a(4, 9)), d.fire_timers(20)], ["", "", ""]);
             d.evaluator.delete(Some("t"), &(first_ms..=4_000), 21 * SECOND);
-            assert_eq!(d.expire(30), expected, "{duration} {first_ms}");
+            assert_eq!(d.fire_timers(30), expected, "{duration} {first_ms}");
         }
     }
 }
@@ -274,7 +281,7 @@ fn a_pause_that_ends_during_a_crash_still_covers_its_rows() {
     d.open(20);
     assert_eq!([a(1, 9), a(2, 1), a(3, 9)].map(|row| d.live(row)), ["", "", ""]);
     assert!(d.evaluator.is_paused());
-    assert_eq!([d.expire(20), d.live(a(21, 1))], ["+3", "-21"]);
+    assert_eq!([d.fire_timers(20), d.live(a(21, 1))], ["+3", "-21"]);
     assert!(!d.evaluator.is_paused());
 }
 
@@ -287,19 +294,22 @@ fn a_clear_that_a_pause_holds_back_outlasts_a_replaced_condition() {
     assert_eq!(d.live(a(3, 1)), "");
     d.definition = definition("a > 6", 0);
     d.restart(4, 4);
-    assert_eq!(d.expire(4), "-3");
+    assert_eq!(d.fire_timers(4), "-3");
 }
 
 #[test]
 fn the_next_verdict_of_a_replaced_condition_decides() {
     let mut d = driver("a > 5", 10);
     d.evaluator.note_seeded();
-    assert_eq!([d.live(a(0, 9)), d.expire(10), d.live(Written { table: "u", ..a(11, 9) })], ["", "+0", ""]);
+    assert_eq!(
+        [d.live(a(0, 9)), d.fire_timers(10), d.live(Written { table: "u", ..a(11, 9) })],
+        ["", "+0", ""]
+    );
     d.definition = definition("a > 5 AND b > 5", 10);
     d.restart(12, 12);
     assert_eq!(d.evaluator.wanted_seeds(), (vec![A, B], 60_000), "rows from before the alert can be ahead");
     d.evaluator.seed("t", B, (0, Value::Int(9)));
-    assert_eq!([d.expire(99), d.live(a(100, 8)), d.live(b(101, 1))], ["", "", "-101"]);
+    assert_eq!([d.fire_timers(99), d.live(a(100, 8)), d.live(b(101, 1))], ["", "", "-101"]);
 }
 
 #[test]
@@ -361,7 +371,7 @@ fn checkpoints_pass_between_this_release_and_0_3_0() {
     d.saved = old;
     d.open(1);
     assert!(d.evaluator.needs_seed() && d.evaluator.needs_newest_rows());
-    assert_eq!([d.live(a(2, 9)), d.expire(10)], ["", "+0"]);
+    assert_eq!([d.live(a(2, 9)), d.fire_timers(10)], ["", "+0"]);
 
     d.save(0);
     let first = [1, 0, 0, 1, 1, b't', 1, 0xa0, 0x1f, 0x80, 0x80, 0x80, 8, 2];

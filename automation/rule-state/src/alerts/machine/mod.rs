@@ -92,7 +92,7 @@ impl Machine {
         self.set_uptime(self.phases.uptime.with_outages(outages));
     }
 
-    /// Holds back the changes that are caused before `until_ns`. Then [`Self::expire`] makes the last one of each table.
+    /// Holds back the changes that are caused before `until_ns`. Then [`Self::fire_timers`] makes the last one of each table.
     /// Outside the alert's hours, it begins the silence again instead of raising an alarm.
     pub const fn pause(&mut self, until_ns: i64) {
         self.phases.paused_until_ns = Some(until_ns);
@@ -245,7 +245,7 @@ impl Machine {
     }
 
     /// Raises the alarms that are due. Every row that was received before `until_ns` must have been passed in.
-    pub fn expire(&mut self, until_ns: i64) {
+    pub fn fire_timers(&mut self, until_ns: i64) {
         let Self { tables, phases, .. } = self;
         while phases.timers.first().is_some_and(|(timer_ns, _)| *timer_ns <= until_ns) {
             let table = phases.timers.pop_first().and_then(|(_, name)| tables.get_mut(&name));
@@ -286,7 +286,7 @@ impl Machine {
         true
     }
 
-    /// When [`Self::expire`] may next have work.
+    /// When [`Self::fire_timers`] may next have work.
     pub fn next_timer_ns(&self) -> Option<i64> {
         let first_ns = self.phases.timers.first().map(|(timer_ns, _)| *timer_ns);
         first_ns.into_iter().chain(self.phases.paused_until_ns).min()

@@ -47,8 +47,8 @@ impl Driver {
         self.changes()
     }
 
-    fn expire(&mut self, now: i64) -> String {
-        self.machine.expire(now * SECOND);
+    fn fire_timers(&mut self, now: i64) -> String {
+        self.machine.fire_timers(now * SECOND);
         self.changes()
     }
 }
@@ -71,9 +71,12 @@ fn the_first_live_reading_raises_a_historical_alarm_again() {
 #[test]
 fn a_duration_passes_on_the_clock_or_between_true_rows() {
     let mut d = Driver::new(false, 10);
-    assert_eq!([d.read(0, 0, true), d.read(9, 9, false), d.expire(50)], ["", "", ""]);
-    assert_eq!((d.read(50, 50, true), d.expire(59), d.machine.waiting()), (String::new(), String::new(), 1));
-    assert_eq!([d.expire(60), d.read(61, 61, false)], ["+", "-"]);
+    assert_eq!([d.read(0, 0, true), d.read(9, 9, false), d.fire_timers(50)], ["", "", ""]);
+    assert_eq!(
+        (d.read(50, 50, true), d.fire_timers(59), d.machine.waiting()),
+        (String::new(), String::new(), 1)
+    );
+    assert_eq!([d.fire_timers(60), d.read(61, 61, false)], ["+", "-"]);
     assert_eq!([d.read(62, 100, true), d.read(72, 100, true), d.read(73, 100, false)], ["", "+", "-"]);
     assert_eq!(
         [d.read(110, 110, true), d.read(125, 125, false)],
@@ -86,10 +89,13 @@ fn a_duration_passes_on_the_clock_or_between_true_rows() {
 fn silence_counts_uptime_since_the_last_row() {
     let mut d = Driver::new(true, 10);
     d.machine.add("t", 0);
-    assert_eq!([d.expire(9), d.expire(10), d.expire(99), d.hear(100), d.hear(105)], ["", "+", "", "-", ""]);
-    assert_eq!(d.expire(114), "");
+    assert_eq!(
+        [d.fire_timers(9), d.fire_timers(10), d.fire_timers(99), d.hear(100), d.hear(105)],
+        ["", "+", "", "-", ""]
+    );
+    assert_eq!(d.fire_timers(114), "");
     d.machine.set_outages(std::slice::from_ref(&(114 * SECOND..200 * SECOND)));
-    assert_eq!([d.expire(200), d.expire(201)], ["", "+"]);
+    assert_eq!([d.fire_timers(200), d.fire_timers(201)], ["", "+"]);
     d.machine.drop_table("t", Position::new(Version(9), 0), 211 * SECOND);
     assert_eq!((d.changes(), d.machine.next_timer_ns()), ("-".to_owned(), None));
 }
@@ -121,8 +127,8 @@ fn a_restart_does_not_raise_what_a_user_has_cleared() {
         let alarms = vec![("t".to_owned(), LastAlarm::ClearedByOther(20 * SECOND))];
         d.machine = Machine::new(d.machine.phases.rule, Vec::new(), alarms, 30 * SECOND);
         let replayed = if is_no_data { d.hear(1) } else { d.read(1, 1, true) };
-        assert_eq!([replayed, d.expire(99)], ["", ""]);
-        assert_eq!(if is_no_data { d.hear(100) + &d.expire(110) } else { d.read(100, 100, true) }, "+");
+        assert_eq!([replayed, d.fire_timers(99)], ["", ""]);
+        assert_eq!(if is_no_data { d.hear(100) + &d.fire_timers(110) } else { d.read(100, 100, true) }, "+");
     }
 }
 
@@ -167,12 +173,12 @@ fn run(rule: Rule, log: &[Record], crashes: f64, rng: &mut StdRng) -> BTreeMap<S
                     machine.read(Row { table, ticks, position, received_ns }, holds, &String::new)
                 }
                 None => {
-                    machine.expire(received_ns);
+                    machine.fire_timers(received_ns);
                     machine.drop_table(table, position, received_ns);
                 }
             }
             if rng.random_bool(0.5) {
-                machine.expire(received_ns);
+                machine.fire_timers(received_ns);
             }
             let transitions = machine.take_transitions();
             if rng.random_bool(crashes) {
@@ -185,7 +191,7 @@ fn run(rule: Rule, log: &[Record], crashes: f64, rng: &mut StdRng) -> BTreeMap<S
                 checkpoint = (index + 1, postcard::to_stdvec(&Vec::from_iter(machine.tables())).unwrap());
             }
         }
-        machine.expire(i64::MAX);
+        machine.fire_timers(i64::MAX);
         alarms.apply(machine.take_transitions());
         return alarms.history;
     }
