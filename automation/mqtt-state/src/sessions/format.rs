@@ -190,7 +190,18 @@ pub(super) fn encode_copy(options: &CopyOptions, message: &[u8]) -> Result<Bytes
     Ok(bytes.into())
 }
 
-/// Whether a SUBSCRIBE has queued this copy. It then has the retain flag and its message has none, which no publish causes.
+/// The retain flag and the message of a copy that a SUBSCRIBE queues. The copy has the flag and its message has none, which
+/// no publish causes.
+pub(super) fn mark_retained(message: Message) -> (bool, Message) {
+    (true, Message { retain: false, ..message })
+}
+
+/// Whether the retain flag and the message of a copy are from [`mark_retained`].
+pub(super) fn is_marked_retained(retain: bool, message: &Message) -> bool {
+    retain && !message.retain
+}
+
+/// Like [`is_marked_retained`], for a message from [`encode_message`].
 pub(super) fn is_retained_copy(options: &CopyOptions, message: &[u8]) -> bool {
     options.retain && postcard::from_bytes::<MessageHeader<'_>>(message).is_ok_and(|header| !header.retain)
 }

@@ -10,7 +10,7 @@ use mnode::MqttSessionId;
 use model::mqtt::Message;
 use model::{Error, Result};
 
-use super::format::{CopyOptions, decode_copy, decode_reference};
+use super::format::{CopyOptions, decode_copy, decode_reference, is_marked_retained};
 use super::lane::{Holder, Lane, answer_of};
 use super::node::Node;
 use super::protocol::{Action, Answer, Attached, Blob, Call, Closed, Page, Progress, Read, malformed};
@@ -54,7 +54,7 @@ impl QueuedMessage {
     /// Whether a SUBSCRIBE has queued it as a retained message.
     #[must_use]
     pub fn is_retained_copy(&self) -> bool {
-        self.retain && !self.message.retain
+        is_marked_retained(self.retain, &self.message)
     }
 }
 

@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use model::Result;
 use model::mqtt::Message;
 
+use super::format::mark_retained;
 use super::link::SessionLink;
 use super::service::PersistentSessions;
 use crate::session_catalog::SessionMatch;
@@ -36,9 +37,8 @@ impl PersistentSessions {
             let (id, mut results, progressed) = (link.id(), vec![Ok(()); copies.len()], || ());
             let mut fan_out = self.fan_out(&progressed).await?;
             for (index, RetainedCopy { message, qos, subscription_ids }) in copies.into_iter().enumerate() {
-                // A copy that has the retain flag while its message has none is recognized as a retained copy.
-                let message = Message { retain: false, ..Arc::unwrap_or_clone(message) };
-                let session = SessionMatch { id, qos, retain: true, subscription_ids };
+                let (retain, message) = mark_retained(Arc::unwrap_or_clone(message));
+                let session = SessionMatch { id, qos, retain, subscription_ids };
                 fan_out.push(index, &message, vec![session]).await?;
             }
             fan_out.finish().await?.settle(&mut results).await;
