@@ -4,7 +4,6 @@
 //! their own version, and a change of them wakes nobody who follows the metadata.
 
 mod change;
-mod shared_map;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +12,7 @@ use std::fmt;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use imbl::ordmap::{DiffItem, OrdMap};
 use model::mqtt::Filter;
 use model::{DnodeId, Version};
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,6 @@ use serde::{Deserialize, Serialize};
 pub use self::change::{
     MqttAppliedBatch, MqttSessionBatch, MqttSessionChange, MqttSessionOutcome, MqttSubscribe,
 };
-use self::shared_map::SharedMap;
 
 /// Identifies a session. Ids rise with the mnode's clock, so none is used twice, not even after a restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -72,7 +71,7 @@ pub struct MqttSession {
     pub created_ms: i64,
     /// The expiry interval of its first connection. It applies until the session has stored its progress.
     pub expiry_sec: u32,
-    subscriptions: SharedMap<Filter, MqttSubscription>,
+    subscriptions: OrdMap<Filter, MqttSubscription>,
 }
 
 /// All sessions at one moment. A changed copy shares most of its memory with the original.
@@ -82,15 +81,15 @@ pub struct MqttSessions {
     pub(super) last_id: MqttSessionId,
     /// The last batch of each node.
     pub(super) batches: BTreeMap<DnodeId, Arc<MqttAppliedBatch>>,
-    by_id: SharedMap<MqttSessionId, Arc<MqttSession>>,
-    by_key: SharedMap<MqttSessionKey, MqttSessionId>,
+    by_id: OrdMap<MqttSessionId, Arc<MqttSession>>,
+    by_key: OrdMap<MqttSessionKey, MqttSessionId>,
     /// The sum of [`subscription_bytes`].
     subscription_bytes: usize,
 }
 
 impl MqttSession {
     pub(super) fn new(id: MqttSessionId, key: MqttSessionKey, created_ms: i64, expiry_sec: u32) -> Self {
-        Self { id, key, created_ms, expiry_sec, subscriptions: SharedMap::default() }
+        Self { id, key, created_ms, expiry_sec, subscriptions: OrdMap::default() }
     }
 
     /// Its subscriptions in the order of their filters.
@@ -106,7 +105,7 @@ impl MqttSession {
 
     /// The number of its subscriptions.
     #[must_use]
-    pub const fn subscription_count(&self) -> usize {
+    pub fn subscription_count(&self) -> usize {
         self.subscriptions.len()
     }
 }
@@ -120,13 +119,13 @@ impl MqttSessions {
 
     /// The number of sessions.
     #[must_use]
-    pub const fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
     /// Whether there is no session.
     #[must_use]
-    pub const fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
@@ -144,7 +143,7 @@ impl MqttSessions {
 
     /// All sessions in id order.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<MqttSession>> {
-        self.by_id.iter().map(|(_, session)| session)
+        self.by_id.values()
     }
 
     /// Whether the session is gone for good. One that is missing and has not ended is newer than this snapshot.
@@ -162,17 +161,17 @@ impl MqttSessions {
     /// Calls `f` in id order with the old and the new state of each session that has begun, changed or ended since `older`.
     /// The cost depends on the number of changes.
     pub fn diff(&self, older: &Self, f: &mut SessionVisitor<'_>) {
-        self.by_id.diff(&older.by_id, |_, before, after| f(before, after));
+        changes(&older.by_id, &self.by_id).for_each(|(_, before, after)| f(before, after));
     }
 
     /// Like [`Self::diff`], for each subscription that was added, changed or removed. `f` gets its new options.
     pub fn diff_subscriptions(&self, older: &Self, f: &mut SubscriptionVisitor<'_>) {
-        let none = SharedMap::default();
-        self.by_id.diff(&older.by_id, |id, before, after| {
+        let none = OrdMap::default();
+        for (id, before, after) in changes(&older.by_id, &self.by_id) {
             let before = before.map_or(&none, |session| &session.subscriptions);
             let after = after.map_or(&none, |session| &session.subscriptions);
-            after.diff(before, |filter, _, options| f(*id, filter, options.copied()));
-        });
+            changes(before, after).for_each(|(filter, _, options)| f(*id, filter, options.copied()));
+        }
     }
 
     /// Adds a session without subscriptions, and ends any other with its key.
@@ -214,13 +213,25 @@ impl MqttSessions {
 
     fn ids_of(&self, owner: MqttOwner) -> Vec<MqttSessionId> {
         let first = MqttSessionKey { owner, client_id: "".into() };
-        let owned = self.by_key.iter_from(&first).take_while(|(key, _)| key.owner == first.owner);
+        let owned = self.by_key.range(first.clone()..).take_while(|(key, _)| key.owner == first.owner);
         owned.map(|(_, id)| *id).collect()
     }
 }
 
 type SessionVisitor<'a> = dyn FnMut(Option<&Arc<MqttSession>>, Option<&Arc<MqttSession>>) + 'a;
 type SubscriptionVisitor<'a> = dyn FnMut(MqttSessionId, &Filter, Option<MqttSubscription>) + 'a;
+
+/// The keys whose values differ, in order, with the old and the new value. Subtrees that the maps share are skipped.
+fn changes<'a, K: Ord, V: PartialEq>(
+    old: &'a OrdMap<K, V>,
+    new: &'a OrdMap<K, V>,
+) -> impl Iterator<Item = (&'a K, Option<&'a V>, Option<&'a V>)> {
+    old.diff(new).map(|item| match item {
+        DiffItem::Add(key, after) => (key, None, Some(after)),
+        DiffItem::Update { old: (key, before), new: (_, after) } => (key, Some(before), Some(after)),
+        DiffItem::Remove(key, before) => (key, Some(before), None),
+    })
+}
 
 /// An estimate of the memory that a subscription takes on each node, here and in the index of filters.
 fn subscription_bytes(filter: &Filter) -> usize {

@@ -190,3 +190,24 @@ fn a_snapshot_holds_the_sessions_and_differs_only_by_later_changes() {
     });
     assert_eq!(changes, [(Some(ended), None)]);
 }
+
+/// Releases of `imbl` before 7.0.2 omit changes that follow a shared subtree.
+#[test]
+fn the_changes_between_copies_are_complete() {
+    use rand::{Rng as _, SeedableRng as _};
+    let mut random = rand::rngs::StdRng::seed_from_u64(7);
+    let mut map: OrdMap<u32, u8> = (0..3_000_u32).step_by(2).map(|key| (key, 0_u8)).collect();
+    for round in 0..300 {
+        let (older, mut touched) = (map.clone(), std::collections::BTreeSet::new());
+        for _ in 0..[1, 3, 100][round % 3] {
+            let key = random.random_range(0..3_000);
+            touched.insert(key);
+            match random.random_range(0..4_u8) {
+                0 | 1 => map.remove(&key),
+                value => map.insert(key, value),
+            };
+        }
+        let expected = touched.iter().map(|key| (key, older.get(key), map.get(key)));
+        assert!(changes(&older, &map).eq(expected.filter(|(_, old, new)| old != new)), "round {round}");
+    }
+}
