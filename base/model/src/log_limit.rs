@@ -1,6 +1,6 @@
 //! Limits the rate of a log line that clients, peers or a lasting fault can cause again and again.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -35,7 +35,7 @@ pub struct LogLimit<T = Instant> {
 struct Window<T> {
     start: Option<T>,
     lines: usize,
-    keys: BTreeSet<String>,
+    keys: BTreeMap<String, usize>,
     suppressed: u64,
 }
 
@@ -43,7 +43,7 @@ impl<T: Moment> LogLimit<T> {
     /// A limit that has allowed nothing yet.
     #[must_use]
     pub const fn new(lines_max: usize, period: Duration) -> Self {
-        let window = Window { start: None, lines: 0, keys: BTreeSet::new(), suppressed: 0 };
+        let window = Window { start: None, lines: 0, keys: BTreeMap::new(), suppressed: 0 };
         Self { lines_max, period, window: Mutex::new(window) }
     }
 
@@ -54,24 +54,32 @@ impl<T: Moment> LogLimit<T> {
 
     /// If a line may be logged, returns how many were suppressed since the last one.
     pub fn admit(&self, now: T) -> Option<u64> {
-        let mut window = self.window_at(now);
-        if window.lines == self.lines_max {
-            window.suppressed += 1;
-            return None;
-        }
-        window.lines += 1;
-        Some(std::mem::take(&mut window.suppressed))
+        self.admit_about(&[], now)
     }
 
     /// Whether a line about `key` may be logged. Each key gets one line in a period.
     pub fn allows_once(&self, key: &str, now: T) -> bool {
+        self.admit_about(&[(key, 1)], now).is_some()
+    }
+
+    /// Like [`Self::admit`]. The line also counts for each of `keys`, which come with their own limits for a period.
+    pub fn admit_about(&self, keys: &[(&str, usize)], now: T) -> Option<u64> {
         let mut window = self.window_at(now);
-        let is_allowed = window.lines < self.lines_max && !window.keys.contains(key);
-        if is_allowed {
-            window.lines += 1;
-            window.keys.insert(key.to_owned());
+        let is_used_up = |(key, max): &(&str, usize)| window.keys.get(*key).is_some_and(|lines| lines >= max);
+        if window.lines == self.lines_max || keys.iter().any(is_used_up) {
+            window.suppressed += 1;
+            return None;
         }
-        is_allowed
+        window.lines += 1;
+        for (key, _) in keys {
+            *window.keys.entry((*key).to_owned()).or_default() += 1;
+        }
+        Some(std::mem::take(&mut window.suppressed))
+    }
+
+    /// The lines that were suppressed since the last one.
+    pub fn suppressed(&self) -> u64 {
+        self.window.lock().unwrap_or_else(PoisonError::into_inner).suppressed
     }
 
     fn window_at(&self, now: T) -> MutexGuard<'_, Window<T>> {

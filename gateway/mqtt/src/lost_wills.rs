@@ -1,18 +1,17 @@
 //! Logs the wills that were not stored, at a limited rate.
 
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::peer::Peer;
 use super::refusals::{Limit, shortened};
 
 #[derive(Debug, Default)]
-pub(super) struct LostWills(Mutex<Limit>);
+pub(super) struct LostWills(Limit);
 
 impl LostWills {
     pub fn record(&self, peer: &Peer, topic: &str, reason: &str) {
         let (client, topic) = (shortened(&peer.name), shortened(topic));
-        let admitted = self.0.lock().admit(peer.address.ip(), "will", client, Instant::now());
+        let admitted = self.0.admit(peer.address.ip(), "will", client, Instant::now());
         if let Some(unlogged) = admitted {
             let unlogged = (unlogged > 0).then_some(unlogged);
             tracing::warn!(client, peer = %peer.address, topic, reason, unlogged, "MQTT will not stored");
@@ -22,7 +21,7 @@ impl LostWills {
 
 impl Drop for LostWills {
     fn drop(&mut self) {
-        let unlogged = self.0.get_mut().unlogged;
+        let unlogged = self.0.0.suppressed();
         if unlogged > 0 {
             tracing::warn!(unlogged, "further MQTT wills were not stored");
         }

@@ -1,17 +1,16 @@
 //! Counts the connections that are refused, and logs their causes at a limited rate.
 
-use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use model::LogLimit;
 use tokio::time::Instant;
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// Lines a minute for one cause and IP address, so that a client that keeps retrying does not hide the others.
-const REPEATS_MAX: u32 = 3;
+const REPEATS_MAX: usize = 3;
 /// Lines a minute for one label, so that a flood of one kind does not hide the other kinds.
-const LINES_MAX: u32 = 30;
+const LINES_MAX: usize = 30;
 /// A client chooses some of the text.
 const TEXT_BYTES_MAX: usize = 512;
 
@@ -32,7 +31,7 @@ impl Refused<'_> {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct RefusalLog(Mutex<Limit>);
+pub(super) struct RefusalLog(Limit);
 
 impl RefusalLog {
     /// `label` is the value of `reason` in the metric.
@@ -41,7 +40,7 @@ impl RefusalLog {
         let (peer, reason) = (client.address, shortened(cause));
         let [client_id, foreign_origin] =
             [client.client_id, client.foreign_origin].map(|text| text.map(shortened));
-        let admitted = self.0.lock().admit(peer.ip(), label, reason, Instant::now());
+        let admitted = self.0.admit(peer.ip(), label, reason, Instant::now());
         if let Some(unlogged) = admitted {
             let unlogged = (unlogged > 0).then_some(unlogged);
             tracing::warn!(%peer, client_id, foreign_origin, reason, unlogged, "MQTT connection refused");
@@ -55,33 +54,20 @@ pub(super) fn shortened(text: &str) -> &str {
     text.get(..text.floor_char_boundary(TEXT_BYTES_MAX)).unwrap_or(text)
 }
 
-/// The lines of the current minute.
-#[derive(Debug, Default)]
-pub(super) struct Limit {
-    until: Option<Instant>,
-    by_label: HashMap<&'static str, u32>,
-    by_cause: HashMap<(IpAddr, String), u32>,
-    /// Refusals since the last line.
-    pub unlogged: u64,
+#[derive(Debug)]
+pub(super) struct Limit(pub LogLimit);
+
+impl Default for Limit {
+    fn default() -> Self {
+        Self(LogLimit::new(usize::MAX, MINUTE))
+    }
 }
 
 impl Limit {
     /// If a line may be written, returns the number of refusals that got none since the last.
-    pub fn admit(&mut self, address: IpAddr, label: &'static str, cause: &str, now: Instant) -> Option<u64> {
-        if self.until.is_none_or(|until| now >= until) {
-            *self = Self { until: Some(now + MINUTE), unlogged: self.unlogged, ..Self::default() };
-        }
-        let lines = self.by_label.entry(label).or_default();
-        if *lines < LINES_MAX {
-            let repeats = self.by_cause.entry((address, cause.to_owned())).or_default();
-            if *repeats < REPEATS_MAX {
-                *repeats += 1;
-                *lines += 1;
-                return Some(std::mem::take(&mut self.unlogged));
-            }
-        }
-        self.unlogged += 1;
-        None
+    pub fn admit(&self, address: IpAddr, label: &'static str, cause: &str, now: Instant) -> Option<u64> {
+        self.0
+            .admit_about(&[(label, LINES_MAX), (&format!("{address} {cause}"), REPEATS_MAX)], now.into_std())
     }
 }
 
@@ -91,12 +77,11 @@ mod tests {
 
     #[test]
     fn a_flood_is_limited_and_hides_no_other_cause() {
-        let (mut limit, now) = (Limit::default(), Instant::now());
+        let (limit, now) = (Limit::default(), Instant::now());
         let address = |last: u8| IpAddr::from([127, 0, 0, last]);
         assert_eq!((0..100).filter_map(|_| limit.admit(address(1), "tls", "a", now)).count(), 3);
         assert_eq!(limit.admit(address(1), "tls", "b", now), Some(97));
         assert_eq!((2..102).filter_map(|last| limit.admit(address(last), "tls", "a", now)).count(), 26);
-        assert_eq!(limit.by_cause.len(), 28);
         assert_eq!(limit.admit(address(1), "denied", "c", now), Some(74));
 
         assert_eq!(limit.admit(address(1), "tls", "a", now + MINUTE / 2), None);

@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Code, Error};
+use model::{Code, Error, LogLimit};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -21,23 +21,33 @@ pub type CertificateDiagnosis = Arc<dyn Fn(&(dyn StdError + 'static)) -> Option<
 /// Returns why peers would refuse this node's own certificate now, and the remedy.
 pub type CertificateCheck = Arc<dyn Fn() -> Option<Error> + Send + Sync>;
 
-#[derive(Default)]
 pub(super) struct Refusals {
     /// `None` without TLS.
     diagnosis: Option<CertificateDiagnosis>,
     own: Option<CertificateCheck>,
     by_endpoint: Mutex<BTreeMap<String, Refusal>>,
+    log_limit: LogLimit,
 }
 
 struct Refusal {
     error: Error,
     seen_at: Instant,
-    logged_at: Instant,
+}
+
+impl Default for Refusals {
+    fn default() -> Self {
+        Self::new(None, None)
+    }
 }
 
 impl Refusals {
     pub fn new(diagnosis: Option<CertificateDiagnosis>, own: Option<CertificateCheck>) -> Self {
-        Self { diagnosis, own, by_endpoint: Mutex::default() }
+        Self {
+            diagnosis,
+            own,
+            by_endpoint: Mutex::default(),
+            log_limit: LogLimit::new(usize::MAX, LOG_INTERVAL),
+        }
     }
 
     /// What is wrong with this node's own certificate.
@@ -60,12 +70,9 @@ impl Refusals {
     /// Returns whether a log entry is due.
     pub fn record(&self, peer: &str, error: &Error) -> bool {
         let (mut refusals, now) = (self.by_endpoint.lock(), Instant::now());
-        refusals.retain(|_, refusal| now - refusal.seen_at < LOG_INTERVAL);
-        let known = refusals.get(peer).filter(|known| known.error.message() == error.message());
-        let logged_at = known.map(|known| known.logged_at).filter(|at| now - *at < LOG_INTERVAL);
-        let refusal = Refusal { error: error.clone(), seen_at: now, logged_at: logged_at.unwrap_or(now) };
-        refusals.insert(peer.to_owned(), refusal);
-        logged_at.is_none()
+        refusals.retain(|_, refusal| now - refusal.seen_at < REFUSAL_LIFETIME);
+        refusals.insert(peer.to_owned(), Refusal { error: error.clone(), seen_at: now });
+        self.log_limit.allows_once(&format!("{peer} {}", error.message()), now.into_std())
     }
 
     /// Why `peer` was refused a moment ago, if it was.
