@@ -26,8 +26,8 @@ pub(super) fn node_status(engine: &Engine) -> v1::NodeStatus {
 pub(super) fn leader(engine: &Engine, vgroup: VgroupId) -> Option<v1::Leader> {
     let metadata = engine.metadata();
     let cluster = metadata.cluster_id()?;
-    let dnode = metadata.dnode(engine.cluster().leader(vgroup.0)?).filter(|dnode| dnode.has_address())?;
-    Some(v1::Leader { vgroup: vgroup.0, cluster, dnode: dnode.id.0, endpoint: dnode.endpoint.clone() })
+    let dnode = metadata.dnode(engine.cluster().leader(vgroup.0)?)?;
+    Some(v1::Leader { vgroup: vgroup.0, cluster, dnode: dnode.id.0, endpoint: dnode.address()?.to_owned() })
 }
 
 /// The leader, if it is another node.

@@ -170,11 +170,11 @@ impl MnodeOpener {
         if metadata.version() < before.version() {
             return;
         }
-        for dnode in metadata.dnodes().filter(|dnode| dnode.has_address()) {
+        for (dnode, address) in metadata.dnodes().filter_map(|dnode| Some((dnode, dnode.address()?))) {
             // An address that a node has announced itself may be newer than an unchanged one here.
-            let is_unchanged = before.dnode(dnode.id).is_some_and(|known| known.endpoint == dnode.endpoint);
+            let is_unchanged = before.dnode(dnode.id).is_some_and(|known| known.address() == Some(address));
             if !is_unchanged || peers.links.endpoint(dnode.id).is_none() {
-                peers.links.set(dnode.id, &dnode.endpoint);
+                peers.links.set(dnode.id, address);
             }
         }
         before

@@ -133,8 +133,7 @@ impl Registrar {
                 // After two nodes have swapped addresses, a peer is at this node's former address, which only the metadata
                 // has.
                 let (mut endpoints, metadata) = (self.everyone(), joins.peers.metadata());
-                let recorded = metadata.dnodes().filter(|dnode| dnode.has_address());
-                endpoints.extend(recorded.map(|dnode| dnode.endpoint.clone()));
+                endpoints.extend(metadata.dnodes().filter_map(|dnode| dnode.address().map(str::to_owned)));
                 endpoints
             }
         };

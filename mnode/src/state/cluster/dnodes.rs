@@ -17,7 +17,7 @@ const NO_ADDRESS: &str = "unknown for dnode ";
 pub struct Dnode {
     /// Never reused.
     pub id: DnodeId,
-    /// The `host:port` at which peers and clients reach it, if it [has one](Self::has_address).
+    /// What `SHOW DNODES` prints. To connect, use [`Self::address`].
     pub endpoint: String,
     /// When it was registered, in nanoseconds since the epoch.
     pub create_time_ns: i64,
@@ -28,10 +28,11 @@ pub struct Dnode {
 }
 
 impl Dnode {
-    /// False from when another dnode takes its address until it registers a new one.
+    /// The `host:port` at which peers and clients reach it. `None` from when another dnode takes its address until it
+    /// registers a new one.
     #[must_use]
-    pub fn has_address(&self) -> bool {
-        !self.endpoint.starts_with(NO_ADDRESS)
+    pub fn address(&self) -> Option<&str> {
+        (!self.endpoint.starts_with(NO_ADDRESS)).then_some(&self.endpoint)
     }
 
     /// The endpoint of `id` while it has no address. Endpoints are unique.

@@ -368,8 +368,7 @@ async fn dnodes_take_each_others_addresses() {
     let register = |id: u32, endpoint: &'static str| f.mnode.register_dnode(Some(DnodeId(id)), endpoint);
     let addresses = || {
         let metadata = f.mnode.watch_metadata().borrow().clone();
-        let known =
-            metadata.dnodes().map(|dnode| if dnode.has_address() { &dnode.endpoint[..2] } else { "?" });
+        let known = metadata.dnodes().map(|dnode| dnode.address().map_or("?", |address| &address[..2]));
         Vec::from_iter(known).join(" ")
     };
     let (first, second) = tokio::join!(register(1, "n2"), register(2, "n1"));
