@@ -3,15 +3,10 @@
 //! A caller sends a header, and a callee sets fields of its response. Nothing is remembered, because a node can go back to
 //! the previous release at any time until the upgrade is finalized.
 
-use bytes::Bytes;
 use model::{ClusterLevel, Code, Error, Release, Result};
 use proto::peer::Response;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tonic::codegen::http::HeaderMap;
 use tonic::metadata::MetadataMap;
-
-use super::wire::{decode, encode, malformed};
 
 /// The newest level that the caller supports.
 const HEADER: &str = "x-tidemark-level";
@@ -43,17 +38,6 @@ pub(super) fn of_response(response: Response) -> Release {
     Release::announced(response.release, response.supported_level)
 }
 
-/// Appends `announcement` to an encoded message. [`decode`] ignores it.
-pub(super) fn append<A: Serialize>(message: &[u8], announcement: &A) -> Result<Bytes> {
-    Ok([message, &encode(announcement)?[..]].concat().into())
-}
-
-/// Decodes a message, and what was [appended](append) to it. That is the default if the sender has appended nothing.
-pub(super) fn split<T: DeserializeOwned, A: DeserializeOwned + Default>(bytes: &[u8]) -> Result<(T, A)> {
-    let (message, rest) = postcard::take_from_bytes(bytes).map_err(malformed)?;
-    Ok((message, if rest.is_empty() { A::default() } else { decode(rest)? }))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -80,14 +64,5 @@ mod tests {
     fn a_response_tells_the_release() {
         assert_eq!(of_response(add_to_response(Response::default())), Release::current());
         assert_eq!(of_response(Response::default()), Release::default());
-    }
-
-    #[test]
-    fn either_side_may_be_unaware_of_an_appended_announcement() {
-        let plain = encode(&7_u32).unwrap();
-        let announced = append(&plain, &Release::current()).unwrap();
-        assert_eq!(decode::<u32>(&announced).unwrap(), 7);
-        assert_eq!(split::<u32, Release>(&announced).unwrap(), (7, Release::current()));
-        assert_eq!(split::<u32, Release>(&plain).unwrap(), (7, Release::default()));
     }
 }

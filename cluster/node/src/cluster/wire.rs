@@ -43,6 +43,14 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     postcard::from_bytes(bytes).map_err(malformed)
 }
 
+/// Decodes a message, and the value that level 11 sends after its end. That is the default if nothing follows.
+pub(crate) fn decode_with_trailer<T: DeserializeOwned, A: DeserializeOwned + Default>(
+    bytes: &[u8],
+) -> Result<(T, A)> {
+    let (message, rest) = postcard::take_from_bytes(bytes).map_err(malformed)?;
+    Ok((message, if rest.is_empty() { A::default() } else { decode(rest)? }))
+}
+
 pub(crate) fn malformed(cause: impl std::fmt::Display) -> Error {
     Error::with(Code::BadRequest, format_args!("peer message: {cause}"))
         .hint("run the same release on every node")

@@ -16,8 +16,8 @@ use mnode::{
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
-use model::stream::{FinalWindows, FutureRows, Stream, StreamId, StreamProgress};
-use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Release, Result, TopicId, Version, VgroupId};
+use model::stream::{Stream, StreamId, StreamProgress};
+use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Result, TopicId, Version, VgroupId};
 use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
 use routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange, MnodeClient, WatchMode};
@@ -26,7 +26,6 @@ use tokio::time::{sleep, timeout};
 
 use super::MnodeService;
 use super::protocol::{Reply, Request, Watch};
-use crate::cluster::announcement;
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, decode, encode};
@@ -62,7 +61,7 @@ impl ClusterMnode {
 
     /// Sends a read, a report, or a change that carries an epoch.
     async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<T> {
-        self.accept(&self.send(None, request).await?).await
+        self.accept(decode(&self.send(None, request).await?)?).await
     }
 
     /// Sends a change that the mnode applies once.
@@ -72,14 +71,14 @@ impl ClusterMnode {
             after: self.peers.metadata_version(),
             attempt: 0,
         };
-        self.accept(&self.send(Some(id), request).await?).await
+        self.accept(decode(&self.send(Some(id), request).await?)?).await
     }
 
     fn send(&self, mut id: Option<ChangeId>, request: Request) -> BoxFuture<'_, Result<Bytes>> {
         Box::pin(async move {
             let is_unknown = &AtomicBool::new(false);
             let attempt = |leader| {
-                let body = encode_request(id, &request);
+                let body = request.encode(id);
                 id = id.map(|id| ChangeId { attempt: id.attempt + 1, ..id });
                 async move {
                     let body = body?;
@@ -106,8 +105,7 @@ impl ClusterMnode {
         })
     }
 
-    async fn accept<T: DeserializeOwned>(&self, reply: &[u8]) -> Result<T> {
-        let Reply { metadata, result } = decode(reply)?;
+    async fn accept<T>(&self, Reply { metadata, result }: Reply<T>) -> Result<T> {
         let caught_up = self.peers.await_metadata(metadata).await;
         // Not the wait's own error, which could read as "not applied".
         let behind = |error: Error| Error::with(Code::OutcomeUnknown, error.message());
@@ -266,26 +264,13 @@ impl MnodeClient for ClusterMnode {
 
     fn executors(&self) -> BoxFuture<'_, Result<Executors>> {
         Box::pin(async move {
-            let reply = self.send(None, Request::Executors).await?;
-            let mut listed: Executors = self.accept(&reply).await?;
-            let (_, releases): (Reply<Executors>, Vec<Option<Release>>) = announcement::split(&reply)?;
-            for (row, release) in listed.executors.iter_mut().zip(releases) {
-                row.process.release = release.unwrap_or_default();
-            }
-            Ok(listed)
+            self.accept(Reply::<Executors>::decode(&self.send(None, Request::Executors).await?)?).await
         })
     }
 
     fn streams(&self) -> BoxFuture<'_, Result<Vec<Stream>>> {
         Box::pin(async move {
-            let reply = self.send(None, Request::Streams).await?;
-            let mut streams: Vec<Stream> = self.accept(&reply).await?;
-            let (_, appended): (Reply<Vec<Stream>>, Vec<(FutureRows, FinalWindows)>) =
-                announcement::split(&reply)?;
-            for (stream, appended) in streams.iter_mut().zip(appended) {
-                (stream.progress.future, stream.progress.finals) = appended;
-            }
-            Ok(streams)
+            self.accept(Reply::<Vec<Stream>>::decode(&self.send(None, Request::Streams).await?)?).await
         })
     }
 
@@ -308,14 +293,6 @@ impl MnodeClient for ClusterMnode {
     }
 }
 
-fn encode_request(id: Option<ChangeId>, request: &Request) -> Result<Bytes> {
-    let message = encode(&(id, request))?;
-    match request {
-        Request::ExecutorSync(report) => announcement::append(&message, &Some(&report.process.release)),
-        _ => Ok(message),
-    }
-}
-
 type Replies = BoxStream<'static, Result<Bytes>>;
 
 /// Follows one consumer's assignment from leader to leader, unless this node is cut off from the mnodes.
@@ -335,8 +312,8 @@ impl Watcher {
                 reply = self.receive() => reply,
                 error = &mut isolation, if may_give_up => return Err(error),
             };
-            let received = match reply {
-                Ok(reply) => self.client.accept(&reply).await,
+            let received = match reply.and_then(|reply| decode(&reply)) {
+                Ok(reply) => self.client.accept(reply).await,
                 Err(error) => Err(error),
             };
             match received {

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use mnode::{AlertOffsets, ConsumerSpec, Heartbeat, MqttSessionBatch, OwnerCommit};
+use bytes::Bytes;
+use mnode::{AlertOffsets, ChangeId, ConsumerSpec, Executors, Heartbeat, MqttSessionBatch, OwnerCommit};
 use model::executor::{Check, Report};
 use model::integration::IntegrationId;
-use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
+use model::stream::{FinalWindows, FutureRows, Stream};
+use model::{ConsumerId, Epoch, Origin, Release, Result, TopicId, Version, VgroupId};
 use routing::{MetadataChange, WatchMode};
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::wire::{decode_with_trailer, encode};
+
 /// A call of the [`MnodeClient`](routing::MnodeClient) method of the same name. It is sent behind an optional
 /// [`mnode::ChangeId`]. It has no `Debug`, because it can hold a password.
-///
-/// The releases of executors are appended as announcements, to `ExecutorSync` and to the reply to `Executors`. So are the
-/// future rows and final windows of streams, to the reply to `Streams`.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
     Execute { user: String, origin: Origin, change: MetadataChange },
@@ -51,4 +52,53 @@ pub(super) struct Reply<T> {
     /// The leader's metadata version. The caller's catalog must reach it before `result` is used, also after a refusal.
     pub metadata: Version,
     pub result: Result<T>,
+}
+
+// Postcard skips an executor's release, and a stream's future rows and final windows. They follow the end of the message.
+
+impl Request {
+    pub fn encode(&self, id: Option<ChangeId>) -> Result<Bytes> {
+        match self {
+            Self::ExecutorSync(report) => encode(&(id, self, Some(&report.process.release))),
+            _ => encode(&(id, self)),
+        }
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<(Option<ChangeId>, Self)> {
+        let ((id, mut request), release): (_, Option<Release>) = decode_with_trailer(bytes)?;
+        if let Self::ExecutorSync(report) = &mut request {
+            report.process.release = release.unwrap_or_default();
+        }
+        Ok((id, request))
+    }
+}
+
+impl Reply<Executors> {
+    pub fn encode(&self) -> Result<Bytes> {
+        let rows = self.result.iter().flat_map(|listed| &listed.executors);
+        encode(&(self, Vec::from_iter(rows.map(|row| Some(&row.process.release)))))
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self> {
+        let (mut reply, releases): (Self, Vec<Option<Release>>) = decode_with_trailer(bytes)?;
+        for (row, release) in reply.result.iter_mut().flat_map(|listed| &mut listed.executors).zip(releases) {
+            row.process.release = release.unwrap_or_default();
+        }
+        Ok(reply)
+    }
+}
+
+impl Reply<Vec<Stream>> {
+    pub fn encode(&self) -> Result<Bytes> {
+        let progress = self.result.iter().flatten().map(|stream| &stream.progress);
+        encode(&(self, Vec::from_iter(progress.map(|of| (&of.future, &of.finals)))))
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self> {
+        let (mut reply, trailer): (Self, Vec<(FutureRows, FinalWindows)>) = decode_with_trailer(bytes)?;
+        for (stream, fields) in reply.result.iter_mut().flatten().zip(trailer) {
+            (stream.progress.future, stream.progress.finals) = fields;
+        }
+        Ok(reply)
+    }
 }

@@ -6,14 +6,12 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use mnode::{ChangeId, Executors, MqttSessionBatch};
-use model::stream::Stream;
-use model::{Code, DnodeId, Error, Release, Result, Version};
+use mnode::{ChangeId, MqttSessionBatch};
+use model::{Code, DnodeId, Error, Result, Version};
 use routing::{MNODE_GROUP, MnodeClient as _};
 use serde::Serialize;
 
 use super::protocol::{Reply, Request, Watch};
-use crate::cluster::announcement;
 use crate::cluster::cut_off::{Dropped, Missed};
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
@@ -40,8 +38,7 @@ impl MnodeService {
     /// Answers an encoded [`Request`] with an encoded [`Reply`].
     pub(super) fn answer<'a>(&'a self, request: &'a [u8]) -> BoxFuture<'a, Result<Bytes>> {
         Box::pin(async move {
-            let ((id, request), release): ((Option<ChangeId>, Request), Option<Release>) =
-                announcement::split(request)?;
+            let (id, request) = Request::decode(request)?;
             let mnode = match id {
                 Some(id) => LocalMnode(self.local()?.0.identified(id)),
                 None => self.local()?,
@@ -99,10 +96,7 @@ impl MnodeService {
                 Request::Consumers { user } => self.reply(mnode.consumers(&user).await),
                 Request::Subscriptions { user } => self.reply(mnode.subscriptions(&user).await),
                 Request::ReadBarrier => self.reply(mnode.0.read_barrier().await),
-                Request::ExecutorSync(mut report) => {
-                    report.process.release = release.unwrap_or_default();
-                    self.reply(mnode.executor_sync(report).await)
-                }
+                Request::ExecutorSync(report) => self.reply(mnode.executor_sync(report).await),
                 Request::CheckIntegration { id, check } => {
                     self.reply(mnode.check_integration(id, check).await)
                 }
@@ -113,8 +107,8 @@ impl MnodeService {
                     self.peers.catalog_cache().await_mqtt_sessions(version).await.map(|()| Bytes::new())
                 }
                 Request::CheckpointAlerts(offsets) => self.reply(mnode.checkpoint_alerts(offsets).await),
-                Request::Streams => self.reply_with_progress(mnode.streams().await),
-                Request::Executors => self.reply_with_releases(mnode.executors().await),
+                Request::Streams => self.reply_of(mnode.streams().await)?.encode(),
+                Request::Executors => self.reply_of(mnode.executors().await)?.encode(),
             }
         })
     }
@@ -143,23 +137,15 @@ impl MnodeService {
         Ok(assignments.map(move |assignment| service.reply(assignment)).boxed())
     }
 
-    fn reply_with_releases(&self, result: Result<Executors>) -> Result<Bytes> {
-        let rows = result.iter().flat_map(|listed| &listed.executors);
-        let releases = Vec::from_iter(rows.map(|row| Some(row.process.release.clone())));
-        announcement::append(&self.reply(result)?, &releases)
-    }
-
-    fn reply_with_progress(&self, result: Result<Vec<Stream>>) -> Result<Bytes> {
-        let progress = result.iter().flatten().map(|stream| &stream.progress);
-        let appended = Vec::from_iter(progress.map(|of| (of.future.clone(), of.finals.clone())));
-        announcement::append(&self.reply(result)?, &appended)
+    fn reply<T: Serialize>(&self, result: Result<T>) -> Result<Bytes> {
+        encode(&self.reply_of(result)?)
     }
 
     /// Errors that call for another leader stay outside the [`Reply`], where [`Peers::on_leader`] sees them.
-    fn reply<T: Serialize>(&self, result: Result<T>) -> Result<Bytes> {
+    fn reply_of<T>(&self, result: Result<T>) -> Result<Reply<T>> {
         match result.map_err(redirect_at_shutdown) {
             Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => Err(error),
-            result => encode(&Reply { metadata: self.peers.metadata_version(), result }),
+            result => Ok(Reply { metadata: self.peers.metadata_version(), result }),
         }
     }
 }

@@ -6,23 +6,18 @@ use routing::VnodeStatus;
 use vnode::cold::{ObjectName, RemoteFile};
 use vnode::store::FileMeta;
 
-use crate::cluster::announcement::{append, split};
-use crate::cluster::wire::{encode, malformed};
+use crate::cluster::wire::{decode_with_trailer, encode, malformed};
 
 /// The index of a file, the two numbers of its object, and the size of its stub.
 type Stub = (usize, u64, u128, u64);
 
 pub(super) fn encode_status(status: &VnodeStatus) -> Result<Bytes> {
-    let (message, counts) = (encode(status)?, &status.counts);
-    if counts.remote_files == 0 {
-        Ok(message)
-    } else {
-        append(&message, &(counts.remote_files, counts.remote_bytes))
-    }
+    let remote = (status.counts.remote_files, status.counts.remote_bytes);
+    if remote.0 == 0 { encode(status) } else { encode(&(status, remote)) }
 }
 
 pub(super) fn decode_status(reply: &[u8]) -> Result<VnodeStatus> {
-    let (mut status, remote): (VnodeStatus, (usize, u64)) = split(reply)?;
+    let (mut status, remote): (VnodeStatus, (usize, u64)) = decode_with_trailer(reply)?;
     (status.counts.remote_files, status.counts.remote_bytes) = remote;
     Ok(status)
 }
@@ -32,12 +27,12 @@ pub(super) fn encode_files(files: &[FileMeta]) -> Result<Bytes> {
         let RemoteFile { object, stub_bytes } = file.remote?;
         Some((index, object.store, object.number, stub_bytes))
     };
-    let (message, stubs) = (encode(&files)?, Vec::from_iter(files.iter().enumerate().filter_map(stub)));
-    if stubs.is_empty() { Ok(message) } else { append(&message, &stubs) }
+    let stubs = Vec::from_iter(files.iter().enumerate().filter_map(stub));
+    if stubs.is_empty() { encode(&files) } else { encode(&(files, stubs)) }
 }
 
 pub(super) fn decode_files(reply: &[u8]) -> Result<Vec<FileMeta>> {
-    let (mut files, stubs): (Vec<FileMeta>, Vec<Stub>) = split(reply)?;
+    let (mut files, stubs): (Vec<FileMeta>, Vec<Stub>) = decode_with_trailer(reply)?;
     for (index, store, number, stub_bytes) in stubs {
         let file = files.get_mut(index).ok_or_else(|| malformed("the index of a remote file"))?;
         file.remote = Some(RemoteFile { object: ObjectName { store, number }, stub_bytes });

@@ -5,16 +5,15 @@ use model::Result;
 use query::topic::Failures;
 use routing::TopicSource;
 
-use crate::cluster::announcement::{append, split};
-use crate::cluster::wire::encode;
+use crate::cluster::wire::{decode_with_trailer, encode};
 
 pub(super) fn encode_sources(sources: &[TopicSource]) -> Result<Bytes> {
-    let (message, failures) = (encode(&sources)?, Vec::from_iter(sources.iter().map(|it| &it.failures)));
-    if failures.iter().all(|it| it.count() == 0) { Ok(message) } else { append(&message, &failures) }
+    let failures = Vec::from_iter(sources.iter().map(|it| &it.failures));
+    if failures.iter().all(|it| it.count() == 0) { encode(&sources) } else { encode(&(sources, failures)) }
 }
 
 pub(super) fn decode_sources(reply: &[u8]) -> Result<Vec<TopicSource>> {
-    let (mut sources, failures): (Vec<TopicSource>, Vec<Failures>) = split(reply)?;
+    let (mut sources, failures): (Vec<TopicSource>, Vec<Failures>) = decode_with_trailer(reply)?;
     for (source, failures) in sources.iter_mut().zip(failures) {
         source.failures = failures;
     }
