@@ -71,7 +71,7 @@ pub use propose::{
     SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
     is_table_held,
 };
-pub use record::{ChangeAttempt, Fence, WriteId};
+pub use record::{ChangeAttempt, Fence, FenceOwner, WriteId};
 pub use retention::{Retention, RetentionRequest, TablePage, TableRetention, Unrecorded};
 pub use state::{GENERATED_AHEAD_MAX_NS, KeepVersion};
 pub use status::{

@@ -13,7 +13,7 @@ use vnode::Fence;
 use crate::source_keep::SourceKeep;
 
 pub(crate) const fn fence_of(stream: &Stream) -> Fence {
-    Fence { stream: stream.id.0, epoch: stream.epoch }
+    Fence::of_stream(stream.id.0, stream.epoch)
 }
 
 /// After this, no write or delete of an epoch below `stream.epoch` reaches the target.

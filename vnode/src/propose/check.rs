@@ -47,8 +47,8 @@ impl Context {
 
     /// Fails if the vnode knows a higher epoch of the stream. Epochs change only with nothing in flight.
     pub(crate) fn check_fence(&self, state: &VnodeState, fence: Option<Fence>) -> Result<()> {
-        let Some(Fence { stream, epoch }) = fence else { return Ok(()) };
-        let Some(current) = state.fences.epoch(stream).filter(|current| *current > epoch) else {
+        let Some(Fence { owner, epoch }) = fence else { return Ok(()) };
+        let Some(current) = state.fences.epoch(owner).filter(|current| *current > epoch) else {
             return Ok(());
         };
         Err(Error::with(

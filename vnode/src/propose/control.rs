@@ -132,7 +132,7 @@ pub(crate) fn keep_from(state: &VnodeState, from: Version, is_idle: bool) -> Res
 pub(crate) fn fence(state: &VnodeState, context: &Context, fence: Fence) -> Result<Option<Checked>> {
     context.check_not_sealed(state)?;
     context.check_fence(state, Some(fence))?;
-    if state.fences.epoch(fence.stream) == Some(fence.epoch) {
+    if state.fences.epoch(fence.owner) == Some(fence.epoch) {
         return Ok(None);
     }
     Checked::new(Kind::Offset, OffsetRecord::StreamFence(fence).encode()).map(Some)

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use wal::Kind;
 
 use super::{Checked, Context, OwnerChange, StableDdl, TopicDdl, control, ddl, stables};
-use crate::record::{Fence, OffsetRecord, OrderHeader};
+use crate::record::{Fence, FenceOwner, OffsetRecord, OrderHeader};
 use crate::state::VnodeState;
 
 /// A change that the mnode has decided. Each is idempotent.
@@ -98,7 +98,7 @@ fn fence(
     issued_at: Version,
     checked: Result<Vec<Checked>>,
 ) -> Result<Vec<Checked>> {
-    let newest = state.fences.epoch(Fence::ORDERS).map(Version);
+    let newest = state.fences.epoch(FenceOwner::Orders).map(Version);
     if newest > Some(issued_at) {
         return Err(Error::not_leader(context.vgroup.0, None));
     }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use model::{ConsumerId, Epoch, TableUid, TopicId, TypeCheck, Version};
 use serde::{Deserialize, Serialize};
 
+use super::fence::Fence;
 use super::{ChangeAttempt, RecordError, SnapshotRecord, small};
 use crate::discarded::Discard;
 use crate::expired::ExpiredOwner;
@@ -171,42 +172,6 @@ pub struct ReservedTime {
     pub last_ns: i64,
 }
 
-/// Identifies one run of a stream. A vnode refuses its writes and deletes once it knows a higher epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fence {
-    /// The stream's id.
-    pub stream: u64,
-    /// Rises when a node takes the stream over, and when it is paused or dropped.
-    pub epoch: u64,
-}
-
-impl Fence {
-    /// Takes the place of a stream's id in the fence of the mnode's orders.
-    pub(crate) const ORDERS: u64 = u64::MAX;
-
-    /// Belongs to no stream and refuses nothing. Setting it only makes the applied records durable.
-    pub const SYNC: Self = Self { stream: u64::MAX - 1, epoch: 0 };
-
-    /// Takes the place of a stream's id in the requests of a claim's holder. No record has it.
-    const CLAIMS: u64 = u64::MAX - 2;
-
-    /// Marks a request as that of the `holder` of a claim on its tables.
-    #[must_use]
-    pub const fn of_claim(holder: u64) -> Self {
-        Self { stream: Self::CLAIMS, epoch: holder }
-    }
-
-    /// The argument of [`Self::of_claim`], if it was made by that.
-    pub(crate) fn holder(self) -> Option<u64> {
-        (self.stream == Self::CLAIMS).then_some(self.epoch)
-    }
-
-    /// Refuses the orders that the mnode issued before it had applied `version`.
-    pub(crate) const fn of_orders(version: Version) -> Self {
-        Self { stream: Self::ORDERS, epoch: version.0 }
-    }
-}
-
 impl OffsetRecord {
     /// The body.
     ///
@@ -257,7 +222,7 @@ mod tests {
         assert_eq!(&OffsetRecord::Seal { term: 5 }.encode().unwrap()[..], [1, 4, 5]);
         assert_eq!(&OffsetRecord::Expire { first_kept: -3 }.encode().unwrap()[..], [1, 7, 5]);
         assert_eq!(&OffsetRecord::Check.encode().unwrap()[..], [1, 8]);
-        assert_eq!(&OffsetRecord::Fence(Fence { stream: 7, epoch: 3 }).encode().unwrap()[..], [1, 5, 7, 3]);
+        assert_eq!(&OffsetRecord::Fence(Fence::of_stream(7, 3)).encode().unwrap()[..], [1, 5, 7, 3]);
     }
 
     proptest! {

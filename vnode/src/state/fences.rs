@@ -1,6 +1,6 @@
 //! The newest epoch of each stream that writes to this vnode, and the version of the mnode's newest order.
 
-use crate::record::Fence;
+use crate::record::{Fence, FenceOwner};
 
 /// The streams remembered. The one whose epoch was raised longest ago is evicted first.
 const STREAMS_MAX: usize = 4_096;
@@ -13,13 +13,13 @@ pub(crate) struct Fences {
 }
 
 impl Fences {
-    pub(crate) fn epoch(&self, stream: u64) -> Option<u64> {
-        self.fences.iter().rfind(|fence| fence.stream == stream).map(|fence| fence.epoch)
+    pub(crate) fn epoch(&self, owner: FenceOwner) -> Option<u64> {
+        self.fences.iter().rfind(|fence| fence.owner == owner).map(|fence| fence.epoch)
     }
 
     /// For a vnode that no earlier order can reach: the child of a split, or one with a restored mnode.
     pub(crate) fn forget_orders(&mut self) {
-        self.fences.retain(|fence| fence.stream != Fence::ORDERS);
+        self.fences.retain(|fence| fence.owner != FenceOwner::Orders);
     }
 
     pub(super) fn raise(&mut self, fence: Fence) {
@@ -27,16 +27,16 @@ impl Fences {
     }
 
     pub(super) fn raise_sparing_orders(&mut self, fence: Fence) {
-        let are_orders_oldest = self.fences.first().is_some_and(|oldest| oldest.stream == Fence::ORDERS);
+        let are_orders_oldest = self.fences.first().is_some_and(|oldest| oldest.owner == FenceOwner::Orders);
         self.raise_evicting(fence, usize::from(are_orders_oldest));
     }
 
     /// Evicts the fence at `position` if there is no room.
     fn raise_evicting(&mut self, fence: Fence, position: usize) {
-        if self.epoch(fence.stream) >= Some(fence.epoch) {
+        if self.epoch(fence.owner) >= Some(fence.epoch) {
             return;
         }
-        self.fences.retain(|known| known.stream != fence.stream);
+        self.fences.retain(|known| known.owner != fence.owner);
         if self.fences.len() >= STREAMS_MAX {
             self.fences.remove(position);
         }
@@ -51,20 +51,26 @@ mod tests {
     #[test]
     fn epochs_only_rise_and_the_stream_raised_longest_ago_is_evicted() {
         let mut fences = Fences::default();
-        (0..STREAMS_MAX as u64).for_each(|stream| fences.raise(Fence { stream, epoch: 5 }));
-        fences.raise(Fence { stream: 0, epoch: 6 });
-        fences.raise(Fence { stream: 2, epoch: 4 });
-        fences.raise(Fence { stream: 9_999, epoch: 1 });
-        assert_eq!([0, 1, 2, 9_999].map(|stream| fences.epoch(stream)), [Some(6), None, Some(5), Some(1)]);
+        (0..STREAMS_MAX as u64).for_each(|stream| fences.raise(Fence::of_stream(stream, 5)));
+        fences.raise(Fence::of_stream(0, 6));
+        fences.raise(Fence::of_stream(2, 4));
+        fences.raise(Fence::of_stream(9_999, 1));
+        assert_eq!(
+            [0, 1, 2, 9_999].map(|stream| fences.epoch(FenceOwner::Stream(stream))),
+            [Some(6), None, Some(5), Some(1)]
+        );
     }
 
     #[test]
     fn only_the_record_of_level_10_evicts_the_fence_of_orders() {
         let mut fences = Fences::default();
-        fences.raise(Fence { stream: Fence::ORDERS, epoch: 7 });
-        (0..STREAMS_MAX as u64).for_each(|stream| fences.raise_sparing_orders(Fence { stream, epoch: 5 }));
-        assert_eq!([Fence::ORDERS, 0, 1].map(|stream| fences.epoch(stream)), [Some(7), None, Some(5)]);
-        fences.raise(Fence { stream: 9_999, epoch: 1 });
-        assert_eq!(fences.epoch(Fence::ORDERS), None);
+        fences.raise(Fence::of_orders(model::Version(7)));
+        (0..STREAMS_MAX as u64).for_each(|stream| fences.raise_sparing_orders(Fence::of_stream(stream, 5)));
+        assert_eq!(
+            [FenceOwner::Orders, 0.into(), 1.into()].map(|owner| fences.epoch(owner)),
+            [Some(7), None, Some(5)]
+        );
+        fences.raise(Fence::of_stream(9_999, 1));
+        assert_eq!(fences.epoch(FenceOwner::Orders), None);
     }
 }

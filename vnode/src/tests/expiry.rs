@@ -515,7 +515,7 @@ async fn a_lone_replica_expires_files_on_a_full_disk() {
 #[tokio::test]
 async fn the_fence_of_a_stream_has_its_own_record() {
     let stored = Stored::new().await;
-    let fence = Fence { stream: 1, epoch: 1 };
+    let fence = Fence::of_stream(1, 1);
     stored.vnode.fence(fence).await.unwrap();
     let record = stored.vnode.replica.group.log().get(stored.applied()).unwrap().unwrap();
     assert_eq!(OffsetRecord::decode(&record.body).unwrap(), OffsetRecord::StreamFence(fence));

@@ -64,7 +64,7 @@ async fn the_feed_tells_a_power_loss_from_a_kill_and_from_a_reboot() {
         [(false, true), (false, false), (true, true), (false, false), (false, true)]
     {
         // The fence makes this position durable, so that it does not reveal the loss by itself.
-        vnode.fence(Fence { stream: 1, epoch: 1 }).await.unwrap();
+        vnode.fence(Fence::of_stream(1, 1)).await.unwrap();
         let last_shown = read(&vnode, None, Version::ZERO).await.next;
         // The second read passes the mark of the previous round, if no row follows it.
         let from = read(&vnode, None, last_shown).await.next;
@@ -127,10 +127,10 @@ async fn a_record_with_very_many_ranges_is_reported_coarsely() {
 /// Asserts that epoch 2 of stream 1 is the lowest that may write.
 async fn assert_fenced(vnode: &Arc<Vnode>, table: &str, sequence: u64) {
     let write = |stream, epoch| WriteRequest {
-        fence: Some(Fence { stream, epoch }),
+        fence: Some(Fence::of_stream(stream, epoch)),
         ..rows(&[(table, 1, 1)], Some(1))
     };
-    let old = Fence { stream: 1, epoch: 1 };
+    let old = Fence::of_stream(1, 1);
     assert_eq!(vnode.write(write(1, 1)).await.unwrap_err().code(), Code::StreamFenced);
     assert_eq!(send(vnode, sequence, &write(1, 1)).await.unwrap_err().code(), Code::StreamFenced);
     let deleted = vnode.delete(delete(DeleteTarget::Stable(METER), Some(old))).await;
@@ -143,7 +143,7 @@ async fn assert_fenced(vnode: &Arc<Vnode>, table: &str, sequence: u64) {
 #[tokio::test]
 async fn a_fence_survives_crashes_checkpoints_and_splits() {
     let (dir, child_dir, clock) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), clock());
-    let fence = Fence { stream: 1, epoch: 2 };
+    let fence = Fence::of_stream(1, 2);
     let vnode = open(dir.path(), &clock).await;
     with_meter(&vnode).await;
     vnode.fence(fence).await.unwrap();

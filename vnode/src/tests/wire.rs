@@ -12,7 +12,7 @@ async fn writes_and_reads_survive_encoding_and_malformed_ones_are_refused() {
     request.blocks.extend(rows(&[("c", 5, 13)], Some(4)).blocks);
     (request.replicated, request.as_of_ns, request.new_children.ttl_days) = (true, Some(START_NS), 7);
     (request.mark, request.generated) = (9, vec![1]);
-    request.fence = Some(crate::Fence { stream: 2, epoch: 3 });
+    request.fence = Some(crate::Fence::of_stream(2, 3));
     let write = request.encode(write_id(5)).unwrap();
     let (id, decoded) = WriteRequest::decode(write.clone()).unwrap();
     assert_eq!(id, write_id(5));

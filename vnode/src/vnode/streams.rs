@@ -82,7 +82,7 @@ impl Vnode {
             self.serving_term()?;
             let is_current = {
                 let state = self.replica.state.read();
-                state.fences.epoch(fence.stream) == Some(fence.epoch) && state.sealed_at().is_none()
+                state.fences.epoch(fence.owner) == Some(fence.epoch) && state.sealed_at().is_none()
             };
             let proposer = &self.replica.proposer;
             if is_current {

@@ -56,7 +56,6 @@ message!(retention::Unrecorded = pb::Unrecorded { before, likely_before });
 message!(state::Passed = pb::Passed { ranges });
 message!(record::PassedRange = pb::PassedRange { interest, first, next });
 oneof!(record::Interest = pb::Interest in interest { Changes { relation, child }, Group { topic, group } });
-message!(record::Fence = pb::Fence { stream, epoch });
 message!(record::WriteId = pb::WriteId { producer, sequence });
 message!(state::ForgottenIds = pb::ForgottenIds { last } or default);
 message!(state::ChangeIds = pb::ChangeIds { recent, forgotten });
@@ -160,5 +159,17 @@ impl FromStored<pb::GeneratedTimes> for state::GeneratedTimes {
         let pb::GeneratedTimes { last_ns, others_ns, swept_to, used, ahead } = stored;
         let (used, ahead) = (Vec::from_stored(used)?, Vec::from_stored(ahead)?);
         Ok(Self { last_ns: last_ns.into_iter().collect(), others_ns, swept_to, used, ahead })
+    }
+}
+
+impl ToStored<pb::Fence> for record::Fence {
+    fn to_stored(&self) -> pb::Fence {
+        pb::Fence { stream: self.owner.into(), epoch: self.epoch }
+    }
+}
+
+impl FromStored<pb::Fence> for record::Fence {
+    fn from_stored(stored: pb::Fence) -> model::Result<Self> {
+        Ok(Self { owner: stored.stream.into(), epoch: stored.epoch })
     }
 }
