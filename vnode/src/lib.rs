@@ -69,7 +69,6 @@ pub use propose::{
     ChildTags, ClaimMode, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest,
     DeleteTarget, DropTable, NewChildren, Order, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit,
     SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
-    is_table_held,
 };
 pub use record::{ChangeAttempt, Fence, FenceOwner, WriteId};
 pub use retention::{Retention, RetentionRequest, TablePage, TableRetention, Unrecorded};

@@ -14,7 +14,7 @@
 //! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`, `unread`:
 //!    parts of requests and their results.
 //! 4. `value`, `decimal`, `types`: values and their types.
-//! 5. `invariant`, `error`: errors and their codes.
+//! 5. `invariant`, `reason`, `error`: errors and their codes.
 //! 6. `log_limit`, `clock`, `backoff`, `duration`, `time`, `time_pattern`, `tzdb`, `precision`: time.
 //! 7. `ids`, `quoting`, `reading_text`, `secret_text`, `series`, `template`, `truncate`, `varint`, `cold`: ids, text,
 //!    integer encoding and sorting.
@@ -53,6 +53,7 @@ mod placement;
 mod precision;
 mod quoting;
 mod reading_text;
+mod reason;
 mod release;
 mod retype;
 pub mod rules;
@@ -102,6 +103,7 @@ pub use partial::{Retry, VgroupOutcomes};
 pub use placement::vgroup_slot;
 pub use precision::Precision;
 pub use quoting::{quote_name, quote_text, split_qualified, unquote_name};
+pub use reason::ErrorReason;
 pub use release::Release;
 pub use retype::{DOUBLE_INTEGER_MAX, TypeCheck};
 pub use schema::{

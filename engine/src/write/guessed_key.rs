@@ -18,8 +18,8 @@ use arrow::datatypes::{DataType, Int64Type};
 use arrow::util::display::array_value_to_string;
 use futures::future::BoxFuture;
 use model::{
-    Code, ColumnDef, ColumnId, Error, Result, Retry, TableInfo, TableKind, TableSchema, VgroupOutcomes, Zone,
-    quote_name, quote_text,
+    Code, ColumnDef, ColumnId, Error, ErrorReason, Result, Retry, TableInfo, TableKind, TableSchema,
+    VgroupOutcomes, Zone, quote_name, quote_text,
 };
 use proto::keys::RowKeys;
 use query::insert::{InsertPlan, MergedRows, VgroupWrite};
@@ -148,7 +148,7 @@ impl Engine {
             }
             for (part, write) in started {
                 match async { write?.finish().await }.await {
-                    Err(error) if error.code() == Code::StreamFenced => parts.push(part),
+                    Err(error) if error.reason() == Some(ErrorReason::ClaimLost) => parts.push(part),
                     outcome => outcomes.record(part.vgroup, outcome),
                 }
             }

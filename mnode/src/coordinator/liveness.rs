@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{Code, ConsumerId, Error};
+use model::{Code, ConsumerId, ErrorReason};
 
 use crate::state::settings::REBALANCE_INTERVAL_S;
 use crate::state::{ConsumerState, MnodeState, RemovalReason};
@@ -131,15 +131,16 @@ impl Liveness {
                 idle.since_first.tick(interval_ms);
             }
             let p = &consumer.parameters;
-            let why = if silent_ms >= i64::from(p.session_timeout_ms) {
-                format!("no heartbeat within session.timeout.ms={}", p.session_timeout_ms)
+            let (timeout, limit_ms) = if silent_ms >= i64::from(p.session_timeout_ms) {
+                (ErrorReason::SessionTimeout, p.session_timeout_ms)
             } else if timers.idle.is_some_and(|idle| idle.reported_ms >= i64::from(p.max_poll_interval_ms)) {
-                format!("no poll within max.poll.interval.ms={}", p.max_poll_interval_ms)
+                (ErrorReason::PollTimeout, p.max_poll_interval_ms)
             } else {
                 continue;
             };
-            let why = format!("removed from group={}: {why}", consumer.group);
-            let error = Error::with(Code::ConsumerNotExist, why);
+            let context =
+                format!("{}: removed from group={}: ", Code::ConsumerNotExist.message(), consumer.group);
+            let error = timeout.error_after(&context, limit_ms);
             let reason = RemovalReason { user: consumer.user.clone(), error };
             expired.push(Overdue { consumer: consumer.id, subscription: consumer.subscription, reason });
         }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{Code, Error, Result};
+use model::{ErrorReason, Result};
 
 use super::{ClaimMode, Context, TableDdl, WriteRequest};
 use crate::record::Fence;
@@ -17,15 +17,6 @@ const HOLD_NS: u64 = 30_000_000_000;
 
 /// Abandoned claims can stay. Above this number, the one that was used longest ago ends.
 const CLAIMS_MAX: usize = 1_024;
-
-const HELD_TEXT: &str = "a rollback is restoring table";
-
-/// Whether a request was refused only because [`ClaimMode::Hold`] covers one of its tables. This has no code of its own,
-/// because released clients would not retry it.
-#[must_use]
-pub fn is_table_held(error: &Error) -> bool {
-    error.code() == Code::Overloaded && error.message().contains(HELD_TEXT)
-}
 
 /// Must be used under the proposer's lock, so that it sees changes in the order in which they are accepted.
 #[derive(Default)]
@@ -108,14 +99,14 @@ impl Claims {
         match (self.by_name.get_mut(name), holder) {
             (Some(claim), Some(holder)) if claim.holder == holder => claim.used_ns = context.now_ns,
             (_, Some(_)) => {
-                let text = format!("another client has changed {name}, or its vgroup has a new leader");
-                return Err(Error::text(Code::StreamFenced, text).hint("stop its other writers first"));
+                let error =
+                    ErrorReason::ClaimLost.error(format_args!("{name}, or its vgroup has a new leader"));
+                return Err(error.hint("stop its other writers first"));
             }
             (Some(claim), None)
                 if claim.mode == ClaimMode::Hold && claim.used_ns.abs_diff(context.now_ns) < HOLD_NS =>
             {
-                // The code is not `Conflict`, because that makes a node resend all its queued writes.
-                return Err(Error::text(Code::Overloaded, format!("{HELD_TEXT} {name}")));
+                return Err(ErrorReason::TableHeld.error(name));
             }
             (Some(_), None) => {
                 self.by_name.remove(name);

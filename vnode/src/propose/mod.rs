@@ -40,7 +40,6 @@ mod times;
 mod write;
 
 pub(crate) use check::{Checked, Context, no_stable, vgroup_split};
-pub use claims::is_table_held;
 pub(crate) use delete::DeletePlan;
 pub(crate) use once::{Answer, Once, admit_writes};
 pub use order::Order;

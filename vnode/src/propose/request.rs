@@ -195,7 +195,7 @@ pub enum TableDdl {
         using: Option<crate::record::TagsUsing>,
     },
     /// Makes or releases a claim on a table name, which need not exist. Writes no record. Once the claim has ended, the
-    /// holder's requests fail with [`Code::StreamFenced`](model::Code::StreamFenced) and change nothing.
+    /// holder's requests fail with [`ClaimLost`](model::ErrorReason::ClaimLost) and change nothing.
     Claim {
         /// The table.
         name: String,

@@ -62,8 +62,7 @@ async fn a_held_table_refuses_others_until_it_is_released_or_abandoned() {
         assert_eq!(refusal(&vnode, "a", fence).await, None);
     }
     let shared = vnode.write(rows(&[("b", 2, 1), ("a", 2, 1)], Some(1))).await;
-    assert!(shared.is_err_and(|error| is_table_held(&error)));
-    assert!(!is_table_held(&model::Error::of(Code::Overloaded)));
+    assert!(shared.is_err_and(|error| error.reason() == Some(model::ErrorReason::TableHeld)));
     claim(&vnode, ClaimMode::Release).await;
     assert_eq!(refusal(&vnode, "a", None).await, None);
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use model::{Code, ColumnId, Error, Result, TableSchema, TypeCheck};
+use model::{Code, ColumnId, Error, ErrorReason, Result, TableSchema, TypeCheck};
 
 use super::Vnode;
 use crate::propose::{TableChange, TableDdl};
@@ -163,13 +163,10 @@ fn is_of_cold_store(error: &Error) -> bool {
     matches!(error.code(), Code::ColdStoreUnavailable | Code::ColdObjectLost | Code::TieringNotConfigured)
 }
 
-/// The `ingest` crate tells it from a misfit by its first two words.
 fn unchecked(cause: &str) -> Error {
-    Error::text(
-        Code::LossyTypeChange,
-        format!("cannot check that the stored values fit the new type: {cause}"),
-    )
-    .hint("try again; a number column can also become VARCHAR(41), which needs no check")
+    ErrorReason::ValuesUnchecked
+        .error(cause)
+        .hint("try again; a number column can also become VARCHAR(41), which needs no check")
 }
 
 /// What a change of a normal table depends on.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use engine::Engine;
 use futures::future::join_all;
-use model::{Code, DatabaseInfo, Error, Result, VgroupId};
+use model::{Code, DatabaseInfo, Error, ErrorReason, Result, VgroupId};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -163,5 +163,5 @@ fn is_refusal(error: &Error) -> bool {
             | Code::InvalidColumn
             | Code::TypeChanged
             | Code::TimestampOutOfRange
-    ) || vnode::is_table_held(error)
+    ) || error.reason() == Some(ErrorReason::TableHeld)
 }

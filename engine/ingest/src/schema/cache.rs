@@ -5,7 +5,7 @@ use std::hash::BuildHasher as _;
 use std::sync::{Arc, Weak};
 
 use hashbrown::{DefaultHashBuilder, HashTable};
-use model::{Code, ColumnDef, ColumnId, DataType, Error, StableInfo, TableSchema, TableUid};
+use model::{Code, ColumnDef, ColumnId, DataType, Error, ErrorReason, StableInfo, TableSchema, TableUid};
 use quick_cache::UnitWeighter;
 use quick_cache::sync::DefaultLifecycle;
 
@@ -76,8 +76,9 @@ impl SchemaCache {
     /// rejected with `reason`, and ask for no schema change.
     pub fn refuse(&self, table: TableUid, column: &ColumnDef, reason: Error, now_ns: i64) {
         let obstacle = match reason.code() {
-            // A vnode that could not read all values, for example from the cold store, uses this code too.
-            Code::LossyTypeChange if !reason.message().contains("cannot check") => Obstacle::LargeIntegers,
+            Code::LossyTypeChange if reason.reason() != Some(ErrorReason::ValuesUnchecked) => {
+                Obstacle::LargeIntegers
+            }
             _ => Obstacle::Refused(Arc::new(reason)),
         };
         self.obstacles.insert(key(table, column), (obstacle, now_ns.saturating_add(REFUSAL_NS)));
@@ -157,8 +158,7 @@ mod tests {
             cache.refuse(TableUid(7), &column, reason, 0);
             cache.obstacle(TableUid(7), &column, 0)
         };
-        let unchecked =
-            Error::text(Code::LossyTypeChange, "cannot check that the stored values fit the new type");
+        let unchecked = ErrorReason::ValuesUnchecked.error("timeout");
         assert!(matches!(obstacle_after(unchecked), Some(Obstacle::Refused(_))));
         assert!(matches!(
             obstacle_after(column.lossy_change(DataType::Double)),

@@ -1,6 +1,6 @@
 //! Copies a table that a block drops before its COMMIT, and restores it.
 
-use model::{Code, Error, Result, TableKind, TableUid, Zone, quote_name};
+use model::{Code, Error, ErrorReason, Result, TableKind, TableUid, Zone, quote_name};
 use query::ast::ObjectName;
 use vnode::ClaimMode;
 
@@ -57,7 +57,7 @@ impl Engine {
         }
         match self.drop_object(&claim.session, &drop_step.object).await {
             // Only after this error is it certain that the table was not dropped.
-            Err(error) if error.code() == Code::StreamFenced => {
+            Err(error) if error.reason() == Some(ErrorReason::ClaimLost) => {
                 drop_step.original = None;
                 Err(changed_while_saved(&drop_step.object))
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{AutoOffsetReset, Consumer, ConsumerSettings, Message};
-use model::{Code, Error, Result, quote_text};
+use model::{Code, Error, ErrorReason, Result, quote_text};
 use tool_common::{connect, note};
 
 /// Up to where each vgroup was read and printed.
@@ -79,11 +79,9 @@ impl Printed {
 }
 
 /// Whether the server may have removed the group for being empty: the consumer has timed out, and has committed nothing.
-/// Only the error's text tells a timeout from `FORCE`.
 fn may_have_disappeared(config: &ConsumerSettings, removal: &Error) -> bool {
-    let timeouts = ["within session.timeout.ms=", "within max.poll.interval.ms="];
     (config.enable_replay || !config.enable_auto_commit)
-        && timeouts.iter().any(|timeout| removal.message().contains(timeout))
+        && matches!(removal.reason(), Some(ErrorReason::SessionTimeout | ErrorReason::PollTimeout))
 }
 
 /// Whether the consumer's group is still there.
