@@ -42,7 +42,7 @@ impl SchemalessState {
 
     /// Queues for one DDL statement in a database. The mnode also runs one at a time, but in no order, so among many
     /// writers some would time out. Writes that need no DDL never wait here.
-    pub async fn ddl_turn(&self, database: &str) -> Guard<String> {
+    pub async fn lock_ddl(&self, database: &str) -> Guard<String> {
         self.ddl_queues.lock(database.to_owned()).await
     }
 }

@@ -90,8 +90,8 @@ impl Engine {
 
     /// Waits until no other writer on this node runs automatic DDL in `database`.
     #[inline(never)]
-    pub fn ddl_turn<'a>(&'a self, database: &'a str) -> BoxFuture<'a, KeyGuard<String>> {
-        Box::pin(async move { self.schemaless.ddl_turn(database).await })
+    pub fn lock_ddl<'a>(&'a self, database: &'a str) -> BoxFuture<'a, KeyGuard<String>> {
+        Box::pin(async move { self.schemaless.lock_ddl(database).await })
     }
 
     /// Runs CPU-bound work off the I/O threads.

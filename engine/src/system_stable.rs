@@ -73,7 +73,7 @@ impl SystemStable<&str> {
 
 impl Engine {
     /// Creates a super table of messages, and its database, which keeps them for a week. The caller holds the lock of
-    /// [`Self::ddl_turn`].
+    /// [`Self::lock_ddl`].
     #[inline(never)]
     pub fn ensure_log_stable<'a>(
         &'a self,

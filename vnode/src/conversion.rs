@@ -54,8 +54,8 @@ pub(crate) fn number_type(data_type: &Arrow) -> Option<DataType> {
     })
 }
 
-/// `values` in the type `to`, which their column has got since. Placeholders become NULL in a number type. So does what else it
-/// cannot hold, which is left only in deleted and overwritten rows.
+/// `values` in the type `to`, which their column has got since. Missing-value markers become NULL in a number type. So does what
+/// else it cannot hold, which is left only in deleted and overwritten rows.
 pub(crate) fn convert(values: &ArrayRef, to: &Arrow) -> Result<ArrayRef> {
     let from = values.data_type();
     if from == to {

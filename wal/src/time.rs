@@ -79,7 +79,7 @@ impl WalReader {
         Ok(end)
     }
 
-    /// Cuts the log at `time_ns`. Ask the result whether the cut is [certain](TimeCut::doubt).
+    /// Cuts the log at `time_ns`. Ask the result whether the cut is [certain](TimeCut::uncertain_times).
     ///
     /// # Errors
     /// As [`Reader::next`](crate::Reader::next).
@@ -92,17 +92,17 @@ impl WalReader {
         Ok(TimeCut { version, before, after: self.identity(version)?, time_ns })
     }
 
-    /// The doubt about `cut` in a log of data format 9 or earlier. Its times never fall, so while the clock was behind
+    /// The uncertain times around `cut` in a log of data format 9 or earlier. Its times never fall, so while the clock was behind
     /// the last record, all changes got that record's time. They were received in one of the gaps beside it.
     ///
     /// # Errors
     /// As [`Reader::next`](crate::Reader::next).
-    pub fn doubt_of_repeated_times(&self, cut: &TimeCut) -> Result<Option<RangeInclusive<i64>>> {
+    pub fn uncertain_repeated_times(&self, cut: &TimeCut) -> Result<Option<RangeInclusive<i64>>> {
         let Some(before) = cut.before else { return Ok(None) };
         let after_ns = cut.after.map_or(i64::MAX, |after| after.time_ns);
-        let is_doubtful = is_far_ahead(after_ns, before.time_ns)
+        let is_uncertain = is_far_ahead(after_ns, before.time_ns)
             && (self.repeats(before.time_ns)? || (cut.after.is_some() && self.repeats(after_ns)?));
-        Ok(is_doubtful.then_some(before.time_ns..=after_ns))
+        Ok(is_uncertain.then_some(before.time_ns..=after_ns))
     }
 
     /// Whether a change has the time `time_ns`, as the record before it has. The log's own records often do.
@@ -118,10 +118,10 @@ impl WalReader {
 }
 
 impl TimeCut {
-    /// If a wrong clock may have put records on the wrong side of the cut, about which times are affected. `steps` are
+    /// The approximate times at which a wrong clock may have put records on the wrong side of the cut, if any. `steps` are
     /// those of this log and of any that it was copied from. No record was received after `now_ns`.
     #[must_use]
-    pub fn doubt(&self, steps: &[ClockStep], now_ns: i64) -> Option<RangeInclusive<i64>> {
+    pub fn uncertain_times(&self, steps: &[ClockStep], now_ns: i64) -> Option<RangeInclusive<i64>> {
         let before_ns = self.before.map_or(i64::MIN, |before| before.time_ns);
         let after_ns = self.after.map(|after| after.time_ns);
         let of_step = |step: &ClockStep| {
@@ -136,8 +136,8 @@ impl TimeCut {
                 is_far_ahead(self.time_ns, now_ns).then_some(now_ns..=step.from_ns.max(self.time_ns))
             } else {
                 // The previous record may be one whose time is too early.
-                let is_doubtful = self.version > step.version && before_ns <= step.from_ns;
-                is_doubtful.then_some(step.to_ns..=step.from_ns.max(after_ns.unwrap_or(now_ns)))
+                let is_uncertain = self.version > step.version && before_ns <= step.from_ns;
+                is_uncertain.then_some(step.to_ns..=step.from_ns.max(after_ns.unwrap_or(now_ns)))
             }
         };
         let future = || after_ns.filter(|after_ns| is_far_ahead(*after_ns, now_ns));

@@ -1,4 +1,4 @@
-//! Rule chains: reads ThingsBoard's files, and passes a message from node to node.
+//! Rule chains: reads ThingsBoard's files, and passes a message from node to node. In this crate, a node is a rule node.
 //!
 //! Nodes reach the server, the clock and randomness only through [`Services`]. This crate knows no queue and opens no
 //! connection: the executor has the queues and the nodes that call other systems.

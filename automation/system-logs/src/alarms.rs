@@ -51,7 +51,7 @@ impl SystemLogs {
     pub fn ensure_executor_stable<'a>(&'a self, stable: &'a SystemStable) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             if stable.find(&self.engine.metadata())?.is_none() {
-                let _turn = self.engine.ddl_turn(EXECUTOR_DATABASE).await;
+                let _ddl_lock = self.engine.lock_ddl(EXECUTOR_DATABASE).await;
                 if stable.find(&self.engine.metadata())?.is_none() {
                     self.ensure_event_tables().await?;
                     self.engine.run_as_system(&stable.create_statement()).await?;
@@ -66,7 +66,7 @@ impl SystemLogs {
     pub fn ensure_alert_events(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             self.ensure_executor_stable(&ALARMS).await?;
-            let _turn = self.engine.ddl_turn(EXECUTOR_DATABASE).await;
+            let _ddl_lock = self.engine.lock_ddl(EXECUTOR_DATABASE).await;
             let metadata = self.engine.metadata();
             let alarms = ALARMS.find(&metadata)?;
             let alarms = alarms.ok_or_else(|| engine::service::changed_meanwhile(EXECUTOR_DATABASE))?;

@@ -96,7 +96,7 @@ pub use ids::{
 };
 pub use log_limit::{LogLimit, Moment};
 pub use newer_names::{NEWER_NAMES, NewerNames};
-pub use number_text::{is_placeholder, number_in_text};
+pub use number_text::{is_missing_marker, number_in_text};
 pub use options::{CacheModel, DatabaseChange, DatabaseOptions, WalOptions, minutes_text};
 pub use origin::Origin;
 pub use partial::{Retry, VgroupOutcomes};

@@ -3,21 +3,23 @@
 use crate::{DOUBLE_INTEGER_MAX, DataType, DecimalText, Value};
 
 /// What sensors and hubs send in place of a reading.
-const PLACEHOLDERS: [&str; 4] = ["", "nan", "unavailable", "unknown"];
+const MISSING_MARKERS: [&str; 4] = ["", "nan", "unavailable", "unknown"];
 
 /// Whether `text` is `nan`, `unavailable`, `unknown` or empty, in any case.
 #[inline]
 #[must_use]
-pub fn is_placeholder(text: &str) -> bool {
-    PLACEHOLDERS.iter().any(|word| text.eq_ignore_ascii_case(word))
+pub fn is_missing_marker(text: &str) -> bool {
+    MISSING_MARKERS.iter().any(|word| text.eq_ignore_ascii_case(word))
 }
 
-/// The value that `text` has in an integer, FLOAT or DOUBLE column, which is NULL for a [placeholder](is_placeholder).
+/// The value that `text` has in an integer, FLOAT or DOUBLE column, which is NULL for a [missing-value marker](is_missing_marker).
 /// `None` if it is no number, or if the column would change it. Only a DOUBLE rounds, and never an integer.
 #[must_use]
 pub fn number_in_text(text: &str, to: DataType) -> Option<Value> {
     let text = text.trim();
-    let Some(number) = DecimalText::parse(text) else { return is_placeholder(text).then_some(Value::Null) };
+    let Some(number) = DecimalText::parse(text) else {
+        return is_missing_marker(text).then_some(Value::Null);
+    };
     let integer = || Some(number.truncate(0)?.unscaled);
     if to.is_integer() {
         let (integer, bits) = (integer().filter(|_| number.is_exact_at(0))?, 8 * u32::from(to.length()));

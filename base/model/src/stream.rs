@@ -149,7 +149,7 @@ impl StreamProgress {
 /// What a stream has left out of its target since it was created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ignored {
-    /// Source rows that arrived after their window had closed.
+    /// Late source rows, which arrived after their window had closed. The name is that of the SQL column.
     pub expired_rows: u64,
     /// Source rows that RESUME STREAM IGNORE UNTREATED has skipped.
     pub untreated_rows: u64,

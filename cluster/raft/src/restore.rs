@@ -174,9 +174,9 @@ impl RestoredLog {
 fn first_late(wal: &Wal, steps: &[ClockStep], until: &Until) -> Result<Version> {
     let log = wal.handle();
     let cut = log.cut_at_time(until.time_ns.saturating_add(1)).map_err(of_wal)?;
-    let mut uncertain_times = cut.doubt(steps, until.backed_up_ns);
+    let mut uncertain_times = cut.uncertain_times(steps, until.backed_up_ns);
     if uncertain_times.is_none() && until.may_repeat_times {
-        uncertain_times = log.doubt_of_repeated_times(&cut).map_err(of_wal)?;
+        uncertain_times = log.uncertain_repeated_times(&cut).map_err(of_wal)?;
     }
     let Some(times) = uncertain_times else { return Ok(cut.version) };
     let text = |time_ns: i64| format_timestamp(time_ns, Precision::Ns, Zone::Fixed(0));

@@ -57,9 +57,9 @@ impl RejectedValue {
         Self::new(key, text.as_bytes(), reason)
     }
 
-    /// For a placeholder that was written as text, and is left out because its key has no column.
+    /// For a missing-value marker that was written as text, and is left out because its key has no column.
     #[must_use]
-    pub fn placeholder(key: &str, text: &str) -> Self {
+    pub fn missing_marker(key: &str, text: &str) -> Self {
         let reason = Error::text(
             Code::LineFormat,
             format!("the text stands for a missing reading, so no column is created: key={key}"),

@@ -63,8 +63,8 @@ impl TimeRules {
         })
     }
 
-    /// The time in ticks of `precision`, or `None` for a placeholder. Digits below a tick are cut. A local time that occurs
-    /// twice is the one nearer to `received_ns`.
+    /// The time in ticks of `precision`, or `None` for a missing-value marker. Digits below a tick are cut. A local time that
+    /// occurs twice is the one nearer to `received_ns`.
     ///
     /// # Errors
     /// If it is no time, or looks like seconds although no unit was given.
@@ -72,7 +72,7 @@ impl TimeRules {
         if let Some(ticks) = self.of_whole_number(time, precision) {
             return Ok(Some(ticks));
         }
-        if time.is_placeholder() {
+        if time.is_missing_marker() {
             return Ok(None);
         }
         let text = time.text().unwrap_or_default().trim();

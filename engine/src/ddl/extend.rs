@@ -57,7 +57,7 @@ impl Engine {
                 return Ok(results);
             }
             self.require_write(session, database)?;
-            let _ddl_lock = self.schemaless.ddl_turn(database).await;
+            let _ddl_lock = self.schemaless.lock_ddl(database).await;
             let found = Arc::clone(self.cache.catalog().database(database)?);
             let extensions = self.extensions(&found, needs, &mut results).await?;
             // A refused widening may reject a point, and with it the whole request, which must then change no schema.

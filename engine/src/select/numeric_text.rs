@@ -15,7 +15,7 @@ use crate::session::{Session, StatementContext};
 
 const SAMPLE_VALUES: usize = 100;
 
-/// A text column whose sample has only numbers and placeholders.
+/// A text column whose sample has only numbers and missing-value markers.
 pub(super) struct NumericText {
     column: String,
     /// The statement that makes it a number.
@@ -73,7 +73,7 @@ impl Engine {
         None
     }
 
-    /// Whether the first values of a column have a number, and besides numbers only placeholders.
+    /// Whether the first values of a column have a number, and besides numbers only missing-value markers.
     fn sample_text<'a>(
         &'a self,
         session: &'a Session,

@@ -27,7 +27,7 @@ mod validate;
 mod view;
 mod view_impact;
 
-pub use block::{Admission, Destructions};
+pub use block::{Admission, BlockDrops};
 
 use futures::future::BoxFuture;
 use model::{Result, Zone};

@@ -234,7 +234,7 @@ impl Reader<'_> {
     }
 
     /// Records that a consumer in snapshot mode has skipped this parent. This reader reads the parent's WAL anyway, so a
-    /// commit in a descendant must take the skip back.
+    /// commit in a descendant must undo the skip.
     async fn record_skip(&self) -> Result<()> {
         let (StreamContext { engine, group, starts, .. }, key) = (self.stream, self.key());
         if self.start.reset() == v1::ResetPolicy::Earliest

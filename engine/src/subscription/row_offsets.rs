@@ -87,7 +87,7 @@ impl Engine {
     /// # Errors
     /// If a vgroup does not serve, or the lease is no longer held.
     #[inline(never)]
-    pub fn take_back_skips<'a>(
+    pub fn undo_skips<'a>(
         &'a self,
         lease: &'a KafkaLease,
         group: &'a str,
@@ -106,7 +106,7 @@ impl Engine {
                 };
                 if has_skipped {
                     let epoch = lease.epoch(parent).await?;
-                    skipped_parents::take_back(self, group, key, lease.id(), epoch).await?;
+                    skipped_parents::undo_skip(self, group, key, lease.id(), epoch).await?;
                 }
             }
             Ok(())

@@ -1,7 +1,7 @@
 //! A consumer in snapshot mode skips the parent of a split, and leaves its rows to the snapshots of the descendants.
 //!
 //! The group's next commit in the parent or a descendant makes that skip final. So a parent is skipped only if the
-//! descendants can still have snapshots, and a reader of the WAL takes a skip back before it commits in a descendant.
+//! descendants can still have snapshots, and a reader of the WAL undoes a skip before it commits in a descendant.
 
 use std::sync::Arc;
 
@@ -71,11 +71,11 @@ pub(super) async fn is_only_in_wal(
     Ok(false)
 }
 
-/// Call before a consumer commits in `vgroup`. Takes back the skips in the ancestors that the commit must not make final.
+/// Call before a consumer commits in `vgroup`. Undoes the skips in the ancestors that the commit must not make final.
 pub(super) async fn before_commit(engine: &Engine, vgroup: VgroupId, commit: &CommitRequest) -> Result<()> {
     let (starts, key) = (engine.streams.starts(commit.consumer), (commit.topic, vgroup, commit.epoch));
     if let Some(starts) = &starts {
-        take_back_recorded(engine, starts, commit.topic, vgroup).await?;
+        undo_recorded(engine, starts, commit.topic, vgroup).await?;
         if starts.without_skip.lock().contains(&key) {
             return Ok(());
         }
@@ -84,18 +84,18 @@ pub(super) async fn before_commit(engine: &Engine, vgroup: VgroupId, commit: &Co
         return Ok(());
     }
     let discards_snapshots = starts.as_ref().is_some_and(|starts| !starts.reads_snapshots);
-    let is_clear = Box::pin(take_back_uncovered(engine, vgroup, commit, discards_snapshots)).await?;
+    let is_clear = Box::pin(undo_uncovered(engine, vgroup, commit, discards_snapshots)).await?;
     if is_clear && let Some(starts) = starts {
         starts.without_skip.lock().insert(key);
     }
     Ok(())
 }
 
-/// Takes back the skips whose rows no snapshot would deliver. Returns whether none is left that could become final.
+/// Undoes the skips whose rows no snapshot would deliver. Returns whether none is left that could become final.
 ///
 /// It needs only stored state: after a reconnect, a commit can come before the readers, or to another node. No snapshot
 /// counts if the consumer's stream `discards_snapshots`, because its readers may do so at any moment.
-async fn take_back_uncovered(
+async fn undo_uncovered(
     engine: &Engine,
     vgroup: VgroupId,
     commit: &CommitRequest,
@@ -124,7 +124,7 @@ async fn take_back_uncovered(
             }
             is_clear = false;
             if discards_snapshots || !is_covered(engine, group, (topic, parent), vgroup).await? {
-                take_back_if_owner(engine, group, (topic, parent), commit.consumer, epoch).await?;
+                undo_if_owner(engine, group, (topic, parent), commit.consumer, epoch).await?;
             }
         } else if assigned.offline.iter().any(|offline| offline.vgroup == parent) {
             is_clear = false;
@@ -186,8 +186,8 @@ async fn is_covered(
     Ok(true)
 }
 
-/// Takes back the skips that a stream's readers have found in the ancestors of `vgroup`.
-async fn take_back_recorded(
+/// Undoes the skips that a stream's readers have found in the ancestors of `vgroup`.
+async fn undo_recorded(
     engine: &Engine,
     starts: &ReaderStarts,
     topic: TopicId,
@@ -200,21 +200,21 @@ async fn take_back_recorded(
         let epoch = starts.skipped.lock().get(&(topic, parent)).copied();
         let Some(epoch) = epoch else { continue };
         if stored(engine, &starts.group, topic, parent).await? == StoredPosition::Skip {
-            take_back_if_owner(engine, &starts.group, (topic, parent), starts.consumer, epoch).await?;
+            undo_if_owner(engine, &starts.group, (topic, parent), starts.consumer, epoch).await?;
         }
         starts.skipped.lock().retain(|key, known| (*key, *known) != ((topic, parent), epoch));
     }
     Ok(())
 }
 
-async fn take_back_if_owner(
+async fn undo_if_owner(
     engine: &Engine,
     group: &str,
     key: (TopicId, VgroupId),
     consumer: ConsumerId,
     epoch: Epoch,
 ) -> Result<()> {
-    match take_back(engine, group, key, consumer, epoch).await {
+    match undo_skip(engine, group, key, consumer, epoch).await {
         Err(error) if error.code() != Code::ConsumerMismatch => Err(error),
         // The group has passed the parent, or another consumer owns the parent and its descendants.
         Ok(()) | Err(_) => Ok(()),
@@ -222,7 +222,7 @@ async fn take_back_if_owner(
 }
 
 /// Replaces a skip by the start of the WAL.
-pub(super) async fn take_back(
+pub(super) async fn undo_skip(
     engine: &Engine,
     group: &str,
     (topic, parent): (TopicId, VgroupId),

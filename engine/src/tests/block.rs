@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::Fixture;
 use super::recording::Script;
-use crate::{Destructions, Outcome};
+use crate::{BlockDrops, Outcome};
 
 /// Has one row in the normal table `t`, and one in the child `c`.
 async fn filled() -> Fixture {
@@ -19,7 +19,7 @@ async fn filled() -> Fixture {
 }
 
 /// Runs statements as the PostgreSQL port does in a block. Returns the last outcome.
-async fn run(fixture: &Fixture, block: &mut Destructions, script: &str) -> Result<Outcome> {
+async fn run(fixture: &Fixture, block: &mut BlockDrops, script: &str) -> Result<Outcome> {
     let cx = fixture.engine.context(Some("d".into()), Zone::UTC).with_dialect(SqlDialect::Standard);
     let mut last = Outcome::Done;
     for sql in script.split("; ") {
@@ -48,7 +48,7 @@ async fn a_rollback_leaves_the_old_tables() {
         "DROP STABLE s; CREATE STABLE s (ts TIMESTAMP, w INT) TAGS (g INT)",
         "DROP DATABASE d; CREATE DATABASE d VGROUPS 1; USE d",
     ] {
-        let mut block = Destructions::default();
+        let mut block = BlockDrops::default();
         run(&fixture, &mut block, script).await.unwrap();
         fixture.engine.roll_back_block(&fixture.root, block).await;
         assert_eq!(fixture.sql("SELECT v FROM t").await, ["1"], "{script}");
@@ -60,7 +60,7 @@ async fn a_rollback_leaves_the_old_tables() {
 
 #[tokio::test]
 async fn a_rollback_restores_tags_exactly() {
-    let (fixture, mut block) = (Fixture::new().await, Destructions::default());
+    let (fixture, mut block) = (Fixture::new().await, BlockDrops::default());
     fixture.sql("CREATE STABLE j (ts TIMESTAMP, v INT) TAGS (k JSON)").await;
     fixture.sql(r#"INSERT INTO c USING j TAGS ('{"a":"b"}') VALUES ('2024-01-01', 1)"#).await;
     fixture.sql("CREATE STABLE g (ts TIMESTAMP, v INT) TAGS (lat DOUBLE)").await;
@@ -79,7 +79,7 @@ async fn named(fixture: &Fixture, prefix: &str) -> String {
 
 #[tokio::test]
 async fn a_rollback_sets_the_rows_of_the_successor_aside() {
-    let (fixture, mut block) = (filled().await, Destructions::default());
+    let (fixture, mut block) = (filled().await, BlockDrops::default());
     run(&fixture, &mut block, REPLACE).await.unwrap();
     let warnings = fixture.engine.roll_back_block(&fixture.root, block).await;
 
@@ -92,7 +92,7 @@ async fn a_rollback_sets_the_rows_of_the_successor_aside() {
 
 #[tokio::test]
 async fn a_rollback_leaves_the_table_of_another_client() {
-    let (fixture, mut block) = (filled().await, Destructions::default());
+    let (fixture, mut block) = (filled().await, BlockDrops::default());
     run(&fixture, &mut block, "DROP TABLE t; SELECT 1").await.unwrap();
     fixture.sql("CREATE TABLE t (ts TIMESTAMP, v INT) COMMENT 'old'").await;
     fixture.sql("INSERT INTO t VALUES ('2024-01-01', 2)").await;
@@ -137,7 +137,7 @@ async fn race(fixture: &Fixture, change: &'static str, method: &'static str, ski
     };
     interrupt(&fixture.router.script, method, skipped, Box::pin(other));
 
-    let mut block = Destructions::default();
+    let mut block = BlockDrops::default();
     if let Err(error) = run(fixture, &mut block, "DROP TABLE t; CREATE TABLE t (ts timestamptz, v int)").await
     {
         assert!(error.to_string().contains("while its rows change"), "{error}");
@@ -177,7 +177,7 @@ async fn a_rollback_loses_no_change_of_another_client_at_any_step() {
 
 #[tokio::test]
 async fn a_commit_removes_no_rows_that_came_after_their_statement() {
-    let (fixture, mut block) = (filled().await, Destructions::default());
+    let (fixture, mut block) = (filled().await, BlockDrops::default());
     run(&fixture, &mut block, "DROP STABLE s; DELETE FROM t").await.unwrap();
     fixture.sql("INSERT INTO t VALUES ('2024-01-02', 2)").await;
     fixture.engine.commit_block(&fixture.root, block).await.unwrap();
@@ -186,7 +186,7 @@ async fn a_commit_removes_no_rows_that_came_after_their_statement() {
 
 #[tokio::test]
 async fn a_commit_leaves_the_new_tables_and_no_copy() {
-    let (fixture, mut block) = (filled().await, Destructions::default());
+    let (fixture, mut block) = (filled().await, BlockDrops::default());
     run(&fixture, &mut block, REPLACE).await.unwrap();
     run(&fixture, &mut block, "DROP STABLE s").await.unwrap();
     fixture.engine.commit_block(&fixture.root, block).await.unwrap();
@@ -207,21 +207,21 @@ async fn a_super_table_or_database_is_replaced_only_at_commit() {
         ("DROP STABLE s; INSERT INTO c USING used TAGS (1) VALUES ('2024-01-02', 3)", Code::NotSupported),
         ("DROP STABLE s; DROP STABLE used", Code::TopicMustDrop),
     ] {
-        let error = run(&fixture, &mut Destructions::default(), script).await.unwrap_err();
+        let error = run(&fixture, &mut BlockDrops::default(), script).await.unwrap_err();
         assert_eq!(error.code(), code, "{script}");
     }
     for next in ["INSERT INTO c VALUES ('2024-01-02', 3)", "CREATE TABLE e USING s TAGS (1)", "DROP STABLE s"]
     {
         let error =
-            run(&fixture, &mut Destructions::default(), &format!("{replace}; {next}")).await.unwrap_err();
+            run(&fixture, &mut BlockDrops::default(), &format!("{replace}; {next}")).await.unwrap_err();
         assert!(error.help().contains("COMMIT right after"), "{next}");
     }
     fixture.sql("DROP TOPIC reader").await;
     let script = "DROP DATABASE d; CREATE DATABASE d REPLICA 3";
-    assert!(run(&fixture, &mut Destructions::default(), script).await.is_err());
+    assert!(run(&fixture, &mut BlockDrops::default(), script).await.is_err());
     assert_eq!(fixture.sql("SELECT v FROM s").await, ["1"]);
 
-    let mut block = Destructions::default();
+    let mut block = BlockDrops::default();
     run(&fixture, &mut block, replace).await.unwrap();
     fixture.engine.commit_block(&fixture.root, block).await.unwrap();
     assert!(fixture.sql("SELECT w FROM s").await.is_empty());

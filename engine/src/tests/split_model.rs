@@ -232,12 +232,12 @@ async fn kafka_commit(
     }
     let epoch = lease.epoch(vgroup).await?;
     *db.router.unreachable.lock() = silent.map(VgroupId);
-    let taken_back = engine.take_back_skips(lease, "g", (topic, vgroup), &parents).await;
+    let undone = engine.undo_skips(lease, "g", (topic, vgroup), &parents).await;
     *db.router.unreachable.lock() = None;
-    if silent.is_some() && taken_back.as_ref().is_err_and(|error| error.code() == Code::Unreachable) {
+    if silent.is_some() && undone.as_ref().is_err_and(|error| error.code() == Code::Unreachable) {
         return Ok(Vec::new());
     }
-    taken_back?;
+    undone?;
     let (group, consumer, row) = ("g".to_owned(), lease.id(), batch.next);
     let commit = RowCommit { topic, group, consumer, epoch, sequence: 1, row, metadata: String::new() };
     engine.commit_rows(vec![(vgroup, commit)]).await.pop().unwrap()?;

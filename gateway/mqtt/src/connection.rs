@@ -62,7 +62,7 @@ impl Connection {
                 Ok(request) => request,
                 Err(end) => break end,
             };
-            self.socket.excuse();
+            self.socket.suspend_eviction();
             self.registration.mailbox.set_paused(true);
             let mut writes = std::mem::take(&mut self.writes);
             // The large futures are boxed, so that an idle connection does not pay for them.
@@ -129,7 +129,7 @@ impl Connection {
                 continue;
             }
             if self.writes.is_waiting() {
-                self.socket.excuse();
+                self.socket.suspend_eviction();
             } else if let Poll::Ready(refusal) = self.socket.poll_evicted(cx) {
                 self.session.close(End::Closed(refusal));
             }

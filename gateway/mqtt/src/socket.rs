@@ -89,8 +89,8 @@ impl Socket {
     }
 
     /// The server is busy, so the client does not count as stalled until the next [`Self::poll_evicted`].
-    pub fn excuse(&mut self) {
-        self.upload.iter_mut().for_each(|upload| upload.excuse());
+    pub fn suspend_eviction(&mut self) {
+        self.upload.iter_mut().for_each(|upload| upload.suspend_eviction());
     }
 
     /// Appends to the input. Returns false at the end of the stream or on an error.

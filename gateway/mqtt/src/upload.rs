@@ -47,7 +47,7 @@ impl Upload {
     }
 
     /// Prevents an eviction until the next [`Self::poll_evicted`].
-    pub fn excuse(&mut self) {
+    pub fn suspend_eviction(&mut self) {
         self.evicted = None;
     }
 }

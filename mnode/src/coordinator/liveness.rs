@@ -115,10 +115,10 @@ impl Liveness {
     ///
     /// A new leader starts every timer at zero, so each consumer gets its full timeout. A lease has no timeout.
     pub(super) fn tick(&mut self, state: &MnodeState) -> Vec<Overdue> {
-        self.timers.retain(|id, _| state.consumer_or_expired(*id).is_some());
+        self.timers.retain(|id, _| state.consumer_or_timed_out(*id).is_some());
         let interval_ms = state.setting(REBALANCE_INTERVAL_S).saturating_mul(1_000);
         let is_late = std::mem::take(&mut self.is_tick_late);
-        let mut expired = Vec::new();
+        let mut timed_out = Vec::new();
         for consumer in state.consumers().filter(|c| !c.expired && !c.is_clear() && !c.is_lease()) {
             let timers = self.timers.entry(consumer.id).or_default();
             let counted_ms = timers.silence.tick(interval_ms);
@@ -142,8 +142,8 @@ impl Liveness {
                 format!("{}: removed from group={}: ", Code::ConsumerNotExist.message(), consumer.group);
             let error = timeout.error_after(&context, limit_ms);
             let reason = RemovalReason { user: consumer.user.clone(), error };
-            expired.push(Overdue { consumer: consumer.id, subscription: consumer.subscription, reason });
+            timed_out.push(Overdue { consumer: consumer.id, subscription: consumer.subscription, reason });
         }
-        expired
+        timed_out
     }
 }

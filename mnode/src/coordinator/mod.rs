@@ -74,16 +74,16 @@ pub struct HeartbeatReply {
 
 impl Coordinator {
     /// Advances all timers by one tick. Returns commands that delete the consumers that have left their groups since
-    /// the last tick, and expire those that have timed out. The next [`plan`](Self::plan) returns the resulting
+    /// the last tick, and mark those that have timed out. The next [`plan`](Self::plan) returns the resulting
     /// rebalances.
     pub fn tick(&mut self, state: &MnodeState) -> Vec<Command> {
         self.availability.tick();
         self.hand_overs.tick(state);
         self.absences.tick(state);
         let clear = state.consumers().filter(|c| c.is_clear()).map(|c| c.id).cold_collect();
-        let mut expired = BTreeMap::new();
+        let mut timed_out = BTreeMap::new();
         for overdue in self.liveness.tick(state) {
-            expired.insert(overdue.consumer, overdue.subscription);
+            timed_out.insert(overdue.consumer, overdue.subscription);
             self.removed(overdue.consumer, overdue.reason);
         }
         self.progress.retain(state);
@@ -94,8 +94,8 @@ impl Coordinator {
         commands.extend(
             matches!(&delete, Command::Delete { consumers } if !consumers.is_empty()).then_some(delete),
         );
-        if !expired.is_empty() {
-            commands.push(Command::Expire { consumers: expired });
+        if !timed_out.is_empty() {
+            commands.push(Command::Expire { consumers: timed_out });
         }
         commands
     }

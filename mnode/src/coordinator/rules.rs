@@ -55,7 +55,7 @@ fn subscribe_resets_both_counters() {
     assert!(world.state.consumer(ConsumerId(1)).is_ok(), "10 to 12 s after its subscribe");
     world.tick();
     assert_eq!(code(world.heartbeat(1, true)), Some(Code::ConsumerNotExist));
-    // Listed until the next tick; meanwhile it comes back, and that tick must not delete or expire it.
+    // Listed until the next tick; meanwhile it comes back, and that tick must not delete it or time it out.
     world.subscribe(1, &["t"]).unwrap();
     world.drive();
     world.tick();
@@ -64,15 +64,15 @@ fn subscribe_resets_both_counters() {
 }
 
 #[test]
-fn resubscribe_races_with_the_tick_that_expires() {
+fn resubscribe_races_with_the_tick_that_times_it_out() {
     let mut world = joined(2, &[1]);
     for _ in 0..6 {
         world.tick();
     }
-    // The tick decides to expire the consumer, but the subscribe is applied first.
-    let expire = world.coordinator.tick(&world.state);
+    // The tick decides that the consumer has timed out, but the subscribe is applied first.
+    let commands = world.coordinator.tick(&world.state);
     world.subscribe(1, &["t"]).unwrap();
-    for command in expire {
+    for command in commands {
         world.run(command).unwrap();
     }
     world.drive();
@@ -454,7 +454,7 @@ fn a_forced_drop_takes_only_its_topic_from_a_consumer_with_others() {
 }
 
 #[test]
-fn expires_after_the_session_timeout_in_ticks_and_goes_one_tick_later() {
+fn times_out_after_the_session_timeout_in_ticks_and_goes_one_tick_later() {
     let mut world = joined(4, &[1, 2]);
     world.heartbeat(1, true).unwrap();
     for tick in 1..=7 {
@@ -462,14 +462,14 @@ fn expires_after_the_session_timeout_in_ticks_and_goes_one_tick_later() {
         world.tick_with(&[2]);
     }
     assert_eq!(counts(&world, &[2]), [4], "a partial tick and 12 s");
-    let gone = world.state.consumer_or_expired(ConsumerId(1)).unwrap();
+    let gone = world.state.consumer_or_timed_out(ConsumerId(1)).unwrap();
     assert_eq!((gone.state(), gone.shown.len()), (ConsumerState::Ready, 1), "still listed");
     world.tick_with(&[2]);
-    assert!(world.state.consumer_or_expired(ConsumerId(1)).is_none());
+    assert!(world.state.consumer_or_timed_out(ConsumerId(1)).is_none());
 }
 
 #[test]
-fn expires_without_polls_though_heartbeats_go_on() {
+fn times_out_without_polls_though_heartbeats_go_on() {
     let mut world = World::new(4);
     let parameters = ConsumerParameters { max_poll_interval_ms: 20_000, ..ConsumerParameters::default() };
     let mut slow = World::spec(1, "g");
@@ -548,7 +548,7 @@ fn a_join_completes_after_a_crash_at_any_point() {
     }
 }
 
-/// Dead members expire. The first drop removes the group, and the second fails.
+/// Dead members time out. The first drop removes the group, and the second fails.
 #[test]
 fn a_group_is_dropped_once() {
     let mut world = joined(4, &[1, 2, 3]);

@@ -70,7 +70,7 @@ impl Mnode {
         Box::pin(async move {
             self.inner.read_barrier().await?;
             let spec = self.inner.read(|state| {
-                state.consumer_or_expired(id).map(|c| ConsumerSpec {
+                state.consumer_or_timed_out(id).map(|c| ConsumerSpec {
                     id,
                     group: c.group.clone(),
                     client_id: c.client_id.clone(),

@@ -197,7 +197,7 @@ impl Mnode {
                     }
                     None => continue,
                 };
-                let consumer = owner.consumer.and_then(|id| state.consumer_or_expired(id));
+                let consumer = owner.consumer.and_then(|id| state.consumer_or_timed_out(id));
                 let (id, user, host) = match consumer {
                     Some(lease) if lease.is_lease() => {
                         let mut members = kafka.get(&lease.id).into_iter().flatten();

@@ -44,7 +44,7 @@ pub struct ExecutorRow {
     pub service_id: String,
     /// Where it runs.
     pub process: Process,
-    /// Numbers the registrations with this leader. It changes after a restart or a lapsed session.
+    /// Numbers the registrations with this leader. It changes after a restart or a session timeout.
     pub epoch: u64,
     /// The types that it accepts.
     pub types: Vec<SinkType>,
@@ -77,7 +77,7 @@ struct Executor {
     types: Vec<SinkType>,
     is_leaving: bool,
     reported_ms: u64,
-    expires_ms: u64,
+    session_deadline_ms: u64,
     running: BTreeMap<IntegrationId, Status>,
     /// Assigned since its last report. It may have started these already.
     granted: BTreeSet<IntegrationId>,
@@ -127,7 +127,7 @@ impl Registry {
 
     /// Takes in a report. Returns whether other executors' orders or a check's result may have changed.
     pub(crate) fn report(&mut self, report: Report, now_ms: u64) -> Result<bool> {
-        self.expire(now_ms);
+        self.remove_timed_out(now_ms);
         self.admit(&report)?;
         let has_results = self.record_results(report.checked);
         let before = self.executors.remove(&report.service_id);
@@ -142,7 +142,7 @@ impl Registry {
             types: report.types,
             is_leaving: report.is_leaving,
             reported_ms: now_ms,
-            expires_ms: now_ms.saturating_add(report.session_timeout_ms.into()),
+            session_deadline_ms: now_ms.saturating_add(report.session_timeout_ms.into()),
             running: report.running.into_iter().map(|status| (status.id, status)).cold_collect(),
             granted: BTreeSet::new(),
             checking: report.checking.into_iter().cold_collect(),
@@ -190,7 +190,7 @@ impl Registry {
         incarnation: u64,
         now_ms: u64,
     ) -> Result<Answer> {
-        self.expire(now_ms);
+        self.remove_timed_out(now_ms);
         let Some(executor) = self.executors.get(service_id) else {
             return Ok(Answer { orders: Orders::default(), is_urgent: true });
         };
@@ -232,12 +232,12 @@ impl Registry {
 
     /// The next time at which orders can change without a report or a change of the metadata.
     pub(crate) fn next_deadline_ms(&self, now_ms: u64) -> Option<u64> {
-        let expiries = self.executors.values().map(|executor| executor.expires_ms);
-        expiries.chain([self.settled_ms]).filter(|deadline| *deadline > now_ms).min()
+        let deadlines = self.executors.values().map(|executor| executor.session_deadline_ms);
+        deadlines.chain([self.settled_ms]).filter(|deadline| *deadline > now_ms).min()
     }
 
     pub(crate) fn list(&mut self, metadata: &Metadata, now_ms: u64) -> Executors {
-        self.expire(now_ms);
+        self.remove_timed_out(now_ms);
         let executors = self.executors.iter().map(|(service_id, executor)| ExecutorRow {
             service_id: service_id.clone(),
             process: executor.process.clone(),
@@ -254,8 +254,8 @@ impl Registry {
         Executors { executors: executors.collect(), unassigned: unassigned.collect() }
     }
 
-    fn expire(&mut self, now_ms: u64) {
-        self.executors.retain(|_, executor| executor.expires_ms > now_ms);
+    fn remove_timed_out(&mut self, now_ms: u64) {
+        self.executors.retain(|_, executor| executor.session_deadline_ms > now_ms);
     }
 }
 

@@ -69,7 +69,7 @@ impl Consumer {
     /// What SHOW says.
     #[must_use]
     pub fn state(&self) -> ConsumerState {
-        // An expired one stays as it was: it is being removed, not rebalancing on its own account.
+        // One that has timed out stays as it was: it is being removed, not rebalancing on its own account.
         if self.expired || self.topics == self.target {
             ConsumerState::Ready
         } else {

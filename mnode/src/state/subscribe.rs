@@ -30,7 +30,7 @@ impl MnodeState {
         self.consumers.get(&id).filter(|c| !c.expired).ok_or_else(|| Error::of(Code::ConsumerNotExist))
     }
 
-    pub(crate) fn consumer_or_expired(&self, id: ConsumerId) -> Option<&Consumer> {
+    pub(crate) fn consumer_or_timed_out(&self, id: ConsumerId) -> Option<&Consumer> {
         self.consumers.get(&id)
     }
 

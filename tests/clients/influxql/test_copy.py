@@ -159,7 +159,7 @@ def test_a_table_is_created_with_all_fields(source, copy, sql):
     assert [row[0] for row in sql(f"DESCRIBE {source.database}.m")] == ["_ts", "y", "z", "h"]
 
 
-def test_numbers_among_placeholders_can_be_computed_with(source, target, copy, sql):
+def test_numbers_among_missing_markers_can_be_computed_with(source, target, copy, sql):
     source.write(f"m v={value} {START + at * 14 * DAY}" for at, value in enumerate(["1.5", '"unknown"', "2"]))
     assert "MODIFY COLUMN" in copy()
     sql(f"ALTER STABLE {source.database}.m MODIFY COLUMN v DOUBLE")

@@ -79,7 +79,7 @@ def test_names_and_order(pair: Pair) -> None:
         assert [series["tags"]["h"] for series in found] == tags
 
 
-def test_strings_of_line_protocol_are_not_placeholders(pair: Pair) -> None:
+def test_strings_of_line_protocol_are_not_missing_markers(pair: Pair) -> None:
     pair.write(['e,h=a state="unknown",x=1 1'])
     pair.write(['e,h=a empty="",nan="NaN",gone="unavailable" 2'])
     assert pair.query("SELECT state FROM e", epoch="ns").rows == [[1, "unknown"]]

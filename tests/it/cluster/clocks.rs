@@ -22,7 +22,7 @@ fn data_files(node: &Server, vgroups: &[u32]) -> usize {
     entries.filter(|entry| entry.path().extension().is_some_and(|found| found == "parquet")).count()
 }
 
-/// Asks for everything that has expired to be deleted now. A node that doubts its clock refuses.
+/// Asks for everything that has expired to be deleted now. A node whose clock is in doubt refuses.
 async fn try_to_trim(connection: &Connection) {
     for sql in ["TRIM DATABASE d", "TRIM DATABASE d WAL"] {
         let _refused = connection.sql(sql).await;

@@ -31,7 +31,7 @@ const SETTINGS: [(&str, &str); 5] = [
     ("auto.offset.reset", "latest"),
     ("enable.partition.eof", "true"),
     ("fetch.wait.max.ms", "100"),
-    // A member whose session has expired applies `latest` again, also with Kafka.
+    // A member whose session has timed out applies `latest` again, also with Kafka.
     ("session.timeout.ms", "1800000"),
     ("max.poll.interval.ms", "1800000"),
 ];

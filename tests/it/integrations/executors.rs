@@ -171,7 +171,7 @@ async fn the_commit_of_a_replaced_executor_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_expired_check_is_not_run() {
+async fn a_check_that_has_timed_out_is_not_run() {
     let (fixture, receiver) =
         (without_executor("integrations.check_timeout_sec = 1").await, Receiver::start());
     let executor = Executor::start(&fixture.server, "a", "");

@@ -1,4 +1,4 @@
-//! When results are written: triggers, the watermark and expired rows.
+//! When results are written: triggers, the watermark and late rows.
 
 use client::Connection;
 
@@ -32,7 +32,7 @@ async fn an_interval_closes_when_the_watermark_of_any_table_reaches_its_end() {
         ("INSERT INTO a VALUES (0, 1) (999, 1) b VALUES (1499, 1)", &[]),
         ("INSERT INTO a VALUES (5, 1)", &[]),
         ("INSERT INTO b VALUES (1500, 1)", &["a,0,3"]),
-        // Expired.
+        // Late.
         ("INSERT INTO a VALUES (6, 1) c VALUES (6, 1)", &["a,0,3"]),
         ("DELETE FROM a WHERE ts < 7", &["a,0,1"]),
     ];
@@ -66,7 +66,7 @@ async fn a_state_closes_with_the_next_state_also_in_a_table_that_lags() {
         ("INSERT INTO a VALUES (0, 1) (10, 1)", &[]),
         ("INSERT INTO a VALUES (900, 2)", &["a,0,2"]),
         ("INSERT INTO b VALUES (0, 1) (10, 2)", &["a,0,2", "b,0,1"]),
-        // Expired.
+        // Late.
         ("INSERT INTO a VALUES (5, 3)", &["a,0,2", "b,0,1"]),
     ];
     check(&stream("", "STATE_WINDOW(v)"), steps).await;

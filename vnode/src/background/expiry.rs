@@ -105,7 +105,7 @@ impl Expiry {
         if held.owners.is_empty() { Ok(()) } else { Err(self.paused()) }
     }
 
-    /// TRIM DATABASE .. WAL. Also fails if an expired, flushed record stays only because the clock is not trusted.
+    /// TRIM DATABASE .. WAL. Also fails if an expired, flushed record stays only because the clock is in doubt.
     pub(crate) async fn trim_log(&self) -> Result<()> {
         let wal = self.confirmed().await?.options.wal;
         let period_s = wal.retention_period_s;
@@ -289,7 +289,7 @@ impl Expiry {
         self.checkpoints.remove_obsolete(replica).await
     }
 
-    /// Whether this replica leads and does not trust its clock. TRIM runs on every replica, but a follower's clock delays
+    /// Whether this replica leads and its clock is in doubt. TRIM runs on every replica, but a follower's clock delays
     /// no deletion that a query or a consumer sees.
     fn is_paused_leader(&self) -> bool {
         self.replica.group.serving_term().is_ok() && self.replica.clock.expiry_now_ns().is_none()

@@ -352,7 +352,7 @@ impl Run {
     }
 
     async fn compact_bucket(&mut self, key: BucketKey) -> Result<()> {
-        // While the clock is not trusted, no bucket would be uploaded again, so the downloads could fill the disk.
+        // While the clock is in doubt, no bucket would be uploaded again, so the downloads could fill the disk.
         let is_tiered = self.mover.replica.database().options.ss_keep_local_minutes.is_some();
         if is_tiered && self.mover.replica.clock.expiry_now_ns().is_none() {
             return Err(Error::with(Code::ExpiryPaused, "compaction of remote files is paused too"));

@@ -85,7 +85,7 @@ impl Checkpoints {
         }
         let expired = expired.min(self.expired_below(replica));
         let below = hold.from.map_or(expired, |keep| keep.min(expired));
-        // Earlier confirmations stay valid, even if the clock is no longer trusted.
+        // Earlier confirmations stay valid, even if the clock is now in doubt.
         let reached = expired.max(self.held_below(replica));
         let held = Held { below: hold.from.map_or(reached, |keep| keep.min(reached)), period_s };
         let is_new = self.held.confirmed.lock().replace(held) != Some(held);

@@ -67,7 +67,7 @@ fn uncertain_until(
     time_ns: i64,
 ) -> Result<Option<i64>, WalError> {
     let (steps, now_ns, history) = (wal.clock_steps(), clock.now_ns(), clock.history());
-    let uncertain = cut.doubt(&steps, now_ns).map(|times| *times.end());
+    let uncertain = cut.uncertain_times(&steps, now_ns).map(|times| *times.end());
     // Nothing tells for how long the clock had been wrong before it was corrected. A seek to the start skips nothing.
     let set_back =
         steps.last().filter(|step| step.version > cut.version && cut.version > wal.first_version());
@@ -81,6 +81,6 @@ fn uncertain_until(
         Some(error) if wal.version_at_time(shown_ns(error.ahead_ns))? != cut.version => Some(error.until_ns),
         _ => None,
     };
-    let repeated = if time_ns < history.began_ns { wal.doubt_of_repeated_times(cut)? } else { None };
+    let repeated = if time_ns < history.began_ns { wal.uncertain_repeated_times(cut)? } else { None };
     Ok(uncertain.max(set_back).max(jumped).max(repeated.map(|times| history.began_ns.min(*times.end()))))
 }

@@ -258,7 +258,7 @@ async fn the_timer_expires_rows_without_a_statement() {
 }
 
 #[tokio::test]
-async fn a_doubtful_clock_hides_rows_but_deletes_nothing() {
+async fn a_clock_in_doubt_hides_rows_but_deletes_nothing() {
     let stored = Stored::new().await;
     let (vnode, retained) = (&stored.vnode, stored.vnode.positions().retained);
     stored.clock.pause_expiry(true);
@@ -285,7 +285,7 @@ async fn a_doubtful_clock_hides_rows_but_deletes_nothing() {
 }
 
 #[tokio::test]
-async fn a_doubtful_clock_hides_nothing_from_a_snapshot() {
+async fn a_clock_in_doubt_hides_nothing_from_a_snapshot() {
     let stored = Stored::new().await;
     with_topic(&stored.vnode, TopicKind::Database, TopicMeta::Without).await;
     stored.clock.pause_expiry(true);

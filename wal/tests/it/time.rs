@@ -21,7 +21,7 @@ fn log_of(disk: &SimDisk, times_s: &[i64]) -> Wal {
 /// The first version from `time_s` on, if that is certain.
 fn cut(wal: &Wal, time_s: i64, now_s: i64) -> Option<u64> {
     let cut = wal.handle().cut_at_time(time_s * S).unwrap();
-    cut.doubt(&wal.handle().clock_steps(), now_s * S).is_none().then_some(cut.version.0)
+    cut.uncertain_times(&wal.handle().clock_steps(), now_s * S).is_none().then_some(cut.version.0)
 }
 
 #[test]
@@ -78,11 +78,11 @@ fn a_segment_that_a_wrong_clock_closed_expires_by_the_time_that_is_plausible() {
 #[test]
 fn changes_that_repeat_a_time_blur_the_gaps_beside_it() {
     let wal = log_of(&SimDisk::new(), &[100, 200, 4_000, 4_000, 4_100, 4_200]);
-    let is_doubtful = |time_s: i64| {
+    let is_uncertain = |time_s: i64| {
         let cut = wal.handle().cut_at_time(time_s * S).unwrap();
-        wal.handle().doubt_of_repeated_times(&cut).unwrap().is_some()
+        wal.handle().uncertain_repeated_times(&cut).unwrap().is_some()
     };
-    assert_eq!([150, 250, 4_050, 4_150].map(is_doubtful), [false, true, true, false]);
+    assert_eq!([150, 250, 4_050, 4_150].map(is_uncertain), [false, true, true, false]);
 }
 
 #[test]

@@ -33,10 +33,10 @@ impl Timeout {
         while self.idle_slices < SLICES {
             self.timer.as_mut().await;
             let progressed = calls.values().filter(|(_, results)| results.take_progress()).count();
-            let is_excused = std::mem::take(&mut self.has_progressed)
+            let restarts_timeout = std::mem::take(&mut self.has_progressed)
                 || progressed > 0
                 || calls.values().all(|(_, results)| results.is_queued());
-            self.idle_slices = if is_excused { 0 } else { self.idle_slices + 1 };
+            self.idle_slices = if restarts_timeout { 0 } else { self.idle_slices + 1 };
             self.timer.as_mut().reset(Instant::now() + self.slice);
         }
     }

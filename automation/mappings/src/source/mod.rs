@@ -78,8 +78,8 @@ impl SourceWriter {
         Box::pin(async move {
             let epoch = self.make_durable(source).await?;
             // The retries of two sources could choose the same free tick.
-            let turn = format!("retries into {}", find(&self.engine.metadata(), source)?.1.database);
-            let _turn = self.engine.ddl_turn(&turn).await;
+            let lock_key = format!("retries into {}", find(&self.engine.metadata(), source)?.1.database);
+            let _ddl_lock = self.engine.lock_ddl(&lock_key).await;
             let outcomes =
                 self.store(source, 0, Arc::new(messages), Turn::unordered(), Some(backfill)).await?;
             if self.make_durable(source).await? != epoch {

@@ -229,7 +229,7 @@ impl PersistentSessions {
         if let Some(table) = SESSIONS.find(&engine.metadata())? {
             return Ok(table);
         }
-        let _turn = engine.ddl_turn(DATABASE).await;
+        let _ddl_lock = engine.lock_ddl(DATABASE).await;
         self.logs.ensure_mqtt_stable(&SESSIONS).await
     }
 

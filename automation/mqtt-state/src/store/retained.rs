@@ -115,7 +115,7 @@ impl Store {
             Some(retained) => retained,
             None if is_cleared => return Ok(None),
             None => {
-                let _turn = self.engine.ddl_turn(DATABASE).await;
+                let _ddl_lock = self.engine.lock_ddl(DATABASE).await;
                 self.logs.ensure_mqtt_stable(&RETAINED).await?
             }
         };

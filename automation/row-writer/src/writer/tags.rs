@@ -15,7 +15,7 @@ use super::RowWriter;
 use super::bind::{Destination, as_bad_content};
 use crate::bound::Bound;
 
-/// The keys whose tags hold their values. Any other is rejected, or is a placeholder without a tag.
+/// The keys whose tags hold their values. Any other is rejected, or is a missing-value marker without a tag.
 #[derive(Debug, Default)]
 pub struct SavedTags<'a> {
     /// Those that were written.

@@ -138,10 +138,10 @@ impl RuleState {
         let stored = self.load_checkpoint(definition.alert.id).await?;
         let (tables, settled_ns) = stored.map_or((Vec::new(), start_ns), |it| (it.tables, it.settled_ns));
         let alarms = self.last_alarms(definition, settled_ns).await?;
-        let (doubtful, mut logged) = (Activity::doubtful(&tables, &alarms), BTreeMap::new());
-        if !doubtful.is_empty() {
+        let (uncertain, mut logged) = (Activity::uncertain(&tables, &alarms), BTreeMap::new());
+        if !uncertain.is_empty() {
             let database = &definition.topic.database_name;
-            let keys = Vec::from_iter(doubtful.iter().map(|table| device(database, table, "").id()));
+            let keys = Vec::from_iter(uncertain.iter().map(|table| device(database, table, "").id()));
             let (alert, since_ns) =
                 (definition.alert.id.to_string(), settled_ns.saturating_sub(CLOCK_MARGIN_NS));
             let (_, log) = self.logs.ensure_queue_log(MAIN).await?;
@@ -149,7 +149,7 @@ impl RuleState {
                 // A copy that a chain has queued has a route.
                 if route == Route::default()
                     && message.metadata.get(ALERT_ID_KEY) == Some(alert.as_str())
-                    && doubtful.contains(&message.originator.name)
+                    && uncertain.contains(&message.originator.name)
                 {
                     logged.insert(message.originator.name.clone(), &*message.kind == ACTIVITY);
                 }

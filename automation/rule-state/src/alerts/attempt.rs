@@ -17,7 +17,7 @@ use super::feed::{Chunk, log_ends};
 use super::machine::LastAlarm;
 use super::outages::Outages;
 use super::output::{Output, Snapshot};
-use super::seed::{Doubt, seed};
+use super::seed::{Uncertainty, seed};
 use super::tables::{Tables, follow_schema, list_tables};
 use super::task::Task;
 use super::transition::{Position, Transition};
@@ -51,7 +51,7 @@ pub(super) struct Attempt {
     dropped_columns: Option<Vec<String>>,
     /// Why it has skipped rows.
     warning: Option<String>,
-    doubt: Option<Doubt>,
+    uncertainty: Option<Uncertainty>,
 }
 
 impl Attempt {
@@ -93,7 +93,7 @@ impl Attempt {
             dropped_columns: Some(Vec::new()),
             warning: is_missing
                 .then(|| "its stored state was missing, so it started with new rows".to_owned()),
-            doubt: None,
+            uncertainty: None,
         };
         attempt.follow_splits();
         attempt.refresh(&mut output).await?;
@@ -122,10 +122,10 @@ impl Attempt {
         } else {
             let (database, need) = (definition.topic.database, self.need());
             let seeded = seed(engine, database, self.cursors.offsets(), Some(&need), &mut self.evaluator);
-            if let Some(doubt) = seeded.await? {
-                let reason = doubt.warning();
+            if let Some(uncertainty) = seeded.await? {
+                let reason = uncertainty.warning();
                 tracing::warn!(alert = definition.name, reason, "an alert may have used a wrong value");
-                self.doubt = Some(doubt);
+                self.uncertainty = Some(uncertainty);
             }
             if std::mem::take(&mut self.is_unlisted) {
                 let tables = list_tables(engine, definition, self.evaluator.needs_tags()).await?;
@@ -248,7 +248,8 @@ impl Attempt {
             let lag_ns = if self.cursors.is_caught_up() { 0 } else { now_ns.saturating_sub(until_ns) };
             u64::try_from(lag_ns / NS_PER_MS).unwrap_or(0)
         };
-        let warnings = self.warning.clone().into_iter().chain(self.doubt.as_ref().map(Doubt::warning));
+        let warnings =
+            self.warning.clone().into_iter().chain(self.uncertainty.as_ref().map(Uncertainty::warning));
         AlertStatus {
             failure,
             warning: warnings.reduce(|first, second| format!("{first}; {second}")),

@@ -111,7 +111,7 @@ impl RuleState {
         name: &str,
         hold: Option<Hold>,
     ) -> Result<Option<String>> {
-        let _turn = self.hold_turn(name).await;
+        let _hold_lock = self.lock_hold(name).await;
         for _ in 0..ATTEMPTS_MAX {
             let metadata = self.engine.metadata();
             let old = visible(&metadata, session, name)?;
@@ -142,9 +142,9 @@ impl RuleState {
     }
 
     /// Makes a hold on this node wait while its alert is dropped and created again. On other nodes it finds no alert then.
-    pub(super) async fn hold_turn(&self, name: &str) -> engine::service::KeyGuard<String> {
-        let turn = format!("hold of alert {name}");
-        self.engine.ddl_turn(&turn).await
+    pub(super) async fn lock_hold(&self, name: &str) -> engine::service::KeyGuard<String> {
+        let lock_key = format!("hold of alert {name}");
+        self.engine.lock_ddl(&lock_key).await
     }
 
     /// Returns `false` if another statement came first. The metadata then has its change.

@@ -31,7 +31,7 @@ const LOOKUPS_MAX: usize = 3;
 type Values = BTreeMap<String, (i64, Value)>;
 
 /// Why the values of a table may not be those that the alert would have had without a backlog.
-pub(super) enum Doubt {
+pub(super) enum Uncertainty {
     /// A value that remained after a DELETE was not found, and a late row or an older value may now count.
     Deleted(String),
     /// The same for the value of a new column, which unread statements have overwritten or deleted.
@@ -41,7 +41,7 @@ pub(super) enum Doubt {
     Unread(String),
 }
 
-impl Doubt {
+impl Uncertainty {
     pub fn warning(&self) -> String {
         match self {
             Self::Deleted(table) => format!(
@@ -92,16 +92,16 @@ pub(super) async fn seed(
     offsets: BTreeMap<VgroupId, Version>,
     need: Option<&Need>,
     evaluator: &mut Evaluator,
-) -> Result<Option<Doubt>> {
+) -> Result<Option<Uncertainty>> {
     // Storage also has the unread rows, so looking up the newest rows first makes each of them count as a possible overwrite.
     // A condition on one column avoids those false warnings: each row with a value that it has read was a reading or late,
     // and a checkpoint of 0.3.0 has the last reading.
     if evaluator.has_several_columns() {
         seed_newest_rows(engine, database, evaluator).await?;
     }
-    let doubt = seed_values(engine, database, offsets, need, evaluator).await?;
+    let uncertainty = seed_values(engine, database, offsets, need, evaluator).await?;
     seed_newest_rows(engine, database, evaluator).await?;
-    Ok(doubt)
+    Ok(uncertainty)
 }
 
 async fn seed_newest_rows(engine: &Engine, database: DatabaseId, evaluator: &mut Evaluator) -> Result<()> {
@@ -124,7 +124,7 @@ async fn seed_values(
     offsets: BTreeMap<VgroupId, Version>,
     need: Option<&Need>,
     evaluator: &mut Evaluator,
-) -> Result<Option<Doubt>> {
+) -> Result<Option<Uncertainty>> {
     if !evaluator.needs_seed() {
         return Ok(None);
     }
@@ -138,7 +138,7 @@ async fn seed_values(
         None => vec![(LAST_VALUES, vec![until])],
     };
     let mut unread = Unread::new(evaluator.definition(), offsets.clone(), until_ticks);
-    let (mut uncertain, has_several) = (None, evaluator.has_several_columns());
+    let (mut uncertainty, has_several) = (None, evaluator.has_several_columns());
     for id in columns {
         let Some((table, schema)) = &found else { break };
         let Some((_, column)) = schema.column_by_id(id) else { continue };
@@ -169,19 +169,19 @@ async fn seed_values(
                 }
             }
         }
-        let mut doubtful = BTreeMap::new();
+        let mut to_search = BTreeMap::new();
         for name in sought {
             if open.contains_key(&name)
                 || unread.may_hide_newer(&name, read.get(&name).map(|(ticks, _)| *ticks))
             {
                 let recalled = Recalled::new(read.get(&name).cloned());
-                doubtful.insert(name, recalled);
+                to_search.insert(name, recalled);
             }
         }
-        if let Some(need) = need.filter(|_| !doubtful.is_empty()) {
+        if let Some(need) = need.filter(|_| !to_search.is_empty()) {
             let layout = engine.cache().layout(database)?;
             let recall = Recall { engine, layout: &layout, need, column: id, until_ticks };
-            for (name, recalled) in Box::pin(recall.search(&offsets, doubtful)).await {
+            for (name, recalled) in Box::pin(recall.search(&offsets, to_search)).await {
                 let known = recalled.ticks();
                 let matters = open.contains_key(&name)
                     || unread.may_be_late(&name, known)
@@ -189,9 +189,9 @@ async fn seed_values(
                 if recalled.is_certain {
                     open.remove(&name);
                 } else if matters && deleted.contains(&name) {
-                    uncertain = Some(Doubt::Deleted(name.clone()));
+                    uncertainty = Some(Uncertainty::Deleted(name.clone()));
                 } else if matters && unread.may_have_removed(&name, known, evaluator.newest_row(&name)) {
-                    uncertain = Some(Doubt::Added(name.clone()));
+                    uncertainty = Some(Uncertainty::Added(name.clone()));
                 }
                 read.extend(recalled.value.map(|value| (name, value)));
             }
@@ -200,13 +200,13 @@ async fn seed_values(
             evaluator.seed(&name, id, value);
         }
         for (name, value) in open {
-            if evaluator.seed_unproven(&name, id, value) && uncertain.is_none() {
-                uncertain = Some(Doubt::Unread(name));
+            if evaluator.seed_unproven(&name, id, value) && uncertainty.is_none() {
+                uncertainty = Some(Uncertainty::Unread(name));
             }
         }
     }
     evaluator.note_seeded();
-    Ok(uncertain)
+    Ok(uncertainty)
 }
 
 /// The stored values of one column.

@@ -80,7 +80,7 @@ impl RuleState {
         if create.query.is_none() {
             self.save_first_checkpoint(&spec).await?;
         }
-        let _turn = self.hold_turn(name).await;
+        let _hold_lock = self.lock_hold(name).await;
         if replaces {
             // The hold is read last, because the first checkpoint can take long.
             let hold = self.drop_replaced(session, name).await?;

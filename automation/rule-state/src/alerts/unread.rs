@@ -187,16 +187,16 @@ mod tests {
         }
     }
 
-    fn doubts(unread: &Unread, known: Option<i64>) -> [bool; 3] {
+    fn uncertainties(unread: &Unread, known: Option<i64>) -> [bool; 3] {
         [unread.may_hide_newer("t", known), unread.may_be_late("t", known), unread.may_use_older("t", known)]
     }
 
     #[test]
     fn a_backlog_that_is_too_long_may_hide_any_newer_value() {
-        assert_eq!(doubts(&until(20), None), [false; 3]);
+        assert_eq!(uncertainties(&until(20), None), [false; 3]);
         let partial = Unread { is_partial: true, ..until(20) };
-        assert_eq!(doubts(&partial, None), [true; 3]);
-        assert_eq!(doubts(&partial, Some(20)), [false; 3]);
+        assert_eq!(uncertainties(&partial, None), [true; 3]);
+        assert_eq!(uncertainties(&partial, Some(20)), [false; 3]);
     }
 
     #[test]

@@ -68,7 +68,7 @@ async fn ensure_stable(rules: &RuleState) -> Result<CheckedStable> {
         return Ok(stable);
     }
     rules.logs.ensure_event_tables().await?;
-    let _turn = rules.engine.ddl_turn(DEBUG.database).await;
+    let _ddl_lock = rules.engine.lock_ddl(DEBUG.database).await;
     let (session, cx) = (rules.engine.executor_session(), rules.engine.context(None, Zone::UTC));
     rules.engine.define(&session, &cx, parse(&DEBUG.create_statement())?).await?;
     DEBUG

@@ -58,7 +58,7 @@ impl RuleState {
         let new = with_properties(&queue.settings, properties)?;
         let partitions = new.partitions;
         // The log must not be created with the old number of partitions meanwhile.
-        let _turn = self.engine.ddl_turn(&queue.log()).await;
+        let _ddl_lock = self.engine.lock_ddl(&queue.log()).await;
         self.change_queue(session, queue, QueueChange::Set { old: queue.settings.clone(), new }).await?;
         self.logs.grow_queue_log(&queue.name, partitions).await.map_err(|error| {
             error.about("(the properties are saved, but the log has fewer partitions: repeat the statement)")

@@ -86,7 +86,7 @@ impl<'a> TableAccess<'a> {
     }
 }
 
-/// The result of a save that has kept no value. It fails unless there were only nulls, placeholders and dropped keys.
+/// The result of a save that has kept no value. It fails unless there were only nulls, missing-value markers and dropped keys.
 fn nothing_saved(rejected: &Rejections) -> Result<()> {
     let Some((_, RejectedValue { reason, .. })) = rejected.entries().first() else { return Ok(()) };
     Err(Error::text(Code::NodeFailed, format!("cannot save the data: {}", reason.message()))

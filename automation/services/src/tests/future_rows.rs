@@ -180,7 +180,7 @@ async fn a_stuck_checkpoint_recovers_without_writing_history() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_that_expired_by_a_clock_years_ahead_are_filled_in() {
+async fn rows_that_were_late_by_a_clock_years_ahead_are_filled_in() {
     let h = Hours::new().await;
     h.create("", "INTERVAL(1m)").await;
     h.write("device", &[(-9, 1)]).await;

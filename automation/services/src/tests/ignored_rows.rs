@@ -16,7 +16,7 @@ impl Fixture {
         supervisor.stop().await;
     }
 
-    /// Rows that were expired, untreated and past KEEP, their sum, and skipped results.
+    /// Rows that were late, untreated and past KEEP, their sum, and skipped results.
     async fn counts(&self, stream: &str) -> [u64; 5] {
         let sql = format!(
             "SELECT expired_rows, untreated_rows, past_keep_rows, ignored_rows, skipped_results \

@@ -16,7 +16,7 @@ use super::extent::{extent, first_keys};
 use super::finality::{Around, Loss, Remainder, end_of_moved_sessions, keys_within};
 use super::first_steps;
 use super::followers;
-use super::fragments::{Evidence, Fragments, Occasion};
+use super::fragments::{ChangeContext, Evidence, Fragments};
 use super::lost_starts;
 use super::nearest::{Goal, Point, Side};
 use super::neighbours::{Neighbours, by_table};
@@ -100,7 +100,7 @@ pub(super) fn may_exist(cx: &mut Context<'_>, first_row: i64, keys: [&[i64]; 2])
         || Some(first_row) <= cut_until(cx)
 }
 
-/// See [`Occasion::cut_until`].
+/// See [`ChangeContext::cut_until`].
 pub(super) fn cut_until(cx: &Context<'_>) -> Option<i64> {
     cx.finals.ignored_until.filter(|_| has_boundaries(cx.plan()))
 }
@@ -192,8 +192,12 @@ fn apply_loss(cx: &mut Context<'_>, run: &mut Run<'_>, loss: Loss) -> Result<()>
     Ok(())
 }
 
-fn occasion<'a>(cx: &Context<'_>, open: OpenWindows, has_changed: &'a dyn Fn(i64) -> bool) -> Occasion<'a> {
-    Occasion {
+fn change_context<'a>(
+    cx: &Context<'_>,
+    open: OpenWindows,
+    has_changed: &'a dyn Fn(i64) -> bool,
+) -> ChangeContext<'a> {
+    ChangeContext {
         kind: cx.plan().window(),
         open,
         is_recomputation: cx.is_pass,
@@ -206,7 +210,7 @@ fn occasion<'a>(cx: &Context<'_>, open: OpenWindows, has_changed: &'a dyn Fn(i64
     }
 }
 
-/// See [`Occasion::has_changed`].
+/// See [`ChangeContext::has_changed`].
 pub(super) fn has_changed(cx: &Context<'_>, run: &Run<'_>, time: i64) -> bool {
     run.scope.changes.contains(time) || cx.due.iter().any(|piece| piece.contains(run.table, time))
 }
@@ -228,9 +232,9 @@ fn find_fragments(
     }
     let is_table_change = cx.causes.has_table_change && loss.reaches(run.scope.dirty.first);
     let has_changed = |time| has_changed(cx, run, time);
-    let mut occasion = occasion(cx, open, &has_changed);
-    occasion.is_recomputation |= is_table_change;
-    let mut found = Fragments::find(loss.end()?, run.scope, &run.stored, occasion)?;
+    let mut context = change_context(cx, open, &has_changed);
+    context.is_recomputation |= is_table_change;
+    let mut found = Fragments::find(loss.end()?, run.scope, &run.stored, context)?;
     // The results of old rows may be moving here from a child that the run does not know.
     if is_table_change && (run.table.is_none() || !children.untraced().is_empty()) {
         found.windows.retain(|(window, evidence)| {
@@ -285,7 +289,7 @@ async fn is_returning(cx: &Context<'_>, open: OpenWindows, run: &Run<'_>, time: 
     let tables = run.table.map(|table| vec![table.to_string()]);
     let rows = extent(cx, cx.plan().extent_query(tables.as_deref(), time)).await?.time;
     let has_changed = |time| has_changed(cx, run, time);
-    Ok(has_changed(rows.first) && occasion(cx, open, &has_changed).is_new(rows.last_inclusive))
+    Ok(has_changed(rows.first) && change_context(cx, open, &has_changed).is_new(rows.last_inclusive))
 }
 
 /// Each remainder comes with the index of its run.
@@ -309,7 +313,7 @@ async fn exclude_remainders(
         let run = runs.get_mut(index).invariant("an index of a run is valid")?;
         run.final_keys.push(keys);
         cut = hull([cut, range(keys.first, found.window.last_inclusive)]);
-        if occasion(cx, open, &|time| has_changed(cx, run, time)).has_outgrown(found, run.scope) {
+        if change_context(cx, open, &|time| has_changed(cx, run, time)).has_outgrown(found, run.scope) {
             cx.skip_outgrown_window();
         }
     }

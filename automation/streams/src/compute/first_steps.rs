@@ -108,7 +108,7 @@ pub(super) async fn report_missing(cx: &mut Context<'_>, runs: &mut [Run<'_>]) -
             let key = keys_within(&run.unstored, plan.starts(range(start, start))).last();
             found = found.max(key.map(|key| (*key, &point.table)));
         }
-        // `returns` has reported it when the row was written.
+        // `gap_steps` has reported it when the row was written.
         let named = (cx.finals.time, cx.finals.table.as_deref());
         let found = found.filter(|(key, table)| is_per_table || named != (Some(*key), Some(&***table)));
         run.ignored_key = run.ignored_key.or(found.map(|(key, _)| key));

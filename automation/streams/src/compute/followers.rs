@@ -203,14 +203,14 @@ impl Walk<'_> {
     /// The windows at the end of the missing rows, and those that may keep the step from one, if they may have ignored a change.
     fn starts(&mut self, cx: &Context<'_>) -> (Ends, Links) {
         let (plan, loss) = (cx.plan(), cx.expiry.summary());
-        let keys_in_doubt = |owner: &Owner, keys: TimeRange| {
+        let uncertain_keys = |owner: &Owner, keys: TimeRange| {
             let ends = (keys.first, keys.last_inclusive);
-            let is_in_doubt = cx.is_blind || is_known(cx, ends.1) || has_changed(cx, owner, ends);
-            (!keys.is_empty() && is_in_doubt).then_some(ends)
+            let is_uncertain = cx.is_blind || is_known(cx, ends.1) || has_changed(cx, owner, ends);
+            (!keys.is_empty() && is_uncertain).then_some(ends)
         };
         let (mut ends, mut links) = (Ends::new(), Links::new());
         if plan.partitioning() != Partitioning::PerTable
-            && let Some(keys) = keys_in_doubt(&None, plan.starts(hull([loss.hidden, loss.deleted])))
+            && let Some(keys) = uncertain_keys(&None, plan.starts(hull([loss.hidden, loss.deleted])))
         {
             ends.entry(keys).or_default().insert(None);
         }
@@ -218,7 +218,7 @@ impl Walk<'_> {
             let owner = owner(plan, Some(&point.table));
             let [lost, mut own] =
                 [point.lost_until, point.ticks].map(|ticks| plan.starts(range(ticks, ticks)));
-            if let Some(keys) = keys_in_doubt(&owner, lost) {
+            if let Some(keys) = uncertain_keys(&owner, lost) {
                 ends.entry(keys).or_default().insert(owner.clone());
             }
             if owner.is_some() {
@@ -226,7 +226,7 @@ impl Walk<'_> {
                 // An earlier result has the step if the former first point was deleted.
                 own.first = lost.last_inclusive.saturating_add(1);
             }
-            if let Some(keys) = keys_in_doubt(&owner, own).filter(|_| point.may_have_step) {
+            if let Some(keys) = uncertain_keys(&owner, own).filter(|_| point.may_have_step) {
                 links.entry(keys).or_default().insert(owner, None);
             }
         }

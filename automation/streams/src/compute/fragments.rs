@@ -13,7 +13,7 @@ use super::scope::{OpenWindows, Scope};
 
 /// Why a job runs, as far as that explains a window without a result.
 #[derive(Clone, Copy)]
-pub(super) struct Occasion<'a> {
+pub(super) struct ChangeContext<'a> {
     pub kind: WindowKind,
     pub open: OpenWindows,
     /// Its changes do not tell which rows are new.
@@ -31,7 +31,7 @@ pub(super) struct Occasion<'a> {
     pub has_changed: &'a dyn Fn(i64) -> bool,
 }
 
-impl Occasion<'_> {
+impl ChangeContext<'_> {
     pub fn is_new(self, time: i64) -> bool {
         time > self.settled_until || (!self.is_recomputation && (self.has_changed)(time))
     }
@@ -109,20 +109,20 @@ pub(super) struct Fragments {
 
 impl Fragments {
     /// `stored` has the ascending keys of the results in the scope.
-    pub fn find(lost_until: i64, scope: &Scope, stored: &[i64], occasion: Occasion<'_>) -> Option<Self> {
+    pub fn find(lost_until: i64, scope: &Scope, stored: &[i64], context: ChangeContext<'_>) -> Option<Self> {
         let has_result = |keys: TimeRange| !keys_within(stored, keys).is_empty();
         let (mut windows, mut follows_old_rows) = (Vec::new(), false);
         for &window in scope.windows.iter().filter(|window| window.first > lost_until) {
             // A late row has moved the start of a live window.
-            let has_moved = has_result(window) && occasion.is_new(window.first);
+            let has_moved = has_result(window) && context.is_new(window.first);
             if has_moved || has_result(range(lost_until.saturating_add(1), window.first)) {
                 break;
             }
-            if Some(window.first) <= occasion.cut_until {
+            if Some(window.first) <= context.cut_until {
                 windows.push((window, Evidence::EarlierCut));
             }
-            if let Some(end) = occasion.old_end(scope, window, follows_old_rows) {
-                let was_due = occasion.was_due(scope, window.first, end);
+            if let Some(end) = context.old_end(scope, window, follows_old_rows) {
+                let was_due = context.was_due(scope, window.first, end);
                 windows.push((window, if was_due { Evidence::DueRows } else { Evidence::OldRows }));
                 follows_old_rows = true;
             }
@@ -147,7 +147,7 @@ mod tests {
     const SESSION: WindowKind = WindowKind::Session { gap_ticks: 5 };
     const EARLIER: Around = Around { has_earlier: true, next: None };
     const FOLLOWED: Around = Around { next: Some(250), ..EARLIER };
-    const CHANGE: Occasion<'static> = Occasion {
+    const CHANGE: ChangeContext<'static> = ChangeContext {
         kind: SESSION,
         open: OpenWindows::Write,
         is_recomputation: false,
@@ -161,20 +161,20 @@ mod tests {
     const WINDOW: TimeRange = range(190, 200);
 
     /// Whether [`WINDOW`] is cut off, when the rows before 100 are missing.
-    fn is_cut(dirty: TimeRange, occasion: Occasion<'_>, around: Around) -> bool {
+    fn is_cut(dirty: TimeRange, context: ChangeContext<'_>, around: Around) -> bool {
         let all = Scope::new(RangeSet::of(TimeRange::ALL), dirty, 300);
         let scope = Scope { changes: RangeSet::of(dirty), windows: vec![WINDOW], ..all };
-        let occasion = Occasion { has_changed: &|time| dirty.contains(time), ..occasion };
-        let found = Fragments::find(99, &scope, around.next.as_slice(), occasion);
+        let context = ChangeContext { has_changed: &|time| dirty.contains(time), ..context };
+        let found = Fragments::find(99, &scope, around.next.as_slice(), context);
         found.and_then(|found| found.last_cut(around)).is_some()
     }
 
     #[test]
     fn old_rows_before_the_next_result_get_no_new_one() {
         for kind in [SESSION, WindowKind::State, WindowKind::Count { size: 4, slide: 2 }] {
-            let change = Occasion { kind, ..CHANGE };
-            let pass = Occasion { is_recomputation: true, ..change };
-            let on_close = Occasion { open: OpenWindows::Omit, ..change };
+            let change = ChangeContext { kind, ..CHANGE };
+            let pass = ChangeContext { is_recomputation: true, ..change };
+            let on_close = ChangeContext { open: OpenWindows::Omit, ..change };
             assert!(is_cut(range(180, 189), change, EARLIER) && is_cut(range(180, 189), on_close, EARLIER));
             assert!(is_cut(TimeRange::ALL, pass, FOLLOWED));
             assert!(!is_cut(range(180, 189), change, Around::default()));
@@ -182,21 +182,21 @@ mod tests {
             // New rows, a window that closes, and a stream that was behind.
             assert!(!is_cut(WINDOW, change, FOLLOWED));
             assert!(!is_cut(range(205, 205), on_close, EARLIER));
-            assert!(!is_cut(TimeRange::ALL, Occasion { settled_until: 150, ..pass }, FOLLOWED));
+            assert!(!is_cut(TimeRange::ALL, ChangeContext { settled_until: 150, ..pass }, FOLLOWED));
         }
     }
 
     #[test]
     fn a_known_cut_holds_when_all_rows_look_new() {
-        let pass = Occasion { is_recomputation: true, settled_until: i64::MIN, ..CHANGE };
-        assert!(is_cut(TimeRange::ALL, Occasion { cut_until: Some(190), ..pass }, EARLIER));
-        assert!(!is_cut(TimeRange::ALL, Occasion { cut_until: Some(189), ..pass }, EARLIER));
+        let pass = ChangeContext { is_recomputation: true, settled_until: i64::MIN, ..CHANGE };
+        assert!(is_cut(TimeRange::ALL, ChangeContext { cut_until: Some(190), ..pass }, EARLIER));
+        assert!(!is_cut(TimeRange::ALL, ChangeContext { cut_until: Some(189), ..pass }, EARLIER));
     }
 
     #[test]
     fn a_late_row_may_move_the_start_of_the_next_result() {
         for kind in [SESSION, WindowKind::State, WindowKind::Event] {
-            let change = Occasion { kind, cut_until: Some(250), ..CHANGE };
+            let change = ChangeContext { kind, cut_until: Some(250), ..CHANGE };
             assert!(!is_cut(range(190, 190), change, Around { next: Some(192), ..EARLIER }));
         }
     }

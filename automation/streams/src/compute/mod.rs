@@ -11,8 +11,8 @@
 //! 2. `worker` divides large pieces, and widens each `part` of a piece to whole windows with `boundaries` or `count`.
 //! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
 //!    out windows of the `history`, and the `final_keys`. `first_steps` adds those that depend on an expired reading,
-//!    and `followers` those that depend on an ignored change. `returns` reports the steps that a silence or a DELETE has lost,
-//!    and `lapses` those that a current window loses.
+//!    and `followers` those that depend on an ignored change. `gap_steps` reports the steps that a gap or a DELETE has lost,
+//!    and `current_steps` those that a current window loses.
 //! 4. `finality` decides which windows are final, from what `expiry` and `unrecorded` learn about missing rows.
 //!    `fragments` adds the parts that a change has cut off those, and `overlaps` reports the results that may be such parts.
 //!    `lost_starts` reports the EVENT and COUNT windows whose start is among the missing rows.
@@ -26,6 +26,7 @@ mod children;
 mod clock_guard;
 mod context;
 mod count;
+mod current_steps;
 mod definition;
 mod diff;
 mod dirty;
@@ -37,10 +38,10 @@ mod first_steps;
 mod followers;
 mod fragments;
 mod future;
+mod gap_steps;
 mod gather;
 mod history;
 mod job;
-mod lapses;
 mod lost_starts;
 mod nearest;
 mod neighbours;
@@ -49,7 +50,6 @@ mod part;
 mod piece;
 mod ranges;
 mod reopened;
-mod returns;
 mod review;
 mod schedule;
 mod scope;
@@ -67,13 +67,14 @@ use backfill::Pass;
 use children::Children;
 use clock_guard::{ClockGuard, Verdict};
 use context::{Causes, Context};
+use current_steps::CurrentStepCheck;
 use definition::{Definition, find_target};
 use engine::{Engine, Session};
 use expiry::{Drops, Expiry};
 use followers::ChangedRows;
 use futures::future::BoxFuture;
+use gap_steps::GapStepCheck;
 use job::Report;
-use lapses::Lapses;
 use mnode::StableChange;
 use model::stream::{FinalWindows, Ignored, Stream, StreamProgress, Trigger};
 use model::{DataType, DatabaseOptions, Error, Result, VgroupId, Zone};
@@ -83,7 +84,6 @@ use query::ast::CreateStream;
 use query::parser::parse_create_stream;
 use query::source::TimeRange;
 use query::stream::{Partitioning, WindowKind};
-use returns::Returns;
 use routing::MetadataChange;
 use schedule::Schedule;
 use search::Search;
@@ -137,8 +137,8 @@ pub(crate) struct Computation {
     changed: Arc<ChangedRows>,
     /// See [`Context::due`].
     due: Arc<[Piece]>,
-    returns: Returns,
-    lapses: Lapses,
+    gap_steps: GapStepCheck,
+    current_steps: CurrentStepCheck,
     /// See [`Context::settled_until`].
     settled_until: i64,
     /// See [`Context::replayed_until`].
@@ -220,8 +220,8 @@ impl Computation {
                 causes: Causes { has_resumed_pass, has_replay: true, ..Causes::default() },
                 changed: Arc::default(),
                 due: Arc::default(),
-                returns: Returns::default(),
-                lapses: Lapses::default(),
+                gap_steps: GapStepCheck::default(),
+                current_steps: CurrentStepCheck::default(),
                 settled_until: stream.progress.max_time.filter(|_| pass.is_none()).unwrap_or(i64::MIN),
                 replayed_until: stream.progress.max_time.filter(|_| has_delayed).unwrap_or(i64::MIN),
                 has_gaps: pass.is_some(),
@@ -271,7 +271,7 @@ impl Computation {
     /// Notes that the source has been read to its end.
     pub(crate) fn note_caught_up(&mut self, now_ns: i64) {
         self.is_review_due = self.review_due_ns().is_some_and(|due_ns| due_ns <= now_ns);
-        self.lapses.follow_clock(now_ns);
+        self.current_steps.follow_clock(now_ns);
         // A later row could hide what is missing. A pending DELETE would look like it.
         if self.awaits_search && !self.causes.has_delete {
             (self.awaits_search, self.is_search_due) = (false, true);
@@ -305,12 +305,12 @@ impl Computation {
             match change {
                 Change::Rows { table, time, .. } => {
                     self.note_changed(Some(table), *time, now_ns);
-                    self.returns.note(&self.definition.plan, table, *time, now_ns);
-                    self.lapses.note(&self.definition.plan, table, time.last_inclusive);
+                    self.gap_steps.note(&self.definition.plan, table, *time, now_ns);
+                    self.current_steps.note(&self.definition.plan, table, time.last_inclusive);
                 }
                 Change::Deleted { table, time } => {
                     self.causes.has_delete = true;
-                    self.returns.note_deleted(&self.definition.plan, table.as_ref(), *time);
+                    self.gap_steps.note_deleted(&self.definition.plan, table.as_ref(), *time);
                     self.note_changed(table.as_ref(), *time, now_ns);
                     self.worker.schedule.future.note_removed(table.as_deref(), *time);
                     self.worker.schedule.invalidate(
@@ -394,7 +394,7 @@ impl Computation {
     /// Starts to recompute the target from all stored rows, because records were lost.
     pub(crate) fn recompute(&mut self) {
         self.needs_reload = true;
-        self.returns.note_lost_records(&self.definition.plan);
+        self.gap_steps.note_lost_records(&self.definition.plan);
         // The mark of a power failure is among the skipped records, if the checkpoint had passed a lost one.
         self.note_lost_rows();
         self.worker.schedule.include_history();
@@ -421,7 +421,7 @@ impl Computation {
         if self.backfill.is_some() || !self.is_settled() {
             Some(0)
         } else {
-            [self.worker.schedule.delayed_until_ns(), self.review_due_ns(), self.lapses.due_ns()]
+            [self.worker.schedule.delayed_until_ns(), self.review_due_ns(), self.current_steps.due_ns()]
                 .into_iter()
                 .flatten()
                 .min()
@@ -436,8 +436,8 @@ impl Computation {
             && !self.is_watermark_ahead
             && !self.is_review_due
             && !self.is_search_due
-            && !self.returns.is_due()
-            && !self.lapses.is_due()
+            && !self.gap_steps.is_due()
+            && !self.current_steps.is_due()
             && self.expiry.drops != Drops::New
             && !self.is_source_dropped
             && !self.worker.schedule.has_due(&self.definition.plan)
@@ -581,11 +581,14 @@ impl Computation {
             return Ok(Report::default());
         }
         if self.queue.is_empty() {
-            if self.lapses.is_due() && !self.returns.is_due() && !self.worker.schedule.has_due(cx.plan()) {
-                Box::pin(self.lapses.check(cx, now_ns)).await?;
+            if self.current_steps.is_due()
+                && !self.gap_steps.is_due()
+                && !self.worker.schedule.has_due(cx.plan())
+            {
+                Box::pin(self.current_steps.check(cx, now_ns)).await?;
             }
-            if self.returns.is_due() {
-                Box::pin(self.returns.check(cx)).await?;
+            if self.gap_steps.is_due() {
+                Box::pin(self.gap_steps.check(cx)).await?;
             }
             if self.worker.schedule.unlinked.earliest().is_some() {
                 Box::pin(self.worker.neighbours.link(cx, &mut self.worker.schedule, now_ns)).await?;

@@ -29,25 +29,25 @@ pub(super) async fn report(
     written: &[(usize, i64)],
 ) -> Result<()> {
     let moved_until = moved_until(cx, runs);
-    let mut doubtful = Vec::new();
+    let mut uncertain = Vec::new();
     // The keys that have no live result before them in their scope, by run.
     let mut unconfirmed = vec![Vec::new(); runs.len()];
     for &(index, key) in written {
         let run = runs.get(index).invariant("an index of a run is valid")?;
         let Some(lost_until) = run.lost_until.filter(|end| *end < key) else { continue };
         if Some(key) <= moved_until {
-            doubtful.push((index, key));
+            uncertain.push((index, key));
         } else if may_have_counted_rows(cx, open, run, key) {
             match keys_within(&run.stored, range(lost_until.saturating_add(1), key)).last() {
                 // A late row has joined that result to a final window.
-                Some(&previous) => doubtful.extend(run.is_final(previous).then_some((index, key))),
+                Some(&previous) => uncertain.extend(run.is_final(previous).then_some((index, key))),
                 None if run.stored.binary_search(&key).is_ok() => {}
                 None => unconfirmed.get_mut(index).into_iter().for_each(|keys| keys.push(key)),
             }
         }
     }
     if cx.causes.has_replay && (cx.is_change() || cx.may_move_results()) {
-        doubtful
+        uncertain
             .extend(runs.iter().enumerate().filter_map(|(index, run)| Some((index, last_replayed(run)?))));
     }
     let (mut asked, mut partitions) = (Vec::new(), Vec::new());
@@ -60,10 +60,10 @@ pub(super) async fn report(
     if !partitions.is_empty() {
         for ((index, keys), around) in asked.into_iter().zip(results_around(cx, &partitions).await?) {
             let follows_final = |key: &i64| around.has_earlier && around.next.is_none_or(|next| *key < next);
-            doubtful.extend(keys.into_iter().filter(follows_final).map(|key| (index, key)));
+            uncertain.extend(keys.into_iter().filter(follows_final).map(|key| (index, key)));
         }
     }
-    for (index, key) in doubtful {
+    for (index, key) in uncertain {
         if let Some(run) = runs.get_mut(index) {
             run.ignored_key = run.ignored_key.max(Some(key));
         }

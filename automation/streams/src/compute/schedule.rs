@@ -30,7 +30,7 @@ const TRACKED_TABLES_MAX: usize = 1_000_000;
 #[derive(Debug)]
 pub(super) struct Schedule {
     trigger: Trigger,
-    ignores_expired: bool,
+    ignores_late_rows: bool,
     gap_ticks: i64,
     watermark: Watermark,
     /// No window before this time is in the target. It keeps a DELETE from adding history that was not asked for.
@@ -59,7 +59,7 @@ impl Schedule {
         let mut schedule = Self {
             trigger: if plan.window() == WindowKind::Rows { Trigger::AtOnce } else { create.trigger },
             // The next step of a counter begins at a late reading, so the step that ends there must count too.
-            ignores_expired: create.ignore_expired && !plan.has_counters(),
+            ignores_late_rows: create.ignore_expired && !plan.has_counters(),
             gap_ticks: gap_ticks(plan),
             watermark: Watermark::new(plan.precision(), delay_ticks, progress.max_time),
             min_time: progress.min_time,
@@ -96,7 +96,7 @@ impl Schedule {
         if plan.window() == WindowKind::Rows { i64::MAX } else { future::horizon(plan.precision(), clock_ns) }
     }
 
-    /// Call it before records are noted. Returns whether rows may have expired by a watermark that is too far ahead.
+    /// Call it before records are noted. Returns whether rows may have been late by a watermark that is too far ahead.
     pub fn follow_clock(&mut self, plan: &StreamPlan, created_ns: i64, now_ns: i64) -> bool {
         if plan.window() == WindowKind::Rows {
             return false;
@@ -177,7 +177,7 @@ impl Schedule {
             (plan.precision().ticks_from_ns(received_ns), Self::horizon(plan, received_ns));
         let watermark = self.watermark.before_record(vgroup, received_ns);
         let first_live =
-            watermark.filter(|_| self.ignores_expired).map_or(i64::MIN, |at| first_live(plan, at));
+            watermark.filter(|_| self.ignores_late_rows).map_or(i64::MIN, |at| first_live(plan, at));
         let (mut newest, mut generated_left) = (None, 0);
         // The tables of one write often have the same timestamps.
         let mut previous: Option<(TimeRange, TimeRange)> = None;
@@ -199,12 +199,12 @@ impl Schedule {
             let (_, keys) = *previous.insert(known.unwrap_or_else(|| (*time, plan.starts(*time))));
             let first =
                 first_live.min(self.first_appended(plan, table, last.unwrap_or(i64::MIN).min(received)));
-            let expired = spacing.rows_before(*time, first);
-            self.ignored.expired_rows += expired;
+            let late = spacing.rows_before(*time, first);
+            self.ignored.expired_rows += late;
             let kept_from = kept_from(table);
             if keys.first < kept_from {
                 let past_keep = spacing.rows_before(*time, plan.first_row_from(kept_from));
-                self.ignored.past_keep_rows += past_keep.saturating_sub(expired);
+                self.ignored.past_keep_rows += past_keep.saturating_sub(late);
             }
             let live = keys.intersect(range(first, i64::MAX));
             if !live.is_empty() {
@@ -219,11 +219,11 @@ impl Schedule {
         }
     }
 
-    /// The time from which rows of `table` cannot expire, whatever the watermark. Notes its row at `time`.
+    /// The time from which rows of `table` cannot be late, whatever the watermark. Notes its row at `time`.
     fn first_appended(&mut self, plan: &StreamPlan, table: &Arc<str>, time: i64) -> i64 {
         let closes_by_row =
             matches!(plan.window(), WindowKind::State | WindowKind::Event | WindowKind::Count { .. });
-        if !closes_by_row || !self.ignores_expired {
+        if !closes_by_row || !self.ignores_late_rows {
             return i64::MAX;
         }
         if let Some(newest) = self.newest_rows.get_mut(table) {
@@ -236,7 +236,7 @@ impl Schedule {
         i64::MIN
     }
 
-    /// Notes that stored rows were deleted, or now belong to another partition. Such a change never expires.
+    /// Notes that stored rows were deleted, or now belong to another partition. Such a change is never late.
     pub fn invalidate(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, time: TimeRange, now_ns: i64) {
         if self.min_time.is_some() {
             self.note_unlinked(plan, table, time);
@@ -384,7 +384,7 @@ pub(super) fn slack_ticks(plan: &StreamPlan) -> i64 {
     gap_ticks(plan).max(NEARBY_SECONDS * plan.precision().ticks_per_second())
 }
 
-/// Earlier rows, or INTERVAL windows, have expired.
+/// Earlier rows, or INTERVAL windows, are late.
 fn first_live(plan: &StreamPlan, watermark: i64) -> i64 {
     match plan.window() {
         WindowKind::Rows => i64::MIN,

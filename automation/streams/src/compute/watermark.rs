@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use model::{Precision, VgroupId};
 
 /// The parts of one INSERT reach their vgroups at slightly different times. Records of different vgroups that are
-/// received within this time therefore do not expire each other.
+/// received within this time therefore do not make each other late.
 const SIMULTANEOUS_NS: i64 = 5_000_000;
 const RECENT_MAX: usize = 4_096;
 /// A clock that is set back by less makes rows late for so short a time that nothing is done about it.
@@ -21,7 +21,7 @@ pub(super) struct Watermark {
     max_time: Option<i64>,
     /// A timestamp from a checkpoint or from stored rows, which do not say when it was received.
     stored: Option<i64>,
-    /// The newest timestamp that expires rows, without those in `recent`.
+    /// The newest timestamp that makes rows late, without those in `recent`.
     earlier: Option<i64>,
     /// The receive times of the latest records that raised that timestamp, and their timestamps.
     recent: VecDeque<(i64, i64)>,
@@ -43,7 +43,7 @@ impl Watermark {
         self.max_time.map(|time| time.saturating_sub(self.delay_ticks))
     }
 
-    /// The watermark that decides which rows of a record have expired.
+    /// The watermark that decides which rows of a record are late.
     pub fn before_record(&mut self, vgroup: VgroupId, received_ns: i64) -> Option<i64> {
         let received = self.precision.ticks_from_ns(received_ns);
         self.earlier = self.earlier.max(self.stored.take().filter(|time| *time <= received));
@@ -68,12 +68,12 @@ impl Watermark {
         }
     }
 
-    /// Notes a timestamp that closes windows and expires no row.
+    /// Notes a timestamp that closes windows and makes no row late.
     pub fn close_until(&mut self, time: i64) {
         self.max_time = self.max_time.max(Some(time));
     }
 
-    /// Starts again without expired times if the clock was set back before them. Returns whether it was.
+    /// Forgets the timestamps that make rows late if the clock was set back before them. Returns whether it was.
     pub fn follow_clock(&mut self, now_ns: i64) -> bool {
         let newest = self.earlier.max(self.recent.back().map(|(_, time)| *time));
         let was_set_back =
@@ -84,7 +84,7 @@ impl Watermark {
         was_set_back
     }
 
-    /// Opens the windows after `time` again. No row expires until the next one has been noted.
+    /// Opens the windows after `time` again. No row is late until the next one has been noted.
     pub fn lower_to(&mut self, time: i64) {
         let max_time = self.max_time.min(Some(time));
         *self = Self { max_time, ..Self::new(self.precision, self.delay_ticks, None) };
@@ -107,7 +107,7 @@ mod tests {
     const NOW_NS: i64 = NOW * 1_000_000;
 
     #[test]
-    fn simultaneous_records_of_other_vgroups_expire_nothing() {
+    fn simultaneous_records_of_other_vgroups_make_no_row_late() {
         let mut watermark = Watermark::new(Precision::Ms, 10, None);
         watermark.after_record(VgroupId(2), NOW_NS, 100);
         assert_eq!(watermark.get(), Some(90));
@@ -117,14 +117,14 @@ mod tests {
     }
 
     #[test]
-    fn a_lead_over_the_clock_closes_windows_and_expires_nothing() {
+    fn a_lead_over_the_clock_closes_windows_and_makes_no_row_late() {
         let mut watermark = Watermark::new(Precision::Ms, 0, None);
         watermark.after_record(VgroupId(2), NOW_NS, NOW + 14 * HOUR);
         assert_eq!(watermark.get(), Some(NOW + 14 * HOUR));
         for vgroup in [2, 3] {
             assert_eq!(watermark.before_record(VgroupId(vgroup), 2 * NOW_NS), Some(NOW));
         }
-        // After a restart, only a timestamp that the clock has reached expires rows.
+        // After a restart, only a timestamp that the clock has reached makes rows late.
         for (stored, expected) in [(NOW, Some(NOW)), (NOW + 1, None), (NOW + 14 * HOUR, None)] {
             let mut watermark = Watermark::new(Precision::Ms, 0, Some(stored));
             assert_eq!(watermark.before_record(VgroupId(2), NOW_NS), expected);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_do_not_expire_by_a_clock_that_was_set_back() {
+    fn rows_are_not_late_by_a_clock_that_was_set_back() {
         let mut watermark = Watermark::new(Precision::Ms, 0, None);
         watermark.after_record(VgroupId(2), 2 * NOW_NS, 2 * NOW);
         assert!(!watermark.follow_clock(2 * NOW_NS - SET_BACK_MIN_NS));

@@ -1,6 +1,6 @@
 //! The read positions in a source's vgroups, and the merge of their records by receive time. Does no I/O.
 //!
-//! The order decides which rows count as expired. If a client writes to one vgroup and then to another, the stream must
+//! The order decides which rows count as late. If a client writes to one vgroup and then to another, the stream must
 //! not see the second write first. So a record is held back until every other vgroup has shown a later one, or has been
 //! read to its end in a later round.
 

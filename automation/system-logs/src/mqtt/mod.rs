@@ -72,12 +72,12 @@ impl SystemLogs {
             if let Some(messages) = find_messages(&self.engine.metadata())? {
                 return Ok(messages);
             }
-            let _turn = self.engine.ddl_turn(DATABASE).await;
+            let _ddl_lock = self.engine.lock_ddl(DATABASE).await;
             self.ensure_messages().await
         })
     }
 
-    /// The caller holds the DDL turn.
+    /// The caller holds the DDL lock.
     async fn ensure_messages(&self) -> Result<CheckedStable> {
         let messages = self.ensure_mqtt_stable(&MESSAGES).await?;
         if self.engine.cache().catalog().topic(MESSAGES_TOPIC).is_err() {
@@ -102,7 +102,7 @@ impl SystemLogs {
         find_messages(&self.engine.metadata())?.ok_or_else(|| changed_meanwhile(DATABASE))
     }
 
-    /// Creates the database and one of its super tables. The caller holds the DDL turn.
+    /// Creates the database and one of its super tables. The caller holds the DDL lock.
     #[inline(never)]
     pub fn ensure_mqtt_stable<'a>(
         &'a self,

@@ -95,7 +95,7 @@ impl SystemLogs {
         size: RowSize,
     ) -> BoxFuture<'_, Result<CheckedStable>> {
         Box::pin(async move {
-            let _turn = self.engine.ddl_turn(DATABASE).await;
+            let _ddl_lock = self.engine.lock_ddl(DATABASE).await;
             let mut cache = self.engine.cache().clone();
             for _ in 0..STEPS_MAX {
                 let found = match table {

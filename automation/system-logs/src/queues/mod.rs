@@ -40,7 +40,7 @@ impl SystemLogs {
         Box::pin(async move {
             // The name has only letters, digits and underscores.
             let name = queue.log();
-            let _turn = self.engine.ddl_turn(&name).await;
+            let _ddl_lock = self.engine.lock_ddl(&name).await;
             let queue = Arc::clone(find_queue(self.engine.metadata().rules(), &queue.name)?);
             let definition = rows::stable(&name);
             let has_topic = has_topic(&self.engine.metadata(), &name, definition.name)?;

@@ -138,7 +138,7 @@ async fn a_follower_copies_falling_times_from_one_message() -> Result<()> {
 }
 
 #[tokio::test]
-async fn nothing_is_deleted_by_age_while_the_clock_is_untrusted() -> Result<()> {
+async fn nothing_is_deleted_by_age_while_the_clock_is_in_doubt() -> Result<()> {
     let bench = Bench::new(Path::new("/sim"), Arc::new(SimDisk::new()), Fsync::Never);
     let (group, _) = bench.open().await?;
     group.propose(data("x")).await?;

@@ -279,7 +279,7 @@ struct Source<'a> {
 }
 
 impl Values {
-    /// Adds a number for each of `cells`. Returns the rows that only have a placeholder.
+    /// Adds a number for each of `cells`. Returns the rows that only have a missing-value marker.
     #[inline(never)]
     fn add_all<T: Copy>(
         &mut self,

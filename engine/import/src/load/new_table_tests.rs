@@ -38,7 +38,7 @@ fn true_and_false_are_booleans_in_any_spelling() {
 }
 
 #[test]
-fn placeholders_create_no_column() {
+fn missing_markers_create_no_column() {
     let file = "ts,t,note,rh\n2026-01-01,NAN,,40\n2026-01-02,,,41\n";
     says(file, "", "(`ts` TIMESTAMP, `rh` BIGINT)");
     assert_eq!(says(column(&["", "NAN"]), "", "(`ts` TIMESTAMP, `_column_null` BOOL)").len(), 2);

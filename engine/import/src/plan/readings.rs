@@ -58,7 +58,7 @@ impl<'a> Readings<'a> {
         })
     }
 
-    /// Whether a column has only empty cells and placeholders, and the file declares no type for it.
+    /// Whether a column has only empty cells and missing-value markers, and the file declares no type for it.
     pub fn has_no_type(&self, source: usize) -> bool {
         let Detected { input, profile, .. } = self.detected;
         // A writer that quotes only where it must tells empty text from NULL.

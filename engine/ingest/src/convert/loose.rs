@@ -28,7 +28,7 @@ pub struct ValueRules<'a> {
     pub received_ns: i64,
 }
 
-/// The type of a new column for a value that is no placeholder. Text starts with length 0.
+/// The type of a new column for a value that is no missing-value marker. Text starts with length 0.
 pub(crate) fn column_type(datum: &Datum<'_>, rules: &ValueRules<'_>) -> DataType {
     let text = DataType::NChar(0);
     let number = match datum {
@@ -128,7 +128,7 @@ pub(crate) fn convert(
         DataType::Varbinary(_) | DataType::Blob => {
             return Ok((at_least(column, datum.bytes().len()), Value::Bytes(datum.bytes().to_vec())));
         }
-        _ if datum.is_placeholder() => Value::Null,
+        _ if datum.is_missing_marker() => Value::Null,
         DataType::Geometry(_) | DataType::Json => {
             literal(column, Raw::Quoted(text()?)).ok_or(Misfit::Kind("other text, or too long"))?
         }

@@ -307,7 +307,7 @@ impl<'a> Binder<'a> {
         let (cell, reason) = match self.needed.admit(role, key, datum, guess, &self.rules) {
             Ok(Admitted::Stored { position, value }) => (Some((position, value)), None),
             Ok(Admitted::Respelled { position, value, note }) => (Some((position, value)), Some(note)),
-            Ok(Admitted::Placeholder) => (None, None),
+            Ok(Admitted::MissingMarker) => (None, None),
             Ok(Admitted::Dropped) => {
                 self.rejected.dropped_keys += 1;
                 (None, None)

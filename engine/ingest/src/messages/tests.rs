@@ -132,7 +132,7 @@ fn rows_with_their_own_times_are_sorted_and_equal_times_keep_their_order() {
 }
 
 #[test]
-fn a_lone_placeholder_is_a_string() {
+fn a_lone_missing_marker_is_a_string() {
     assert_eq!(parse(b"unavailable\n"), (Some(json!("unavailable")), vec![]));
 }
 

@@ -34,7 +34,7 @@ pub(super) fn parse(payload: &[u8], syntax: Syntax, rejected: &mut Rejections) -
     let mut reader = Reader { rest, is_lenient, keys: Vec::new(), rejected: Rejections::default() };
     if !matches!(reader.peek()?, b'{' | b'[') {
         // Any other lone word is text in another format, not a document with a bad value.
-        return placeholder(payload.trim_ascii());
+        return missing_marker(payload.trim_ascii());
     }
     let document = reader.value(1).ok()?;
     reader.peek();
@@ -141,7 +141,7 @@ impl<'a> Reader<'a> {
     fn leaf(&mut self, token: &[u8]) -> Json {
         let lenient = || self.is_lenient.then(|| lenient_tokens::value(token)).flatten();
         if let Some(value) =
-            serde_json::from_slice(token).ok().or_else(|| placeholder(token)).or_else(lenient)
+            serde_json::from_slice(token).ok().or_else(|| missing_marker(token)).or_else(lenient)
         {
             return value;
         }
@@ -248,7 +248,10 @@ fn unquoted(token: &[u8]) -> &[u8] {
     }
 }
 
-/// A placeholder without quotes counts as that string.
-fn placeholder(word: &[u8]) -> Option<Json> {
-    str::from_utf8(word).ok().filter(|word| Datum::Untyped((*word).into()).is_placeholder()).map(Json::from)
+/// A missing-value marker without quotes counts as that string.
+fn missing_marker(word: &[u8]) -> Option<Json> {
+    str::from_utf8(word)
+        .ok()
+        .filter(|word| Datum::Untyped((*word).into()).is_missing_marker())
+        .map(Json::from)
 }

@@ -135,7 +135,7 @@ pub struct Chunk {
     is_server_timed: bool,
     /// Whether each point without a timestamp gets one of its own. Otherwise they all get the time of the request.
     pub(super) generates_times: bool,
-    /// Whether a string is text whatever it says, so that it creates its column even if it spells a placeholder.
+    /// Whether a string is text whatever it says, so that it creates its column even if it spells a missing-value marker.
     pub(super) has_typed_strings: bool,
     /// Whether a tag's text may go to a number or BOOL tag. TDengine refuses that, and so do its routes here.
     pub(super) reads_number_tags: bool,
@@ -189,7 +189,7 @@ impl Chunk {
     fn accept(&mut self) -> bool {
         self.bytes += self.notes[self.before.notes..].iter().map(PointError::bytes).sum::<usize>();
         if self.rows.len() == self.before.rows {
-            // It has only placeholders without a column, so it creates neither a table nor a tag.
+            // It has only missing-value markers without a column, so it creates neither a table nor a tag.
             (self.empty_points, self.before.notes) = (self.empty_points + 1, self.notes.len());
             self.restart_point();
             return false;
@@ -348,7 +348,7 @@ impl Chunk {
             self.accepted_tick(time_ns.or(self.received_ns.map(i128::from)), index).map_err(at_time)?;
         self.check_table_keep(owner, tick).map_err(at_time)?;
         let measurement = &self.measurements[index];
-        measurement.note_placeholders(fields, &mut self.notes);
+        measurement.note_missing_markers(fields, &mut self.notes);
         if let Some(values) = measurement.push_row(layout, fields, &mut self.cells).map_err(at_time)? {
             self.is_server_timed |= time_ns.is_none();
             if time_ns.is_none() && self.received_ns.is_some() {
@@ -528,7 +528,7 @@ impl Chunk {
         self.rows.len()
     }
 
-    /// The number of accepted points that have only placeholders without a column.
+    /// The number of accepted points that have only missing-value markers without a column.
     #[must_use]
     pub const fn empty_points(&self) -> u64 {
         self.empty_points

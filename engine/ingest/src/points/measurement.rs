@@ -11,7 +11,7 @@ use crate::schema::{Admitted, NeededSchema};
 use crate::time::TimeRules;
 use crate::value::{Data, Datum, Scalar};
 
-/// In place of the position of a placeholder that has no column.
+/// In place of the position of a missing-value marker that has no column.
 const NO_COLUMN: usize = usize::MAX;
 
 /// The schema that the points need, and the order in which the last one had its fields.
@@ -128,14 +128,14 @@ impl Measurement {
         let position = self.needed.position(Role::Field, &field.name);
         let stored = position.map(|position| self.needed.schema().columns[position].data_type);
         let column = stored.unwrap_or_else(|| loose::column_type(&datum, &rules));
-        if datum.is_placeholder() || !column.is_numeric() || column.is_decimal() {
+        if datum.is_missing_marker() || !column.is_numeric() || column.is_decimal() {
             return Ok(None);
         }
         let admitted = self.needed.admit(Role::Field, &field.name, &datum, position.unwrap_or(0), &rules);
         let (position, value, note) = match admitted.map_err(|error| self.reject(field, error))? {
             Admitted::Stored { position, value } => (position, value, None),
             Admitted::Respelled { position, value, note } => (position, value, Some(note)),
-            Admitted::Placeholder | Admitted::Dropped => return Ok(None),
+            Admitted::MissingMarker | Admitted::Dropped => return Ok(None),
         };
         let note = note.map(|note| field.reject(note).in_table(self.needed.name()));
         let bits = match value {
@@ -149,13 +149,13 @@ impl Measurement {
         Ok(note)
     }
 
-    /// Adds a note for each of the admitted `fields` that is a placeholder without a column.
+    /// Adds a note for each of the admitted `fields` that is a missing-value marker without a column.
     #[inline]
-    pub fn note_placeholders(&self, fields: &[Field<'_>], notes: &mut Vec<PointError>) {
+    pub fn note_missing_markers(&self, fields: &[Field<'_>], notes: &mut Vec<PointError>) {
         if self.order.len() < fields.len() {
             let left_out = fields.iter().zip(&self.positions).filter(|(_, position)| **position == NO_COLUMN);
             notes.extend(left_out.map(|(field, _)| {
-                let value = RejectedValue::placeholder(&field.name, &field.value.text());
+                let value = RejectedValue::missing_marker(&field.name, &field.value.text());
                 PointError::of_value(value, field.offset).in_table(self.needed.name())
             }));
         }

@@ -18,7 +18,7 @@ pub enum Admitted {
     Stored {
         /// The position of its column or tag.
         position: usize,
-        /// NULL for a placeholder in a column that is not text.
+        /// NULL for a missing-value marker in a column that is not text.
         value: Value,
     },
     /// A string is stored as a number that is spelled differently. Its spelling belongs in the rejected log.
@@ -30,8 +30,8 @@ pub enum Admitted {
         /// The reason for the log.
         note: Error,
     },
-    /// It is a placeholder, and has no column.
-    Placeholder,
+    /// It is a missing-value marker, and has no column.
+    MissingMarker,
     /// It has no column, and `auto_columns` is off.
     Dropped,
 }
@@ -55,8 +55,8 @@ impl NeededSchema {
         let needs_zeros = is_padded && (role != Role::Field || loose::names_version(name));
         let column = match place {
             Place::At(position) => role.of(&self.schema)[position].data_type,
-            Place::Missing(_) if datum.is_placeholder() && !matches!(datum, Datum::Label(_)) => {
-                return Ok(Admitted::Placeholder);
+            Place::Missing(_) if datum.is_missing_marker() && !matches!(datum, Datum::Label(_)) => {
+                return Ok(Admitted::MissingMarker);
             }
             Place::Missing(_) if role == Role::Field && !self.changes_columns() => {
                 return Ok(Admitted::Dropped);
@@ -87,7 +87,7 @@ impl NeededSchema {
     }
 
     /// Takes a typed value, and converts it in place to the type of its column. `guess` is its likely position. Returns
-    /// the position, or `None` for a field that is a placeholder and has no column.
+    /// the position, or `None` for a field that is a missing-value marker and has no column.
     ///
     /// # Errors
     /// Why the value is rejected. Nothing has changed then.
@@ -122,10 +122,10 @@ impl NeededSchema {
     ) -> Result<Option<usize>> {
         let place = self.locate(role, name, guess)?;
         // A tag names its series, whatever it says.
-        let is_placeholder = role == Role::Field && value.is_placeholder();
+        let is_missing_marker = role == Role::Field && value.is_missing_marker();
         let is_null = match place {
-            Place::Missing(_) if is_placeholder => return Ok(None),
-            Place::At(position) if is_placeholder => {
+            Place::Missing(_) if is_missing_marker => return Ok(None),
+            Place::At(position) if is_missing_marker => {
                 let column = self.schema.columns[position].data_type;
                 column.is_numeric() || matches!(column, DataType::Bool | DataType::Timestamp)
             }
@@ -134,7 +134,7 @@ impl NeededSchema {
         self.place_scalar(role, name, place, value, is_null).map(Some)
     }
 
-    /// Takes a field as text, even if it spells a placeholder. Returns the position of its column.
+    /// Takes a field as text, even if it spells a missing-value marker. Returns the position of its column.
     #[cold]
     pub(crate) fn admit_text(&mut self, name: &str, value: &mut Scalar<'_>) -> Result<usize> {
         let place = self.locate(Role::Field, name, 0)?;

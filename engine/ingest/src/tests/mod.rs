@@ -142,7 +142,7 @@ impl Table {
         results
     }
 
-    /// Like [`Self::write`]. `None` is a placeholder without a column.
+    /// Like [`Self::write`]. `None` is a missing-value marker without a column.
     fn write_typed(&mut self, values: &[Scalar<'_>]) -> Vec<Result<Option<Value>>> {
         let results = self.request(|needed| {
             let admit = |mut value: Scalar<'_>| {

@@ -129,7 +129,9 @@ fn no_loose_value_changes_or_vanishes_without_a_rejection() {
                         );
                     }
                     Ok(Admitted::Respelled { value, .. }) => assert_kept(&table, bare, &value, seed),
-                    Ok(Admitted::Placeholder) => assert!(datum(sent).is_placeholder(), "seed={seed} {sent}"),
+                    Ok(Admitted::MissingMarker) => {
+                        assert!(datum(sent).is_missing_marker(), "seed={seed} {sent}");
+                    }
                     Ok(Admitted::Dropped) => panic!("seed={seed} dropped {sent}"),
                     Err(error) => assert!(!error.help().is_empty(), "seed={seed} {error}"),
                 }

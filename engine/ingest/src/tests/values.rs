@@ -8,7 +8,7 @@ fn outcome(result: &Result<Admitted>) -> String {
     match result {
         Ok(Admitted::Stored { value, .. }) => shown(value),
         Ok(Admitted::Respelled { note, .. }) => note.message().to_owned(),
-        Ok(Admitted::Placeholder) => "skipped".to_owned(),
+        Ok(Admitted::MissingMarker) => "skipped".to_owned(),
         Ok(Admitted::Dropped) => "dropped".to_owned(),
         Err(_) => "rejected".to_owned(),
     }
@@ -127,7 +127,7 @@ fn typed_values_follow_the_same_rules() {
 }
 
 #[test]
-fn a_typed_placeholder_waits_for_its_column_but_a_tag_does_not() {
+fn a_typed_missing_marker_waits_for_its_column_but_a_tag_does_not() {
     let mut table = Table::new(Style::Points);
     assert_eq!(table.write_typed(&[scalar("\"unknown\"")]).remove(0).unwrap(), None);
     assert!(table.stored.is_none());
@@ -158,7 +158,7 @@ fn settings_restrict_conversions() {
 #[test]
 fn a_rejected_value_is_cut_between_characters() {
     let long = "€".repeat(RejectedValue::VALUE_BYTES_MAX);
-    let rejected = RejectedValue::placeholder(&long, &long);
+    let rejected = RejectedValue::missing_marker(&long, &long);
     assert_eq!((rejected.key.len(), str::from_utf8(&rejected.value).unwrap().len()), (510, 4_095));
     assert_eq!(RejectedValue::of_scalar("v", &scalar("1.50f32"), rejected.reason).value, b"1.50");
 }

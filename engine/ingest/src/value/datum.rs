@@ -57,10 +57,10 @@ impl<'a> Datum<'a> {
 
     /// Whether it is `nan`, `unavailable`, `unknown` or empty, in any case.
     #[must_use]
-    pub fn is_placeholder(&self) -> bool {
+    pub fn is_missing_marker(&self) -> bool {
         match self {
-            Self::Text(text) => model::is_placeholder(text),
-            Self::Untyped(text) | Self::Label(text) => model::is_placeholder(text.trim()),
+            Self::Text(text) => model::is_missing_marker(text),
+            Self::Untyped(text) | Self::Label(text) => model::is_missing_marker(text.trim()),
             Self::Bool(_) | Self::Number(_) | Self::Bytes(_) => false,
         }
     }

@@ -112,8 +112,8 @@ impl<'a> Scalar<'a> {
     }
 
     /// Whether it is text that stands in for a reading.
-    pub(crate) fn is_placeholder(&self) -> bool {
-        matches!(&self.data, Data::Text(text) if model::is_placeholder(text))
+    pub(crate) fn is_missing_marker(&self) -> bool {
+        matches!(&self.data, Data::Text(text) if model::is_missing_marker(text))
     }
 
     /// Whether it is an integer beyond 2^53.

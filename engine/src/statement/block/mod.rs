@@ -29,7 +29,7 @@ const COMMIT_FIRST: &str =
 /// What a transaction block drops, in the order of its statements. Without a commit or rollback, what is pending never
 /// happens, and the copies stay.
 #[derive(Default)]
-pub struct Destructions(Vec<Step>);
+pub struct BlockDrops(Vec<Step>);
 
 enum Step {
     Drop(Box<DropStep>),
@@ -77,7 +77,7 @@ pub struct Admission {
     pub warnings: Vec<String>,
 }
 
-impl Destructions {
+impl BlockDrops {
     /// The number of recorded DROP and CREATE statements. A savepoint stores it.
     pub fn count(&self) -> usize {
         self.0.len()
@@ -191,7 +191,7 @@ impl Engine {
         &'a self,
         session: &'a Session,
         cx: &'a StatementContext,
-        block: &'a mut Destructions,
+        block: &'a mut BlockDrops,
         sql: &'a str,
     ) -> BoxFuture<'a, Result<Admission>> {
         Box::pin(async move {
@@ -244,7 +244,7 @@ impl Engine {
     pub fn commit_block<'a>(
         &'a self,
         session: &'a Session,
-        block: Destructions,
+        block: BlockDrops,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
             let mut notes = match self.run_deferred(session, &block).await {
@@ -271,7 +271,7 @@ impl Engine {
     pub fn roll_back_block<'a>(
         &'a self,
         session: &'a Session,
-        mut block: Destructions,
+        mut block: BlockDrops,
     ) -> BoxFuture<'a, Vec<String>> {
         Box::pin(async move {
             let mut warnings = Vec::new();
@@ -292,7 +292,7 @@ impl Engine {
         })
     }
 
-    async fn run_deferred(&self, session: &Session, block: &Destructions) -> Result<Vec<String>> {
+    async fn run_deferred(&self, session: &Session, block: &BlockDrops) -> Result<Vec<String>> {
         let mut notes = Vec::new();
         for step in &block.0 {
             match step {
@@ -398,7 +398,7 @@ impl Engine {
         &self,
         session: &Session,
         cx: &StatementContext,
-        block: &Destructions,
+        block: &BlockDrops,
         sql: &str,
         next: Option<&Statement>,
     ) -> Result<Option<Object>> {
@@ -464,7 +464,7 @@ impl Engine {
         &self,
         session: &Session,
         cx: &StatementContext,
-        block: &mut Destructions,
+        block: &mut BlockDrops,
         sql: &str,
     ) -> Result<Vec<String>> {
         let mut warnings = Vec::new();

@@ -85,7 +85,7 @@ pub(super) fn field_type(data_type: DataType) -> Type {
     }
 }
 
-/// `None` for a placeholder, for the retention policy, and for `time`, which InfluxDB does not store as a key.
+/// `None` for `NO_TAG` and `NO_COLUMN`, for the retention policy, and for `time`, which InfluxDB does not store as a key.
 fn shown_name(role: Role, column: &ColumnDef) -> Option<&str> {
     let is_hidden = match role {
         Role::Tag => column.name == NO_TAG || column.name == RETENTION_POLICY,

@@ -72,7 +72,7 @@ impl Member {
     }
 
     /// A member cannot send a heartbeat while its connection waits for a reply.
-    pub const fn has_expired(&self, now_ms: u64) -> bool {
+    pub const fn has_timed_out(&self, now_ms: u64) -> bool {
         self.waiting.is_none()
             && self.commits == 0
             && now_ms >= self.seen_ms + self.profile.session_timeout_ms

@@ -201,7 +201,7 @@ impl<'a> Part<'a> {
             sleep(OFFLINE_PAUSE).await;
         };
         let parents = served_ancestors(&self.topic, vgroup);
-        engine.take_back_skips(&lease, name, (self.topic.info.id, vgroup), &parents).await?;
+        engine.undo_skips(&lease, name, (self.topic.info.id, vgroup), &parents).await?;
         let commit = RowCommit {
             topic: self.topic.info.id,
             group: name.to_owned(),

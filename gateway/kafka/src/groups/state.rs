@@ -226,7 +226,7 @@ impl Group {
     pub fn tick(&mut self, now_ms: u64) {
         let offered = self.offered.len();
         self.offered.retain(|_, deadline_ms| now_ms < *deadline_ms);
-        self.evict(&|_, member| member.has_expired(now_ms), now_ms);
+        self.evict(&|_, member| member.has_timed_out(now_ms), now_ms);
         if offered != self.offered.len() || !matches!(self.phase, Phase::Empty | Phase::Stable) {
             self.advance(now_ms);
         }

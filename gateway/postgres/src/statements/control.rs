@@ -22,8 +22,8 @@ pub(super) struct Control {
     block: Option<Block>,
     /// Statements that may have changed something, and that no rollback has warned of.
     pub writes: u64,
-    /// How many of the block's [`engine::Destructions`] have not been rolled back.
-    pub destructions: usize,
+    /// How many of the block's [`engine::BlockDrops`] have not been rolled back.
+    pub drops: usize,
     notices: Vec<Notice>,
 }
 
@@ -38,7 +38,7 @@ struct Block {
 struct Mark {
     settings: Snapshot,
     writes: u64,
-    destructions: usize,
+    drops: usize,
 }
 
 impl Command {
@@ -54,7 +54,7 @@ impl Command {
 
 impl Control {
     pub fn new(login: Login) -> Self {
-        Self { settings: Settings::new(login), block: None, writes: 0, destructions: 0, notices: Vec::new() }
+        Self { settings: Settings::new(login), block: None, writes: 0, drops: 0, notices: Vec::new() }
     }
 
     /// The byte of ReadyForQuery.
@@ -226,7 +226,7 @@ impl Control {
             }
         }
         self.settings.end_transaction();
-        self.destructions = 0;
+        self.drops = 0;
         if chain {
             self.begin();
             self.settings.restore_modes(modes);
@@ -245,12 +245,12 @@ impl Control {
     }
 
     fn mark(&self) -> Mark {
-        Mark { settings: self.settings.snapshot(), writes: self.writes, destructions: self.destructions }
+        Mark { settings: self.settings.snapshot(), writes: self.writes, drops: self.drops }
     }
 
     fn roll_back(&mut self, mark: Mark) {
         self.settings.restore(mark.settings);
-        self.destructions = mark.destructions;
+        self.drops = mark.drops;
         if std::mem::replace(&mut self.writes, mark.writes) > mark.writes {
             // `client_min_messages` does not hide it, because the client believes the opposite.
             let text = "nothing was undone: Tidemark has no transactions, so each statement has already taken effect";

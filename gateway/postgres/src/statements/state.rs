@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{ClientInfo, Destructions, Engine, Outcome, Session, StatementContext, TypedStatement};
+use engine::{BlockDrops, ClientInfo, Engine, Outcome, Session, StatementContext, TypedStatement};
 use model::{Error, SqlDialect};
 use query::plan::OutputColumn;
 
@@ -26,7 +26,7 @@ pub(crate) struct State {
     session: Session,
     backend_pid: i32,
     control: Control,
-    destructions: Destructions,
+    drops: BlockDrops,
     named_tables: NamedTables,
     new_tables: NewTables,
 }
@@ -65,7 +65,7 @@ impl State {
             session,
             backend_pid,
             control,
-            destructions: Destructions::default(),
+            drops: BlockDrops::default(),
             named_tables: NamedTables::default(),
             new_tables: NewTables::default(),
         }
@@ -102,7 +102,7 @@ impl State {
 
     /// Call this when the connection ends. It restores the tables that an open block has dropped.
     pub async fn close(&mut self) {
-        self.engine.roll_back_block(&self.session, std::mem::take(&mut self.destructions)).await;
+        self.engine.roll_back_block(&self.session, std::mem::take(&mut self.drops)).await;
     }
 
     /// Refuses to go on in a failed transaction block.
@@ -208,7 +208,7 @@ impl State {
     async fn command(&mut self, command: &Command) -> PgResult<Reply> {
         let reply = self.control.execute(command)?;
         // Taken first, so that none is left for the next block if this future is dropped.
-        let ended = self.destructions.split_off(self.control.destructions);
+        let ended = self.drops.split_off(self.control.drops);
         if ended.count() == 0 {
             return Ok(reply);
         }
@@ -238,8 +238,8 @@ impl State {
         if self.control.status() == b'I' {
             return Ok(None);
         }
-        let admission = self.engine.admit_to_block(&self.session, cx, &mut self.destructions, sql).await?;
-        self.control.destructions = self.destructions.count();
+        let admission = self.engine.admit_to_block(&self.session, cx, &mut self.drops, sql).await?;
+        self.control.drops = self.drops.count();
         self.control.warn_of_tables(admission.warnings);
         if admission.deferred.is_some() {
             self.control.writes = self.control.writes.saturating_sub(1);
@@ -362,7 +362,7 @@ impl State {
 
     async fn prepare_target(&self, sql: &str, declared: &[u32]) -> PgResult<(Target, Option<Vec<Column>>)> {
         let cx = self.context();
-        self.destructions.check_next(&cx, sql)?;
+        self.drops.check_next(&cx, sql)?;
         match self.route(&cx, sql, declared).await? {
             Route::Catalog(query) => {
                 let columns = query.columns().to_vec();

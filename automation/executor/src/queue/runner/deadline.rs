@@ -79,8 +79,8 @@ impl<'a> Deadline<'a> {
         while self.idle_slices < SLICES {
             self.timer.as_mut().await;
             let now = Instant::now();
-            let is_excused = is_waiting_for_server() || self.activity.has_older(self.submitted, now);
-            self.idle_slices = if is_excused { 0 } else { self.idle_slices + 1 };
+            let restarts_timeout = is_waiting_for_server() || self.activity.has_older(self.submitted, now);
+            self.idle_slices = if restarts_timeout { 0 } else { self.idle_slices + 1 };
             self.timer.as_mut().reset(now + self.activity.slice);
         }
     }

@@ -44,7 +44,7 @@ pub(super) struct Activity {
 
 impl Activity {
     /// The tables that may have had an event since the checkpoint with `tables`.
-    pub fn doubtful(tables: &[Table], alarms: &BTreeMap<String, StoredAlarm>) -> BTreeSet<String> {
+    pub fn uncertain(tables: &[Table], alarms: &BTreeMap<String, StoredAlarm>) -> BTreeSet<String> {
         let mut names = BTreeSet::from_iter(alarms.keys().cloned());
         for (name, position) in tables.iter().filter_map(Table::firing) {
             match alarms.get(name).map(|alarm| alarm.state) {
@@ -55,7 +55,7 @@ impl Activity {
         names
     }
 
-    /// Starts from a checkpoint. `logged` has the [doubtful](Self::doubtful) tables that have had an event since then, and
+    /// Starts from a checkpoint. `logged` has the [uncertain](Self::uncertain) tables that have had an event since then, and
     /// whether the last one says that they are active.
     pub fn recover(
         tables: &[Table],

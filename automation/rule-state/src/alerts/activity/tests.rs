@@ -27,8 +27,8 @@ struct Disk {
 
 impl Disk {
     fn open(&mut self, second: i64) -> (Machine, Activity) {
-        let doubtful = Activity::doubtful(&self.saved_tables, &self.alarms);
-        let recent = self.events[self.saved_events..].iter().filter(|it| doubtful.contains(&it.table));
+        let uncertain = Activity::uncertain(&self.saved_tables, &self.alarms);
+        let recent = self.events[self.saved_events..].iter().filter(|it| uncertain.contains(&it.table));
         let mut logged = BTreeMap::new();
         for event in recent {
             logged.insert(event.table.clone(), event.is_active);

@@ -344,7 +344,7 @@ fn a_delete_in_one_table_asks_only_for_its_values() {
 }
 
 #[test]
-fn text_that_becomes_a_number_keeps_its_value_and_a_placeholder_gives_way() {
+fn text_that_becomes_a_number_keeps_its_value_and_a_missing_marker_gives_way() {
     let types = [DataType::Timestamp, DataType::Int, DataType::Int, DataType::Int];
     let columns = ["ts", "a", "b", "s"].map(str::to_owned).into_iter().zip(types).collect();
     let schema = TableSchema::new(columns, Vec::new());

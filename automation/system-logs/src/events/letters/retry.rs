@@ -109,8 +109,8 @@ impl SystemLogs {
     ) -> BoxFuture<'a, Result<Retry>> {
         Box::pin(async move {
             // Two statements would send each letter twice.
-            let turn = format!("dead letters of {owner}");
-            let _turn = self.engine.ddl_turn(&turn).await;
+            let lock_key = format!("dead letters of {owner}");
+            let _ddl_lock = self.engine.lock_ddl(&lock_key).await;
             let mut retry = Retry { retried: 0, progress, failed: 0, incomplete: 0 };
             let Some(condition) = self.failed_so_far(owner).await? else { return Ok(retry) };
             let mut after = None;

@@ -1,9 +1,9 @@
-//! Placeholders, conversions and repeated fields.
+//! Missing-value markers, conversions and repeated fields.
 
 use super::*;
 
 #[test]
-fn a_placeholder_is_null_in_a_column_that_is_not_text() {
+fn a_missing_marker_is_null_in_a_column_that_is_not_text() {
     let decimal = DataType::decimal(9, 2).unwrap();
     for data_type in [DataType::Double, DataType::TinyInt, DataType::Bool, DataType::Timestamp, decimal] {
         let written = Database::with_fields(&[("v", data_type)]).write("m v=\"NaN\" 1\nm v=L\"\" 2");
@@ -24,7 +24,7 @@ fn a_string_of_line_protocol_is_text_whatever_it_says() {
 }
 
 #[test]
-fn a_placeholder_is_left_out_if_its_column_is_refused() {
+fn a_missing_marker_is_left_out_if_its_column_is_refused() {
     let mut database = Database::with_fields(&[("v", DataType::Double)]);
     database.refused.insert("m".into(), Error::of(Code::TooManyColumns));
     let written = database.write("m v=1,s=\"unknown\" 1");
@@ -32,7 +32,7 @@ fn a_placeholder_is_left_out_if_its_column_is_refused() {
 }
 
 #[test]
-fn a_placeholder_of_opentsdb_creates_nothing() {
+fn a_missing_marker_of_opentsdb_creates_nothing() {
     let point = br#"{"metric": "m", "timestamp": 0, "value": "unknown", "tags": {"t": "a"}}"#;
     let written = write_as(Protocol::Json, point, usize::MAX).unwrap();
     assert_eq!((written.stables.len(), written.points, written.notes.len()), (0, 1, 1));

@@ -37,7 +37,7 @@ pub(super) fn find(cluster: &ClusterOverview) -> Vec<Problem> {
             offline(node, cluster),
             damaged_mnode(node),
             cold_store(node),
-            doubtful_clock(node),
+            clock_in_doubt(node),
             low_disk(node),
             memory_pressure(node),
         ];
@@ -100,7 +100,7 @@ fn cold_store(node: &NodeOverview) -> Option<Problem> {
     Some(Problem::new(tone, title, "#tiering", remedy).detail(detail))
 }
 
-fn doubtful_clock(node: &NodeOverview) -> Option<Problem> {
+fn clock_in_doubt(node: &NodeOverview) -> Option<Problem> {
     let clock = node.clock?;
     let (tone, remedy) = if clock.agreement.offset_ms() != 0 {
         (Tone::Bad, "Correct the wrong clock. SHOW CLOCKS compares them.")

@@ -1,6 +1,6 @@
-//! Reports a table that returns after the reading before its silence has expired, if partitions are not tables.
+//! Reports a table that has a new row after a gap, when the reading before the gap has expired and partitions are not tables.
 //!
-//! The results of the other tables hide that silence from [`super::first_steps`], so this looks at the written rows.
+//! The results of the other tables hide that gap from [`super::first_steps`], so this looks at the written rows.
 //! They also hide a DELETE of the reading that has the step from an expired one.
 
 use std::collections::HashMap;
@@ -22,18 +22,18 @@ use super::ranges::{hull, range};
 const RECENT_NS: i64 = TableKeeps::MINUTES_MIN.cast_signed() * 30_000_000_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Returns {
-    /// The times of the written rows that may end a silence.
+pub(super) struct GapStepCheck {
+    /// The times of the written rows that may end a gap.
     unchecked: HashMap<Arc<str>, TimeRange>,
     /// The deletes that may have removed a table's first reading.
     deleted: Vec<DirtyRange>,
-    /// Whether records were lost, so that any table may have returned.
+    /// Whether records were lost, so that any table may have ended a gap.
     is_blind: bool,
     /// The time of a reading in each series of a table. While that is recent, later rows need no check.
     readings: HashMap<Arc<str>, Vec<i64>>,
 }
 
-impl Returns {
+impl GapStepCheck {
     pub fn note(&mut self, plan: &StreamPlan, table: &Arc<str>, time: TimeRange, now_ns: i64) {
         if !is_needed(plan) {
             return;

@@ -11,13 +11,13 @@ use query::stream::{StreamPlan, WindowKind};
 
 use super::context::Context;
 use super::final_keys::{first_points, past_keys};
+use super::gap_steps::{has_known_loss, note_lost_step};
 use super::ranges::range;
-use super::returns::{has_known_loss, note_lost_step};
 
 const PERIOD_NS: i64 = 60_000_000_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Lapses {
+pub(super) struct CurrentStepCheck {
     /// The time of the last row of each table that was written since the last search.
     written: HashMap<Arc<str>, i64>,
     /// The key of the current window that was reported for a table.
@@ -26,7 +26,7 @@ pub(super) struct Lapses {
     is_due: bool,
 }
 
-impl Lapses {
+impl CurrentStepCheck {
     pub fn note(&mut self, plan: &StreamPlan, table: &Arc<str>, last_ticks: i64) {
         if plan.reads_previous_row() {
             let table = if plan.has_child_tables() { Arc::clone(table) } else { Arc::from("") };
