@@ -10,7 +10,8 @@ use rules::{Context, Node, Output, Setup, Template};
 
 use super::{Lazy, for_messages, payload};
 use crate::sink::credentials::Credentials;
-use crate::sink::mqtt::{Broker, Publisher, Version, client_id, is_topic, push_level};
+use crate::sink::mqtt::{Publisher, is_topic, push_level};
+use crate::sink::mqtt_client::{Broker, Version, client_id};
 use crate::{Settings, template};
 
 const TOPIC_KEY: &str = "topicPattern";

@@ -1,5 +1,5 @@
 //! The systems that integrations write to. Each sink has a module; they share credentials, TLS and the address guard.
-//! The rule nodes that call other systems use the same clients.
+//! The rule nodes that call other systems use the same clients, and the MQTT source uses `mqtt_client`.
 
 pub(crate) mod address_guard;
 pub(crate) mod credentials;
@@ -7,6 +7,7 @@ pub(crate) mod http;
 mod interface;
 pub(crate) mod kafka;
 pub(crate) mod mqtt;
+pub(crate) mod mqtt_client;
 mod pool;
 mod postgresql;
 mod rabbitmq;

@@ -1,9 +1,8 @@
 //! Publishes messages to an MQTT broker, over one connection and without waiting for each acknowledgement.
 
 mod config;
-mod connection;
+mod driver;
 mod loop_guard;
-mod packet;
 mod publisher;
 mod session;
 mod suspects;
@@ -14,23 +13,21 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use model::{Code, Error, Result};
+use model::{Error, Result};
 use parking_lot::Mutex;
 use percent_encoding::percent_encode_byte;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 pub(super) use self::config::MqttConfig;
 use self::config::TOPIC_KEY;
-pub(crate) use self::config::{Broker, client_id, is_topic, reconnect_period};
-use self::connection::Driver;
-pub(crate) use self::connection::{Connection, Connector, write_or_flush};
-use self::packet::Publish;
-pub(crate) use self::packet::{PINGREQ, Version, is_forbidden};
+pub(crate) use self::config::is_topic;
+use self::driver::{Driver, Running};
 pub(crate) use self::publisher::Publisher;
 use self::session::{Report, Request, Session};
 use super::interface::Sink;
+use super::mqtt_client::encode::{self, Publish};
+use super::mqtt_client::{Connector, Version, is_forbidden};
 use crate::envelope::Encoder;
 use crate::item::{Item, Position};
 use crate::pack::{Batching, Results};
@@ -50,12 +47,6 @@ pub(super) struct MqttSink {
     renderer: Renderer,
     disconnected: watch::Sender<Option<Error>>,
     running: Mutex<Option<Running>>,
-}
-
-struct Running {
-    requests: mpsc::Sender<Vec<Request>>,
-    /// Dropping it aborts the task.
-    driver: JoinSet<()>,
 }
 
 impl MqttSink {
@@ -97,7 +88,7 @@ impl MqttSink {
         // The properties describe the payload, and not an envelope or the result of a template.
         let is_unchanged = config.format.is_payload_only && config.payload.is_none();
         let properties = match source.filter(|_| is_unchanged && config.broker.version == Version::V5) {
-            Some(source) => packet::properties(&source.properties()).map_err(Error::internal)?,
+            Some(source) => encode::properties(&source.properties()).map_err(Error::internal)?,
             None => Vec::new(),
         };
         let qos = source.filter(|_| config.uses_message_qos).map(|source| config::qos(source.qos.into()));
@@ -161,37 +152,22 @@ impl Sink for MqttSink {
 
     /// It uses another client id, because the broker would close a running session with the same one.
     async fn check(&self) -> Result<Vec<String>> {
-        let connect = self.config.broker.connect_packet(&format!("{}-check", self.client_id))?;
-        let connection = self.connector.connect(&connect).await.map_err(|cause| {
-            Error::with(
-                Code::ConnectionCheck,
-                format_args!("address={} cause={cause}", self.connector.address()),
-            )
-        })?;
-        connection.close(&[]).await;
+        let connected = self.connector.connect(&format!("{}-check", self.client_id)).await;
+        connected.map_err(|cause| self.connector.check_failed(&cause))?.close().await;
         Ok(Vec::new())
     }
 
     async fn start(&self) -> Result<()> {
-        let (config, connector) = (&self.config, self.connector.clone());
-        let connect = self.config.broker.connect_packet(&self.client_id)?;
-        let connection = connector.connect(&connect).await.map_err(|cause| connector.unreachable(&cause))?;
-        let (sender, requests) = mpsc::channel(ATTEMPTS_QUEUED_MAX);
+        let stall_timeout = self.config.pack_timeout.max(STALL_TIMEOUT_MIN);
         let driver = Driver {
-            connector,
-            connect,
-            keep_alive_sec: config.broker.keep_alive_sec,
-            reconnect_period: config.reconnect_period,
-            session: Session::new(
-                config.broker.version,
-                config.pack_timeout.max(STALL_TIMEOUT_MIN),
-                Instant::now(),
-            ),
-            requests,
+            connector: self.connector.clone(),
+            client_id: self.client_id.clone(),
+            reconnect_period: self.config.reconnect_period,
+            session: Session::new(self.config.broker.version, stall_timeout, Instant::now()),
             disconnected: self.disconnected.clone(),
         };
-        *self.running.lock() =
-            Some(Running { requests: sender, driver: JoinSet::from_iter([driver.run(connection)]) });
+        let running = driver.start(ATTEMPTS_QUEUED_MAX).await?;
+        *self.running.lock() = Some(running);
         Ok(())
     }
 
@@ -200,9 +176,9 @@ impl Sink for MqttSink {
     }
 
     async fn close(&self) {
-        let Some(Running { requests, mut driver }) = self.running.lock().take() else { return };
+        let Some(Running { requests, mut task }) = self.running.lock().take() else { return };
         drop(requests);
-        driver.join_next().await;
+        task.join_next().await;
     }
 }
 

@@ -6,15 +6,14 @@ use std::time::Duration;
 use model::{Error, Result};
 use mqtt_protocol_core::mqtt::packet::Qos;
 use tokio::sync::{Mutex, mpsc, watch};
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::STALL_TIMEOUT_MIN;
-use super::config::Broker;
-use super::connection::{Connector, Driver};
-use super::packet::Publish;
+use super::driver::{Driver, Running};
 use super::session::{Request, Session};
 use crate::Settings;
+use crate::sink::mqtt_client::encode::Publish;
+use crate::sink::mqtt_client::{Broker, Connector};
 
 /// The messages that can wait for the connection's task. Further ones wait in `publish`.
 const QUEUED_MAX: usize = 1_024;
@@ -23,26 +22,17 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) struct Publisher {
     connector: Connector,
-    /// The encoded CONNECT.
-    connect: Vec<u8>,
-    keep_alive_sec: u16,
+    client_id: String,
     next_key: AtomicU64,
     /// The lock is fair, so messages are sent in the order of the calls.
     state: Mutex<State>,
 }
 
+/// A driver does not reconnect, so a message is never sent after it has been reported as failed.
 enum State {
     Idle,
-    Connected(Link),
+    Connected { driver: Running, disconnected: watch::Receiver<Option<Error>> },
     Failed { error: Error, until: Instant },
-}
-
-/// One connection. It is not reconnected, so a message is never sent after it has been reported as failed.
-struct Link {
-    requests: mpsc::Sender<Vec<Request>>,
-    disconnected: watch::Receiver<Option<Error>>,
-    /// Dropping it aborts the task.
-    _driver: JoinSet<()>,
 }
 
 impl Publisher {
@@ -50,8 +40,7 @@ impl Publisher {
     pub(crate) fn open(broker: &Broker, client_id: &str, settings: &Settings) -> Result<Self> {
         Ok(Self {
             connector: Connector::new(broker, settings)?,
-            connect: broker.connect_packet(client_id)?,
-            keep_alive_sec: broker.keep_alive_sec,
+            client_id: client_id.to_owned(),
             next_key: AtomicU64::new(0),
             state: Mutex::new(State::Idle),
         })
@@ -79,7 +68,7 @@ impl Publisher {
         let mut state = self.state.lock().await;
         let is_current = match &*state {
             State::Idle => false,
-            State::Connected(link) => link.disconnected.borrow().is_none(),
+            State::Connected { disconnected, .. } => disconnected.borrow().is_none(),
             State::Failed { until, .. } => Instant::now() < *until,
         };
         if !is_current {
@@ -87,10 +76,10 @@ impl Publisher {
             *state = self.connect().await;
         }
         match &*state {
-            State::Connected(link) => {
+            State::Connected { driver, disconnected } => {
                 // If the task has ended, the caller learns it from the receiver.
-                drop(link.requests.send(vec![request]).await);
-                Ok(link.disconnected.clone())
+                drop(driver.requests.send(vec![request]).await);
+                Ok(disconnected.clone())
             }
             State::Failed { error, .. } => Err(error.clone()),
             State::Idle => Err(self.connector.failed("the client has stopped")),
@@ -98,28 +87,17 @@ impl Publisher {
     }
 
     async fn connect(&self) -> State {
-        let connection = match self.connector.connect(&self.connect).await {
-            Ok(connection) => connection,
-            Err(cause) => {
-                let error = self.connector.unreachable(&cause);
-                return State::Failed { error, until: Instant::now() + RECONNECT_PAUSE };
-            }
-        };
-        let ((requests, receiver), (sender, disconnected)) =
-            (mpsc::channel(QUEUED_MAX), watch::channel(None));
+        let (sender, disconnected) = watch::channel(None);
         let driver = Driver {
             connector: self.connector.clone(),
-            connect: self.connect.clone(),
-            keep_alive_sec: self.keep_alive_sec,
+            client_id: self.client_id.clone(),
             reconnect_period: None,
-            session: Session::new(self.connector.version, STALL_TIMEOUT_MIN, Instant::now()),
-            requests: receiver,
+            session: Session::new(self.connector.broker.version, STALL_TIMEOUT_MIN, Instant::now()),
             disconnected: sender,
         };
-        State::Connected(Link {
-            requests,
-            disconnected,
-            _driver: JoinSet::from_iter([driver.run(connection)]),
-        })
+        match driver.start(QUEUED_MAX).await {
+            Ok(driver) => State::Connected { driver, disconnected },
+            Err(error) => State::Failed { error, until: Instant::now() + RECONNECT_PAUSE },
+        }
     }
 }

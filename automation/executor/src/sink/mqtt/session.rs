@@ -3,21 +3,20 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use mqtt_protocol_core::mqtt::common::Cursor;
-use mqtt_protocol_core::mqtt::connection::{PacketBuildResult, PacketBuilder};
 use mqtt_protocol_core::mqtt::packet::{PacketType, Qos};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::packet::{self, Limits, PINGREQ, Publish, Reply, Version};
 use super::suspects::Suspects;
+use crate::sink::mqtt_client::encode::{self, Publish};
+use crate::sink::mqtt_client::{Decoder, KeepAlive, Limits, Reply, Version};
 
 /// The most unacknowledged messages, if the broker's Receive Maximum is not lower.
 const IN_FLIGHT_MAX: u16 = 2048;
 /// No further message is added to an output of this size.
 const OUTPUT_BYTES: usize = 256 << 10;
-/// The largest packet from a broker.
-const REPLY_BYTES_MAX: u32 = 256 << 10;
+/// How long the broker has to answer PINGREQ, in keep-alive periods.
+const SILENT_PERIODS_MAX: f64 = 1.0;
 
 /// The index of a message in its attempt, and why it failed.
 pub(super) type Report = (usize, Result<(), String>);
@@ -58,42 +57,35 @@ struct InFlight {
 /// The state of one connection.
 struct Link {
     limits: Limits,
-    keep_alive: Option<Duration>,
-    decoder: PacketBuilder,
+    keep_alive: KeepAlive,
+    decoder: Decoder,
     free_ids: VecDeque<u16>,
     qos_2_in_flight: u16,
     /// PUBREL and PINGREQ packets for the next output.
     control: Vec<u8>,
-    pinged_at: Instant,
-    awaits_pingresp: bool,
+    unanswered_ping_at: Option<Instant>,
     /// The last acknowledgement, or when `in_flight` was last empty.
     progress_at: Instant,
 }
 
 impl Link {
-    fn new(limits: Limits, keep_alive_sec: u16, now: Instant) -> Self {
-        let keep_alive_sec = limits.keep_alive_sec.unwrap_or(keep_alive_sec);
+    fn new(limits: Limits, keep_alive: Option<Duration>, now: Instant) -> Self {
         Self {
             limits,
-            keep_alive: (keep_alive_sec > 0).then(|| Duration::from_secs(keep_alive_sec.into())),
-            decoder: decoder(),
+            keep_alive: KeepAlive::new(keep_alive, now),
+            decoder: Decoder::default(),
             free_ids: (1..=limits.receive_maximum.min(IN_FLIGHT_MAX)).collect(),
             qos_2_in_flight: 0,
             control: Vec::new(),
-            pinged_at: now,
-            awaits_pingresp: false,
+            unanswered_ping_at: None,
             progress_at: now,
         }
     }
 }
 
-pub(super) fn decoder() -> PacketBuilder {
-    PacketBuilder::with_maximum_packet_size(REPLY_BYTES_MAX)
-}
-
 impl Session {
     pub(super) fn new(version: Version, stall_timeout: Duration, now: Instant) -> Self {
-        let link = Link::new(Limits::DEFAULT, 0, now);
+        let link = Link::new(Limits::DEFAULT, None, now);
         Self {
             version,
             stall_timeout,
@@ -104,8 +96,8 @@ impl Session {
         }
     }
 
-    pub(super) fn connected(&mut self, limits: Limits, keep_alive_sec: u16, now: Instant) {
-        self.link = Link::new(limits, keep_alive_sec, now);
+    pub(super) fn connected(&mut self, limits: Limits, keep_alive: Option<Duration>, now: Instant) {
+        self.link = Link::new(limits, keep_alive, now);
         self.queue.iter_mut().for_each(|queued| queued.has_seen_outage = true);
     }
 
@@ -165,20 +157,15 @@ impl Session {
     /// An error ends the connection.
     pub(super) fn receive(&mut self, bytes: &[u8], now: Instant) -> Result<(), String> {
         let invalid = |error| format!("the broker sent an invalid packet: {error}");
-        let mut cursor = Cursor::new(bytes);
-        loop {
-            let reply = match self.link.decoder.feed(&mut cursor) {
-                PacketBuildResult::Complete(packet) => self.version.reply(&packet).map_err(invalid)?,
-                PacketBuildResult::Incomplete => return Ok(()),
-                PacketBuildResult::Error(error) => return Err(invalid(error)),
-            };
+        self.link.decoder.receive(bytes);
+        while let Some(reply) = self.link.decoder.next_reply(self.version).map_err(invalid)? {
             match reply {
                 Reply::Ack { kind, id, refusal } => {
                     self.acknowledge(kind, id, refusal)?;
                     self.link.progress_at = now;
                 }
                 Reply::Pingresp => {}
-                Reply::Connack(_) => return Err("the broker sent a second CONNACK".to_owned()),
+                Reply::Connack { .. } => return Err("the broker sent a second CONNACK".to_owned()),
                 Reply::Disconnect(reason) => {
                     return Err(format!(
                         "the broker sent DISCONNECT {}",
@@ -187,8 +174,9 @@ impl Session {
                 }
             }
             // Any packet shows that the broker is alive, and a PINGRESP may be queued behind many.
-            self.link.awaits_pingresp = false;
+            self.link.unanswered_ping_at = None;
         }
+        Ok(())
     }
 
     /// Runs the timers. An error ends the connection.
@@ -197,14 +185,9 @@ impl Session {
         if !self.in_flight.is_empty() && now.duration_since(link.progress_at) >= self.stall_timeout {
             return Err(format!("the broker acknowledged nothing for {} s", self.stall_timeout.as_secs()));
         }
-        let Some(keep_alive) = link.keep_alive else { return Ok(()) };
-        let elapsed = now.duration_since(link.pinged_at);
-        if link.awaits_pingresp && elapsed >= keep_alive {
-            return Err(format!("the broker did not answer PINGREQ within {} s", keep_alive.as_secs()));
-        }
-        if !link.awaits_pingresp && elapsed >= keep_alive / 2 && link.control.is_empty() {
-            link.control.extend(PINGREQ);
-            (link.pinged_at, link.awaits_pingresp) = (now, true);
+        match link.unanswered_ping_at {
+            Some(sent) => link.keep_alive.check(now.duration_since(sent), SILENT_PERIODS_MAX)?,
+            None => link.unanswered_ping_at = link.keep_alive.ping(&mut link.control, now).then_some(now),
         }
         Ok(())
     }
@@ -250,7 +233,7 @@ impl Session {
         }
         let id = link.free_ids.front().copied().filter(|_| message.qos != Qos::AtMostOnce);
         let start = output.len();
-        let encoded = self.version.publish(message, id, self.suspects.was_sent(key), output);
+        let encoded = encode::publish(self.version, message, id, self.suspects.was_sent(key), output);
         encoded.map_err(|error| format!("the message cannot be encoded: {error}"))?;
         let (bytes, limit) = (output.len() - start, link.limits.packet_bytes);
         if bytes > limit {
@@ -274,7 +257,7 @@ impl Session {
         };
         if kind == PacketType::Pubrec && refusal.is_none() {
             sent.awaited = Some((PacketType::Pubcomp, id));
-            self.link.control.extend(packet::pubrel(id));
+            self.link.control.extend(encode::ack(PacketType::Pubrel, id));
             return Ok(());
         }
         let (key, cause) = (sent.queued.request.key, refusal.map(|reason| format!("{} {reason}", name())));

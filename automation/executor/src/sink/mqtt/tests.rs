@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use model::integration::{SecretJson, SinkType};
 use model::mqtt::{Message, Properties};
+use mqtt_protocol_core::mqtt::packet::PacketType;
 use mqtt_protocol_core::mqtt::packet::Qos::{self, AtLeastOnce, AtMostOnce, ExactlyOnce};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -10,16 +11,17 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::MqttSink;
-use super::packet::{Limits, PINGREQ, Publish, Version, pubrel};
 use super::session::{Report, Request, Session};
 use crate::Settings;
 use crate::config::{Config, Input};
 use crate::item::testing::published;
 use crate::sink::SinkConfig;
+use crate::sink::mqtt_client::encode::{PINGREQ, Publish, ack};
+use crate::sink::mqtt_client::{Limits, Version};
 use crate::sink_context::OpenContext;
 
 const STALL_TIMEOUT: Duration = Duration::from_secs(100);
-const KEEP_ALIVE_SEC: u16 = 10;
+const KEEP_ALIVE: Option<Duration> = Some(Duration::from_secs(10));
 
 struct Client {
     session: Session,
@@ -30,7 +32,7 @@ impl Client {
     fn new(limits: Limits) -> Self {
         let now = Instant::now();
         let mut session = Session::new(Version::V5, STALL_TIMEOUT, now);
-        session.connected(limits, KEEP_ALIVE_SEC, now);
+        session.connected(limits, KEEP_ALIVE, now);
         Self { session, now }
     }
 
@@ -83,7 +85,7 @@ impl Client {
 
     fn reconnect(&mut self) {
         self.session.disconnected();
-        self.session.connected(Limits::DEFAULT, KEEP_ALIVE_SEC, self.now);
+        self.session.connected(Limits::DEFAULT, KEEP_ALIVE, self.now);
     }
 }
 
@@ -107,7 +109,7 @@ fn qos_2_is_delivered_at_pubcomp_and_is_not_overtaken() {
     assert_eq!(client.published(), [0, 1]);
     client.receive(&[0x50, 2, 0, 1]).unwrap();
     assert!(reports.is_empty());
-    assert!(client.output().starts_with(&pubrel(1)));
+    assert!(client.output().starts_with(&ack(PacketType::Pubrel, 1)));
     client.receive(&[0x70, 2, 0, 1]).unwrap();
     assert_eq!([reports.try_recv(), reports.try_recv()], [Ok((2, Ok(()))), Ok((0, Ok(())))]);
 }

@@ -3,7 +3,6 @@
 //! A spread source has a fixed number of sessions in a shared subscription, and its executors divide them. With a
 //! session for each executor, the broker would go on queueing messages for one that has died.
 
-mod packet;
 mod session;
 mod subscriber;
 mod subscription;
@@ -15,10 +14,9 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::Result;
 use model::executor::Share;
 use model::fields::Fields;
-use model::{Code, Error, Result};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -30,7 +28,7 @@ use super::config::Identity;
 use super::reading::{Lease, Reading, panicked};
 use super::writer::Batch;
 use crate::Settings;
-use crate::sink::mqtt::{Broker, Connection, Connector, client_id, reconnect_period};
+use crate::sink::mqtt_client::{Broker, Connection, Connector, client_id, reconnect_period};
 use crate::stop::{Stop, request_stop};
 
 /// The sessions of a spread source. It must never shrink, or the broker would queue messages that nobody reads.
@@ -39,11 +37,9 @@ const SPREAD_SESSIONS: u32 = 8;
 const HAND_OVER_GRACE: Duration = Duration::from_secs(1);
 /// The same when the source stops, unless that stop has an earlier deadline.
 const STOP_GRACE: Duration = Duration::from_secs(10);
-const READ_BYTES: usize = 64 << 10;
 
 /// It has no `Debug`, because it holds secrets.
 pub(super) struct MqttSource {
-    broker: Broker,
     connector: Connector,
     client_id: String,
     sessions: u32,
@@ -66,7 +62,6 @@ impl MqttSource {
             subscription: Subscription::parse(fields, identity.retired_filters, is_spread)?,
             reconnect_period: reconnect_period(fields)?,
             connector: Connector::new(&broker, settings)?,
-            broker,
         })
     }
 
@@ -75,24 +70,26 @@ impl MqttSource {
         let mut connection = self.connect_clean(&format!("{}-check", self.client_id)).await?;
         let subscribed =
             tokio::time::timeout(self.connector.timeout, self.try_filters(&mut connection)).await;
-        connection.close(&[]).await;
+        connection.close().await;
         match subscribed {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(Fault::Lost(cause))) => Err(self.check_failed(&cause)),
-            Ok(Err(Fault::Fatal(error))) => Err(self.check_failed(error.message()).hint(error.help())),
-            Err(_) => Err(self.check_failed("the broker did not answer SUBSCRIBE")),
+            Ok(Err(Fault::Lost(cause))) => Err(self.connector.check_failed(&cause)),
+            Ok(Err(Fault::Fatal(error))) => {
+                Err(self.connector.check_failed(error.message()).hint(error.help()))
+            }
+            Err(_) => Err(self.connector.check_failed("the broker did not answer SUBSCRIBE")),
         }
     }
 
     async fn try_filters(&self, connection: &mut Connection) -> Result<(), Fault> {
         let subscription = self.subscription.for_check();
-        let mut session = Session::new(self.connector.version, &subscription, None, Instant::now());
-        connection.stream.write_all(&std::mem::take(&mut session.output)).await?;
-        connection.stream.flush().await?;
-        let mut chunk = vec![0; READ_BYTES];
+        let mut session = Session::new(self.connector.broker.version, &subscription, None, Instant::now());
+        connection.output.buffer.append(&mut session.output);
+        while !connection.output.buffer.is_empty() {
+            connection.output.write().await?;
+        }
         while !session.is_subscribed() {
-            let count = connection.stream.read(&mut chunk).await?;
-            session.receive(chunk.get(..count).unwrap_or_default(), Instant::now())?;
+            session.receive(connection.input.read().await?, Instant::now());
             session.decode(&mut Batch::new(usize::MAX))?;
         }
         Ok(())
@@ -101,18 +98,13 @@ impl MqttSource {
     /// A clean session replaces the persistent one, and ends with its connection.
     pub(super) async fn clear_sessions(&self) -> Result<()> {
         for number in 0..self.sessions {
-            self.connect_clean(&self.session_id(number)).await?.close(&[]).await;
+            self.connect_clean(&self.session_id(number)).await?.close().await;
         }
         Ok(())
     }
 
     async fn connect_clean(&self, client_id: &str) -> Result<Connection> {
-        let connect = self.broker.connect_packet(client_id)?;
-        self.connector.connect(&connect).await.map_err(|cause| self.check_failed(&cause))
-    }
-
-    fn check_failed(&self, cause: &str) -> Error {
-        Error::with(Code::ConnectionCheck, format_args!("address={} cause={cause}", self.connector.address()))
+        self.connector.connect(client_id).await.map_err(|cause| self.connector.check_failed(&cause))
     }
 
     /// The first session keeps its id when a source becomes spread.
@@ -142,7 +134,7 @@ impl MqttSource {
                     }
                 } else if let Entry::Vacant(entry) = stops.entry(number) {
                     let stop = Stop(entry.insert(watch::Sender::new(None)).subscribe());
-                    tasks.spawn(Subscriber::new(&self, number, &reading, lease.clone(), stop)?.run());
+                    tasks.spawn(Subscriber::new(&self, number, &reading, lease.clone(), stop).run());
                 }
             }
             if stops.is_empty() {

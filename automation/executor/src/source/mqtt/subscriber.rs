@@ -5,21 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Code, Error, Result};
-use tokio::io::AsyncReadExt as _;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::MqttSource;
 use super::session::{Acks, Fault, Session};
-use super::{MqttSource, READ_BYTES};
 use crate::backoff::backoff;
-use crate::sink::mqtt::{Connection, write_or_flush};
+use crate::sink::mqtt_client::{Connection, TICK, ticks};
 use crate::source::health::Problem;
 use crate::source::reading::{Lease, Reading};
 use crate::source::writer::Writer;
 use crate::stop::Stop;
 
-/// The resolution of the session's timers.
-const TICK: Duration = Duration::from_millis(250);
 /// Leaves an executor that has lost its session to another the time to learn why.
 const RECONNECT_PAUSE_FIRST: Duration = Duration::from_secs(1);
 /// The pause before a failed call about the session is repeated.
@@ -30,8 +27,7 @@ const OUTPUT_BYTES_MAX: usize = 1 << 20;
 pub(super) struct Subscriber {
     source: Arc<MqttSource>,
     reading: Arc<Reading>,
-    /// The encoded CONNECT.
-    connect: Vec<u8>,
+    client_id: String,
     lease: watch::Receiver<Lease>,
     stop: Stop,
     /// It outlives the connections. A broker does not repeat a QoS 0 message, or any after it has lost the session.
@@ -49,18 +45,18 @@ impl Subscriber {
         reading: &Arc<Reading>,
         lease: watch::Receiver<Lease>,
         stop: Stop,
-    ) -> Result<Self> {
-        Ok(Self {
+    ) -> Self {
+        Self {
             source: Arc::clone(source),
             reading: Arc::clone(reading),
-            connect: source.broker.persistent_connect_packet(&source.session_id(session))?,
+            client_id: source.session_id(session),
             lease,
             stop,
             writer: Writer::new(reading),
             outage: reading.health.problem(),
             session_name: format!("{} {}", source.connector.address(), source.session_id(session)),
             is_session_stored: false,
-        })
+        }
     }
 
     /// Returns after a stop, or if the broker refuses a filter.
@@ -93,8 +89,8 @@ impl Subscriber {
             let cause = match connected {
                 Err(cause) => cause,
                 Ok(mut connection) => match self.exchange(&mut connection).await {
-                    Ok(unwritten) => {
-                        connection.close(&unwritten).await;
+                    Ok(()) => {
+                        connection.close().await;
                         return Ok(());
                     }
                     Err(Fault::Fatal(error)) => return Err(error),
@@ -119,7 +115,7 @@ impl Subscriber {
 
     /// Goes on storing meanwhile. Returns `None` after a stop.
     async fn connect_after(&mut self, pause: Duration) -> Result<Option<Result<Connection, String>>> {
-        let Self { source, reading, connect, lease, stop, writer, .. } = self;
+        let Self { source, reading, client_id, lease, stop, writer, .. } = self;
         let mut connecting = pin!(async {
             sleep(pause).await;
             // Without a lease, this executor may have been replaced, and would take the session from its successor.
@@ -127,7 +123,7 @@ impl Subscriber {
             if !has_lease || reading.stop.is_requested() {
                 return None;
             }
-            Some(source.connector.connect(connect).await)
+            Some(source.connector.connect_persistent(client_id).await)
         });
         loop {
             writer.submit();
@@ -149,24 +145,20 @@ impl Subscriber {
         Ok(())
     }
 
-    /// Reads while it writes, so that neither side can block the other. After a stop, it stores what it has read, and
-    /// returns the bytes that remain to be written.
-    async fn exchange(&mut self, connection: &mut Connection) -> Result<Vec<u8>, Fault> {
+    /// After a stop, it stores what it has read, leaves the acknowledgements in the connection's output, and returns `Ok`.
+    async fn exchange(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         let (source, stop) = (Arc::clone(&self.source), self.stop.clone());
         if !connection.is_session_present && self.reading.owner.note_session(&self.session_name, false) {
             self.reading.owner.lost(&session_lost(&source));
         }
         if !self.store_session().await {
-            return Ok(Vec::new());
+            return Ok(());
         }
-        let keep_alive = connection.keep_alive(&source.broker);
-        let mut session =
-            Session::new(source.connector.version, &source.subscription, keep_alive, Instant::now());
-        let (mut reader, mut socket) = tokio::io::split(&mut connection.stream);
-        let (mut chunk, mut output, mut written) = (vec![0; READ_BYTES], Vec::new(), 0);
+        let (version, keep_alive) = (source.connector.broker.version, connection.keep_alive);
+        let mut session = Session::new(version, &source.subscription, keep_alive, Instant::now());
+        let Connection { input, output, .. } = connection;
         let (mut stopped, mut is_stopping, mut is_announced) = (pin!(stop.requested()), false, false);
-        let mut ticks = tokio::time::interval(TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = ticks();
         loop {
             session.decode(&mut self.writer.batch)?;
             if self.writer.submit() {
@@ -176,13 +168,14 @@ impl Subscriber {
                 is_announced = true;
                 self.subscribed(&session.downgraded);
             }
-            if output.is_empty() {
-                std::mem::swap(&mut output, &mut session.output);
-            }
-            let unwritten = output.get(written..).unwrap_or_default();
             if is_stopping && (self.writer.is_idle() || self.writer.is_failing()) {
-                return Ok([unwritten, session.output.as_slice()].concat());
+                output.buffer.append(&mut session.output);
+                return Ok(());
             }
+            if output.buffer.is_empty() {
+                std::mem::swap(&mut output.buffer, &mut session.output);
+            }
+            let is_writing = !output.buffer.is_empty();
             let is_reading =
                 !is_stopping && !self.writer.batch.is_full() && session.output.len() < OUTPUT_BYTES_MAX;
             tokio::select! {
@@ -190,16 +183,10 @@ impl Subscriber {
                 _ = ticks.tick() => session.tick(!is_stopping && !self.writer.batch.is_full(), Instant::now())?,
                 () = &mut stopped, if !is_stopping => is_stopping = true,
                 acks = self.writer.stored() => session.output.extend(acks.map_err(Fault::Fatal)?),
-                count = write_or_flush(&mut socket, unwritten), if !output.is_empty() => match count? {
-                    Some(count) => written += count,
-                    None => {
-                        output.clear();
-                        written = 0;
-                    }
-                },
-                count = reader.read(&mut chunk), if is_reading => {
-                    session.receive(chunk.get(..count?).unwrap_or_default(), Instant::now())?;
+                written = output.write(), if is_writing => {
+                    written?;
                 }
+                bytes = input.read(), if is_reading => session.receive(bytes?, Instant::now()),
             }
         }
     }

@@ -4,7 +4,7 @@ use model::Result;
 use model::fields::Fields;
 use model::mqtt::{Filter, is_system_topic};
 
-use crate::sink::mqtt::is_forbidden;
+use crate::sink::mqtt_client::is_forbidden;
 use crate::source::config::list;
 
 const KEY: &str = "filters";

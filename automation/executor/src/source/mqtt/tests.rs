@@ -1,11 +1,14 @@
+use model::Code;
 use model::integration::SinkType;
 use model::source_pack::Messages;
 use proptest::prelude::*;
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::session::{Acks, CUT_BYTES};
+use super::session::Acks;
 use super::*;
-use crate::sink::mqtt::{PINGREQ, Version};
+use crate::sink::mqtt_client::encode::PINGREQ;
+use crate::sink::mqtt_client::{CUT_BYTES, Version};
 use crate::source::testing::{Server, open, reading};
 use crate::source::{Client, Source};
 
@@ -33,7 +36,7 @@ fn publish(first: u8, topic: &str, id: u8, payload: &str) -> Vec<u8> {
 }
 
 fn feed(session: &mut Session<'_>, bytes: &[u8], batch: &mut Batch<Acks>) -> Result<(), Fault> {
-    session.receive(bytes, Instant::now())?;
+    session.receive(bytes, Instant::now());
     session.decode(batch)
 }
 
@@ -189,7 +192,7 @@ async fn the_server_knows_a_session_before_the_broker_gets_a_filter() {
     let shared = Arc::new(Reading { stop: Stop(stop.clone()), ..Arc::into_inner(shared).unwrap() });
     let (_lease_sender, lease) =
         watch::channel(Lease { end: Instant::now() + STOP_GRACE * 100, shares: Vec::new() });
-    let subscriber = Subscriber::new(&mqtt, 0, &shared, lease, Stop(stop)).unwrap();
+    let subscriber = Subscriber::new(&mqtt, 0, &shared, lease, Stop(stop));
     let broker = async {
         let (mut socket, _) = listener.accept().await.unwrap();
         let mut header = [0; 2];
