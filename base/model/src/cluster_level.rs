@@ -22,6 +22,15 @@ pub enum Feature {
 
     /// Stored text or a plan has one of the [`NEWER_NAMES`](crate::NEWER_NAMES).
     NewerNames,
+
+    /// The mnode tells a vgroup where a new group starts, and whether the start outlives the group's last member.
+    GroupStarts,
+
+    /// A vnode's checkpoint has tails for events and change feeds, so the leader no longer logs passes for them.
+    AllTails,
+
+    /// A node asks a vgroup's leader which messages retention has deleted, and which a DROP TABLE would.
+    LossCalls,
 }
 
 impl Feature {
@@ -31,6 +40,12 @@ impl Feature {
             Self::NewerFields => (12, "storing a new kind of metadata"),
 
             Self::NewerNames => (12, "a new function or rule node"),
+
+            Self::GroupStarts => (12, "storing a group's start at its assignment"),
+
+            Self::AllTails => (12, "storing the tails of events and change feeds"),
+
+            Self::LossCalls => (12, "asking which messages a reader loses"),
         }
     }
 }

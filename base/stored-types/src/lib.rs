@@ -11,6 +11,7 @@ mod document;
 mod integration;
 mod macros;
 mod mqtt;
+mod protobuf;
 mod rules;
 pub mod schema;
 mod stream;
@@ -19,6 +20,7 @@ pub mod v2;
 mod wrappers;
 
 pub use convert::{FromStored, ToStored, invalid};
+pub use protobuf::{HasMessage, Protobuf};
 
 /// The messages generated from `proto/`.
 #[allow(missing_docs, clippy::all, reason = "generated code")]
