@@ -210,7 +210,7 @@ async fn is_same_server(
 }
 
 /// The database of `topic`, which must be a database topic with metadata events.
-async fn database_of(from: &Connection, topic: &str) -> Result<String> {
+pub(crate) async fn database_of(from: &Connection, topic: &str) -> Result<String> {
     let sql = format!(
         "SELECT db_name, `sql` FROM information_schema.ins_topics WHERE topic_name = {}",
         quote_text(topic)
