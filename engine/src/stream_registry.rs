@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::{ConsumerId, Epoch, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 /// Holds a sender for each open stream. Dropping it tells the stream that it was replaced.
 #[derive(Debug, Default)]
@@ -52,48 +52,69 @@ pub(crate) struct ReaderStarts {
     pub(crate) group: String,
     /// Whether the stream is in snapshot mode. A stream in WAL mode discards the unread snapshots of its vgroups.
     pub(crate) reads_snapshots: bool,
+    /// The assigned vgroups in which the server may store the group's start as its offset.
     pub(crate) readers: Mutex<BTreeMap<(TopicId, VgroupId), ReaderStart>>,
+    /// The subscribed topics.
+    pub(crate) topics: Mutex<Vec<TopicId>>,
+    /// Notified when a reader has opened.
+    pub(crate) has_opened: Notify,
     /// The parents of splits that a consumer in snapshot mode has skipped and that this stream reads from the WAL, with the
     /// epoch of each reader.
     pub(crate) skipped: Mutex<BTreeMap<(TopicId, VgroupId), Epoch>>,
     /// The vgroups in which a commit under this epoch makes no skip final, apart from those in `skipped`.
     pub(crate) without_skip: Mutex<BTreeSet<(TopicId, VgroupId, Epoch)>>,
-    /// A reader was added since the consumer's last commit.
+    /// A vgroup was added since the consumer's last commit.
     pub(crate) has_new_reader: AtomicBool,
+    /// The consumer commits automatically, or its group has committed.
     pub(crate) has_committed: AtomicBool,
 }
 
-/// The first reader that a stream has opened in a vgroup under one epoch.
+/// How a stream begins to read a vgroup under one epoch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReaderStart {
     pub(crate) epoch: Epoch,
     pub(crate) is_earliest: bool,
-    /// The position that the client asked for.
+    pub(crate) is_open: bool,
+    /// The position that the client asked for when it first opened a reader.
     pub(crate) position: Option<Version>,
     /// No start offset is left to store: the group has an offset in the vgroup, or the vgroup has another owner.
     pub(crate) is_done: bool,
 }
 
 impl ReaderStarts {
-    pub(crate) fn new(consumer: ConsumerId, group: &str, reads_snapshots: bool) -> Arc<Self> {
+    pub(crate) fn new(open: &proto::v1::ConsumeOpen) -> Arc<Self> {
         Arc::new(Self {
-            consumer,
-            group: group.to_owned(),
-            reads_snapshots,
+            consumer: ConsumerId(open.consumer),
+            group: open.group.clone(),
+            reads_snapshots: open.snapshot,
+            topics: Mutex::default(),
+            has_opened: Notify::new(),
             readers: Mutex::default(),
             skipped: Mutex::default(),
             without_skip: Mutex::default(),
             has_new_reader: AtomicBool::new(false),
-            has_committed: AtomicBool::new(false),
+            has_committed: AtomicBool::new(open.auto_commit),
         })
     }
 
-    /// Ignores a reader that only restarts, for example after a seek.
-    pub(crate) fn add(&self, key: (TopicId, VgroupId), start: ReaderStart) {
+    /// Adds a vgroup, unless it is known under this epoch or a later one.
+    pub(crate) fn add(&self, key: (TopicId, VgroupId), epoch: Epoch, is_earliest: bool) {
         let mut readers = self.readers.lock();
-        if readers.get(&key).is_none_or(|known| known.epoch != start.epoch) {
-            readers.insert(key, start);
+        if readers.get(&key).is_none_or(|known| known.epoch < epoch) {
+            readers.insert(
+                key,
+                ReaderStart { epoch, is_earliest, is_open: false, position: None, is_done: false },
+            );
             self.has_new_reader.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Ignores a reader that only restarts, for example after a seek.
+    pub(crate) fn opened(&self, key: (TopicId, VgroupId), epoch: Epoch, position: Option<Version>) {
+        if let Some(start) = self.readers.lock().get_mut(&key).filter(|it| it.epoch == epoch && !it.is_open) {
+            (start.is_open, start.position) = (true, position);
+            self.has_new_reader.store(true, Ordering::Relaxed);
+            self.has_opened.notify_one();
         }
     }
 
@@ -139,7 +160,10 @@ mod tests {
     #[test]
     fn a_new_stream_replaces_the_previous_one_of_its_consumer() {
         let streams = Arc::<StreamRegistry>::default();
-        let register = |id| streams.register(&ReaderStarts::new(ConsumerId(id), "g", false));
+        let register = |id| {
+            streams
+                .register(&ReaderStarts::new(&proto::v1::ConsumeOpen { consumer: id, ..Default::default() }))
+        };
         let (mut first, mut other) = (register(1), register(2));
         assert!(first.replaced().now_or_never().is_none());
         let mut second = register(1);

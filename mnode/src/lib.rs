@@ -55,7 +55,9 @@ pub use state::{
     RootChain, RuleChange, Settled, Stables, StreamChange, SweepToken, Token, TokenOptions, TokenSpec, User,
     View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
-pub use vnode_control::{FinalState, IdleGroup, OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};
+pub use vnode_control::{
+    FinalState, GroupStart, IdleGroup, OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl,
+};
 
 #[cfg(test)]
 mod tests {

@@ -94,7 +94,7 @@ pub enum TopicDdl {
 }
 
 /// Who owns a vgroup for a (topic, group): what an Owner record in the vnode's log says.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnerChange {
     /// Topic.
     pub topic: TopicId,
@@ -105,6 +105,18 @@ pub struct OwnerChange {
     pub epoch: Epoch,
     /// The consumer; `None` fences whoever owned it, and says that the group has no members.
     pub owner: Option<ConsumerId>,
+    /// With an owner: the vnode stores a start for a group that has no position. Without: it keeps the stored one.
+    pub start: Option<GroupStart>,
+}
+
+/// How a vnode stores the start of a group that reads from `latest`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct GroupStart {
+    /// Whether it is the group's committed offset.
+    pub commits: bool,
+    /// When the group subscribed, in nanoseconds since the Unix epoch, if it has had an assignment without this vgroup.
+    /// Otherwise it starts at the end of the WAL.
+    pub since_ns: Option<i64>,
 }
 
 /// A group without members. It can store no offset until it has a later epoch.

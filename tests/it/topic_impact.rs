@@ -281,3 +281,30 @@ async fn lowering_retention_and_trimming_name_the_groups_that_are_behind() {
     server.advance(std::time::Duration::from_secs(5));
     assert_has(&notes(&server, "TRIM DATABASE d WAL"), "deleted before being read by group slow");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dropping_a_table_names_the_readers_that_lose_unread_rows() {
+    let server = start();
+    server.sql("INSERT INTO d.c VALUES (now - 1m, 1, 1)");
+    let idle = member(&connect(&server).await, "idle", &["whole"]).await;
+    idle.poll(PATIENCE).await.unwrap().expect("a message");
+    idle.close().await.unwrap();
+    // The integration is disabled, so it connects to nothing.
+    server.sql(
+        "CREATE INTEGRATION hook TYPE HTTP FROM TOPIC whole DISABLED WITH ('restEndpointUrl' = 'http://127.0.0.1:1/');
+         INSERT INTO d.c VALUES (now, 2, 2) (now + 1s, 3, 3) d.e USING d.t TAGS (1, 2) VALUES (now, 4, 4)",
+    );
+    assert!(!notes(&server, "DROP TABLE d.n").contains("unread"));
+    let dropped = notes(&server, "DROP TABLE d.c");
+    assert_has(&dropped, "topic whole: integration hook loses ");
+    assert_has(&dropped, "; group idle loses 2 unread rows");
+    let ann = ann(&server).await;
+    let result = ann.sql("DROP TABLE d.e").await.unwrap();
+    assert_eq!(
+        result.summary().unwrap().note,
+        "topic whole: an integration not visible to you loses 1 unread row; group idle loses 1 unread row"
+    );
+    let skipped =
+        "SELECT SUM(skipped) n FROM information_schema.ins_subscriptions WHERE consumer_group = 'idle'";
+    assert_eq!(server.sql(skipped), "n\r\n3\r\n");
+}

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{Clock, Code, DatabaseInfo, Error, Result, TableSchema, TableUid, Version, VgroupId, WalHolder};
+use model::{
+    Clock, Code, DatabaseInfo, Error, Result, ServiceReader, TableSchema, TableUid, TopicId, Version,
+    VgroupId,
+};
 use parking_lot::{Mutex, RwLock};
 use raft::Group;
 use tokio::sync::watch;
@@ -15,9 +18,9 @@ use crate::held_space::HeldSpace;
 use crate::options::{OptionsSource, ReaderSource, WalHold};
 use crate::power_loss::PowerLoss;
 use crate::propose::Proposer;
-use crate::record::{OffsetRecord, PassedRange};
+use crate::record::{Interest, OffsetRecord};
 use crate::served_rows::{ServedRows, TrackingMode};
-use crate::state::VnodeState;
+use crate::state::{Feed, VnodeState};
 use crate::store::{SchemaSource, VnodeMemory};
 
 /// This node's replica of a vgroup: the Raft group, its state machine and the proposer.
@@ -45,27 +48,50 @@ pub(crate) struct Replica {
 /// The streams, alerts, integrations and queues that read this vgroup.
 pub(crate) struct Services {
     pub(crate) source: Option<Arc<dyn ReaderSource>>,
-    /// Locked before the state.
-    pub(crate) searched: Mutex<BTreeMap<WalHolder, Searched>>,
-}
-
-/// How far this replica has searched its WAL for one service.
-#[derive(Clone)]
-pub(crate) struct Searched {
-    /// Where the service resumes.
-    pub(crate) from: Version,
-    /// It begins after `from` if records were deleted that may have held something.
-    pub(crate) passed: PassedRange,
-    /// Whether the record after `passed` is known to hold something.
-    pub(crate) is_found: bool,
-    /// That of a group's topic.
-    pub(crate) definition_version: u32,
+    /// The feed of each alert, so that its definition is parsed once. Locked before the state.
+    pub(crate) alert_feeds: Mutex<BTreeMap<TopicId, Feed>>,
 }
 
 impl Replica {
     /// The database, with its current options.
     pub(crate) fn database(&self) -> Arc<DatabaseInfo> {
         self.proposer.database()
+    }
+
+    /// The streams, alerts, integrations and queues that read this vgroup. The state must not be locked.
+    pub(crate) fn service_readers(&self) -> Vec<ServiceReader> {
+        self.services.source.as_ref().map_or_else(Vec::new, |source| source.readers(self.vgroup))
+    }
+
+    /// Whether it has a topic or a service.
+    pub(crate) fn may_have_readers(&self) -> bool {
+        let has_topic = self.state.read().topics.iter().next().is_some();
+        has_topic || !self.service_readers().is_empty()
+    }
+
+    /// Like [`VnodeState::skip_hidden`]. An integration or a queue has not lost the messages before its start either.
+    pub(crate) fn skip_hidden(
+        &self,
+        topic: TopicId,
+        group: &str,
+        position: Version,
+        first: Version,
+    ) -> Version {
+        let unread = self.state.read().skip_hidden(topic, group, position, first);
+        if unread >= first {
+            return unread;
+        }
+        let start = self.service_readers().into_iter().find_map(|reader| match reader {
+            ServiceReader::Group { topic: id, group: name, start } if id == topic && name == group => {
+                Some(start)
+            }
+            _ => None,
+        });
+        let Some(start) = start.filter(|start| *start >= position) else { return unread };
+        let state = self.state.read();
+        let start = start.max(state.split.origin.unwrap_or_default());
+        let passed = state.skip_passed(&Interest::Group { topic, group: group.to_owned() }, start);
+        if state.skip_hidden(topic, group, passed, first) >= first { first } else { unread }
     }
 
     /// Records the damaged segment, if `error` or one of its causes names one.

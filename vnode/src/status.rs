@@ -97,7 +97,7 @@ pub struct Migrated {
 pub struct GroupOffsets {
     /// Committed offset: next version to deliver.
     pub committed: Option<Version>,
-    /// Where `latest` was resolved, while there is no committed offset.
+    /// Where the group starts, while no consumer has committed. The start of a Kafka group is its offset too.
     pub start: Option<Version>,
     /// First version kept.
     pub log_first: Version,

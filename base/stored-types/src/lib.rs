@@ -25,6 +25,9 @@ pub use protobuf::{HasMessage, Protobuf};
 /// The messages generated from `proto/`.
 #[allow(missing_docs, clippy::all, reason = "generated code")]
 pub mod pb {
+    pub mod calls {
+        include!(concat!(env!("OUT_DIR"), "/calls.rs"));
+    }
     pub mod common {
         include!(concat!(env!("OUT_DIR"), "/common.rs"));
     }

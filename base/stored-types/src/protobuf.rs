@@ -23,6 +23,8 @@ impl<T: HasMessage> Serialize for Protobuf<T> {
 
 impl<'de, T: HasMessage> Deserialize<'de> for Protobuf<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        v2::decode::<T::Message, T>(&Vec::<u8>::deserialize(deserializer)?).map(Self).map_err(D::Error::custom)
+        v2::decode::<T::Message, T>(&Vec::<u8>::deserialize(deserializer)?)
+            .map(Self)
+            .map_err(D::Error::custom)
     }
 }

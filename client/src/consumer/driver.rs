@@ -298,9 +298,18 @@ impl Shared {
         }
     }
 
-    fn subscription(&self, topics: Vec<String>) -> v1::SubscribeRequest {
-        let relay_host = self.state.lock().relay_host.clone();
-        wire::subscription(self.consumer, &self.config, topics, relay_host.unwrap_or_else(host_name))
+    pub(super) fn subscription(&self, topics: Vec<String>) -> v1::SubscribeRequest {
+        let (relay_host, commits_start) = {
+            let state = self.state.lock();
+            (state.relay_host.clone(), state.settings.commits_start)
+        };
+        wire::subscription(
+            self.consumer,
+            &self.config,
+            commits_start,
+            topics,
+            relay_host.unwrap_or_else(host_name),
+        )
     }
 
     /// Repeats an idempotent call while no server or no leader is reachable, as far as the retry policy allows.

@@ -145,6 +145,7 @@ fn state_settings(config: &ConsumerSettings) -> Settings {
         auto_commit_interval: config
             .commits_automatically()
             .then(|| Duration::from_millis(config.auto_commit_interval_ms.into())),
+        commits_start: config.commits_automatically(),
         replay: config.enable_replay,
         replay_speed: None,
         snapshot: config.snapshot,
@@ -633,7 +634,7 @@ impl Consumer {
     }
 
     /// Moves the vgroup's position to `offset` and discards its prefetched messages. Does not commit. -1 means the
-    /// start of the WAL.
+    /// start of the WAL. An offset before that start is valid if retention has deleted no message from there on.
     ///
     /// # Errors
     /// See [`Self::commit_offset_sync`].

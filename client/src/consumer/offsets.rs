@@ -109,7 +109,12 @@ impl State {
     pub(crate) fn record_offsets(&mut self, key: Key, offsets: &v1::Offsets) {
         let starts_with_snapshot = self.starts_with_snapshot(offsets);
         let Some(entry) = self.vgroups.get_mut(&key) else { return };
-        entry.log = Some(LogRange { first: offsets.log_first, end: offsets.log_end });
+        entry.log = Some(LogRange {
+            first: offsets.log_first,
+            end: offsets.log_end,
+            intact_from: offsets.intact_from,
+        });
+        entry.start = offsets.start;
         entry.snapshot.is_first.get_or_insert(starts_with_snapshot);
         // This consumer's own commit is at least as new as the response.
         if entry.committed.is_none() && entry.committing.is_none() {
@@ -125,17 +130,18 @@ impl State {
             if entry.snapshot.latest.is_some() {
                 return Err(snapshot_error(key));
             }
-            let current = entry.current.or(self.committed(key)).unwrap_or_else(|| self.policy_start(log));
+            let current =
+                entry.current.or(self.committed(key)).unwrap_or_else(|| self.policy_start(entry, log));
             let (begin, end) = (offset(log.first), offset(log.end));
             Ok(VgroupAssignment { vgroup: key.vgroup, current, begin, end })
         };
         self.keys(topic)?.into_iter().map(describe).collect()
     }
 
-    fn policy_start(&self, log: LogRange) -> i64 {
+    fn policy_start(&self, entry: &VgroupState, log: LogRange) -> i64 {
         match self.settings.reset {
             AutoOffsetReset::Earliest | AutoOffsetReset::None => offset(log.first),
-            AutoOffsetReset::Latest => offset(log.end),
+            AutoOffsetReset::Latest => offset(entry.start.unwrap_or(log.end)),
         }
     }
 
@@ -143,7 +149,8 @@ impl State {
     pub(crate) fn position(&self, topic: &str, vgroup: u32) -> Result<i64> {
         let key = self.key(topic, vgroup)?;
         let log = self.wal_range(key)?;
-        Ok(self.vgroup_state(key)?.position.or(self.committed(key)).unwrap_or_else(|| self.policy_start(log)))
+        let entry = self.vgroup_state(key)?;
+        Ok(entry.position.or(self.committed(key)).unwrap_or_else(|| self.policy_start(entry, log)))
     }
 
     /// The cached committed offset, unless it is in a snapshot.
@@ -170,7 +177,9 @@ impl State {
             return Ok((key, log.first));
         }
         match u64::try_from(offset) {
-            Ok(version) if (log.first..=log.end).contains(&version) => Ok((key, version)),
+            Ok(version) if (log.intact_from.unwrap_or(log.first)..=log.end).contains(&version) => {
+                Ok((key, version))
+            }
             _ => {
                 let text = format!("offset={offset} begin={} end={}", log.first, log.end);
                 Err(Error::with(Code::OffsetOutOfRange, text))

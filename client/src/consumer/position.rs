@@ -40,6 +40,8 @@ pub(super) struct SnapshotProgress {
 pub(crate) struct LogRange {
     pub(crate) first: u64,
     pub(crate) end: u64,
+    /// The lowest offset from which no message was deleted, if that is below `first`.
+    pub(crate) intact_from: Option<u64>,
 }
 
 /// Where a write time lies in the WAL of one vgroup.

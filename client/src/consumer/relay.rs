@@ -8,6 +8,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use model::Result;
 use proto::subscription::SubscriptionService;
+use proto::v1;
 
 use super::state::State;
 use super::{Consumer, ConsumerConfig, Message};
@@ -46,9 +47,23 @@ impl Consumer {
         self.commit_automatically(due);
     }
 
-    /// Closes the consumer and leaves the group without a commit, because the client is gone.
-    #[inline(never)]
+    /// For a client that commits automatically by itself: the group's start becomes its offset. Call it before subscribing.
+    pub fn keep_start(&self) {
+        self.shared.state.lock().settings.commits_start = true;
+    }
+
+    /// Closes the consumer and leaves the group without a commit, because the client is gone. The group keeps its start.
     pub fn abandon(&self) -> BoxFuture<'_, Result<()>> {
+        self.leave_without_commit(true)
+    }
+
+    /// Like [`Self::abandon`], for a client that has closed its connection in an orderly way. That is like [`Self::close`].
+    pub fn abandon_in_order(&self) -> BoxFuture<'_, Result<()>> {
+        self.leave_without_commit(false)
+    }
+
+    #[inline(never)]
+    fn leave_without_commit(&self, is_abandoned: bool) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let _one_at_a_time = self.membership.lock().await;
             self.shared.state.lock().leaving();
@@ -58,7 +73,8 @@ impl Consumer {
             self.shared.send_last_heartbeat().await;
             self.shared.state.lock().close();
             self.shared.changed.notify_waiters();
-            self.request_topics(Vec::new()).await
+            let request = v1::SubscribeRequest { is_abandoned, ..self.shared.subscription(Vec::new()) };
+            self.shared.retrying(|| self.shared.service.subscribe(request.clone())).await
         })
     }
 }

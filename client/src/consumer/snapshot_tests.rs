@@ -62,7 +62,7 @@ fn a_reconnect_resumes_after_the_last_polled_message() {
     stored(&mut rig, b"a");
     stored(&mut rig, b"b");
     rig.poll().unwrap();
-    rig.event(VGROUP, Event::InSnapshot(LogRange { first: 1, end: 20 }));
+    rig.event(VGROUP, Event::InSnapshot(LogRange { first: 1, end: 20, intact_from: None }));
     assert_eq!(rig.state.heartbeat(1).progress[0].position, None);
     rig.connect();
     assert_eq!(last_start(&rig), (Some(VERSION), b"a".to_vec()));

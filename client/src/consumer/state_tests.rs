@@ -30,6 +30,7 @@ pub(super) fn settings() -> Settings {
     Settings {
         reset: AutoOffsetReset::Earliest,
         auto_commit_interval: Some(ms(5_000)),
+        commits_start: true,
         replay: false,
         replay_speed: None,
         snapshot: false,
@@ -127,7 +128,7 @@ impl Rig {
     }
 
     pub(super) fn caught_up(&mut self, vgroup: u32, position: u64) {
-        let log = LogRange { first: 1, end: position };
+        let log = LogRange { first: 1, end: position, intact_from: None };
         self.event(vgroup, Event::CaughtUp { position, log, reading_on: false, no_table: false });
     }
 
@@ -168,7 +169,7 @@ pub(super) fn message(begin: u64, next: u64) -> Event {
         json: None,
         skipped: None,
         truncated: false,
-        log: LogRange { first: 1, end: next },
+        log: LogRange { first: 1, end: next, intact_from: None },
         lag: None,
         written_ns: 0,
         records: Vec::new(),
@@ -666,7 +667,7 @@ fn a_gap_shows_in_the_message() {
     let mut rig = Rig::reading(settings(), &[2]);
     let Event::Message(mut received) = message(40, 41) else { unreachable!() };
     received.skipped = Some(Skipped { from: 5, to: 40 });
-    received.log = LogRange { first: 40, end: 100 };
+    received.log = LogRange { first: 40, end: 100, intact_from: None };
     rig.event(2, Event::Message(received));
     let message = rig.poll().unwrap();
     assert_eq!(message.skipped(), Some(Skipped { from: 5, to: 40 }));
@@ -688,7 +689,7 @@ fn is_reading_until_every_vgroup_waits_for_new_writes() {
     assert!(rig.state.is_reading(), "no event has arrived yet");
     rig.caught_up(2, 5);
     assert!(rig.state.is_reading(), "the other may still have something");
-    let log = LogRange { first: 1, end: 9 };
+    let log = LogRange { first: 1, end: 9, intact_from: None };
     rig.event(3, Event::CaughtUp { position: 4, log, reading_on: true, no_table: false });
     assert!(rig.state.is_reading(), "only the fetch timed out");
     let Event::Message(mut received) = message(4, 8) else { unreachable!() };

@@ -60,14 +60,18 @@ impl Decoder {
             Wire::CaughtUp(at) if at.in_snapshot => Incoming {
                 key: Key { topic: at.topic, vgroup: at.vgroup },
                 generation: at.generation,
-                event: Event::InSnapshot(LogRange { first: at.log_first, end: at.log_end }),
+                event: Event::InSnapshot(LogRange {
+                    first: at.log_first,
+                    end: at.log_end,
+                    intact_from: at.intact_from,
+                }),
             },
             Wire::CaughtUp(at) => Incoming {
                 key: Key { topic: at.topic, vgroup: at.vgroup },
                 generation: at.generation,
                 event: Event::CaughtUp {
                     position: at.position,
-                    log: LogRange { first: at.log_first, end: at.log_end },
+                    log: LogRange { first: at.log_first, end: at.log_end, intact_from: at.intact_from },
                     reading_on: at.reading_on,
                     no_table: at.no_table,
                 },
@@ -101,7 +105,11 @@ impl Decoder {
             json: (!message.json.is_empty()).then_some(message.json),
             skipped: (from < to).then_some(Skipped { from, to }),
             truncated: message.truncated,
-            log: LogRange { first: message.log_first, end: message.log_end },
+            log: LogRange {
+                first: message.log_first,
+                end: message.log_end,
+                intact_from: message.intact_from,
+            },
             lag: message.lag,
             written_ns: i64::try_from(message.written_ns).unwrap_or(i64::MAX),
             records,
@@ -146,6 +154,7 @@ fn request(action: Action) -> v1::ConsumeRequest {
 pub(super) fn subscription(
     consumer: u64,
     config: &ConsumerSettings,
+    commits_start: bool,
     topics: Vec<String>,
     host: String,
 ) -> v1::SubscribeRequest {
@@ -154,8 +163,9 @@ pub(super) fn subscription(
         group: config.group.clone(),
         client_id: config.client_id.clone(),
         topics,
-        parameters: Some(config.parameters()),
+        parameters: Some(v1::ConsumerParameters { enable_auto_commit: commits_start, ..config.parameters() }),
         host,
+        is_abandoned: false,
     }
 }
 
@@ -186,6 +196,7 @@ pub(super) fn open(
         excluded_mark,
         replay: config.enable_replay,
         snapshot: settings.snapshot,
+        auto_commit: settings.commits_start,
         replay_speed: settings.replay_speed.unwrap_or_default(),
     }))
 }

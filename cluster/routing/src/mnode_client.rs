@@ -71,6 +71,9 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
     /// Removes a consumer from its group.
     fn unsubscribe(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<()>>;
 
+    /// Like [`Self::unsubscribe`], for a client that is gone. Its group keeps a start that it has not committed.
+    fn abandon(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<()>>;
+
     /// The user who owns a consumer. If a consumer of `asking_user` was removed, the error says why.
     fn consumer_owner<'a>(
         &'a self,

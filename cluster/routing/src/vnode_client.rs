@@ -13,7 +13,9 @@ use query::topic::Failures;
 use serde::{Deserialize, Serialize};
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{BucketKey, CompactionProgress, FileMeta};
-use vnode::subscribe::{Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest};
+use vnode::subscribe::{
+    DropLosses, Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest,
+};
 use vnode::{
     CommitRequest, DeleteOutcome, DeleteRequest, Digest, Fence, GroupOffsets, KeepVersion, RowCommit,
     RowOffset, TableDdl, VnodeCounts, VnodePositions, WriteOutcome, WriteRequest,
@@ -98,6 +100,17 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// Finds the first record that was received at or after `time_ns`.
     fn since(&self, time_ns: i64) -> BoxFuture<'_, Result<Since>>;
+
+    /// The lowest offset from which no message of the topic was deleted. Until an upgrade is finalized, it may be the first
+    /// version of the WAL instead.
+    fn intact_from(&self, topic: TopicId) -> BoxFuture<'_, Result<Version>>;
+
+    /// The unread rows that groups lose if these child, normal or super tables are dropped now. Searches the WAL for a
+    /// bounded time. Until an upgrade is finalized, it may find none.
+    fn drop_losses<'a>(&'a self, names: &'a [String]) -> BoxFuture<'a, Result<DropLosses>>;
+
+    /// Whether the tables of `losses` are gone. If so, their rows are added to each group's [`GroupProgress::skipped`].
+    fn confirm_drop<'a>(&'a self, losses: &'a DropLosses) -> BoxFuture<'a, Result<bool>>;
 
     /// The lag of each consumer group. Searches the WAL for their unread messages, for a bounded time.
     fn progress(&self, groups: Vec<GroupPosition>) -> BoxFuture<'_, Result<Vec<GroupProgress>>>;
@@ -227,7 +240,7 @@ pub struct GroupProgress {
     pub lag: Option<u64>,
     /// Rows from its oldest unread message on. `None` also in a snapshot, or if those rows have no numbers.
     pub lag_rows: Option<u64>,
-    /// Versions lost to retention or truncation.
+    /// Versions lost to retention or truncation, and unread rows of dropped tables.
     pub skipped: u64,
     /// When the oldest unread message was written. `None` unless the topic is known to have one.
     pub oldest_ns: Option<i64>,

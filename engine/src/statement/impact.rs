@@ -10,8 +10,9 @@ use futures::future::BoxFuture;
 use mnode::{ConsumerRow, ROOT, TopicInfo};
 use model::alert::name_of_topic;
 use model::cold::ColdCollect as _;
-use model::{DatabaseInfo, Result, TopicId, WalOptions};
+use model::{DatabaseInfo, Result, TopicId, VgroupId, WalOptions};
 use query::ast::{AlterTable, ObjectName, Right, Statement};
+use vnode::subscribe::DropLosses;
 
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
@@ -23,8 +24,8 @@ type Subscription = (String, String);
 
 /// The state before a statement.
 pub(super) enum Baseline {
-    /// It drops tables, columns or tags.
-    Sources { before: BTreeMap<TopicId, SourceStatus>, drops_tag: bool },
+    /// It drops tables, columns or tags. `losses` are the unread rows of those tables.
+    Sources { before: BTreeMap<TopicId, SourceStatus>, drops_tag: bool, losses: Vec<(VgroupId, DropLosses)> },
     /// DROP DATABASE, with the alerts that it may drop.
     Alerts(Vec<Arc<TopicInfo>>),
     /// RELOAD TOPIC.
@@ -64,15 +65,24 @@ impl Engine {
         Box::pin(async move {
             Some(match statement {
                 Statement::DropTables(tables) => {
-                    let names = tables.iter().map(|table| &table.name).collect();
-                    self.sources_baseline(cx, names, false).await
+                    let names = Vec::from_iter(tables.iter().map(|table| &table.name));
+                    let before = self.sources_of(cx, &names).await;
+                    let losses = self.drop_losses(session, cx, &names).await;
+                    Baseline::Sources { before, drops_tag: false, losses }
                 }
-                Statement::DropStable { name, .. }
-                | Statement::AlterTable { name, change: AlterTable::DropColumn(_), .. } => {
-                    self.sources_baseline(cx, vec![name], false).await
+                Statement::DropStable { name, .. } => {
+                    let before = self.sources_of(cx, &[name]).await;
+                    let losses = self.drop_losses(session, cx, &[name]).await;
+                    Baseline::Sources { before, drops_tag: false, losses }
                 }
-                Statement::AlterTable { name, change: AlterTable::DropTag(_), .. } => {
-                    self.sources_baseline(cx, vec![name], true).await
+                Statement::AlterTable {
+                    name,
+                    change: change @ (AlterTable::DropColumn(_) | AlterTable::DropTag(_)),
+                    ..
+                } => {
+                    let drops_tag = matches!(change, AlterTable::DropTag(_));
+                    let before = self.sources_of(cx, &[name]).await;
+                    Baseline::Sources { before, drops_tag, losses: Vec::new() }
                 }
                 Statement::DropDatabase { name, .. } => {
                     self.require_owner(session, name).ok()?;
@@ -136,7 +146,8 @@ impl Engine {
             let is_seen = |note: &Note| {
                 catalog.topic(&note.topic).is_err() || self.visible_topic(session, &note.topic).is_ok()
             };
-            let (seen, hidden): (Vec<_>, Vec<_>) = self.notes(baseline).await.into_iter().partition(is_seen);
+            let notes = self.notes(session, baseline, outcome.is_ok()).await;
+            let (seen, hidden): (Vec<_>, Vec<_>) = notes.into_iter().partition(is_seen);
             let line = |note: &Note| match name_of_topic(&note.topic) {
                 Some(alert) => format!("alert {alert}: {}", note.text),
                 None => format!("topic {}: {}", note.topic, note.text),
@@ -148,16 +159,26 @@ impl Engine {
                     .push(format!("affected topics not visible to you: {hidden}; tell their owners or root"));
             }
             match outcome {
-                Ok(_) if !lines.is_empty() => Ok(Outcome::Noted(lines.join("\n"))),
+                Ok(outcome) if !lines.is_empty() => Ok(outcome.with_note(&lines.join("\n"))),
                 outcome => outcome.map_err(|error| error.naming(lines.iter().map(String::as_str))),
             }
         })
     }
 
-    async fn notes(&self, baseline: Baseline) -> Vec<Note> {
+    async fn notes(&self, session: &Session, baseline: Baseline, has_succeeded: bool) -> Vec<Note> {
         let subscription = |row: ConsumerRow| (row.topic, row.group);
         match baseline {
-            Baseline::Sources { before, drops_tag } => self.source_notes(&before, drops_tag).await,
+            Baseline::Sources { before, drops_tag, losses } => {
+                let mut notes = self.source_notes(&before, drops_tag).await;
+                let texts = self.confirm_drops(session, losses, has_succeeded).await;
+                let catalog = self.cache.catalog();
+                for (id, text) in texts {
+                    notes.extend(
+                        catalog.topic_by_id(id).map(|topic| Note { topic: topic.name.clone(), text }),
+                    );
+                }
+                notes
+            }
             Baseline::Alerts(alerts) => {
                 let text = "dropped with the database, because its owner lacks WRITE on it";
                 Vec::from_iter(
@@ -196,18 +217,18 @@ impl Engine {
         }
     }
 
-    async fn sources_baseline(
+    /// The status of each topic in the databases of `tables`.
+    async fn sources_of(
         &self,
         cx: &StatementContext,
-        tables: Vec<&ObjectName>,
-        drops_tag: bool,
-    ) -> Baseline {
+        tables: &[&ObjectName],
+    ) -> BTreeMap<TopicId, SourceStatus> {
         let databases: BTreeSet<_> =
-            tables.into_iter().filter_map(|name| cx.database_of(name).ok()).cold_collect();
+            tables.iter().filter_map(|name| cx.database_of(name).ok()).cold_collect();
         let catalog = self.cache.catalog();
         let topics = catalog.topics().filter(|topic| databases.contains(topic.database_name.as_str()));
         let topics = topics.map(|topic| topic.id).collect();
-        Baseline::Sources { before: self.source_statuses(topics).await, drops_tag }
+        self.source_statuses(topics).await
     }
 
     async fn source_notes(&self, before: &BTreeMap<TopicId, SourceStatus>, drops_tag: bool) -> Vec<Note> {

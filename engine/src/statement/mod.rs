@@ -10,6 +10,7 @@ mod delete;
 mod describe;
 mod discard;
 mod documents;
+mod drop_impact;
 mod each_dnode;
 mod impact;
 mod index;

@@ -37,7 +37,11 @@ pub(super) async fn subscribe(
         start_offsets::store(engine, &starts).await;
     }
     if request.topics.is_empty() {
-        return if is_member { engine.mnode.unsubscribe(consumer).await } else { Ok(()) };
+        return match (is_member, request.is_abandoned) {
+            (true, true) => engine.mnode.abandon(consumer).await,
+            (true, false) => engine.mnode.unsubscribe(consumer).await,
+            (false, _) => Ok(()),
+        };
     }
     let spec = ConsumerSpec {
         id: consumer,

@@ -104,10 +104,16 @@ pub(super) async fn fetch(
     }
     let since = Vec::from_iter(parts.iter().map(|(vgroup, _)| since.get(vgroup).copied()));
     let group = &request.group;
-    let offsets = engine
-        .router
-        .scatter(parts, |vnode, topics| async move { vnode.offsets(group, &topics).await })
-        .await;
-    let offsets = offsets.into_iter().zip(since).map(|(offsets, since)| Ok(wire::offsets(offsets?, since)));
+    let fetched = engine.router.scatter(parts, |vnode, topics| async move {
+        let mut found = Vec::with_capacity(topics.len());
+        for (offsets, &topic) in vnode.offsets(group, &topics).await?.into_iter().zip(&topics) {
+            found.push((offsets, vnode.intact_from(topic).await?));
+        }
+        Ok(found)
+    });
+    let offsets =
+        fetched.await.into_iter().zip(since).map(|(found, since)| {
+            found.map(|(offsets, intact_from)| wire::offsets(offsets, since, intact_from))
+        });
     Ok(v1::OffsetsResponse { offsets: offsets.collect::<Result<_>>()? })
 }

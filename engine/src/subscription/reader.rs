@@ -23,7 +23,7 @@ use super::{outbox, wire};
 use crate::client_memory::ClientAccount;
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::stream_registry::{ReaderStart, ReaderStarts};
+use crate::stream_registry::ReaderStarts;
 
 /// The state that the readers of one stream share.
 pub(super) struct StreamContext {
@@ -47,6 +47,17 @@ pub(super) struct StreamContext {
     pub outbox: outbox::Sender,
 }
 
+impl StreamContext {
+    /// Lets the server store the group's start in a vgroup as its offset. A replay stores nothing, an offset would cancel a
+    /// snapshot, and a managed group has its start in the metadata.
+    pub(super) fn add_start(&self, key: (TopicId, VgroupId), epoch: Epoch, is_earliest: bool) {
+        let stores_nothing = self.options.replay || (self.options.snapshot && is_earliest);
+        if !stores_nothing && !self.engine.cache.metadata().is_managed_group(&self.group) {
+            self.starts.add(key, epoch, is_earliest);
+        }
+    }
+}
+
 /// Pushes messages until the task is aborted or an error occurs, which is sent to the client as a fault.
 pub(super) async fn run(stream: Arc<StreamContext>, start: v1::ConsumeStart, replay: Option<ReplayReader>) {
     let (topic, vgroup) = (TopicId(start.topic), VgroupId(start.vgroup));
@@ -63,6 +74,7 @@ pub(super) async fn run(stream: Arc<StreamContext>, start: v1::ConsumeStart, rep
         reported: None,
         retired_end: None,
         table_vgroup: None,
+        intact: None,
     };
     let Err(error) = reader.push().await else { return };
     // The other vgroups of a replay go on, and the client's retry finds this one marked as failed.
@@ -106,6 +118,8 @@ struct Reader<'a> {
     /// Where the topic's table was last found, if not here. That vgroup is asked first, because each lookup may cross the
     /// network.
     table_vgroup: Option<VgroupId>,
+    /// The first version of the WAL, and the lowest offset from which no message was deleted then.
+    intact: Option<(Version, Version)>,
 }
 
 impl Reader<'_> {
@@ -137,7 +151,12 @@ impl Reader<'_> {
         } else if database.is_retired(vgroup) {
             self.record_skip().await?;
         }
-        self.record_start();
+        self.stream.add_start(
+            self.key(),
+            Epoch(self.start.epoch),
+            self.start.reset() == v1::ResetPolicy::Earliest,
+        );
+        self.stream.starts.opened(self.key(), Epoch(self.start.epoch), self.start.position.map(Version));
         self.check_retired().await?;
         self.record_without_skip(&ancestors).await;
         let mut has_changed = false;
@@ -201,21 +220,6 @@ impl Reader<'_> {
 
     const fn key(&self) -> (TopicId, VgroupId) {
         (TopicId(self.start.topic), VgroupId(self.start.vgroup))
-    }
-
-    /// Lets the server store the group's start as its offset. A replay stores nothing, an offset would cancel a snapshot, and a
-    /// managed group has its start in the metadata.
-    fn record_start(&self) {
-        let StreamContext { engine, group, options, starts, .. } = self.stream;
-        let is_earliest = self.start.reset() == v1::ResetPolicy::Earliest;
-        if options.replay
-            || (options.snapshot && is_earliest)
-            || engine.cache.metadata().is_managed_group(group)
-        {
-            return;
-        }
-        let (epoch, position) = (Epoch(self.start.epoch), self.start.position.map(Version));
-        starts.add(self.key(), ReaderStart { epoch, is_earliest, position, is_done: false });
     }
 
     /// Whether the group's stored state decides where this reader starts, and the policy is `earliest`.
@@ -431,6 +435,7 @@ impl Reader<'_> {
             reading_on: idle == Idle::Timeout,
             no_table: idle == Idle::TableDropped,
             in_snapshot: range.in_snapshot,
+            intact_from: self.intact_from(range.first).await,
         };
         self.stream.outbox.send(Event::CaughtUp(caught_up)).await
     }
@@ -458,6 +463,20 @@ impl Reader<'_> {
         if let Some(memory) = &mut self.memory {
             memory.count(&mut blocks);
         }
-        self.stream.outbox.send(Event::Message(wire::message(&self.start, batch, blocks, lag))).await
+        let intact_from = self.intact_from(batch.range.first).await;
+        self.stream
+            .outbox
+            .send(Event::Message(wire::message(&self.start, batch, blocks, lag, intact_from)))
+            .await
+    }
+
+    /// The lowest offset to which the client may seek, if it is known to be below `first`. Asks once for each deletion.
+    async fn intact_from(&mut self, first: Version) -> Option<u64> {
+        if self.intact.is_none_or(|(known, _)| known != first) {
+            let (topic, vgroup) = self.key();
+            self.intact =
+                Some((first, self.stream.engine.router.route(vgroup).ok()?.intact_from(topic).await.ok()?));
+        }
+        self.intact.map(|(_, from)| from.0).filter(|from| *from < first.0)
     }
 }

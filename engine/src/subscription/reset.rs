@@ -127,6 +127,7 @@ impl Reset {
             parameters: ConsumerParameters {
                 session_timeout_ms: SESSION_TIMEOUT_MS,
                 auto_commit: false,
+                offset_reset: mnode::OffsetReset::None,
                 ..ConsumerParameters::default()
             },
             group: self.group.clone(),

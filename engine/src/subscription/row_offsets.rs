@@ -63,6 +63,15 @@ impl Engine {
         Ok(offsets.iter().any(|offsets| offsets.snapshot.is_some()))
     }
 
+    /// Whether a group has more in a vgroup than its start.
+    ///
+    /// # Errors
+    /// If the vgroup does not serve.
+    pub async fn has_client_commit(&self, group: &str, topic: TopicId, vgroup: VgroupId) -> Result<bool> {
+        let offsets = self.router.route(vgroup)?.offsets(group, &[topic]).await?;
+        Ok(offsets.iter().any(|at| at.snapshot.is_some() || (at.committed.is_some() && at.start.is_none())))
+    }
+
     /// Whether a group's offset in the parent of a split is only the skip of a consumer in snapshot mode.
     ///
     /// # Errors

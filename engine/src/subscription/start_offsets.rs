@@ -1,10 +1,8 @@
-//! Gives a group that has committed anywhere an offset in the other vgroups that it reads.
+//! Makes a group's start its offset in each vgroup that has none, with auto-commit or once the group has committed anything.
 //!
-//! A consumer that commits single messages never commits in a vgroup that has had none. Retention would not wait for the
-//! group there, and with `latest` its next member would skip what was written in between. With `WAL_UNREAD_PERIOD`, the
-//! server therefore commits the offset at which the next owner would start anyway.
+//! A consumer that commits single messages never commits in a vgroup that has had none, and retention would not wait for the
+//! group there. The server therefore commits the offset at which the next owner would start anyway.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -12,7 +10,7 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use model::{Code, Error, Result, TopicId, Version, VgroupId};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use vnode::{CommitRequest, GroupOffsets};
 
 use super::skipped_parents::{self, StoredPosition};
@@ -35,84 +33,76 @@ pub(super) async fn store_after_commit(engine: &Engine, starts: &ReaderStarts) {
 /// Never returns.
 pub(super) async fn store_periodically(engine: &Engine, starts: &ReaderStarts) {
     loop {
-        sleep(CHECK_PERIOD).await;
-        store(engine, starts).await;
+        // An offset would cost a reader that has yet to open the report of what retention had deleted before the group came.
+        let is_due = timeout(CHECK_PERIOD, starts.has_opened.notified()).await.is_err();
+        store_where(engine, starts, is_due).await;
     }
 }
 
-/// Stores the missing offsets of a stream's readers, if the consumer or its group has committed.
+/// Stores the missing offsets in all of a stream's vgroups, if they are due.
 pub(super) async fn store(engine: &Engine, starts: &ReaderStarts) {
-    let mut topics = Vec::new();
-    for (topic, readers) in pending(engine, starts) {
-        topics.push(store_topic(engine, starts, topic, readers));
-    }
-    if timeout(STORE_WAIT, join_all(topics)).await.is_err() {
+    store_where(engine, starts, true).await;
+}
+
+async fn store_where(engine: &Engine, starts: &ReaderStarts, includes_unopened: bool) {
+    let mut pending = starts.readers.lock().clone();
+    pending.retain(|_, start| !start.is_done && (start.is_open || includes_unopened));
+    let storing = async {
+        if pending.is_empty() || !has_committed(engine, starts).await {
+            return;
+        }
+        let mut stores = Vec::new();
+        for ((topic, vgroup), start) in pending {
+            stores.push(async move {
+                match store_start(engine, starts, topic, vgroup, start).await {
+                    Ok(false) => {}
+                    Err(error) if error.code() != Code::ConsumerMismatch => {
+                        tracing::debug!(%vgroup, %error, "cannot store a start offset, will retry");
+                    }
+                    // After a rebalance, the next owner stores it.
+                    Ok(true) | Err(_) => starts.mark_done((topic, vgroup), start.epoch),
+                }
+            });
+        }
+        join_all(stores).await;
+    };
+    if timeout(STORE_WAIT, storing).await.is_err() {
         tracing::debug!(group = starts.group, "cannot store the start offsets in time, will retry");
     }
 }
 
-/// The readers that may lack an offset, in databases that keep unread WAL.
-fn pending(engine: &Engine, starts: &ReaderStarts) -> BTreeMap<TopicId, Vec<(VgroupId, ReaderStart)>> {
-    let catalog = engine.cache.catalog();
-    let mut pending = BTreeMap::<TopicId, Vec<_>>::new();
-    let readers = starts.readers.lock();
-    for (&(topic, vgroup), &start) in readers.iter().filter(|(_, start)| !start.is_done) {
-        let database = catalog.topic_by_id(topic).and_then(|it| catalog.database_by_id(it.database));
-        if database.is_some_and(|it| it.info.options.wal.unread_period_s != 0) {
-            pending.entry(topic).or_default().push((vgroup, start));
+/// Whether the group is known to have an offset in any of its topics. A vgroup without a leader does not delay the others.
+async fn has_committed(engine: &Engine, starts: &ReaderStarts) -> bool {
+    if starts.has_committed.load(Ordering::Relaxed) {
+        return true;
+    }
+    let (topics, mut answers) = (starts.topics.lock().clone(), FuturesUnordered::new());
+    for topic in topics {
+        for vgroup in engine.cache.catalog().topic_vgroups(topic) {
+            answers.push(offsets(engine, &starts.group, topic, vgroup));
         }
-    }
-    pending
-}
-
-async fn store_topic(
-    engine: &Engine,
-    starts: &ReaderStarts,
-    topic: TopicId,
-    readers: Vec<(VgroupId, ReaderStart)>,
-) {
-    if !starts.has_committed.load(Ordering::Relaxed) && !has_offset(engine, &starts.group, topic).await {
-        return;
-    }
-    let mut stores = Vec::new();
-    for (vgroup, start) in readers {
-        stores.push(async move {
-            match store_start(engine, starts, topic, vgroup, start).await {
-                Err(error) if error.code() != Code::ConsumerMismatch => {
-                    tracing::debug!(%vgroup, %error, "cannot store a start offset, will retry");
-                }
-                // After a rebalance, the next owner stores it.
-                Ok(()) | Err(_) => starts.mark_done((topic, vgroup), start.epoch),
-            }
-        });
-    }
-    join_all(stores).await;
-}
-
-/// Whether any vgroup is known to have an offset of the group. One without a leader does not delay the others.
-async fn has_offset(engine: &Engine, group: &str, topic: TopicId) -> bool {
-    let vgroups = engine.cache.catalog().topic_vgroups(topic);
-    let mut answers = FuturesUnordered::new();
-    for vgroup in vgroups {
-        answers.push(offsets(engine, group, topic, vgroup));
     }
     while let Some(answer) = answers.next().await {
         if answer.is_ok_and(|offsets| offsets.committed.is_some()) {
+            starts.has_committed.store(true, Ordering::Relaxed);
             return true;
         }
     }
     false
 }
 
+/// Returns false if the start is not known until a reader opens.
 async fn store_start(
     engine: &Engine,
     starts: &ReaderStarts,
     topic: TopicId,
     vgroup: VgroupId,
     start: ReaderStart,
-) -> Result<()> {
+) -> Result<bool> {
     let stored = offsets(engine, &starts.group, topic, vgroup).await?;
-    let Some(offset) = missing_offset(start, &stored) else { return Ok(()) };
+    let Some(offset) = missing_offset(start, &stored) else {
+        return Ok(start.is_open || stored.committed.is_some());
+    };
     if start.is_earliest {
         check_no_skipped_ancestor(engine, &starts.group, topic, vgroup).await?;
     }
@@ -129,7 +119,7 @@ async fn store_start(
         snapshot: None,
     };
     let vnode = engine.router.route(vgroup)?;
-    vnode.commit(vec![commit]).await?.into_iter().collect()
+    vnode.commit(vec![commit]).await?.into_iter().collect::<Result<()>>().map(|()| true)
 }
 
 /// While an ancestor is skipped, the next consumer in snapshot mode needs a snapshot of `vgroup` for the
@@ -176,7 +166,8 @@ mod tests {
     fn the_offset_is_never_after_the_place_where_the_next_owner_would_start() {
         let offset = |is_earliest, position: Option<u64>, start: Option<u64>, committed: Option<u64>| {
             let position = position.map(Version);
-            let reader = ReaderStart { epoch: Epoch(1), is_earliest, position, is_done: false };
+            let reader =
+                ReaderStart { epoch: Epoch(1), is_earliest, is_open: true, position, is_done: false };
             let stored = GroupOffsets {
                 committed: committed.map(Version),
                 start: start.map(Version),

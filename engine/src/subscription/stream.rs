@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use mnode::{ConsumerAssignment, OffsetReset};
 use model::{Clock as _, Code, ConsumerId, Error, TopicId, VgroupId};
 use proto::v1;
 use proto::v1::consume_request::Action;
@@ -40,7 +41,7 @@ pub(super) fn spawn(
     requests: BoxStream<'static, v1::ConsumeRequest>,
 ) -> outbox::Receiver {
     let consumer = ConsumerId(open.consumer);
-    let starts = ReaderStarts::new(consumer, &open.group, open.snapshot);
+    let starts = ReaderStarts::new(&open);
     let registration = engine.streams.register(&starts);
     let (outbox, responses, closer) = outbox::channel(OUTBOX_MESSAGES);
     let context = Arc::new(StreamContext {
@@ -84,6 +85,7 @@ async fn terminated(context: &StreamContext, mut registration: Registration) -> 
             match assignment {
                 Ok(assignment) => {
                     context.split_order.assign(&assignment);
+                    add_starts(context, &assignment);
                     if let Some(replay) = &context.replay {
                         replay.assign(&assignment);
                     }
@@ -100,6 +102,20 @@ async fn terminated(context: &StreamContext, mut registration: Registration) -> 
         }
         error = context.session.terminated() => error,
         error = removed => error,
+    }
+}
+
+fn add_starts(context: &StreamContext, assignment: &ConsumerAssignment) {
+    *context.starts.topics.lock() =
+        Vec::from_iter(assignment.topics.iter().map(|assigned| assigned.topic.id));
+    for assigned in &assignment.topics {
+        for &(vgroup, epoch) in &assigned.vgroups {
+            context.add_start(
+                (assigned.topic.id, vgroup),
+                epoch,
+                assignment.offset_reset == OffsetReset::Earliest,
+            );
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Conversions between protocol messages and the types of the mnode and vnodes.
 
 use mnode::{Catalog, ConsumerAssignment, ConsumerParameters, ConsumerState, OffsetReset, PlaceReport};
-use model::{Code, Epoch, Error, Result, TopicId, VgroupId};
+use model::{Code, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::convert::precision_to_wire;
 use proto::status::to_detail;
 use proto::v1;
@@ -67,8 +67,8 @@ pub(super) fn snapshot_commit(offset: &v1::CommitOffset) -> Result<Option<Snapsh
     Ok(cursor(&offset.snapshot)?.map(SnapshotCommit::At))
 }
 
-pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>) -> v1::Offsets {
-    let GroupOffsets { committed, log_first, log_end, snapshot, .. } = offsets;
+pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>, intact_from: Version) -> v1::Offsets {
+    let GroupOffsets { committed, start, log_first, log_end, snapshot } = offsets;
     v1::Offsets {
         committed: committed.map(|version| version.0),
         log_first: log_first.0,
@@ -80,6 +80,8 @@ pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>) -> v1::Offset
         snapshot_version: snapshot.map_or(0, |snapshot| snapshot.version.0),
         snapshot_is_unread: snapshot.is_some_and(|snapshot| snapshot.is_unread),
         stables_digest: snapshot.map_or(0, |snapshot| snapshot.stables_digest),
+        intact_from: (intact_from < log_first).then_some(intact_from.0),
+        start: start.map(|start| start.0),
     }
 }
 
@@ -149,6 +151,7 @@ pub(super) fn message(
     batch: Batch,
     blocks: Vec<v1::RowBlock>,
     lag: Option<u64>,
+    intact_from: Option<u64>,
 ) -> v1::Message {
     let kind = match batch.kind {
         BatchKind::Data => v1::MessageKind::Data,
@@ -168,6 +171,7 @@ pub(super) fn message(
         log_first: batch.range.first.0,
         log_end: batch.range.end.0,
         lag,
+        intact_from,
         skipped_from: skipped_from.0,
         skipped_to: skipped_to.0,
         truncated: batch.truncated,

@@ -114,6 +114,9 @@ forward! {
     row_offsets(group: [&'a str], topics: [&'a [TopicId]]) -> Vec<Result<Option<vnode::RowOffset>>>;
     since(time_ns: [i64]) -> vnode::subscribe::Since;
     progress(groups: [Vec<GroupPosition>]) -> Vec<GroupProgress>;
+    intact_from(topic: [TopicId]) -> Version;
+    drop_losses(names: [&'a [String]]) -> vnode::subscribe::DropLosses;
+    confirm_drop(losses: [&'a vnode::subscribe::DropLosses]) -> bool;
     unread_holds() -> Vec<model::UnreadHold>;
     topic_sources(topics: [&'a [TopicId]]) -> Vec<TopicSource>;
     misfits(check: [&'a model::TypeCheck]) -> Vec<model::ColumnId>;

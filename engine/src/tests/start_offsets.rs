@@ -1,4 +1,4 @@
-//! A group that commits single messages keeps its place in its other vgroups.
+//! A group keeps its start from its first assignment on, also in the vgroups in which it commits nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,13 +19,18 @@ async fn with_topic() -> Fixture {
 }
 
 async fn join(db: &Fixture, reset: &str) -> Consumer {
+    join_with(db, reset, "false", &["t"]).await
+}
+
+async fn join_with(db: &Fixture, reset: &str, auto_commit: &str, topics: &[&str]) -> Consumer {
     let mut config = ConsumerConfig::default();
-    for (key, value) in [("group.id", "g"), ("auto.offset.reset", reset), ("enable.auto.commit", "false")] {
+    for (key, value) in [("group.id", "g"), ("auto.offset.reset", reset), ("enable.auto.commit", auto_commit)]
+    {
         config.set(key, value).unwrap();
     }
     let service = Arc::new(db.engine.subscriptions(db.root.clone(), None));
     let consumer = Consumer::with_service(service, config).unwrap();
-    consumer.subscribe(["t"]).await.unwrap();
+    consumer.subscribe(topics.iter().copied()).await.unwrap();
     consumer
 }
 
@@ -113,18 +118,66 @@ async fn a_member_without_messages_keeps_its_place_once_another_has_committed() 
 }
 
 #[tokio::test]
-async fn nothing_is_stored_without_a_commit_or_without_the_unread_period() {
+async fn latest_begins_at_the_assignment() {
     let db = with_topic().await;
     db.sql(ONE_ROW).await;
-    let consumer = join(&db, "earliest").await;
-    drain(&[&consumer], 1).await;
-    consumer.close().await.unwrap();
-    assert_eq!(offset_count(&db).await, 0);
+    let consumer = join(&db, "latest").await;
+    db.sql(&for_60_tables("INSERT INTO", "a# USING s TAGS (#) VALUES (2, #) ")).await;
+    assert_eq!(receive(&consumer, 60).await, Vec::from_iter(0..60));
+}
 
+#[tokio::test]
+async fn a_start_survives_a_lost_member_and_yields_to_earliest() {
+    let db = with_topic().await;
+    db.sql("INSERT INTO old USING s TAGS (0) VALUES (1, -1)").await;
+    join(&db, "latest").await.abandon().await.unwrap();
+    db.sql(ONE_ROW).await;
+    for (reset, expected) in [("latest", vec![7]), ("earliest", vec![-1, 7])] {
+        let consumer = join(&db, reset).await;
+        assert_eq!(receive(&consumer, expected.len()).await, expected);
+        consumer.abandon().await.unwrap();
+    }
+    assert_eq!(offset_count(&db).await, 0);
+}
+
+#[tokio::test]
+async fn an_orderly_close_without_any_commit_leaves_nothing_behind() {
+    let db = with_topic().await;
+    for reset in ["earliest", "latest"] {
+        let consumer = join(&db, reset).await;
+        drain(&[&consumer], 0).await;
+        consumer.close().await.unwrap();
+    }
+    db.sql("INSERT INTO old USING s TAGS (0) VALUES (1, -1)").await;
+    assert_eq!(offset_count(&db).await, 0);
+    let consumer = join(&db, "latest").await;
+    db.sql(ONE_ROW).await;
+    assert_eq!(drain(&[&consumer], 1).await.len(), 1);
+}
+
+#[tokio::test]
+async fn with_auto_commit_the_start_is_the_offset_before_any_poll() {
+    let db = with_topic().await;
+    join_with(&db, "latest", "true", &["t"]).await.abandon().await.unwrap();
+    assert_eq!(offset_count(&db).await, 3);
+    misses_nothing_while_away(&db).await;
+}
+
+#[tokio::test]
+async fn a_commit_in_one_topic_keeps_the_place_in_another_with_or_without_the_unread_period() {
+    let db = with_topic().await;
     db.sql("ALTER DATABASE d WAL_UNREAD_PERIOD 0").await;
-    let consumer = join(&db, "earliest").await;
-    let messages = drain(&[&consumer], 1).await;
-    consumer.commit_sync(&messages[0].1).await.unwrap();
+    db.sql("CREATE TOPIC quiet AS SELECT v FROM s WHERE v < 0").await;
+    let consumer = join(&db, "latest").await;
+    db.sql(ONE_ROW).await;
+    consumer.commit_sync(&drain(&[&consumer], 1).await[0].1).await.unwrap();
     consumer.close().await.unwrap();
-    assert_eq!(offset_count(&db).await, 1);
+
+    let consumer = join_with(&db, "latest", "false", &["t", "quiet"]).await;
+    let stored = async {
+        while offset_count(&db).await < 6 {
+            assert!(consumer.poll(POLL_WAIT).await.unwrap().is_none());
+        }
+    };
+    tokio::time::timeout(HANG_DEADLINE, stored).await.unwrap();
 }

@@ -97,6 +97,7 @@ impl Coordinator {
             group: key.group.clone(),
             epoch: owner.epoch,
             owner: owner.consumer,
+            start: None,
         })
     }
 }

@@ -1,5 +1,7 @@
 //! Consumers: subscribe, heartbeat, assignment.
 
+use std::collections::BTreeMap;
+
 use futures::future::BoxFuture;
 use model::{Code, ConsumerId, Epoch, Error, Result, TopicId, VgroupId};
 
@@ -83,6 +85,27 @@ impl Mnode {
             let begin = async {
                 let Some(consumer) = spec else { return Ok(Outcome::default()) };
                 self.inner.submit_as(self.change, Command::Subscribe { consumer, topics: Vec::new() }).await
+            };
+            self.inner.once(self.change, Box::pin(begin)).await.map(drop)
+        })
+    }
+
+    /// Removes a consumer whose client is gone, as its timeout would. Unlike [`Self::unsubscribe`], it keeps the group's start.
+    ///
+    /// # Errors
+    /// Of the log.
+    #[inline(never)]
+    pub fn abandon(&self, id: ConsumerId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.inner.read_barrier().await?;
+            let member = self.inner.read(|state| {
+                state.consumer(id).ok().filter(|c| !c.target.is_empty()).map(|c| (id, c.subscription))
+            });
+            let begin = async {
+                let Some(member) = member else { return Ok(Outcome::default()) };
+                self.inner
+                    .submit_as(self.change, Command::Expire { consumers: BTreeMap::from([member]) })
+                    .await
             };
             self.inner.once(self.change, Box::pin(begin)).await.map(drop)
         })

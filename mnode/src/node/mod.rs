@@ -356,6 +356,7 @@ impl Mnode {
                     group: key.group.clone(),
                     epoch: owner.epoch,
                     owner: owner.consumer,
+                    start: None,
                 })
             });
             owners.collect()

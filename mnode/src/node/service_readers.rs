@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{Result, ServiceReader, TopicId, VgroupId};
+use model::{ClusterLevel, Result, ServiceReader, TopicId, VgroupId};
 use parking_lot::RwLock;
 
 use super::Mnode;
@@ -24,10 +24,10 @@ impl ServiceReaders {
         self.0.read().state.service_readers(vgroup)
     }
 
-    /// Whether any dnode has a Kafka listener.
+    /// The cluster level.
     #[must_use]
-    pub fn has_kafka_listener(&self) -> bool {
-        self.0.read().state.has_kafka_listener()
+    pub fn level(&self) -> ClusterLevel {
+        self.0.read().state.level()
     }
 }
 

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::cold::ColdCollect as _;
-use model::{ConsumerId, Epoch, Result, TopicId, VgroupId};
+use model::{ConsumerId, Epoch, Feature, Result, TopicId, VgroupId};
 
 use super::command::Rebalance;
 use super::group::{GroupKey, Owner, Pending, Settled};
 use super::intent::stale;
-use super::{Event, Group, MnodeState};
-use crate::vnode_control::OwnerChange;
+use super::{Consumer, Event, Group, MnodeState};
+use crate::spec::OffsetReset;
+use crate::vnode_control::{GroupStart, OwnerChange};
 
 impl MnodeState {
     /// Every group, topic by topic.
@@ -87,14 +88,42 @@ impl MnodeState {
     /// What the vgroups have to be told before a pending assignment may be put in force.
     #[must_use]
     pub fn owner_changes(&self, key: &GroupKey) -> Vec<(VgroupId, OwnerChange)> {
-        let Some(pending) = self.groups.get(key).and_then(|g| g.pending.as_ref()) else { return Vec::new() };
-        let change = |vgroup: &VgroupId| {
-            let owner = pending.next.owners.get(vgroup).copied().flatten();
-            let change =
-                OwnerChange { topic: key.topic, group: key.group.clone(), epoch: pending.epoch, owner };
-            (*vgroup, change)
+        let Some(group) = self.groups.get(key) else { return Vec::new() };
+        let Some(pending) = &group.pending else { return Vec::new() };
+        let change = |&vgroup: &VgroupId| {
+            let owner = pending.next.owners.get(&vgroup).copied().flatten();
+            let start =
+                self.group_start(group, vgroup, owner).filter(|_| self.level().has(Feature::GroupStarts));
+            (
+                vgroup,
+                OwnerChange {
+                    topic: key.topic,
+                    group: key.group.clone(),
+                    epoch: pending.epoch,
+                    owner,
+                    start,
+                },
+            )
         };
         pending.moved.iter().map(change).collect()
+    }
+
+    /// What becomes of the group's start when `vgroup` gets `owner`.
+    fn group_start(&self, group: &Group, vgroup: VgroupId, owner: Option<ConsumerId>) -> Option<GroupStart> {
+        let members = || group.members.iter().map(|id| self.consumers.get(id));
+        let Some(owner) = owner else {
+            // Only members that close without auto-commit take the start with them.
+            let forgets = |member: &Consumer| !member.expired && !member.parameters.auto_commit;
+            let is_forgotten =
+                !group.members.is_empty() && members().all(|member| member.is_some_and(forgets));
+            return (!is_forgotten).then(GroupStart::default);
+        };
+        let owner = self.consumers.get(&owner).filter(|owner| !owner.is_lease())?;
+        // The vgroup was offline, or is the child of a split that has not inherited the start.
+        let is_late = group.owners.get(&vgroup).is_none_or(|held| !held.settled || held.consumer.is_none());
+        let since_ns = members().flatten().map(|member| member.subscribe_time_ns).min().filter(|_| is_late);
+        let commits = owner.parameters.auto_commit && !owner.parameters.replay;
+        (owner.parameters.offset_reset == OffsetReset::Latest).then_some(GroupStart { commits, since_ns })
     }
 
     pub(super) fn check_activate(&self, key: &GroupKey, epoch: Epoch) -> Result<()> {

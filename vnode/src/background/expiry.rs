@@ -11,16 +11,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use model::{Code, DatabaseInfo, DatabaseOptions, Error, Result, Version, WalOptions};
+use model::{Code, DatabaseInfo, DatabaseOptions, Error, Result, Version};
 use tokio::sync::Mutex;
 
 use super::expiry_survey::Surveyor;
-use super::idle_groups;
 use super::tails::TailSearch;
 use crate::blocking::blocking;
 use crate::checkpoint::{Checkpoints, holds_unread};
-use crate::holds::{Holds, ServiceHolds};
+use crate::holds::Holds;
 use crate::propose::expire::{Expiration, cut_off, removes_files};
 use crate::replica::Replica;
 use crate::subscribe::UnreadSearch;
@@ -33,7 +31,6 @@ const NS_PER_S: i64 = 1_000_000_000;
 pub(crate) struct Expiry {
     replica: Arc<Replica>,
     checkpoints: Arc<Checkpoints>,
-    unread: UnreadSearch,
     holds: Arc<Holds>,
     tails: Arc<TailSearch>,
     surveyor: Surveyor,
@@ -51,11 +48,10 @@ impl Expiry {
         holds: Arc<Holds>,
     ) -> Arc<Self> {
         Arc::new(Self {
-            tails: TailSearch::new(unread.clone(), Arc::clone(&checkpoints)),
+            tails: TailSearch::new(unread, Arc::clone(&checkpoints)),
             surveyor: Surveyor::new(Arc::clone(&replica)),
             replica,
             checkpoints,
-            unread,
             holds,
             running: Arc::default(),
             is_failing: AtomicBool::new(false),
@@ -65,7 +61,8 @@ impl Expiry {
     /// Starts a run in the background if something is due and none is running.
     pub(super) fn start(self: &Arc<Self>) {
         let is_oversized = || self.checkpoints.oversized_below(&self.replica) > Version::ZERO;
-        if self.due_rows().is_none() && !self.holds.is_due() && !is_oversized() && !self.tails.is_unsaved() {
+        let is_search_due = || self.tails.is_due(self.checkpoints.held_below(&self.replica));
+        if self.due_rows().is_none() && !self.holds.is_due() && !is_oversized() && !is_search_due() {
             return;
         }
         let Ok(running) = Arc::clone(&self.running).try_lock_owned() else { return };
@@ -109,12 +106,9 @@ impl Expiry {
     pub(crate) async fn trim_log(&self) -> Result<()> {
         let wal = self.confirmed().await?.options.wal;
         let period_s = wal.retention_period_s;
-        if holds_unread(&wal) {
-            self.holds.pass_hidden(self.checkpoints.expired_below(&self.replica)).await;
-        }
         let searched = self.tails.before_trim(self.checkpoints.trimmable_below(&self.replica)).await;
-        let delete = Box::pin(self.checkpoints.trim_log(&self.replica, period_s, searched));
-        self.delete_without_false_gaps(&wal, delete).await?;
+        self.log_passes(searched).await;
+        self.checkpoints.trim_log(&self.replica, period_s, searched).await?;
         self.tails.save().await;
         let Replica { clock, group, .. } = &*self.replica;
         if period_s <= 0 || !self.is_paused_leader() {
@@ -140,15 +134,13 @@ impl Expiry {
         // The clock is read first. The rows were then expired at a time when the confirmed KEEP was in force, or an ALTER
         // has since made them so.
         let (rows, expired) = (self.due_rows(), self.checkpoints.expired_below(&self.replica));
-        if self.holds.is_search_due(expired) {
-            self.holds.pass_hidden(expired).await;
-        }
-        let has_expired_log = self.holds.has_work_below(expired);
         let oversized = self.checkpoints.oversized_below(&self.replica);
         // Held segments are released without a search, so they are searched as soon as a topic is created or reloaded.
-        let due = if has_expired_log { expired } else { self.checkpoints.held_below(&self.replica) };
+        let due = expired.max(oversized).max(self.checkpoints.held_below(&self.replica));
         // Before the confirmation, so that the options are as current as they can be.
-        let searched = self.tails.before_expiry(due.max(oversized)).await;
+        let searched = self.tails.before_expiry(due).await;
+        self.log_passes(due).await;
+        let has_expired_log = self.holds.has_work_below(expired);
         // The size limit needs no confirmation.
         let mut log = Ok(());
         if oversized > Version::ZERO {
@@ -161,58 +153,21 @@ impl Expiry {
         // The WAL comes first, because on a full disk it frees the space for the record.
         if has_expired_log {
             let wal = &database.options.wal;
-            let delete: BoxFuture<'_, Result<()>> = if holds_unread(wal) {
-                Box::pin(self.holds.expire(wal, expired.min(searched)))
+            log = log.and(if holds_unread(wal) {
+                self.holds.expire(wal, expired.min(searched)).await
             } else {
-                Box::pin(self.checkpoints.expire_log(&self.replica, wal, searched))
-            };
-            log = log.and(self.delete_without_false_gaps(wal, delete).await);
+                self.checkpoints.expire_log(&self.replica, wal, searched).await
+            });
         }
         let Some(rows) = rows else { return log };
         let expiration = Expiration { first_kept: cut_off(&database.options, rows.now_ns), ..rows };
         log.and(Box::pin(self.expire_tables(expiration, &database.options)).await)
     }
 
-    /// Runs `delete` on the WAL, and moves idle readers past the deleted records that held nothing for them. If moving them
-    /// fails, they only report a gap that lost no message.
-    async fn delete_without_false_gaps(
-        &self,
-        wal: &WalOptions,
-        delete: BoxFuture<'_, Result<()>>,
-    ) -> Result<()> {
-        let mut passes = Vec::new();
-        // Otherwise `holds` has searched already.
-        if !holds_unread(wal) {
-            passes = idle_groups::check(&self.unread, wal.retention_period_s).await.unwrap_or_default();
-            ServiceHolds::new(self.unread.clone()).search_before_deletion().await;
-        }
-        // Before the deletion, so that a crash right after it shows no loss. Afterwards too, because it may have gone
-        // further, or made room for the record.
-        self.log_passed(self.deletable_below(wal)).await;
-        delete.await?;
-        self.log_passed(Version::ZERO).await;
-        if let Err(error) = self.bounded(idle_groups::store(&self.unread, passes), Code::OutcomeUnknown).await
-        {
-            tracing::debug!(vgroup = %self.replica.vgroup, %error, "cannot move the offsets of idle groups");
-        }
-        Ok(())
-    }
-
-    /// The version after the segments that are past WAL_RETENTION_PERIOD, and that nothing holds.
-    fn deletable_below(&self, wal: &WalOptions) -> Version {
-        let group = &self.replica.group;
-        let expired = self.checkpoints.expired_below(&self.replica).min(group.retained_below());
-        let unread = self.holds.unread_from().filter(|_| holds_unread(wal));
-        let below = unread.map_or(expired, |unread| unread.min(expired));
-        let ends = group.segment_ages().into_iter().map(|segment| segment.next);
-        ends.filter(|next| *next <= below).max().unwrap_or_default()
-    }
-
-    async fn log_passed(&self, deleting: Version) {
-        let services = ServiceHolds::new(self.unread.clone());
-        let logged = services.log_passed(self.checkpoints.expired_below(&self.replica), deleting);
-        if let Err(error) = self.bounded(logged, Code::OutcomeUnknown).await {
-            tracing::debug!(vgroup = %self.replica.vgroup, %error, "cannot log the records that services have passed");
+    /// After a failure, the records stay held, or are reported as a gap that lost no message.
+    async fn log_passes(&self, due: Version) {
+        if let Err(error) = self.bounded(self.holds.log_passes(due), Code::OutcomeUnknown).await {
+            tracing::debug!(vgroup = %self.replica.vgroup, %error, "cannot log the records that readers have passed");
         }
     }
 

@@ -7,7 +7,6 @@ mod compaction;
 mod compression;
 mod expiry;
 mod expiry_survey;
-mod idle_groups;
 mod keep_version;
 mod maintenance;
 mod mover;

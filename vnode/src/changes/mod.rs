@@ -7,6 +7,6 @@ mod read;
 mod spacing;
 mod types;
 
-pub(crate) use read::{fill, find, mark_power_loss, seek, wait};
+pub(crate) use read::{fill, find, last, mark_power_loss, seek, skip_deleted, wait};
 pub use spacing::Spacing;
 pub use types::{Change, ChangeBatch, ChangeRecord, ChangesRequest};

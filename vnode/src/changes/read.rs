@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
+use model::invariant::Invariant as _;
 use model::{Code, Error, Result, Version};
 use wal::WalError;
 
 use super::decode::Decoder;
 use super::{Change, ChangeBatch, ChangeRecord, ChangesRequest};
+use crate::record::Interest;
 use crate::replica::Replica;
+use crate::state::{Feed, Subject};
 
 /// A read ends after the record that reaches one of these limits.
 const RECORDS_MAX: usize = 16_384;
@@ -36,6 +39,20 @@ pub(crate) fn seek(replica: &Replica, from: Version) -> ChangeBatch {
         next = log.padding_at(log_end).map_or(log_end, |padding| padding.start);
     }
     ChangeBatch { records: Vec::new(), next, end, lost, sealed, read_until_ns: i64::MIN }
+}
+
+/// Moves the request's position up to the start of the WAL, unless retention has deleted one of its changes.
+pub(crate) fn skip_deleted(replica: &Replica, request: &ChangesRequest) -> Version {
+    let (ChangesRequest { relation, child, from, .. }, first) =
+        (*request, replica.group.log().first_version());
+    let state = replica.state.read();
+    let own = from.max(state.split.origin.unwrap_or_default());
+    let passed = state.skip_passed(&Interest::Changes { relation, child }, own);
+    if passed >= state.intact_from(Subject::Feed(Feed { relation, child }), first) {
+        from.max(first)
+    } else {
+        from
+    }
 }
 
 /// Adds the records from `batch.next` on. Blocks.
@@ -91,33 +108,47 @@ pub(crate) fn mark_power_loss(replica: &Replica, from: Version, mut batch: Chang
 }
 
 /// Searches from `request.from` up to `end` for the first record with a change, and checks at least one. Returns where
-/// it stopped, and whether that is such a record. One that cannot be read counts as a change. Blocks.
-pub(crate) fn find(
-    replica: &Replica,
-    request: &ChangesRequest,
-    end: Version,
-    deadline_ns: i64,
-) -> (Version, bool) {
+/// it stopped. A record that cannot be read counts as a change. Blocks.
+pub(crate) fn find(replica: &Replica, request: &ChangesRequest, end: Version, deadline_ns: i64) -> Version {
     let log = replica.group.log();
     let (mut reader, mut decoder) = (log.reader(request.from), Decoder::new(request, replica));
     let mut at = request.from;
     while at < end {
         reader.seek(at);
-        let record = match reader.next() {
-            Ok(Some(record)) => record,
-            Ok(None) | Err(WalError::Purged { .. }) => break,
-            Err(error) => return (at, error.is_damage()),
-        };
+        let Ok(Some(record)) = reader.next() else { break };
         let is_empty = decoder.changes(record.kind, &record.body).is_ok_and(|changes| changes.is_empty());
         if !is_empty || decoder.has_missed_table() {
-            return (at, true);
+            break;
         }
         at = log.padding_at(record.version).map_or(record.version.next(), |padding| padding.end);
         if replica.clock.now_ns() >= deadline_ns {
             break;
         }
     }
-    (at, false)
+    at
+}
+
+/// The version after the last record with a change, from `request.from` up to `end`. Adds the size of the records to
+/// `bytes`. Blocks.
+pub(crate) fn last(
+    replica: &Replica,
+    request: &ChangesRequest,
+    end: Version,
+    bytes: &mut usize,
+) -> Result<Option<Version>> {
+    let log = replica.group.log();
+    let (mut reader, mut decoder) = (log.reader(request.from), Decoder::new(request, replica));
+    let (mut at, mut last) = (request.from, None);
+    while at < end {
+        reader.seek(at);
+        let record = reader.next().map_err(Error::internal)?.invariant("the WAL has each applied record")?;
+        *bytes += record.body.len();
+        at = log.padding_at(record.version).map_or(record.version.next(), |padding| padding.end);
+        if !decoder.changes(record.kind, &record.body)?.is_empty() || decoder.has_missed_table() {
+            last = Some(at);
+        }
+    }
+    Ok(last)
 }
 
 /// Returns once there is a record to read at or after `from`, the vnode is sealed, closes or stops leading, or

@@ -194,7 +194,7 @@ impl Checkpoints {
         let _jobs = self.lock().await?;
         // Without a base, the next flush replaces the checkpoint.
         let Some(base) = self.base() else { return Ok(()) };
-        let snapshot = Snapshot { tails: Some(replica.state.read().tails.clone()), ..Snapshot::default() };
+        let snapshot = Snapshot { tails: Some(replica.state.read().stored_tails()), ..Snapshot::default() };
         self.save(Header::clone(&base), snapshot).await.map(drop)
     }
 

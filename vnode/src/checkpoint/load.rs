@@ -95,7 +95,8 @@ impl Loading {
         (state.stables, state.tables, state.topics, state.groups) = (stables, tables, topics, groups);
         (state.split, state.producers, state.fences) = (split, producers, fences);
         (state.change_ids, state.generated, state.type_guards) = (change_ids, generated, type_guards);
-        (state.passed, state.tails) = (passed, tails);
+        state.passed = passed;
+        state.restore_tails(tails);
         match expired {
             Some(expired) => (state.expired, state.stores_expired) = (expired, true),
             None => state.assume_unrecorded_expiry(&self.database.options, header.received_ns),

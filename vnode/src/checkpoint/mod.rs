@@ -34,6 +34,5 @@ pub(crate) use inspect::{Recovery, inspect};
 pub(crate) use load::Loading;
 pub use rescue::rescue_child;
 pub use restore::{RestoredVnode, VnodeRestore, restore};
-pub(crate) use retention::topics_with_tails;
 pub(crate) use snapshot::{Header, Snapshot};
 pub(crate) use writer::Checkpoints;

@@ -4,14 +4,11 @@
 //! it, and while the clock is trusted. A follower that is behind applies neither. One that cannot know or cannot catch
 //! up learns the keep version from the other replicas.
 
-use std::sync::Arc;
-
 use model::{Result, Version, WalOptions};
 use wal::{RetainOutcome, Retention};
 
 use super::Checkpoints;
 use crate::options::{OptionsSource, WalHold};
-use crate::record::{TopicDefinition, TopicMeta};
 use crate::replica::Replica;
 
 const KEEP_ALL: Retention = Retention { period_s: -1, size_kb: 0 };
@@ -35,7 +32,7 @@ impl Checkpoints {
         let _retention = self.retention.lock().await;
         // Retention must run even if rolling fails: on a full disk, it frees the space for the new segment.
         let rolled = replica.group.roll_if_due().await;
-        if !replica.group.has_failed_to_write() && !topics_with_tails(replica).is_empty() {
+        if !replica.group.has_failed_to_write() && replica.may_have_readers() {
             return rolled;
         }
         rolled.and(retain(replica, by_size, None).await)
@@ -47,7 +44,7 @@ impl Checkpoints {
             return Version::ZERO;
         }
         let below = replica.group.deletable_below(self.by_size(replica));
-        if below == Version::ZERO || self.is_behind_floor(replica) || topics_with_tails(replica).is_empty() {
+        if below == Version::ZERO || self.is_behind_floor(replica) || !replica.may_have_readers() {
             return Version::ZERO;
         }
         below
@@ -140,18 +137,6 @@ impl Checkpoints {
             None => retention.without_age(),
         }
     }
-}
-
-/// The topics that Kafka clients can consume. Their last messages are looked for before a segment is deleted.
-pub(crate) fn topics_with_tails(replica: &Replica) -> Vec<Arc<TopicDefinition>> {
-    let source = replica.services.source.as_ref();
-    if !source.is_some_and(|source| source.has_row_readers()) {
-        return Vec::new();
-    }
-    let is_served = |topic: &&Arc<TopicDefinition>| {
-        topic.meta != TopicMeta::Only && !model::alert::is_internal_topic(&topic.name)
-    };
-    replica.state.read().topics.iter().filter(is_served).cloned().collect()
 }
 
 fn if_confirmed(retention: Retention, confirmed_period_s: i64) -> Retention {

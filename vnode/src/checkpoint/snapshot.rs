@@ -126,7 +126,7 @@ impl Snapshot {
             fences: state.fences.clone(),
             type_guards: Some(state.type_guards.clone()),
             passed: state.passed.clone(),
-            tails: Some(state.tails.clone()),
+            tails: Some(state.stored_tails()),
             expired: state.stored_expired(),
             tables: ChangedTables::of(state, &dirty.tables),
             stables: dirty.stables.iter().map(|uid| (*uid, state.stables.entry(*uid).cloned())).collect(),

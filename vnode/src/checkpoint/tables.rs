@@ -186,7 +186,11 @@ pub(super) fn write(database: &Database, header: &Header, snapshot: &Snapshot) -
         put(&write, HEADER, [(PASSED_KEY, Some(&snapshot.passed))])?;
     }
     if let Some(tails) = &snapshot.tails {
-        put(&write, HEADER, [(TAILS_KEY, Some(tails).filter(|tails| !tails.topics.is_empty()))])?;
+        put(
+            &write,
+            HEADER,
+            [(TAILS_KEY, Some(tails).filter(|tails| !tails.topics.is_empty() || !tails.feeds.is_empty()))],
+        )?;
     }
     if let Some(expired) = &snapshot.expired {
         put(&write, HEADER, [(EXPIRED_KEY, Some(expired))])?;

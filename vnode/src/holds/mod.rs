@@ -1,10 +1,9 @@
 //! Keeps the WAL that groups, streams and alerts have not read, for up to WAL_UNREAD_PERIOD.
 //!
-//! A reader holds everything from its position on, until a search has shown that some of it has nothing for the reader.
-//! `groups` and `services` search, `passes` does so before segments expire and logs the result, and `report` tells who
-//! holds what. `docs/internals/expiry.md` describes the whole.
+//! A reader holds everything from its position on, apart from the segments whose tails it has passed. `services` lists the
+//! readers that the metadata defines, `passes` logs what tails cannot tell, and `report` tells who holds what.
+//! `docs/internals/expiry.md` describes the whole.
 
-mod groups;
 mod passes;
 mod report;
 mod services;
@@ -16,8 +15,6 @@ use futures::future::BoxFuture;
 use model::{Result, TopicId, Version, WalHolder, WalOptions};
 use parking_lot::Mutex;
 
-use self::groups::GroupSearch;
-use self::passes::Schedule;
 use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, holds_unread};
 use crate::held_space::{HeldSegments, Shortage};
@@ -25,7 +22,7 @@ use crate::replica::Replica;
 use crate::state::GroupKey;
 use crate::subscribe::UnreadSearch;
 
-pub(crate) use services::ServiceHolds;
+pub(crate) use services::{Service, services};
 
 /// While segments are released one by one, the warning repeats at this interval.
 const WARNING_INTERVAL: std::time::Duration = std::time::Duration::from_secs(60);
@@ -34,10 +31,8 @@ const WARNING_INTERVAL: std::time::Duration = std::time::Duration::from_secs(60)
 pub(crate) struct Holds {
     replica: Arc<Replica>,
     checkpoints: Arc<Checkpoints>,
-    groups: GroupSearch,
-    services: ServiceHolds,
+    search: UnreadSearch,
     oldest_group: Mutex<Option<OldestGroup>>,
-    schedule: Mutex<Schedule>,
     release_log: model::LogLimit<i64>,
 }
 
@@ -54,10 +49,8 @@ impl Holds {
         let holds = Arc::new(Self {
             replica: Arc::clone(&search.replica),
             checkpoints,
-            groups: GroupSearch::new(search.clone()),
-            services: ServiceHolds::new(search),
+            search,
             oldest_group: Mutex::default(),
-            schedule: Mutex::default(),
             release_log: model::LogLimit::new(1, WARNING_INTERVAL),
         });
         holds.replica.space.register(Arc::<Self>::downgrade(&holds));
@@ -66,9 +59,9 @@ impl Holds {
 
     /// The first version that may have something for a reader, by the applied records. Does not block.
     pub(crate) fn unread_from(&self) -> Option<Version> {
-        let services = self.services.positions();
+        let services = services(&self.replica);
         let groups = self.groups_unread_from(managed_groups(&services));
-        services.into_iter().map(|(_, position)| position).chain(groups).min()
+        services.iter().map(|service| service.unread_from).chain(groups).min()
     }
 
     fn groups_unread_from(&self, managed: BTreeSet<GroupKey>) -> Option<Version> {
@@ -83,7 +76,7 @@ impl Holds {
         let is_managed =
             |topic: TopicId, group: &str| managed.iter().any(|key| key.0 == topic && key.1 == group);
         let holds = state.group_holds().filter(|(topic, group, _)| !is_managed(*topic, group));
-        let lowest = holds.map(|(_, _, hold)| hold.unread_from(first)).min();
+        let lowest = holds.map(|(topic, _, hold)| state.group_unread_from(topic, &hold, first)).min();
         let unread_from = lowest.filter(|lowest| *lowest < Version(u64::MAX));
         *oldest = Some(OldestGroup { changes, first, managed, unread_from });
         unread_from
@@ -94,12 +87,7 @@ impl Holds {
         if !holds_unread(&self.wal()) {
             return self.checkpoints.has_expired_log(&self.replica);
         }
-        if self.is_resting() {
-            return false;
-        }
-        let expired = self.checkpoints.expired_below(&self.replica);
-        self.has_work_below(expired)
-            || self.is_search_due(expired)
+        self.has_work_below(self.checkpoints.expired_below(&self.replica))
             || (self.has_held_segments() && self.replica.space.is_check_due())
     }
 
@@ -164,8 +152,8 @@ impl Holds {
 }
 
 /// The groups that resume at their position among `services`, and not at their committed offset.
-fn managed_groups(services: &[(WalHolder, Version)]) -> BTreeSet<GroupKey> {
-    BTreeSet::from_iter(services.iter().filter_map(|(holder, _)| match holder {
+fn managed_groups(services: &[Service]) -> BTreeSet<GroupKey> {
+    BTreeSet::from_iter(services.iter().filter_map(|service| match &service.holder {
         WalHolder::Group { topic, group } => Some((*topic, group.clone())),
         WalHolder::Stream(_) | WalHolder::Alert(_) => None,
     }))

@@ -1,14 +1,18 @@
 //! Tells what each reader holds, and when it will lose its oldest unread message.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use model::{UnreadHold, Version, WalHolder, WalOptions};
 use wal::SegmentAge;
 
-use super::{Holds, managed_groups};
+use super::{Holds, Service, managed_groups, services};
+use crate::changes::{self, ChangesRequest};
 use crate::checkpoint::holds_unread;
 use crate::growth::{Growth, bytes_per_day, seconds_until};
 use crate::held_space::SpaceForecast;
+use crate::state::{Feed, GroupHold, GroupKey, Subject};
+use crate::subscribe::UnreadSearch;
 
 /// How long one call searches for groups, and again for services. What it does not reach counts as unread.
 const SEARCH_NS_MAX: i64 = 25_000_000;
@@ -79,23 +83,40 @@ fn later(time_ns: i64, seconds: u64) -> i64 {
 }
 
 impl Holds {
-    /// The readers that may have something unread. The next call continues the search. Blocks.
+    /// The readers that may have something unread. The next call continues the search for groups. Blocks.
     pub(crate) fn report(&self) -> Vec<UnreadHold> {
         let replica = &*self.replica;
         let (first, end) = (replica.group.log().first_version(), replica.state.read().shown_end());
-        let mut groups = self.groups.list(first, |_, from| from < end);
-        if let Ok(term) = replica.group.serving_term() {
-            self.groups.advance(term, &mut groups, end, replica.clock.now_ns().saturating_add(SEARCH_NS_MAX));
+        let (services, deadline_ns) =
+            (services(replica), replica.clock.now_ns().saturating_add(SEARCH_NS_MAX));
+        let (managed, mut groups, mut unread) = (managed_groups(&services), Vec::new(), Vec::new());
+        {
+            let state = replica.state.read();
+            for (topic, group, hold) in state.group_holds() {
+                let (key, from) = ((topic, group.to_owned()), state.group_unread_from(topic, &hold, first));
+                if from < end && !managed.contains(&key) {
+                    groups.push((key, from, Some(hold)));
+                }
+            }
         }
-        self.services.search(end, SEARCH_NS_MAX);
-        let services = self.services.positions();
-        let managed = managed_groups(&services);
-        groups.retain(|group| !managed.contains(&group.key));
-        let groups = groups
-            .into_iter()
-            .map(|group| (WalHolder::Group { topic: group.key.0, group: group.key.1 }, group.next));
-        let unread =
-            Vec::from_iter(groups.chain(services).filter(|(_, position)| first.max(*position) < end));
+        for Service { holder, subject, unread_from: from, .. } in services {
+            match (holder, subject) {
+                (WalHolder::Group { topic, group }, _) => groups.push(((topic, group), from, None)),
+                (holder, Subject::Feed(Feed { relation, child })) => {
+                    let request = ChangesRequest { relation, child, from, gap_ticks: i64::MAX };
+                    unread.push((holder, changes::find(replica, &request, end, deadline_ns)));
+                }
+                (holder, Subject::Topic(_)) => unread.push((holder, from)),
+            }
+        }
+        // Only the leader's tracker knows of every reload.
+        let is_leader = replica.group.serving_term().map(|term| self.search.tracker.enter_term(term)).is_ok();
+        let deadline_ns = replica.clock.now_ns().saturating_add(SEARCH_NS_MAX);
+        for (key, from, hold) in groups {
+            let next = if is_leader { self.first_message(&key, from..end, hold, deadline_ns) } else { from };
+            unread.push((WalHolder::Group { topic: key.0, group: key.1 }, next));
+        }
+        unread.retain(|(_, position)| *position < end);
         if unread.is_empty() {
             return Vec::new();
         }
@@ -105,6 +126,36 @@ impl Holds {
             let (bytes, expires_ns) = *by_segment.entry(at).or_insert_with(|| forecast.of_segment(at));
             UnreadHold { holder, bytes, expires_ns }
         }))
+    }
+
+    /// The first version in `range` that may have a message for a group, or else its end. Blocks.
+    fn first_message(
+        &self,
+        key: &GroupKey,
+        range: Range<Version>,
+        hold: Option<GroupHold>,
+        deadline_ns: i64,
+    ) -> Version {
+        let UnreadSearch { replica, topics, .. } = &self.search;
+        {
+            let state = replica.state.read();
+            let Some(topic) = state.topics.get(key.0) else { return range.end };
+            if hold.is_some_and(|hold| hold.is_in_snapshot) || topics.awaits_reload(topic, &state) {
+                return range.start;
+            }
+            if !topics.has_table(topic, &state) {
+                return range.end;
+            }
+        }
+        let budget_ns = deadline_ns.saturating_sub(replica.clock.now_ns()).max(0);
+        let row = hold.filter(|hold| hold.resume == range.start).and_then(|hold| hold.row);
+        let is_read =
+            row.is_some_and(|row| matches!(self.search.hides_rest(key.0, range.start, row), Ok(true)));
+        let from = if is_read { range.start.next() } else { range.start };
+        self.search
+            .find_all(&[(key.clone(), from..range.end)], budget_ns)
+            .pop()
+            .map_or(from, |found| found.next)
     }
 
     /// How fast the held segments grow. Those that are past the retention period tell best, because they are compressed.

@@ -1,14 +1,16 @@
 //! Validates changes of topics, owners and offsets, and the seal.
 
 use model::{Code, Error, Result, TopicId, TypeCheck, Version};
+use stored_types::Protobuf;
 use wal::Kind;
 
 use super::{
-    Checked, CommitRequest, Context, OwnerChange, ROW_METADATA_BYTES_MAX, RowCommit, SnapshotCommit, TopicDdl,
+    Checked, CommitRequest, Context, OwnerChange, OwnerWithStart, ROW_METADATA_BYTES_MAX, RowCommit,
+    SnapshotCommit, TopicDdl,
 };
 use crate::discarded::Discard;
 use crate::record::{
-    Fence, OffsetRecord, OwnerRecord, SnapshotRecord, SnapshotStep, TopicDefinition, TopicRecord,
+    Fence, OffsetRecord, OwnerLost, OwnerRecord, SnapshotRecord, SnapshotStep, TopicDefinition, TopicRecord,
 };
 use crate::state::{Committed, VnodeState};
 
@@ -36,6 +38,39 @@ pub(crate) fn owner(state: &VnodeState, change: OwnerChange) -> Result<Option<Ch
     }
     let OwnerChange { topic, group, epoch, owner } = change;
     Checked::new(Kind::Owner, OwnerRecord { topic, group, epoch, owner }.encode()).map(Some)
+}
+
+/// The owner's record and then the start's, each unless it is applied. `since` is the version for `order.since_ns`.
+pub(crate) fn owner_with_start(
+    state: &VnodeState,
+    order: OwnerWithStart,
+    since: Option<Version>,
+) -> Result<Vec<Checked>> {
+    let OwnerWithStart { topic, group, epoch, owner: consumer, commits, .. } = order;
+    let held = state.groups.get(topic, &group);
+    let changed = owner(state, OwnerChange { topic, group: group.clone(), epoch, owner: consumer })?;
+    let stored_start = held.and_then(|held| held.start);
+    let Some(consumer) = consumer else {
+        if changed.is_none() || stored_start.is_none() {
+            return Ok(Vec::from_iter(changed));
+        }
+        let lost = OffsetRecord::OwnerLost(Protobuf(OwnerLost { topic, group, epoch }));
+        return Ok(vec![Checked::new(Kind::Offset, lost.encode())?]);
+    };
+    if held.is_some_and(|held| held.committed.is_some() || held.epoch > epoch) {
+        return Ok(Vec::from_iter(changed));
+    }
+    // A start at the origin would pass for an inherited one. The record there is the first leader's, and has no message.
+    let lowest = state.split.origin.map_or(Version::ZERO, Version::next);
+    let at = stored_start.unwrap_or_else(|| since.map_or(state.applied().next(), |since| since.max(lowest)));
+    let started = if commits {
+        // Clients count their commits from 1.
+        let commit = OffsetRecord::Commit { topic, group, offset: at, consumer, epoch, sequence: 0 };
+        Some(Checked::new(Kind::Offset, commit.encode())?)
+    } else {
+        start(state, topic, &group, at)?
+    };
+    Ok(changed.into_iter().chain(started).collect())
 }
 
 /// Validates a commit. Owners change only with nothing in flight, so the applied state has the current owner.

@@ -6,9 +6,10 @@
 
 use model::{Epoch, Error, Origin, Result, TopicId, TypeCheck, Version};
 use serde::{Deserialize, Serialize};
+use stored_types::Protobuf;
 use wal::Kind;
 
-use super::{Checked, Context, OwnerChange, StableDdl, TopicDdl, control, ddl, stables};
+use super::{Checked, Context, OwnerChange, OwnerWithStart, StableDdl, TopicDdl, control, ddl, stables};
 use crate::record::{Fence, FenceOwner, OffsetRecord, OrderHeader};
 use crate::state::VnodeState;
 
@@ -26,17 +27,21 @@ pub enum Order {
     /// Prepares changes of super tables: fails with [`Code::LossyTypeChange`](model::Code::LossyTypeChange) unless the
     /// stored values fit, and then refuses writes that do not. An empty list takes that back.
     GuardTypes(Vec<TypeCheck>),
+    /// Like [`Self::SetOwner`], with the group's start.
+    SetOwnerWithStart(Protobuf<OwnerWithStart>),
 }
 
-/// The records to propose for an order. `is_change` is set unless the order is already applied.
+/// The records to propose for an order. `is_change` is set unless the order is already applied. `since` is the version
+/// for [`OwnerWithStart::since_ns`].
 pub(crate) fn check(
     state: &VnodeState,
     context: &Context,
     order: &Order,
+    since: Option<Version>,
     issued_at: Option<Version>,
     is_change: &mut bool,
 ) -> Result<Vec<Checked>> {
-    let checked = change(state, context, order.clone());
+    let checked = change(state, context, order.clone(), since);
     *is_change = checked.as_ref().is_ok_and(|records| !records.is_empty());
     match issued_at {
         Some(issued_at) => fence(state, context, issued_at, checked),
@@ -74,7 +79,12 @@ pub(crate) fn forget_groups(
     }
 }
 
-fn change(state: &VnodeState, context: &Context, order: Order) -> Result<Vec<Checked>> {
+fn change(
+    state: &VnodeState,
+    context: &Context,
+    order: Order,
+    since: Option<Version>,
+) -> Result<Vec<Checked>> {
     let checked = match order {
         Order::Stable(stable, origin) => {
             let records = ddl::meta(&stables::records(state, stable))?;
@@ -86,6 +96,7 @@ fn change(state: &VnodeState, context: &Context, order: Order) -> Result<Vec<Che
         Order::GuardTypes(checks) => control::guard_types(state, checks),
         Order::Topic(topic) => control::topic(state, topic),
         Order::SetOwner(owner) => control::owner(state, owner),
+        Order::SetOwnerWithStart(Protobuf(order)) => return control::owner_with_start(state, order, since),
         Order::DropGroup(topic, group) => control::drop_group(state, topic, &group),
     };
     checked.map(Vec::from_iter)

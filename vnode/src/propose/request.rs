@@ -10,6 +10,8 @@ use model::{
 use proto::write::WriteBlock;
 use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
+use stored_types::pb::vnode as pb;
+use stored_types::{HasMessage, message};
 
 use crate::record::{Fence, SchemaChange, TopicDefinition};
 
@@ -362,6 +364,29 @@ pub struct OwnerChange {
     pub epoch: Epoch,
     /// The new owner. `None` if the group has no members left, which also clears the resolved `latest` position.
     pub owner: Option<ConsumerId>,
+}
+
+/// An [`OwnerChange`] that gives a group without a position its start. Without an owner, it keeps that start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnerWithStart {
+    /// Topic.
+    pub topic: TopicId,
+    /// Group.
+    pub group: String,
+    /// Fencing token.
+    pub epoch: Epoch,
+    /// The new owner.
+    pub owner: Option<ConsumerId>,
+    /// Whether the start becomes the committed offset.
+    pub commits: bool,
+    /// Set if the group has subscribed earlier, in nanoseconds since the Unix epoch. Otherwise it starts at the end.
+    pub since_ns: Option<i64>,
+}
+
+message!(OwnerWithStart = pb::OwnerWithStart { topic, group, epoch, owner, commits, since_ns });
+
+impl HasMessage for OwnerWithStart {
+    type Message = pb::OwnerWithStart;
 }
 
 /// A commit of an offset.

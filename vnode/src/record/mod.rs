@@ -36,7 +36,7 @@ pub use fence::{Fence, FenceOwner};
 pub(crate) use jump::JumpRecord;
 pub use meta::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange};
 pub use offset::{Interest, OffsetRecord, PassedGroup, PassedRange, ReservedTime};
-pub use owner::OwnerRecord;
+pub use owner::{OwnerLost, OwnerRecord};
 pub use snapshot::{RowPosition, SnapshotCursor, SnapshotRecord, SnapshotStep};
 pub use tag_update::{TagReplacement, TagsUsing, UpdatedChild};
 pub use topic::{TopicDefinition, TopicKind, TopicMeta, TopicRecord};

@@ -3,8 +3,10 @@
 use bytes::Bytes;
 use model::{ConsumerId, Epoch, TableUid, TopicId, TypeCheck, Version};
 use serde::{Deserialize, Serialize};
+use stored_types::Protobuf;
 
 use super::fence::Fence;
+use super::owner::OwnerLost;
 use super::{ChangeAttempt, RecordError, SnapshotRecord, small};
 use crate::discarded::Discard;
 use crate::expired::ExpiredOwner;
@@ -68,7 +70,7 @@ pub enum OffsetRecord {
     Superseded(ChangeAttempt),
     /// Timestamps were generated for rows that will be written later.
     Reserved(Vec<ReservedTime>),
-    /// Retention has deleted records that held nothing for a group without an owner. Its committed offset moves past them.
+    /// Only releases up to 0.4.0 log it. The committed offset of a group without an owner moves past deleted records.
     Pass {
         /// Topic.
         topic: TopicId,
@@ -112,6 +114,8 @@ pub enum OffsetRecord {
     Discard(Discard),
     /// Expiry of some super tables and normal tables, with what they have lost.
     ExpireTables(Vec<ExpiredOwner>),
+    /// The last member of a group has timed out or lost its connection.
+    OwnerLost(Protobuf<OwnerLost>),
 }
 
 /// Records that have no message for a group. Unlike with [`OffsetRecord::Pass`], its committed offset stays.

@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use model::{ConsumerId, Epoch, TopicId};
 use serde::{Deserialize, Serialize};
+use stored_types::pb::vnode as pb;
+use stored_types::{HasMessage, message};
 
 use super::{RecordError, small};
 
@@ -17,6 +19,23 @@ pub struct OwnerRecord {
     pub epoch: Epoch,
     /// The consumer; `None` when the group has no members any more.
     pub owner: Option<ConsumerId>,
+}
+
+/// Like an Owner record without a consumer, but the group's start stays.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnerLost {
+    /// Topic.
+    pub topic: TopicId,
+    /// Group.
+    pub group: String,
+    /// The fencing token.
+    pub epoch: Epoch,
+}
+
+message!(OwnerLost = pb::OwnerLost { topic, group, epoch });
+
+impl HasMessage for OwnerLost {
+    type Message = pb::OwnerLost;
 }
 
 impl OwnerRecord {

@@ -1,12 +1,11 @@
-//! The first version of the WAL that each consumer group needs.
+//! The first version of the WAL that each consumer group needs, and whether it has lost a message.
 //!
-//! A consumer does not commit past records that its topic hides. The leader therefore logs how far they reach. Every
-//! replica may then delete them, and no later reader takes them for a gap.
+//! The topic's tails decide both. A group's *pass* adds what they cannot know: the messages that its reader excludes.
 
 use model::backup::day_of_version;
 use model::{TopicId, Version};
 
-use super::{GroupPass, GroupState, VnodeState};
+use super::{GroupPass, GroupState, Subject, VnodeState};
 use crate::record::{PassedGroup, TopicKind, TopicMeta};
 
 /// The position of a group that has committed, here or in the parent of a split.
@@ -20,7 +19,7 @@ pub(crate) struct GroupHold {
     pub(crate) is_in_snapshot: bool,
     /// That of its topic.
     pub(crate) definition_version: u32,
-    pass: Option<GroupPass>,
+    pub(crate) pass: Option<GroupPass>,
 }
 
 impl GroupPass {
@@ -68,15 +67,9 @@ impl GroupHold {
         self.pass != self.current_pass()
     }
 
-    /// The group has lost no message if the WAL begins at or before this version.
-    pub(crate) fn intact_to(&self) -> Version {
-        skip(self.pass, self.resume, self.row)
-    }
-
-    /// The first version that may have a message for the group, in a WAL that begins at `first`.
-    pub(crate) fn unread_from(&self, first: Version) -> Version {
-        let unread = skip(self.current_pass(), self.resume, self.row);
-        if unread >= first { unread } else { skip(self.current_pass(), first, None) }
+    /// Its position, or the end of the current pass that covers it.
+    pub(crate) fn passed_to(&self) -> Version {
+        skip(self.current_pass(), self.resume, self.row)
     }
 }
 
@@ -97,7 +90,17 @@ impl VnodeState {
         GroupHold::of(self.groups.get(topic, group)?, definition_version, self.split.origin)
     }
 
-    /// Moves a group's `position` past the records before `first` that are known to be hidden.
+    /// The first version that may have a message for a group, in a WAL that begins at `first`.
+    pub(crate) fn group_unread_from(&self, topic: TopicId, hold: &GroupHold, first: Version) -> Version {
+        let position = hold.passed_to().max(first);
+        if hold.is_in_snapshot {
+            position
+        } else {
+            self.unread_from(Subject::Topic(topic), position, hold.row)
+        }
+    }
+
+    /// Moves a group's `position` up to `first`, where the WAL begins, unless the group has lost a message.
     pub(crate) fn skip_hidden(
         &self,
         topic: TopicId,
@@ -105,11 +108,17 @@ impl VnodeState {
         position: Version,
         first: Version,
     ) -> Version {
-        if position < first && self.is_in_deleted_tail(topic, group, position, first) == Some(true) {
-            return first;
+        if position >= first {
+            return position;
         }
-        let Some(hold) = self.group_hold(topic, group).filter(|_| position < first) else { return position };
-        skip(hold.pass, position, hold.row.filter(|_| position == hold.resume)).min(first)
+        let hold = self.group_hold(topic, group);
+        let row = hold.and_then(|hold| hold.row.filter(|_| position == hold.resume));
+        let passed = skip(hold.and_then(|hold| hold.pass), position, row);
+        // The commit of a deleted row stores an arbitrary deleted version.
+        let is_intact = row.is_some_and(|row| self.hides_deleted_rows(topic, row, first))
+            || ((row.is_none() || passed > position)
+                && passed >= self.intact_from(Subject::Topic(topic), first));
+        if is_intact { first } else { passed }
     }
 
     /// Whether moving a committed offset from `from` to `to` would hide a restore from a group that may keep a copy of the
@@ -119,22 +128,6 @@ impl VnodeState {
             && self.topics.get(topic).is_some_and(|topic| {
                 topic.meta == TopicMeta::With && matches!(topic.kind, TopicKind::Database)
             })
-    }
-
-    /// Whether a group has committed a row at `position` that follows the last deleted message. Tails know nothing of
-    /// events, which a native consumer could miss.
-    fn is_in_deleted_tail(
-        &self,
-        topic: TopicId,
-        group: &str,
-        position: Version,
-        first: Version,
-    ) -> Option<bool> {
-        self.topics.get(topic).filter(|topic| topic.meta == TopicMeta::Without)?;
-        let committed =
-            self.groups.get(topic, group)?.committed.as_ref().filter(|it| it.offset == position)?;
-        let tail = self.deleted_tail(topic, first)?;
-        Some(committed.rows.as_ref()?.row.map_or(tail.from <= position, |row| tail.row <= row))
     }
 
     pub(super) fn apply_group_passes(&mut self, passes: Vec<PassedGroup>) {

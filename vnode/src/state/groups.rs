@@ -6,7 +6,7 @@ use std::ops::Range;
 use model::{ConsumerId, Epoch, TopicId, Version};
 
 use super::SnapshotState;
-use crate::record::{OwnerRecord, SnapshotCursor};
+use crate::record::{OwnerLost, OwnerRecord, SnapshotCursor};
 
 /// One group on one topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,8 +17,8 @@ pub struct GroupState {
     pub epoch: Epoch,
     /// The last commit.
     pub committed: Option<Committed>,
-    /// Where `latest` was resolved, while the group has members and has not committed. In the child of a split, also
-    /// its first version, for a group that read the parent.
+    /// Where `latest` was resolved, until the group commits or its last member leaves in an orderly way. In the child of a
+    /// split, also its first version, for a group that read the parent.
     pub start: Option<Version>,
     /// The snapshot that the group has begun and not finished.
     pub snapshot: Option<SnapshotState>,
@@ -91,7 +91,7 @@ impl GroupState {
 
     /// The committed offset, unless the group reads a snapshot or has an owner that passes hidden records by itself. One
     /// that commits rows does not: its readers have no group.
-    pub(crate) fn idle_offset(&self) -> Option<Version> {
+    fn idle_offset(&self) -> Option<Version> {
         let committed = self.committed.as_ref().filter(|_| self.snapshot.is_none())?;
         (self.owner.is_none() || committed.rows.is_some()).then_some(committed.offset)
     }
@@ -119,7 +119,7 @@ pub struct Groups {
     by_topic: BTreeMap<TopicId, BTreeMap<String, GroupState>>,
     /// Changed since the last checkpoint.
     pub(super) dirty: BTreeSet<GroupKey>,
-    /// Rises with each record that may have changed a group or its topic.
+    /// Rises with each record that may have changed a group or its topic, and with each new tail.
     pub(super) changes: u64,
     /// Whether a group may have [`GroupState::hold_ns`]. It saves the timer from looking at each.
     pub(super) has_had_snapshot: bool,
@@ -159,7 +159,7 @@ impl Groups {
             .flat_map(|(topic, groups)| groups.iter().map(move |(name, held)| (*topic, name.as_str(), held)))
     }
 
-    /// While this stays the same, so do all groups and topics. It starts again when the vnode opens.
+    /// While this stays the same, so do all groups, topics and tails. It starts again when the vnode opens.
     pub(crate) const fn changes(&self) -> u64 {
         self.changes
     }
@@ -190,6 +190,13 @@ impl Groups {
             if record.owner.is_none() && state.start != origin {
                 state.start = None;
             }
+        }
+    }
+
+    pub(super) fn lose_owner(&mut self, record: &OwnerLost) {
+        let state = self.entry(record.topic, &record.group);
+        if state.is_new_owner(record.epoch) {
+            (state.owner, state.epoch) = (None, record.epoch);
         }
     }
 

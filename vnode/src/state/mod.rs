@@ -38,6 +38,7 @@ use model::{
 };
 use query::source::{SelectedTable, TagCondition};
 use serde::{Deserialize, Serialize};
+use stored_types::Protobuf;
 use wal::Kind;
 
 use crate::block::RowBlock;
@@ -70,7 +71,7 @@ pub(crate) use split::{Seal, SealedGroup, SplitState};
 pub use stables::{StableEntry, Stables};
 pub(crate) use tables::{Matching, Packed, TablesLoader, Zone};
 pub use tables::{OlderTags, TableAt, TableEntry, TableKey, Tables, TagsAt};
-pub(crate) use tails::{Tail, Tails, TopicTails};
+pub(crate) use tails::{Feed, LastMessage, Subject, Tail, TailList, Tails};
 pub use topics::Topics;
 pub(crate) use type_guards::{TypeGuards, TypeWatch};
 
@@ -115,6 +116,8 @@ pub struct VnodeState {
     pub(crate) tails: Tails,
     /// Whether the checkpoint may have older ones.
     pub(crate) has_unsaved_tails: bool,
+    /// The version of the last drop of tables since the vnode was opened. It hides their unread messages.
+    pub(crate) last_drop: Version,
     type_watches: Vec<Weak<TypeWatch>>,
     /// Apply requests flushes itself, because a follower has no writers.
     pub(crate) flush_trigger: Arc<FlushTrigger>,
@@ -156,6 +159,7 @@ impl VnodeState {
             stores_expired: false,
             tails: Tails::default(),
             has_unsaved_tails: false,
+            last_drop: Version::ZERO,
             type_watches: Vec::new(),
             flush_trigger: Arc::default(),
             applied,
@@ -329,6 +333,7 @@ impl VnodeState {
                 self.stables.put(stable);
             }
             MetaRecord::DropStable { uid, .. } => {
+                self.last_drop = version;
                 self.dirty.stable(uid);
                 self.stables.drop(uid, version);
                 for child in self.tables.drop_children(uid, version) {
@@ -355,6 +360,7 @@ impl VnodeState {
                 }
             }
             MetaRecord::DropTables(tables) => {
+                self.last_drop = version;
                 for table in tables {
                     self.drop_table(table.uid, version)?;
                 }
@@ -469,6 +475,10 @@ impl VnodeState {
                 self.groups.release_hold_at(topic, &group, self.shown_end);
             }
             OffsetRecord::Start { topic, group, at } => self.groups.start(topic, &group, at),
+            OffsetRecord::OwnerLost(Protobuf(lost)) => {
+                self.groups.lose_owner(&lost);
+                self.groups.renew_hold(lost.topic, &lost.group, time_ns);
+            }
             OffsetRecord::Pass { topic, group, from, to } => self.groups.pass(topic, &group, from..to),
             OffsetRecord::PassGroups(passes) => self.apply_group_passes(passes),
             OffsetRecord::DropGroup { topic, group } => self.groups.drop_group(topic, &group),

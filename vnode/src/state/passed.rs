@@ -1,9 +1,6 @@
-//! Deleted records that held nothing for a service. A reader that resumes among them has lost nothing.
-//!
-//! A consumer group's committed offset moves past such records instead. The position of a service is in the metadata, and
-//! does not move while the service is stopped.
+//! Deleted records that held nothing for a service, as a leader has logged them before level 12.
 
-use model::{TopicId, Version};
+use model::Version;
 
 use super::VnodeState;
 use crate::record::{Interest, PassedRange};
@@ -27,19 +24,11 @@ impl Passed {
 }
 
 impl VnodeState {
-    /// The end of the logged range that a reader at `from` can skip. `None` if there is none.
-    pub(crate) fn passed_to(&self, interest: &Interest, from: Version) -> Option<Version> {
+    /// Moves a service's position to the end of the logged range that it is in.
+    pub(crate) fn skip_passed(&self, interest: &Interest, from: Version) -> Version {
         let ranges =
             self.passed.ranges.iter().filter(|range| range.first <= from && range.interest == *interest);
-        ranges.map(|range| self.past_internal(range.next)).filter(|next| *next > from).max()
-    }
-
-    /// Whether the records before `first` held nothing for an integration or a queue, from its start on.
-    pub(crate) fn has_group_passed(&self, topic: TopicId, group: &str, first: Version) -> bool {
-        self.passed.ranges.iter().any(|range| {
-            matches!(&range.interest, Interest::Group { topic: id, group: name } if *id == topic && name == group)
-                && self.past_internal(range.next) >= first
-        })
+        ranges.map(|range| self.past_internal(range.next)).fold(from, Version::max)
     }
 
     /// The end of the WAL if only internal records follow `position`, or else `position`.

@@ -38,7 +38,8 @@ pub(crate) fn has_backlog(
             return true;
         };
         if !topic.has_table(&state) {
-            return false;
+            let position = group_state.and_then(GroupState::resume_point).unwrap_or_default();
+            return topic.awaits_reload(&state) && position.max(wal.first_version()) < state.shown_end();
         }
         (topic, group_state.and_then(GroupState::resume_point), state.shown_end())
     };

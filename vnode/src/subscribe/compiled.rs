@@ -117,9 +117,15 @@ impl Compiled {
         }
     }
 
-    /// Whether it reads one child or normal table, which only one vgroup has.
-    pub(super) fn reads_one_table(&self) -> bool {
-        matches!(&self.source, Source::Query(query) if query.topic.definition().kind != TopicTable::Stable)
+    /// Whether its table was dropped here. After RELOAD TOPIC, it may show the records that were written since.
+    pub(super) fn awaits_reload(&self, state: &VnodeState) -> bool {
+        let Source::Query(query) = &self.source else { return false };
+        let definition = query.topic.definition();
+        // Only one vgroup has a child or a normal table. It remembers a dropped one while the WAL has the drop.
+        let was_here = || state.tables.entry(definition.child.unwrap_or(definition.relation)).is_some();
+        let lacks_stable =
+            definition.kind != TopicTable::Normal && state.stables.get(definition.relation).is_none();
+        !query.has_table(state) && (lacks_stable || was_here())
     }
 }
 
@@ -205,6 +211,11 @@ impl TopicCache {
     /// Whether the topic's table is on this vnode. Also true if the topic does not compile, which its readers report.
     pub(crate) fn has_table(&self, definition: &TopicDefinition, state: &VnodeState) -> bool {
         self.cached(definition).map_or(true, |topic| topic.declared.has_table(state))
+    }
+
+    /// Whether the topic's table was dropped here, so that RELOAD TOPIC may show any later record.
+    pub(crate) fn awaits_reload(&self, definition: &TopicDefinition, state: &VnodeState) -> bool {
+        self.cached(definition).is_ok_and(|topic| topic.declared.awaits_reload(state))
     }
 
     /// Names of the columns and tags that a topic reads and its table no longer has.

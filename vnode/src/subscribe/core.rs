@@ -305,10 +305,10 @@ impl Core {
             return;
         }
         let unread = self.log.state.read().skip_hidden(self.key.0, &self.key.1, self.position, first);
-        let from = self.log.tracker.gap_from(&self.key, unread, first);
+        let from = self.log.tracker.unread_from(&self.key, unread);
         self.position = first;
         let count = |range| self.log.wal.count_records(range);
-        if count(from..first) == 0 || self.log.state.read().has_group_passed(self.key.0, &self.key.1, first) {
+        if count(from..first) == 0 {
             return;
         }
         let from = self.skipped.map_or(from, |(from, _)| from);

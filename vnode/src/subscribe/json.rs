@@ -72,7 +72,8 @@ fn put_number(value: f64, out: &mut String) {
 /// `%.{digits}g`.
 fn general(value: f64, digits: usize) -> String {
     if value == 0.0 {
-        return "0".to_owned();
+        // A parser may take "-0" for an integer, which has no sign.
+        return if value.is_sign_negative() { "-0.0" } else { "0" }.to_owned();
     }
     let text = format!("{value:.*e}", digits.saturating_sub(1));
     let Some((mantissa, exponent)) = text.split_once('e') else { return text };

@@ -18,6 +18,7 @@ mod blocks;
 mod compiled;
 mod core;
 mod counters;
+mod drop_losses;
 mod evaluate;
 mod failure_log;
 mod hidden;
@@ -50,6 +51,8 @@ use crate::replica::Replica;
 
 pub(crate) use backlog::has_backlog;
 pub(crate) use compiled::TopicCache;
+pub(crate) use drop_losses::LossSearch;
+pub use drop_losses::{DropLosses, GroupLoss};
 pub(crate) use numbered::find_row;
 pub use numbered::{NumberedBlock, NumberedReader, RowBatch, RowBounds, RowPosition, RowRequest, RowSearch};
 pub(crate) use read_tracker::ReadTracker;
@@ -88,10 +91,9 @@ impl Subscription {
         let shared = Shared { replica, topics, tracker };
         let Shared { replica, tracker, .. } = &shared;
         let snapshot = SnapshotReader::open(&shared, &request).await?;
-        let retained = replica.group.positions().first;
         let resolved = match &snapshot {
             Some(snapshot) => Resolved::At { position: snapshot.version(), skipped: None },
-            None => resolve(&replica.state.read(), tracker, retained, &request)?,
+            None => resolve(replica, tracker, &request)?,
         };
         let (position, skipped) = match resolved {
             Resolved::At { position, skipped } => (position, skipped),

@@ -149,6 +149,16 @@ impl ReadTracker {
         self.update(key, |progress| (progress.delivered, progress.read_to) = (next, next));
     }
 
+    /// The version up to which the group's readers have delivered every message, if one has read.
+    pub(super) fn delivered_to(&self, key: &GroupKey) -> Option<Version> {
+        Some(self.progress(key).read_to).filter(|to| *to > Version::ZERO)
+    }
+
+    /// Counts unread rows of dropped tables. They are no gap.
+    pub(crate) fn add_skipped(&self, key: &GroupKey, rows: u64) {
+        self.update(key, |progress| progress.skipped = progress.skipped.saturating_add(rows));
+    }
+
     /// Records that a reader found only hidden records in `from..to`.
     pub(super) fn record_hidden(&self, key: &GroupKey, from: Version, to: Version) {
         self.update(key, |progress| {
@@ -162,13 +172,6 @@ impl ReadTracker {
     /// The first version at which a group at `position` may have a message.
     pub(crate) fn unread_from(&self, key: &GroupKey, position: Version) -> Version {
         self.progress(key).unread_from(position)
-    }
-
-    /// Where the gap of a group at `position` begins if the WAL begins at `first`. At least `first` if the deleted records
-    /// are known to have held nothing for the group.
-    pub(crate) fn gap_from(&self, key: &GroupKey, position: Version, first: Version) -> Version {
-        let unread = self.unread_from(key, position);
-        if unread < first && self.hidden.lock().skip(key.0, unread).next >= first { first } else { unread }
     }
 
     /// Records that a group lost `from..to` to retention or a truncation. Returns whether any of it is new, because a
@@ -209,8 +212,7 @@ impl ReadTracker {
         let next = self.hidden.lock().skip(key.0, unread.max(first)).next;
         let lag = count(next..shown_end);
         // Deleted records that no reader has reported yet.
-        let deleted =
-            count(self.gap_from(key, position, first).max(progress.read_to).max(progress.gap_to)..first);
+        let deleted = count(unread.max(progress.read_to).max(progress.gap_to)..first);
         Behind { lag: Some(lag), skipped: progress.skipped.saturating_add(deleted) }
     }
 

@@ -6,6 +6,7 @@ use super::core::check_owner;
 use super::read_tracker::{ReadTracker, span};
 use super::{OffsetReset, SubscribeRequest};
 use crate::propose::{self, Checked};
+use crate::replica::Replica;
 use crate::state::VnodeState;
 
 /// A reader's start position, as far as the state determines it.
@@ -28,16 +29,8 @@ impl Resolved {
     }
 }
 
-/// Resolves the start position. `retained` is the first version of the WAL.
-pub(crate) fn resolve(
-    state: &VnodeState,
-    tracker: &ReadTracker,
-    retained: Version,
-    request: &SubscribeRequest,
-) -> Result<Resolved> {
-    check_owner(state, request)?;
-    // The first version that this vnode's own WAL ever had.
-    let origin = state.split.origin.unwrap_or_default();
+/// The position that the request or the group's state gives.
+fn known_position(state: &VnodeState, request: &SubscribeRequest) -> Option<Version> {
     // A start there was inherited from the parent of a split, and holds for every policy.
     let inherited = || stored_position(state, request).filter(|start| Some(*start) == state.split.origin);
     let group_state = state.groups.get(request.topic, &request.group);
@@ -47,15 +40,31 @@ pub(crate) fn resolve(
         OffsetReset::Earliest if is_offset_unread && !request.options.snapshot => None,
         OffsetReset::Earliest | OffsetReset::None => committed(state, request).or_else(inherited),
     };
-    if let Some(position) = request.position.or_else(committed_or_start) {
-        let unread = state.skip_hidden(request.topic, &request.group, position, retained);
-        return check_retained(tracker, retained, request, unread).map(|()| Resolved::at(position));
+    request.position.or_else(committed_or_start)
+}
+
+/// Resolves the start position.
+pub(crate) fn resolve(
+    replica: &Replica,
+    tracker: &ReadTracker,
+    request: &SubscribeRequest,
+) -> Result<Resolved> {
+    let retained = replica.group.positions().first;
+    let (known, origin) = {
+        let state = replica.state.read();
+        check_owner(&state, request)?;
+        // The origin is the first version that this vnode's own WAL ever had.
+        (known_position(&state, request), state.split.origin.unwrap_or_default())
+    };
+    let skip_hidden = |position| replica.skip_hidden(request.topic, &request.group, position, retained);
+    if let Some(position) = known {
+        let unread = skip_hidden(position);
+        check_retained(tracker, retained, request, unread)?;
+        return Ok(Resolved::at(if unread >= retained { unread } else { position }));
     }
     match request.reset {
         OffsetReset::None => Err(Error::of(Code::NoCommittedOffset)),
-        OffsetReset::Earliest
-            if retained > origin && !state.has_group_passed(request.topic, &request.group, retained) =>
-        {
+        OffsetReset::Earliest if skip_hidden(origin) < retained => {
             tracker.gap(&(request.topic, request.group.clone()), origin, retained, span);
             Ok(Resolved::At { position: retained, skipped: Some((origin, retained)) })
         }
@@ -93,7 +102,7 @@ fn check_retained(
         return Ok(());
     }
     let key = (request.topic, request.group.clone());
-    if tracker.gap_from(&key, committed, retained) >= retained {
+    if tracker.unread_from(&key, committed) >= retained {
         return Ok(());
     }
     let detail = format!("committed={committed} first_kept={retained}");

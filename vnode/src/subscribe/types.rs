@@ -61,7 +61,7 @@ impl SubscribeRequest {
 pub enum OffsetReset {
     /// The first retained version.
     Earliest,
-    /// The end of the WAL. That position is stored until the group's last member leaves.
+    /// The end of the WAL. That position is stored as the group's start.
     #[default]
     Latest,
     /// An error.

@@ -55,8 +55,6 @@ pub(super) struct Cluster {
     pub(super) own_clocks: BTreeMap<DnodeId, Arc<ManualClock>>,
     /// Replaces the plain disk for a replica that is opened later.
     pub(super) own_disks: BTreeMap<DnodeId, Arc<FullDisk>>,
-    /// For a replica that is opened later.
-    pub(super) readers: Option<Arc<dyn ReaderSource>>,
     pub(super) database: DatabaseInfo,
     pub(super) vgroup: VgroupId,
     pub(super) vnodes: BTreeMap<DnodeId, Arc<Vnode>>,
@@ -81,7 +79,6 @@ impl Cluster {
             clock: clock(),
             own_clocks: BTreeMap::new(),
             own_disks: BTreeMap::new(),
-            readers: None,
             database,
             vgroup: VgroupId(2),
             vnodes,
@@ -106,7 +103,7 @@ impl Cluster {
         let network = Some(Arc::clone(&self.networks[&node]));
         let options = VnodeOptions {
             vgroup: self.vgroup,
-            readers: self.readers.clone(),
+            readers: None,
             replication: Replication { network, initial_voters: NODES.to_vec() },
             ..options(&self.dir(node, self.vgroup), self.database.clone())
         };

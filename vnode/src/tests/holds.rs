@@ -188,17 +188,96 @@ async fn a_restored_vnode_gets_a_new_unread_period() {
 }
 
 #[tokio::test]
-async fn a_reload_holds_the_passed_records_that_it_shows() {
+async fn a_reload_holds_the_searched_records_that_it_shows() {
     let (dir, time) = (tempfile::tempdir().unwrap(), clock());
     let vnode = Node::default().create(dir.path(), &time).await;
     write_aged(&vnode, &time, [-1]).await;
-    // The periodic round passes this one in the open segment.
-    let written = write(&vnode, -2).await;
-    vnode.holds.pass_hidden(vnode.positions().end()).await;
-    assert!(vnode.holds.unread_from().is_none_or(|unread| unread > written));
+    // Another group holds this one.
+    own(&vnode, "other", ME, 1).await;
+    write(&vnode, 1).await;
+    commit(&vnode, "other", 1, Version::ZERO).await;
+    commit(&vnode, "g", 2, vnode.positions().end()).await;
+    write_aged(&vnode, &time, [-2]).await;
+    vnode.drop_group(T, "other").await.unwrap();
     vnode.apply_topic(TopicDdl::Reload(above(-9, 2))).await.unwrap();
     write_aged(&vnode, &time, [-3]).await;
     assert_eq!(unread(&vnode).await, (vec![-2, -3], false));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_topic_that_awaits_its_reload_holds_the_rows_of_the_new_table() {
+    let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+    let vnode = Node::default().create(dir.path(), &time).await;
+    let of_table = |relation, definition_version| {
+        let mut topic = above(0, definition_version);
+        let mut query: query::topic::TopicDefinition = serde_json::from_str(&topic.definition).unwrap();
+        query.relation = relation;
+        topic.definition = serde_json::to_string(&query).unwrap();
+        TopicDdl::Reload(topic)
+    };
+    // To the vnode, a super table that it lacks is one that was dropped.
+    vnode.apply_topic(of_table(model::TableUid(999), 2)).await.unwrap();
+    write_aged(&vnode, &time, [1, 2]).await;
+    assert!(hold(&vnode).await.bytes > 0);
+    vnode.apply_topic(of_table(METER, 3)).await.unwrap();
+    assert_eq!(unread(&vnode).await, (vec![1, 2], false));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn the_unread_rows_of_a_dropped_table_are_neither_held_nor_a_gap() {
+    let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+    let vnode = Node::default().create(dir.path(), &time).await;
+    write_aged(&vnode, &time, [1, 2]).await;
+    let end = vnode.shown_end();
+    vnode.drop_tables(vec![DropTable { name: "a".into(), if_exists: false }]).await.unwrap();
+    vnode.tick().await.unwrap();
+    assert!(vnode.positions().retained >= end);
+    assert_eq!(unread(&vnode).await, (vec![], false));
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_deleted_event_is_a_gap_and_deleted_commits_are_none() {
+    for has_event in [false, true] {
+        let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+        let vnode = try_open(dir.path(), &time, holding(0)).await.unwrap();
+        with_meter(&vnode).await;
+        with_topic(&vnode, TopicKind::Database, TopicMeta::With).await;
+        own(&vnode, "g", ME, 1).await;
+        let offset = write(&vnode, 1).await.next();
+        commit(&vnode, "g", 1, offset).await;
+        if has_event {
+            vnode.drop_tables(vec![DropTable { name: "a".into(), if_exists: false }]).await.unwrap();
+        }
+        vnode.flush().await.unwrap();
+        pass(&vnode, &time, RETENTION_S + 1).await;
+        write(&vnode, 2).await;
+        crash(vnode).await;
+        let vnode = try_open(dir.path(), &time, holding(0)).await.unwrap();
+        assert!(vnode.positions().retained > offset);
+        assert_eq!((unread(&vnode).await.1, vnode.intact_from(T) > offset), (has_event, has_event));
+        vnode.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn messages_that_the_reader_excludes_are_neither_held_nor_a_gap() {
+    let (dir, time, node) = (tempfile::tempdir().unwrap(), clock(), Node::default());
+    let vnode = node.create(dir.path(), &time).await;
+    let mut request = request(OffsetReset::Earliest);
+    request.options.exclude_replicated = true;
+    let mut reader = vnode.subscribe(request).await.unwrap();
+    let replicated = WriteRequest { replicated: true, ..rows(&[("a", 1, 1)], Some(1)) };
+    let written = vnode.write(replicated).await.unwrap().version;
+    assert!(matches!(reader.read(i64::MAX).unwrap(), Read::CaughtUp(_)));
+    drop(reader);
+    write_aged(&vnode, &time, [-1]).await;
+    assert!(vnode.positions().retained > written);
+    crash(vnode).await;
+    let vnode = node.open(dir.path(), &time).await;
+    assert_eq!(unread(&vnode).await, (vec![], false));
     vnode.close().await.unwrap();
 }
 
@@ -343,7 +422,7 @@ async fn the_timer_has_nothing_to_do_while_holders_stand_still() {
     write_aged(&vnode, &time, [20]).await;
     pass(&vnode, &time, 1).await;
     let expired = vnode.replica.group.segment_ages()[0].next;
-    assert!(!vnode.holds.has_work_below(expired) && !vnode.holds.is_search_due(expired));
+    assert!(!vnode.holds.has_work_below(expired) && !vnode.holds.is_due());
     assert_eq!(vnode.unread_holds().await.unwrap().len(), 20);
     vnode.close().await.unwrap();
 }

@@ -10,6 +10,7 @@ mod compaction;
 mod compression;
 mod digest;
 mod discard;
+mod drop_losses;
 mod expiry;
 mod extension;
 mod full_disk;

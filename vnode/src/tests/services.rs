@@ -1,27 +1,26 @@
 //! The WAL is kept for the services that the metadata lists.
 
-use model::{ServiceReader, Version, WalHolder};
+use model::{ClusterLevel, ServiceReader, Version, WalHolder};
 use parking_lot::Mutex;
 
 use super::lag::{commit, foreign, with_two_stables};
 use super::reading::select_topic;
 use super::*;
 use crate::changes::{ChangeBatch, ChangesRequest};
-use crate::holds::ServiceHolds;
-use crate::record::Interest;
+use crate::holds::services;
 
 const MINUTE_NS: i64 = 60_000_000_000;
 
 #[derive(Debug)]
-struct Listed(Mutex<Vec<ServiceReader>>);
+struct Listed(Mutex<Vec<ServiceReader>>, ClusterLevel);
 
 impl ReaderSource for Listed {
     fn readers(&self, _: VgroupId) -> Vec<ServiceReader> {
         self.0.lock().clone()
     }
 
-    fn has_row_readers(&self) -> bool {
-        false
+    fn level(&self) -> ClusterLevel {
+        self.1
     }
 }
 
@@ -35,7 +34,11 @@ struct Fixture {
 impl Fixture {
     /// Also returns the end of the new WAL.
     async fn start() -> (Self, Arc<Vnode>, Version) {
-        let listed = Arc::new(Listed(Mutex::default()));
+        Self::start_at(ClusterLevel::NEWEST).await
+    }
+
+    async fn start_at(level: ClusterLevel) -> (Self, Arc<Vnode>, Version) {
+        let listed = Arc::new(Listed(Mutex::default(), level));
         let fixture = Self { dir: tempfile::tempdir().unwrap(), time: clock(), listed };
         let vnode = fixture.open().await;
         with_two_stables(&vnode).await;
@@ -78,9 +81,7 @@ fn group(start: Version) -> ServiceReader {
 }
 
 fn positions(vnode: &Vnode) -> Vec<(WalHolder, Version)> {
-    let holds = ServiceHolds::new(vnode.unread_search());
-    holds.search(vnode.shown_end(), MINUTE_NS);
-    holds.positions()
+    services(&vnode.replica).into_iter().map(|service| (service.holder, service.unread_from)).collect()
 }
 
 async fn read(vnode: &Vnode, from: Version) -> ChangeBatch {
@@ -99,9 +100,10 @@ async fn each_service_holds_from_its_first_record_for_as_long_as_it_is_listed() 
     vnode.apply_topic(TopicDdl::Create(TopicDefinition { id: topic, ..verdicts })).await.unwrap();
     fixture.list(vec![stream(from), ServiceReader::Alert { topic, from }, group(from)]);
     vnode.write(foreign(1)).await.unwrap();
+    fixture.age(&vnode).await;
     let (first, second) = (write(&vnode, 1).await, write(&vnode, 2).await);
     let holders =
-        [WalHolder::Group { topic: T, group: "g".into() }, WalHolder::Stream(1), WalHolder::Alert(topic)];
+        [WalHolder::Stream(1), WalHolder::Alert(topic), WalHolder::Group { topic: T, group: "g".into() }];
     assert_eq!(positions(&vnode), holders.map(|holder| (holder, first)));
 
     // A committed offset takes the place of the start.
@@ -135,34 +137,23 @@ async fn a_stream_keeps_its_records_and_misses_nothing_in_the_others_after_a_res
 }
 
 #[tokio::test]
-async fn an_idle_vnode_logs_a_passed_range_once() {
-    let (fixture, vnode, from) = Fixture::start().await;
-    fixture.list(vec![stream(from)]);
-    let written = vnode.write(foreign(1)).await.unwrap().version;
-    for _ in 0..4 {
-        fixture.age(&vnode).await;
+async fn an_idle_vnode_logs_a_passed_range_once_at_level_11_and_never_later() {
+    for (level, records) in [(ClusterLevel::PREVIOUS, 1), (ClusterLevel::NEWEST, 0)] {
+        let (fixture, vnode, from) = Fixture::start_at(level).await;
+        fixture.list(vec![stream(from)]);
+        let written = vnode.write(foreign(1)).await.unwrap().version;
+        for _ in 0..4 {
+            fixture.age(&vnode).await;
+        }
+        assert!(vnode.positions().retained > written);
+        assert_eq!(vnode.positions().end().0 - written.next().0, records);
+        write(&vnode, 1).await;
+        assert!(!read(&vnode, from).await.lost);
+        let vnode = fixture.reopen(vnode).await;
+        assert!(!read(&vnode, from).await.lost, "the result outlives a restart");
+        assert_eq!(vnode.replica.state.read().tails.feeds.is_empty(), level == ClusterLevel::PREVIOUS);
+        vnode.close().await.unwrap();
     }
-    assert!(vnode.positions().retained > written);
-    assert_eq!(vnode.positions().end().0 - written.next().0, 1);
-    write(&vnode, 1).await;
-    assert!(!read(&vnode, from).await.lost);
-    let vnode = fixture.reopen(vnode).await;
-    assert!(!read(&vnode, from).await.lost, "the record outlives a restart");
-    vnode.close().await.unwrap();
-}
-
-#[tokio::test]
-async fn a_passed_range_is_logged_before_its_records_are_deleted() {
-    let (fixture, vnode, from) = Fixture::start().await;
-    let relation = model::TableUid(999);
-    fixture.list(vec![ServiceReader::Stream { id: 1, relation, child: None, from }, group(from)]);
-    let held = write(&vnode, 1).await;
-    fixture.age(&vnode).await;
-    assert!(vnode.positions().retained <= held);
-    let interest = Interest::Changes { relation, child: None };
-    let passed = vnode.unread_search().replica.state.read().passed_to(&interest, from);
-    assert!(passed > Some(held));
-    vnode.close().await.unwrap();
 }
 
 #[tokio::test]

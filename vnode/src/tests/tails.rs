@@ -1,6 +1,6 @@
-//! A reader by row number fails exactly if retention has deleted a message from its position on.
+//! A reader by row number fails, and an offset is out of range, exactly if retention has deleted a message from its position on.
 
-use model::{Code, ServiceReader, Version};
+use model::{Code, Version};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -12,20 +12,6 @@ use crate::subscribe::{RowRequest, RowSearch};
 
 const SEEDS: u64 = 6;
 const STEPS: usize = 80;
-
-/// A server with a Kafka port.
-#[derive(Debug)]
-struct KafkaPort;
-
-impl ReaderSource for KafkaPort {
-    fn readers(&self, _: VgroupId) -> Vec<ServiceReader> {
-        Vec::new()
-    }
-
-    fn has_row_readers(&self) -> bool {
-        true
-    }
-}
 
 /// The numbers of the messages from `from` on. `None` if that is out of range.
 async fn read(vnode: &Vnode, mut from: u64) -> Option<Vec<u64>> {
@@ -72,8 +58,7 @@ impl Server {
     }
 
     async fn open(&self) -> Arc<Vnode> {
-        let readers = Some(Arc::new(KafkaPort) as Arc<dyn ReaderSource>);
-        let options = VnodeOptions { readers, ..options(self.dir.path(), self.database.clone()) };
+        let options = options(self.dir.path(), self.database.clone());
         Vnode::open(options, Arc::new(StdDisk), Arc::clone(&self.time) as _).await.unwrap()
     }
 
@@ -117,6 +102,9 @@ impl Model {
         for from in [last_lost, vnode.next_row().min(last_lost + 1), any_row] {
             assert_eq!(read(vnode, from).await, self.expected(first, |it| it.row >= from), "from={from}");
         }
+        let last_deleted = self.messages.iter().rfind(|message| message.version < first);
+        let intact_from = vnode.intact_from(T);
+        assert!(last_deleted.is_none_or(|last| intact_from == last.version.next()), "{intact_from}");
         let first_row = vnode.find_row(RowSearch::First).await.unwrap().number;
         for (group, expected) in [
             ("g", self.expected(first, |it| it.row >= self.row)),
@@ -266,11 +254,6 @@ async fn the_parent_of_a_split_waits_only_for_a_group_that_has_lost_a_message() 
 #[tokio::test]
 async fn a_new_leader_knows_the_last_message_of_its_own_segments() {
     let mut cluster = Cluster::start(holding(0)).await;
-    cluster.readers = Some(Arc::new(KafkaPort));
-    for node in NODES {
-        cluster.close(node).await;
-        cluster.open(node).await;
-    }
     let (node, leader) = cluster.leader().await;
     leader.apply_topic(TopicDdl::Reload(above(0, 2))).await.unwrap();
     let (shown, written) = (leader.next_row(), write(&leader, &[1, -1, -1]).await);

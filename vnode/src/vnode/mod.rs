@@ -4,6 +4,7 @@
 mod backlogs;
 mod check;
 mod discard;
+mod drop_losses;
 mod numbered;
 mod orders;
 mod repair;
@@ -53,7 +54,7 @@ use crate::record::{SnapshotCursor, WriteId};
 use crate::replica::{Replica, Services};
 use crate::scan::ScanPlanner;
 use crate::served_rows::ServedRows;
-use crate::state::{KeepVersion, VnodeState, WriteStatus};
+use crate::state::{GroupState, KeepVersion, Subject, VnodeState, WriteStatus};
 use crate::status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
 use crate::store::{CompactionProgress, CompactionScope, FileMeta};
 use crate::subscribe::{
@@ -174,7 +175,7 @@ impl Vnode {
             ));
             let (memory, authority, closing) =
                 (options.memory, options.current_options, watch::Sender::new(false));
-            let services = Services { source: options.readers, searched: Mutex::default() };
+            let services = Services { source: options.readers, alert_feeds: Mutex::default() };
             let replica = Arc::new(Replica {
                 vgroup,
                 group,
@@ -520,7 +521,8 @@ impl Vnode {
     }
 
     /// A group's offsets for one topic, and the range of the WAL. The committed offset is moved past deleted records that
-    /// held nothing for the group, because clients take an offset before the WAL for a loss.
+    /// held nothing for the group, because clients take an offset before the WAL for a loss. In the child of a split,
+    /// a group that has committed in the parent has the origin as its offset.
     #[must_use]
     pub fn offsets(&self, topic: TopicId, group: &str) -> GroupOffsets {
         let retained = self.positions().retained;
@@ -532,15 +534,26 @@ impl Vnode {
                 is_unread: snapshot.cursor == SnapshotCursor::Start,
                 stables_digest: state.stables_digest(snapshot),
             });
-            let committed = group_state.and_then(|h| h.committed.as_ref()).filter(|_| snapshot.is_none());
-            let committed = committed.map(|c| {
-                let unread = state.skip_hidden(topic, group, c.offset, retained);
-                if state.would_hide_restore(topic, c.offset, unread) { c.offset } else { unread }
+            let committed = group_state.filter(|h| snapshot.is_none() && !h.is_new(state.split.origin));
+            let committed = committed.and_then(GroupState::resume_point).map(|offset| {
+                let unread = state.skip_hidden(topic, group, offset, retained);
+                if state.would_hide_restore(topic, offset, unread) { offset } else { unread }
             });
-            (committed, group_state.and_then(|h| h.start), snapshot)
+            // Clients count their commits from 1.
+            let last = group_state.and_then(|h| h.committed.as_ref());
+            let row_start =
+                committed.filter(|_| last.is_some_and(|last| last.sequence == 0 && last.rows.is_some()));
+            (committed, group_state.and_then(|h| h.start).or(row_start), snapshot)
         };
         let log_end = self.positions().end();
         GroupOffsets { committed, start, log_first: retained, log_end, snapshot }
+    }
+
+    /// The lowest offset from which retention has deleted no message of the topic.
+    #[must_use]
+    pub fn intact_from(&self, topic: TopicId) -> Version {
+        let first = self.replica.group.log().first_version();
+        self.replica.state.read().intact_from(Subject::Topic(topic), first)
     }
 
     /// Finds the first record that was received at or after `time_ns`.
@@ -566,12 +579,9 @@ impl Vnode {
         let shown_end = self.shown_end();
         let log = self.replica.group.log();
         let first = log.first_version();
-        let has_passed = self.replica.state.read().has_group_passed(topic, group, first);
         // The versions before the origin are those of a split's parent.
-        let lowest =
-            if has_passed { first } else { self.replica.state.read().split.origin.unwrap_or_default() };
-        let position = position.map(|position| position.max(lowest));
-        let position = position.map(|at| self.replica.state.read().skip_hidden(topic, group, at, first));
+        let origin = self.replica.state.read().split.origin.unwrap_or_default();
+        let position = position.map(|at| self.replica.skip_hidden(topic, group, at.max(origin), first));
         self.tracker.behind(&key, position, first, shown_end, |range| log.count_records(range))
     }
 

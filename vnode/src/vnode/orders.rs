@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use model::{Epoch, Origin, Result, StableInfo, TopicId, Version};
+use stored_types::Protobuf;
 
 use super::Vnode;
 use super::type_checks::CheckedTypes;
-use crate::propose::{Context, Order, Overlay, OwnerChange, StableDdl, TopicDdl, order, stables};
+use crate::propose::{
+    Context, Order, Overlay, OwnerChange, OwnerWithStart, StableDdl, TopicDdl, order, stables,
+};
 use crate::state::VnodeState;
 use crate::subscribe::ReadTracker;
 
@@ -28,10 +31,17 @@ impl Vnode {
                 Order::GuardTypes(checks) if !checks.is_empty() => self.check_guards(checks).await?,
                 _ => CheckedTypes::default(),
             };
+            let since = match &order {
+                // While write times are uncertain, the group starts at the end.
+                Order::SetOwnerWithStart(Protobuf(OwnerWithStart { since_ns: Some(since_ns), .. })) => {
+                    self.since(*since_ns).await.ok().map(|since| since.version)
+                }
+                _ => None,
+            };
             let mut is_change = false;
             let check = |state: &VnodeState, context: &Context, _: &mut Overlay| {
                 types.confirm(state)?;
-                order::check(state, context, &order, issued_at, &mut is_change)
+                order::check(state, context, &order, since, issued_at, &mut is_change)
             };
             let version = self.replica.proposer.exclusive_all(check).await?;
             note_order(&self.tracker, &order, is_change);
@@ -156,6 +166,6 @@ fn note_order(tracker: &ReadTracker, order: &Order, is_change: bool) {
             tracker.topic_changed(topic, is_drop, is_change);
         }
         Order::DropGroup(topic, group) => tracker.forget_group(*topic, group),
-        Order::Stable(..) | Order::SetOwner(_) | Order::GuardTypes(_) => {}
+        Order::Stable(..) | Order::SetOwner(_) | Order::SetOwnerWithStart(_) | Order::GuardTypes(_) => {}
     }
 }

@@ -5,7 +5,7 @@ use model::{Code, Error, Result, TopicId, Version};
 
 use super::Vnode;
 use crate::propose::{self, RowCommit};
-use crate::state::VnodeState;
+use crate::state::{Subject, VnodeState};
 use crate::status::{GroupOffsets, RowOffset};
 use crate::subscribe::RowSearch;
 
@@ -75,10 +75,7 @@ impl Vnode {
             }
             let rows = held.committed.and_then(|committed| committed.rows);
             let row = match rows.as_ref().and_then(|rows| rows.row) {
-                Some(row) => {
-                    let row = self.skip_hidden_rows(topic, group, row).await?;
-                    self.skip_deleted_rows(topic, row).await?
-                }
+                Some(row) => self.skip_deleted_rows(topic, group, version, row).await?,
                 None => self.row_at(topic, group, version).await?,
             };
             let is_row_commit = rows.as_ref().is_some_and(|rows| rows.row.is_some());
@@ -93,41 +90,33 @@ impl Vnode {
         if !found.is_trimmed {
             return Ok(found.number);
         }
-        self.refresh_tracker();
         let first = self.replica.group.log().first_version();
-        let unread = self.replica.state.read().skip_hidden(topic, group, version, first);
-        let unread = self.tracker.gap_from(&(topic, group.to_owned()), unread, first);
         let state = self.replica.state.read();
-        let tail = state.deleted_tail(topic, first);
-        if unread >= first.min(state.rows.data_end()) || tail.is_some_and(|tail| tail.from <= unread) {
+        let tail = state.deleted_tail(Subject::Topic(topic), first);
+        if state.skip_hidden(topic, group, version, first) >= first.min(state.rows.data_end()) {
             return Ok(found.number);
         }
         let readable = state.rows.skip_back(found.bounds.first).min(tail.map_or(u64::MAX, |tail| tail.row));
         Ok(readable.checked_sub(1).unwrap_or(found.number))
     }
 
-    /// Moves a row past deleted ones that the topic hides. Sarama resets an offset that is before the first one.
-    async fn skip_deleted_rows(&self, topic: TopicId, row: u64) -> Result<u64> {
-        let first = self.find_row(RowSearch::First).await?.number;
-        Ok(if row < first && self.hides_deleted_rows(topic, row) { first } else { row })
+    /// Moves a committed row past deleted ones, unless a message was among them. Sarama resets an offset that is before the first one.
+    async fn skip_deleted_rows(
+        &self,
+        topic: TopicId,
+        group: &str,
+        version: Version,
+        row: u64,
+    ) -> Result<u64> {
+        // In this order, because a deletion in between must not be taken as checked.
+        let first_row = self.find_row(RowSearch::First).await?.number;
+        let first = self.replica.group.log().first_version();
+        let is_intact = || self.replica.state.read().skip_hidden(topic, group, version, first) >= first;
+        Ok(if row < first_row && is_intact() { first_row } else { row })
     }
 
     fn hides_deleted_rows(&self, topic: TopicId, row: u64) -> bool {
         let first = self.replica.group.log().first_version();
         self.replica.state.read().hides_deleted_rows(topic, row, first)
-    }
-
-    /// Moves a committed row past the rows that retention does not keep for the group, unless it has lost a message too.
-    async fn skip_hidden_rows(&self, topic: TopicId, group: &str, row: u64) -> Result<u64> {
-        let first = self.replica.group.log().first_version();
-        let unread = {
-            let state = self.replica.state.read();
-            let hold = state.group_hold(topic, group).filter(|hold| hold.intact_to() > hold.resume);
-            let hold = hold.filter(|hold| hold.intact_to() >= first);
-            hold.map(|hold| hold.unread_from(first).min(state.applied().next()))
-        };
-        let Some(version) = unread else { return Ok(row) };
-        let found = self.find_row(RowSearch::Version(version)).await?;
-        Ok(if found.is_trimmed { row } else { found.number.max(row) })
     }
 }

@@ -9,7 +9,8 @@ use model::{DatabaseInfo, DnodeId, Error, Result, TopicId, Version, VgroupId};
 use super::Vnode;
 use crate::blocking::uncancellable;
 use crate::checkpoint::Child;
-use crate::holds::ServiceHolds;
+use crate::holds::{Service, services};
+use crate::state::Subject;
 use crate::{propose, subscribe};
 
 impl Vnode {
@@ -81,12 +82,14 @@ impl Vnode {
         if self.sealed_at().is_none() || self.replica.group.positions().first < self.shown_end() {
             return false;
         }
-        let services = ServiceHolds::new(self.unread_search());
-        if self.is_within_unread_period() && services.has_feed_without_loss() {
-            return false;
-        }
-        // An integration or a queue that has not run since it got its start is not among the groups below.
-        if self.database().options.wal.unread_period_s != 0 && services.has_group_with_loss() {
+        let (waits_for_feeds, shown_end) = (self.is_within_unread_period(), self.shown_end());
+        let has_period = self.database().options.wal.unread_period_s != 0;
+        let is_waiting = |service: &Service| match service.subject {
+            Subject::Feed(_) => waits_for_feeds && service.is_intact,
+            // An integration or a queue that has not run since it got its start is not among the groups below.
+            Subject::Topic(_) => has_period && !service.is_intact && service.from < shown_end,
+        };
+        if services(&self.replica).iter().any(is_waiting) {
             return false;
         }
         let groups: Vec<(TopicId, String)> = {

@@ -8,7 +8,6 @@ use model::{Code, Error, Result, Version};
 use super::Vnode;
 use crate::blocking::blocking;
 use crate::changes::{self, ChangeBatch, ChangesRequest};
-use crate::holds::ServiceHolds;
 use crate::propose;
 use crate::record::Fence;
 
@@ -28,13 +27,7 @@ impl Vnode {
             if batch.lost {
                 // A deposed leader's log may end before a position that its successor returned.
                 self.read_barrier().await?;
-                batch = changes::seek(&self.replica, request.from);
-                let (services, mut from) = (ServiceHolds::new(self.unread_search()), request.from);
-                while batch.lost
-                    && let Some(first) = services.skip_deleted(ChangesRequest { from, ..request })
-                {
-                    (from, batch) = (first, changes::seek(&self.replica, first));
-                }
+                batch = changes::seek(&self.replica, changes::skip_deleted(&self.replica, &request));
             }
             if !batch.is_caught_up() {
                 let replica = Arc::clone(&self.replica);

@@ -32,6 +32,8 @@ pub(crate) struct Settings {
     pub(crate) reset: AutoOffsetReset,
     /// `None`: off.
     pub(crate) auto_commit_interval: Option<Duration>,
+    /// Whether the server stores the group's start as its offset.
+    pub(crate) commits_start: bool,
     pub(crate) replay: bool,
     /// `None`: the pace of the original writes.
     pub(crate) replay_speed: Option<f64>,

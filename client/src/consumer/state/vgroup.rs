@@ -41,6 +41,8 @@ pub(in crate::consumer) struct VgroupState {
     /// The sequence number of `committed`, because responses may arrive out of order.
     pub(crate) committed_sequence: u64,
     pub(crate) log: Option<LogRange>,
+    /// Where the group starts with `latest`.
+    pub(crate) start: Option<u64>,
     pub(crate) rows: u64,
     /// The application has received a message of this vgroup, and has not polled since.
     pub(crate) is_processing: bool,
@@ -72,6 +74,7 @@ impl VgroupState {
             committing: None,
             committed_sequence: 0,
             log: None,
+            start: None,
             rows: 0,
             is_processing: false,
             is_held: false,

@@ -19,7 +19,7 @@ use super::mnode::ClusterMnode;
 use super::rebuild::has_no_copy;
 use super::verification::{StoreOutage, has_whole, require_whole, to_verify};
 use super::wire::{PeerHandler, Service, decode, encode};
-use crate::local::control::{group_keys, idle_groups, owner_change, stable_order, topic_order};
+use crate::local::control::{group_keys, idle_groups, owner_order, stable_order, topic_order};
 
 /// What a vgroup's leader is asked. Each may be repeated.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -379,9 +379,7 @@ impl VnodeControl for ClusterControl {
     }
 
     fn set_owner<'a>(&'a self, vgroup: VgroupId, change: &'a OwnerChange) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            self.order(vgroup, Order::Fenced(Box::new(vnode::Order::SetOwner(owner_change(change))))).await
-        })
+        Box::pin(async move { self.order(vgroup, Order::Fenced(Box::new(owner_order(change)))).await })
     }
 }
 

@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use mnode::{
-    Database, FinalState, GroupKey, IdleGroup, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl,
+    Database, FinalState, GroupKey, GroupStart, IdleGroup, Mnode, OwnerChange, StableDdl, TopicDdl,
+    VnodeControl,
 };
 use model::{
     ClusterLevel, Code, DatabaseInfo, DnodeId, Epoch, Error, Origin, Result, TopicId, TypeCheck, Version,
     VgroupId,
 };
+use stored_types::Protobuf;
 use vnode::{Order, Vnode};
 use wal::{Disk, Watermark};
 
@@ -46,7 +48,7 @@ impl Vnodes {
                     vnode.apply_topic(vnode::TopicDdl::Create(topic_definition(topic))).await?;
                 }
                 for owner in mnode.owners_of(vnode.vgroup()) {
-                    vnode.set_owner(owner_change(&owner)).await?;
+                    vnode.carry_out(owner_order(&owner), None).await?;
                 }
                 Ok::<_, Error>(())
             };
@@ -262,7 +264,7 @@ impl VnodeControl for Vnodes {
     }
 
     fn set_owner<'a>(&'a self, vgroup: VgroupId, change: &'a OwnerChange) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move { self.carry_out(vgroup, Order::SetOwner(owner_change(change)), None).await })
+        Box::pin(async move { self.carry_out(vgroup, owner_order(change), None).await })
     }
 }
 
@@ -289,9 +291,19 @@ pub(crate) fn topic_order(ddl: &TopicDdl) -> Order {
 }
 
 /// The vnode's form of the mnode's change of an owner.
-pub(crate) fn owner_change(change: &OwnerChange) -> vnode::OwnerChange {
-    let OwnerChange { topic, group, epoch, owner } = change.clone();
-    vnode::OwnerChange { topic, group, epoch, owner }
+pub(crate) fn owner_order(change: &OwnerChange) -> Order {
+    let OwnerChange { topic, group, epoch, owner, start } = change.clone();
+    match start {
+        None => Order::SetOwner(vnode::OwnerChange { topic, group, epoch, owner }),
+        Some(GroupStart { commits, since_ns }) => Order::SetOwnerWithStart(Protobuf(vnode::OwnerWithStart {
+            topic,
+            group,
+            epoch,
+            owner,
+            commits,
+            since_ns,
+        })),
+    }
 }
 
 /// The vnode's form of the mnode's idle groups.

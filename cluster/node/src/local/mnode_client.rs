@@ -117,6 +117,10 @@ impl MnodeClient for LocalMnode {
         self.0.unsubscribe(consumer)
     }
 
+    fn abandon(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<()>> {
+        self.0.abandon(consumer)
+    }
+
     fn consumer_owner<'a>(
         &'a self,
         asking_user: &'a str,

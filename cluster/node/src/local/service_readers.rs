@@ -1,7 +1,7 @@
 //! Tells the vnodes which services read them, from this node's replica of the metadata.
 
 use mnode::{Mnode, ServiceReaders};
-use model::{ServiceReader, VgroupId};
+use model::{ClusterLevel, ServiceReader, VgroupId};
 use parking_lot::RwLock;
 use vnode::ReaderSource;
 
@@ -21,7 +21,7 @@ impl ReaderSource for MetadataReaders {
         self.0.read().as_ref().map_or_else(Vec::new, |readers| readers.of(vgroup))
     }
 
-    fn has_row_readers(&self) -> bool {
-        self.0.read().as_ref().is_some_and(ServiceReaders::has_kafka_listener)
+    fn level(&self) -> ClusterLevel {
+        self.0.read().as_ref().map_or(ClusterLevel::PREVIOUS, ServiceReaders::level)
     }
 }

@@ -15,7 +15,8 @@ use routing::{
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{BucketKey, CompactionProgress, FileMeta};
 use vnode::subscribe::{
-    NumberedReader, Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest, Subscription,
+    DropLosses, NumberedReader, Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest,
+    Subscription,
 };
 use vnode::{
     Backlog, BacklogRequest, CommitRequest, DeleteOutcome, DeleteRequest, Direction, Fence, GroupOffsets,
@@ -240,6 +241,18 @@ impl VnodeClient for LocalVnode {
 
     fn since(&self, time_ns: i64) -> BoxFuture<'_, Result<Since>> {
         Box::pin(async move { self.current().await?.since(time_ns).await })
+    }
+
+    fn intact_from(&self, topic: TopicId) -> BoxFuture<'_, Result<Version>> {
+        Box::pin(async move { Ok(self.current().await?.intact_from(topic)) })
+    }
+
+    fn drop_losses<'a>(&'a self, names: &'a [String]) -> BoxFuture<'a, Result<DropLosses>> {
+        Box::pin(async move { self.current_tables().await?.drop_losses(names).await })
+    }
+
+    fn confirm_drop<'a>(&'a self, losses: &'a DropLosses) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { Ok(self.current().await?.confirm_drop(losses)) })
     }
 
     fn progress(&self, groups: Vec<GroupPosition>) -> BoxFuture<'_, Result<Vec<GroupProgress>>> {

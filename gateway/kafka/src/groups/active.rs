@@ -19,17 +19,16 @@ use tokio::time::Instant;
 use super::consumer_protocol::{assigned_partitions, subscribed_topics};
 use super::member::{Member, Profile, Ticket};
 use super::outages::Outages;
-use super::rejoin::RejoinWindow;
+use super::starts::{Searches, Starts};
 use super::state::{Group, Join, Phase, Reply, Sender};
 use crate::errors::ErrorCode;
-use crate::topics;
+use crate::request::Client;
+use crate::topics::{self, Topic};
 
 /// For the subscriptions and assignments of all groups.
 const TOTAL_BYTES_MAX: usize = 64 << 20;
 /// An unused lease is kept this long, so that a client that commits without joining does not need a new one each time.
 const LINGER_MS: u64 = 10_000;
-/// How often a group's commits look for partitions in which it has no position.
-const START_CHECK_MS: u64 = 60_000;
 /// The hex digits at the end of a member id that are its `consumer_id` in SHOW CONSUMERS.
 const ID_DIGITS: usize = 16;
 
@@ -60,7 +59,6 @@ struct State {
     reviewed: Version,
     /// The last revision of `group` that the mnode is known to have.
     stored_revision: u64,
-    rejoin: RejoinWindow,
     is_closed: bool,
 }
 
@@ -69,8 +67,8 @@ struct Held {
     used_ms: u64,
     /// How many partitions the topic had at the last review.
     partitions: usize,
-    /// When a commit next looks for partitions without a position.
-    start_check_ms: u64,
+    /// `None` until a member subscribes. A client outside the group may read only some partitions.
+    starts: Option<Starts>,
 }
 
 /// A request that the state machine will answer. Dropping it abandons the request.
@@ -138,7 +136,6 @@ impl ActiveGroup {
             if !has_leases || !new_topics(&self.engine.metadata(), &join.profile).is_empty() {
                 return Err(ErrorCode::CoordinatorLoadInProgress);
             }
-            state.rejoin.join(state.group.phase(), now_ms);
             state.group.join(ticket, join, room, now_ms);
             Ok(())
         })
@@ -147,7 +144,6 @@ impl ActiveGroup {
     pub fn sync(&self, sender: Sender<'_>, assignments: &[(&str, &[u8])]) -> Result<Waiting<'_>, ErrorCode> {
         self.ask(|state, ticket, room, now_ms| {
             state.group.sync(ticket, sender, assignments, room, now_ms);
-            state.rejoin.sync(state.group.phase(), now_ms);
             Ok(())
         })
     }
@@ -170,21 +166,34 @@ impl ActiveGroup {
         state.group.members().get(member_id).map(|it| new_topics(&metadata, &it.profile)).unwrap_or_default()
     }
 
-    /// Whether the caller is to look for partitions of `topic` without a position. True for the first commit of a lease, and
-    /// then once a minute.
-    pub fn take_start_check(&self, topic: TopicId) -> bool {
-        self.update(|state, now_ms| match state.leases.get_mut(&topic) {
-            Some(held) if now_ms >= held.start_check_ms => {
-                held.start_check_ms = now_ms + START_CHECK_MS;
-                true
+    /// Begins to store the [`Starts`] that are missing in the members' topics.
+    pub fn store_starts(&self, client: &Arc<Client>) {
+        let (metadata, ids) =
+            (self.engine.metadata(), Vec::from_iter(self.state.lock().leases.keys().copied()));
+        for info in ids.into_iter().filter_map(|id| metadata.catalog().topic_by_id(id)) {
+            if let Some(Ok(topic)) = topics::visible(&metadata, &client.session.user, &info.name) {
+                self.store_starts_in(client, &topic);
             }
-            _ => false,
-        })
+        }
     }
 
-    /// See [`RejoinWindow::start_ns`].
-    pub fn rejoin_start_ns(&self, topic: TopicId) -> Option<i64> {
-        self.update(|state, now_ms| state.rejoin.start_ns(topic, now_ms))
+    /// As [`Self::store_starts`], for one topic. `None` if no member reads it.
+    pub fn store_starts_in(&self, client: &Arc<Client>, topic: &Topic) -> Option<Searches> {
+        let now_ms = self.engine.now_ms();
+        let mut state = self.state.lock();
+        let State { group, leases, .. } = &mut *state;
+        let held = leases.get_mut(&topic.info.id).filter(|_| group.reads(topic.info.id))?;
+        let starts = held.starts.get_or_insert_with(|| Starts::new(now_ms));
+        Some(starts.advance(client, &held.lease, &self.name, topic))
+    }
+
+    /// Makes the group start at the first message of `topic`, as if it had subscribed before any was written.
+    pub fn start_at_first_message(&self, topic: TopicId) {
+        if let Some(held) = self.state.lock().leases.get_mut(&topic)
+            && held.starts.as_ref().is_none_or(|starts| starts.subscribed_ms() != i64::MIN)
+        {
+            held.starts = Some(Starts::new(i64::MIN));
+        }
     }
 
     /// The lease on a topic. Takes one if the group has none.
@@ -204,7 +213,7 @@ impl ActiveGroup {
         let lease = Arc::new(self.term.lease(random_id(), &self.name, topic, self.lister(topic)).await?);
         let partitions = self.engine.metadata().kafka().partitions(topic.database).len();
         self.update(|state, used_ms| {
-            let held = Held { lease: Arc::clone(&lease), used_ms, partitions, start_check_ms: 0 };
+            let held = Held { lease: Arc::clone(&lease), used_ms, partitions, starts: None };
             state.leases.insert(topic.id, held);
         });
         Ok(lease)

@@ -13,7 +13,6 @@ use tokio::time::Instant;
 use super::active::new_member_id;
 use super::consumer_protocol::{CONSUMER, subscribed_topics};
 use super::member::Profile;
-use super::offsets::start_at_first_rows;
 use super::registry::{Groups, in_time, topic_error};
 use super::state::{Join, Joined, MEMBERS_MAX, Reply, Sender};
 use crate::codec::{Decoded, Reader, Writer};
@@ -122,6 +121,9 @@ impl<'a> JoinGroup<'a> {
         let group =
             if self.member_id.is_empty() { groups.open(self.group) } else { groups.find(self.group) }?;
         group.check_privileges(&profile)?;
+        if self.member_id.is_empty() && group.with(|group, _| group.generation() == 0) {
+            groups.make_room();
+        }
         // Before the client gets partitions, so that no earlier coordinator can still move their offsets.
         let mut leases = Vec::new();
         for topic in &topics {
@@ -131,12 +133,14 @@ impl<'a> JoinGroup<'a> {
         let new_topics = group.new_topics_of(self.member_id);
         for topic in &topics {
             let is_shared = topic.metadata.kafka().mapping(&topic.info.name).is_some();
+            // The member has read the name as an empty partition, so `latest` would skip the rows written since.
             if is_shared && new_topics.contains(&topic.info.id) {
-                in_time(start_at_first_rows(&request.client, &group, self.group, topic)).await?;
+                group.start_at_first_message(topic.info.id);
             }
         }
         let (member_id, new_id) = (self.member_id.to_owned(), new_id.to_owned());
         let waiting = group.join(Join { member_id, new_id, confirms_id: request.version >= 4, profile })?;
+        group.store_starts(&request.client);
         match waiting.reply().await {
             Reply::Joined(joined) => group.store().await.map(|()| joined),
             Reply::Refused(code) => Err(code),
@@ -234,7 +238,9 @@ pub(super) async fn heartbeat(
     member: &MemberRequest<'_>,
     out: &mut Writer,
 ) {
-    let outcome = groups.find(member.group).and_then(|group| group.heartbeat(member.sender(request)));
+    let outcome = groups.find(member.group).and_then(|group| {
+        group.heartbeat(member.sender(request)).map(|()| group.store_starts(&request.client))
+    });
     // Every refusal makes the member join again. Success needs no barrier, because a deposed leader soon steps down.
     let outcome = if outcome.is_ok() { outcome } else { groups.confirm().await.and(outcome) };
     out.error(outcome.err().unwrap_or(ErrorCode::None));

@@ -5,7 +5,7 @@
 //! with that member's tokens. Generations fence clients, and the vgroups fence an old coordinator.
 //!
 //! `membership`, `offsets`, `offset_delete` and `admin` answer the requests. `registry` has the `active` groups, and each of
-//! those runs the state machine in `state`.
+//! those runs the state machine in `state` and stores its `starts`. `unused` drops throw-away groups.
 
 mod active;
 mod admin;
@@ -17,9 +17,10 @@ mod offset_delete;
 mod offsets;
 mod outages;
 mod registry;
-mod rejoin;
 mod stand_in;
+mod starts;
 mod state;
+mod unused;
 
 use self::membership::{JoinGroup, LeaveGroup, MemberRequest, SyncGroup};
 use self::offset_delete::OffsetDelete;

@@ -1,15 +1,14 @@
 //! OffsetCommit and OffsetFetch.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset, RowRequest, RowSearch};
+use engine::{Engine, ROW_METADATA_BYTES_MAX, RowCommit, RowOffset};
 use futures::future::join_all;
-use mnode::{GroupKey, KafkaPartition, KafkaPartitionState};
+use mnode::{GroupKey, KafkaLease, KafkaPartition, KafkaPartitionState};
 use model::cold::ColdCollect as _;
-use model::{Code, Error, LogLimit, VgroupId};
+use model::{Code, Epoch, Error, LogLimit, VgroupId};
 use tokio::time::{Instant, sleep};
 
 use super::active::ActiveGroup;
@@ -24,8 +23,6 @@ use crate::topics::{self, Topic};
 /// A negative offset clears the position: KafkaJS commits one to apply its reset policy. It is stored as row 0 with this
 /// metadata, so a native consumer that takes over skips nothing.
 const CLEARED: &str = "\0cleared";
-/// How many reads a commit spends on a partition to find out that its topic hides all rows.
-const HIDDEN_READS_MAX: usize = 8;
 /// How often a commit looks whether its vgroup is online again.
 const OFFLINE_PAUSE: Duration = Duration::from_millis(100);
 /// How long after a restore a group without an offset causes a warning.
@@ -119,20 +116,6 @@ impl<'a> OffsetCommit<'a> {
                 _ => {}
             }
         }
-        // A client outside the group may read only some partitions.
-        if sender.generation >= 0 {
-            let stored = parts.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok());
-            let stored = BTreeMap::from_iter(stored.map(|(part, _)| (part.topic.info.id, &part.topic)));
-            let mut starts = Vec::new();
-            for topic in stored.into_values() {
-                starts.extend(due_starts(&group, topic, parts).into_iter().map(|partition| {
-                    in_time(store_start(&request.client, &group, name, commit.sequence, topic, partition))
-                }));
-            }
-            for code in join_all(starts).await.into_iter().filter_map(Result::err) {
-                tracing::debug!(group = ?name, ?code, "cannot store a start offset, a later commit will retry");
-            }
-        }
         // For all partitions, so that every client repeats the commit.
         if is_failover {
             return Err(ErrorCode::CoordinatorLoadInProgress);
@@ -200,16 +183,37 @@ impl<'a> Part<'a> {
             }
             sleep(OFFLINE_PAUSE).await;
         };
-        let parents = served_ancestors(&self.topic, vgroup);
-        engine.undo_skips(&lease, name, (self.topic.info.id, vgroup), &parents).await?;
+        let (topic, row, metadata) = (&self.topic, self.row, self.metadata);
+        VgroupCommit { group: name, topic, vgroup, epoch, sequence, row, metadata }
+            .store(engine, &lease)
+            .await
+    }
+}
+
+/// An offset for a vgroup whose epoch is known.
+pub(super) struct VgroupCommit<'a> {
+    pub group: &'a str,
+    pub topic: &'a Topic,
+    pub vgroup: VgroupId,
+    pub epoch: Epoch,
+    pub sequence: u64,
+    pub row: u64,
+    pub metadata: &'a str,
+}
+
+impl VgroupCommit<'_> {
+    pub async fn store(self, engine: &Engine, lease: &KafkaLease) -> model::Result<()> {
+        let Self { group, topic, vgroup, epoch, sequence, row, metadata } = self;
+        let parents = served_ancestors(topic, vgroup);
+        engine.undo_skips(lease, group, (topic.info.id, vgroup), &parents).await?;
         let commit = RowCommit {
-            topic: self.topic.info.id,
-            group: name.to_owned(),
+            topic: topic.info.id,
+            group: group.to_owned(),
             consumer: lease.id(),
             epoch,
             sequence,
-            row: self.row,
-            metadata: self.metadata.to_owned(),
+            row,
+            metadata: metadata.to_owned(),
         };
         let outcome = only(engine.commit_rows(vec![(vgroup, commit)]).await);
         if outcome.as_ref().is_err_and(|error| error.code() == Code::ConsumerMismatch) {
@@ -217,107 +221,6 @@ impl<'a> Part<'a> {
         }
         outcome
     }
-}
-
-/// The partitions of `topic` that `parts` leave out, if it is time to check whether the group has a position in them.
-fn due_starts<'a>(group: &ActiveGroup, topic: &'a Topic, parts: &[Part<'_>]) -> Vec<&'a KafkaPartition> {
-    if topic.database.info.options.wal.unread_period_s == 0 || !group.take_start_check(topic.info.id) {
-        return Vec::new();
-    }
-    let of_topic = parts.iter().filter(|part| part.topic.info.id == topic.info.id);
-    let committed = BTreeSet::from_iter(of_topic.filter_map(|part| part.vgroup));
-    let partitions = topic.metadata.kafka().partitions(topic.info.database);
-    let served = partitions.iter().filter(|it| matches!(it.state, KafkaPartitionState::Served));
-    served.filter(|it| !committed.contains(&it.vgroup)).collect()
-}
-
-/// Commits the start of a partition without messages in which the group has no position.
-///
-/// Clients commit only where they have read something, so the first rows of this partition would neither be kept for the
-/// group nor be read with `latest`. The client's reset policy is unknown, but here all policies give the same messages.
-async fn store_start(
-    client: &Client,
-    group: &Arc<ActiveGroup>,
-    name: &str,
-    sequence: u64,
-    topic: &Topic,
-    partition: &KafkaPartition,
-) -> model::Result<()> {
-    let (engine, vgroup) = (&*client.engine, partition.vgroup);
-    if position(engine, name, topic, partition).await?.is_some() {
-        return Ok(());
-    }
-    let first = engine.find_row(&client.session, topic.info.id, vgroup, RowSearch::First).await?;
-    if first.received_ns.is_some() && !hides_all(client, topic, vgroup, first.number..u64::MAX).await? {
-        return Ok(());
-    }
-    let start = Part { topic: topic.clone(), vgroup: Some(vgroup), row: first.number, metadata: "" };
-    start.store(engine, group, name, sequence).await
-}
-
-/// Commits the first row of each partition in which the group has no position.
-///
-/// For a topic whose name a member has read as an empty partition. `latest` would skip the rows before its next assignment.
-pub(super) async fn start_at_first_rows(
-    client: &Client,
-    group: &Arc<ActiveGroup>,
-    name: &str,
-    topic: &Topic,
-) -> model::Result<()> {
-    let engine = &*client.engine;
-    for partition in topic.metadata.kafka().partitions(topic.info.database) {
-        let vgroup = partition.vgroup;
-        if matches!(partition.state, KafkaPartitionState::Served)
-            && position(engine, name, topic, partition).await?.is_none()
-        {
-            let first = engine.find_row(&client.session, topic.info.id, vgroup, RowSearch::First).await?;
-            let start = Part { topic: topic.clone(), vgroup: Some(vgroup), row: first.number, metadata: "" };
-            // Clients' commits count from 1, so this replaces none of them.
-            start.store(engine, group, name, 0).await?;
-        }
-    }
-    Ok(())
-}
-
-/// The first row that was received from `time_ns` on, if the partition is known to have no earlier message.
-async fn rejoin_start(
-    client: &Client,
-    topic: &Topic,
-    vgroup: VgroupId,
-    time_ns: i64,
-) -> model::Result<Option<RowOffset>> {
-    let search = RowSearch::Time(time_ns);
-    let found = match client.engine.find_row(&client.session, topic.info.id, vgroup, search).await {
-        Err(error) if error.code() == Code::ClockUncertain => return Ok(None),
-        found => found?,
-    };
-    let earlier = found.bounds.first..found.number;
-    let hidden = if earlier.is_empty() { Ok(true) } else { hides_all(client, topic, vgroup, earlier).await };
-    match hidden {
-        // Retention has just deleted a message.
-        Err(error) if error.code() == Code::OffsetOutOfRange => Ok(None),
-        hidden => Ok(hidden?.then(|| RowOffset { row: found.number, metadata: String::new() })),
-    }
-}
-
-/// Whether the topic is known to show none of `rows`.
-async fn hides_all(
-    client: &Client,
-    topic: &Topic,
-    vgroup: VgroupId,
-    rows: Range<u64>,
-) -> model::Result<bool> {
-    let mut from = rows.start;
-    let mut reader = client.engine.row_reader(topic.info.id, vgroup);
-    for _ in 0..HIDDEN_READS_MAX {
-        let batch = reader.read(&client.session, RowRequest { from, rows_max: 1, bytes_max: 1 }).await?;
-        let shown = batch.blocks.first().and_then(|block| block.numbers.first());
-        if shown.is_some() || batch.next >= batch.bounds.next.min(rows.end) {
-            return Ok(shown.is_none_or(|number| *number >= rows.end));
-        }
-        from = batch.next;
-    }
-    Ok(false)
 }
 
 type Position = Result<Option<RowOffset>, ErrorCode>;
@@ -349,7 +252,7 @@ impl<'a> OffsetFetch<'a> {
         for (name, partitions) in &asked {
             let topic = checked.and_then(|()| topics::readable(&request.client, name).map_err(topic_error));
             let is_empty = checked.is_ok() && topics::is_empty(&request.client, name);
-            lookups.push(self.positions_or_starts(groups, &request.client, topic, is_empty, partitions));
+            lookups.push(self.positions_after_starts(groups, &request.client, topic, is_empty, partitions));
         }
         let mut topics = Vec::from_iter(asked.keys().zip(join_all(lookups).await));
         if self.topics.is_none() {
@@ -381,28 +284,31 @@ impl<'a> OffsetFetch<'a> {
         }
     }
 
-    /// Adds the starts for members that have just [joined again](super::rejoin). Members always name their partitions.
-    async fn positions_or_starts(
+    /// Has the client ask again for a partition whose [start](super::starts) is not stored yet, or it would apply `latest`.
+    async fn positions_after_starts(
         &self,
         groups: &Groups,
-        client: &Client,
+        client: &Arc<Client>,
         topic: Result<Topic, ErrorCode>,
         is_empty: bool,
         indexes: &BTreeSet<i32>,
     ) -> Vec<(i32, Position)> {
+        let vgroup = |index: &i32| Some(topic.as_ref().ok()?.partition(*index).ok()?.vgroup);
+        let searches =
+            topic.as_ref().ok().and_then(|topic| groups.get(self.group)?.store_starts_in(client, topic));
+        let asked = BTreeSet::from_iter(indexes.iter().filter_map(vgroup));
+        let unfinished = match searches {
+            Some(searches) => searches.unfinished(asked).await,
+            None => BTreeSet::new(),
+        };
         let mut found = positions(&groups.engine, self.group, topic.clone(), is_empty, indexes).await;
-        let (Ok(topic), Some(_)) = (&topic, &self.topics) else { return found };
-        let start_ns = groups.get(self.group).and_then(|group| group.rejoin_start_ns(topic.info.id));
-        let Some(start_ns) = start_ns else { return found };
-        let mut lookups = Vec::new();
         for (index, position) in &mut found {
-            let Ok(partition) = topic.partition(*index) else { continue };
-            if matches!(position, Ok(None)) && matches!(partition.state, KafkaPartitionState::Served) {
-                let start = in_time(rejoin_start(client, topic, partition.vgroup, start_ns));
-                lookups.push(async move { *position = start.await });
+            let is_unfinished = vgroup(index).is_some_and(|vgroup| unfinished.contains(&vgroup));
+            // Members always name their partitions.
+            if is_unfinished && self.topics.is_some() && matches!(position, Ok(None)) {
+                *position = Err(ErrorCode::CoordinatorLoadInProgress);
             }
         }
-        join_all(lookups).await;
         found
     }
 
@@ -449,7 +355,8 @@ fn write_position(out: &mut Writer, version: i16, position: Position) {
         // No leader epoch.
         out.i32(-1);
     }
-    out.string(found.as_ref().map_or("", |found| &found.metadata)).error(code);
+    let metadata = found.as_ref().map(|found| found.metadata.as_str());
+    out.string(metadata.unwrap_or("")).error(code);
 }
 
 pub(super) async fn positions(
@@ -479,7 +386,7 @@ pub(super) async fn positions(
 }
 
 /// Like [`position`], but refuses a child of a split if only its unread snapshot has the parent's rows for the group.
-async fn checked_position(
+pub(super) async fn checked_position(
     engine: &Engine,
     group: &str,
     topic: &Topic,
@@ -526,7 +433,7 @@ async fn position(
         KafkaPartitionState::Lost => return Ok(None),
     }
     if let Some(own) = only(engine.row_offsets(group, vec![(partition.vgroup, key.topic)]).await)? {
-        return Ok((own.row != 0 || own.metadata != CLEARED).then_some(own));
+        return Ok((!is_cleared(&own)).then_some(own));
     }
     if kafka.has_followed(database, partition.vgroup, &key) {
         return Ok(Some(at(0)));
@@ -535,6 +442,21 @@ async fn position(
         served_ancestors(topic, partition.vgroup).into_iter().map(|ancestor| (ancestor, key.topic)).collect();
     let offsets: model::Result<Vec<_>> = engine.row_offsets(group, ancestors).await.into_iter().collect();
     Ok(offsets?.iter().any(Option::is_some).then(|| at(0)))
+}
+
+/// Whether the vgroup itself stores a position of the group.
+pub(super) async fn has_own(
+    engine: &Engine,
+    group: &str,
+    topic: &Topic,
+    vgroup: VgroupId,
+) -> model::Result<bool> {
+    let own = only(engine.row_offsets(group, vec![(vgroup, topic.info.id)]).await)?;
+    Ok(own.is_some_and(|own| !is_cleared(&own)))
+}
+
+fn is_cleared(offset: &RowOffset) -> bool {
+    offset.row == 0 && offset.metadata == CLEARED
 }
 
 /// A topic has no partitions until the first node has registered its address.

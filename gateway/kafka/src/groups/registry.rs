@@ -17,6 +17,7 @@ use tokio::time::timeout;
 
 use super::active::ActiveGroup;
 use super::stand_in::{Change, StandIn};
+use super::unused;
 use crate::brokers;
 use crate::errors::ErrorCode;
 
@@ -31,6 +32,8 @@ const SWEEP_TICKS: u8 = 5;
 const TERM_CHECK: Duration = Duration::from_secs(1);
 /// The groups that the timer stores at once.
 const STORES_MAX: usize = 256;
+/// The pause between two searches for unused groups.
+const ROOM_PAUSE: Duration = Duration::from_secs(1);
 
 /// The group coordinator of a node. It has groups only while the node leads the mnode.
 pub(crate) struct Groups {
@@ -39,6 +42,7 @@ pub(crate) struct Groups {
     active: Mutex<Active>,
     total_bytes: Arc<AtomicUsize>,
     opened: Notify,
+    room_wanted: Notify,
 }
 
 #[derive(Default)]
@@ -47,8 +51,6 @@ struct Active {
     term: Option<u64>,
     groups: BTreeMap<String, Arc<ActiveGroup>>,
     stand_in: StandIn,
-    /// When the stand-in was lost, until the groups are loaded again.
-    lost_ms: Option<i64>,
     is_stopped: bool,
 }
 
@@ -67,6 +69,7 @@ impl Groups {
             active: Mutex::default(),
             total_bytes: Arc::default(),
             opened: Notify::new(),
+            room_wanted: Notify::new(),
         });
         groups.leaders.set_handler(LeaderService::KafkaGroups, Arc::<Self>::downgrade(&groups));
         groups
@@ -86,11 +89,27 @@ impl Groups {
         };
         tokio::select! {
             () = ticks => {}
+            () = self.drop_unused() => {}
             () = self.engine.shutting_down() => {}
         }
         let mut active = self.active.lock();
         active.is_stopped = true;
         active.close();
+    }
+
+    /// Call for a new group. Has [`unused`] groups dropped in the background if a topic is nearly full.
+    pub(super) fn make_room(&self) {
+        self.room_wanted.notify_one();
+    }
+
+    async fn drop_unused(&self) {
+        loop {
+            self.room_wanted.notified().await;
+            if let Err(code) = unused::drop_excess(self).await {
+                tracing::debug!(?code, "cannot drop unused Kafka groups, the next new group will retry");
+            }
+            tokio::time::sleep(ROOM_PAUSE).await;
+        }
     }
 
     /// Returns whether any group is left. A store that fails is started again by a later tick.
@@ -118,7 +137,6 @@ impl Groups {
         let Some(term) = self.engine.mnode().kafka_term().ok().filter(|_| !active.is_stopped) else {
             active.close();
             active.stand_in = StandIn::default();
-            active.lost_ms = None;
             return Err(ErrorCode::NotCoordinator);
         };
         self.follow_stand_in(&mut active)?;
@@ -129,10 +147,9 @@ impl Groups {
                 return Err(ErrorCode::NotCoordinator);
             }
             active.term = Some(term.number());
-            let lost_ms = active.lost_ms.take();
             for stored in term.stored_groups() {
                 let group = self.new_group(&stored.name, &term);
-                group.load(&stored, lost_ms);
+                group.load(&stored);
                 active.groups.insert(stored.name, group);
             }
             if !active.groups.is_empty() {
@@ -153,10 +170,7 @@ impl Groups {
                 active.close();
                 return Err(ErrorCode::NotCoordinator);
             }
-            Change::Replaced { lost_ms } => {
-                active.close();
-                active.lost_ms = Some(lost_ms);
-            }
+            Change::Replaced => active.close(),
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Follows the broker that stands in for a coordinator without a listener.
 //!
 //! To clients its loss is a failover, although the mnode keeps its leader. So the coordinator loads its groups again, which
-//! starts their sessions afresh and opens the [window](super::rejoin) for members that join again.
+//! starts their sessions afresh.
 
 use model::DnodeId;
 
@@ -13,10 +13,8 @@ pub(super) enum Change {
     None,
     /// No client can reach the coordinator.
     Waiting,
-    /// A broker serves again. The last one was found to be offline at `lost_ms`.
-    Replaced {
-        lost_ms: i64,
-    },
+    /// A broker serves again.
+    Replaced,
 }
 
 #[derive(Debug, Default)]
@@ -38,7 +36,7 @@ impl StandIn {
             self.lost_ms = self.lost_ms.or(Some(now_ms));
         }
         if current.is_some() {
-            self.lost_ms.take().map_or(Change::None, |lost_ms| Change::Replaced { lost_ms })
+            self.lost_ms.take().map_or(Change::None, |_| Change::Replaced)
         } else if self.lost_ms.is_some_and(|lost_ms| now_ms.saturating_sub(lost_ms) < WAIT_MS_MAX) {
             Change::Waiting
         } else {
@@ -61,16 +59,16 @@ mod tests {
         assert_eq!(follow(&mut stand_in, &[second], 0), Change::None);
         assert_eq!(follow(&mut stand_in, &[first, second], 1), Change::None);
         assert_eq!(follow(&mut stand_in, &[first], 2), Change::None);
-        assert_eq!(follow(&mut stand_in, &[second], 3), Change::Replaced { lost_ms: 3 });
+        assert_eq!(follow(&mut stand_in, &[second], 3), Change::Replaced);
         assert_eq!(follow(&mut stand_in, &[second], 4), Change::None);
     }
 
     #[test]
-    fn groups_wait_for_a_broker_for_a_limited_time_and_count_from_its_loss() {
+    fn groups_wait_for_a_broker_for_a_limited_time() {
         let mut stand_in = StandIn::default();
         assert_eq!(follow(&mut stand_in, &[], 5), Change::Waiting);
         assert_eq!(follow(&mut stand_in, &[], 4 + WAIT_MS_MAX), Change::Waiting);
         assert_eq!(follow(&mut stand_in, &[], 5 + WAIT_MS_MAX), Change::None);
-        assert_eq!(follow(&mut stand_in, &[DnodeId(2)], 6 + WAIT_MS_MAX), Change::Replaced { lost_ms: 5 });
+        assert_eq!(follow(&mut stand_in, &[DnodeId(2)], 6 + WAIT_MS_MAX), Change::Replaced);
     }
 }

@@ -93,11 +93,6 @@ impl MnodeState {
         self.kafka.has_partitions
     }
 
-    /// Whether any dnode has an address.
-    pub(crate) fn has_kafka_listener(&self) -> bool {
-        !self.kafka.addresses.is_empty()
-    }
-
     /// Lists the partitions of all databases, unless that was done before.
     pub(super) fn begin_kafka_partitions(&mut self) {
         if !self.kafka.has_partitions {

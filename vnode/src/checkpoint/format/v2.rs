@@ -45,8 +45,7 @@ message!(state::SealedGroup = pb::SealedGroup { topic, group, is_new, hold_ns })
 message!(state::TimeSpan = pb::TimeSpan { first_ns, last_ns });
 message!(state::Fences = pb::Fences { fences });
 message!(state::TypeGuards = pb::TypeGuards { checks });
-message!(state::Tails = pb::Tails { topics });
-message!(state::TopicTails = pb::TopicTails { definition_version, first, tails });
+message!(state::TailList = pb::TopicTails { definition_version, first, tails });
 message!(state::Tail = pb::Tail { row, from, to });
 message!(state::ExpiredRows = pb::ExpiredRows { owners, unrecorded });
 message!(state::OwnerLoss = pb::OwnerLoss { version, lost });
@@ -171,5 +170,33 @@ impl ToStored<pb::Fence> for record::Fence {
 impl FromStored<pb::Fence> for record::Fence {
     fn from_stored(stored: pb::Fence) -> model::Result<Self> {
         Ok(Self { owner: stored.stream.into(), epoch: stored.epoch })
+    }
+}
+
+impl ToStored<pb::Tails> for state::Tails {
+    fn to_stored(&self) -> pb::Tails {
+        let feed = |(feed, tails): (&state::Feed, &state::TailList)| pb::FeedTails {
+            relation: feed.relation.to_stored(),
+            child: feed.child.to_stored(),
+            tails: tails.to_stored(),
+        };
+        let feeds = self.feeds.iter().map(feed).collect();
+        pb::Tails { topics: self.topics.to_stored(), feeds, is_complete: self.is_complete }
+    }
+}
+
+impl FromStored<pb::Tails> for state::Tails {
+    fn from_stored(stored: pb::Tails) -> model::Result<Self> {
+        let mut tails = Self {
+            topics: FromStored::from_stored(stored.topics)?,
+            is_complete: stored.is_complete,
+            ..Self::default()
+        };
+        for feed in stored.feeds {
+            let (relation, child) =
+                (FromStored::from_stored(feed.relation)?, FromStored::from_stored(feed.child)?);
+            tails.feeds.insert(state::Feed { relation, child }, FromStored::from_stored(feed.tails)?);
+        }
+        Ok(tails)
     }
 }

@@ -77,7 +77,7 @@ impl NumberedReader {
     }
 
     /// Reads a bounded amount of the WAL. The batch passes at least one number, unless `from` is the end or the topic's
-    /// super table was dropped. A number that the counter has jumped over continues at the next row. Cancel safe.
+    /// table was dropped. A number that the counter has jumped over continues at the next row. Cancel safe.
     ///
     /// # Errors
     /// [`Code::OffsetOutOfRange`] if `from` is beyond the end, or retention may have deleted a message from there on;
@@ -114,8 +114,8 @@ impl NumberedReader {
             return Err(search::out_of_range(&self.replica, from, bounds));
         }
         self.replica.serve_rows(next_row).await?;
-        let (blocks, next) = if !view.has_table && !view.topic.reads_one_table() {
-            // If the super table is created again, RELOAD TOPIC shows the rows that were written in the meantime.
+        let (blocks, next) = if !view.has_table && view.topic.awaits_reload(&self.replica.state.read()) {
+            // If the table is created again, RELOAD TOPIC shows the rows that were written in the meantime.
             (Vec::new(), from)
         } else if from == next_row || !view.has_table {
             self.scanner.start_at(next_row, view.end);

@@ -22,10 +22,11 @@ use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
 use routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange, MnodeClient, WatchMode};
 use serde::de::DeserializeOwned;
+use stored_types::Protobuf;
 use tokio::time::{sleep, timeout};
 
 use super::MnodeService;
-use super::protocol::{Reply, Request, Watch};
+use super::protocol::{Abandon, Reply, Request, Watch};
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, decode, encode};
@@ -161,6 +162,13 @@ impl MnodeClient for ClusterMnode {
 
     fn unsubscribe(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move { self.change(Request::Unsubscribe(consumer)).await })
+    }
+
+    fn abandon(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<()>> {
+        if !self.peers.metadata().level().has(model::Feature::GroupStarts) {
+            return self.unsubscribe(consumer);
+        }
+        Box::pin(async move { self.change(Request::Abandon(Protobuf(Abandon { consumer }))).await })
     }
 
     fn consumer_owner<'a>(

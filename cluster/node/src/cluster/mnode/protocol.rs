@@ -10,6 +10,8 @@ use model::stream::{FinalWindows, FutureRows, Stream};
 use model::{ConsumerId, Epoch, Origin, Release, Result, TopicId, Version, VgroupId};
 use routing::{MetadataChange, WatchMode};
 use serde::{Deserialize, Serialize};
+use stored_types::pb::calls as pb;
+use stored_types::{HasMessage, Protobuf, message};
 
 use crate::cluster::wire::{decode_with_trailer, encode};
 
@@ -38,6 +40,17 @@ pub(super) enum Request {
     // From the leader to any replica, which answers once it has this version.
     AwaitMqttSessions(Version),
     CheckpointAlerts(BTreeMap<TopicId, AlertOffsets>),
+    Abandon(Protobuf<Abandon>),
+}
+
+pub(super) struct Abandon {
+    pub consumer: ConsumerId,
+}
+
+message!(Abandon = pb::AbandonRequest { consumer });
+
+impl HasMessage for Abandon {
+    type Message = pb::AbandonRequest;
 }
 
 /// The only request of a stream. Each reply holds an assignment.

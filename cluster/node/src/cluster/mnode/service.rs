@@ -73,6 +73,7 @@ impl MnodeService {
                 Request::Subscribe { consumer, topics } => {
                     self.reply(mnode.subscribe(consumer, topics).await)
                 }
+                Request::Abandon(request) => self.reply(mnode.abandon(request.0.consumer).await),
                 Request::Unsubscribe(consumer) => self.reply(mnode.unsubscribe(consumer).await),
                 Request::ConsumerOwner { asking_user, consumer } => {
                     self.reply(mnode.consumer_owner(&asking_user, consumer).await)

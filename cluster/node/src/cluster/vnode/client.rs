@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use model::{
-    Code, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold, Version,
+    Code, DnodeId, Error, Feature, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold,
+    Version,
 };
 use query::distributed::{check_table_list_request, encode_table_list_request};
 use query::source::{TableListRequest, TimeRange};
@@ -14,9 +15,10 @@ use routing::{
     TopicReader, TopicSource, VnodeClient, VnodeStatus,
 };
 use serde::de::DeserializeOwned;
+use stored_types::Protobuf;
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{BucketKey, CompactionProgress, FileMeta};
-use vnode::subscribe::{RowPosition, RowSearch, Since, SubscribeRequest};
+use vnode::subscribe::{DropLosses, RowPosition, RowSearch, Since, SubscribeRequest};
 use vnode::{
     CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, RowCommit, RowOffset, TableDdl,
     WriteRequest,
@@ -25,6 +27,7 @@ use vnode::{
 use super::change::Change;
 use super::failover::is_leader_lost;
 use super::handle::ClusterVnode;
+use super::loss_messages::{ConfirmDropReply, DropLossesRequest, IntactFromReply, IntactFromRequest};
 use super::reader::ClusterReader;
 use super::request::Call;
 use super::router::no_vgroup;
@@ -75,6 +78,10 @@ impl ClusterVnode {
             outcome
         };
         self.peers.on_leader(self.vgroup.0, attempt).await
+    }
+
+    fn has_loss_calls(&self) -> bool {
+        self.peers.metadata().level().has(Feature::LossCalls)
     }
 
     /// Gives up early on a request for an error hint or a system table, which must work while a vgroup has no leader.
@@ -296,6 +303,55 @@ impl VnodeClient for ClusterVnode {
         Box::pin(async move {
             let local = |vnode: Arc<LocalVnode>| async move { vnode.since(time_ns).await };
             self.on_leader(|| Ok(Call::Since(time_ns)), local).await
+        })
+    }
+
+    fn intact_from(&self, topic: TopicId) -> BoxFuture<'_, Result<Version>> {
+        Box::pin(async move {
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    self.vnodes.client(self.vgroup)?.intact_from(topic).await
+                } else if self.has_loss_calls() {
+                    let call = Call::IntactFrom(Protobuf(IntactFromRequest { topic }));
+                    self.call::<Protobuf<IntactFromReply>>(leader, &call).await.map(|reply| reply.0.offset)
+                } else {
+                    let call = Call::Offsets { group: String::new(), topics: vec![topic] };
+                    let offsets: Vec<GroupOffsets> = self.call(leader, &call).await?;
+                    let first = offsets.first().map(|offsets| offsets.log_first);
+                    first.ok_or_else(|| Error::internal("the reply lacks the offsets of a topic"))
+                }
+            };
+            self.peers.on_leader(self.vgroup.0, attempt).await
+        })
+    }
+
+    fn drop_losses<'a>(&'a self, names: &'a [String]) -> BoxFuture<'a, Result<DropLosses>> {
+        Box::pin(async move {
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    self.vnodes.client(self.vgroup)?.drop_losses(names).await
+                } else if self.has_loss_calls() {
+                    let call = Call::DropLosses(Protobuf(DropLossesRequest { names: names.to_vec() }));
+                    self.call::<Protobuf<DropLosses>>(leader, &call).await.map(|reply| reply.0)
+                } else {
+                    Ok(DropLosses::default())
+                }
+            };
+            self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
+        })
+    }
+
+    fn confirm_drop<'a>(&'a self, losses: &'a DropLosses) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    return self.vnodes.client(self.vgroup)?.confirm_drop(losses).await;
+                }
+                self.peers.metadata().level().require(Feature::LossCalls)?;
+                let call = Call::ConfirmDrop(Protobuf(losses.clone()));
+                self.call::<Protobuf<ConfirmDropReply>>(leader, &call).await.map(|reply| reply.0.is_dropped)
+            };
+            self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
         })
     }
 

@@ -10,6 +10,7 @@ mod failover;
 #[cfg(test)]
 mod frozen_tests;
 mod handle;
+mod loss_messages;
 mod migration;
 mod pipeline;
 mod reader;

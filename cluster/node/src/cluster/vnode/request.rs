@@ -6,12 +6,14 @@ use model::{DnodeId, Origin, Result, TableUid, TopicId, TypeCheck, Version, Vgro
 use query::source::TimeRange;
 use routing::{GroupPosition, Maintenance};
 use serde::{Deserialize, Serialize};
+use stored_types::Protobuf;
 use tokio::sync::mpsc;
 use vnode::changes::ChangesRequest;
-use vnode::subscribe::{RowSearch, SubscribeRequest};
+use vnode::subscribe::{DropLosses, RowSearch, SubscribeRequest};
 use vnode::{ChangeAttempt, CommitRequest, DeleteRequest, Fence, TableDdl};
 
 use super::failover::Messages;
+use super::loss_messages::{DropLossesRequest, IntactFromRequest};
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, encode};
 
@@ -79,6 +81,12 @@ pub(super) enum Call {
     /// For any dnode. Fails if its replica of the vgroup, or a backup of this database, needs the cold store.
     ConfirmLocal(model::DatabaseId),
     SchemaVersion(TableUid),
+    /// The reply is an `IntactFromReply`.
+    IntactFrom(Protobuf<IntactFromRequest>),
+    /// The reply is a `DropLosses` message.
+    DropLosses(Protobuf<DropLossesRequest>),
+    /// The reply is a `ConfirmDropReply`.
+    ConfirmDrop(Protobuf<DropLosses>),
 }
 
 /// The first message of a stream, sent with its vgroup.

@@ -9,10 +9,12 @@ use futures::future::BoxFuture;
 use model::{Code, DatabaseId, DnodeId, Error, Result, Version, VgroupId};
 use query::distributed::decode_table_list_request;
 use routing::VnodeClient as _;
+use stored_types::Protobuf;
 use vnode::InspectedFile;
 use vnode::store::BucketKey;
 
 use super::failover::Messages;
+use super::loss_messages::{ConfirmDropReply, IntactFromReply};
 use super::request::{Call, Open};
 use super::write_stream::Fences;
 use super::{compaction, remote_sizes, row_stream, topic_failures, topic_stream, write_stream};
@@ -73,6 +75,15 @@ impl PeerHandler for VnodeService {
                 Call::CommitRows(commits) => encode(&vnode.commit_rows(commits).await?),
                 Call::RowOffsets { group, topics } => encode(&vnode.row_offsets(&group, &topics).await?),
                 Call::Progress(groups) => encode(&vnode.progress(groups).await?),
+                Call::IntactFrom(Protobuf(request)) => {
+                    encode(&Protobuf(IntactFromReply { offset: vnode.intact_from(request.topic).await? }))
+                }
+                Call::DropLosses(Protobuf(request)) => {
+                    encode(&Protobuf(vnode.drop_losses(&request.names).await?))
+                }
+                Call::ConfirmDrop(Protobuf(losses)) => {
+                    encode(&Protobuf(ConfirmDropReply { is_dropped: vnode.confirm_drop(&losses).await? }))
+                }
                 Call::UnreadHolds => encode(&vnode.unread_holds().await?),
                 Call::TopicSources(topics) => {
                     topic_failures::encode_sources(&vnode.topic_sources(&topics).await?)

@@ -10,11 +10,14 @@ use tokio::time::timeout;
 
 use super::{ActiveGroup, Held, State, random_id};
 use crate::errors::ErrorCode;
-use crate::groups::rejoin::RejoinWindow;
+use crate::groups::starts::Starts;
 use crate::groups::state::Group;
 
 /// How long a reply waits for the mnode.
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
+/// An inherited subscription counts as at most this old. Otherwise a partition whose older messages have expired since would
+/// get a start, and a member with `latest` would go back to it.
+const INHERITED_AGE_MS_MAX: i64 = 600_000;
 
 impl ActiveGroup {
     /// Gives a new group the state of `generation`.
@@ -25,16 +28,17 @@ impl ActiveGroup {
     }
 
     /// Gives a new group its stored members and their leases, and applies what has changed since they were stored.
-    pub fn load(self: &Arc<Self>, stored: &StoredKafkaGroup, lost_ms: Option<i64>) {
+    pub fn load(self: &Arc<Self>, stored: &StoredKafkaGroup) {
         self.resume(&stored.generation);
         self.update(|state, now_ms| {
-            state.rejoin = RejoinWindow::new(&self.engine, stored, lost_ms);
-            for (topic, earlier, _) in &stored.leases {
+            for (topic, earlier, taken_ns) in &stored.leases {
                 let lease =
                     self.term.inherit(*earlier, random_id(), &self.name, topic.id, &self.lister(topic));
                 let partitions = stored.generation.partitions.get(&topic.id);
                 let partitions = partitions.and_then(|count| usize::try_from(*count).ok()).unwrap_or(0);
-                let held = Held { lease: Arc::new(lease), used_ms: now_ms, partitions, start_check_ms: 0 };
+                let subscribed_ms = (taken_ns / 1_000_000).max(self.start.1 - INHERITED_AGE_MS_MAX);
+                let starts = Some(Starts::new(subscribed_ms));
+                let held = Held { lease: Arc::new(lease), used_ms: now_ms, partitions, starts };
                 state.leases.insert(topic.id, held);
             }
             let State { group, leases, .. } = &mut *state;
