@@ -4,23 +4,27 @@
 //! - Every vgroup has one owner in each group, the shares are even, and the vnodes agree with the mnode.
 //! - The groups come to rest within two ticks of a change, and then nothing moves.
 //! - Every group has processed every row that it is owed, and new rows wake the readers at once.
+//! - A sink can seek to an offset that it has stored, unless a message after it was deleted.
 //! - Once all have left, a group without offsets disappears, and every group with one stays.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
+use client::{Consumer, ConsumerSettings};
 use futures::FutureExt as _;
-use mnode::{ConsumerAssignment, ConsumerParameters, ConsumerSpec, ROOT};
-use model::{ConsumerId, DatabaseInfo, Result, Version, VgroupId};
+use mnode::{ConsumerAssignment, ROOT};
+use model::{Code, ConsumerId, DatabaseInfo, Result, Version, VgroupId};
 use tokio::time::{Instant, sleep};
 use vnode::subscribe::{ReadOptions, SubscribeRequest};
 
 use crate::application::{Application, Topics};
 use crate::common::runtime::ensure;
 use crate::oracle::{TICK, Violation};
-use crate::schema::{self, DATABASES, EARLY, GROUPS, QUERY_TOPIC, TABLES, TOPICS};
+use crate::schema::{self, DATABASES, EARLY, GROUPS, QUERY_TOPIC, TABLES, TOPICS, Traffic};
 use crate::server::Server;
 use crate::storm::Storm;
+use crate::world::World;
 
 /// Covers the mnode's longest backoff, of 16 ticks, and the timeouts of consumers.
 const RECOVERY_TICKS: u32 = 24;
@@ -29,6 +33,8 @@ const DRAIN_TICKS: u32 = 4;
 /// Covers leaving, and the minute for which an empty group stays.
 const REMOVAL_TICKS: u32 = 40;
 const POLL: Duration = Duration::from_millis(100);
+/// A group without auto-commit that never commits.
+const PASSING: &str = "passing";
 
 pub async fn calm(storm: &mut Storm) -> Result<()> {
     storm.world.note("the faults end".into());
@@ -38,6 +44,13 @@ pub async fn calm(storm: &mut Storm) -> Result<()> {
     sleep(2 * TICK).await;
     storm.world.observe_all().await?;
     storm.create_missing_topics().await?;
+    if storm.world.traffic == Traffic::Quiet {
+        // The expiry of a split's parent would move vgroups.
+        for database in DATABASES {
+            let sql = format!("ALTER DATABASE {database} WAL_RETENTION_PERIOD 3600");
+            storm.world.running_server().execute(&sql).await?;
+        }
+    }
     for group in GROUPS {
         storm.join(group, TOPICS.map(String::from).into())?;
     }
@@ -62,30 +75,41 @@ pub async fn calm(storm: &mut Storm) -> Result<()> {
     if assignments(&server, &storm.applications)? != before {
         storm.world.report(Violation::MovedWithoutNeed);
     }
+    seek_to_stored_offsets(&storm.world, &server).await?;
     expect_only_empty_groups_to_go(storm, &server).await
 }
 
+/// Leaves the group [`PASSING`] without members and offsets.
+async fn seek_to_stored_offsets(world: &World, server: &Server) -> Result<()> {
+    let mut settings = ConsumerSettings::new(PASSING);
+    settings.enable_auto_commit = false;
+    let consumer = Consumer::in_process(Arc::new(server.subscriptions()), settings)?;
+    consumer.subscribe(TOPICS).await?;
+    for topic in TOPICS {
+        for assigned in consumer.assignment(topic).await? {
+            let (vgroup, begin) = (VgroupId(assigned.vgroup), assigned.begin.cast_unsigned());
+            let offsets = world.oracle.lock().stored_offsets(topic, vgroup, begin);
+            for offset in offsets {
+                let is_accepted = match consumer.seek(topic, assigned.vgroup, offset.cast_signed()) {
+                    Ok(()) => true,
+                    Err(error) if error.code() == Code::OffsetOutOfRange => false,
+                    Err(error) => return Err(error),
+                };
+                world.oracle.lock().note_seek(topic, vgroup, offset..begin, is_accepted);
+            }
+        }
+    }
+    consumer.close().await
+}
+
 async fn expect_only_empty_groups_to_go(storm: &mut Storm, server: &Server) -> Result<()> {
-    let (mnode, id, passing) = (server.mnode(), ConsumerId(1), "passing");
-    let spec = ConsumerSpec {
-        id,
-        group: passing.to_owned(),
-        client_id: String::new(),
-        user: ROOT.to_owned(),
-        host: String::new(),
-        end_point: String::new(),
-        parameters: ConsumerParameters::default(),
-    };
-    mnode.subscribe(spec, TOPICS.map(String::from).into()).await?;
-    mnode.wait_ready(id).await?;
-    mnode.unsubscribe(id).await?;
     storm.applications.drain(..).for_each(Application::close);
     sleep(REMOVAL_TICKS * TICK).await;
 
     // The oracle objects if a vnode has lost an offset.
     storm.world.observe_all().await?;
-    let rows = mnode.show_subscriptions(ROOT);
-    ensure(rows.iter().all(|row| row.group != passing), "a group without offsets is removed")?;
+    let rows = server.mnode().show_subscriptions(ROOT);
+    ensure(rows.iter().all(|row| row.group != PASSING), "a group without offsets is removed")?;
     for topic in TOPICS {
         let topic_id = server.catalog().topic(topic)?.id;
         for vgroup in server.database(schema::database_of(topic))?.log_vgroups() {

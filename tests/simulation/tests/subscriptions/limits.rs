@@ -15,7 +15,7 @@ use tokio::time::{Instant, advance, sleep};
 use crate::common::runtime::{self, ensure};
 use crate::link::Link;
 use crate::oracle::TICK;
-use crate::schema::{EARLY, Member, QUERY_TOPIC};
+use crate::schema::{EARLY, Member, QUERY_TOPIC, Traffic};
 use crate::storm::Storm;
 use crate::world::World;
 
@@ -70,7 +70,7 @@ async fn member(world: &Arc<World>, number: usize, limits: (u32, u32, u32)) -> R
 fn a_member_is_removed_only_after_it_has_exceeded_a_limit() {
     let dir = tempfile::tempdir().unwrap();
     runtime::block_on(std::env::var("SUBSCRIPTIONS_LOG").ok(), async {
-        let world = World::new(None);
+        let world = World::new(None, Traffic::Busy);
         world.calm_down();
         let mut storm = Storm::new(&world, 0, dir.path());
         storm.set_up().await.unwrap();

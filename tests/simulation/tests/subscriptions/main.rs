@@ -1,9 +1,10 @@
 //! Consumer groups under faults, on paused time. A real node and engine serve the SDK's consumers over links that
 //! delay, lose, repeat and reorder requests. Meanwhile applications join, stall and die, disks fill, topics and groups
-//! are dropped, vgroups split, and the server restarts and loses power.
+//! are dropped, vgroups split, and the server restarts and loses power. With an odd seed, topics are quiet or empty,
+//! members poll late or never commit, and retention deletes the WAL.
 //!
 //! A request goes from an `application` over its `link` and through a `tap` to the `server`. `storm` injects the
-//! faults, and `oracle` and `calm` state what must hold. `limits` tries the timeouts without a storm.
+//! faults, and `oracle`, `starts` and `calm` state what must hold. `limits` tries the timeouts without a storm.
 //!
 //! A seed fixes the sequence of actions and the generator of each action, link and power loss. A replay may still
 //! differ: the SDK draws its consumer ids and aligns its heartbeats to the wall clock, the server's `select!`s choose
@@ -24,6 +25,7 @@ mod oracle;
 mod planted;
 mod schema;
 mod server;
+mod starts;
 mod storm;
 mod tap;
 mod world;
@@ -35,6 +37,7 @@ use tokio::time::timeout;
 use crate::common::runtime;
 use crate::oracle::{Counts, Violation};
 use crate::planted::Planted;
+use crate::schema::Traffic;
 use crate::storm::{Action, Mix, Storm};
 use crate::world::World;
 
@@ -46,27 +49,63 @@ const PLANTED_STEPS_MAX: usize = 2_000;
 const FEW_STEPS: usize = 20;
 const RUN_MAX: Duration = Duration::from_secs(1_800);
 
-const EVERYTHING: Mix = &[
-    (Action::Write, 100),
-    (Action::Join, 20),
-    (Action::Wait, 8),
-    (Action::Heal, 10),
-    (Action::Close, 4),
-    (Action::Kill, 4),
-    (Action::Stall, 5),
-    (Action::ChangeTopics, 5),
-    (Action::FreezeLink, 5),
-    (Action::CutLink, 8),
-    (Action::FillDisk, 5),
-    (Action::Restart, 1),
-    (Action::PowerLoss, 3),
-    (Action::RecreateTopic, 2),
-    (Action::ReloadTopic, 4),
-    (Action::DropGroup, 2),
-    (Action::Split, 2),
-];
-const REBALANCES: Mix = &[(Action::Write, 10), (Action::Join, 3), (Action::Close, 2)];
-const POWER_LOSSES: Mix = &[(Action::Write, 30), (Action::Join, 4), (Action::PowerLoss, 1)];
+const EVERYTHING: Mix = Mix {
+    traffic: Traffic::Busy,
+    actions: &[
+        (Action::Write, 100),
+        (Action::Join, 20),
+        (Action::Wait, 8),
+        (Action::Heal, 10),
+        (Action::Close, 4),
+        (Action::Kill, 4),
+        (Action::Stall, 5),
+        (Action::ChangeTopics, 5),
+        (Action::FreezeLink, 5),
+        (Action::CutLink, 8),
+        (Action::FillDisk, 5),
+        (Action::Restart, 1),
+        (Action::PowerLoss, 3),
+        (Action::RecreateTopic, 2),
+        (Action::ReloadTopic, 4),
+        (Action::DropGroup, 2),
+        (Action::Split, 2),
+    ],
+};
+/// Members leave as often as they join, so that groups are often without any.
+const QUIET: Mix = Mix {
+    traffic: Traffic::Quiet,
+    actions: &[
+        (Action::Write, 70),
+        (Action::Join, 26),
+        (Action::Wait, 6),
+        (Action::Heal, 8),
+        (Action::Close, 10),
+        (Action::Abandon, 7),
+        (Action::Kill, 7),
+        (Action::Stall, 3),
+        (Action::ChangeTopics, 4),
+        (Action::FreezeLink, 3),
+        (Action::CutLink, 5),
+        (Action::FillDisk, 1),
+        (Action::Restart, 2),
+        (Action::PowerLoss, 1),
+        (Action::RecreateTopic, 1),
+        (Action::ReloadTopic, 1),
+        (Action::DropGroup, 3),
+        (Action::Split, 2),
+        (Action::Expire, 12),
+    ],
+};
+const REBALANCES: Mix =
+    Mix { traffic: Traffic::Busy, actions: &[(Action::Write, 10), (Action::Join, 3), (Action::Close, 2)] };
+const POWER_LOSSES: Mix = Mix {
+    traffic: Traffic::Busy,
+    actions: &[(Action::Write, 30), (Action::Join, 4), (Action::PowerLoss, 1)],
+};
+const ABSENCES: Mix = Mix {
+    traffic: Traffic::Quiet,
+    actions: &[(Action::Write, 10), (Action::Join, 3), (Action::Abandon, 3), (Action::Expire, 1)],
+};
 
 struct Outcome {
     violation: Option<Violation>,
@@ -78,7 +117,7 @@ struct Outcome {
 fn run(seed: u64, planted: Option<Planted>, mix: Mix, steps: usize) -> Outcome {
     let dir = tempfile::tempdir().unwrap();
     runtime::block_on(std::env::var("SUBSCRIPTIONS_LOG").ok(), async {
-        let world = World::new(planted);
+        let world = World::new(planted, mix.traffic);
         let mut storm = Storm::new(&world, seed, dir.path());
         let story = Box::pin(async {
             storm.set_up().await?;
@@ -102,8 +141,9 @@ fn run(seed: u64, planted: Option<Planted>, mix: Mix, steps: usize) -> Outcome {
         if runtime::has_panicked() {
             world.report(Violation::Panicked);
         }
-        let history = std::mem::take(&mut *world.history.lock());
+        let mut history = std::mem::take(&mut *world.history.lock());
         let oracle = world.oracle.lock();
+        history.push(oracle.summary());
         Outcome { violation: oracle.violation.clone(), counts: oracle.counts, history }
     })
 }
@@ -111,7 +151,8 @@ fn run(seed: u64, planted: Option<Planted>, mix: Mix, steps: usize) -> Outcome {
 #[test]
 fn every_group_gets_every_row() {
     for seed in runtime::seeds("SEED", "SEEDS", SEEDS) {
-        let Outcome { violation, counts, history } = run(seed, None, EVERYTHING, STEPS);
+        let mix = if seed.is_multiple_of(2) { EVERYTHING } else { QUIET };
+        let Outcome { violation, counts, history } = run(seed, None, mix, STEPS);
         if violation.is_some() || runtime::number("SEED").is_some() {
             println!("{}", history.join("\n"));
         }
@@ -120,6 +161,7 @@ fn every_group_gets_every_row() {
             format!("SEED={seed} cargo test --workspace --test subscriptions every_group -- --nocapture");
         assert!(violation.is_none(), "{violation:?}; replay: {replay}");
         assert!(counts.messages > 0 && counts.commits > 0, "seed {seed} did nothing");
+        assert!(mix.traffic == Traffic::Busy || counts.deletions > 0, "seed {seed} deleted no WAL");
     }
 }
 
@@ -151,6 +193,12 @@ planted! {
         => Violation::RemovedEarly(_),
     a_needless_rebalance_is_caught: MovesWithoutNeed, REBALANCES, FEW_STEPS
         => Violation::MovedWithoutNeed,
+    a_start_at_the_first_poll_is_caught: StartsAtFirstPoll, ABSENCES, PLANTED_STEPS_MAX
+        => Violation::StartsTooLate { .. },
+    an_unreported_gap_is_caught: HidesGaps, ABSENCES, PLANTED_STEPS_MAX
+        => Violation::UnreportedGap { .. } | Violation::StartsTooLate { .. },
+    a_false_gap_is_caught: InventsGaps, REBALANCES, PLANTED_STEPS_MAX
+        => Violation::FalseGap { .. },
     an_unreported_truncation_is_caught: HidesTruncations, POWER_LOSSES, PLANTED_STEPS_MAX
         => Violation::WrongTruncation { .. },
     a_reused_version_is_caught: ReusesVersions, POWER_LOSSES, PLANTED_STEPS_MAX

@@ -4,18 +4,25 @@
 //! - A reader sends exactly the rows that the topic's definition shows of the records that it passes.
 //! - An application gets each row with the version of its record, and no message that overlaps an earlier one.
 //! - A committed offset never moves back, and covers no record that the group has yet to process.
+//! - No reader passes a row that its group is owed, or starts after it, unless it reports a gap. `starts` says which
+//!   rows those are. A group with `earliest` is also owed every row that is still in the WAL.
+//! - A gap has only deleted versions, and among them a matching row that the group had not committed.
+//! - A seek to the end of an earlier message fails exactly if a later message was deleted.
 //! - The mnode removes no consumer whose heartbeats and polls arrived in time.
 //! - After a power loss, no version or row number is used again, and exactly the readers that had read lost versions
-//!   are told.
+//!   are told, as long as the WAL has the padding.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use mnode::ConsumerRow;
 use model::{Error, VgroupId};
+use proto::v1;
 use tokio::time::Instant;
 
-use crate::schema::{Filter, LATE, Member, Partition};
+use crate::schema::{EARLY, Filter, Member, Partition};
+use crate::starts::Starts;
 
 pub const SESSION_TIMEOUT_MS: u32 = 6_000;
 pub const MAX_POLL_INTERVAL_MS: u32 = 10_000;
@@ -30,6 +37,10 @@ pub enum Violation {
     OutOfOrder { member: Member, partition: Partition, versions: Range<u64> },
     CommitMovedBack { partition: Partition, from: Option<u64>, to: Option<u64> },
     CommitCoversUnprocessed { partition: Partition, version: u64 },
+    StartsTooLate { member: Member, partition: Partition, version: u64 },
+    UnreportedGap { member: Member, partition: Partition, version: u64 },
+    FalseGap { member: Member, partition: Partition, gap: Range<u64> },
+    WrongSeek { topic: &'static str, vgroup: VgroupId, deleted: Range<u64>, is_accepted: bool },
     RemovedEarly(Member),
     VersionReused { vgroup: VgroupId, version: u64 },
     RowNumberReused { vgroup: VgroupId, version: u64 },
@@ -49,6 +60,11 @@ pub struct Counts {
     pub commits: usize,
     pub removals: usize,
     pub truncations: usize,
+    /// How often the start of a WAL has moved.
+    pub deletions: usize,
+    pub gaps: usize,
+    /// Those to a deleted version.
+    pub seeks: usize,
 }
 
 /// A message, or the notice that a reader has caught up.
@@ -62,6 +78,8 @@ pub struct Read {
     /// The version of each record that has rows, and their count.
     pub records: Vec<(u64, usize)>,
     pub truncation: Option<Range<u64>>,
+    pub gap: Option<Range<u64>>,
+    pub log_first: u64,
 }
 
 /// The WAL of one vgroup.
@@ -69,7 +87,9 @@ pub struct Read {
 struct Log {
     /// Rows by version.
     records: BTreeMap<u64, Vec<i64>>,
-    /// Records that went with a power loss or with the vgroup. A prefetched message may still carry their rows.
+    /// Retention has deleted the versions below it.
+    first: u64,
+    /// Records that went with a power loss. A prefetched message may still carry their rows.
     lost_records: BTreeMap<u64, Vec<i64>>,
     /// The versions that each power loss took.
     truncations: Vec<Range<u64>>,
@@ -78,6 +98,7 @@ struct Log {
     next_row: u64,
 }
 
+#[derive(Debug)]
 struct Definition {
     filter: Filter,
     /// The first row that was written after a later definition was in force on every vnode.
@@ -86,12 +107,12 @@ struct Definition {
 
 #[derive(Default)]
 struct Progress {
-    /// Where `latest` was resolved.
-    start: Option<u64>,
-    /// The end of the written records when `latest` was last about to be resolved. Whatever the group has processed below
-    /// it, it got under a start that it has forgotten.
-    fresh_from: u64,
+    /// Whether it had an offset in a vgroup that is gone.
+    has_had_offset: bool,
+    /// With `earliest`, the version at which its stored start lies.
+    owed_from: u64,
     committed: Option<u64>,
+    /// The records that an application has processed, or has found in a gap.
     processed: BTreeSet<u64>,
 }
 
@@ -106,6 +127,14 @@ pub struct Oracle {
     logs: BTreeMap<VgroupId, Log>,
     definitions: BTreeMap<&'static str, Vec<Definition>>,
     progress: BTreeMap<Partition, Progress>,
+    pub starts: Starts,
+    /// By consumer id.
+    members: BTreeMap<u64, Member>,
+    /// The ends of the messages of each topic, which a sink may have stored.
+    stored_offsets: BTreeMap<(&'static str, VgroupId), BTreeSet<u64>>,
+    /// Where each WAL began when a topic was created, or after a deletion that raced its reload. Nobody knows whether the
+    /// records before that had a message.
+    unknown_before: BTreeMap<(&'static str, VgroupId), u64>,
     /// The topics and groups whose offsets and members a statement may remove.
     dropping: BTreeSet<(&'static str, &'static str)>,
     /// By partition and epoch.
@@ -124,6 +153,12 @@ impl Oracle {
     /// Keeps the first violation.
     pub fn report(&mut self, violation: Violation) {
         self.violation.get_or_insert(violation);
+    }
+
+    /// What explains a violation, besides the history.
+    pub fn summary(&self) -> String {
+        let firsts = Vec::from_iter(self.logs.iter().map(|(vgroup, log)| (vgroup.0, log.first)));
+        format!("{:?}\ndefinitions: {:?}\nfirst retained versions: {firsts:?}", self.starts, self.definitions)
     }
 
     pub fn next_numbers(&mut self, count: i64) -> Vec<i64> {
@@ -156,11 +191,33 @@ impl Oracle {
         }
     }
 
-    /// No group is owed the records of a vgroup that no longer exists.
+    /// The WAL of `vgroup` begins at `first`. Returns whether that is news.
+    pub fn note_log_first(&mut self, vgroup: VgroupId, first: u64) -> bool {
+        let log = self.logs.entry(vgroup).or_default();
+        let has_moved = first > log.first;
+        log.first = log.first.max(first);
+        self.counts.deletions += usize::from(has_moved);
+        has_moved
+    }
+
+    /// The WAL and the offsets of a vgroup that no longer exists are deleted.
     pub fn note_vgroups(&mut self, exists: impl Fn(VgroupId) -> bool) {
         for (_, log) in self.logs.iter_mut().filter(|(vgroup, _)| !exists(**vgroup)) {
-            log.lost_records.append(&mut log.records);
+            log.first = u64::MAX;
         }
+        for partition in Vec::from_iter(self.progress.keys().copied().filter(|of| !exists(of.vgroup))) {
+            let progress = self.progress.entry(partition).or_default();
+            progress.has_had_offset |= progress.committed.take().is_some();
+            // With `earliest`, the start is stored at the first poll. Until then nothing keeps the parent of a split.
+            if partition.group == EARLY && !progress.has_had_offset {
+                progress.owed_from = u64::MAX;
+            }
+        }
+    }
+
+    /// The offsets of an earlier topic with this name mean nothing.
+    pub fn note_new_topic(&mut self, topic: &str) {
+        self.stored_offsets.retain(|(of, _), _| *of != topic);
     }
 
     /// From now on, readers may use this definition or an earlier one.
@@ -181,13 +238,90 @@ impl Oracle {
         self.definitions[topic].iter().filter(is_relevant).map(|definition| definition.filter)
     }
 
+    /// Whether a record is a message under every definition that may apply to it.
+    fn must_match(&self, topic: &str, numbers: &[i64]) -> bool {
+        numbers.iter().any(|number| self.filters_since(topic, *number).all(|filter| filter.shows(*number)))
+    }
+
+    /// Whether a record is a message under any definition that may apply to it.
+    fn may_match(&self, topic: &str, numbers: &[i64]) -> bool {
+        numbers.iter().any(|number| self.filters_since(topic, *number).any(|filter| filter.shows(*number)))
+    }
+
+    fn records(&self, vgroup: VgroupId, versions: Range<u64>) -> impl Iterator<Item = (u64, &[i64])> {
+        let versions = versions.start..versions.end.max(versions.start);
+        let records = self.logs.get(&vgroup).map(|log| log.records.range(versions));
+        records.into_iter().flatten().map(|(version, numbers)| (*version, numbers.as_slice()))
+    }
+
+    fn log_first(&self, vgroup: VgroupId) -> u64 {
+        self.logs.get(&vgroup).map_or(0, |log| log.first)
+    }
+
+    fn is_dropping(&self, partition: Partition) -> bool {
+        self.dropping.contains(&(partition.topic, partition.group))
+    }
+
     pub fn begin_drop(&mut self, topic: &'static str, group: &'static str) {
         self.dropping.insert((topic, group));
+    }
+
+    /// The group's offsets are gone, so what it processes from now on counts for the new group.
+    pub fn note_dropped(&mut self, topic: &'static str, group: &'static str) {
+        for (_, progress) in self.progress.iter_mut().filter(|(of, _)| (of.topic, of.group) == (topic, group))
+        {
+            progress.committed = None;
+            progress.processed.clear();
+        }
     }
 
     /// No statement is running, and the offsets have been noted since.
     pub fn end_drops(&mut self) {
         self.dropping.clear();
+    }
+
+    /// A subscription arrives at the server, which lists `consumers`. Returns the topics in which the group may now
+    /// start afresh.
+    pub fn note_request(
+        &mut self,
+        member: Member,
+        request: &v1::SubscribeRequest,
+        consumers: &[ConsumerRow],
+    ) -> Vec<&'static str> {
+        self.members.insert(request.consumer, member);
+        if request.parameters.as_ref().is_some_and(|parameters| parameters.enable_auto_commit) {
+            self.starts.note_auto_commit(member);
+        }
+        let listed =
+            consumers.iter().filter_map(|row| Some((*self.members.get(&row.id.0)?, row.topic.clone())));
+        let staying = BTreeSet::from_iter(listed.filter(|(other, _)| self.is_far_from_timeout(*other)));
+        // The server learns of the group's commits from a member that polls, and only in that member's topics.
+        let has_polled = self.positions.keys().any(|(of, _)| *of == member);
+        let has_committed = self.progress.iter().any(|(partition, progress)| {
+            has_polled
+                && partition.group == member.group
+                && self.starts.is_member(partition.topic, member)
+                && progress.committed.is_some()
+                && !self.is_dropping(*partition)
+        });
+        self.starts.note_request(member, &request.topics, has_committed, &staying)
+    }
+
+    /// The server treats `member` as the owner of `partition`. Returns the group's first row in the topic, if it starts
+    /// now.
+    pub fn note_owner(&mut self, member: Member, partition: Partition) -> Option<i64> {
+        let is_member = !self.is_dropping(partition) && self.is_far_from_timeout(member);
+        (is_member && self.starts.note_owner(member, partition.topic, self.next_number))
+            .then_some(self.next_number)
+    }
+
+    fn is_far_from_timeout(&self, member: Member) -> bool {
+        let Some(heartbeats) = self.heartbeats.get(&member) else { return false };
+        let is_recent = |heartbeat: Option<&Heartbeat>, timeout_ms: u32| {
+            heartbeat.is_some_and(|it| it.arrived.elapsed() + TICK < Duration::from_millis(timeout_ms.into()))
+        };
+        is_recent(heartbeats.last(), SESSION_TIMEOUT_MS)
+            && is_recent(heartbeats.iter().rfind(|it| it.has_polled), MAX_POLL_INTERVAL_MS)
     }
 
     /// A consumer learns that it owns `tokens`, and nothing else.
@@ -211,34 +345,77 @@ impl Oracle {
         self.positions.insert((member, generation), position);
     }
 
-    /// A reader with `latest` and no position is about to open, and the offsets have just been noted.
-    pub fn note_latest_reader(&mut self, partition: Partition) {
-        let progress = self.progress.entry(partition).or_default();
-        if progress.start.is_none() && progress.committed.is_none() {
-            progress.fresh_from = self.logs.get(&partition.vgroup).map_or(0, |log| log.next_version);
+    /// The server sends `read`.
+    pub fn note_read(&mut self, member: Member, partition: Partition, read: &Read) {
+        self.note_log_first(partition.vgroup, read.log_first);
+        self.counts.truncations += usize::from(read.truncation.is_some());
+        self.counts.gaps += usize::from(read.gap.is_some());
+        if read.begin.is_some() {
+            self.stored_offsets.entry((partition.topic, partition.vgroup)).or_default().insert(read.next);
+        }
+        if let Some(gap) = read.gap.clone().filter(|gap| !self.is_real(partition, gap)) {
+            self.report(Violation::FalseGap { member, partition, gap });
+        }
+        let position = self.positions.insert((member, read.generation), read.next);
+        if position.is_none() && !self.is_dropping(partition) {
+            let begin = read.begin.unwrap_or(read.next);
+            let start = read.gap.as_ref().map_or(begin, |gap| gap.start.min(begin));
+            if let Some(version) = self.first_unprocessed(partition, start) {
+                self.report(Violation::StartsTooLate { member, partition, version });
+            }
+        }
+        if let Some(violation) =
+            position.or(read.begin).and_then(|from| self.check_read(member, partition, from, read))
+        {
+            self.report(violation);
         }
     }
 
-    /// The server sends `read`.
-    pub fn note_read(&mut self, member: Member, partition: Partition, read: &Read) {
-        let position = self.positions.insert((member, read.generation), read.next);
-        let Some(from) = position.or(read.begin) else { return };
-        self.counts.truncations += usize::from(read.truncation.is_some());
-        let empty = Log::default();
-        let log = self.logs.get(&partition.vgroup).unwrap_or(&empty);
+    fn is_real(&self, partition: Partition, gap: &Range<u64>) -> bool {
+        let progress = self.progress.get(&partition).filter(|_| !self.is_dropping(partition));
+        let is_committed = |version: u64| {
+            progress.is_some_and(|it| Some(version) < it.committed && it.processed.contains(&version))
+        };
+        let mut records = self.records(partition.vgroup, gap.clone());
+        let unknown_before = self.unknown_before.get(&(partition.topic, partition.vgroup));
+        gap.end <= self.log_first(partition.vgroup)
+            && (unknown_before.is_some_and(|first| gap.start < *first)
+                || records.any(|(version, numbers)| {
+                    self.may_match(partition.topic, numbers) && !is_committed(version)
+                }))
+    }
+
+    /// `topic` got its definition just now, and the WAL of `vgroup` begins at `first`.
+    pub fn note_created(&mut self, topic: &'static str, vgroup: VgroupId, first: u64) {
+        self.unknown_before.insert((topic, vgroup), first);
+    }
+
+    /// What is wrong with a read from the version `from`.
+    fn check_read(&self, member: Member, partition: Partition, from: u64, read: &Read) -> Option<Violation> {
+        let log = &self.logs[&partition.vgroup];
         let lost = log.truncations.iter().find(|lost| lost.start < from && from <= lost.end);
         let expected = lost.map(|lost| lost.start..from);
+        let is_padding_deleted = lost.is_some_and(|lost| lost.start < log.first);
+        let is_untold = read.truncation.is_none() && is_padding_deleted;
+        if read.truncation != expected && !is_untold {
+            return Some(Violation::WrongTruncation { member, partition, expected });
+        }
+        let is_missed =
+            |version: u64| version < log.first && read.records.iter().all(|(sent, _)| *sent != version);
+        let is_in_gap = |version: u64| read.gap.as_ref().is_some_and(|gap| gap.contains(&version));
+        let passed = Vec::from_iter(self.records(partition.vgroup, from..read.next));
+        for &(version, numbers) in &passed {
+            if is_missed(version) && !is_in_gap(version) && self.must_match(partition.topic, numbers) {
+                return Some(Violation::UnreportedGap { member, partition, version });
+            }
+        }
         let is_shown_by = |filter: Filter| {
-            let passed = log.records.range(from..read.next.max(from));
-            let counts = passed.map(|(version, numbers)| (*version, filter.apply(numbers).len()));
+            let readable = passed.iter().filter(|(version, _)| !is_missed(*version));
+            let counts = readable.map(|(version, numbers)| (*version, filter.apply(numbers).len()));
             counts.filter(|(_, count)| *count > 0).eq(read.records.iter().copied())
         };
         let has_right_rows = self.filters_since(partition.topic, self.next_number).any(is_shown_by);
-        if read.truncation != expected {
-            self.report(Violation::WrongTruncation { member, partition, expected });
-        } else if !has_right_rows {
-            self.report(Violation::WrongRows { member, partition, versions: from..read.next });
-        }
+        (!has_right_rows).then_some(Violation::WrongRows { member, partition, versions: from..read.next })
     }
 
     /// A poll returns a message. `rows` has the version and the number of each row.
@@ -274,20 +451,24 @@ impl Oracle {
             .extend(rows.iter().map(|(version, _)| *version));
     }
 
+    /// An application has handled the report of a gap.
+    pub fn note_gap(&mut self, partition: Partition, gap: Range<u64>) {
+        let versions = Vec::from_iter(self.records(partition.vgroup, gap).map(|(version, _)| version));
+        self.progress.entry(partition).or_default().processed.extend(versions);
+    }
+
     /// What the vnode holds now.
-    pub fn note_offsets(&mut self, partition: Partition, start: Option<u64>, committed: Option<u64>) {
-        let is_dropping = self.dropping.contains(&(partition.topic, partition.group));
+    pub fn note_committed(&mut self, partition: Partition, committed: Option<u64>) {
+        let is_dropping = self.is_dropping(partition);
+        // The start of `earliest` is the first retained version. Its reader has the gap before that, but may not have sent it yet.
+        let is_first = self.progress.get(&partition).is_none_or(|it| it.committed.is_none());
+        if let Some(start) = committed.filter(|_| is_first && partition.group == EARLY) {
+            let first = self.log_first(partition.vgroup);
+            self.progress.entry(partition).or_default().owed_from = start.min(first);
+        }
         let progress = self.progress.entry(partition).or_default();
         let before = std::mem::replace(&mut progress.committed, committed);
         self.counts.commits += usize::from(committed > before);
-        let has_processed = progress.processed.last().is_some_and(|last| *last >= progress.fresh_from);
-        // The first commit clears the start.
-        if committed.is_none() {
-            progress.start = start;
-        } else if before.is_none() && progress.start.is_none() && !has_processed {
-            // The server has committed the start before its reader sent anything.
-            progress.start = committed;
-        }
         if is_dropping {
             if committed < before {
                 progress.processed.clear();
@@ -299,28 +480,53 @@ impl Oracle {
         }
     }
 
-    /// The first record below `end` that the group must get under every definition, and has not processed.
+    /// The first record below `end` that the group is owed, and has neither processed nor found in a gap.
     fn first_unprocessed(&self, partition: Partition, end: u64) -> Option<u64> {
-        let progress = self.progress.get(&partition)?;
-        let from = progress.start.filter(|_| partition.group == LATE).unwrap_or(0);
-        let is_owed =
-            |number: &i64| self.filters_since(partition.topic, *number).all(|filter| filter.shows(*number));
-        let records = self.logs.get(&partition.vgroup)?.records.range(from..end.max(from));
-        let mut unprocessed = records.filter(|&(version, _)| !progress.processed.contains(version));
-        unprocessed.find(|(_, numbers)| numbers.iter().any(is_owed)).map(|(version, _)| *version)
+        let Partition { topic, group, vgroup } = partition;
+        let (progress, first_row) = (self.progress.get(&partition), self.starts.first_row(topic, group));
+        let is_unprocessed = |&(version, numbers): &(u64, &[i64])| {
+            let is_owed = first_row.is_some_and(|first| numbers[0] >= first)
+                || (group == EARLY && version >= self.log_first(vgroup));
+            is_owed
+                && progress.is_none_or(|it| version >= it.owed_from && !it.processed.contains(&version))
+                && self.must_match(topic, numbers)
+        };
+        self.records(vgroup, 0..end).find(is_unprocessed).map(|(version, _)| version)
     }
 
     /// Every group has had the time to process every record.
     pub fn check_complete(&mut self) {
-        // A group that starts at `latest` may have passed the parent of a split without starting there.
-        let started = self.progress.iter().filter(|(partition, progress)| {
-            partition.group != LATE || progress.start.is_some() || progress.committed.is_some()
-        });
-        let missing = started
-            .map(|(partition, _)| *partition)
-            .find_map(|partition| Some((partition, self.first_unprocessed(partition, u64::MAX)?)));
+        let missing = self
+            .progress
+            .keys()
+            .find_map(|&partition| Some((partition, self.first_unprocessed(partition, u64::MAX)?)));
         if let Some((partition, version)) = missing {
             self.report(Violation::NotDelivered { partition, version });
+        }
+    }
+
+    /// The ends of the messages that were sent, below `begin`.
+    pub fn stored_offsets(&self, topic: &'static str, vgroup: VgroupId, begin: u64) -> Vec<u64> {
+        let offsets = self.stored_offsets.get(&(topic, vgroup));
+        offsets.into_iter().flatten().copied().filter(|offset| *offset < begin).collect()
+    }
+
+    /// A consumer seeks to the start of `deleted`, which ends where the WAL begins.
+    pub fn note_seek(
+        &mut self,
+        topic: &'static str,
+        vgroup: VgroupId,
+        deleted: Range<u64>,
+        is_accepted: bool,
+    ) {
+        self.counts.seeks += 1;
+        let is_right = if is_accepted {
+            self.records(vgroup, deleted.clone()).all(|(_, numbers)| !self.must_match(topic, numbers))
+        } else {
+            self.records(vgroup, deleted.clone()).any(|(_, numbers)| self.may_match(topic, numbers))
+        };
+        if !is_right {
+            self.report(Violation::WrongSeek { topic, vgroup, deleted, is_accepted });
         }
     }
 
@@ -356,43 +562,40 @@ impl Oracle {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::schema::LATE;
 
+    const MEMBER: Member = Member { number: 1, group: LATE };
     const PARTITION: Partition = Partition { topic: "t", group: LATE, vgroup: VgroupId(2) };
 
-    fn write(oracle: &mut Oracle, version: u64) {
-        let numbers = oracle.next_numbers(1);
-        oracle.note_write(PARTITION.vgroup, version, numbers, version);
-    }
-
-    /// The group starts at 10, processes that record and misses 20. Its next reader finds `start` and no commit.
-    fn reopened_with(start: Option<u64>) -> Oracle {
+    /// The versions 10, 20, 30 and 40 have the rows 0 to 3, of which the first and the last match. The group is assigned
+    /// the topic after the first. A reader then starts at `begin`, and finds the WAL deleted up to `log_first`.
+    fn read(begin: u64, log_first: u64, gap: Option<Range<u64>>) -> Option<Violation> {
         let mut oracle = Oracle::default();
-        oracle.begin_definition(PARTITION.topic, Filter::All);
-        write(&mut oracle, 5);
-        oracle.note_latest_reader(PARTITION);
-        oracle.note_offsets(PARTITION, Some(10), None);
-        write(&mut oracle, 10);
-        oracle.note_processed(PARTITION, &[(10, 1)]);
-        write(&mut oracle, 20);
-        oracle.note_offsets(PARTITION, start, None);
-        oracle.note_latest_reader(PARTITION);
-        oracle
+        oracle.begin_definition(PARTITION.topic, Filter::Zero);
+        oracle.note_heartbeat(MEMBER, true);
+        oracle.starts.note_accepted(MEMBER, &[PARTITION.topic.to_owned()]);
+        for version in [10, 20, 30, 40] {
+            let numbers = oracle.next_numbers(1);
+            oracle.note_write(PARTITION.vgroup, version, numbers, version);
+            oracle.note_owner(MEMBER, PARTITION);
+        }
+        let (begin, next) = (Some(begin), log_first.max(begin + 1));
+        let read = Read { generation: 1, begin, next, records: Vec::new(), truncation: None, gap, log_first };
+        oracle.note_read(MEMBER, PARTITION, &read);
+        oracle.violation
     }
 
     #[test]
-    fn a_group_that_forgot_its_start_is_owed_the_records_from_the_new_one() {
-        let mut oracle = reopened_with(None);
-        oracle.note_offsets(PARTITION, None, Some(30));
-        assert!(oracle.violation.is_none(), "{:?}", oracle.violation);
-        write(&mut oracle, 30);
-        oracle.note_offsets(PARTITION, None, Some(31));
-        assert!(matches!(oracle.violation, Some(Violation::CommitCoversUnprocessed { version: 30, .. })));
+    fn a_group_is_owed_the_rows_after_its_first_assignment() {
+        assert!(read(15, 0, None).is_none());
+        assert!(matches!(read(45, 0, None), Some(Violation::StartsTooLate { version: 40, .. })));
     }
 
     #[test]
-    fn a_group_that_kept_its_start_is_owed_the_records_from_there() {
-        let mut oracle = reopened_with(Some(10));
-        oracle.note_offsets(PARTITION, None, Some(30));
-        assert!(matches!(oracle.violation, Some(Violation::CommitCoversUnprocessed { version: 20, .. })));
+    fn exactly_the_deletion_of_a_matching_row_is_a_gap() {
+        assert!(read(15, 35, None).is_none());
+        assert!(matches!(read(15, 35, Some(15..35)), Some(Violation::FalseGap { .. })));
+        assert!(read(15, 45, Some(15..45)).is_none());
+        assert!(matches!(read(15, 45, None), Some(Violation::UnreportedGap { version: 40, .. })));
     }
 }

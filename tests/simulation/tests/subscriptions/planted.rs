@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use wal::{Disk, Options, Wal};
 
 use crate::common::volume::Volume;
-use crate::schema::{EARLY, QUERY_TOPIC};
+use crate::schema::{EARLY, MANUAL, Member, QUERY_TOPIC};
 use crate::server::Server;
 
 pub type Requests = BoxStream<'static, v1::ConsumeRequest>;
@@ -39,6 +39,11 @@ pub enum Planted {
     IgnoresHeartbeats,
     /// A group is rebalanced although its applications do not change.
     MovesWithoutNeed,
+    /// A group without auto-commit starts where the WAL ends at the first poll.
+    StartsAtFirstPoll,
+    HidesGaps,
+    /// Every message reports its own versions as a gap.
+    InventsGaps,
     HidesTruncations,
     /// Recovery does not pad the WAL.
     ReusesVersions,
@@ -63,6 +68,14 @@ impl Planted {
         }
     }
 
+    /// Runs after the oracle has seen the request.
+    pub async fn change_start(self, server: &Server, member: Member, start: &mut v1::ConsumeStart) {
+        if self == Self::StartsAtFirstPoll && member.group == MANUAL && start.position.is_none() {
+            let Ok(vnode) = server.vnode(VgroupId(start.vgroup)) else { return };
+            start.position = vnode.log_end().await.ok().map(|end| end.0);
+        }
+    }
+
     /// Runs before the oracle sees the event.
     pub fn change_event(self, event: &mut Event) {
         match (self, event) {
@@ -70,6 +83,12 @@ impl Planted {
                 message.blocks.clear();
                 message.record_versions.clear();
                 message.record_rows.clear();
+            }
+            (Self::HidesGaps, Event::Message(message)) if message.begin < message.next => {
+                message.skipped_to = message.skipped_from;
+            }
+            (Self::InventsGaps, Event::Message(message)) => {
+                (message.skipped_from, message.skipped_to) = (message.begin, message.next);
             }
             (Self::HidesTruncations, Event::Message(message)) => message.truncated = false,
             _ => {}
@@ -122,8 +141,20 @@ fn pose_as_owner(server: &Server, request: &mut v1::CommitRequest) {
 pub async fn rebalance_for_ever(server: Arc<Server>) {
     loop {
         for (topics, pause_ms) in [(vec![QUERY_TOPIC.to_owned()], 100), (Vec::new(), 2_000)] {
-            let request =
-                v1::SubscribeRequest { consumer: 1, group: EARLY.into(), topics, ..Default::default() };
+            // With `latest`, the default, it would start the group after rows that it is owed.
+            let parameters = Some(v1::ConsumerParameters {
+                session_timeout_ms: 12_000,
+                max_poll_interval_ms: 300_000,
+                auto_offset_reset: v1::ResetPolicy::Earliest.into(),
+                ..Default::default()
+            });
+            let request = v1::SubscribeRequest {
+                consumer: 1,
+                group: EARLY.into(),
+                topics,
+                parameters,
+                ..Default::default()
+            };
             // It is refused while the last request is being applied.
             let _ = server.service.subscribe(request).await;
             sleep(Duration::from_millis(pause_ms)).await;

@@ -22,7 +22,35 @@ pub const TOPICS: [&str; 3] = [QUERY_TOPIC, "u", "w"];
 pub const EARLY: &str = "early";
 /// Its members start at the latest version.
 pub const LATE: &str = "late";
-pub const GROUPS: [&str; 2] = [EARLY, LATE];
+/// Its members start at the latest version, and none has auto-commit.
+pub const MANUAL: &str = "manual";
+pub const GROUPS: [&str; 3] = [EARLY, LATE, MANUAL];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Traffic {
+    /// Every topic has many messages, members poll at once and commit often, and the WAL is kept.
+    Busy,
+    /// Two topics have few messages or none, members poll late and may never commit, and the WAL expires after a second.
+    Quiet,
+}
+
+impl Traffic {
+    /// The groups that a storm chooses from.
+    pub const fn groups(self) -> &'static [&'static str] {
+        match self {
+            Self::Busy => &[EARLY, EARLY, LATE],
+            Self::Quiet => &[EARLY, LATE, MANUAL, MANUAL],
+        }
+    }
+
+    /// The filters that a storm chooses from.
+    pub const fn filters(self) -> &'static [Filter] {
+        match self {
+            Self::Busy => &[Filter::All, Filter::Zero, Filter::NotOne],
+            Self::Quiet => &[Filter::Rare, Filter::Rare, Filter::Nothing],
+        }
+    }
+}
 
 /// An application with its consumer. The SDK draws the consumer's id, so the simulation counts its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,16 +92,20 @@ pub enum Filter {
     All,
     Zero,
     NotOne,
+    Rare,
+    Nothing,
 }
 
 impl Filter {
-    pub const CHOICES: [Self; 3] = [Self::All, Self::Zero, Self::NotOne];
+    pub const CHOICES: [Self; 5] = [Self::All, Self::Zero, Self::NotOne, Self::Rare, Self::Nothing];
 
     pub const fn shows(self, number: i64) -> bool {
         match self {
             Self::All => true,
             Self::Zero => kind(number) == 0,
             Self::NotOne => kind(number) != 1,
+            Self::Rare => number % 17 == 16,
+            Self::Nothing => false,
         }
     }
 
@@ -103,6 +135,8 @@ pub fn source(topic: &str, filter: Filter) -> String {
         Filter::All => format!("SELECT v FROM {database}.{METER}"),
         Filter::Zero => format!("SELECT v FROM {database}.{METER} WHERE k = 0"),
         Filter::NotOne => format!("SELECT v FROM {database}.{METER} WHERE k <> 1"),
+        Filter::Rare => format!("SELECT v FROM {database}.{METER} WHERE v % 17 = 16"),
+        Filter::Nothing => format!("SELECT v FROM {database}.{METER} WHERE k = 3"),
     }
 }
 

@@ -44,6 +44,11 @@ impl Server {
         Ok(Self { service, node, router, engine, session, is_disconnected: watch::Sender::new(false) })
     }
 
+    /// The service for a consumer without a link.
+    pub fn subscriptions(&self) -> Subscriptions {
+        self.engine.subscriptions(self.session.clone(), None)
+    }
+
     pub fn mnode(&self) -> &Mnode {
         self.node.mnode()
     }

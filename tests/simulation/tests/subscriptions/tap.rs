@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use mnode::ROOT;
 use model::{Code, Result, TopicId};
 use proto::subscription::SubscriptionService as _;
 use proto::v1;
@@ -13,7 +14,7 @@ use proto::v1::consume_response::Event;
 
 use crate::oracle::Read;
 use crate::planted::{Requests, Responses};
-use crate::schema::{LATE, Member, Partition};
+use crate::schema::{Member, Partition};
 use crate::server::Server;
 use crate::world::World;
 
@@ -32,12 +33,26 @@ impl Tap {
         if topics.is_empty() {
             self.world.oracle.lock().note_leaving(self.member);
         }
-        let outcome = self.server.service.subscribe(request).await;
+        self.note_request(&request);
+        let outcome = self.server.service.subscribe(request.clone()).await;
         self.world.note(format!("{} asks for {topics:?}: {outcome:?}", self.member));
         if outcome.is_ok() {
-            self.world.oracle.lock().note_heartbeat(self.member, true);
+            // The request may have waited, and the group may have changed meanwhile.
+            self.note_request(&request);
+            let mut oracle = self.world.oracle.lock();
+            oracle.note_heartbeat(self.member, true);
+            oracle.starts.note_accepted(self.member, &topics);
         }
         outcome
+    }
+
+    fn note_request(&self, request: &v1::SubscribeRequest) {
+        let consumers = self.server.mnode().show_consumers(ROOT);
+        let forgotten = self.world.oracle.lock().note_request(self.member, request, &consumers);
+        if !forgotten.is_empty() {
+            self.world
+                .note(format!("{} leaves last, so its group may start afresh in {forgotten:?}", self.member));
+        }
     }
 
     pub async fn heartbeat(self, request: v1::HeartbeatRequest) -> Result<v1::HeartbeatResponse> {
@@ -91,6 +106,11 @@ impl Tap {
                 }
                 _ => {}
             }
+            for topic in assignment.iter().flat_map(|assignment| &assignment.topics) {
+                if let Some(owned) = topic.vgroups.first() {
+                    self.world.note_owner(self.member, self.member.partition(&topic.name, owned.vgroup));
+                }
+            }
             assignment
         };
         assignments.map(tap).boxed()
@@ -105,22 +125,20 @@ impl Tap {
         }
     }
 
-    async fn tap_request(self, request: v1::ConsumeRequest) -> v1::ConsumeRequest {
+    async fn tap_request(self, mut request: v1::ConsumeRequest) -> v1::ConsumeRequest {
         match &request.action {
             Some(Action::Start(v1::ConsumeStart { generation, position: Some(position), .. })) => {
                 self.world.oracle.lock().note_reader(self.member, *generation, *position);
-            }
-            Some(Action::Start(start)) if self.member.group == LATE => {
-                if let Some(partition) = self.partition(start.topic, start.vgroup) {
-                    // The oracle must see that the group has forgotten a start before it gets the next.
-                    self.world.observe(&self.server, partition).await;
-                    self.world.oracle.lock().note_latest_reader(partition);
-                }
             }
             Some(Action::Heartbeat(heartbeat)) => {
                 self.world.oracle.lock().note_heartbeat(self.member, heartbeat.polled);
             }
             _ => {}
+        }
+        if let Some(planted) = self.world.planted
+            && let Some(Action::Start(start)) = &mut request.action
+        {
+            planted.change_start(&self.server, self.member, start).await;
         }
         request
     }
@@ -146,8 +164,8 @@ impl Tap {
             self.world.until_writes_are_noted().await;
             self.world.note(format!("{} is sent {read:?} of {partition}", self.member));
             self.world.oracle.lock().note_read(self.member, partition, &read);
-            // The oracle must see where `latest` was resolved before a commit clears that.
-            self.world.observe(&self.server, partition).await;
+            // A member that stays while its group may start afresh gets no new assignment.
+            self.world.note_owner(self.member, partition);
         }
         Ok(response)
     }
@@ -165,18 +183,29 @@ fn read_of(event: &Event) -> Option<(u64, u32, Read)> {
         Event::Message(message) => {
             let counts = message.record_rows.iter().map(|count| *count as usize);
             let records = message.record_versions.iter().copied().zip(counts);
+            let skipped = message.skipped_from..message.skipped_to;
             let read = Read {
                 generation: message.generation,
                 begin: Some(message.begin),
                 next: message.next,
                 records: records.filter(|(_, count)| *count > 0).collect(),
-                truncation: message.truncated.then_some(message.skipped_from..message.skipped_to),
+                truncation: message.truncated.then_some(skipped.clone()),
+                gap: (!message.truncated && !skipped.is_empty()).then_some(skipped),
+                log_first: message.log_first,
             };
             Some((message.topic, message.vgroup, read))
         }
         Event::CaughtUp(at) => {
-            let (generation, next) = (at.generation, at.position);
-            let read = Read { generation, begin: None, next, records: Vec::new(), truncation: None };
+            let (generation, next, log_first) = (at.generation, at.position, at.log_first);
+            let read = Read {
+                generation,
+                begin: None,
+                next,
+                records: Vec::new(),
+                truncation: None,
+                gap: None,
+                log_first,
+            };
             Some((at.topic, at.vgroup, read))
         }
         Event::Schema(_) | Event::Fault(_) | Event::Heartbeat(_) => None,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use model::{Result, Version};
+use model::Result;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use vnode::GroupOffsets;
@@ -12,12 +12,13 @@ use vnode::subscribe::RowSearch;
 
 use crate::oracle::{Oracle, Violation};
 use crate::planted::Planted;
-use crate::schema::{self, GROUPS, METER, Partition, START_MS, TOPICS};
+use crate::schema::{self, GROUPS, METER, Member, Partition, START_MS, TOPICS, Traffic};
 use crate::server::Server;
 
 pub struct World {
     pub oracle: Mutex<Oracle>,
     pub planted: Option<Planted>,
+    pub traffic: Traffic,
     /// `None` during a restart.
     pub server: Mutex<Option<Arc<Server>>>,
     pub history: Mutex<Vec<String>>,
@@ -28,10 +29,11 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(planted: Option<Planted>) -> Arc<Self> {
+    pub fn new(planted: Option<Planted>, traffic: Traffic) -> Arc<Self> {
         Arc::new(Self {
             oracle: Mutex::default(),
             planted,
+            traffic,
             server: Mutex::default(),
             history: Mutex::default(),
             writing: tokio::sync::Mutex::default(),
@@ -49,7 +51,7 @@ impl World {
         self.server.lock().clone().unwrap()
     }
 
-    /// Links lose and delay nothing from now on, and applications process their messages at once.
+    /// Links lose and delay nothing from now on, and applications process their messages at once and commit.
     pub fn calm_down(&self) {
         self.is_calm.store(true, Ordering::Relaxed);
     }
@@ -95,7 +97,15 @@ impl World {
         drop(self.writing.lock().await);
     }
 
-    /// Tells the oracle which offsets a vnode holds.
+    /// The server treats `member` as the owner of `partition`.
+    pub fn note_owner(&self, member: Member, partition: Partition) {
+        let first_row = self.oracle.lock().note_owner(member, partition);
+        if let Some(row) = first_row {
+            self.note(format!("{} is owed {} from row {row}", member.group, partition.topic));
+        }
+    }
+
+    /// Tells the oracle which offset a vnode holds, and where its WAL begins.
     pub async fn observe(&self, server: &Server, partition: Partition) {
         let topic = server.catalog().topic(partition.topic).ok().map(|topic| topic.id);
         let offsets = match topic {
@@ -107,13 +117,21 @@ impl World {
             }
             None => GroupOffsets::default(),
         };
-        let number = |version: Option<Version>| version.map(|version| version.0);
-        self.oracle.lock().note_offsets(partition, number(offsets.start), number(offsets.committed));
+        let has_moved = self.oracle.lock().note_log_first(partition.vgroup, offsets.log_first.0);
+        if has_moved {
+            self.note(format!("vgroup {} begins at {}", partition.vgroup, offsets.log_first));
+        }
+        self.oracle.lock().note_committed(partition, offsets.committed.map(|version| version.0));
     }
 
     pub async fn observe_all(&self) -> Result<()> {
         let server = self.running_server();
         let has_statement = !server.mnode().pending_ddl(mnode::ROOT).is_empty();
+        if self.traffic == Traffic::Quiet {
+            // The parent of a split goes once its WAL has expired.
+            let catalog = server.catalog();
+            self.oracle.lock().note_vgroups(|vgroup| catalog.database_of(vgroup).is_some());
+        }
         for topic in TOPICS {
             for vgroup in server.database(schema::database_of(topic))?.log_vgroups() {
                 for group in GROUPS {
