@@ -16,7 +16,7 @@ use tool_common::{CommandFuture, connect, is_broken_pipe, print_error};
 use tool_demo::DemoArgs;
 use tool_offline::{RecoverArgs, RestoreArgs, VerifyArgs, WalArgs};
 use tool_shell::{SqlArgs, SubscribeArgs};
-use tool_transfer::{ExportArgs, ImportArgs, ReplicateArgs};
+use tool_transfer::{CompareArgs, ExportArgs, ImportArgs, ReplicateArgs};
 
 use self::logging::log_to_stderr;
 use crate::server::{ServeArgs, descriptors, serve};
@@ -66,6 +66,9 @@ enum Command {
     /// Replicate a database to another server through a topic
     #[command(disable_help_flag = true)]
     Replicate(ReplicateArgs),
+    /// Compare two databases by the row count and checksum of each table
+    #[command(disable_help_flag = true)]
+    Compare(CompareArgs),
     /// Load a CSV, Excel, JSON, Parquet or line protocol file
     #[command(disable_help_flag = true)]
     Import(ImportArgs),
@@ -180,6 +183,7 @@ fn run(command: Command) -> model::Result<ExitCode> {
         Command::Sql(args) => block_on(tool_shell::sql(args)),
         Command::Subscribe(args) => block_on(tool_shell::subscribe(args)),
         Command::Replicate(args) => block_on(tool_transfer::replicate(args)),
+        Command::Compare(args) => block_on(tool_transfer::compare(args)),
         Command::Import(args) => block_on(tool_transfer::import(args)),
         Command::Export(args) => block_on(tool_transfer::export(args)),
         Command::Backup(args) => block_on(tool_admin::backup(args)),
@@ -245,6 +249,7 @@ mod tests {
             "import",
             "export",
             "replicate",
+            "compare",
             "backup",
             "restore",
             "recover",
@@ -294,6 +299,7 @@ mod tests {
             "import f --into db.t --ts ts --tags a,b --name h_{a} --null NA --tz UTC --on-error skip",
             "replicate --from a:1 --to b:1 --topic t --group g --into d --start latest --until-end -u x -p y",
             "replicate --from a --to b --topic t --to-user x --to-password y --accept-loss",
+            "compare --from a --to b --topic t --into d --since 2026-03-01 --until 5m --to-user x",
             "export db.t --to f --format csv --overwrite --raw-text",
             "export -q select -d db --dialect standard --to -",
             "demo",
@@ -328,6 +334,9 @@ mod tests {
             "subscribe t -g g --set nonsense",
             "replicate --from a --to b",
             "replicate --from a --to b --topic t --start none",
+            "compare --from a --to b",
+            "compare --from a --to b -d d --topic t",
+            "compare --from a --to b -d d --until soon",
             "export db.t",
             "export --to f",
             "export db -q select --to f",

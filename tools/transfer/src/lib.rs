@@ -1,11 +1,12 @@
-//! `tidemark import`, `export` and `replicate`: the commands that move rows in bulk. They reach Tidemark only through
-//! the SDK.
+//! `tidemark import`, `export`, `replicate` and `compare`: the commands that read and write rows in bulk. They reach
+//! Tidemark only through the SDK.
 //!
 //! Each layer imports only those below it:
 //!
-//! 1. `replicate`, `import`, `export`: one command each.
+//! 1. `compare`, `replicate`, `import`, `export`: one command each.
 //! 2. `query`: small requests.
 
+mod compare;
 mod export;
 mod import;
 mod query;
@@ -16,6 +17,7 @@ use std::process::ExitCode;
 use tool_common::CommandFuture;
 
 pub use self::import::ImportArgs;
+pub use compare::CompareArgs;
 pub use export::ExportArgs;
 pub use replicate::ReplicateArgs;
 
@@ -35,6 +37,12 @@ pub fn export(args: ExportArgs) -> CommandFuture {
 #[inline(never)]
 pub fn replicate(args: ReplicateArgs) -> CommandFuture {
     Box::pin(async { replicate::run(args).await.map(|()| ExitCode::SUCCESS) })
+}
+
+/// Runs `tidemark compare`.
+#[inline(never)]
+pub fn compare(args: CompareArgs) -> CommandFuture {
+    Box::pin(compare::run(args))
 }
 
 #[cfg(test)]
