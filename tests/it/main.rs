@@ -15,6 +15,7 @@ mod blob;
 mod cluster;
 mod column_types;
 mod command_line;
+mod compare;
 mod composite;
 #[cfg(target_os = "linux")]
 mod console;
@@ -65,6 +66,7 @@ mod privileges;
 mod push;
 mod real_input;
 mod replicate;
+mod replicate_chain;
 mod replicate_history;
 mod rights;
 #[cfg(target_os = "linux")]
