@@ -112,6 +112,11 @@ class Broker:
         """The output of such a script. Raises `Failed` with its stderr."""
         return _finish(self.start_kafkajs(file, *args), "")
 
+    def start_java(self, file: str, *args: str) -> subprocess.Popen[str]:
+        """Runs a program beside this file with the libraries of KAFKA_HOME. The port and the login precede `args`."""
+        java = ["java", "-Xmx128m", "-cp", f"{os.environ['KAFKA_HOME']}/libs/*", str(Path(__file__).with_name(file))]
+        return _start([*java, self.bootstrap, self.user, self.password, *args], {})
+
 
 def eventually(condition: Callable[[], T]) -> T:
     """The first result of `condition` that is true."""

@@ -91,6 +91,9 @@ class Member:
         pace = "patient" if self.patient else "quick"
         self._follow(self.broker.start_kafkajs("consume.cjs", self.topic, self.group, start, pace))
 
+    def _java(self) -> None:
+        self._follow(self.broker.start_java("Consume.java", self.topic, self.group))
+
     def _follow(self, process: subprocess.Popen[str]) -> None:
         """Reads the JSON lines of `kcat -J` until the process ends."""
         assert process.stdout and process.stderr

@@ -32,9 +32,9 @@ SHORT_SESSION_MS = 5_000
 class Reader:
     """A confluent-kafka member that acts only while it is polled. Its group has the name of its topic by default."""
 
-    def __init__(self, broker: Broker, topic: str, **changes: Any) -> None:
+    def __init__(self, broker: Broker, topic: str, *more_topics: str, **changes: Any) -> None:
         self.client = confluent_kafka.Consumer(broker.librdkafka(**{"group_id": topic} | QUICK | changes))
-        self.client.subscribe([topic])
+        self.client.subscribe([topic, *more_topics])
         self.values: list[int] = []
         self.errors: list[int] = []
 
@@ -222,33 +222,6 @@ def test_groups_with_latest_lose_nothing_across_a_split(broker: Broker) -> None:
     with Reader(broker, name, auto_offset_reset="latest") as after_native:
         ovens.write(broker, [400])
         assert after_native.read(1) == [400]
-
-
-def test_a_commit_gives_the_group_a_position_in_empty_partitions_only(broker: Broker) -> None:
-    ovens = Ovens(broker)
-    name, admin = ovens.name, AdminClient(broker.librdkafka())
-    ovens.write(broker, [300])
-    with Reader(broker, name) as first:
-        assert first.read(1) == [300]
-    assert sorted(committed(admin, name).values()) == [0, 1]
-    ovens.write(broker, range(301, 341))
-    with Reader(broker, name, auto_offset_reset="latest") as second:
-        assert second.read(40) == list(range(301, 341))
-
-    with Reader(broker, name, group_id=f"{name}_slow") as slow:
-        await_shares([slow], 2)
-        slow.client.commit(offsets=[TopicPartition(name, 0, 1)], asynchronous=False)
-    assert committed(admin, f"{name}_slow") == {(name, 0): 1}
-
-
-def test_a_commit_gives_the_group_a_position_where_the_topic_hides_all_rows(broker: Broker) -> None:
-    ovens = Ovens(broker)
-    name, admin = ovens.name, AdminClient(broker.librdkafka())
-    ovens.write(broker, range(100, 140))
-    with Reader(broker, name) as reader:
-        await_shares([reader], 2)
-        reader.client.commit(offsets=[TopicPartition(name, 0, 1)], asynchronous=False)
-        assert (name, 1) in committed(admin, name)
 
 
 def test_native_and_kafka_consumers_take_turns_but_never_share_a_group(broker: Broker) -> None:

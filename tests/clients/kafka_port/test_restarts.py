@@ -12,7 +12,7 @@ from confluent_kafka.admin import AdminClient
 from kafka_port.broker import PATIENCE_S, Broker, Failed, eventually
 from kafka_port.nodes import SECRET, Cluster, Node
 from kafka_port.ovens import Ovens
-from kafka_port.test_groups import SHORT_SESSION_MS, Reader, await_shares, committed, members, native, poll_until
+from kafka_port.test_groups import SHORT_SESSION_MS, Reader, await_shares, members, native, poll_until
 
 MNODE = 1
 LATEST = {"auto_offset_reset": "latest", "reconnect_backoff_max_ms": 200}
@@ -57,7 +57,7 @@ def test_a_member_with_latest_and_no_commit_continues_after_a_restart(node: Node
         assert member_ids(broker, ovens.name) == before
 
 
-def test_a_member_that_joins_again_after_a_restart_starts_at_it_where_there_was_no_message(node: Node) -> None:
+def test_a_member_that_joins_again_after_a_restart_skips_nothing_where_there_was_no_message(node: Node) -> None:
     broker = node.broker
     quiet, busy = Ovens(broker, "VGROUPS 1"), Ovens(broker, "VGROUPS 1")
     quiet.write(broker, range(100, 110))
@@ -70,7 +70,7 @@ def test_a_member_that_joins_again_after_a_restart_starts_at_it_where_there_was_
 
     with Reader(broker, quiet.name, **static) as first, Reader(broker, busy.name, **static) as second:
         poll_until([first, second], lambda: first.partitions() and second.partitions())
-        assert offset(first, quiet.name) == OFFSET_INVALID
+        assert (offset(first, quiet.name), offset(second, busy.name)) == (10, OFFSET_INVALID)
     node.restart()
     for ovens in [quiet, busy]:
         ovens.write(broker, range(300, 340))
@@ -85,7 +85,6 @@ def test_a_member_that_joins_again_after_a_restart_starts_at_it_where_there_was_
         assert offset(second, busy.name) == offset(fresh, quiet.name) == OFFSET_INVALID
         poll_until([first], lambda: len(first.values) >= 40)
         assert sorted(first.values) == list(range(300, 340))
-        assert not committed(AdminClient(broker.librdkafka()), quiet.name)
 
 
 def test_a_restart_brings_back_only_members_that_have_not_left_and_they_time_out(node: Node) -> None:

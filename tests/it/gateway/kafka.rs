@@ -55,6 +55,12 @@ fn keeping_the_place() {
 
 #[test]
 #[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
+fn quiet_topics() {
+    run("test_starts.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python, Node.js and kcat; run tests/clients/run"]
 fn members_across_restarts() {
     let _turn = Turn::wait();
     run("test_restarts.py");
@@ -83,6 +89,12 @@ fn slow_writes() {
 fn failover() {
     let _turn = Turn::wait();
     run("test_cluster.py");
+}
+
+#[test]
+#[ignore = "extended suite: fills a topic with groups"]
+fn extended_throw_away_groups() {
+    run("test_unused.py");
 }
 
 #[test]
