@@ -3,6 +3,7 @@
 
 use futures::future::BoxFuture;
 use mnode::{ReloadSpec, TopicKind, TopicSpec};
+use model::alert::is_internal_topic;
 use model::{Code, Error, Result, SqlDialect};
 use query::ast::{self, CreateTopic, ObjectName, Query, ReloadTopic, Statement, TopicSource};
 use query::parser::{ParseOptions, SQL_BYTES_MAX_LIMIT, parse_with};
@@ -40,7 +41,7 @@ impl Engine {
             let (database, kind, schema_json, definition) = match &topic.source {
                 TopicSource::Database(name) => {
                     self.require_read(session, name)?;
-                    (name.clone(), TopicKind::Database, None, String::new())
+                    (name.clone(), TopicKind::Database, None, None)
                 }
                 TopicSource::Stable { name, filter } => {
                     let relation = self.relation(session, cx, name, Purpose::Topic).await;
@@ -52,15 +53,18 @@ impl Engine {
                         &relation,
                         &self.plan_session(session, cx),
                     )?;
-                    let definition = to_text(compiled.definition())?;
                     let kind = TopicKind::Stable(relation.name().to_owned());
-                    (relation.database.name.clone(), kind, None, definition)
+                    (relation.database.name.clone(), kind, None, Some(compiled.definition().clone()))
                 }
                 TopicSource::Query(query) => {
                     let of = self.compile_query(session, cx, query, &topic.sql).await?;
                     let kind = TopicKind::Query { of_stable: of.of_stable };
-                    (of.database, kind, Some(of.schema_json), of.definition)
+                    (of.database, kind, Some(of.schema_json), Some(of.definition))
                 }
+            };
+            let (definition, outcome) = match &definition {
+                Some(definition) => (to_text(definition)?, outcome_of(&topic.name, definition)?),
+                None => (String::new(), Outcome::Done),
             };
             let spec = TopicSpec {
                 name: topic.name,
@@ -73,7 +77,7 @@ impl Engine {
                 definition,
             };
             self.change_metadata(session, MetadataChange::CreateTopic(spec)).await?;
-            Ok(Outcome::Done)
+            Ok(outcome)
         })
     }
 
@@ -91,6 +95,7 @@ impl Engine {
                 return if if_exists { Ok(Outcome::Done) } else { Err(error) };
             }
             let of = self.compile_query(session, cx, &query, &sql).await?;
+            let outcome = outcome_of(&name, &of.definition)?;
             let spec = ReloadSpec {
                 name,
                 if_exists,
@@ -98,10 +103,10 @@ impl Engine {
                 of_stable: of.of_stable,
                 sql,
                 schema_json: Some(of.schema_json),
-                definition: of.definition,
+                definition: to_text(&of.definition)?,
             };
             self.change_metadata(session, MetadataChange::ReloadTopic(spec)).await?;
-            Ok(Outcome::Done)
+            Ok(outcome)
         })
     }
 
@@ -123,7 +128,7 @@ impl Engine {
             schema_json: schema_json(
                 compiled.columns().iter().map(|column| (column.name.as_str(), column.data_type)),
             ),
-            definition: to_text(compiled.definition())?,
+            definition: compiled.definition().clone(),
         })
     }
 }
@@ -133,7 +138,18 @@ struct QueryTopic {
     database: String,
     of_stable: bool,
     schema_json: String,
-    definition: String,
+    definition: TopicDefinition,
+}
+
+/// Success, with a note if the topic reads the clock. An alert needs none, because it reads the time of each evaluation.
+fn outcome_of(name: &str, definition: &TopicDefinition) -> Result<Outcome> {
+    if is_internal_topic(name) || !definition.reads_clock()? {
+        return Ok(Outcome::Done);
+    }
+    Ok(Outcome::Noted(format!(
+        "topic {name}: NOW, TODAY and the like keep the time of this statement, also for later rows; \
+         to use the current time, compare in the consumer"
+    )))
 }
 
 /// Whether the stored statement `sql` has the same definition as `topic`. Syntax trees are compared, so formatting

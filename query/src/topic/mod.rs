@@ -6,6 +6,7 @@
 
 mod alert;
 mod children;
+mod clock;
 mod condition;
 mod failures;
 mod numbers;
