@@ -1,7 +1,7 @@
 //! The actions on positions and committed offsets.
 
 use client::{Consumer, VgroupAssignment};
-use model::{Code, Result};
+use model::{Code, Error, Result};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -41,25 +41,33 @@ pub(super) async fn commit(member: &Member, request: &Request) -> Result<Reply> 
 
 pub(super) async fn commit_offset(consumer: &Consumer, request: &Request) -> Result<Reply> {
     let Offset { topic, vgroup_id, offset } = request.args()?;
-    load_wal_range(consumer, &topic, vgroup_id).await?;
-    consumer.commit_offset_sync(&topic, vgroup_id, offset).await?;
+    if let Err(error) = consumer.commit_offset_sync(&topic, vgroup_id, offset).await {
+        load_wal_ranges_after(error, consumer, &topic).await?;
+        consumer.commit_offset_sync(&topic, vgroup_id, offset).await?;
+    }
     Ok(json!({ "topic": topic, "vgroup_id": vgroup_id, "offset": offset }).into())
 }
 
 pub(super) async fn seek(consumer: &Consumer, request: &Request) -> Result<Reply> {
     let Offset { topic, vgroup_id, offset } = request.args()?;
-    load_wal_range(consumer, &topic, vgroup_id).await?;
-    consumer.seek(&topic, vgroup_id, offset).map(|()| Reply::done())
+    if let Err(error) = consumer.seek(&topic, vgroup_id, offset) {
+        load_wal_ranges_after(error, consumer, &topic).await?;
+        consumer.seek(&topic, vgroup_id, offset)?;
+    }
+    Ok(Reply::done())
 }
 
-/// The Rust connector seeks right after it subscribes and ignores a failure, so no poll may be required first.
-async fn load_wal_range(consumer: &Consumer, topic: &str, vgroup: u32) -> Result<()> {
-    match consumer.position(topic, vgroup) {
-        Err(error) if error.code() == Code::NeedAssignment => match consumer.assignment(topic).await {
-            // The ranges are loaded, and the vgroup in its snapshot may be another one.
-            Err(error) if error.code() == Code::SnapshotMode => Ok(()),
-            other => other.map(drop),
-        },
+/// Prepares a second attempt if `error` may come from a missing or stale WAL range, and otherwise returns `error`.
+///
+/// The Rust connector seeks right after it subscribes and ignores a failure, so no poll may be required first. Only the
+/// server knows whether an offset below the WAL's start misses a message, and a poll does not ask it.
+async fn load_wal_ranges_after(error: Error, consumer: &Consumer, topic: &str) -> Result<()> {
+    if !matches!(error.code(), Code::NeedAssignment | Code::OffsetOutOfRange) {
+        return Err(error);
+    }
+    match consumer.assignment(topic).await {
+        // The ranges are loaded, and the vgroup in its snapshot may be another one.
+        Err(error) if error.code() == Code::SnapshotMode => Ok(()),
         other => other.map(drop),
     }
 }
@@ -78,7 +86,9 @@ pub(super) async fn committed(consumer: &Consumer, request: &Request) -> Result<
 pub(super) async fn position(member: &Member, request: &Request) -> Result<Reply> {
     let mut positions = Vec::new();
     for Vgroup { topic, vgroup_id } in request.args::<Vgroups>()?.topic_vgroup_ids.unwrap_or_default() {
-        load_wal_range(&member.consumer, &topic, vgroup_id).await?;
+        if let Err(error) = member.consumer.position(&topic, vgroup_id) {
+            load_wal_ranges_after(error, &member.consumer, &topic).await?;
+        }
         positions.push(member.delivery.lock().position(&member.consumer, &topic, vgroup_id)?);
     }
     Ok(json!({ "position": positions }).into())
