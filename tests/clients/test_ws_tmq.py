@@ -10,6 +10,14 @@ from ws_frames import ROOT, Socket, decode_block, decode_payload
 TABLES = ["a", "bb", "ccc"]
 # Members leave only when they say so or their socket closes.
 NO_TIMEOUT = {"session_timeout_ms": "1800000"}
+# What `@tdengine/websocket` 3.5.0 sends with its defaults.
+NODE = {
+    "connector": "nodejs-ws-v3.5.0-ncid000",
+    "offset_rest": None,
+    "auto_commit": "true",
+    "auto_commit_interval_ms": "5000",
+    "config": {},
+}
 
 
 @pytest.fixture
@@ -122,6 +130,27 @@ def test_closed_socket_leaves_its_group_without_a_commit(http, sql, db):
     assert read_tables(subscribe(http, db), 1) == ["a"]
 
 
+@pytest.mark.parametrize(
+    ("auto_commit", "close_code", "first"),
+    [("true", None, "a"), ("true", 1000, "a"), ("false", None, "a"), ("false", 1001, "a"), ("false", 1000, "bb")],
+)
+def test_only_an_orderly_close_without_auto_commit_forgets_the_start(http, sql, db, auto_commit, close_code, first):
+    args = NODE | {"auto_commit": auto_commit, "client_id": db}
+    socket = subscribe(http, db, **args)
+    socket.ok("poll", blocking_time=100)
+    if close_code:
+        socket.ws.close(close_code)
+    else:
+        socket.drop()
+    eventually(lambda: not any(db in row for row in sql("SHOW CONSUMERS")))
+    write(sql, db, ["a"])
+    socket = subscribe(http, db, **args)
+    # A message that this poll announces comes again, because the next one does not name it.
+    socket.ok("poll", blocking_time=100, message_id=0)
+    write(sql, db, ["bb"])
+    assert [block.table for block in socket.blocks(socket.poll(message_id=0))] == [first]
+
+
 def test_hand_over_in_the_middle_of_a_record_loses_nothing(http, sql, new_database):
     db, tables = new_database("VGROUPS 2"), {"t" * n for n in range(1, 30)}
     sql(f"CREATE STABLE {db}.st (ts TIMESTAMP, v INT) TAGS (t INT)")
@@ -216,7 +245,7 @@ def test_meta_json(http, sql, new_database, meta, batch):
     time = 1709251199123456789
     sql(f"INSERT INTO {db}.d USING {db}.st TAGS ('{text}', {2**63 - 1}, 0.1, -0.0, NULL, {time}) VALUES ({time}, 1)")
     sql(f"ALTER TABLE {db}.d SET TAG i = 1")
-    socket, events, rows = subscribe(http, db, enable_batch_meta=batch), [], []
+    socket, events, rows = subscribe(http, db, enable_batch_meta=batch, connector="go-ws"), [], []
     while len(events) < 3:
         message = socket.poll()
         data = socket.ok("fetch_json_meta", message_id=message["message_id"])["data"]
@@ -235,6 +264,29 @@ def test_node_does_not_loop_on_a_meta_message(http, sql, new_database):
     sql(f"INSERT INTO {db}.t VALUES (1, 1)")
     socket = subscribe(http, db)
     assert [socket.poll(message_id=0)["message_type"] for _ in range(3)] == [2, 2, 1]
+
+
+@pytest.mark.parametrize(("connector", "kinds"), [(NODE["connector"], {1}), ("python-ws-v0.7.0", {1, 3})])
+def test_a_meta_backlog_comes_in_messages_that_the_connector_reads(http, sql, new_database, connector, kinds):
+    db = new_database("VGROUPS 1")
+    sql(f"CREATE TOPIC {db} WITH META AS DATABASE {db}")
+    sql(f"CREATE STABLE {db}.st (ts TIMESTAMP, v INT) TAGS (t INT)")
+    for n in range(30):
+        sql(f"INSERT INTO {db}.d{n % 10} USING {db}.st TAGS (1) VALUES ({n}, {n})")
+    # A table's creation ends the backlog.
+    sql(f"CREATE TABLE {db}.fin (ts TIMESTAMP, v INT)")
+    socket, seen, tables, values = subscribe(http, db, connector=connector), 0, {}, []
+    while ["fin"] not in tables.values():
+        message = socket.poll(message_id=seen)
+        if message["message_type"] != 1:
+            event = socket.ok("fetch_json_meta", message_id=message["message_id"])["data"]
+            tables[message["message_id"]] = [table["tableName"] for table in event.get("createList") or [event]]
+        if message["message_type"] in kinds:
+            seen = message["message_id"]
+            values += [row[1] for block in socket.blocks(message) for row in block.rows]
+        socket.ok("commit", message_id=0)
+    assert sorted(values) == list(range(30))
+    assert sum(tables.values(), []) == ["st", *(f"d{n}" for n in range(10)), "fin"]
 
 
 def test_commit_inside_a_snapshot_message_repeats_that_message(http, sql, db):
@@ -324,3 +376,35 @@ def test_expired_rows_are_counted_and_fail_one_poll_without_a_reset_policy(http,
     assert read_tables(socket, 1) == ["bb"]
     skipped = f"SELECT skipped FROM information_schema.ins_subscriptions WHERE topic_name = '{db}'"
     assert Socket(http).log_in().rows(skipped)[0][0] > 0
+
+
+@pytest.mark.parametrize("action", ["seek", "commit_offset"])
+def test_an_offset_below_the_wal_is_refused_only_if_a_message_was_deleted(http, sql, db, action):
+    sql(f"ALTER DATABASE {db} WAL_RETENTION_PERIOD 1 WAL_UNREAD_PERIOD 0")
+    write(sql, db, ["a"])
+    socket, watcher = subscribe(http, db), subscribe(http, db, group_id="watcher")
+    message = socket.poll()
+    socket.blocks(message)
+    socket.ok("commit")
+
+    def has_expired():
+        sql(f"FLUSH DATABASE {db}")
+        sql(f"TRIM DATABASE {db} WAL")
+        return watcher.ok("assignment", topic=db)["assignment"][0]["begin"] > message["offset"]
+
+    eventually(has_expired)
+    # The consumer learns the WAL's new start from this message, and not from `assignment`.
+    write(sql, db, ["bb"])
+    assert read_tables(socket, 1) == ["bb"]
+    vgroup = {"topic": db, "vgroup_id": message["vgroup_id"]}
+    socket.ok(action, **vgroup, offset=message["offset"])
+    assert socket.call(action, **vgroup, offset=1)["code"] & 0xFFFF == 0x4007
+    if action == "seek":
+        assert read_tables(socket, 1) == ["bb"]
+
+
+def test_a_topic_that_reads_the_clock_gets_a_note(http, sql, db):
+    socket, select = Socket(http).log_in(db), "SELECT ts, v FROM st WHERE ts <="
+    assert "keep the time" in socket.query(f"CREATE TOPIC {db}_now AS {select} now")["note"]
+    assert "keep the time" in socket.query(f"RELOAD TOPIC {db}_now AS {select} today()")["note"]
+    assert "note" not in socket.query(f"RELOAD TOPIC {db}_now AS {select} 1")

@@ -10,6 +10,12 @@ fn python_connector() {
 
 #[test]
 #[ignore = "real clients: needs Python; run tests/clients/run"]
+fn quiet_topics() {
+    pytest(&Server::start(), "test_ws_quiet.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python; run tests/clients/run"]
 fn prepared_statements() {
     pytest(&Server::start(), "test_ws_stmt.py");
 }

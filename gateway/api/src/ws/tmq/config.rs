@@ -22,6 +22,8 @@ const NEWER_TAG_EVENTS_KEY: &str = "msg.newer.tag.events";
 const CONNECTOR_KEYS: [&str; 3] = ["td.connect.", "ws.", "enable.batch.meta"];
 /// Prefixes of the `connector` values of clients that decode the schema and table name of every block.
 const MIXED_BLOCK_CONNECTORS: [&str; 3] = ["python", "rust", "go-"];
+/// Likewise, of clients that read the rows of a message that also has metadata events.
+const ROWS_WITH_EVENTS_CONNECTORS: [&str; 4] = ["python", "rust", "go-", "jdbc"];
 
 /// It has no `Debug`, so that the credentials cannot reach a log.
 #[derive(Deserialize)]
@@ -70,13 +72,21 @@ impl Subscribe {
         given(&self.connector).is_some_and(|name| name.starts_with(prefix))
     }
 
+    /// Whether the connector commits automatically by itself. The Rust and Python connectors always send `auto_commit` as
+    /// false, but send the interval only if it is on. The Java and Go connectors reveal nothing.
+    pub fn commits_in_connector(&self) -> bool {
+        given(&self.auto_commit_interval_ms).is_some()
+            && (self.is_connector("python") || self.is_connector("rust"))
+    }
+
     pub fn format(&self, config: &ConsumerConfig) -> Format {
         let mixed_blocks = MIXED_BLOCK_CONNECTORS.iter().any(|prefix| self.is_connector(prefix));
+        let rows_with_events = ROWS_WITH_EVENTS_CONNECTORS.iter().any(|prefix| self.is_connector(prefix));
         let is_on = |value: &str| value == "1" || value.eq_ignore_ascii_case("true");
         let newer_tag_events = self
             .settings()
             .any(|(key, value)| key.eq_ignore_ascii_case(NEWER_TAG_EVENTS_KEY) && is_on(value));
-        Format { mixed_blocks, batch_meta: config.batch_meta, newer_tag_events }
+        Format { mixed_blocks, rows_with_events, batch_meta: config.batch_meta, newer_tag_events }
     }
 
     pub fn consumer_config(&self) -> Result<ConsumerConfig> {

@@ -73,11 +73,11 @@ impl Protocol for TmqSocket {
         self.account.evicted().await
     }
 
-    async fn close(&self) {
-        let member = self.member.lock().take();
-        if let Some(member) = member
-            && let Err(error) = member.consumer.abandon().await
-        {
+    async fn close(&self, is_orderly: bool) {
+        let Some(member) = self.member.lock().take() else { return };
+        // After a lost connection, connectors subscribe again by themselves, and must find the group's start.
+        let left = if is_orderly { member.consumer.abandon_in_order() } else { member.consumer.abandon() };
+        if let Err(error) = left.await {
             tracing::debug!(%error, "a WebSocket consumer stays in its group until its session timeout");
         }
     }
@@ -118,7 +118,8 @@ impl TmqSocket {
         let joined = tokio::spawn(async move { member.consumer.subscribe(topics).await });
         let joined = joined.await.map_err(Error::internal)?;
         if joined.is_err() && is_first {
-            self.close().await;
+            // This may be a reconnect, which the connector will try again.
+            self.close(false).await;
         }
         joined.map(|()| Reply::version(args.list_instances))
     }
@@ -131,6 +132,9 @@ impl TmqSocket {
         let consumer = Consumer::for_relay(service, args.consumer_config()?, peer.ip().to_string())?;
         if let Some(speed) = args.replay_speed()? {
             consumer.set_replay_speed(speed)?;
+        }
+        if args.commits_in_connector() {
+            consumer.keep_start();
         }
         let format = args.format(consumer.config());
         self.login.describe(&session, client.into());

@@ -25,6 +25,8 @@ pub(super) struct Format {
     /// Blocks of one part may differ in schema and in the length of their table name. The Java connector applies the
     /// first block's schema to all, and the Node connector also the length of its name.
     pub mixed_blocks: bool,
+    /// A part may have both events and rows. The Node connector skips such a part, and then commits past it.
+    pub rows_with_events: bool,
     /// Metadata events come as a list, and not one at a time.
     pub batch_meta: bool,
     /// A plain SET TAG comes as the event of TDengine 3.4.
@@ -92,7 +94,8 @@ impl Splitter {
             return Ok(None);
         }
         // Rows follow the events that create their tables.
-        let (payload, blocks) = if self.events.len() > 1 { Default::default() } else { self.encode_rows()? };
+        let has_rows = self.events.is_empty() || (self.events.len() == 1 && self.format.rows_with_events);
+        let (payload, blocks) = if has_rows { self.encode_rows()? } else { Default::default() };
         let json = self.events.pop_front();
         let next = self.resume_at().unwrap_or(self.message.next());
         Ok(Some(Part { message: Arc::clone(&self.message), json, payload, blocks, next }))

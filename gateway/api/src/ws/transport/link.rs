@@ -45,6 +45,11 @@ pub(super) enum End {
 }
 
 impl End {
+    /// Whether the client has said that it is done. A proxy that loses or drops a connection closes it with another code.
+    pub fn is_orderly(&self) -> bool {
+        matches!(self, Self::Close(CloseCode::Normal, _))
+    }
+
     /// Tells the client. This uses a new codec, because the link's may have queued a close frame with a vaguer reason.
     pub async fn send(self, stream: Stream) -> yawc::Result<()> {
         let Self::Close(code, mut reason) = self else { return Ok(()) };
@@ -117,9 +122,13 @@ impl<'a> Link<'a> {
         let mut message = Assembly::default();
         let mut kind = None;
         loop {
-            let (opcode, is_last, payload) = self.next_frame(message.deadline).await?.into_parts();
+            let frame = self.next_frame(message.deadline).await?;
+            if frame.opcode() == OpCode::Close {
+                // The Rust and Python connectors send no code.
+                return Err(End::Close(frame.close_code().unwrap_or(CloseCode::Normal), String::new()));
+            }
+            let (opcode, is_last, payload) = frame.into_parts();
             match (opcode, kind) {
-                (OpCode::Close, _) => return Err(End::Close(CloseCode::Normal, String::new())),
                 (OpCode::Ping | OpCode::Pong, _) => {
                     // yawc would queue pongs without a bound for a client that does not read.
                     self.flush_pongs().await?;

@@ -42,8 +42,8 @@ pub(super) trait Protocol: Send + Sync + 'static {
         std::future::pending()
     }
 
-    /// Runs when the socket has closed and its requests have ended.
-    fn close(&self) -> impl Future<Output = ()> + Send {
+    /// Runs when the socket has closed and its requests have ended. The close is orderly if the client asked for it.
+    fn close(&self, _is_orderly: bool) -> impl Future<Output = ()> + Send {
         async {}
     }
 }

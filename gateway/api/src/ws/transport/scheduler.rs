@@ -89,8 +89,8 @@ impl<P: Protocol> Scheduler<P> {
     }
 
     /// Cancels all requests and closes the protocol.
-    pub async fn close(mut self) {
+    pub async fn close(mut self, is_orderly: bool) {
         self.running.shutdown().await;
-        self.protocol.close().await;
+        self.protocol.close(is_orderly).await;
     }
 }

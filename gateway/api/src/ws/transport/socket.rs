@@ -57,7 +57,7 @@ pub(super) async fn serve<P: Protocol>(
     };
     tracing::debug!(peer = %login.peer, ?end, "WebSocket ended");
     drop(protocol);
-    scheduler.close().await;
+    scheduler.close(end.is_orderly()).await;
     // Fails only if the client has left.
     let _ = end.send(stream).await;
 }
