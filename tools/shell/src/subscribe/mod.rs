@@ -354,7 +354,9 @@ async fn seek(args: &SubscribeArgs, consumer: &Consumer) -> Result<()> {
     args.seeks.iter().try_for_each(|seek| {
         let done = consumer.seek(&args.topic, seek.vgroup, seek.version);
         done.map_err(|error| {
-            error.hint("--seek needs a vgroup of this consumer, and a version from which no message was deleted")
+            error.hint(
+                "--seek needs a vgroup of this consumer, and a version from which no message was deleted",
+            )
         })
     })
 }
