@@ -90,6 +90,40 @@ fn a_new_database_gets_the_default_policy_and_an_existing_one_a_note() {
 }
 
 #[test]
+fn a_new_table_gets_its_own_keep_unless_the_export_is_old() {
+    let server = Server::start();
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1; USE d; CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (g INT) KEEP 36h; \
+         CREATE TABLE a USING s TAGS (1) b USING s TAGS (2); ALTER TABLE a KEEP 90d; \
+         CREATE TABLE n (ts TIMESTAMP, v INT) KEEP 40d; \
+         INSERT INTO a VALUES (NOW - 50d, 1) b VALUES (NOW, 2) n VALUES (NOW, 3)",
+    );
+    let keeps = |database: &str| {
+        server.sql(&format!(
+            "SELECT `keep` FROM information_schema.ins_stables WHERE db_name = '{database}'; \
+             SELECT table_name, `keep` FROM information_schema.ins_tables WHERE db_name = '{database}' ORDER BY 1; \
+             SELECT COUNT(*) FROM {database}.s"
+        ))
+    };
+    for format in ["parquet", "csv"] {
+        let (dir, copy) = (path(&server, format), format!("from_{format}"));
+        succeed(&server, "export", &["d", "--to", &dir, "--format", format]);
+        succeed(&server, "import", &[&dir, "--into", &copy]);
+        assert_eq!(keeps(&copy), keeps("d"), "{format}");
+    }
+
+    let (file, schema) = (path(&server, "csv/n.csv"), path(&server, "csv/n.csv.schema.json"));
+    server.sql("CREATE TABLE d.existing (ts TIMESTAMP, v INT)");
+    succeed(&server, "import", &[&file, "--into", "d.existing"]);
+    let older = std::fs::read_to_string(&schema).unwrap().replace("\"exported_s\": ", "\"exported_s\": -");
+    std::fs::write(&schema, older).unwrap();
+    assert!(succeed(&server, "import", &[&file, "--into", "d.archive"]).contains("more than a day"));
+    for table in ["existing", "archive"] {
+        assert!(!server.sql(&format!("SHOW CREATE TABLE d.{table}")).contains("KEEP"), "{table}");
+    }
+}
+
+#[test]
 fn a_child_table_and_a_query_come_back() {
     let server = loaded();
     let (child, result) = (path(&server, "child.parquet"), path(&server, "result.csv"));

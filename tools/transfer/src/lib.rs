@@ -4,13 +4,14 @@
 //! Each layer imports only those below it:
 //!
 //! 1. `compare`, `replicate`, `import`, `export`: one command each.
-//! 2. `query`: small requests.
+//! 2. `query`, `table_keep`: small requests.
 
 mod compare;
 mod export;
 mod import;
 mod query;
 mod replicate;
+mod table_keep;
 
 use std::process::ExitCode;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use client::Column;
-use import::export_schema::{ExportSchema, PARQUET_KEY};
+use import::export_schema::PARQUET_KEY;
 use model::Zone;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
@@ -17,6 +17,7 @@ use parquet::file::properties::{WriterProperties, WriterVersion};
 use tool_common::output::{Format, Printer};
 
 use super::args::FileFormat;
+use super::source::FileSchema;
 use super::workbook::Sheet;
 
 /// The writer holds a row group in memory.
@@ -34,16 +35,17 @@ impl<W: Write + Send> Encoder<W> {
     pub fn new(
         format: FileFormat,
         out: W,
-        described: &ExportSchema,
+        described: &FileSchema,
         columns: &[Column],
         zone: Zone,
     ) -> io::Result<Self> {
-        let renamed = columns.iter().zip(&described.columns);
+        let renamed = columns.iter().zip(&described.schema.columns);
         let columns: Vec<_> =
             renamed.map(|(column, named)| Column { name: named.name.clone(), ..column.clone() }).collect();
         if format == FileFormat::Csv {
             let out = BufWriter::with_capacity(BUFFER_BYTES, out);
-            let mut printer = Box::new(Printer::new(out, Format::Csv, zone).raw_text(described.raw_text));
+            let mut printer =
+                Box::new(Printer::new(out, Format::Csv, zone).raw_text(described.schema.raw_text));
             printer.begin(&columns)?;
             return Ok(Self::Csv { printer, columns });
         }

@@ -12,15 +12,16 @@ use client::Connection;
 use import::export_schema::{ExportIndex, INDEX_FILE, IndexEntry, sidecar_path};
 use indicatif::{ProgressBar, ProgressStyle};
 use model::{Code, DatabaseOptions, Error, Result, Zone};
-use tool_common::{Signals, note};
+use tool_common::{Signals, note, unix_time_ns};
 
 pub use args::ExportArgs;
 use args::FileFormat;
 use destination::{Destination, file_name, prepare_directory};
 use encoder::Encoder;
-use source::Selection;
+use source::{FileSchema, Selection};
 
 use crate::query::{stored_default_policy, use_server_zone};
+use crate::table_keep::{ExportedKeeps, OwnKeeps};
 
 /// Runs the command.
 pub(super) async fn run(args: ExportArgs) -> Result<()> {
@@ -38,18 +39,19 @@ async fn export(args: &ExportArgs) -> Result<()> {
     if args.zone.is_none() {
         use_server_zone(&connection).await?;
     }
-    let selection = match (&args.query, &args.source) {
-        (Some(sql), _) => Selection::of_query(sql, args.dialect)?,
+    let (selection, table_keep) = match (&args.query, &args.source) {
+        (Some(sql), _) => (Selection::of_query(sql, args.dialect)?, None),
         (None, Some(source)) => match &source.table {
             Some(table) => {
                 let keep_days = source::keep_days(&connection, &source.database).await?;
-                Selection::of_table(&connection, &source.database, table, keep_days).await?
+                let selection = Selection::of_table(&connection, &source.database, table, keep_days).await?;
+                (selection, OwnKeeps::fetch(&connection, &source.database).await?.exported(table, now_s()))
             }
             None => return export_database(&connection, &source.database, args).await,
         },
         (None, None) => return Err(Error::internal("nothing to export")),
     };
-    let rows = write_file(&connection, &selection, &args.to, args.file_format()?, args).await?;
+    let rows = write_file(&connection, &selection, table_keep, &args.to, args.file_format()?, args).await?;
     note(&format!("rows={rows} files=1"));
     Ok(())
 }
@@ -58,6 +60,7 @@ async fn export_database(connection: &Connection, database: &str, args: &ExportA
     let format = args.file_format().unwrap_or(FileFormat::Parquet);
     let keep_days = source::keep_days(connection, database).await?;
     let tables = source::tables(connection, database).await?;
+    let own_keeps = OwnKeeps::fetch(connection, database).await?;
     let policy = stored_default_policy(connection, database).await?;
     let default_policy = policy.filter(|name| name.as_str() != DatabaseOptions::AUTOGEN);
     prepare_directory(&args.to, args.overwrite)?;
@@ -65,7 +68,8 @@ async fn export_database(connection: &Connection, database: &str, args: &ExportA
     for (number, table) in tables.into_iter().enumerate() {
         let file = file_name(&table, number, format.extension());
         let selection = Selection::of_table(connection, database, &table, keep_days).await?;
-        rows += write_file(connection, &selection, &args.to.join(&file), format, args).await?;
+        let table_keep = own_keeps.exported(&table, now_s());
+        rows += write_file(connection, &selection, table_keep, &args.to.join(&file), format, args).await?;
         index.tables.push(IndexEntry { table, file });
     }
     Destination::create(&args.to.join(INDEX_FILE), args.overwrite)?.write_json(&index)?;
@@ -77,6 +81,7 @@ async fn export_database(connection: &Connection, database: &str, args: &ExportA
 async fn write_file(
     connection: &Connection,
     selection: &Selection,
+    table_keep: Option<ExportedKeeps>,
     path: &Path,
     format: FileFormat,
     args: &ExportArgs,
@@ -87,6 +92,7 @@ async fn write_file(
         has_sidecar.then(|| Destination::create(&sidecar_path(path), args.overwrite)).transpose()?;
     let mut result = connection.sql_with_dialect(selection.dialect, &selection.sql).await?;
     let schema = selection.schema(result.columns(), args.raw_text && format == FileFormat::Csv)?;
+    let schema = FileSchema { schema, table_keep };
     let (progress, mut rows) = (progress_bar(path), 0);
     let failed = destination.error_mapper();
     // Programs read CSV and expect UTC. People read a workbook, whose dates have no offset.
@@ -108,6 +114,10 @@ async fn write_file(
     notes.iter().for_each(|text| note(text));
     result.summary().iter().flat_map(|summary| summary.note.lines()).for_each(note);
     Ok(rows)
+}
+
+fn now_s() -> i64 {
+    unix_time_ns() / 1_000_000_000
 }
 
 fn session_zone(connection: &Connection) -> Result<Zone> {

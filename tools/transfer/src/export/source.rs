@@ -5,11 +5,23 @@ use client::{Column, Connection, Rows};
 use import::export_schema::{ExportColumn, ExportSchema, Role};
 use model::limits::COLUMNS_MAX;
 use model::{Code, DataType, Error, Result, SqlDialect, quote_name, quote_text};
+use serde::Serialize;
 use sql::ast::Statement;
 use sql::parser::{self, ParseOptions, SQL_BYTES_MAX_LIMIT};
 use tool_common::output::unique_names;
 
+use crate::table_keep::ExportedKeeps;
+
 const MINUTES_PER_DAY: u32 = 1_440;
+
+/// The JSON that describes a file.
+#[derive(Serialize)]
+pub(super) struct FileSchema {
+    #[serde(flatten)]
+    pub schema: ExportSchema,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub table_keep: Option<ExportedKeeps>,
+}
 
 /// The query behind one file.
 pub(super) struct Selection {

@@ -2,6 +2,7 @@
 
 mod args;
 mod directory;
+mod exported_keep;
 mod influx;
 mod report;
 mod schema_files;
@@ -70,9 +71,20 @@ async fn import_file(ImportArgs { file, into, options, connect, .. }: ImportArgs
         let write = |lines: &str, unit: TimeUnit| server.write_lines(lines, unit);
         tokio::task::block_in_place(|| file.import(&server, &write, &Progress::new(), now_s()))?
     } else {
-        let file = DataFile::open(source, schema_files::sidecar(&file), options)?;
+        let (database, table) = (options.into.database.clone(), options.into.table.clone());
+        // With --name, a child would miss its own KEEP and get that of its super table.
+        let may_get_keep = !is_dry_run && options.name.is_none() && file.is_file();
+        let data = DataFile::open(source, schema_files::sidecar(&file), options)?;
         let server = Remote(shared(&connect.settings()).await?);
-        tokio::task::block_in_place(|| file.import(&server, &Progress::new(), now_s()))?
+        let gets_keep = may_get_keep
+            && server.0.writer(&database, &table).await.is_err_and(|error| {
+                matches!(error.code(), Code::DatabaseNotExist | Code::TableNotExist | Code::StableNotExist)
+            });
+        let summary = tokio::task::block_in_place(|| data.import(&server, &Progress::new(), now_s()))?;
+        if gets_keep && summary.error.is_none() {
+            exported_keep::restore(&server.0, &file, &database, &table, now_s()).await;
+        }
+        summary
     };
     report::summary(&summary, is_dry_run);
     summary.error.map_or(Ok(ExitCode::SUCCESS), Err)

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tool_common::text_reader::TextReader;
 
 /// Above the schema of the widest table.
-const SIDECAR_BYTES_MAX: usize = 4 << 20;
+pub(super) const SIDECAR_BYTES_MAX: usize = 4 << 20;
 
 /// The schema beside `file`, if there is one.
 pub(super) fn sidecar(file: &Path) -> Option<Sidecar> {
