@@ -1,5 +1,6 @@
 //! `tidemark replicate`: a database is built again on another server, and both answer alike.
 
+use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Output, Stdio};
 use std::time::Duration;
 
@@ -17,10 +18,11 @@ fn command(from: &Server, to: &Server, args: &[&str]) -> std::process::Command {
     command
 }
 
-/// Runs it until the end of the log, which must go well.
-fn replicate(from: &Server, to: &Server, args: &[&str]) {
+/// Runs it until the end of the log, which must go well. Returns its notes.
+fn replicate(from: &Server, to: &Server, args: &[&str]) -> String {
     let output = command(from, to, args).arg("--until-end").output().expect("the command runs");
     assert!(output.status.success(), "{}", text(&output));
+    text(&output)
 }
 
 fn text(output: &Output) -> String {
@@ -434,6 +436,190 @@ async fn a_copy_of_what_the_log_has_lost_is_refused_or_lacks_it() {
     let copied = lines(&query(&to, "SELECT tbname, g, v, w FROM d.s").await);
     assert_eq!(copied, ["x,it's,2,3"]);
     assert_eq!(lines(&query(&to, "SELECT v FROM d.n").await), ["2"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn until_end_ends_under_steady_writes() {
+    let ((a, from), b) = (source(2).await, Server::start());
+    run(&from, &["CREATE TABLE d.n (ts TIMESTAMP, v INT)", &row("n", 0, "0")]).await;
+    let mut child = spawn(&a, &b, &["--topic", "t", "--until-end"]);
+    let has_ended = || {
+        let (from, has_ended) = (&from, child.try_wait().unwrap().is_some());
+        async move {
+            query(from, "INSERT INTO d.n VALUES (NOW, 1)").await;
+            has_ended
+        }
+    };
+    wait_for("it ends", has_ended).await;
+    assert!(child.wait().unwrap().success());
+    replicate(&a, &b, &["--topic", "t"]);
+    assert_eq!(everything(&connect(&b).await, "d").await, everything(&from, "d").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_run_fixes_the_latest_start() {
+    let ((a, from), (b, to)) = (source(2).await, source(1).await);
+    run(&from, &["CREATE TABLE d.n (ts TIMESTAMP, v INT)", &row("n", 0, "0")]).await;
+    run(&to, &["CREATE TABLE d.n (ts TIMESTAMP, v INT)"]).await;
+    replicate(&a, &b, &["--topic", "t", "--start", "latest"]);
+    query(&from, &row("n", 1, "1")).await;
+    replicate(&a, &b, &["--topic", "t", "--start", "latest"]);
+    assert_eq!(lines(&query(&to, "SELECT v FROM d.n").await), ["1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_a_copy_follows_or_reports_what_it_skips() {
+    let ((a, from), (b, to)) = (source(2).await, source(2).await);
+    let (include, exclude) = (
+        ["--topic", "t", "--into", "e", "--group", "e", "--include-replicated"],
+        ["--topic", "t", "--into", "f", "--group", "f"],
+    );
+    for n in 0..2 {
+        run(&from, &["CREATE TABLE IF NOT EXISTS d.n (ts TIMESTAMP, v INT)", &row("n", n, "1")]).await;
+        assert!(!replicate(&a, &b, &["--topic", "t"]).contains("skipped"));
+        assert!(!replicate(&b, &a, &include).contains("skipped"));
+        // The initial copy skips nothing.
+        let notes = replicate(&b, &a, &exclude);
+        assert_eq!(notes.contains("--include-replicated"), n == 1, "{notes}");
+    }
+    assert_eq!(everything(&from, "e").await, everything(&to, "d").await);
+    assert_eq!(number(&from, "SELECT COUNT(*) FROM f.n").await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_split_between_two_runs_loses_nothing() {
+    for vgroups in [1, 2] {
+        let (a, b) = (Server::start_on_held_clock(), Server::start());
+        let (from, to) = (connect(&a).await, connect(&b).await);
+        query(&from, &format!("CREATE DATABASE d VGROUPS {vgroups} PRECISION 'us' WAL_RETENTION_PERIOD 1"))
+            .await;
+        run(
+            &from,
+            &[
+                "ALTER DATABASE d WAL_UNREAD_PERIOD 604800",
+                "CREATE TOPIC t WITH META AS DATABASE d",
+                "CREATE STABLE d.st (ts TIMESTAMP, v INT) TAGS (g INT)",
+            ],
+        )
+        .await;
+        for n in 0..6 {
+            query(&from, &row(&format!("c{n} USING d.st TAGS ({n})"), 0, "1")).await;
+        }
+        replicate(&a, &b, &["--topic", "t"]);
+        let parent = "SELECT MAX(vgroup_id) FROM information_schema.ins_vgroups WHERE db_name = 'd'";
+        let parent = u32::try_from(number(&from, parent).await).unwrap();
+        query(&from, &format!("SPLIT VGROUP {parent}")).await;
+        run(&from, &["DELETE FROM d.c0", "ALTER TABLE d.c1 SET TAG g = 9", "DROP TABLE d.c2"]).await;
+        let has_expired = async || {
+            a.advance(Duration::from_secs(2));
+            from.layout("d").await.unwrap().unwrap().retired.is_empty()
+        };
+        wait_for("the parent expires", has_expired).await;
+        replicate(&a, &b, &["--topic", "t"]);
+        assert_equal(&from, &to).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_of_many_tables_is_few_statements() {
+    let ((a, from), (b, to)) = (source(1).await, source(1).await);
+    let rows: String = (0..40).map(|n| format!(" d.c{n} USING d.st TAGS ({n}) VALUES (NOW, 1)")).collect();
+    run(
+        &from,
+        &[
+            "CREATE STABLE d.st (ts TIMESTAMP, v INT) TAGS (g INT)",
+            &format!("INSERT INTO{rows}"),
+            "CREATE STABLE d.odd (ts TIMESTAMP, v INT) TAGS (`tbname` VARCHAR(4))",
+            "INSERT INTO d.x USING d.odd TAGS ('y') VALUES (NOW, 1) d.y USING d.odd TAGS ('z') VALUES (NOW, 1)",
+        ],
+    )
+    .await;
+    replicate(&a, &b, &["--topic", "t"]);
+    let before = records(&to).await;
+    run(
+        &from,
+        &[
+            "ALTER TABLE USING d.st SET TAG g = 99 WHERE g >= 10",
+            "DELETE FROM d.st WHERE g = 99",
+            "DELETE FROM d.odd",
+        ],
+    )
+    .await;
+    replicate(&a, &b, &["--topic", "t"]);
+    assert_equal(&from, &to).await;
+    assert_eq!(number(&to, "SELECT COUNT(*) FROM d.st WHERE g < 10").await, 10);
+    // A tag that is named tbname needs one DELETE for each table.
+    assert_eq!(records(&to).await - before, 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_gets_its_own_keep_only_with_the_flag() {
+    let ((a, from), (b, to)) = (source(1).await, source(1).await);
+    let keeps = async |connection: &Connection| {
+        let mut all = Vec::new();
+        for catalog in ["ins_stables", "ins_tables"] {
+            let sql = format!(
+                "SELECT `keep` FROM information_schema.{catalog} WHERE db_name = 'd' AND `keep` IS NOT NULL"
+            );
+            all.extend(lines(&query(connection, &sql).await));
+        }
+        all
+    };
+    run(
+        &from,
+        &[
+            "CREATE STABLE d.st (ts TIMESTAMP, v INT) TAGS (g INT) KEEP 30d",
+            "CREATE TABLE d.n (ts TIMESTAMP, v INT) KEEP 40d",
+        ],
+    )
+    .await;
+    replicate(&a, &b, &["--topic", "t"]);
+    assert!(keeps(&to).await.is_empty());
+    replicate(&a, &b, &["--topic", "t", "--table-keep"]);
+    assert_eq!(keeps(&to).await, ["30d", "40d"]);
+
+    // The row is too old for the super table's KEEP, which the new child has at first.
+    run(
+        &from,
+        &[
+            "ALTER TABLE d.n KEEP 0",
+            "CREATE TABLE d.c USING d.st TAGS (1)",
+            "ALTER TABLE d.c KEEP 90d",
+            "INSERT INTO d.c VALUES (NOW - 50d, 1)",
+        ],
+    )
+    .await;
+    replicate(&a, &b, &["--topic", "t", "--table-keep"]);
+    assert_eq!(keeps(&to).await, ["30d", "90d"]);
+    assert_eq!(number(&to, "SELECT COUNT(*) FROM d.c").await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "extended suite: waits until the SDK's retries end"]
+async fn extended_it_waits_for_either_server() {
+    for is_source in [true, false] {
+        let ((mut a, from), (mut b, to)) = (source(1).await, source(1).await);
+        run(&from, &["CREATE TABLE d.n (ts TIMESTAMP, v INT)", &row("n", 0, "0")]).await;
+        replicate(&a, &b, &["--topic", "t"]);
+        let mut child = command(&a, &b, &["--topic", "t"]).stderr(Stdio::piped()).spawn().unwrap();
+        let mut notes = BufReader::new(child.stderr.take().unwrap()).lines();
+        let has = async |rows: i64| number(&to, "SELECT COUNT(*) FROM d.n").await == rows;
+        query(&from, &row("n", 1, "1")).await;
+        wait_for("it follows", || has(2)).await;
+
+        let server = if is_source { &mut a } else { &mut b };
+        server.kill();
+        if !is_source {
+            query(&from, &row("n", 2, "2")).await;
+        }
+        assert!(notes.any(|line| line.unwrap().contains("waiting for the servers")));
+        server.kill_and_restart_on_the_same_port();
+        if is_source {
+            query(&connect(&a).await, &row("n", 2, "2")).await;
+        }
+        wait_for("it continues", || has(3)).await;
+        end(child);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

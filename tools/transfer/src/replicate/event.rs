@@ -10,11 +10,16 @@ pub(super) enum Event {
     CreateStable(Definition),
     CreateTable(Definition),
     CreateChildren(Vec<Child>),
-    Alter { kind: TableKind, table: String, change: Change },
-    SetTags { table: String, tags: Vec<(String, Option<String>)> },
+    Alter {
+        kind: TableKind,
+        table: String,
+        change: Change,
+    },
+    SetTags(Vec<NewTags>),
     DropStable(String),
     DropTables(Vec<String>),
-    Delete(Delete),
+    /// All have the same time range.
+    Delete(Vec<Delete>),
 }
 
 /// The kind of table that an ALTER applies to.
@@ -56,6 +61,13 @@ pub(super) struct Child {
     pub(super) name: String,
     pub(super) stable: String,
     pub(super) tags: Vec<(String, Json)>,
+}
+
+/// The new values of some tags of a child table. `None` is NULL.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct NewTags {
+    pub(super) table: String,
+    pub(super) tags: Vec<(String, Option<String>)>,
 }
 
 /// What an ALTER changes.
@@ -206,6 +218,20 @@ pub(super) fn parse(json: &str) -> Result<Vec<Event>> {
     objects.into_iter().map(one).collect()
 }
 
+/// Joins the events that one statement gives for each of its tables, so that few statements apply them.
+pub(super) fn merge(events: Vec<Event>) -> Vec<Event> {
+    let range = |deletes: &[Delete]| deletes.first().map(|delete| (delete.first, delete.last_inclusive));
+    let mut merged: Vec<Event> = Vec::new();
+    for mut event in events {
+        match (merged.last_mut(), &mut event) {
+            (Some(Event::SetTags(all)), Event::SetTags(more)) => all.append(more),
+            (Some(Event::Delete(all)), Event::Delete(more)) if range(all) == range(more) => all.append(more),
+            _ => merged.push(event),
+        }
+    }
+    merged
+}
+
 enum ParseError {
     UnknownKind,
     Json(serde_json::Error),
@@ -232,7 +258,9 @@ fn event(raw: Raw) -> Result<Event, ParseError> {
         }
         ("drop", "super") => Event::DropStable(raw.table_name),
         ("drop", _) => Event::DropTables(raw.table_name_list.ok_or(ParseError::UnknownKind)?),
-        ("delete", _) => Event::Delete(raw.sql.as_deref().and_then(delete).ok_or(ParseError::UnknownKind)?),
+        ("delete", _) => {
+            Event::Delete(vec![raw.sql.as_deref().and_then(delete).ok_or(ParseError::UnknownKind)?])
+        }
         _ => return Err(ParseError::UnknownKind),
     })
 }
@@ -272,7 +300,7 @@ fn set_tags(raw: Raw) -> Result<Event, ParseError> {
         };
         raw.tags.into_iter().map(one).collect::<Result<_, _>>()?
     };
-    Ok(Event::SetTags { table: raw.table_name, tags })
+    Ok(Event::SetTags(vec![NewTags { table: raw.table_name, tags }]))
 }
 
 fn change(raw: Raw) -> Result<Change, ParseError> {
@@ -364,7 +392,34 @@ mod tests {
         let set = one(r#"{"type":"alter","tableType":"child","tableName":"a","alterType":15,"tags":[
             {"colName":"g","colValue":"11","colValueNull":false},{"colName":"h","colValueNull":true}]}"#);
         let tags = vec![("g".to_owned(), Some("11".to_owned())), ("h".to_owned(), None)];
-        assert_eq!(set, Event::SetTags { table: "a".into(), tags });
+        assert_eq!(set, Event::SetTags(vec![NewTags { table: "a".into(), tags }]));
+    }
+
+    #[test]
+    fn only_neighbors_of_one_kind_and_range_are_merged() {
+        let set = |tables: &[&str]| {
+            Event::SetTags(
+                tables.iter().map(|table| NewTags { table: (*table).into(), tags: Vec::new() }).collect(),
+            )
+        };
+        let delete = |tables: &[&str], first: i64| {
+            let of = |table: &&str| Delete {
+                table: (*table).into(),
+                timestamp: "ts".into(),
+                first,
+                last_inclusive: 9,
+            };
+            Event::Delete(tables.iter().map(of).collect())
+        };
+        let events = vec![
+            set(&["a"]),
+            set(&["b"]),
+            delete(&["a"], 1),
+            delete(&["b"], 1),
+            delete(&["c"], 2),
+            set(&["c"]),
+        ];
+        assert_eq!(merge(events), [set(&["a", "b"]), delete(&["a", "b"], 1), delete(&["c"], 2), set(&["c"])]);
     }
 
     #[test]

@@ -4,14 +4,17 @@
 //! turns them into SQL, and `target` applies events and rows. `barrier` synchronizes the vgroups at changes of super
 //! tables, `layout` maps tables to vgroups, and `source_schema` fetches definitions that are no longer in the WAL. A
 //! new group first copies the stored data: `cut` checks that the snapshots are consistent, `snapshot` applies them, and
-//! `width` fits their values to their schema. `restore` notices that the source was restored.
+//! `width` fits their values to their schema. `restore` notices that the source was restored. `keep` copies the
+//! tables' own `KEEP`, and `skipped` reports changes that the source leaves out.
 
 mod barrier;
 mod cut;
 mod event;
+mod keep;
 mod layout;
 mod restore;
 mod run;
+mod skipped;
 mod snapshot;
 mod source;
 mod source_schema;
@@ -51,9 +54,9 @@ pub enum Start {
                   Progress is stored as the group's committed offsets on the source. Run one process per group.\n\
                   After a crash, run the command again: it resumes once the crashed process's session times out (6 s).\n\
                   Applying a record twice is harmless.\n\n\
-                  Replicated writes are marked in the target's WAL and are not replicated further, so two servers can\n\
-                  replicate to each other. If both change the same row or table, each keeps the change it applied last,\n\
-                  and they may diverge. See docs/replication.md.\n\n\
+                  Replicated writes are marked in the target's WAL and are not replicated further without\n\
+                  --include-replicated, so two servers can replicate to each other. If both change the same row or\n\
+                  table, each keeps the change it applied last, and they may diverge. See docs/replication.md.\n\n\
                   Example:\n\
                   tidemark replicate --from a:6030 --to b:6030 --topic t --until-end"
 )]
@@ -82,6 +85,12 @@ pub struct ReplicateArgs {
     /// Continue if records are missing from the source's WAL or the source was restored. The target may then differ
     #[arg(long)]
     pub accept_loss: bool,
+    /// Also copy changes that another replication wrote to the source. Never use it in two-way replication
+    #[arg(long)]
+    pub include_replicated: bool,
+    /// Give each table the KEEP that it has in the source, so that the target deletes its old rows too
+    #[arg(long)]
+    pub table_keep: bool,
     /// User name for both servers
     #[arg(short = 'u', long, env = "TIDEMARK_USER", value_name = "USER", default_value = "root")]
     #[arg(hide_env_values = true)]
@@ -140,7 +149,7 @@ impl ReplicateArgs {
         };
         config.client_id = "tidemark replicate".into();
         config.enable_auto_commit = false;
-        config.exclude_replicated = true;
+        config.exclude_replicated = !self.include_replicated;
         // The minimum, because a restart after a crash waits for the old session to time out.
         config.session_timeout_ms = 6_000;
         config.heartbeat_interval_ms = 1_000;
@@ -182,6 +191,7 @@ pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
         until_end: args.until_end,
         is_from_latest: args.start == Start::Latest,
         accept_loss: args.accept_loss,
+        table_keep: args.table_keep,
     };
     let mut replication = Replication::new(consumer, source, target);
     let done = replication.run().await;

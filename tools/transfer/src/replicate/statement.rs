@@ -4,7 +4,26 @@ use client::Target;
 use model::{Code, DataType, Error, Result, Value, quote_name, quote_text};
 use serde_json::Value as Json;
 
-use super::event::{Change, Child, Column, Definition, Delete, Storage};
+use super::event::{Change, Child, Column, Definition, Delete, NewTags, Storage};
+
+/// The most table names in one statement.
+pub(super) const NAMES_MAX: usize = 500;
+/// A statement of this length takes no further table, and so stays within the default limit.
+const STATEMENT_BYTES: usize = 512 << 10;
+
+/// Divides the clauses of tables among as few statements as possible.
+pub(super) fn batches(clauses: &[String]) -> Vec<&[String]> {
+    let (mut count, mut bytes) = (0, 0);
+    let is_last = move |clause: &String| {
+        (count, bytes) = (count + 1, bytes + clause.len());
+        let is_full = count >= NAMES_MAX || bytes >= STATEMENT_BYTES;
+        if is_full {
+            (count, bytes) = (0, 0);
+        }
+        is_full
+    };
+    clauses.split_inclusive(is_last).collect()
+}
 
 /// A table's quoted, qualified name.
 pub(super) fn full_name(database: &str, table: &str) -> String {
@@ -91,13 +110,8 @@ pub(super) fn delete(database: &str, delete: &Delete, among: Option<&[String]>) 
     sql
 }
 
-/// The ALTER TABLE .. SET TAG statement. The values are in the form that [`tag_value`] parses.
-pub(super) fn set_tags(
-    database: &str,
-    table: &str,
-    tags: &[(String, Option<String>)],
-    stable: &Target,
-) -> Result<String> {
+/// One child table's clause of a multi-table ALTER TABLE. The values are in the form that [`tag_value`] parses.
+pub(super) fn set_tags(database: &str, NewTags { table, tags }: &NewTags, stable: &Target) -> Result<String> {
     let one = |(name, value): &(String, Option<String>)| {
         let tag = stable.tags().find(|tag| tag.name == *name);
         let tag = tag.ok_or_else(|| Error::with(Code::InvalidTag, format!("tag={name} table={table}")))?;
@@ -105,7 +119,7 @@ pub(super) fn set_tags(
         Ok(format!("{} = {}", quote_name(name), literal(tag.data_type, &value)))
     };
     let sets = tags.iter().map(one).collect::<Result<Vec<_>>>()?;
-    Ok(format!("ALTER TABLE {} SET TAG {}", full_name(database, table), sets.join(", ")))
+    Ok(format!("{} SET TAG {}", full_name(database, table), sets.join(", ")))
 }
 
 /// All tags of a new child table, in the super table's order.
@@ -186,6 +200,16 @@ mod tests {
         assert!(tag_value(DataType::Int, "g", "x").is_err());
         assert_eq!(literal(DataType::Varchar(9), &Value::Text("it's \\".into())), r"'it''s \\'");
         assert_eq!(literal(DataType::Varbinary(9), &Value::Bytes(vec![0, 255])), r"'\x00FF'");
+    }
+
+    #[test]
+    fn a_batch_is_limited_in_tables_and_bytes() {
+        let sizes = |count: usize, bytes: usize| -> Vec<usize> {
+            batches(&vec!["x".repeat(bytes); count]).into_iter().map(<[String]>::len).collect()
+        };
+        assert_eq!(sizes(1_001, 1), [500, 500, 1]);
+        assert_eq!(sizes(5, 300 << 10), [2, 2, 1]);
+        assert!(sizes(0, 1).is_empty());
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Applies rows and events to the target database. Every operation is idempotent.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -10,18 +10,15 @@ use arrow::datatypes::{DataType as Arrow, Int64Type};
 use client::{Batch, Block, Connection, Message, Row, Target, Writer};
 use model::{Code, DataType, Error, Result, quote_text};
 
-use super::event::{Change, Child, Column, Definition, Delete, Event, TableKind};
+use super::event::{Change, Child, Column, Definition, Delete, Event, NewTags, TableKind};
 use super::layout::Tables;
 use super::source_schema::SourceSchema;
-use super::statement;
+use super::statement::{self, NAMES_MAX};
 use super::width::without_long_values;
+use crate::table_keep::{OwnKeeps, alter_keep};
 
 /// Limit of the writer cache. Each normal table needs its own writer.
 const WRITERS_MAX: usize = 1_024;
-/// The most table names in one statement.
-const NAMES_MAX: usize = 500;
-/// A statement of this length takes no further child table, and so stays within the default limit.
-const CREATE_BYTES: usize = 512 << 10;
 /// Attempts of a statement while the server is busy or unreachable.
 const ATTEMPTS_MAX: u32 = 5;
 /// Rows this close to the end of `KEEP` count as expired. They could pass it on their way and fail their batch, and with
@@ -70,6 +67,31 @@ impl TargetDatabase {
         };
         target.load_tables("").await?;
         Ok(target)
+    }
+
+    /// Forgets the queued rows and the list of tables, after a failure.
+    pub(super) async fn reopen(&mut self) -> Result<()> {
+        // No write may stay in flight: it could arrive after a later DELETE. The source delivers its rows again.
+        for writer in self.writers.values() {
+            let _ = writer.flush().await;
+        }
+        self.writers.clear();
+        self.owners.clear();
+        self.load_tables("").await
+    }
+
+    /// Whether it is known to have this child or normal table.
+    pub(super) fn has_table(&self, table: &str) -> bool {
+        self.owners.contains_key(table)
+    }
+
+    pub(super) async fn own_keeps(&self) -> Result<OwnKeeps> {
+        OwnKeeps::fetch(&self.connection, &self.database).await
+    }
+
+    pub(super) async fn set_keep(&mut self, table: &str, keep: &str) -> Result<()> {
+        self.reset_writers().await?;
+        self.run(&alter_keep(&self.database, table, keep)?).await
     }
 
     /// Whether the database has neither tables nor super tables.
@@ -237,7 +259,12 @@ impl TargetDatabase {
     async fn send(&mut self, pending: Option<PendingBatch>) -> Result<()> {
         match pending {
             Some(pending) if !pending.batch.is_empty() => {
-                self.writer(&pending.owner).await?.write(pending.batch).await
+                let written = self.writer(&pending.owner).await?.write(pending.batch).await;
+                if written.is_err() {
+                    // If an earlier write has failed, only a flush returns the cause.
+                    self.flush().await?;
+                }
+                written
             }
             _ => Ok(()),
         }
@@ -264,13 +291,7 @@ impl TargetDatabase {
             }
             Event::CreateChildren(children) => self.create_children(children).await,
             Event::Alter { kind, table, change } => self.alter(kind, &table, &change).await,
-            Event::SetTags { table, tags } => {
-                let owner = self.owner(&table).await?;
-                self.reset_writers().await?;
-                let database = self.database.clone();
-                let sql = statement::set_tags(&database, &table, &tags, self.writer(&owner).await?.target())?;
-                self.run(&sql).await
-            }
+            Event::SetTags(updates) => self.set_tags(&updates).await,
             Event::DropStable(stable) => {
                 self.writers.clear();
                 self.owners.retain(|_, owner| owner.as_deref() != Some(stable.as_str()));
@@ -278,7 +299,7 @@ impl TargetDatabase {
                 self.run(&format!("DROP STABLE IF EXISTS {name}")).await
             }
             Event::DropTables(names) => self.drop_tables(&names).await,
-            Event::Delete(delete) => self.delete(&delete, tables).await,
+            Event::Delete(deletes) => self.delete(&deletes, tables).await,
         }
     }
 
@@ -302,21 +323,35 @@ impl TargetDatabase {
         if !children.is_empty() {
             self.reset_writers().await?;
         }
-        let mut rest = children.as_slice();
-        while !rest.is_empty() {
-            let (mut sql, mut count) = (String::from("CREATE TABLE"), 0);
-            for child in rest.iter().take(NAMES_MAX) {
-                let database = self.database.clone();
-                let writer = self.writer(&child.stable).await?;
-                sql.extend([" ", statement::child(&database, child, writer.target())?.as_str()]);
-                count += 1;
-                if sql.len() >= CREATE_BYTES {
-                    break;
+        let (database, mut clauses) = (self.database.clone(), Vec::new());
+        for child in &children {
+            clauses.push(statement::child(&database, child, self.writer(&child.stable).await?.target())?);
+        }
+        for batch in statement::batches(&clauses) {
+            self.run(&format!("CREATE TABLE {}", batch.join(" "))).await?;
+        }
+        for child in children {
+            self.owners.insert(child.name, Some(Arc::from(child.stable)));
+        }
+        Ok(())
+    }
+
+    async fn set_tags(&mut self, updates: &[NewTags]) -> Result<()> {
+        self.reset_writers().await?;
+        let (database, mut clauses) = (self.database.clone(), Vec::new());
+        for update in updates {
+            let owner = self.owner(&update.table).await?;
+            clauses.push(statement::set_tags(&database, update, self.writer(&owner).await?.target())?);
+        }
+        for batch in statement::batches(&clauses) {
+            match self.run(&format!("ALTER TABLE {}", batch.join(" "))).await {
+                // An older target takes one table in each statement.
+                Err(error) if matches!(error.code(), Code::Syntax | Code::UpgradeNotFinalized) => {
+                    for clause in batch {
+                        self.run(&format!("ALTER TABLE {clause}")).await?;
+                    }
                 }
-            }
-            self.run(&sql).await?;
-            for child in rest.split_off(..count).unwrap_or_default() {
-                self.owners.insert(child.name.clone(), Some(Arc::from(child.stable.as_str())));
+                done => done?,
             }
         }
         Ok(())
@@ -359,26 +394,47 @@ impl TargetDatabase {
         Ok(())
     }
 
-    /// Each vgroup has its own event for a delete from a super table. It applies only to that vgroup's child tables,
-    /// because newer rows of other vgroups may already be written.
-    async fn delete(&mut self, delete: &Delete, tables: Tables<'_>) -> Result<()> {
-        match self.owner(&delete.table).await {
-            Ok(_) => return self.run(&statement::delete(&self.database, delete, None)).await,
-            Err(error) if error.code() == Code::TableNotExist => {}
-            Err(error) => return Err(error),
+    /// All of `deletes` have the same time range.
+    async fn delete(&mut self, deletes: &[Delete], tables: Tables<'_>) -> Result<()> {
+        let Some(first) = deletes.first() else { return Ok(()) };
+        let mut by_owner: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for Delete { table, .. } in deletes {
+            match self.owner(table).await {
+                Ok(owner) => by_owner.entry(owner).or_default().push(table.clone()),
+                // Each vgroup has its own event for a delete from a super table. It applies only to that vgroup's child
+                // tables, because newer rows of other vgroups may already be written.
+                Err(error) if error.code() == Code::TableNotExist => {
+                    let children =
+                        self.children(table).await?.into_iter().filter(|name| tables.contains(name));
+                    by_owner.entry(table.clone()).or_default().extend(children);
+                }
+                Err(error) => return Err(error),
+            }
         }
+        for (owner, names) in by_owner {
+            if names.len() > 1 && !hides_tbname(self.writer(&owner).await?.target()) {
+                let delete = Delete { table: owner, ..first.clone() };
+                for chunk in names.chunks(NAMES_MAX) {
+                    self.run(&statement::delete(&self.database, &delete, Some(chunk))).await?;
+                }
+            } else {
+                for table in names {
+                    self.run(&statement::delete(&self.database, &Delete { table, ..first.clone() }, None))
+                        .await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn children(&self, stable: &str) -> Result<Vec<String>> {
         let sql = format!(
             "SELECT table_name FROM information_schema.ins_tables WHERE db_name = {} AND stable_name = {}",
             quote_text(&self.database),
-            quote_text(&delete.table)
+            quote_text(stable)
         );
         let rows = self.connection.sql(&sql).await?.rows().await?;
-        let names = rows.iter().map(|row: Row<'_>| row.get::<String>(0)).collect::<Result<Vec<_>>>()?;
-        let names: Vec<_> = names.into_iter().filter(|name| tables.contains(name)).collect();
-        for chunk in names.chunks(NAMES_MAX) {
-            self.run(&statement::delete(&self.database, delete, Some(chunk))).await?;
-        }
-        Ok(())
+        rows.iter().map(|row: Row<'_>| row.get::<String>(0)).collect()
     }
 
     /// Runs an idempotent statement, with retries.
@@ -416,6 +472,11 @@ impl TargetDatabase {
         };
         rows.iter().map(one).collect::<Result<Vec<_>>>().map(Some)
     }
+}
+
+/// Whether `tbname` in a condition would mean a column or tag, instead of the child table's name.
+fn hides_tbname(stable: &Target) -> bool {
+    stable.columns().chain(stable.tags()).any(|column| column.name.eq_ignore_ascii_case("tbname"))
 }
 
 fn is_transient(error: &Error) -> bool {

@@ -27,7 +27,16 @@ impl Replication {
                         creates.extend(children);
                     }
                 }
+                let (expired, again) = (self.target.expired, self.source.table_keep.then(|| creates.clone()));
                 self.target.write(&message, creates).await?;
+                // The source may have raised a KEEP just before it took these rows.
+                if let Some(creates) = again
+                    && self.target.expired > expired
+                    && self.copy_keeps().await?
+                {
+                    self.target.expired = expired;
+                    self.target.write(&message, creates).await?;
+                }
                 self.uncommitted.insert(message.vgroup(), message.next());
                 self.uncommitted_rows += message.rows_len() as u64;
                 Ok(())
@@ -84,10 +93,12 @@ impl Replication {
             }
             return Ok(());
         }
-        for event in message.json().map_or_else(|| Ok(Vec::new()), event::parse)? {
+        let events = message.json().map_or_else(|| Ok(Vec::new()), event::parse)?;
+        let count = events.len() as u64;
+        for event in event::merge(events) {
             self.target.apply(event, self.layout.tables(vgroup)).await?;
-            self.events += 1;
         }
+        self.events += count;
         self.commit(vgroup, message.next()).await
     }
 
@@ -134,7 +145,7 @@ impl Replication {
         Ok(())
     }
 
-    async fn commit(&self, vgroup: u32, offset: i64) -> Result<()> {
+    pub(super) async fn commit(&self, vgroup: u32, offset: i64) -> Result<()> {
         self.consumer.commit_offset_sync(&self.source.topic, vgroup, offset).await
     }
 }

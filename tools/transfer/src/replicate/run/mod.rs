@@ -12,6 +12,7 @@
 //! changes, the replication resumes from its committed offsets, as it does after a crash.
 
 mod apply;
+mod outage;
 mod prepare;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,9 @@ use tool_common::Signals;
 
 use super::barrier::Barrier;
 use super::event::{self, Event};
+use super::keep;
 use super::layout::Layout;
+use super::skipped::SkipCheck;
 use super::source::{COMMIT_PERIOD, Source};
 use super::target::TargetDatabase;
 
@@ -39,6 +42,8 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(60);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Rebalances in a row that may interrupt the replication before it has applied a message.
 const INTERRUPTIONS_MAX: u32 = 10;
+/// How often --table-keep compares the catalogs.
+const KEEP_PERIOD: Duration = Duration::from_secs(60);
 
 /// The first version of a WAL, unless a split created the vgroup.
 const FIRST_OFFSET: i64 = 1;
@@ -59,6 +64,9 @@ pub(super) struct Replication {
     commit_at_end: BTreeSet<u32>,
     /// Where the first message of each vgroup began. A vgroup without a committed offset resumes there.
     first_read: BTreeMap<u32, i64>,
+    /// Vgroups in which the group had a start but no committed offset before it subscribed. That is how a source of
+    /// release 0.4.0 shows the start that the children of a split inherit.
+    inherited: BTreeSet<u32>,
     /// Whether the source was checked for a restore. The consumer reports a later one.
     has_checked_restore: bool,
     interruptions: u32,
@@ -71,6 +79,10 @@ pub(super) struct Replication {
     uncommitted: BTreeMap<u32, i64>,
     uncommitted_rows: u64,
     committed_at: Instant,
+    keep_copied_at: Instant,
+    skip_check: SkipCheck,
+    /// A signal has arrived, so a failure ends the command.
+    is_stopping: bool,
     events: u64,
     progress: ProgressBar,
 }
@@ -85,11 +97,15 @@ impl Replication {
             reading: BTreeSet::new(),
             commit_at_end: BTreeSet::new(),
             first_read: BTreeMap::new(),
+            inherited: BTreeSet::new(),
             has_checked_restore: false,
             interruptions: 0,
             is_starting_snapshots: false,
             barrier: Barrier::new(0),
             progressed_at: Instant::now(),
+            keep_copied_at: Instant::now(),
+            skip_check: SkipCheck::new(consumer.settings().exclude_replicated),
+            is_stopping: false,
             consumer,
             source,
             target,
@@ -110,21 +126,31 @@ impl Replication {
         format!("replicated rows={} events={}{expired}", self.target.rows, self.events)
     }
 
-    /// Replicates until a signal arrives or, with --until-end, the end is reached.
-    pub(super) async fn run(&mut self) -> Result<()> {
-        let mut signals = Signals::new()?;
+    /// Joins the group, and replicates until a signal, the end or a failure.
+    async fn run_as_member(&mut self, signals: &mut Signals) -> Result<()> {
         tokio::select! {
-            subscribed = self.consumer.subscribe([self.source.topic.as_str()]) => subscribed?,
+            subscribed = self.subscribe() => subscribed?,
             () = signals.next() => return Ok(()),
         }
         loop {
-            match self.follow(&mut signals).await {
-                Err(error) if self.is_interruption(&error).await? => self.interruptions += 1,
+            match self.follow(signals).await {
+                Err(error) if !self.is_stopping && self.is_interruption(&error).await? => {
+                    self.interruptions += 1;
+                }
                 done => return done,
             }
             self.target.flush().await?;
             self.uncommitted.clear();
         }
+    }
+
+    async fn subscribe(&mut self) -> Result<()> {
+        self.inherited.clear();
+        if self.fetch_layout().await?.was_split() {
+            let has_only_start = "`committed` IS NULL AND `lag` IS NOT NULL";
+            self.inherited = self.source.group_vgroups(&self.consumer, has_only_start).await?;
+        }
+        self.consumer.subscribe([self.source.topic.as_str()]).await
     }
 
     /// Whether `error` comes from the rebalance after a split or a move, rather than from another member of the group.
@@ -147,26 +173,37 @@ impl Replication {
             ready = self.prepare() => ready?,
             () = signals.next() => return Ok(()),
         }
-        let ends = self.end_offsets().await?;
+        let (ends, starts) = (self.end_offsets().await?, self.positions());
+        self.skip_check.begin(&starts);
+        self.copy_keeps().await?;
         loop {
             let message = tokio::select! {
                 message = self.poll() => message?,
-                () = signals.next() => return self.flush_and_commit().await,
+                () = signals.next() => {
+                    self.is_stopping = true;
+                    self.flush_and_commit().await?;
+                    self.check_skipped().await;
+                    return Ok(());
+                }
             };
             self.check_assignment(message.as_ref())?;
+            let is_idle = message.is_none();
             match message {
                 Some(message) => {
+                    self.skip_check.add(&message);
                     self.apply_message(message).await?;
                     self.interruptions = 0;
                 }
                 None => {
                     self.flush_and_commit().await?;
                     self.commit_ends().await?;
-                    if self.source.until_end && !self.barrier.is_waiting() && self.has_reached(&ends) {
-                        return Ok(());
-                    }
-                    self.check_online()?;
                 }
+            }
+            if self.source.until_end && !self.barrier.is_waiting() && self.has_reached(&ends) {
+                return self.finish().await;
+            }
+            if is_idle {
+                self.check_online()?;
             }
             self.check_barrier().await?;
             let is_due =
@@ -176,9 +213,48 @@ impl Replication {
                 self.commit_ends().await?;
                 self.target.reset_writers().await?;
             }
+            if self.keep_copied_at.elapsed() >= KEEP_PERIOD {
+                self.copy_keeps().await?;
+            }
+            if self.skip_check.is_due() {
+                self.check_skipped().await;
+            }
             self.progress.set_message(self.summary());
             self.progress.tick();
         }
+    }
+
+    /// Ends a run with --until-end. The source may have more to deliver by now.
+    async fn finish(&mut self) -> Result<()> {
+        self.flush_and_commit().await?;
+        for (vgroup, position) in self.positions() {
+            if self.commit_at_end.contains(&vgroup) {
+                self.commit(vgroup, position).await?;
+            }
+        }
+        self.copy_keeps().await?;
+        self.check_skipped().await;
+        Ok(())
+    }
+
+    /// With --table-keep, copies the tables' own KEEP. Returns whether that changed one.
+    async fn copy_keeps(&mut self) -> Result<bool> {
+        self.keep_copied_at = Instant::now();
+        Ok(self.source.table_keep && Box::pin(keep::copy(&self.source, &mut self.target)).await?)
+    }
+
+    async fn check_skipped(&mut self) {
+        let positions = self.positions();
+        Box::pin(self.skip_check.check(&self.source, self.consumer.id(), &positions)).await;
+    }
+
+    /// For each vgroup that is being read, the version before which every message was polled.
+    fn positions(&self) -> BTreeMap<u32, i64> {
+        let topic = self.source.topic.as_str();
+        let position = |vgroup: u32| {
+            self.consumer.read_end(topic, vgroup).or_else(|| self.consumer.position(topic, vgroup).ok())
+        };
+        self.reading.iter().filter_map(|vgroup| Some((*vgroup, position(*vgroup)?))).cold_collect()
     }
 
     async fn poll(&mut self) -> Result<Option<Message>> {

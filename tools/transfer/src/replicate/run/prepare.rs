@@ -1,6 +1,6 @@
 //! What precedes reading the WALs: the assignment, the initial copy, the check for gaps, and crash recovery.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::cold::ColdCollect as _;
@@ -32,7 +32,9 @@ impl Replication {
         }
         self.reading = self.layout.oldest(&self.assigned);
         self.barrier = Barrier::new(self.reading.len());
-        self.check_retention(is_first && !has_copied).await?;
+        let offsets = self.source.offsets(&self.consumer, &self.layout).await?;
+        self.check_retention(&offsets, is_first && !has_copied)?;
+        self.commit_starts(&offsets).await?;
         self.recover().await?;
         self.consumer.pause_new_vgroups(false);
         self.reading.iter().try_for_each(|vgroup| self.consumer.resume(&self.source.topic, *vgroup))
@@ -43,7 +45,13 @@ impl Replication {
         if self.has_checked_restore {
             return Ok(());
         }
-        let offsets = self.source.offsets(&self.consumer, &self.layout).await?;
+        let mut offsets = self.source.offsets(&self.consumer, &self.layout).await?;
+        for (vgroup, at) in &mut offsets {
+            // A child reports its origin as the offset, although the group may not have run since before the split.
+            if self.layout.lineage(*vgroup).skip(1).any(|ancestor| self.assigned.contains(&ancestor)) {
+                at.committed = None;
+            }
+        }
         let is_unseen = restore::is_unseen(&offsets);
         if is_unseen && cut::has_progress(&offsets) {
             let text =
@@ -150,19 +158,24 @@ impl Replication {
             note(
                 "the target is not empty: stored rows are added to it, and its other rows, tables and tags stay",
             );
+        } else if !self.inherited.is_empty() {
+            note(&format!(
+                "the group has no offsets, and continues at the split of its vgroups; if it had not copied the stored \
+                 data before that, {}",
+                self.source.rebuild_hint(&self.consumer)
+            ));
         }
         Ok(!is_wal_complete)
     }
 
     /// Reports records that retention deleted before the group read them. An idle vgroup delivers no message that would
     /// show the gap.
-    async fn check_retention(&mut self, is_first: bool) -> Result<()> {
-        let offsets = self.source.offsets(&self.consumer, &self.layout).await?;
-        for (vgroup, lost) in self.gaps(&offsets, is_first) {
+    fn check_retention(&mut self, offsets: &Offsets, is_first: bool) -> Result<()> {
+        for (vgroup, lost) in self.gaps(offsets, is_first) {
             self.report_gap(vgroup, lost)?;
         }
         self.commit_at_end.clear();
-        for (&vgroup, at) in &offsets {
+        for (&vgroup, at) in offsets {
             // A commit beyond a restore shows to a later run that the restore was seen.
             let needs_commit = at.committed < restore::jump(at)
                 || self.layout.is_retired(vgroup)
@@ -174,12 +187,54 @@ impl Replication {
         Ok(())
     }
 
+    /// Commits the starts that `--start latest` or a split gave the group, so that the next run continues there even if
+    /// this one applies nothing. Only a reader learns where they are. Leaves all vgroups paused.
+    async fn commit_starts(&mut self, offsets: &Offsets) -> Result<()> {
+        let topic = self.source.topic.clone();
+        let needs_start = |vgroup: &u32| {
+            (self.source.is_from_latest || self.inherited.contains(vgroup))
+                && !self.layout.is_retired(*vgroup)
+                && offsets.get(vgroup).is_some_and(|at| at.committed.is_none())
+        };
+        let mut unknown: BTreeSet<u32> = self.reading.iter().copied().filter(needs_start).cold_collect();
+        unknown.iter().try_for_each(|vgroup| self.consumer.resume(&topic, *vgroup))?;
+        while !unknown.is_empty() {
+            let message = self.poll().await?;
+            self.check_assignment(message.as_ref())?;
+            let mut starts = Vec::new();
+            match message {
+                Some(message) => {
+                    let vgroup = message.vgroup();
+                    if let Some(lost) = message.skipped() {
+                        self.report_gap(vgroup, lost)?;
+                    }
+                    // Retention may have deleted records without messages.
+                    let first = offsets.get(&vgroup).map_or(0, |at| at.log_first.cast_signed());
+                    starts
+                        .push((vgroup, message.skipped().map_or(message.begin(), |lost| lost.to).max(first)));
+                }
+                None => {
+                    self.check_online()?;
+                    let end = |vgroup: &u32| Some((*vgroup, self.consumer.read_end(&topic, *vgroup)?));
+                    starts.extend(unknown.iter().filter_map(end));
+                }
+            }
+            for (vgroup, start) in starts {
+                self.consumer.pause(&topic, vgroup)?;
+                self.consumer.seek(&topic, vgroup, start)?;
+                self.commit(vgroup, start).await?;
+                unknown.remove(&vgroup);
+            }
+        }
+        Ok(())
+    }
+
     /// The records that the group has yet to read and that are no longer in the WAL.
     fn gaps(&self, offsets: &Offsets, is_first: bool) -> Vec<(u32, client::Skipped)> {
         // Such a group must have passed the parent of each vgroup, even if it once started at the end.
         let is_established = self.layout.was_split() && offsets.values().any(|at| at.committed.is_some());
         let committed = offsets.iter().filter(|(_, at)| at.committed.is_some()).map(|(vgroup, _)| *vgroup);
-        // A child is committed only after its ancestors were read, or replaced by its snapshot.
+        // A child has an offset only if its parent had one, was read, or was replaced by its snapshot.
         let passed = self.layout.ancestors(&committed.cold_collect());
         let mut gaps = Vec::new();
         for (&vgroup, at) in offsets {
@@ -187,6 +242,8 @@ impl Replication {
             let expected = match (at.committed, parent) {
                 (Some(committed), _) => self.assigned.contains(&vgroup).then_some(committed.cast_signed()),
                 (None, _) if passed.contains(&vgroup) => None,
+                // The source knows where the group starts, and reports a gap to the reader.
+                (None, None) if self.inherited.contains(&vgroup) => None,
                 // The child's WAL began at the split, and the parent's has only grown since.
                 (None, Some(parent)) => Some(parent.log_end.cast_signed()),
                 (None, None) => {
