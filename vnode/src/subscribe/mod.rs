@@ -26,6 +26,7 @@ mod json;
 mod meta;
 mod numbered;
 mod read_tracker;
+mod recent_drops;
 mod result_cache;
 mod rows;
 mod since;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::hidden::HiddenRanges;
 use super::numbered::RowIndex;
+use super::recent_drops::RecentDrops;
 use super::result_cache::ResultCache;
 use crate::state::GroupKey;
 
@@ -26,8 +27,8 @@ pub const GAPS: &str = "tidemark_subscribe_gaps_total";
 pub struct Behind {
     /// Versions that may have messages for the group. `None` if its resume position is unknown.
     pub lag: Option<u64>,
-    /// Versions that retention deleted before the group read them, or that a truncation removed afterwards, since the
-    /// vnode was opened.
+    /// Versions that retention deleted before the group read them, or that a truncation removed afterwards, plus the
+    /// unread rows of dropped tables. Counted since the vnode was opened.
     pub skipped: u64,
 }
 
@@ -83,6 +84,8 @@ pub(crate) struct ReadTracker {
     pub(super) results: Arc<ResultCache>,
     /// Where recently read row numbers are.
     pub(super) rows: RowIndex,
+    /// The last drops of tables.
+    pub(crate) drops: Mutex<RecentDrops>,
 }
 
 impl ReadTracker {
@@ -97,6 +100,7 @@ impl ReadTracker {
             hidden: Mutex::default(),
             results: Arc::default(),
             rows: RowIndex::default(),
+            drops: Mutex::default(),
         }
     }
 

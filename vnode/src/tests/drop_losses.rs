@@ -67,6 +67,7 @@ async fn rows_are_skipped_only_once_their_table_is_gone() {
     // A device that still sends creates another table of that name.
     write_both(&vnode, 10).await;
     assert!(vnode.confirm_drop(&losses));
+    assert!(vnode.confirm_drop(&losses), "the call is resent");
     assert_eq!(vnode.behind(T, "g", None).skipped, 2);
     vnode.close().await.unwrap();
 }
