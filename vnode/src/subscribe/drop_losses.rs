@@ -19,7 +19,7 @@ use super::rows;
 use super::wal_error::of_wal;
 use crate::record::{BlockHeader, DataHeader, TopicMeta};
 use crate::replica::Replica;
-use crate::state::{GroupState, VnodeState};
+use crate::state::{GroupState, Subject, VnodeState};
 
 /// What dropping some tables costs the groups of one vgroup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -216,8 +216,10 @@ fn tallies(
     let tally = |(group, start): (&String, Option<Version>)| {
         let held = state.groups.get(topic, group).unwrap_or(&unknown);
         let delivered = held.owner.and_then(|_| tracker.delivered_to(&(topic, group.clone())));
-        let from = held.resume_point().max(start).max(delivered);
         let row = held.committed.as_ref().and_then(|committed| committed.row());
+        // The offset of a quiet topic's group can be far behind, although it has nothing to read.
+        let from = held.resume_point().max(start).max(delivered);
+        let from = from.map(|from| state.unread_from(Subject::Topic(topic), from, row));
         let is_in_snapshot = held.snapshot.is_some();
         (from.is_some() || held.owner.is_some()).then(|| Tally {
             group: group.clone(),
