@@ -295,11 +295,13 @@ impl<'a> OffsetFetch<'a> {
     ) -> Vec<(i32, Position)> {
         let vgroup = |index: &i32| Some(topic.as_ref().ok()?.partition(*index).ok()?.vgroup);
         let searches =
-            topic.as_ref().ok().and_then(|topic| groups.get(self.group)?.store_starts_in(client, topic));
+            groups.find(self.group).map(|group| group.store_starts_in(client, topic.as_ref().ok()?));
         let asked = BTreeSet::from_iter(indexes.iter().filter_map(vgroup));
         let unfinished = match searches {
-            Some(searches) => searches.unfinished(asked).await,
-            None => BTreeSet::new(),
+            Ok(Some(searches)) => searches.unfinished(asked).await,
+            // A new coordinator has yet to load the members, whose starts its predecessor may not have stored.
+            Err(ErrorCode::NotCoordinator) => asked,
+            Ok(None) | Err(_) => BTreeSet::new(),
         };
         let mut found = positions(&groups.engine, self.group, topic.clone(), is_empty, indexes).await;
         for (index, position) in &mut found {
