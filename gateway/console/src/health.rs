@@ -49,7 +49,7 @@ pub(super) enum Verdict {
     Behind,
     NoMembers,
     /// It has lost records, and has kept up since.
-    HadGap,
+    HadLoss,
     CatchingUp,
     Unknown,
     Active,
@@ -72,7 +72,7 @@ impl Verdict {
             _ if is_late && !has_members => Self::NoMembers,
             Trend::Growing if is_late => Self::FallingBehind,
             Trend::Steady if is_older(BEHIND_AGE_MS) => Self::Behind,
-            _ if backlog.skipped > 0 => Self::HadGap,
+            _ if backlog.skipped > 0 => Self::HadLoss,
             Trend::Falling if is_late => Self::CatchingUp,
             _ if backlog.vgroups_unknown > 0 => Self::Unknown,
             _ if has_members => Self::Active,
@@ -84,7 +84,7 @@ impl Verdict {
         match self {
             Self::LostRecords | Self::AtRisk => Tone::Bad,
             Self::FallingBehind | Self::Behind | Self::NoMembers => Tone::Warning,
-            Self::HadGap | Self::CatchingUp | Self::Unknown | Self::Idle => Tone::Neutral,
+            Self::HadLoss | Self::CatchingUp | Self::Unknown | Self::Idle => Tone::Neutral,
             Self::Active => Tone::Good,
         }
     }
@@ -96,7 +96,7 @@ impl Verdict {
             Self::FallingBehind => "Falling behind",
             Self::Behind => "Behind",
             Self::NoMembers => "No members",
-            Self::HadGap => "Had a gap",
+            Self::HadLoss => "Had a loss",
             Self::CatchingUp => "Catching up",
             Self::Unknown => "Unknown",
             Self::Active => "Active",
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn gaps_and_offline_vgroups_are_not_hidden_by_a_lag_of_zero() {
         assert_eq!(verdict(GroupBacklog { skipped: 3, ..backlog(0, 0, 0) }, Steady), Verdict::LostRecords);
-        assert_eq!(verdict(GroupBacklog { skipped: 3, ..backlog(1, 0, 0) }, Steady), Verdict::HadGap);
+        assert_eq!(verdict(GroupBacklog { skipped: 3, ..backlog(1, 0, 0) }, Steady), Verdict::HadLoss);
         assert_eq!(
             verdict(GroupBacklog { vgroups_unknown: 1, ..backlog(1, 0, 0) }, Steady),
             Verdict::Unknown

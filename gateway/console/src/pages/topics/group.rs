@@ -67,8 +67,9 @@ fn notices(Judged { group, lag, verdict, .. }: &Judged) -> Markup {
         }
         @if lag.lost > 0 {
             (notice(verdict.tone(), html! {
-                "Retention or a truncation took " (format::count(lag.lost)) " unread writes from this group. "
-                "Raise the database's WAL_UNREAD_PERIOD above the longest consumer outage."
+                "Lost before this group read them: " (format::count(lag.lost)) ". "
+                "This counts writes that retention or a truncation took, and rows of dropped tables. "
+                "Against retention, raise the database's WAL_UNREAD_PERIOD above the longest consumer outage."
             }))
         }
     }

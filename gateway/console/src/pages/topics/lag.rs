@@ -19,7 +19,7 @@ pub(super) struct Lag {
     pub offline: usize,
     /// Vgroups in which the group has no position yet.
     pub without_offset: usize,
-    /// Versions lost to retention or truncation.
+    /// Versions lost to retention or truncation, and unread rows of dropped tables.
     pub lost: u64,
 }
 

@@ -34,7 +34,8 @@ fn group(verdict: Verdict, group: &Group) -> Option<Problem> {
     let (what, remedy) = match verdict {
         Verdict::LostRecords => (
             "has lost unread records",
-            "Start or add consumers, and raise WAL_UNREAD_PERIOD. The lost rows can still be queried.",
+            "Start or add consumers. Unless their table was dropped, the lost rows can still be queried, \
+             and a higher WAL_UNREAD_PERIOD avoids another loss.",
         ),
         Verdict::AtRisk => {
             ("is about to lose unread records", "Raise WAL_UNREAD_PERIOD now, then start or add consumers.")
@@ -46,16 +47,19 @@ fn group(verdict: Verdict, group: &Group) -> Option<Problem> {
         Verdict::NoMembers => {
             ("has no members", "Start a consumer, or drop the group if it is no longer needed.")
         }
-        Verdict::HadGap => {
-            ("has skipped records", "It reads again. Raise WAL_UNREAD_PERIOD to avoid another gap.")
-        }
+        Verdict::HadLoss => (
+            "has skipped records",
+            "It keeps up now. Unless their table was dropped, raise WAL_UNREAD_PERIOD to avoid another loss.",
+        ),
         Verdict::CatchingUp | Verdict::Unknown | Verdict::Active | Verdict::Idle => return None,
     };
     let has_rows = backlog.rows > 0 && !backlog.has_uncounted_rows;
     let lag = if has_rows { counted(backlog.rows, "row") } else { counted(backlog.versions, "write") };
     let mut parts = vec![format!("{lag} behind")];
     parts.extend(backlog.oldest_ms.map(|ms| format!("the oldest written {} ago", format::duration(ms))));
-    parts.extend((backlog.skipped > 0).then(|| format!("{} lost", counted(backlog.skipped, "write"))));
+    if backlog.skipped > 0 {
+        parts.push(format!("{} lost (writes, or rows of dropped tables)", format::count(backlog.skipped)));
+    }
     parts.extend(
         (backlog.held_bytes > 0).then(|| format!("{} of WAL held", format::bytes(backlog.held_bytes))),
     );
