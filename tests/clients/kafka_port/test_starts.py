@@ -1,7 +1,6 @@
 """A group gets every message that is written after its first assignment, in partitions that had none before."""
 
 import contextlib
-import os
 from pathlib import Path
 
 import pytest
@@ -15,13 +14,12 @@ from kafka_port.ovens import Ovens, celsius
 from kafka_port.proxy import Proxy
 from kafka_port.test_groups import Reader, await_shares, committed, members, poll_until
 
-JAVA = pytest.param(
-    "java", marks=pytest.mark.skipif("KAFKA_HOME" not in os.environ, reason="KAFKA_HOME names no Apache Kafka")
-)
+
+def test_defaults_on_a_quiet_topic_lose_nothing_in_a_cut_or_a_restart(tmp_path: Path) -> None:
+    read_through_cuts_and_restarts(tmp_path, "confluent-kafka")
 
 
-@pytest.mark.parametrize("client", ["confluent-kafka", JAVA])
-def test_defaults_on_a_quiet_topic_lose_nothing_in_a_cut_or_a_restart(tmp_path: Path, client: str) -> None:
+def read_through_cuts_and_restarts(tmp_path: Path, client: str) -> None:
     with contextlib.closing(Proxy()) as proxy, Node(tmp_path, "--kafka-advertise", proxy.address) as node:
         proxy.target = node.kafka
         broker, readings = Broker(proxy.address, node.http, node.grpc), range(300, 320)

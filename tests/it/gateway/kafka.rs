@@ -98,6 +98,13 @@ fn extended_throw_away_groups() {
 }
 
 #[test]
+#[ignore = "extended suite: tests/clients/kafka/apache provides the Java client"]
+fn extended_apache_kafka_consumer_on_quiet_topics() {
+    std::env::var_os("KAFKA_HOME").expect("tests/clients/kafka/apache sets it");
+    run("test_java.py");
+}
+
+#[test]
 #[ignore = "extended suite: downloads Burrow and waits for its polls"]
 fn extended_burrow() {
     run_with("test_burrow.py", &[("TIDEMARK_TEST_BURROW", fetch(&["debian", "burrow"]).as_os_str())]);
