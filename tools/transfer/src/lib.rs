@@ -4,11 +4,12 @@
 //! Each layer imports only those below it:
 //!
 //! 1. `compare`, `replicate`, `import`, `export`: one command each.
-//! 2. `query`, `table_keep`: small requests.
+//! 2. `login`, `query`, `table_keep`: shared flags and small requests.
 
 mod compare;
 mod export;
 mod import;
+mod login;
 mod query;
 mod replicate;
 mod table_keep;

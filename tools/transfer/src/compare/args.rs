@@ -1,10 +1,10 @@
 //! The flags of `tidemark compare`.
 
 use clap::{ArgGroup, Args};
-use client::ConnectionSettings;
 use model::{Precision, Zone, parse_timestamp};
-use tool_common::connect::TlsArgs;
 use tool_common::{parse_duration, unix_time_ns};
+
+use crate::login::LoginArgs;
 
 const AFTER_HELP: &str = "\
 Reads every row from both servers, and compares each table's columns, tags, number of rows and checksum of values.
@@ -22,6 +22,12 @@ tidemark compare --from a:6030 --to a:6030 --database power --into power_copy";
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP, group(ArgGroup::new("what").required(true)))]
 pub struct CompareArgs {
+    /// Source server, or several separated by commas
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) from: String,
+    /// Target server, or several separated by commas
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) to: String,
     /// Source database
     #[arg(short, long, value_name = "DB", group = "what")]
     pub(super) database: Option<String>,
@@ -37,68 +43,9 @@ pub struct CompareArgs {
     /// Compare only the rows before this time
     #[arg(long = "until", value_name = "TIME", value_parser = parse_time_ns)]
     pub(super) until_ns: Option<i64>,
-    /// Source and target
+    /// Credentials and TLS settings
     #[command(flatten)]
-    pub(super) servers: ServerArgs,
-}
-
-/// The addresses and credentials of a source and a target, as `tidemark replicate` takes them.
-#[derive(Debug, Args)]
-pub(super) struct ServerArgs {
-    /// Source server, or several separated by commas
-    #[arg(long, value_name = "HOST:PORT")]
-    pub from: String,
-    /// Target server, or several separated by commas
-    #[arg(long, value_name = "HOST:PORT")]
-    pub to: String,
-    /// User name for both servers
-    #[arg(short = 'u', long, env = "TIDEMARK_USER", value_name = "USER", default_value = "root")]
-    #[arg(hide_env_values = true)]
-    user: String,
-    /// Password for both servers [default: root's initial password]
-    #[arg(short = 'p', long, env = "TIDEMARK_PASSWORD", value_name = "PASS", default_value = "taosdata")]
-    #[arg(hide_env_values = true, hide_default_value = true)]
-    password: String,
-    /// User name for the target [default: --user]
-    #[arg(long, value_name = "USER")]
-    to_user: Option<String>,
-    /// Password for the target [default: --password]
-    #[arg(long, value_name = "PASS", hide_env_values = true)]
-    to_password: Option<String>,
-    /// API token for the source
-    #[arg(long, env = "TIDEMARK_TOKEN", value_name = "TOKEN", hide_env_values = true)]
-    token: Option<String>,
-    /// API token for the target
-    #[arg(long, env = "TIDEMARK_TO_TOKEN", value_name = "TOKEN", hide_env_values = true)]
-    #[arg(conflicts_with = "to_user")]
-    to_token: Option<String>,
-    /// TLS settings for both servers
-    #[command(flatten)]
-    tls: TlsArgs,
-    /// Use TLS for the target, with these CAs [default: --tls-ca]
-    #[arg(long, value_name = "FILE")]
-    to_tls_ca: Option<String>,
-}
-
-impl ServerArgs {
-    pub fn source(&self) -> ConnectionSettings {
-        let mut settings = self.tls.settings(&self.from);
-        settings.user.clone_from(&self.user);
-        settings.password.clone_from(&self.password);
-        settings.token = self.token.as_deref().map(|token| token.trim().to_owned());
-        settings
-    }
-
-    pub fn target(&self) -> ConnectionSettings {
-        let mut settings = self.tls.settings(&self.to);
-        if let Some(file) = &self.to_tls_ca {
-            settings.tls_ca_file = Some(file.into());
-        }
-        settings.user.clone_from(self.to_user.as_ref().unwrap_or(&self.user));
-        settings.password.clone_from(self.to_password.as_ref().unwrap_or(&self.password));
-        settings.token = self.to_token.as_deref().map(|token| token.trim().to_owned());
-        settings
-    }
+    pub(super) login: LoginArgs,
 }
 
 /// A duration becomes a time here, so that both servers get the same bound whatever their clocks say.

@@ -20,23 +20,23 @@ use crate::replicate::database_of;
 
 /// Runs the command.
 pub(super) async fn run(args: CompareArgs) -> Result<ExitCode> {
-    let CompareArgs { database, topic, into, since_ns, until_ns, servers } = args;
+    let CompareArgs { from: from_host, to: to_host, database, topic, into, since_ns, until_ns, login } = args;
     // This slip and the next would report equal databases without having compared anything.
     if since_ns.zip(until_ns).is_some_and(|(since_ns, until_ns)| since_ns >= until_ns) {
         return Err(Error::text(Code::InvalidParameters, "the time range is empty")
             .hint("give --since an earlier time than --until"));
     }
-    let in_source = |error: Error| error.located(format!("--from {}", servers.from));
-    let in_target = |error: Error| error.located(format!("--to {}", servers.to));
-    let from = connect::open(servers.source()).await.map_err(in_source)?;
-    let to = connect::open(servers.target()).await.map_err(in_target)?;
+    let in_source = |error: Error| error.located(format!("--from {from_host}"));
+    let in_target = |error: Error| error.located(format!("--to {to_host}"));
+    let from = connect::open(login.source(&from_host)).await.map_err(in_source)?;
+    let to = connect::open(login.target(&to_host)).await.map_err(in_target)?;
     let database = match (database, topic) {
         (Some(database), _) => database,
         (None, Some(topic)) => database_of(&from, &topic).await.map_err(in_source)?,
         (None, None) => return Err(Error::internal("nothing to compare")),
     };
     let into = into.unwrap_or_else(|| database.clone());
-    if into == database && servers.from == servers.to {
+    if into == database && from_host == to_host {
         return Err(Error::text(Code::InvalidParameters, format!("cannot compare {database} with itself"))
             .hint("name another server with --to, or another database with --into"));
     }

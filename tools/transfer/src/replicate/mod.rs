@@ -23,12 +23,12 @@ mod target;
 mod width;
 
 use clap::{Args, ValueEnum};
-use client::{AutoOffsetReset, Connection, ConnectionSettings, ConsumerSettings};
+use client::{AutoOffsetReset, Connection, ConsumerSettings};
 use import::{Dnodes, quoted_default_policy};
 use model::{Code, Error, Result, quote_name, quote_text};
-use tool_common::connect::{self, TlsArgs};
-use tool_common::note;
+use tool_common::{connect, note};
 
+use crate::login::LoginArgs;
 use crate::query::values;
 use run::Replication;
 use source::Source;
@@ -91,56 +91,12 @@ pub struct ReplicateArgs {
     /// Give each table the KEEP that it has in the source, so that the target deletes its old rows too
     #[arg(long)]
     pub table_keep: bool,
-    /// User name for both servers
-    #[arg(short = 'u', long, env = "TIDEMARK_USER", value_name = "USER", default_value = "root")]
-    #[arg(hide_env_values = true)]
-    pub user: String,
-    /// Password for both servers [default: root's initial password]
-    #[arg(short = 'p', long, env = "TIDEMARK_PASSWORD", value_name = "PASS", default_value = "taosdata")]
-    #[arg(hide_env_values = true, hide_default_value = true)]
-    pub password: String,
-    /// User name for the target [default: --user]
-    #[arg(long, value_name = "USER")]
-    pub to_user: Option<String>,
-    /// Password for the target [default: --password]
-    #[arg(long, value_name = "PASS", hide_env_values = true)]
-    pub to_password: Option<String>,
-    /// API token for the source
-    #[arg(long, env = "TIDEMARK_TOKEN", value_name = "TOKEN", hide_env_values = true)]
-    pub token: Option<String>,
-    /// API token for the target
-    #[arg(long, env = "TIDEMARK_TO_TOKEN", value_name = "TOKEN", hide_env_values = true)]
-    #[arg(conflicts_with = "to_user")]
-    pub to_token: Option<String>,
-    /// TLS settings for both servers
+    /// Credentials and TLS settings
     #[command(flatten)]
-    pub tls: TlsArgs,
-    /// Use TLS for the target, with these CAs [default: --tls-ca]
-    #[arg(long, value_name = "FILE")]
-    pub to_tls_ca: Option<String>,
+    login: LoginArgs,
 }
 
 impl ReplicateArgs {
-    fn source(&self) -> ConnectionSettings {
-        let mut settings = self.tls.settings(&self.from);
-        settings.user.clone_from(&self.user);
-        settings.password.clone_from(&self.password);
-        settings.token = self.token.as_deref().map(|token| token.trim().to_owned());
-        settings
-    }
-
-    fn target(&self) -> ConnectionSettings {
-        let mut settings = self.tls.settings(&self.to);
-        if let Some(file) = &self.to_tls_ca {
-            settings.tls_ca_file = Some(file.into());
-        }
-        settings.user.clone_from(self.to_user.as_ref().unwrap_or(&self.user));
-        settings.password.clone_from(self.to_password.as_ref().unwrap_or(&self.password));
-        settings.token = self.to_token.as_deref().map(|token| token.trim().to_owned());
-        settings.replicates = true;
-        settings
-    }
-
     fn consumer(&self) -> ConsumerSettings {
         let mut config = ConsumerSettings::new(&self.group);
         config.auto_offset_reset = match self.start {
@@ -159,9 +115,11 @@ impl ReplicateArgs {
 
 /// Runs the command.
 pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
-    let from = connect::open(args.source()).await;
+    let from = connect::open(args.login.source(&args.from)).await;
     let from = from.map_err(|error| error.located(format!("--from {}", args.from)))?;
-    let to = connect::open(args.target()).await.map_err(|error| {
+    let mut settings = args.login.target(&args.to);
+    settings.replicates = true;
+    let to = connect::open(settings).await.map_err(|error| {
         let is_refused = error.code() == Code::AuthFailure;
         let error = error.located(format!("--to {}", args.to));
         match is_refused {
