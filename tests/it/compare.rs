@@ -148,6 +148,6 @@ async fn a_comparison_of_nothing_is_an_error_without_a_summary() {
         let output = command(&server, args).output().unwrap();
         let error = String::from_utf8_lossy(&output.stderr);
         assert!(error.contains(wanted) && output.stdout.is_empty(), "{args:?}: {error}");
-        assert_eq!(output.status.code(), Some(1));
+        assert_eq!(output.status.code(), Some(2));
     }
 }

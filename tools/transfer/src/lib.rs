@@ -44,7 +44,7 @@ pub fn replicate(args: ReplicateArgs) -> CommandFuture {
 /// Runs `tidemark compare`.
 #[inline(never)]
 pub fn compare(args: CompareArgs) -> CommandFuture {
-    Box::pin(compare::run(args))
+    Box::pin(async { Ok(compare::run(args).await) })
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ use crate::login::LoginArgs;
 
 const AFTER_HELP: &str = "\
 Reads every row from both servers, and compares each table's columns, tags, number of rows and checksum of values.
-Prints the tables that differ, and then a summary. The exit status is 0 only if nothing differs. After an error,
-it is 1 too, but there is no summary.
+Prints the tables that differ, and then a summary. The exit status is 0 if the databases are equal, 1 if they
+differ, and 2 after an error.
 
 TIME is a time such as '2026-01-31 12:00:00', in UTC unless it has an offset, or a duration ago such as 15m.
 It selects rows by their timestamps. Tables and tags are always compared as they are now. See docs/cli.md.
@@ -46,6 +46,8 @@ pub struct CompareArgs {
     /// Credentials and TLS settings
     #[command(flatten)]
     pub(super) login: LoginArgs,
+    #[arg(from_global)]
+    pub(super) verbose: bool,
 }
 
 /// A duration becomes a time here, so that both servers get the same bound whatever their clocks say.

@@ -11,16 +11,29 @@ use std::io::{self, BufWriter};
 use std::process::ExitCode;
 
 use model::{Code, Error, Result};
-use tool_common::{connect, output_failed};
+use tool_common::{connect, output_failed, print_error};
 
 pub use args::CompareArgs;
 use reader::{TimeRange, read};
 
 use crate::replicate::database_of;
 
-/// Runs the command.
-pub(super) async fn run(args: CompareArgs) -> Result<ExitCode> {
-    let CompareArgs { from: from_host, to: to_host, database, topic, into, since_ns, until_ns, login } = args;
+/// As with `diff` and `cmp`, the status 1 means only a difference.
+const ERROR_STATUS: u8 = 2;
+
+/// Runs the command, and prints its error.
+pub(super) async fn run(args: CompareArgs) -> ExitCode {
+    let verbose = args.verbose;
+    compare(args).await.unwrap_or_else(|error| {
+        print_error(&error, verbose);
+        ExitCode::from(ERROR_STATUS)
+    })
+}
+
+async fn compare(args: CompareArgs) -> Result<ExitCode> {
+    let CompareArgs {
+        from: from_host, to: to_host, database, topic, into, since_ns, until_ns, login, ..
+    } = args;
     // This slip and the next would report equal databases without having compared anything.
     if since_ns.zip(until_ns).is_some_and(|(since_ns, until_ns)| since_ns >= until_ns) {
         return Err(Error::text(Code::InvalidParameters, "the time range is empty")
@@ -47,7 +60,7 @@ pub(super) async fn run(args: CompareArgs) -> Result<ExitCode> {
     let (source, target) = tokio::try_join!(source, target)?;
     let printed = digest::report(&source, &target, &mut BufWriter::new(io::stdout().lock()));
     match printed {
-        // As an error, a closed pipe would end the command with the status of equal databases.
+        // After `| head`, the status still tells whether the databases differ.
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(output_failed(error)),
         _ if source == target => Ok(ExitCode::SUCCESS),
         _ => Ok(ExitCode::FAILURE),
