@@ -1,13 +1,52 @@
-//! Small requests: results as values, the server's zone, and a database's default policy.
+//! Small requests: results as values, a database's tables, the server's zone, and a database's default policy.
 
-use client::Connection;
-use model::{Code, Error, ErrorKind, Result, Value, quote_name};
+use client::{Connection, value_at};
+use model::{Code, Error, ErrorKind, Result, Value, quote_name, quote_text};
 use sql::ast::Statement;
 
 /// All rows of a query.
 pub(crate) async fn values(connection: &Connection, sql: &str) -> Result<Vec<Vec<Value>>> {
     let rows = connection.sql(sql).await?.rows().await?;
     Ok(rows.iter().map(|row| row.values().collect()).collect())
+}
+
+/// A child or normal table.
+pub(crate) struct ListedTable {
+    pub(crate) name: String,
+    /// `None` for a normal table.
+    pub(crate) stable: Option<String>,
+}
+
+/// The tables of `database` that meet `condition`, which is empty or begins with ` AND`. Fails if a vgroup is offline.
+pub(crate) async fn tables(
+    connection: &Connection,
+    database: &str,
+    condition: &str,
+) -> Result<Vec<ListedTable>> {
+    let sql = format!(
+        "SELECT table_name, stable_name FROM information_schema.ins_tables WHERE db_name = {}{condition}",
+        quote_text(database)
+    );
+    let mut result = connection.sql(&sql).await?;
+    let mut tables = Vec::new();
+    while let Some(batch) = result.next_batch().await? {
+        let text = |column: usize, row: usize| match value_at(batch.columns().get(column)?.as_ref(), row) {
+            Value::Text(text) => Some(text),
+            _ => None,
+        };
+        for row in 0..batch.num_rows() {
+            let name =
+                text(0, row).ok_or_else(|| Error::with(Code::InvalidMessage, "a table without a name"))?;
+            tables.push(ListedTable { name, stable: text(1, row) });
+        }
+    }
+    // The listing leaves out the tables of an offline vgroup, and says so only in a note.
+    let notes = result.summary().map_or("", |summary| summary.note.as_str());
+    let mark = format!(" database={database} ");
+    match notes.lines().find(|line| line.contains(&mark)) {
+        Some(line) => Err(Error::text(Code::DnodeOffline, line).hint("bring the vgroups online")),
+        None => Ok(tables),
+    }
 }
 
 /// Puts the session in the server's zone, and returns its name.

@@ -10,6 +10,7 @@ use tool_common::note;
 
 use super::checksum::{self, hash};
 use super::digest::{Digest, Digests};
+use crate::query;
 
 /// The server's limit for the unions of one query.
 const UNIONS_MAX: usize = 100;
@@ -45,9 +46,11 @@ pub(super) async fn read(connection: &Connection, database: &str, range: TimeRan
     // Fails if the database is missing or hidden, where the listings would only be empty.
     connection.sql(&format!("USE {}", quote_name(database))).await?;
     let mut reader = Reader { connection, database, range, digests: Digests::new() };
-    let normal_tables = reader.list("table_name", "ins_tables", " AND type = 'NORMAL_TABLE'").await?;
-    for stable in reader.list("stable_name", "ins_stables", "").await? {
-        reader.read_stable(&stable).await?;
+    let normal_tables = query::tables(connection, database, " AND type = 'NORMAL_TABLE'").await?;
+    let normal_tables = normal_tables.into_iter().map(|table| table.name).collect();
+    let stables = reader.catalog("stable_name", "ins_stables", "").await?.rows().await?;
+    for row in &stables {
+        reader.read_stable(&row.get::<String>(0)?).await?;
     }
     for batch in reader.batches(normal_tables).await {
         reader.read_normal_tables(&batch).await?;
@@ -72,21 +75,6 @@ impl Reader<'_> {
         let sql =
             format!("SELECT {columns} FROM information_schema.{table} WHERE db_name = {database}{filter}");
         self.connection.sql(&sql).await
-    }
-
-    async fn list(&self, column: &str, table: &str, filter: &str) -> Result<Vec<String>> {
-        let mut result = self.catalog(column, table, filter).await?;
-        let mut names = Vec::new();
-        while let Some(batch) = result.next_batch().await? {
-            names.extend(texts(&batch, 0)?.iter().flatten().map(str::to_owned));
-        }
-        // The listing leaves out the tables of an offline vgroup, and says so in a note.
-        let notes = result.summary().map_or("", |summary| summary.note.as_str());
-        let mark = format!(" database={} ", self.database);
-        match notes.lines().find(|line| line.contains(&mark)) {
-            Some(line) => Err(Error::text(Code::DnodeOffline, line).hint("bring the vgroups online")),
-            None => Ok(names),
-        }
     }
 
     /// Takes three statements, however many child tables there are.

@@ -9,6 +9,7 @@ use model::{Code, Result, quote_text};
 use super::source::Source;
 use super::statement::NAMES_MAX;
 use super::target::TargetDatabase;
+use crate::query;
 use crate::table_keep::OwnKeeps;
 
 /// Gives a table the `KEEP` of its super table or database again.
@@ -22,10 +23,15 @@ pub(super) async fn copy(source: &Source, target: &mut TargetDatabase) -> Result
         (OwnKeeps::fetch(&source.connection, &source.database).await?, target.own_keeps().await?);
     let mut tables = differing(&wanted.tables, &found.tables);
     tables.retain(|(table, _)| target.has_table(table));
+    let stables = differing(&wanted.stables, &found.stables);
+    if !stables.is_empty() {
+        // Fails if a vgroup is offline. Its children's own KEEP is then unknown, and they would get their super table's.
+        query::tables(&source.connection, &source.database, " AND `keep` IS NOT NULL").await?;
+    }
     // In this order, a child never has a shorter KEEP of its super table in between, which would delete its rows.
     let changes = [
         tables,
-        differing(&wanted.stables, &found.stables),
+        stables,
         removed(source, "stable", &wanted.stables, &found.stables).await?,
         removed(source, "table", &wanted.tables, &found.tables).await?,
     ];

@@ -15,6 +15,7 @@ use super::layout::Tables;
 use super::source_schema::SourceSchema;
 use super::statement::{self, NAMES_MAX};
 use super::width::without_long_values;
+use crate::query;
 use crate::table_keep::{OwnKeeps, alter_keep};
 
 /// Limit of the writer cache. Each normal table needs its own writer.
@@ -109,14 +110,8 @@ impl TargetDatabase {
     }
 
     async fn load_tables(&mut self, condition: &str) -> Result<()> {
-        let sql = format!(
-            "SELECT table_name, stable_name FROM information_schema.ins_tables WHERE db_name = {}{condition}",
-            quote_text(&self.database)
-        );
-        let rows = self.connection.sql(&sql).await?.rows().await?;
-        for row in &rows {
-            let stable: Option<String> = row.get(1)?;
-            self.owners.insert(row.get(0)?, stable.map(Arc::from));
+        for table in query::tables(&self.connection, &self.database, condition).await? {
+            self.owners.insert(table.name, table.stable.map(Arc::from));
         }
         Ok(())
     }
@@ -428,13 +423,9 @@ impl TargetDatabase {
     }
 
     async fn children(&self, stable: &str) -> Result<Vec<String>> {
-        let sql = format!(
-            "SELECT table_name FROM information_schema.ins_tables WHERE db_name = {} AND stable_name = {}",
-            quote_text(&self.database),
-            quote_text(stable)
-        );
-        let rows = self.connection.sql(&sql).await?.rows().await?;
-        rows.iter().map(|row: Row<'_>| row.get::<String>(0)).collect()
+        let condition = format!(" AND stable_name = {}", quote_text(stable));
+        let children = query::tables(&self.connection, &self.database, &condition).await?;
+        Ok(children.into_iter().map(|child| child.name).collect())
     }
 
     /// Runs an idempotent statement, with retries.
