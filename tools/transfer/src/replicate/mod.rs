@@ -140,7 +140,7 @@ pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
     }
     let source_schema =
         args.accept_loss.then(|| SourceSchema { connection: from.clone(), database: database.clone() });
-    let target = TargetDatabase::open(to, into, source_schema).await?;
+    let target = TargetDatabase::new(to, into, source_schema);
     let consumer = from.consumer_with(args.consumer())?;
     let source = Source {
         connection: from,

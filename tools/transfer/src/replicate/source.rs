@@ -61,7 +61,7 @@ impl Source {
     /// is accepted, a restore is reported as a rebalance, after which the replication resumes at the committed offsets.
     pub(super) async fn poll(&self, consumer: &Consumer) -> Result<Option<Message>> {
         // The consumer would reconnect for ever without a word. The ping fails if the source stays away.
-        if !self.until_end && consumer.membership().lost.is_some() {
+        if consumer.membership().lost.is_some() {
             self.connection.ping().await?;
         }
         consumer.poll(POLL_TIMEOUT).await.map_err(|error| match error.code() {

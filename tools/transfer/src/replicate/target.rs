@@ -51,13 +51,9 @@ struct PendingBatch {
 }
 
 impl TargetDatabase {
-    /// Loads the list of existing tables.
-    pub(super) async fn open(
-        connection: Connection,
-        database: &str,
-        source_schema: Option<SourceSchema>,
-    ) -> Result<Self> {
-        let mut target = Self {
+    /// Knows no tables until [`Self::load_tables`].
+    pub(super) fn new(connection: Connection, database: &str, source_schema: Option<SourceSchema>) -> Self {
+        Self {
             connection,
             database: database.to_owned(),
             source_schema,
@@ -65,20 +61,18 @@ impl TargetDatabase {
             writers: HashMap::new(),
             rows: 0,
             expired: 0,
-        };
-        target.load_tables("").await?;
-        Ok(target)
+        }
     }
 
-    /// Forgets the queued rows and the list of tables, after a failure.
-    pub(super) async fn reopen(&mut self) -> Result<()> {
+    /// Forgets the queued rows and the list of tables, after a failure. Fails if the server does not answer.
+    pub(super) async fn reset(&mut self) -> Result<()> {
         // No write may stay in flight: it could arrive after a later DELETE. The source delivers its rows again.
         for writer in self.writers.values() {
             let _ = writer.flush().await;
         }
         self.writers.clear();
         self.owners.clear();
-        self.load_tables("").await
+        self.connection.ping().await
     }
 
     /// Whether it is known to have this child or normal table.
@@ -109,7 +103,8 @@ impl TargetDatabase {
         Ok(true)
     }
 
-    async fn load_tables(&mut self, condition: &str) -> Result<()> {
+    /// Learns the tables that meet `condition`, or all if that is empty.
+    pub(super) async fn load_tables(&mut self, condition: &str) -> Result<()> {
         for table in query::tables(&self.connection, &self.database, condition).await? {
             self.owners.insert(table.name, table.stable.map(Arc::from));
         }
@@ -437,7 +432,7 @@ impl TargetDatabase {
                 Err(error) => Err(error),
             };
             match done {
-                Err(error) if attempt < ATTEMPTS_MAX && is_transient(&error) => {
+                Err(error) if attempt < ATTEMPTS_MAX && error.may_retry() => {
                     attempt += 1;
                     // Waits for the server, with the connection's backoff.
                     self.connection.ping().await?;
@@ -468,10 +463,6 @@ impl TargetDatabase {
 /// Whether `tbname` in a condition would mean a column or tag, instead of the child table's name.
 fn hides_tbname(stable: &Target) -> bool {
     stable.columns().chain(stable.tags()).any(|column| column.name.eq_ignore_ascii_case("tbname"))
-}
-
-fn is_transient(error: &Error) -> bool {
-    error.code() == Code::Unreachable || error.may_retry()
 }
 
 fn schema_mismatch(error: Error, table: &str) -> Error {

@@ -145,6 +145,7 @@ impl Replication {
     }
 
     async fn subscribe(&mut self) -> Result<()> {
+        self.target.load_tables("").await?;
         self.inherited.clear();
         if self.fetch_layout().await?.was_split() {
             let has_only_start = "`committed` IS NULL AND `lag` IS NOT NULL";
