@@ -174,8 +174,7 @@ impl Replication {
             ready = self.prepare() => ready?,
             () = signals.next() => return Ok(()),
         }
-        let (ends, starts) = (self.end_offsets().await?, self.positions());
-        self.skip_check.begin(&starts);
+        let ends = self.end_offsets().await?;
         self.copy_keeps().await?;
         loop {
             let message = tokio::select! {

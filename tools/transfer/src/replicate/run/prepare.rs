@@ -36,6 +36,9 @@ impl Replication {
         self.check_retention(&offsets, is_first && !has_copied)?;
         self.commit_starts(&offsets).await?;
         self.recover().await?;
+        // While all vgroups are paused, because a reader passes skipped changes without a poll.
+        let starts = self.positions();
+        self.skip_check.begin(&starts);
         self.consumer.pause_new_vgroups(false);
         self.reading.iter().try_for_each(|vgroup| self.consumer.resume(&self.source.topic, *vgroup))
     }
