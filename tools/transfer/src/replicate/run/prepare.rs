@@ -245,6 +245,11 @@ impl Replication {
             let expected = match (at.committed, parent) {
                 (Some(committed), _) => self.assigned.contains(&vgroup).then_some(committed.cast_signed()),
                 (None, _) if passed.contains(&vgroup) => None,
+                // What precedes a stored start is not owed to the group.
+                (None, _) if self.source.is_from_latest && at.start.is_some() => at
+                    .start
+                    .filter(|start| *start < at.intact_from.unwrap_or(at.log_first))
+                    .map(u64::cast_signed),
                 // The source knows where the group starts, and reports a gap to the reader.
                 (None, None) if self.inherited.contains(&vgroup) => None,
                 // The child's WAL began at the split, and the parent's has only grown since.
