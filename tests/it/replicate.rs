@@ -1,6 +1,5 @@
 //! `tidemark replicate`: a database is built again on another server, and both answer alike.
 
-use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Output, Stdio};
 use std::time::Duration;
 
@@ -8,7 +7,7 @@ use client::{Connection, Rows};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use crate::support::{Server, connect, number, query, run, tidemark, wait_for};
+use crate::support::{Log, Server, connect, number, query, run, tidemark, wait_for};
 
 const START_MS: i64 = 1_700_000_000_000;
 
@@ -594,32 +593,43 @@ async fn a_table_gets_its_own_keep_only_with_the_flag() {
     assert_eq!(number(&to, "SELECT COUNT(*) FROM d.c").await, 1);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "extended suite: waits until the SDK's retries end"]
-async fn extended_it_waits_for_either_server() {
-    for is_source in [true, false] {
-        let ((mut a, from), (mut b, to)) = (source(1).await, source(1).await);
-        run(&from, &["CREATE TABLE d.n (ts TIMESTAMP, v INT)", &row("n", 0, "0")]).await;
-        replicate(&a, &b, &["--topic", "t"]);
-        let mut child = command(&a, &b, &["--topic", "t"]).stderr(Stdio::piped()).spawn().unwrap();
-        let mut notes = BufReader::new(child.stderr.take().unwrap()).lines();
-        let has = async |rows: i64| number(&to, "SELECT COUNT(*) FROM d.n").await == rows;
-        query(&from, &row("n", 1, "1")).await;
-        wait_for("it follows", || has(2)).await;
+/// Stops one server until the SDK's own retries have ended, which takes about nine seconds.
+async fn outlasts_an_outage(is_source: bool) {
+    let ((mut a, from), (mut b, _)) = (source(1).await, source(1).await);
+    run(&from, &["CREATE TABLE d.n (ts TIMESTAMP, v INT)", &row("n", 0, "0")]).await;
+    replicate(&a, &b, &["--topic", "t"]);
+    let log = Log::new();
+    let child = command(&a, &b, &["--topic", "t"]).stderr(log.stderr()).spawn().unwrap();
 
-        let server = if is_source { &mut a } else { &mut b };
-        server.kill();
-        if !is_source {
-            query(&from, &row("n", 2, "2")).await;
-        }
-        assert!(notes.any(|line| line.unwrap().contains("waiting for the servers")));
-        server.kill_and_restart_on_the_same_port();
-        if is_source {
-            query(&connect(&a).await, &row("n", 2, "2")).await;
-        }
-        wait_for("it continues", || has(3)).await;
-        end(child);
+    // The SDK would retry a commit that is under way for much longer.
+    let committed = "SELECT CAST(SUBSTR(`committed`, 5) AS BIGINT) FROM information_schema.ins_subscriptions \
+         WHERE consumer_group = 'replicate'";
+    let before = number(&from, committed).await;
+    query(&from, &row("n", 1, "1")).await;
+    let to = connect(&b).await;
+    let has_committed = async || {
+        number(&to, "SELECT COUNT(*) FROM d.n").await == 2 && number(&from, committed).await > before
+    };
+    wait_for("it follows", has_committed).await;
+
+    let server = if is_source { &mut a } else { &mut b };
+    server.kill();
+    if !is_source {
+        query(&from, &row("n", 2, "2")).await;
     }
+    wait_for("it waits", || std::future::ready(log.text().contains("waiting for the servers"))).await;
+    server.kill_and_restart_on_the_same_port();
+    let (from, to) = (connect(&a).await, connect(&b).await);
+    query(&from, &row("n", 3, "3")).await;
+    let rows = number(&from, "SELECT COUNT(*) FROM d.n").await;
+    let has_all = async || number(&to, "SELECT COUNT(*) FROM d.n").await == rows;
+    wait_for("it continues", has_all).await;
+    end(child);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn it_waits_for_either_server() {
+    tokio::join!(outlasts_an_outage(true), outlasts_an_outage(false));
 }
 
 #[tokio::test(flavor = "multi_thread")]
