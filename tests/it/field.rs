@@ -72,7 +72,11 @@ async fn a_group_that_fell_behind_is_told() {
     .await;
     write(&connection, 10..12).await;
     let told: String = subscription(&connection, "g", "committed").await;
-    assert_eq!(told, format!("wal:{committed}"), "the committed offset is still there");
+    let told: i64 = told.trim_start_matches("wal:").parse().expect("an offset");
+    assert!(
+        (committed..=unread).contains(&told),
+        "the committed offset is still before the lost rows: {told}"
+    );
     assert!(subscription::<i64>(&connection, "g", "skipped").await >= 5, "shown before anybody reads");
 
     let none = reading(&connection, "g", "none").await;

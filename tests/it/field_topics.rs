@@ -406,7 +406,7 @@ async fn a_condition_sees_the_record_as_written() {
     assert_eq!(texts(&messages(&connection, "restarted", "t").await), wanted, "after a restart");
 }
 
-/// `latest` begins where the first poll finds the end of the log. What was written before the subscription never
+/// `latest` begins where the assignment finds the end of the log. What was written before the subscription never
 /// comes; what is answered behind that poll comes for certain; of what is written in between comes what lies behind that
 /// one place, without a hole.
 #[tokio::test(flavor = "multi_thread")]

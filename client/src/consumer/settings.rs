@@ -17,7 +17,7 @@ pub type CommitCallback = Arc<dyn Fn(Result<()>) + Send + Sync>;
 pub enum AutoOffsetReset {
     /// At the oldest version in the WAL.
     Earliest,
-    /// At the end of the WAL, as of the first poll that reaches the vgroup.
+    /// At the end of the WAL, as of the group's first assignment of the vgroup.
     #[default]
     Latest,
     /// Do not start: `poll` returns [`Code::NoCommittedOffset`].

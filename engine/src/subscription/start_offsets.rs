@@ -33,7 +33,7 @@ pub(super) async fn store_after_commit(engine: &Engine, starts: &ReaderStarts) {
 /// Never returns.
 pub(super) async fn store_periodically(engine: &Engine, starts: &ReaderStarts) {
     loop {
-        // An offset would cost a reader that has yet to open the report of what retention had deleted before the group came.
+        // A reader that opens in time gets the first retained version, so that it is told of an earlier deletion only once.
         let is_due = timeout(CHECK_PERIOD, starts.has_opened.notified()).await.is_err();
         store_where(engine, starts, is_due).await;
     }
@@ -151,7 +151,9 @@ fn missing_offset(start: ReaderStart, stored: &GroupOffsets) -> Option<Version> 
         return None;
     }
     if start.is_earliest {
-        return Some(stored.start.map_or(stored.log_first, |at| at.min(stored.log_first)));
+        // A reader that has yet to open must still be told of what retention has deleted.
+        let first = if start.is_open { stored.log_first } else { Version::ZERO };
+        return Some(stored.start.map_or(first, |at| at.min(first)));
     }
     stored.start.or_else(|| start.position.map(|at| at.min(stored.log_end)))
 }
@@ -183,5 +185,14 @@ mod tests {
         assert_eq!(offset(false, Some(50), None, None), Some(50), "it sought before its first poll");
         assert_eq!(offset(false, Some(99), None, None), Some(90));
         assert_eq!(offset(true, None, None, Some(70)), None);
+        let unopened = ReaderStart {
+            epoch: Epoch(1),
+            is_earliest: true,
+            is_open: false,
+            position: None,
+            is_done: false,
+        };
+        let stored = GroupOffsets { log_first: Version(10), ..GroupOffsets::default() };
+        assert_eq!(missing_offset(unopened, &stored), Some(Version::ZERO), "it has yet to be told of a gap");
     }
 }

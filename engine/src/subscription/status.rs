@@ -77,7 +77,7 @@ pub struct VgroupProgress {
     pub lag: Option<u64>,
     /// Rows in those versions, or `None` if they cannot be counted, as in a snapshot.
     pub lag_rows: Option<u64>,
-    /// Versions lost to retention or truncation.
+    /// Versions lost to retention or truncation, and unread rows of dropped tables.
     pub skipped: u64,
     /// The age of the oldest unread message, if there is one.
     pub oldest_ms: Option<u64>,

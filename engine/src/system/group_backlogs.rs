@@ -36,7 +36,7 @@ pub struct GroupBacklog {
     pub vgroups_unknown: usize,
     /// Whether it has a position in any vgroup.
     pub has_position: bool,
-    /// Versions lost to retention or truncation.
+    /// Versions lost to retention or truncation, and unread rows of dropped tables.
     pub skipped: u64,
     /// The age of the oldest unread message. `None` unless the topic is known to have one.
     pub oldest_ms: Option<u64>,

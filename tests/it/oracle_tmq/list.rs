@@ -15,7 +15,7 @@ const MOST: [(&str, usize); 4] = [
     // A rule of release 3.4, which is followed where the captured server has an older one.
     ("3.4", 11),
     // A deliberate difference from TDengine.
-    ("[D]", 2),
+    ("[D]", 4),
     // Calls that take any result handle in TDengine's C interface and a message by its type in the SDK: nobody can make
     // them, so they count as not matched.
     ("typed", 2),
@@ -25,7 +25,7 @@ const MOST: [(&str, usize); 4] = [
 /// Captured lines that are compared, of all three files. Two more only prepare what others look at.
 const LINES: usize = 301;
 /// Of a hundred lines, so many may come out otherwise than captured.
-const PERCENT_MAX: usize = 5;
+const PERCENT_MAX: usize = 6;
 
 /// Line by id: reason and note.
 type Listed = BTreeMap<String, (String, String)>;

@@ -172,7 +172,7 @@ impl TailSearch {
         let first = replica.group.log().first_version();
         let found = find_row(replica, tracker, RowSearch::First).await;
         let first_row = found.map_or_else(|_| replica.state.read().rows.next(), |found| found.number);
-        let search = Arc::clone(self);
+        let (search, began_ns) = (Arc::clone(self), replica.clock.now_ns());
         blocking(move || {
             search.forget_dropped();
             search.unfinished.lock().retain(|_, progress| progress.segment.start >= first);
@@ -184,7 +184,13 @@ impl TailSearch {
             }
             Ok(())
         })
-        .await
+        .await?;
+        // The rest keeps the node's searches to half of one core.
+        let spent_ns = replica.clock.now_ns().saturating_sub(began_ns).clamp(0, READERS_NS);
+        if spent_ns >= OTHERS_NS {
+            tokio::time::sleep(Duration::from_nanos(spent_ns.unsigned_abs())).await;
+        }
+        Ok(())
     }
 
     /// After a failure the deletion still goes ahead, because the disk may be full.
@@ -213,6 +219,7 @@ impl TailSearch {
                 (definition_version, state.tails_end(subject, range.start), state.last_drop)
             };
             let is_checked = self.checked.lock().insert(subject, last_drop) == Some(last_drop);
+            let is_checked = is_checked || matches!(subject, Subject::Feed(_));
             let Some(from) = from.filter(|_| is_checked || self.has_its_messages(subject, range.start))
             else {
                 replica.state.write().begin_tails(subject, range.start, first_row);
@@ -231,7 +238,8 @@ impl TailSearch {
         }
     }
 
-    /// Whether the retained messages that the tails follow are still there. Dropping a table hides its rows. Blocks.
+    /// Whether the retained messages that the tails follow are still there. Dropping a table hides its rows from topics.
+    /// Blocks.
     fn has_its_messages(&self, subject: Subject, first: Version) -> bool {
         let tails = self.search.replica.state.read().current_tails(subject).to_vec();
         tails.into_iter().filter(|tail| tail.from > first).all(|Tail { row, from, .. }| {

@@ -6,10 +6,9 @@
 use model::{Result, Version};
 use wal::Kind;
 
-use super::{Holds, services};
+use super::{Holds, Service, services};
 use crate::propose::Checked;
-use crate::record::{Interest, OffsetRecord, PassedGroup, PassedRange};
-use crate::state::{Feed, Subject};
+use crate::record::{OffsetRecord, PassedGroup, PassedRange};
 
 const GROUPS_PER_RECORD_MAX: usize = 1_000;
 
@@ -25,7 +24,7 @@ impl Holds {
         let passes = self.group_passes(due);
         let groups =
             passes.chunks(GROUPS_PER_RECORD_MAX).map(|passes| OffsetRecord::PassGroups(passes.to_vec()));
-        for record in Vec::from_iter(groups.chain(self.feed_passes(due))) {
+        for record in Vec::from_iter(groups.chain(self.service_passes(due))) {
             let checked = Checked::new(Kind::Offset, record.encode())?;
             replica.proposer.pipelined(|_, _, _| Ok(Some(checked))).await?;
         }
@@ -42,8 +41,9 @@ impl Holds {
                 if hold.row.is_none() { self.search.tracker.unread_from(&key, by_tails) } else { by_tails };
             let known = if state.tails.is_complete { by_tails } else { hold.passed_to() };
             // After a loss, a pass would hide the gap.
-            let is_intact = state.skip_hidden(topic, group, hold.resume, first) >= first;
-            let to = if is_intact { state.past_internal(by_reader) } else { hold.resume };
+            let skipped_to = state.skip_hidden(topic, group, hold.resume, first);
+            let is_intact = skipped_to >= first;
+            let to = if is_intact { state.past_internal(by_reader) } else { skipped_to };
             // The new definition of a reloaded topic may show the records of an outdated pass.
             if (known < due && is_intact && by_reader > known) || hold.has_outdated_pass() {
                 // An extended pass keeps its beginning, because a client may commit an earlier position in it again.
@@ -57,15 +57,14 @@ impl Holds {
     }
 
     /// `None` if the checkpoint has the feeds' tails, or if the last such record says the same.
-    fn feed_passes(&self, due: Version) -> Option<OffsetRecord> {
+    fn service_passes(&self, due: Version) -> Option<OffsetRecord> {
         let services = services(&self.replica);
         let state = self.replica.state.read();
         let (mut ranges, mut is_new) = (Vec::new(), false);
-        for service in services.iter().filter(|service| service.is_intact && !state.tails.is_complete) {
-            let Subject::Feed(Feed { relation, child }) = service.subject else { continue };
-            let interest = Interest::Changes { relation, child };
-            is_new |= state.skip_passed(&interest, service.from) < service.unread_from.min(due);
-            ranges.push(PassedRange { interest, first: service.from, next: service.unread_from });
+        for service in services.into_iter().filter(|service| service.is_intact && !state.tails.is_complete) {
+            let Service { interest, from, unread_from, .. } = service;
+            is_new |= state.skip_passed(&interest, from) < unread_from.min(due);
+            ranges.push(PassedRange { interest, first: from, next: unread_from });
         }
         is_new.then_some(OffsetRecord::Passed(ranges))
     }

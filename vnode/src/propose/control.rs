@@ -95,6 +95,8 @@ pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_idle: bool) 
     let group_state =
         state.groups.get(topic, &group).filter(|group_state| group_state.is_owned_by(consumer, epoch));
     let group_state = group_state.ok_or_else(|| Error::of(Code::ConsumerMismatch))?;
+    // The node that commits a start does not know where this vnode's WAL began.
+    let offset = if sequence == 0 { offset.max(state.split.origin.unwrap_or_default()) } else { offset };
     let is_stored = group_state.committed.as_ref().is_some_and(|last| last.offset == offset);
     let is_row = group_state.committed.as_ref().is_some_and(|last| last.rows.is_some());
     // The first commit keeps the group from being removed, also if a snapshot has stored the same offset.
@@ -134,6 +136,8 @@ pub(crate) fn commit_row(
     let is_stored = |last: &Committed| {
         last.rows.as_ref().is_some_and(|rows| rows.row == Some(row) && rows.metadata == metadata)
             && (row < state.rows.next() || last.offset >= state.shown_end())
+            // A client's commit replaces a start, which has the sequence number 0.
+            && (last.sequence > 0 || sequence == 0)
     };
     if !group_state.is_next_commit(consumer, sequence)
         || (is_idle && group_state.committed.as_ref().is_some_and(is_stored))

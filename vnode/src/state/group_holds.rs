@@ -118,7 +118,11 @@ impl VnodeState {
         let is_intact = row.is_some_and(|row| self.hides_deleted_rows(topic, row, first))
             || ((row.is_none() || passed > position)
                 && passed >= self.intact_from(Subject::Topic(topic), first));
-        if is_intact { first } else { passed }
+        match row {
+            _ if is_intact => first,
+            Some(_) => passed,
+            None => self.lost_from(topic, passed, first),
+        }
     }
 
     /// Whether moving a committed offset from `from` to `to` would hide a restore from a group that may keep a copy of the

@@ -96,6 +96,25 @@ impl VnodeState {
         self.deleted_tail(Subject::Topic(topic), first).is_some_and(|tail| tail.row <= row)
     }
 
+    /// Where a group at `position` may have lost its first message, in a WAL that begins at `first`.
+    pub(crate) fn lost_from(&self, topic: TopicId, position: Version, first: Version) -> Version {
+        let deleted = self.deleted_tails(Subject::Topic(topic), first);
+        deleted.filter(|tail| tail.from <= position).map(|tail| tail.to).fold(position, Version::max)
+    }
+
+    /// The tails, cut to the records that were deleted under the definition that was searched.
+    fn deleted_tails(&self, subject: Subject, first: Version) -> impl Iterator<Item = Tail> {
+        self.tails.get(subject).into_iter().flat_map(move |known| {
+            let is_current = self.definition_version(subject) == Some(known.definition_version);
+            let end = if is_current { first } else { known.first };
+            known
+                .tails
+                .iter()
+                .filter(move |tail| tail.from < end)
+                .map(move |tail| Tail { to: tail.to.min(end), ..*tail })
+        })
+    }
+
     /// The first version from `position` on that may have a message, as far as the segments are searched. `position` is
     /// retained. A reader by row number also gives its `row`.
     pub(crate) fn unread_from(&self, subject: Subject, position: Version, row: Option<u64>) -> Version {
@@ -139,7 +158,8 @@ impl VnodeState {
         if let Some(known) = self.deleted_tail(subject, first) {
             (tail.row, tail.from) = (known.row.min(first_row), known.from.min(first));
         }
-        let list = TailList { definition_version, first, tails: vec![tail] };
+        let earlier = self.deleted_tails(subject, first).filter(|earlier| earlier.to < first);
+        let list = TailList { definition_version, first, tails: earlier.chain([tail]).collect() };
         match subject {
             Subject::Topic(topic) => self.tails.topics.insert(topic, list),
             Subject::Feed(feed) => self.tails.feeds.insert(feed, list),
@@ -182,12 +202,25 @@ impl VnodeState {
                 known.first = first;
             }
         }
-        let prune = |known: &mut TailList| {
-            known.tails.retain(|tail| tail.to >= first);
+        // A group that has lost messages keeps the tail that it is in, so that its reported offset does not move back.
+        let prune = |known: &mut TailList, positions: &[Version]| {
+            let mut room = TAILS_MAX / 2;
+            known.tails.retain(|tail| {
+                let is_needed = tail.to < first
+                    && room > 0
+                    && positions.iter().any(|at| (tail.from..tail.to).contains(at));
+                room -= usize::from(is_needed);
+                tail.to >= first || is_needed
+            });
             !known.tails.is_empty()
         };
-        topics.retain(|_, known| prune(known));
-        feeds.retain(|_, known| prune(known));
+        topics.retain(|id, known| {
+            prune(
+                known,
+                &Vec::from_iter(self.groups.of_topic(*id).filter_map(|(_, group)| group.resume_point())),
+            )
+        });
+        feeds.retain(|_, known| prune(known, &[]));
     }
 
     /// What a checkpoint gets.

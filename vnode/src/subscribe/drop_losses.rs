@@ -74,6 +74,8 @@ struct Tally {
     /// The committed row, which may be inside the record at `from`.
     row: Option<u64>,
     is_in_snapshot: bool,
+    /// Whether a member may be past `from`. A Kafka fetch names no group.
+    may_be_ahead: bool,
     rows: u64,
 }
 
@@ -123,9 +125,9 @@ impl LossSearch {
         });
         let mut groups = Vec::new();
         for TopicGroups { id, groups: tallies, .. } in self.topics {
-            for Tally { group, from, is_in_snapshot, rows, .. } in tallies {
-                let may_lose_more = !is_complete || is_in_snapshot || (from.is_none() && rows > 0);
-                let rows = if from.is_some() { rows } else { 0 };
+            for Tally { group, is_in_snapshot, may_be_ahead, rows, .. } in tallies {
+                let may_lose_more = !is_complete || is_in_snapshot || (may_be_ahead && rows > 0);
+                let rows = if may_be_ahead { 0 } else { rows };
                 if rows > 0 || may_lose_more {
                     groups.push(GroupLoss { topic: id, group, rows, may_lose_more });
                 }
@@ -226,6 +228,7 @@ fn tallies(
             from,
             row,
             is_in_snapshot,
+            may_be_ahead: from.is_none() || (row.is_some() && held.owner.is_some()),
             rows: 0,
         })
     };

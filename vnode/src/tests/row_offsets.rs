@@ -181,7 +181,7 @@ async fn retention_moves_a_row_commit_only_past_hidden_rows() {
         assert_eq!((rows, behind.skipped > 0), (Some(2), has_message));
         let offset =
             vnode.commit_row(RowCommit { metadata: String::new(), ..row_commit(2, 0) }).await.unwrap();
-        assert!(offset < vnode.positions().retained, "an expired row stays a gap");
+        assert_eq!(offset < vnode.positions().retained, has_message, "only a lost message is a gap");
         vnode.close().await.unwrap();
     }
 }

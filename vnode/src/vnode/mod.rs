@@ -534,7 +534,11 @@ impl Vnode {
                 is_unread: snapshot.cursor == SnapshotCursor::Start,
                 stables_digest: state.stables_digest(snapshot),
             });
-            let committed = group_state.filter(|h| snapshot.is_none() && !h.is_new(state.split.origin));
+            // A hold that was inherited may belong to a snapshot of the parent, which is no progress yet.
+            let has_offset = |h: &&GroupState| {
+                h.committed.is_some() || (!h.is_new(state.split.origin) && h.hold_ns.is_none())
+            };
+            let committed = group_state.filter(has_offset).filter(|_| snapshot.is_none());
             let committed = committed.and_then(GroupState::resume_point).map(|offset| {
                 let unread = state.skip_hidden(topic, group, offset, retained);
                 if state.would_hide_restore(topic, offset, unread) { offset } else { unread }

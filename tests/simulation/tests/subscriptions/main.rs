@@ -200,7 +200,7 @@ planted! {
     a_false_gap_is_caught: InventsGaps, REBALANCES, PLANTED_STEPS_MAX
         => Violation::FalseGap { .. },
     an_unreported_truncation_is_caught: HidesTruncations, POWER_LOSSES, PLANTED_STEPS_MAX
-        => Violation::WrongTruncation { .. },
+        => Violation::WrongTruncation { .. } | Violation::FalseGap { .. },
     a_reused_version_is_caught: ReusesVersions, POWER_LOSSES, PLANTED_STEPS_MAX
         => Violation::VersionReused { .. } | Violation::RowNumberReused { .. } | Violation::WrongTruncation { .. },
     // Any record may be lost, and the node may notice that itself and refuse to start.

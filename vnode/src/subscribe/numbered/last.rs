@@ -79,8 +79,10 @@ impl UnreadSearch {
                 found.next = Some(at);
             }
         }
-        // Last, because the table can be dropped during the search.
-        if topic.awaits_reload(&state.read()) { Err(Error::of(Code::TableNotExist)) } else { Ok(found) }
+        // Last, because the table can be dropped, or a lookup can fail, during the search.
+        let state = state.read();
+        state.tables.check()?;
+        if topic.awaits_reload(&state) { Err(Error::of(Code::TableNotExist)) } else { Ok(found) }
     }
 }
 
