@@ -52,6 +52,9 @@ pub struct CompareArgs {
 
 /// A duration becomes a time here, so that both servers get the same bound whatever their clocks say.
 fn parse_time_ns(text: &str) -> Result<i64, String> {
+    if text.ends_with('M') && parse_duration(text).is_ok() {
+        return Err("write m for minutes, or days for months, such as 180d".to_owned());
+    }
     // A bare number could be meant as a timestamp.
     let has_unit = text.ends_with(|last: char| last.is_ascii_alphabetic());
     let ago = parse_duration(text).ok().filter(|_| has_unit);
@@ -74,7 +77,7 @@ mod tests {
         assert_eq!(parse_time_ns("1970-01-01 00:00:01"), Ok(1_000_000_000));
         assert_eq!(parse_time_ns("1970-01-01T01:00:01+01:00"), Ok(1_000_000_000));
         assert!(parse_time_ns("1h").unwrap() <= unix_time_ns() - 3_600_000_000_000);
-        for bad in ["", "1700000000000", "yesterday", "9999-01-01"] {
+        for bad in ["", "1700000000000", "yesterday", "6M", "9999-01-01"] {
             assert!(parse_time_ns(bad).is_err(), "{bad:?}");
         }
     }
