@@ -28,6 +28,11 @@ fn format_11_opens_with_all_its_data() {
 }
 
 #[test]
+fn format_12_opens_with_all_its_data() {
+    check_with(&Fixture::named("format-12"), &WITHOUT_EXECUTOR);
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 fn format_11_starts_on_a_full_disk_and_is_finalized_later() {
     let mut server = Fixture::named("format-11").unpack();

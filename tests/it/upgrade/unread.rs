@@ -1,4 +1,4 @@
-//! What format 11 stores for readers that are away, and for groups that were removed.
+//! What formats 11 and 12 store for readers that are away, and for groups that were removed.
 
 use super::fixture::{Fixture, ROUNDS, WITHOUT_EXECUTOR, await_rows, rows, verify};
 use crate::support::{Server, has_compressed_segment};
@@ -10,11 +10,31 @@ fn start(fixture: &Fixture) -> Server {
     server
 }
 
-/// Each reader resumes in deleted segments, so it would report a loss without the records that say they held nothing.
 #[test]
-fn a_compressed_backlog_stays_held_and_its_readers_have_lost_nothing() {
-    let fixture = Fixture::named("format-11");
-    let mut server = start(&fixture);
+fn the_passes_of_format_11_show_that_readers_have_lost_nothing() {
+    assert_backlog_is_held(&Fixture::named("format-11"));
+}
+
+#[test]
+fn the_tails_of_format_12_show_that_readers_have_lost_nothing() {
+    assert_backlog_is_held(&Fixture::named("format-12"));
+}
+
+#[test]
+fn a_start_outlives_its_member() {
+    let server = start(&Fixture::named("format-12"));
+    for round in ROUNDS {
+        let topic = format!("late_{round}");
+        let output =
+            server.run("subscribe", &[&topic, "-g", "returning", "--limit", "1", "--timeout", "30s"]);
+        let rows = String::from_utf8(output.stdout).unwrap();
+        assert!(rows.contains("\"v\":2"), "{round}: {rows}");
+    }
+}
+
+/// Each reader resumes in deleted segments, so it would report a loss unless it is stored that they held nothing.
+fn assert_backlog_is_held(fixture: &Fixture) {
+    let mut server = start(fixture);
     server.sql("CONFIRM CLOCK");
     for round in ROUNDS {
         server
