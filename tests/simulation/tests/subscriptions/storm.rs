@@ -68,6 +68,7 @@ pub struct Storm {
     manual_never_commits: bool,
     members: usize,
     splits: usize,
+    has_filled_disk: bool,
 }
 
 impl Storm {
@@ -83,6 +84,7 @@ impl Storm {
             manual_never_commits: seed % 4 == 1,
             members: 0,
             splits: 0,
+            has_filled_disk: false,
         }
     }
 
@@ -151,6 +153,7 @@ impl Storm {
                 let vgroup = self.choose(&self.world.running_server().database(database)?.log_vgroups());
                 self.world.note(format!("vgroup {vgroup} is full"));
                 self.machine.fill_disk(vgroup);
+                self.has_filled_disk = true;
             }
             Action::Restart => {
                 self.machine.shut_down().await?;
@@ -165,7 +168,8 @@ impl Storm {
             Action::ReloadTopic => {
                 let before = self.log_firsts(QUERY_TOPIC).await?;
                 self.define("RELOAD", QUERY_TOPIC).await?;
-                sleep(Duration::from_millis(20)).await;
+                // On a full disk, a deletion does not wait for the search that the next tick begins.
+                sleep(Duration::from_millis(if self.has_filled_disk { 2_100 } else { 20 })).await;
                 let after = self.log_firsts(QUERY_TOPIC).await?;
                 for (vgroup, first) in after.into_iter().filter(|first| !before.contains(first)) {
                     self.world.oracle.lock().note_created(QUERY_TOPIC, vgroup, first);
