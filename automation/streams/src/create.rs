@@ -8,7 +8,7 @@ use mnode::{ColumnSpec, StableSpec, StreamChange};
 use model::stream::{Backfill, Stream, StreamId, StreamProgress};
 use model::{Code, ColumnDef, DatabaseInfo, Error, Result, TableSchema, TableUid};
 use query::ast::{CreateStream, Expr, ObjectName, SetExpr, any};
-use query::function::counter::is_counter;
+use query::function::counter::CounterFunction;
 use query::parser::parse_create_stream;
 use query::source::{Relation, RelationKind};
 use query::stream::{FittedPlan, Partitioning, StreamPlan, WindowKind, analyze};
@@ -168,7 +168,7 @@ impl Streams {
             if create.translation.is_some() { "without IGNORE_DISORDER" } else { "with IGNORE EXPIRED 0" };
         has_counter(&parse_create_stream(&writer.sql).ok()?).then(|| {
             format!(
-                "stream {} will ignore late corrections of the INCREASE or RATE results in {}; \
+                "stream {} will ignore late corrections of the counter results in {}; \
                  to include them, drop the stream and create it {remedy}",
                 create.name,
                 plan.source()
@@ -226,7 +226,8 @@ impl Streams {
 
 fn has_counter(create: &CreateStream) -> bool {
     let SetExpr::Select(select) = &create.query.body else { return false };
-    let is_call = |part: &Expr| matches!(part, Expr::Function { name, .. } if is_counter(name));
+    let is_call =
+        |part: &Expr| matches!(part, Expr::Function { name, .. } if CounterFunction::named(name).is_some());
     select.expressions().into_iter().any(|expr| any(expr, is_call))
 }
 

@@ -9,8 +9,8 @@ use crate::sql_dialect::SqlDialect;
 
 /// What this release adds. Tests fail for a name that is neither here nor in the previous release.
 pub const NEWER_NAMES: NewerNames = NewerNames {
-    tdengine_functions: &[],
-    standard_functions: &[],
+    tdengine_functions: &["consumption", "counter_event"],
+    standard_functions: &["consumption", "counter_event"],
     plan_functions: &[],
     script_functions: &[],
     node_types: &[],

@@ -17,6 +17,10 @@ use query::plan::OutputColumn;
 
 use crate::execution::result_memory::ResultMemory;
 
+/// It names no table or reading, because a view may hide those from the user.
+const SMALL_DROP_NOTE: &str = "INCREASE or RATE took a drop of less than 10 % for a reset, and counted the whole reading; \
+    for a meter use CONSUMPTION(x, limit), and COUNTER_EVENT(x) lists the resets";
+
 /// The result of one statement.
 #[derive(Debug)]
 pub enum Outcome {
@@ -63,6 +67,18 @@ impl ResultStream {
     pub(crate) fn new(query: QueryStream) -> Self {
         let memory = ResultMemory::new(query.memory.clone(), query.batches_between);
         Self { query, memory: Arc::new(memory), note: String::new() }
+    }
+
+    /// Takes the note. The returned function adds what the query has found in its rows by then, so call it after them if
+    /// the protocol allows that.
+    pub fn take_note(&mut self) -> impl FnOnce() -> String + Send + use<> {
+        let (mut note, small_drops) = (std::mem::take(&mut self.note), Arc::clone(&self.query.small_drops));
+        move || {
+            if small_drops.latest().is_some() {
+                note.extend([if note.is_empty() { "" } else { "\n" }, SMALL_DROP_NOTE]);
+            }
+            note
+        }
     }
 
     /// Appends a column of text. `texts` gives a value for each row of a batch.
@@ -134,7 +150,13 @@ impl Outcome {
         let stream =
             MemoryStream::try_new(vec![batch], Arc::clone(&schema), None).map_err(Error::internal)?;
         let memory = QueryMemory::default();
-        let query = QueryStream { columns, stream: Box::pin(stream), memory, batches_between: 0 };
+        let query = QueryStream {
+            columns,
+            stream: Box::pin(stream),
+            memory,
+            batches_between: 0,
+            small_drops: Arc::default(),
+        };
         Ok(Self::Rows(ResultStream::new(query)))
     }
 }

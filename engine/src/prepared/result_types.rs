@@ -50,7 +50,13 @@ pub(super) fn cast_result(result: ResultStream, described: &[OutputColumn]) -> R
         cast_batch(&batch?, &target).map_err(|error| DataFusionError::External(Box::new(error)))
     });
     let stream = Box::pin(RecordBatchStreamAdapter::new(schema, batches));
-    let query = QueryStream { columns, stream, memory: query.memory, batches_between: query.batches_between };
+    let query = QueryStream {
+        columns,
+        stream,
+        memory: query.memory,
+        batches_between: query.batches_between,
+        small_drops: query.small_drops,
+    };
     Ok(ResultStream { query, memory, note })
 }
 

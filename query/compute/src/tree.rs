@@ -96,6 +96,9 @@ pub trait PlanTree: Sized {
     /// Rewrites every node of the plan and of its subqueries, each after its children.
     fn rewrite_up_with_subqueries(self, f: &mut Rewrite<'_, Self>) -> Result<Transformed<Self>>;
 
+    /// Rewrites every node of the plan and of its subqueries, each before its children.
+    fn rewrite_down_with_subqueries(self, f: &mut Rewrite<'_, Self>) -> Result<Transformed<Self>>;
+
     /// Rewrites the expressions of this node, but not their operands.
     fn rewrite_expressions(self, f: &mut Rewrite<'_, Expr>) -> Result<Transformed<Self>>;
 }
@@ -119,6 +122,11 @@ impl PlanTree for LogicalPlan {
     #[inline(never)]
     fn rewrite_up_with_subqueries(self, f: &mut Rewrite<'_, Self>) -> Result<Transformed<Self>> {
         self.transform_up_with_subqueries(f)
+    }
+
+    #[inline(never)]
+    fn rewrite_down_with_subqueries(self, f: &mut Rewrite<'_, Self>) -> Result<Transformed<Self>> {
+        self.transform_down_with_subqueries(f)
     }
 
     #[inline(never)]

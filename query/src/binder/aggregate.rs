@@ -13,7 +13,7 @@ use sql::ast::{At, Expr};
 use crate::binder::expr::{Binder, Clause};
 use crate::binder::groups::{Groups, ungrouped_in_window};
 use crate::binder::scope::Role;
-use crate::binder::visit::{has_aggregate, has_window_column};
+use crate::binder::visit::{has_aggregate, has_window_column, is_counter_event};
 
 impl<'a> Binder<'a, '_> {
     /// Binds `expr` if it is a constant, key, aggregate call or column. `None` tells the caller to bind its operands.
@@ -43,7 +43,11 @@ impl<'a> Binder<'a, '_> {
         if let Some(column) = groups.key_column(&row.expr) {
             return Ok(Some(Typed { timeline: false, ..column.clone() }));
         }
-        let Expr::Column { name, at, .. } = expr else { return Ok(None) };
+        let (name, at) = match expr {
+            Expr::Column { name, at, .. } => (name, at),
+            Expr::Function { name, at, .. } if is_counter_event(expr) => (name, at),
+            _ => return Ok(None),
+        };
         if let Some(call) = groups.companion {
             // The rows of TOP or SAMPLE are a series of their own, unless windows give the result its timeline.
             let timeline = row.timeline && groups.window.is_none() && groups.row_list().is_some();

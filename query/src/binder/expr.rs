@@ -63,7 +63,7 @@ impl<'a> Binder<'a, '_> {
         match self.scope.computed_value(expr) {
             Some(value) => Ok(Some(value.clone())),
             None if self.groups.is_some() => self.grouped(expr),
-            None => Ok(None),
+            None => Ok(self.scope.counter_event(expr).map(|column| self.scope.typed(column))),
         }
     }
 

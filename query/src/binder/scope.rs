@@ -92,6 +92,8 @@ pub(crate) struct Scope {
     pub(crate) driving: Option<usize>,
     /// Expressions that a planner step has evaluated already, such as subqueries and time-series functions.
     pub(crate) computed: Vec<(ast::Expr, Typed)>,
+    /// The calls of COUNTER_EVENT, each with the name of the column that it stands for.
+    pub(crate) counter_events: Vec<(ast::Expr, Arc<str>)>,
     /// Grouping keys that a WINDOW JOIN implies: the driving row, then what may be selected beside aggregates.
     pub(crate) implicit_keys: Vec<Typed>,
     /// The non-driving table of an ASOF or WINDOW JOIN. Its timestamp is not a timeline of the result.
@@ -106,6 +108,17 @@ impl Scope {
     /// The value of `expr`, if a planner step has evaluated it.
     pub(crate) fn computed_value(&self, expr: &ast::Expr) -> Option<&Typed> {
         self.computed.iter().find(|(source, _)| source == expr).map(|(_, value)| value)
+    }
+
+    /// The column of `expr`, if that is a call of COUNTER_EVENT.
+    pub(crate) fn counter_event(&self, expr: &ast::Expr) -> Option<&ScopeColumn> {
+        let (_, name) = self.counter_events.iter().find(|(source, _)| source == expr)?;
+        self.columns().find(|column| column.nameless && column.name == *name)
+    }
+
+    /// The columns of all calls of COUNTER_EVENT.
+    pub(crate) fn event_columns(&self) -> impl Iterator<Item = &ScopeColumn> {
+        self.counter_events.iter().filter_map(|(source, _)| self.counter_event(source))
     }
 
     /// Precision of times without one of their own.

@@ -1,6 +1,7 @@
 //! Searches in unbound expressions.
 
 use compute::function;
+use compute::function::counter::COUNTER_EVENT;
 use sql::ast::Expr;
 pub(crate) use sql::ast::{any, walk};
 
@@ -17,6 +18,24 @@ pub(crate) fn has_aggregate(expr: &Expr) -> bool {
 pub(crate) fn has_window_column(expr: &Expr) -> bool {
     const NAMES: [&str; 4] = ["_wstart", "_wend", "_wduration", WINDOW_ROWS];
     any(expr, |e| matches!(e, Expr::Column { name, quoted: false, .. } if NAMES.contains(&name.as_str())))
+}
+
+pub(crate) fn is_counter_event(expr: &Expr) -> bool {
+    matches!(expr, Expr::Function { name, .. } if name == COUNTER_EVENT)
+}
+
+/// The distinct calls of COUNTER_EVENT in `exprs`.
+pub(crate) fn counter_events<'e>(exprs: impl Iterator<Item = &'e Expr>) -> Vec<Expr> {
+    let mut calls = Vec::new();
+    for expr in exprs {
+        walk(expr, &mut |part| {
+            if is_counter_event(part) && !calls.contains(part) {
+                calls.push(part.clone());
+            }
+            true
+        });
+    }
+    calls
 }
 
 /// The calls of aggregate functions in `exprs`, each as often as it is written.

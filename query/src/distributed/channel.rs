@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::record_batch::RecordBatch;
 use async_trait::async_trait;
 use compute::error::to_datafusion;
+use compute::operator::steps::SmallDrops;
 use compute::tree::Tree as _;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result as DfResult, internal_datafusion_err, internal_err};
@@ -49,12 +50,18 @@ pub(super) struct Channels {
     dnodes: Arc<dyn Dnodes>,
     worker: Worker,
     collect_metrics: bool,
+    small_drops: Arc<SmallDrops>,
     links: Mutex<BTreeMap<DnodeId, Link>>,
 }
 
 impl Channels {
-    pub(super) fn new(dnodes: Arc<dyn Dnodes>, worker: Worker, collect_metrics: bool) -> Self {
-        Self { dnodes, worker, collect_metrics, links: Mutex::default() }
+    pub(super) fn new(
+        dnodes: Arc<dyn Dnodes>,
+        worker: Worker,
+        collect_metrics: bool,
+        small_drops: Arc<SmallDrops>,
+    ) -> Self {
+        Self { dnodes, worker, collect_metrics, small_drops, links: Mutex::default() }
     }
 }
 
@@ -70,7 +77,11 @@ impl ChannelResolver for Channels {
             let link = links.entry(dnode).or_insert_with(|| Link::new(Arc::clone(&self.dnodes), dnode));
             Target::Remote(client, link.clone())
         };
-        Ok(Box::new(Channel { target, collect_metrics: self.collect_metrics }))
+        Ok(Box::new(Channel {
+            target,
+            collect_metrics: self.collect_metrics,
+            small_drops: Arc::clone(&self.small_drops),
+        }))
     }
 }
 
@@ -103,16 +114,23 @@ impl Link {
     }
 
     /// Passes `batches` on, and ends with an error unless the task reports that it is complete.
-    fn checked(self, batches: Batches) -> Batches {
-        stream::try_unfold((self, batches), |(mut link, mut batches)| async move {
+    fn checked(self, batches: Batches, small_drops: Arc<SmallDrops>) -> Batches {
+        stream::try_unfold((self, batches, small_drops), |(mut link, mut batches, small_drops)| async move {
             let next = tokio::select! {
                 biased;
                 next = batches.next() => next,
                 error = &mut link.broken => return Err(to_datafusion(error)),
             };
             match next {
-                Some(Ok(batch)) => Ok(Some((batch, (link, batches)))),
-                Some(Err(error)) => failure::decode(link.dnode, &error).map(|()| None).map_err(to_datafusion),
+                Some(Ok(batch)) => Ok(Some((batch, (link, batches, small_drops)))),
+                Some(Err(error)) => {
+                    if let Some(ticks) =
+                        failure::decode(link.dnode, &error).map_err(to_datafusion)?.small_drop
+                    {
+                        small_drops.note(ticks);
+                    }
+                    Ok(None)
+                }
                 None => Err(to_datafusion(failure::lost(link.dnode, "a task ended early"))),
             }
         })
@@ -138,6 +156,7 @@ impl Link {
 struct Channel {
     target: Target,
     collect_metrics: bool,
+    small_drops: Arc<SmallDrops>,
 }
 
 enum Target {
@@ -186,7 +205,8 @@ impl WorkerChannel for Channel {
             Target::Remote(client, link) => {
                 // The request is sent when a stream is first polled.
                 let streams = client.execute_task(headers, request, metrics, context).await?;
-                streams.into_iter().map(|batches| link.clone().checked(batches)).collect()
+                let checked = |batches: Batches| link.clone().checked(batches, Arc::clone(&self.small_drops));
+                streams.into_iter().map(checked).collect()
             }
         })
     }

@@ -1,18 +1,28 @@
 //! How a task's outcome reaches the coordinator.
 //!
 //! datafusion-distributed sends errors as text, and ends a task's stream normally if the worker stops or panics. So a
-//! remote task always ends its stream with an error that holds either a Tidemark error or the end marker. A stream that
+//! remote task always ends its stream with an error that holds either a Tidemark error or an end marker. A stream that
 //! ends without one is incomplete.
 
 use std::fmt;
 
 use datafusion::common::DataFusionError;
 use model::{Code, DnodeId, Error};
+use serde::{Deserialize, Serialize};
 
 const END: &str = "tidemark:end";
+/// Precedes an [`End`] other than the default.
+const END_PREFIX: &str = "tidemark:end:";
 const ERROR_PREFIX: &str = "tidemark:error:";
 /// Errors travel in HTTP/2 trailers, which are limited to 16 KiB. A character takes up to 8 bytes there.
 const MESSAGE_CHARS_MAX: usize = 1000;
+
+/// What a complete task has found besides its rows. Release 0.4.0 reads only the default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct End {
+    /// See [`compute::operator::steps::SmallDrops::latest`].
+    pub(super) small_drop: Option<i64>,
+}
 
 /// Whether a query that failed with `error` may succeed once its tables and vgroups are resolved again.
 #[must_use]
@@ -30,21 +40,31 @@ pub fn is_transient(error: &Error) -> bool {
 }
 
 /// The last item of a remote task's stream.
-pub(super) fn encode(outcome: Result<(), Error>) -> DataFusionError {
-    let Err(mut error) = outcome else { return DataFusionError::Execution(END.to_owned()) };
+pub(super) fn encode(outcome: Result<End, Error>) -> DataFusionError {
+    let mut error = match outcome {
+        Ok(end) if end == End::default() => return DataFusionError::Execution(END.to_owned()),
+        Ok(end) => return with_json(END_PREFIX, serde_json::to_string(&end)),
+        Err(error) => error,
+    };
     if error.message().chars().count() > MESSAGE_CHARS_MAX {
         let start: String = error.message().chars().take(MESSAGE_CHARS_MAX).collect();
         error = Error::text(error.code(), start + "...").hint(error.help());
     }
-    let json = serde_json::to_string(&error).unwrap_or_default();
-    DataFusionError::Execution(format!("{ERROR_PREFIX}{json}"))
+    with_json(ERROR_PREFIX, serde_json::to_string(&error))
+}
+
+fn with_json(prefix: &str, json: serde_json::Result<String>) -> DataFusionError {
+    DataFusionError::Execution(format!("{prefix}{}", json.unwrap_or_default()))
 }
 
 /// Reverses [`encode`]. Any other error comes from the connection to `dnode`.
-pub(super) fn decode(dnode: DnodeId, error: &DataFusionError) -> Result<(), Error> {
+pub(super) fn decode(dnode: DnodeId, error: &DataFusionError) -> Result<End, Error> {
     if let DataFusionError::Execution(text) = error.find_root() {
         if text == END {
-            return Ok(());
+            return Ok(End::default());
+        }
+        if let Some(json) = text.strip_prefix(END_PREFIX) {
+            return serde_json::from_str(json).map_err(Error::internal);
         }
         if let Some(json) = text.strip_prefix(ERROR_PREFIX) {
             return Err(serde_json::from_str(json).unwrap_or_else(Error::internal));

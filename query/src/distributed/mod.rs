@@ -26,6 +26,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use compute::memory::Budget;
+use compute::operator::steps::SmallDrops;
 use compute::source::VnodeSource;
 use datafusion::common::Result as DfResult;
 use datafusion::execution::TaskContext;
@@ -140,7 +141,8 @@ impl Distributor {
         config.set_distributed_route_tasks_handler(channel::route_tasks);
         config.set_distributed_user_codec(self.codec.clone());
         let dnodes = Arc::clone(&self.dnodes);
-        let channels = channel::Channels::new(dnodes, self.worker.clone(), collect_metrics);
+        let channels =
+            channel::Channels::new(dnodes, self.worker.clone(), collect_metrics, SmallDrops::of(&context));
         config.set_distributed_channel_resolver(channels);
         Ok(Executable {
             plan: Arc::new(DistributedExec::new(plan).with_metrics_collection(collect_metrics)),

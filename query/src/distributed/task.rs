@@ -6,7 +6,9 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use arrow::record_batch::RecordBatch;
 use compute::error::from_datafusion;
+use compute::function::counter::CONSUMPTION;
 use compute::memory::QueryMemory;
+use compute::operator::steps::SmallDrops;
 use compute::source::{
     ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, UnboundVnode, VnodeSource,
 };
@@ -25,6 +27,7 @@ use tokio::sync::mpsc::Sender;
 use tokio::sync::mpsc::error::TrySendError;
 
 use super::codec::malformed;
+use super::failure::End;
 use super::fragment::Fragment;
 use super::{Dnodes, failure, task_context};
 
@@ -189,7 +192,7 @@ impl IncomingTask {
         &self,
         plan: &Arc<dyn ExecutionPlan>,
         batches: &Sender<DfResult<RecordBatch>>,
-    ) -> Result<()> {
+    ) -> Result<End> {
         let vnode = self.dnodes.open(self.vgroup).await?;
         self.vnode.0.set(Arc::downgrade(&vnode)).map_err(|_| Error::internal("a query task ran twice"))?;
         let memory = QueryMemory::of(&self.context);
@@ -205,7 +208,9 @@ impl IncomingTask {
                 }
             }
         }
-        Ok(())
+        // A coordinator that lacks CONSUMPTION could not read this either.
+        let is_understood = |_: &i64| !self.dnodes.withheld_functions().contains(&CONSUMPTION);
+        Ok(End { small_drop: SmallDrops::of(&self.context).latest().filter(is_understood) })
     }
 }
 
@@ -272,7 +277,7 @@ impl TaskCodec {
         plan: &BuildPlan<'_>,
     ) -> DfResult<TaskExec> {
         let config = self.config.as_ref().clone().with_batch_size(task.batch_rows.max(1));
-        let context = task_context(config, runtime);
+        let context = task_context(config.with_extension(Arc::new(SmallDrops::default())), runtime);
         let vnode = Arc::new(TaskVnode::default());
         let input = plan(Arc::clone(&vnode) as Arc<dyn VnodeSource>, context.as_ref())?;
         let task = IncomingTask {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Schema};
 use compute::function::conversion::{Target, of_udf};
-use compute::function::counter::INCREASE;
 use compute::function::kernel::base_name;
 use compute::function::standard::ZONE_ARGUMENT;
 use compute::operator::aggregate::StrategyKind;
@@ -33,7 +32,9 @@ pub(super) fn plan_calls(plan: &Arc<dyn ExecutionPlan>, functions: &[&str]) -> D
             StrategyKind::of(node).map(|(_, aggregate)| aggregate).or_else(|| node.downcast_ref());
         let mut calls = aggregate.into_iter().flat_map(|aggregate| aggregate.aggr_expr());
         let mut found = calls.any(|call| functions.contains(&base_name(call.fun().name())));
-        found |= node.is::<StepsExec>() && functions.contains(&INCREASE);
+        if let Some(exec) = node.downcast_ref::<StepsExec>() {
+            found |= exec.steps().series.iter().any(|series| functions.contains(&series.function.name()));
+        }
         let input = node.children().first().map_or_else(|| node.schema(), |child| child.schema());
         node.apply_expressions(&mut |expr| {
             found |= differs(expr, &input)?;

@@ -20,7 +20,7 @@ use crate::binder::clauses::{BoundItem, SortKey, bind_items, bind_key, bind_orde
 use crate::binder::groups::Groups;
 use crate::binder::items::Item;
 use crate::binder::scope::{Role, Scope};
-use crate::binder::visit::{aggregate_calls, walk};
+use crate::binder::visit::walk;
 use crate::binder::{Binder, Clause};
 use crate::plan::context::Context;
 use crate::plan::counters::Counters;
@@ -43,8 +43,13 @@ struct Outputs {
     filters: Vec<DfExpr>,
 }
 
-/// Plans a SELECT with an aggregation.
-pub(super) fn plan_groups(cx: &Context<'_>, mut input: SelectInput<'_>) -> Result<Planned> {
+/// Plans a SELECT with an aggregation, whose aggregates are `calls`.
+pub(super) fn plan_groups(
+    cx: &Context<'_>,
+    mut input: SelectInput<'_>,
+    calls: &[Expr],
+    counters: Counters,
+) -> Result<Planned> {
     let select = input.select;
     if select.window.is_some() {
         if !select.group_by.is_empty() {
@@ -52,19 +57,16 @@ pub(super) fn plan_groups(cx: &Context<'_>, mut input: SelectInput<'_>) -> Resul
         }
         check_window_items(&input.items)?;
     }
-    let exprs = input.items.iter().filter_map(Item::expr).chain(&select.having);
-    let calls = aggregate_calls(exprs.chain(input.order_by.iter().map(|by| &by.expr)));
-    check_multi_row(select, &calls)?;
+    check_multi_row(select, calls)?;
 
-    let counters = Counters::plan(cx, &mut input, &calls)?;
-    let mut groups = bind_keys(cx, &mut input, &calls)?;
+    let mut groups = bind_keys(cx, &mut input, calls)?;
     let counted = counters.aggregate(&mut input.scope, &mut groups)?;
     let keys: Vec<_> = groups.keys.iter().map(|key| key.column.clone()).collect();
     let driving_row = input.scope.implicit_keys.first().map(|key| groups.add_key(key.clone()).expr);
     let window = plan_window(cx, &mut input, &mut groups)?;
     input.scope.computed.extend(counted);
     let over = bind_over_groups(cx, &mut input, &mut groups)?;
-    let Outputs { mut items, mut order, filters } = bind_outputs(cx, &input, &mut groups, &calls)?;
+    let Outputs { mut items, mut order, filters } = bind_outputs(cx, &input, &mut groups, calls)?;
     let position = groups.row_position().filter(|_| !select.distinct);
     let cluster = match &window {
         Some(window) => !window.is_clustered,

@@ -7,6 +7,7 @@ use sql::ast::{Expr, Limit, OrderBy, Select};
 
 use crate::binder::items::Item;
 use crate::binder::scope::{Role, Scope};
+use crate::binder::visit::aggregate_calls;
 use crate::plan::output::Planned;
 
 /// A SELECT and its trailing clauses. `plan` produces the rows that pass WHERE.
@@ -18,7 +19,7 @@ pub(crate) struct SelectInput<'a> {
     pub(crate) items: Vec<Item>,
     pub(crate) plan: LogicalPlan,
     pub(crate) scope: Scope,
-    /// WHERE, bound.
+    /// WHERE, bound, without its conditions on COUNTER_EVENT.
     pub(crate) filter: Option<DfExpr>,
     pub(crate) range: TimeRange,
     /// The query of EXTERNAL_WINDOW.
@@ -29,6 +30,12 @@ impl SelectInput<'_> {
     /// The expressions of PARTITION BY and GROUP BY.
     pub(super) fn keys(&self) -> impl Iterator<Item = &Expr> {
         self.select.partition_by.iter().map(|part| &part.expr).chain(&self.select.group_by)
+    }
+
+    /// The aggregate calls of the select list, HAVING and ORDER BY, each as often as it is written.
+    pub(super) fn aggregate_calls(&self) -> Vec<Expr> {
+        let exprs = self.items.iter().filter_map(Item::expr).chain(&self.select.having);
+        aggregate_calls(exprs.chain(self.order_by.iter().map(|by| &by.expr)))
     }
 
     /// The table name before its cast to text, if `key` is that cast. Operators compare it at a fraction of the cost.

@@ -140,7 +140,9 @@ fn used_columns(input: &SelectInput<'_>) -> Vec<DfExpr> {
         ItemSource::Expr(_) => None,
     });
     let computed = scope.computed.iter().flat_map(|(_, value)| value.expr.column_refs());
-    for column in keys.chain(wildcards).map(|column| &column.column).chain(computed) {
+    for column in
+        keys.chain(wildcards).chain(scope.event_columns()).map(|column| &column.column).chain(computed)
+    {
         unused.remove(column);
     }
     let columns = input.plan.schema().columns().into_iter();

@@ -17,6 +17,7 @@ use crate::binder::scope::{Scope, SourceKind};
 use crate::binder::visit::{has_aggregate, walk};
 use crate::binder::{Binder, Clause};
 use crate::plan::context::Context;
+use crate::plan::counters::{Conditions, Counters};
 use crate::plan::from::From;
 use crate::plan::group::plan_groups;
 use crate::plan::input::SelectInput;
@@ -42,10 +43,8 @@ pub(super) fn plan_select(
         return Err(Error::with(Code::TooManyColumns, detail).hint("select fewer columns"));
     }
     check_calls(select, &items, order_by)?;
-    let filter = match &select.filter {
-        Some(filter) => Some(Binder::rows(&cx.bind, &scope, Clause::Where).condition(filter, true)?),
-        None => None,
-    };
+    let conditions = Conditions::of(select.filter.as_ref());
+    let filter = conditions.bind_on_rows(cx, &scope)?;
     if needs_time_equality {
         check_where(select, &plan, filter.as_ref(), &scope)?;
     }
@@ -74,10 +73,12 @@ pub(super) fn plan_select(
     }
     let mut input =
         SelectInput { select, order_by, limit, slimit, items, plan, scope, filter, range, external };
+    let aggregates = if grouped { input.aggregate_calls() } else { Vec::new() };
+    let counters = Counters::plan(cx, &mut input, &conditions, &aggregates)?;
     plan_interp(cx, &mut input)?;
     let sequence = plan_sequences(cx, &mut input)?;
     if grouped {
-        return plan_groups(cx, input);
+        return plan_groups(cx, input, &aggregates, counters);
     }
     plan_over(cx, &mut input)?;
     plan_rows(cx, input, sequence)

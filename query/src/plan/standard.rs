@@ -4,7 +4,7 @@
 //! 2. DataFusion builds a logical plan. `provider` gives it functions and the tables of `source`.
 //! 3. `analyze` coerces types and corrects comparisons and casts. Views are opaque in this step, because those of the
 //!    dialect have other rules.
-//! 4. `result` converts the result columns to our types, and `counters` plans `increase` and `rate`.
+//! 4. `result` converts the result columns to our types, and `counters` plans the functions of counters.
 //! 5. After the optimizer, [`finish_standard`] corrects the operators that it may have added.
 
 mod alert_inputs;

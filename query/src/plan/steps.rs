@@ -1,4 +1,4 @@
-//! Adds the steps of counters to the input of an aggregation, in both SQL modes.
+//! Adds the steps of counters to the input of an aggregation, and their events to that of any node, in both SQL modes.
 //!
 //! Steps are computed directly above the scan, so values and conditions are rewritten in terms of its columns. Every
 //! condition stays where it is. Those that select readings or tables are also applied below the steps.
@@ -46,7 +46,7 @@ pub(super) fn add_steps(
     plan: LogicalPlan,
     calls: &[FilteredCall],
 ) -> DfResult<(LogicalPlan, Vec<Vec<Column>>)> {
-    let series = calls.iter().map(|(call, _)| Series { counter: call.counter, has_spans: call.is_rate });
+    let series = calls.iter().map(|(call, _)| Series { counter: call.counter, function: call.function });
     let steps = Steps { id: cx.unique(), has_tables: false, series: series.collect() };
     let values = calls.iter().map(|(call, filter)| (call.value.clone(), filter.clone())).collect();
     let planner = Planner { cx, steps };
@@ -56,7 +56,7 @@ pub(super) fn add_steps(
 }
 
 fn refused(what: &str, hint: &str) -> DataFusionError {
-    to_datafusion(Error::not_supported(format_args!("INCREASE or RATE {what}")).hint(hint))
+    to_datafusion(Error::not_supported(format_args!("a counter function {what}")).hint(hint))
 }
 
 fn not_readings() -> DataFusionError {
@@ -136,7 +136,7 @@ impl Planner<'_, '_> {
         let mut all = Vec::new();
         for (index, series) in self.steps.series.iter().enumerate() {
             let mut names = vec![self.steps.step_name(index)];
-            if series.has_spans {
+            if series.has_spans() {
                 names.extend([self.steps.span_name(index), self.label_name(index)]);
             }
             let mut columns = Vec::new();
@@ -177,6 +177,9 @@ impl Planner<'_, '_> {
                 Projection::try_new(exprs, input).map(LogicalPlan::Projection)
             }
             LogicalPlan::Join(join) => self.below_join(join, demand),
+            LogicalPlan::Extension(extension) if extension.node.as_any().is::<StepsNode>() => {
+                Err(refused("over a subquery with COUNTER_EVENT", "call both functions in the same SELECT"))
+            }
             _ => Err(not_readings()),
         }
     }
@@ -236,7 +239,7 @@ impl Planner<'_, '_> {
         exprs.extend(table.name.clone().map(|name| name.alias(steps.table_name())));
         for (index, ((value, filter), series)) in demand.values.into_iter().zip(&steps.series).enumerate() {
             exprs.push(table.reading(value, filter.as_ref())?.alias(steps.value_name(index)));
-            if series.has_spans {
+            if series.has_spans() {
                 let label = table.name.clone().map_or_else(|| lit(""), |name| cast(name, DataType::Utf8));
                 exprs.push(label.alias(self.label_name(index)));
             }

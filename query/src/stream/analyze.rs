@@ -10,8 +10,8 @@ use super::neighbours::Series;
 use super::outputs::Outputs;
 use super::partition::Partitions;
 use super::refusals::{
-    check_aggregates_have_window, check_clauses, check_expression, check_interpolation, check_row_order,
-    not_repeatable, refused,
+    check_aggregates_have_window, check_clauses, check_counter_events, check_expression, check_interpolation,
+    check_row_order, not_repeatable, refused,
 };
 use super::selectors::keep_selector_rules;
 use super::source::Source;
@@ -28,6 +28,7 @@ use crate::plan::{plan, table_scope};
 pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) -> Result<StreamPlan> {
     let (written, name, alias) = check_clauses(&create.query)?;
     written.expressions().into_iter().try_for_each(check_expression)?;
+    written.expressions().into_iter().try_for_each(check_counter_events)?;
     check_aggregates_have_window(written)?;
     let relation = relations.get(name)?;
     let Some(schema) = relation.schema() else {

@@ -1,11 +1,11 @@
 //! Results that depend on rows outside their window.
 //!
-//! INCREASE and RATE read the reading before a window, which their query finds by itself. With INTERVAL, TWA and ELAPSED
+//! Counter functions read the readings before a window, which their query finds by itself. With INTERVAL, TWA and ELAPSED
 //! interpolate from the points on both sides, which must be in the query's time range.
 
 use std::ops::Range;
 
-use compute::function::counter::is_counter;
+use compute::function::counter::{CounterFunction, Rule};
 use compute::source::TimeRange;
 use model::{DataType, Value};
 use sql::ast::{Expr, Query, Select, Window};
@@ -13,39 +13,47 @@ use sql::ast::{Expr, Query, Select, Window};
 use super::StreamPlan;
 use super::outputs::Outputs;
 use super::syntax::{all_of, any_of, pseudo, query, table_in, within};
-use crate::binder::visit::aggregate_calls;
+use crate::binder::visit::{aggregate_calls, counter_events};
 
 /// The series that those functions read. Each table has its own.
 #[derive(Clone, Debug)]
 pub(super) struct Series {
-    /// For each series, the condition that a row is one of its points. The interpolated ones come first.
-    conditions: Vec<Expr>,
+    /// The interpolated ones come first.
+    points: Vec<Points>,
     interpolated: usize,
     is_super_table: bool,
+}
+
+/// The points of one series.
+#[derive(Clone, Debug, PartialEq)]
+struct Points {
+    /// Whether a row is one of them.
+    condition: Expr,
+    /// Set if their values decide how far a change reaches.
+    value: Option<Expr>,
 }
 
 impl Series {
     pub(super) fn new(select: &Select, outputs: &Outputs, is_super_table: bool) -> Self {
         let (mut interpolated, mut counters) = (Vec::new(), Vec::new());
-        for call in aggregate_calls(outputs.list.iter().map(|output| &output.expr).chain(&select.having)) {
+        let exprs = || outputs.list.iter().map(|output| &output.expr).chain(&select.having);
+        for call in aggregate_calls(exprs()).into_iter().chain(counter_events(exprs())) {
             let Expr::Function { name, args, .. } = call else { continue };
+            let rule = CounterFunction::named(&name).map(|function| function.rule(args.len() > 1));
             let Some(value) = args.into_iter().next() else { continue };
-            let (conditions, condition) = if is_counter(&name) {
-                (&mut counters, is_finite(value))
+            let (list, points) = if let Some(rule) = rule {
+                (&mut counters, readings(value, rule))
             } else if is_interpolated(&name, select) {
-                (&mut interpolated, Expr::IsNull { expr: Box::new(value), negated: true })
+                let condition = Expr::IsNull { expr: Box::new(value), negated: true };
+                (&mut interpolated, Points { condition, value: None })
             } else {
                 continue;
             };
-            if !conditions.contains(&condition) {
-                conditions.push(condition);
+            if !list.contains(&points) {
+                list.push(points);
             }
         }
-        Self {
-            interpolated: interpolated.len(),
-            conditions: [interpolated, counters].concat(),
-            is_super_table,
-        }
+        Self { interpolated: interpolated.len(), points: [interpolated, counters].concat(), is_super_table }
     }
 }
 
@@ -54,17 +62,19 @@ pub(super) fn is_interpolated(name: &str, select: &Select) -> bool {
     matches!(name, "twa" | "elapsed") && matches!(select.window, Some(Window::Interval { .. }))
 }
 
-fn is_finite(value: Expr) -> Expr {
+/// The rows in which `value` is finite.
+fn readings(value: Expr, rule: Rule) -> Points {
     let [low, high] = [f64::MIN, f64::MAX].map(|bound| Box::new(Expr::Literal(Value::Double(bound))));
-    let expr = Box::new(Expr::Cast { expr: Box::new(value), data_type: DataType::Double });
-    Expr::Between { expr, negated: false, low, high }
+    let double = Expr::Cast { expr: Box::new(value), data_type: DataType::Double };
+    let condition = Expr::Between { expr: Box::new(double.clone()), negated: false, low, high };
+    Points { condition, value: (rule == Rule::Consumption).then_some(double) }
 }
 
 impl StreamPlan {
     /// Whether the result of a window depends on a row before the window.
     #[must_use]
     pub fn reads_previous_row(&self) -> bool {
-        !self.series.conditions.is_empty()
+        !self.series.points.is_empty()
     }
 
     /// Whether the result of a window also depends on a row after the window.
@@ -73,16 +83,17 @@ impl StreamPlan {
         self.series.interpolated > 0
     }
 
-    /// Whether the query has INCREASE or RATE.
+    /// Whether the query has a counter function.
     #[must_use]
     pub fn has_counters(&self) -> bool {
-        self.series.conditions.len() > self.series.interpolated
+        self.series.points.len() > self.series.interpolated
     }
 
-    /// The numbers of all series. A change of their points also changes the windows of the next point.
+    /// The numbers of all series. A change of their points also changes the windows of the next point. With the rule
+    /// of CONSUMPTION, it reaches up to the third different value other than 0.
     #[must_use]
     pub fn series(&self) -> Range<usize> {
-        0..self.series.conditions.len()
+        0..self.series.points.len()
     }
 
     /// The series of TWA and ELAPSED. A change of their points changes the windows of the previous point too.
@@ -107,14 +118,14 @@ impl StreamPlan {
     }
 
     /// The source rows in `range` that pass WHERE and are a point of one of `series`, in no particular order. The columns
-    /// are the table's name, the timestamp, and whether the row is a point of each of `series`. Without child tables, the
-    /// name is empty and `tables` is ignored.
+    /// are the table's name, the timestamp, and whether the row is a point of each of `series`. A series with the rule
+    /// of CONSUMPTION has its value instead, as a DOUBLE that is finite in its points. Without child tables, the name is empty
+    /// and `tables` is ignored.
     ///
     /// A counter also has readings that a condition on the time excludes. Their steps are in no result.
     #[must_use]
     pub fn points_query(&self, tables: Option<&[String]>, range: TimeRange, series: &[usize]) -> Query {
-        let points = series.iter().filter_map(|index| self.series.conditions.get(*index));
-        let points: Vec<Expr> = points.cloned().collect();
+        let points = Vec::from_iter(series.iter().filter_map(|index| self.series.points.get(*index)));
         let (name, tables) = if self.has_child_tables() {
             (pseudo("tbname"), tables.map(table_in))
         } else {
@@ -122,8 +133,10 @@ impl StreamPlan {
         };
         let conditions =
             self.select.filter.clone().into_iter().chain(tables).chain(within(&self.time, range));
-        let filter = all_of(conditions.chain(any_of(points.clone())));
+        let is_point = any_of(points.iter().map(|of| of.condition.clone()).collect());
+        let filter = all_of(conditions.chain(is_point));
         let select = Select { from: self.select.from.clone(), filter, ..Select::default() };
-        query(select, [name, self.time.clone()].into_iter().chain(points))
+        let columns = points.iter().map(|of| of.value.as_ref().unwrap_or(&of.condition).clone());
+        query(select, [name, self.time.clone()].into_iter().chain(columns))
     }
 }

@@ -10,7 +10,7 @@ use super::Partitioning;
 use super::neighbours::is_interpolated;
 use super::partition::Partitions;
 use super::source::Source;
-use crate::binder::visit::has_aggregate;
+use crate::binder::visit::{has_aggregate, is_counter_event};
 
 const ON_TARGET: &str = "remove it from the stream, and use it when you query the target";
 const ONE_TABLE: &str = "a stream reads one table; create a stream for each table or step";
@@ -75,6 +75,22 @@ pub(super) fn check_expression(expr: &Expr) -> Result<()> {
         Expr::Function { name, at, .. } => function_error(name).map(|error| error.or_at(at.0)),
         _ => None,
     })
+}
+
+/// Refuses COUNTER_EVENT where it could change more than the result of its own window.
+pub(super) fn check_counter_events(expr: &Expr) -> Result<()> {
+    let mut found = None;
+    walk(expr, &mut |part| match part {
+        Expr::Function { at, .. } if is_counter_event(part) => {
+            found = found.or(Some(*at));
+            false
+        }
+        Expr::Function { name, .. } => !function::is_aggregate(name) || name == "twa",
+        _ => true,
+    });
+    let Some(at) = found else { return Ok(()) };
+    let hint = "aggregate it over a window, as in COUNT(COUNTER_EVENT(x, limit))";
+    Err(refused("COUNTER_EVENT outside an aggregate, or in TWA", hint).or_at(at.0))
 }
 
 fn function_error(name: &str) -> Option<Error> {

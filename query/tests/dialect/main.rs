@@ -6,6 +6,7 @@ mod aggregates;
 mod blobs;
 mod cluster;
 mod comparisons;
+mod consumption;
 mod cooperative;
 mod counters;
 mod decimals;

@@ -78,6 +78,8 @@ fn queries_that_cannot_be_maintained_are_refused_with_a_remedy() {
         ("SELECT COUNT(*) FROM s PARTITION BY g", "without a window"),
         ("SELECT ts, DIFF(v) FROM a", "DIFF"),
         ("SELECT ts, SUM(v) OVER (ORDER BY ts) FROM a", "OVER"),
+        ("SELECT ts, COUNTER_EVENT(v) FROM a", "COUNTER_EVENT"),
+        ("SELECT COUNT(*) FROM a WHERE COUNTER_EVENT(v, 5) IS NULL INTERVAL(1s)", "COUNTER_EVENT"),
         ("SELECT ts, RAND() FROM a", "RAND"),
         ("SELECT * FROM a WHERE ts > NOW - 1h", "NOW"),
         ("SELECT _qstart, COUNT(*) FROM a INTERVAL(1s)", "_qstart"),

@@ -125,6 +125,7 @@ async fn every_node_answers_from_files_caches_and_memtables() {
             "SELECT g, _wstart, AVG(v) FROM d.m WHERE v > 3 PARTITION BY g INTERVAL(10m) ORDER BY 1, 2",
             "SELECT g, _wstart, INCREASE(v, 96), RATE(v) FROM d.m WHERE ts >= 1700000500000 AND s <> 's4'
              PARTITION BY g INTERVAL(10m) ORDER BY 1, 2",
+            "SELECT CONSUMPTION(v, 50), COUNT(COUNTER_EVENT(v, 50)) FROM d.m WHERE ts >= 1700000500000",
             "SELECT ts, tbname, s FROM d.m ORDER BY ts",
             "SELECT * FROM d.t5",
             "SELECT TAGS tbname, g FROM d.m WHERE g <> 1 ORDER BY tbname",

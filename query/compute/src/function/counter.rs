@@ -1,7 +1,9 @@
-//! INCREASE and RATE, for both SQL modes.
+//! INCREASE, RATE, CONSUMPTION and COUNTER_EVENT, for both SQL modes.
 //!
-//! An operator above the scan gives each reading its step. INCREASE is the sum of the steps, and RATE has a UDAF.
+//! An operator above the scan gives each reading its step or its event. INCREASE and CONSUMPTION are the sum of the steps,
+//! and RATE has a UDAF.
 
+mod previous;
 mod rate;
 
 use arrow_schema::DataType as Arrow;
@@ -10,7 +12,7 @@ use datafusion::logical_expr::{Expr, cast};
 use model::{DECIMAL_DIGITS_MAX, DataType, DecimalText, Error, Result, SqlDialect};
 use serde::{Deserialize, Serialize};
 
-use super::call::{Aggregation, type_error, value_error};
+use super::call::{Aggregation, count_error, type_error, value_error};
 use super::decimal::{arithmetic, types::Digits};
 use super::registry::{Category, Registry};
 use super::standard::narrowed;
@@ -20,23 +22,33 @@ use crate::error::from_datafusion;
 use crate::expr::{Ty, Typed};
 use rate::Rate;
 
+pub use previous::{Previous, Reading, Rule};
+
 /// The SQL name of the sum of the steps.
 pub const INCREASE: &str = "increase";
 /// The SQL name of the steps per second.
 pub const RATE: &str = "rate";
+/// The SQL name of the sum of the steps that a meter can have made.
+pub const CONSUMPTION: &str = "consumption";
+/// The SQL name of the row function that says what is unusual about a step.
+pub const COUNTER_EVENT: &str = "counter_event";
 
 /// The digits of the difference of two 64-bit integers.
 const INTEGER_STEP_DIGITS: u8 = 20;
+/// It holds the name of each [`CounterEvent`].
+const EVENT_TYPE: DataType = DataType::Varchar(8);
 
 pub(super) fn register(registry: &mut Registry) {
     registry.planned(INCREASE, 1..=2, Category::Aggregate);
     registry.planned(RATE, 1..=2, Category::Aggregate);
+    registry.planned(CONSUMPTION, 2..=2, Category::Aggregate);
+    registry.planned(COUNTER_EVENT, 1..=2, Category::Scalar);
     registry.udaf::<ReductionUdaf<Rate>>(Rate::NAME);
 }
 
-/// Whether the function `name` is one of the two.
+/// Whether the function `name` is an aggregate of steps.
 pub fn is_counter(name: &str) -> bool {
-    name == INCREASE || name == RATE
+    matches!(name, INCREASE | RATE | CONSUMPTION)
 }
 
 /// The error for a call with OVER.
@@ -45,30 +57,121 @@ pub fn refused_over(name: &str) -> Error {
         .hint(format!("compute {name} for each window or group, and apply SUM(..) OVER (..) to the results"))
 }
 
-/// The arithmetic of a counter. It travels in plans.
+/// The functions that read counters. It travels in plans, and release 0.4.0 reads the first two as a `bool`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum CounterFunction {
+    /// [`INCREASE`]
+    Increase,
+    /// [`RATE`]
+    Rate,
+    /// [`CONSUMPTION`]
+    Consumption,
+    /// [`COUNTER_EVENT`]
+    Event,
+}
+
+impl CounterFunction {
+    /// The function that SQL calls `name`.
+    pub fn named(name: &str) -> Option<Self> {
+        [Self::Increase, Self::Rate, Self::Consumption, Self::Event]
+            .into_iter()
+            .find(|own| own.name() == name)
+    }
+
+    /// Its SQL name.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Increase => INCREASE,
+            Self::Rate => RATE,
+            Self::Consumption => CONSUMPTION,
+            Self::Event => COUNTER_EVENT,
+        }
+    }
+
+    /// The rule of a call with or without a second argument.
+    pub const fn rule(self, has_bound: bool) -> Rule {
+        match (self, has_bound) {
+            (Self::Consumption, _) | (Self::Event, true) => Rule::Consumption,
+            (Self::Increase | Self::Rate, _) | (Self::Event, false) => Rule::Increase,
+        }
+    }
+
+    /// Fails unless it takes this number of arguments.
+    pub fn check_arity(self, arguments: usize) -> Result<()> {
+        if arguments == 2 || (arguments == 1 && self != Self::Consumption) {
+            return Ok(());
+        }
+        let list = match self {
+            Self::Increase | Self::Rate => "(value [, maximum])",
+            Self::Consumption => "(value, limit), where limit is the most that a meter can use in an hour",
+            Self::Event => "(value [, limit])",
+        };
+        Err(count_error(self.name()).hint(format!("write {}{list}", self.name())))
+    }
+
+    /// The type of the column that the operator appends for it.
+    pub(crate) fn column_type(self, counter: Counter) -> Ty {
+        if self == Self::Event { Ty::plain(EVENT_TYPE) } else { counter.step_type() }
+    }
+
+    /// The type of the sum of its steps over readings of `data_type`. `None` if they are no numbers.
+    pub(super) fn total_type(self, data_type: &Arrow) -> Option<DataType> {
+        // The steps of CONSUMPTION can be negative.
+        let is_signed = self == Self::Consumption && data_type.is_unsigned_integer();
+        if is_signed { Some(DataType::BigInt) } else { sum_type(data_type) }
+    }
+}
+
+/// The results of COUNTER_EVENT.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CounterEvent {
+    Zero,
+    Return,
+    Dip,
+    Reset,
+    Jump,
+}
+
+impl CounterEvent {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Zero => "zero",
+            Self::Return => "return",
+            Self::Dip => "dip",
+            Self::Reset => "reset",
+            Self::Jump => "jump",
+        }
+    }
+}
+
+/// The arithmetic of a counter. Its bound is the second argument of the call: a maximum or a limit. It travels in plans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Counter {
     /// Readings and steps are DOUBLE.
     Float {
-        /// The bits of the maximum.
-        maximum_bits: Option<u64>,
+        /// The bits of the bound.
+        bound_bits: Option<u64>,
     },
     /// Readings are 64-bit integers or decimals, and steps are decimals.
     Exact {
         /// The precision of a step.
         precision: u8,
-        /// The scale of readings, steps and the maximum.
+        /// The scale of readings, steps and the bound.
         scale: u8,
         /// Unscaled.
-        maximum: Option<i128>,
+        bound: Option<i128>,
         /// Whether the way from the maximum to 0 counts as 1.
         is_integer: bool,
     },
 }
 
 impl Counter {
+    pub(crate) const fn has_bound(self) -> bool {
+        matches!(self, Self::Float { bound_bits: Some(_) } | Self::Exact { bound: Some(_), .. })
+    }
+
     /// The type of a step.
-    pub fn step_type(self) -> Ty {
+    fn step_type(self) -> Ty {
         Ty::plain(match self {
             Self::Float { .. } => DataType::Double,
             Self::Exact { precision, scale, .. } => DataType::Decimal { precision, scale },
@@ -76,52 +179,59 @@ impl Counter {
     }
 }
 
-/// A checked call of INCREASE or RATE.
+/// A checked call of a [`CounterFunction`].
 #[derive(Clone, Debug)]
 pub struct CounterCall {
     /// The reading of each row, in the type that `counter` reads.
     pub value: Expr,
-    /// How steps are computed.
+    /// The arithmetic of its steps.
     pub counter: Counter,
-    /// Whether it is RATE.
-    pub is_rate: bool,
-    /// The type of INCREASE.
+    /// What it calls.
+    pub function: CounterFunction,
+    /// The type of the sum of the steps.
     total: DataType,
 }
 
 impl CounterCall {
-    /// The call `name(value, maximum)`, where `value` has `data_type`. `maximum` is the text of a constant, or empty if
+    /// The call `function(value, bound)`, where `value` has `data_type`. `bound` is the text of a constant, or empty if
     /// the argument is no constant.
-    pub fn new(name: &str, value: Expr, data_type: &Arrow, maximum: Option<&str>) -> Result<Self> {
-        let total = total_type(data_type).ok_or_else(|| type_error(name))?;
+    pub fn new(
+        function: CounterFunction,
+        value: Expr,
+        data_type: &Arrow,
+        bound: Option<&str>,
+    ) -> Result<Self> {
+        let types = sum_type(data_type).zip(function.total_type(data_type));
+        let (widened, total) = types.ok_or_else(|| type_error(function.name()))?;
         let invalid = || {
-            value_error(name)
-                .hint("the maximum must be a positive constant that the counter's type can express")
+            let bound = if function.rule(true) == Rule::Consumption { "limit" } else { "maximum" };
+            value_error(function.name())
+                .hint(format!("the {bound} must be a positive constant that the counter's type can express"))
         };
         let exact = |precision: u8, scale: u8, is_integer: bool| -> Result<Counter> {
-            let maximum = maximum.map(|text| exact_maximum(text, scale, is_integer).ok_or_else(invalid));
-            Ok(Counter::Exact { precision, scale, maximum: maximum.transpose()?, is_integer })
+            let bound = bound.map(|text| exact_bound(text, scale, is_integer).ok_or_else(invalid));
+            Ok(Counter::Exact { precision, scale, bound: bound.transpose()?, is_integer })
         };
-        let (counter, read_as) = match (total, data_type) {
+        let (counter, read_as) = match (widened, data_type) {
             (DataType::Decimal { scale, .. }, Arrow::Decimal128(digits, _)) => {
                 let precision = digits.saturating_add(1).min(DECIMAL_DIGITS_MAX);
                 (exact(precision, scale, false)?, data_type.clone())
             }
             (DataType::Double, _) => {
-                let bits = maximum.map(|text| positive(text).map(f64::to_bits).ok_or_else(invalid));
-                (Counter::Float { maximum_bits: bits.transpose()? }, Arrow::Float64)
+                let bits = bound.map(|text| positive(text).map(f64::to_bits).ok_or_else(invalid));
+                (Counter::Float { bound_bits: bits.transpose()? }, Arrow::Float64)
             }
-            _ => (exact(INTEGER_STEP_DIGITS, 0, true)?, Ty::plain(total).arrow()),
+            _ => (exact(INTEGER_STEP_DIGITS, 0, true)?, Ty::plain(widened).arrow()),
         };
         let value = if read_as == *data_type { value } else { cast(value, read_as) };
-        Ok(Self { value, counter, is_rate: name == RATE, total })
+        Ok(Self { value, counter, function, total })
     }
 
-    /// The types of the columns that [`Self::result`] reads: the step, and for RATE the nanoseconds that it spans and
-    /// the name of its table.
+    /// The types of its columns: the event, or what [`Self::result`] reads. That is the step, and for RATE the nanoseconds
+    /// that it spans and the name of its table.
     pub fn column_types(&self) -> Vec<Ty> {
-        let mut types = vec![self.counter.step_type()];
-        if self.is_rate {
+        let mut types = vec![self.function.column_type(self.counter)];
+        if self.function == CounterFunction::Rate {
             types.extend([DataType::Double, model::limits::NAME_TYPE].map(Ty::plain));
         }
         types
@@ -158,8 +268,8 @@ impl CounterCall {
     }
 }
 
-/// The type of INCREASE over readings of `data_type`. `None` if they are no numbers.
-pub(super) fn total_type(data_type: &Arrow) -> Option<DataType> {
+/// The type of SUM over readings of `data_type`. `None` if they are no numbers.
+fn sum_type(data_type: &Arrow) -> Option<DataType> {
     match data_type {
         Arrow::Decimal128(_, scale) => DataType::decimal(DECIMAL_DIGITS_MAX, *scale),
         Arrow::Float32 | Arrow::Float64 => Some(DataType::Double),
@@ -172,8 +282,8 @@ fn positive(text: &str) -> Option<f64> {
     text.parse::<f64>().ok().filter(|number| number.is_finite() && *number > 0.0)
 }
 
-fn exact_maximum(text: &str, scale: u8, is_integer: bool) -> Option<i128> {
+fn exact_bound(text: &str, scale: u8, is_integer: bool) -> Option<i128> {
     positive(text).filter(|number| !is_integer || number.fract() == 0.0)?;
-    let maximum = DecimalText::parse(text)?.round(DECIMAL_DIGITS_MAX, scale)?.unscaled;
-    (maximum > 0).then_some(maximum)
+    let bound = DecimalText::parse(text)?.round(DECIMAL_DIGITS_MAX, scale)?.unscaled;
+    (bound > 0).then_some(bound)
 }

@@ -1,22 +1,29 @@
-//! Gives each reading of a counter its step, for INCREASE and RATE.
+//! Gives each reading of a counter its step, for INCREASE, RATE and CONSUMPTION, or its COUNTER_EVENT.
 //!
 //! The input only filters and projects one scan, which delivers table by table in time order. Each partition is
 //! processed by itself, and keeps its order. `history` finds the readings before the scan's time range.
+//! `difference` and `consumption` have the two rules.
 
+mod consumption;
 mod difference;
 mod exec;
 mod history;
 mod node;
+mod number;
+mod readings;
 mod rows;
 mod run;
+mod search;
+mod small_drops;
 
 use arrow_schema::{DataType, Field};
 use serde::{Deserialize, Serialize};
 
-use crate::function::counter::Counter;
+use crate::function::counter::{Counter, CounterFunction, Rule};
 
 pub use exec::StepsExec;
 pub use node::{StepsNode, plan_steps};
+pub use small_drops::SmallDrops;
 
 /// The parameters of the operator, which finds its columns by name. They travel in plans.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -32,10 +39,21 @@ pub struct Steps {
 /// One counter of each table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Series {
-    /// How its steps are computed.
+    /// The arithmetic of its steps.
     pub counter: Counter,
+    /// The function that reads them.
+    pub function: CounterFunction,
+}
+
+impl Series {
     /// Whether the time that each step spans is needed too.
-    pub has_spans: bool,
+    pub fn has_spans(self) -> bool {
+        self.function == CounterFunction::Rate
+    }
+
+    fn rule(self) -> Rule {
+        self.function.rule(self.counter.has_bound())
+    }
 }
 
 impl Steps {
@@ -54,7 +72,7 @@ impl Steps {
         format!("steps#{}#value{series}", self.id)
     }
 
-    /// The appended column with the steps of a series. It is NULL in rows without a step.
+    /// The appended column with the steps or events of a series. It is NULL in rows without one.
     pub fn step_name(&self, series: usize) -> String {
         format!("steps#{}#step{series}", self.id)
     }
@@ -72,8 +90,12 @@ impl Steps {
     fn appended(&self) -> Vec<Field> {
         let mut fields = Vec::new();
         for (index, series) in self.series.iter().enumerate() {
-            fields.push(Field::new(self.step_name(index), series.counter.step_type().arrow(), true));
-            if series.has_spans {
+            fields.push(Field::new(
+                self.step_name(index),
+                series.function.column_type(series.counter).arrow(),
+                true,
+            ));
+            if series.has_spans() {
                 fields.push(Field::new(self.span_name(index), DataType::Float64, true));
             }
         }

@@ -72,7 +72,7 @@ impl NoEffect {
                 "all streams have the same priority, and MAX_DELAY gives results of open windows"
             }
             Self::StreamWithoutWindow => "a stream without a window writes each row at once",
-            Self::StreamCounters => "INCREASE and RATE count late rows, so that no step is lost",
+            Self::StreamCounters => "counter functions count late rows, so that no step is lost",
             Self::TagComment => "comments on tags are not stored",
             Self::Hint => "the planner reads no hints",
             Self::Explain => "EXPLAIN has one level of detail, and EXPLAIN ANALYZE runs the whole query",

@@ -318,7 +318,9 @@ fn check_stream_length(bytes: usize) -> Result<()> {
 fn has_counter(query: &Query) -> bool {
     let SetExpr::Select(select) = &query.body else { return false };
     let is_counter = |part: &Expr| match part {
-        Expr::Function { name, .. } => name == "increase" || name == "rate",
+        Expr::Function { name, .. } => {
+            matches!(name.as_str(), "increase" | "rate" | "consumption" | "counter_event")
+        }
         _ => false,
     };
     select.expressions().into_iter().any(|expr| any(expr, is_counter))

@@ -109,11 +109,11 @@ const WITH_DISTINCT: &[&str] = &[
 /// Aggregate, selection and row-sequence functions: what a topic's query must not have.
 #[rustfmt::skip]
 const AGGREGATES: &[&str] = &[
-    "apercentile", "avg", "bottom", "cols", "corr", "count", "csum", "derivative", "diff", "elapsed",
-    "fill_forward", "first", "group_concat", "histogram", "hyperloglog", "increase", "interp", "irate", "lag",
-    "last", "last_row", "lead", "leastsquares", "mavg", "max", "min", "mode", "percentile", "rate", "sample",
-    "spread", "statecount", "stateduration", "std", "stddev", "stddev_pop", "stddev_samp", "sum", "tail",
-    "top", "twa", "unique", "var_pop", "var_samp", "variance",
+    "apercentile", "avg", "bottom", "cols", "consumption", "corr", "count", "counter_event", "csum",
+    "derivative", "diff", "elapsed", "fill_forward", "first", "group_concat", "histogram", "hyperloglog",
+    "increase", "interp", "irate", "lag", "last", "last_row", "lead", "leastsquares", "mavg", "max", "min",
+    "mode", "percentile", "rate", "sample", "spread", "statecount", "stateduration", "std", "stddev",
+    "stddev_pop", "stddev_samp", "sum", "tail", "top", "twa", "unique", "var_pop", "var_samp", "variance",
 ];
 
 /// Whether `word` (any case) may stand where nothing but a name can.

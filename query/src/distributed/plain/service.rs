@@ -67,7 +67,7 @@ impl ServerStreamingService<Vec<u8>> for PlainScanService {
             Ok(batches) => batches
                 .map(move |batch| match batch {
                     Ok(batch) => encode_rows(&batch),
-                    Err(outcome) => encode_end(failure::decode(dnode, &outcome)),
+                    Err(outcome) => encode_end(failure::decode(dnode, &outcome).map(drop)),
                 })
                 .boxed(),
             Err(error) => stream::iter([encode_end(Err(from_datafusion(error)))]).boxed(),

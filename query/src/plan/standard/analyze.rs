@@ -59,22 +59,29 @@ fn rewrite_expressions(
     plan: LogicalPlan,
     rewrite: impl Fn(Expr, &DFSchema) -> DfResult<Expr>,
 ) -> DfResult<LogicalPlan> {
-    let rewritten = plan.rewrite_up_with_subqueries(&mut |node| {
-        let schema = merge_schema(&node.inputs());
-        let names = NamePreserver::new(&node);
-        let mut rewrite_named = |expr: Expr| -> DfResult<Transformed<Expr>> {
-            let name = names.save(&expr);
-            let expr = expr.rewrite_up(&mut |part| rewrite(part, &schema).map(Transformed::yes))?;
-            Ok(expr.update_data(|expr| name.restore(expr)))
-        };
-        let node = node.rewrite_expressions(&mut |expr| match expr {
-            // Each key of a grouping set is a column.
-            Expr::GroupingSet(_) => expr.rewrite_children(&mut rewrite_named),
-            _ => rewrite_named(expr),
-        })?;
-        common_types::align_union(node.data)?.recompute_schema().map(Transformed::yes)
-    });
+    let rewritten =
+        plan.rewrite_up_with_subqueries(&mut |node| rewrite_node(node, &rewrite).map(Transformed::yes));
     Ok(rewritten?.data)
+}
+
+/// As [`rewrite_expressions`], for one node.
+pub(super) fn rewrite_node(
+    node: LogicalPlan,
+    rewrite: &dyn Fn(Expr, &DFSchema) -> DfResult<Expr>,
+) -> DfResult<LogicalPlan> {
+    let schema = merge_schema(&node.inputs());
+    let names = NamePreserver::new(&node);
+    let mut rewrite_named = |expr: Expr| -> DfResult<Transformed<Expr>> {
+        let name = names.save(&expr);
+        let expr = expr.rewrite_up(&mut |part| rewrite(part, &schema).map(Transformed::yes))?;
+        Ok(expr.update_data(|expr| name.restore(expr)))
+    };
+    let node = node.rewrite_expressions(&mut |expr| match expr {
+        // Each key of a grouping set is a column.
+        Expr::GroupingSet(_) => expr.rewrite_children(&mut rewrite_named),
+        _ => rewrite_named(expr),
+    })?;
+    common_types::align_union(node.data)?.recompute_schema()
 }
 
 /// Makes INTERSECT ALL and EXCEPT ALL match each row once, by numbering equal rows. DataFusion plans them as plain

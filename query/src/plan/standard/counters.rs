@@ -1,45 +1,40 @@
-//! Replaces the calls of `increase` and `rate` with aggregates of their steps. Runs once types are coerced and views
-//! are inlined.
+//! Replaces the calls of `increase`, `rate` and `consumption` with aggregates of their steps, and those of `counter_event`
+//! with columns. Runs once types are coerced and views are inlined.
 
 use std::sync::Arc;
 
 use arrow_schema::DataType as Arrow;
 use compute::error::to_datafusion;
-use compute::expr::Typed;
+use compute::expr::{Typed, all_of, conjuncts};
 use compute::function::Aggregation;
-use compute::function::counter::{CounterCall, is_counter, refused_over};
+use compute::function::counter::{COUNTER_EVENT, CounterCall, CounterFunction, is_counter, refused_over};
 use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion};
-use datafusion::common::{DFSchema, Result as DfResult};
-use datafusion::logical_expr::expr::AggregateFunction;
-use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable as _, LogicalPlan, Projection};
+use datafusion::common::{Column, DFSchema, Result as DfResult, internal_err};
+use datafusion::logical_expr::expr::{AggregateFunction, ScalarFunction};
+use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable as _, Filter, LogicalPlan, Projection};
 use model::{Code, Error, SqlDialect};
 
+use super::analyze::rewrite_node;
 use super::source::column_named;
 use crate::plan::context::Context;
 use crate::plan::steps::{FilteredCall, add_steps};
 
 pub(super) fn plan(cx: &Context<'_>, plan: LogicalPlan) -> DfResult<LogicalPlan> {
-    let found = plan.walk_with_subqueries(&mut |node| match node {
-        LogicalPlan::Aggregate(aggregate) if has_counter(aggregate) => Ok(TreeNodeRecursion::Stop),
-        LogicalPlan::Window(window) => {
+    let mut is_found = false;
+    plan.walk_with_subqueries(&mut |node| {
+        if let LogicalPlan::Window(window) = node {
             window.window_expr.iter().try_for_each(check_over)?;
-            Ok(TreeNodeRecursion::Continue)
         }
-        _ => Ok(TreeNodeRecursion::Continue),
+        is_found |= has_call(node)?;
+        Ok(TreeNodeRecursion::Continue)
     })?;
-    if found != TreeNodeRecursion::Stop {
+    if !is_found {
         return Ok(plan);
     }
-    let rewritten = plan.rewrite_up_with_subqueries(&mut |node| match &node {
-        LogicalPlan::Aggregate(aggregate) if has_counter(aggregate) => {
-            over_steps(cx, aggregate).map(Transformed::yes)
-        }
-        LogicalPlan::Window(window) => {
-            window.window_expr.iter().try_for_each(check_over)?;
-            Ok(Transformed::no(node))
-        }
-        _ => Ok(Transformed::no(node)),
+    // From the top, so that all clauses of a SELECT share one operator.
+    let rewritten = plan.rewrite_down_with_subqueries(&mut |node| {
+        if has_call(&node)? { over_steps(cx, &node).map(Transformed::yes) } else { Ok(Transformed::no(node)) }
     });
     rewritten.data()
 }
@@ -54,25 +49,124 @@ fn check_over(expr: &Expr) -> DfResult<()> {
     Ok(())
 }
 
-fn has_counter(aggregate: &Aggregate) -> bool {
-    aggregate.aggr_expr.iter().any(|expr| counter_of(expr).is_some())
+fn has_call(node: &LogicalPlan) -> DfResult<bool> {
+    Ok(!counters_of(node).is_empty() || !events_of(std::slice::from_ref(node))?.is_empty())
 }
 
-fn counter_of(expr: &Expr) -> Option<&AggregateFunction> {
+fn counters_of(node: &LogicalPlan) -> Vec<(CounterFunction, &AggregateFunction)> {
+    let LogicalPlan::Aggregate(aggregate) = node else { return Vec::new() };
+    aggregate.aggr_expr.iter().filter_map(counter_of).collect()
+}
+
+fn counter_of(expr: &Expr) -> Option<(CounterFunction, &AggregateFunction)> {
     match expr {
         Expr::Alias(alias) => counter_of(&alias.expr),
-        Expr::AggregateFunction(call) if is_counter(call.func.name()) => Some(call),
+        Expr::AggregateFunction(call) => Some((CounterFunction::named(call.func.name())?, call)),
         _ => None,
     }
 }
 
-/// A plan with the columns of `aggregate`.
-fn over_steps(cx: &Context<'_>, aggregate: &Aggregate) -> DfResult<LogicalPlan> {
-    let Aggregate { input, group_expr, aggr_expr, schema, .. } = aggregate;
-    let calls = aggr_expr.iter().filter_map(counter_of).map(|call| bind_call(call, input.schema()));
-    let calls = calls.collect::<DfResult<Vec<_>>>()?;
-    let (input, columns) = add_steps(cx, input.as_ref().clone(), &calls)?;
+fn event_of(expr: &Expr) -> Option<&ScalarFunction> {
+    match expr {
+        Expr::ScalarFunction(call) if call.name() == COUNTER_EVENT => Some(call),
+        _ => None,
+    }
+}
 
+/// Whether `expr` calls `counter_event`.
+pub(super) fn has_event(expr: &Expr) -> bool {
+    matches!(expr.any_node(&mut |part| Ok(event_of(part).is_some())), Ok(true))
+}
+
+/// The distinct calls of `counter_event` in the expressions of `nodes`.
+fn events_of(nodes: &[LogicalPlan]) -> DfResult<Vec<ScalarFunction>> {
+    let mut events: Vec<ScalarFunction> = Vec::new();
+    for node in nodes {
+        node.walk_expressions(&mut |expr| {
+            expr.walk(&mut |part| {
+                if let Some(call) = event_of(part)
+                    && !events.contains(call)
+                {
+                    events.push(call.clone());
+                }
+                Ok(TreeNodeRecursion::Continue)
+            })
+        })?;
+    }
+    Ok(events)
+}
+
+/// A plan with the columns of `top`, in which the calls of its SELECT are replaced.
+fn over_steps(cx: &Context<'_>, top: &LogicalPlan) -> DfResult<LogicalPlan> {
+    let (nodes, rows) = divided(top)?;
+    let (events, mut calls) = (events_of(&nodes)?, Vec::new());
+    for event in &events {
+        calls.push(bind_call(CounterFunction::Event, &event.args, None, rows.schema())?);
+    }
+    for (function, call) in counters_of(top) {
+        calls.push(bind_aggregate(function, call, rows.schema())?);
+    }
+    let (mut plan, mut columns) = add_steps(cx, rows, &calls)?;
+    let (totals, step_columns) = (calls.split_off(events.len()), columns.split_off(events.len()));
+    let replace = |expr: Expr, _: &DFSchema| -> DfResult<Expr> {
+        let index = event_of(&expr).and_then(|call| events.iter().position(|event| event == call));
+        Ok(index.and_then(|index| columns.get(index)?.first()).cloned().map_or(expr, Expr::Column))
+    };
+    for node in nodes.into_iter().rev() {
+        let node = node.rewrite_children(&mut |_| Ok(Transformed::yes(plan.clone())))?;
+        plan = rewrite_node(node.data, &replace)?;
+    }
+    match plan {
+        LogicalPlan::Aggregate(aggregate) if !totals.is_empty() => {
+            with_totals(cx, &aggregate, &totals, step_columns)
+        }
+        LogicalPlan::Aggregate(_) | LogicalPlan::Projection(_) => Ok(plan),
+        _ => {
+            let outputs = top.schema().columns().into_iter().map(Expr::Column).collect();
+            Projection::try_new(outputs, Arc::new(plan)).map(LogicalPlan::Projection)
+        }
+    }
+}
+
+/// The nodes from `top` down that stay above the steps, and the rows below those. They are `top` itself, its windows, and
+/// the conditions of WHERE that read events.
+fn divided(top: &LogicalPlan) -> DfResult<(Vec<LogicalPlan>, LogicalPlan)> {
+    let (mut nodes, mut node) = (Vec::new(), top);
+    loop {
+        match node {
+            LogicalPlan::Filter(filter) if has_event(&filter.predicate) => {
+                let mut parts = Vec::new();
+                conjuncts(&filter.predicate, &mut parts);
+                let (on_events, on_rows): (Vec<Expr>, Vec<Expr>) =
+                    parts.into_iter().cloned().partition(has_event);
+                let filtered = |conditions: Vec<Expr>| match all_of(conditions) {
+                    Some(all) => Filter::try_new(all, Arc::clone(&filter.input)).map(LogicalPlan::Filter),
+                    None => Ok(filter.input.as_ref().clone()),
+                };
+                nodes.push(filtered(on_events)?);
+                return Ok((nodes, filtered(on_rows)?));
+            }
+            LogicalPlan::Window(_) => {}
+            _ if nodes.is_empty() => {}
+            _ => return Ok((nodes, node.clone())),
+        }
+        let &[input] = node.inputs().as_slice() else {
+            let error = Error::not_supported(format_args!("{COUNTER_EVENT} in this position"));
+            return Err(to_datafusion(error.hint("select it in a subquery, and use its alias here")));
+        };
+        nodes.push(node.clone());
+        node = input;
+    }
+}
+
+/// A plan with the columns of `aggregate`, whose input has the `columns` of each of its counters.
+fn with_totals(
+    cx: &Context<'_>,
+    aggregate: &Aggregate,
+    calls: &[FilteredCall],
+    columns: Vec<Vec<Column>>,
+) -> DfResult<LogicalPlan> {
+    let Aggregate { input, group_expr, aggr_expr, schema, .. } = aggregate;
     let (mut steps, mut aggregates) = (calls.iter().zip(columns), Vec::new());
     let mut outputs: Vec<Expr> = schema.columns().into_iter().map(Expr::Column).collect();
     let keys = outputs.len().saturating_sub(aggr_expr.len());
@@ -95,28 +189,41 @@ fn over_steps(cx: &Context<'_>, aggregate: &Aggregate) -> DfResult<LogicalPlan> 
         let result = call.result(&columns, SqlDialect::Standard, &mut aggregation).map_err(to_datafusion)?;
         *output = result.expr.alias_qualified(column.relation, column.name);
     }
-    let groups = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(input), group_expr.clone(), aggregates)?);
+    let groups =
+        LogicalPlan::Aggregate(Aggregate::try_new(Arc::clone(input), group_expr.clone(), aggregates)?);
     Projection::try_new(outputs, Arc::new(groups)).map(LogicalPlan::Projection)
 }
 
-fn bind_call(call: &AggregateFunction, input: &DFSchema) -> DfResult<FilteredCall> {
-    let (name, params) = (call.func.name(), &call.params);
+fn bind_aggregate(
+    function: CounterFunction,
+    call: &AggregateFunction,
+    input: &DFSchema,
+) -> DfResult<FilteredCall> {
+    let params = &call.params;
     if params.distinct || !params.order_by.is_empty() {
-        let error = Error::not_supported(format_args!("DISTINCT or ORDER BY in {name}"));
+        let error = Error::not_supported(format_args!("DISTINCT or ORDER BY in {}", function.name()));
         return Err(to_datafusion(
             error.hint("remove it: the readings of each table are taken in time order"),
         ));
     }
-    let (value, maximum) = match params.args.as_slice() {
-        [value] => (value, None),
-        [value, maximum] => (value, Some(constant_text(maximum).unwrap_or_default())),
-        _ => {
-            let error = Error::with(Code::ParameterCount, name);
-            return Err(to_datafusion(error.hint(format!("write {name}(value [, maximum])"))));
-        }
-    };
-    let bound = CounterCall::new(name, value.clone(), &value.get_type(input)?, maximum.as_deref());
-    Ok((bound.map_err(to_datafusion)?, params.filter.as_deref().cloned()))
+    bind_call(function, &params.args, params.filter.as_deref(), input)
+}
+
+fn bind_call(
+    function: CounterFunction,
+    args: &[Expr],
+    filter: Option<&Expr>,
+    input: &DFSchema,
+) -> DfResult<FilteredCall> {
+    function.check_arity(args.len()).map_err(to_datafusion)?;
+    if args.iter().chain(filter).any(has_event) {
+        let error = Error::with(Code::NestedAggregates, COUNTER_EVENT);
+        return Err(to_datafusion(error.hint("put a condition on events into WHERE")));
+    }
+    let Some(value) = args.first() else { return internal_err!("a counter function has an argument") };
+    let bound = args.get(1).map(|bound| constant_text(bound).unwrap_or_default());
+    let call = CounterCall::new(function, value.clone(), &value.get_type(input)?, bound.as_deref());
+    Ok((call.map_err(to_datafusion)?, filter.cloned()))
 }
 
 /// Text counts too, because a parameter without a type is text.

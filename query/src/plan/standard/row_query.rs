@@ -15,6 +15,7 @@ use model::{Code, Error, Result};
 use sql::ast::StandardQuery;
 
 use super::analyze::simplify;
+use super::counters::has_event;
 use super::source::{Source, SourceColumn, column_named, zoned};
 use super::subqueries::has_subquery;
 use super::types::{TimeTypes, precision_of};
@@ -70,7 +71,7 @@ pub(crate) fn plan_row_query(
     };
     let table = if let LogicalPlan::SubqueryAlias(alias) = table { &*alias.input } else { table };
     let is_table = matches!(table, LogicalPlan::TableScan(scan) if Source::scanned(&sources, scan).is_some());
-    if !is_table || projection.expr.iter().chain(filter).any(has_subquery) {
+    if !is_table || projection.expr.iter().chain(filter).any(|expr| has_subquery(expr) || has_event(expr)) {
         return Err(invalid());
     }
 

@@ -125,6 +125,7 @@ fn used_columns(cx: &Context<'_>, input: &SelectInput<'_>, groups: &Groups) -> H
     if let Some(time) = scope.timeline(None).map(|time| DfExpr::Column(time.column.clone())) {
         scope.key_beside(&time).iter().chain([&time]).for_each(&mut add);
     }
+    used.extend(scope.event_columns().map(|event| event.column.clone()));
     for item in &input.items {
         if let ItemSource::Column(column) = &item.source {
             used.insert(column.column.clone());

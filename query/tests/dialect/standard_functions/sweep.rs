@@ -24,6 +24,7 @@ pub(super) const NUMBERS: Calls = &[
     ("width_bucket", &["d", "0", "n + 9", "3"], ""),
     ("pi random version", &[], ""),
     ("coalesce greatest least nullif nvl ifnull", &["i", "2"], ""),
+    ("counter_event", &["i", "100"], ""),
 ];
 
 pub(super) const TEXTS: Calls = &[
@@ -68,7 +69,7 @@ pub(super) const AGGREGATES: Calls = &[
     ("first last", &["i", "ts"], ""),
     ("string_agg", &["s", "'-'"], ""),
     ("mode", &["i"], ""),
-    ("increase rate", &["i", "100"], ""),
+    ("increase rate consumption", &["i", "100"], ""),
     ("percentile_cont quantile_cont percentile_disc approx_percentile_cont", &["i", "0.5"], ""),
 ];
 

@@ -139,6 +139,7 @@ fn only_a_filter_and_projection_of_one_table_is_a_topic() {
         "SELECT i FROM m ORDER BY ts",
         "SELECT i FROM m LIMIT 1",
         "SELECT lag(i) OVER (ORDER BY ts) FROM m",
+        "SELECT i FROM m WHERE counter_event(i) IS NULL",
         "SELECT a.i FROM m AS a, m AS b",
         "SELECT m.i FROM m JOIN e USING (ts)",
         "SELECT i FROM m WHERE i IN (SELECT i FROM m)",

@@ -13,7 +13,7 @@ use super::counter::CounterUdaf;
 use super::ordered_set::OrderedSet;
 use super::percentile_cont::PercentileCont;
 use super::udf::{StandardUdf, calendar, callable};
-use crate::function::counter::{INCREASE, RATE};
+use crate::function::counter::CounterFunction;
 use crate::function::selector::{self, RowOrder};
 use crate::session::Session;
 
@@ -55,8 +55,8 @@ static AGGREGATE_TABLE: LazyLock<Table<AggregateUDF>> = LazyLock::new(|| {
     for (name, is_percentile) in [("mode", false), ("percentile_disc", true)] {
         table.insert(name, Arc::new(OrderedSet { is_percentile, is_descending: false }.udaf()));
     }
-    for name in [INCREASE, RATE] {
-        table.insert(name, Arc::new(CounterUdaf::new(name).into()));
+    for function in [CounterFunction::Increase, CounterFunction::Rate, CounterFunction::Consumption] {
+        table.insert(function.name(), Arc::new(CounterUdaf::new(function).into()));
     }
     table.insert("first", Arc::new(selector::plain(RowOrder::SMALLEST)));
     table.insert("last", Arc::new(selector::plain(RowOrder::LAST)));

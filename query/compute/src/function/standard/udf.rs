@@ -13,7 +13,7 @@ use model::{Code, Error, Precision, Zone};
 use super::arguments::Arguments;
 use super::definition::{Definition, Returns};
 use super::{
-    arithmetic, date_part, format, gap_fill, interval, interval_pattern, math, regex, text, time,
+    arithmetic, counter, date_part, format, gap_fill, interval, interval_pattern, math, regex, text, time,
     time_bucket, time_pattern, width_bucket,
 };
 use crate::calendar::Calendar;
@@ -22,7 +22,7 @@ use crate::function::vector::Operand;
 use crate::session::Session;
 
 /// The functions that a query can call by name.
-const CALLABLE: [&[Definition]; 12] = [
+const CALLABLE: [&[Definition]; 13] = [
     math::FUNCTIONS,
     text::FUNCTIONS,
     regex::FUNCTIONS,
@@ -35,6 +35,7 @@ const CALLABLE: [&[Definition]; 12] = [
     interval::FUNCTIONS,
     format::FUNCTIONS,
     width_bucket::FUNCTIONS,
+    counter::FUNCTIONS,
 ];
 
 static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| Signature::user_defined(Volatility::Immutable));

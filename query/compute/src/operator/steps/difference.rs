@@ -1,54 +1,88 @@
-//! Computes the steps of one series in one batch.
+//! The rule of INCREASE and RATE, for one series in one batch.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, BooleanBufferBuilder, Decimal128Array, Float64Array};
-use arrow::buffer::NullBuffer;
+use arrow::array::{ArrayRef, Float64Array, StringArray};
 use datafusion::common::{Result as DfResult, internal_err};
-use model::DECIMAL_DIGITS_MAX;
 
-use super::rows::{Numbers, Reading};
-use crate::function::counter::Counter;
+use super::Series;
+use super::number::Number;
+use super::readings::{Readings, Stretch, mistyped};
+use super::rows::Numbers;
+use super::small_drops::SmallDrops;
+use crate::function::counter::{Counter, CounterEvent, CounterFunction, Previous, Reading, Rule};
 
-/// Adjacent readings of one table.
-pub(super) struct Stretch {
-    /// Not empty.
-    pub(super) rows: Range<usize>,
-    /// The reading before the first of them.
-    pub(super) previous: Option<Reading>,
+/// Appends the steps or the resets to `columns`, and returns the state of the last table.
+pub(super) fn append(
+    readings: &Readings<'_>,
+    small_drops: &SmallDrops,
+    columns: &mut Vec<ArrayRef>,
+) -> DfResult<Previous> {
+    let (Series { counter, function }, numbers) = (readings.series, &readings.values.numbers);
+    let (stretches, last) = readings.stretches(|rows, previous| {
+        Some(previous.advance(Rule::Increase, readings.rows.last_reading(readings.values, rows)?))
+    })?;
+    if function == CounterFunction::Event {
+        columns.push(match numbers {
+            Numbers::Float(values) => resets::<f64>(values, &stretches)?,
+            Numbers::Exact(values) => resets::<i128>(values, &stretches)?,
+        });
+        return Ok(last);
+    }
+    columns.push(readings.step_column(steps(counter, numbers, &stretches)?, &stretches)?);
+    if function == CounterFunction::Rate {
+        columns.push(spans(readings, &stretches)?);
+    }
+    let latest_drop = match numbers {
+        Numbers::Float(values) => latest_small_drop::<f64>(values, &readings.rows.ticks, &stretches)?,
+        Numbers::Exact(values) => latest_small_drop::<i128>(values, &readings.rows.ticks, &stretches)?,
+    };
+    if let Some(ticks) = latest_drop {
+        small_drops.note(ticks);
+    }
+    Ok(last)
 }
 
-/// The step of each row. `stretches` are in the order of their rows.
-pub(super) fn steps(counter: Counter, numbers: &Numbers, stretches: &[Stretch]) -> DfResult<ArrayRef> {
+/// The step of each row.
+fn steps(counter: Counter, numbers: &Numbers, stretches: &[Stretch]) -> DfResult<Numbers> {
     match (counter, numbers) {
-        (Counter::Float { maximum_bits }, Numbers::Float(values)) => {
+        (Counter::Float { bound_bits }, Numbers::Float(values)) => {
             // Without a maximum, every reading is above it.
-            let maximum = maximum_bits.map_or(f64::NEG_INFINITY, f64::from_bits);
+            let maximum = bound_bits.map_or(f64::NEG_INFINITY, f64::from_bits);
             let step = |previous: f64, value: f64| float_step(previous, value, maximum);
-            let steps = map_pairs::<f64, f64>(values, stretches, |reading| reading.float, step)?;
-            Ok(Arc::new(Float64Array::new(steps.into(), validity(values.len(), stretches))))
+            Ok(Numbers::Float(map_pairs::<f64, f64>(values, stretches, f64::of, step)?.into()))
         }
-        (Counter::Exact { precision, scale, maximum, is_integer }, Numbers::Exact(values)) => {
-            let step = |previous: i128, value: i128| exact_step(previous, value, maximum, is_integer);
-            let steps = map_pairs::<i128, i128>(values, stretches, |reading| reading.exact, step)?;
-            let steps = Decimal128Array::new(steps.into(), validity(values.len(), stretches))
-                .with_precision_and_scale(precision, scale.cast_signed())?;
-            // A narrower step has a digit more than its readings.
-            if precision == DECIMAL_DIGITS_MAX {
-                steps.validate_decimal_precision(precision)?;
-            }
-            Ok(Arc::new(steps))
+        (Counter::Exact { bound, is_integer, .. }, Numbers::Exact(values)) => {
+            let step = |previous: i128, value: i128| exact_step(previous, value, bound, is_integer);
+            Ok(Numbers::Exact(map_pairs::<i128, i128>(values, stretches, i128::of, step)?.into()))
         }
-        _ => internal_err!("the readings of a counter have another type than its steps"),
+        _ => mistyped(),
     }
 }
 
 /// The nanoseconds that the step of each row spans.
-pub(super) fn spans(ticks: &[i64], ns_per_tick: i64, stretches: &[Stretch]) -> DfResult<ArrayRef> {
-    let span = |previous: i64, time: i64| time.abs_diff(previous) as f64 * ns_per_tick as f64;
-    let spans = map_pairs::<i64, f64>(ticks, stretches, |reading| reading.ticks, span)?;
-    Ok(Arc::new(Float64Array::new(spans.into(), validity(ticks.len(), stretches))))
+fn spans(readings: &Readings<'_>, stretches: &[Stretch]) -> DfResult<ArrayRef> {
+    let ns_per_tick = readings.ns_per_tick as f64;
+    let span = |previous: i64, time: i64| time.abs_diff(previous) as f64 * ns_per_tick;
+    let spans = map_pairs::<i64, f64>(&readings.rows.ticks, stretches, |reading| reading.ticks, span)?;
+    Ok(Arc::new(Float64Array::new(spans.into(), readings.validity(stretches))))
+}
+
+/// The event of each row. Without a maximum, every drop is a reset.
+fn resets<T: Number>(values: &[T], stretches: &[Stretch]) -> DfResult<ArrayRef> {
+    let event = |previous: T, value: T| (value < previous).then_some(CounterEvent::Reset.name());
+    Ok(Arc::new(StringArray::from(map_pairs(values, stretches, T::of, event)?)))
+}
+
+/// The latest time at which a reading has dropped by less than 10 %. Such a drop is never a wrap.
+fn latest_small_drop<T: Number>(values: &[T], ticks: &[i64], stretches: &[Stretch]) -> DfResult<Option<i64>> {
+    let is_small = |previous: T, value: T| value < previous && previous.minus(value).tenfold() < previous;
+    let drops = map_pairs(values, stretches, T::of, is_small)?;
+    // Without an early exit, the loop is vectorized.
+    if !drops.iter().fold(false, |any, is_drop| any | is_drop) {
+        return Ok(None);
+    }
+    Ok(ticks.iter().zip(drops).filter_map(|(ticks, is_drop)| is_drop.then_some(*ticks)).max())
 }
 
 /// It has only selections, so that a loop over it is vectorized.
@@ -94,17 +128,4 @@ fn map_pairs<T: Copy, U: Copy + Default>(
         }
     }
     Ok(results)
-}
-
-/// Which of so many rows have a step.
-fn validity(count: usize, stretches: &[Stretch]) -> Option<NullBuffer> {
-    let mut has_step = BooleanBufferBuilder::new(count);
-    for Stretch { rows, previous } in stretches {
-        let first = rows.start + usize::from(previous.is_none());
-        has_step.append_n(first - has_step.len(), false);
-        has_step.append_n(rows.end - first, true);
-    }
-    has_step.append_n(count - has_step.len(), false);
-    let nulls = NullBuffer::new(has_step.finish());
-    (nulls.null_count() > 0).then_some(nulls)
 }

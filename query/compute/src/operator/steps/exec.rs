@@ -19,6 +19,7 @@ use futures::StreamExt as _;
 use super::Steps;
 use super::history::{self, History};
 use super::run::Run;
+use super::small_drops::SmallDrops;
 use crate::memory::QueryMemory;
 use crate::operator::node::Batches;
 
@@ -75,7 +76,9 @@ impl StepsExec {
         let output = with_appended(schema, &self.steps);
         let history = History::of(&self.input, partition, context)?;
         let memory = QueryMemory::of(context).reservation("readings of counters");
-        Ok((Run::new(self.steps.clone(), rows, history, Arc::clone(&output), memory).batches(), output))
+        let run =
+            Run::new(self.steps.clone(), rows, history, Arc::clone(&output), memory, SmallDrops::of(context));
+        Ok((run.batches(), output))
     }
 }
 

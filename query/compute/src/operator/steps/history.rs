@@ -1,7 +1,7 @@
 //! Finds the last readings before the time range of a scan.
 //!
 //! The input of the operator runs again over ever earlier and longer ranges, each time only for the tables that still
-//! lack a reading. So it has the same conditions on readings, and works wherever the scan does.
+//! lack readings. So it has the same conditions on readings, and works wherever the scan does.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,7 +16,9 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use futures::StreamExt as _;
 
 use super::Steps;
-use super::rows::{Reading, Rows, ns_per_tick};
+use super::rows::{Rows, ns_per_tick};
+use super::search::Search;
+use crate::function::counter::Rule;
 use crate::operator::cooperative::YieldExec;
 use crate::operator::scan::VnodeScan;
 use crate::source::TimeRange;
@@ -25,13 +27,6 @@ use crate::tree::Tree as _;
 /// How far each search reaches behind the lower bound: from a second to half a year. A last one reads the rest.
 const REACH_SECONDS: [i64; 7] = [1, 1 << 4, 1 << 8, 1 << 12, 1 << 16, 1 << 20, 1 << 24];
 const NS_PER_SECOND: i64 = 1_000_000_000;
-
-/// The search for the last reading of one series of one table.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Search {
-    pub(super) is_open: bool,
-    pub(super) found: Option<Reading>,
-}
 
 /// One search for each series, by the name of the table.
 pub(super) type Searches = HashMap<String, Vec<Search>>;
@@ -61,7 +56,7 @@ impl History {
         }))
     }
 
-    /// Runs the open searches. Those that stay open have no reading to find.
+    /// Runs the open searches. Those that stay open have no more readings to find.
     pub(super) async fn search(&self, steps: &Steps, searches: &mut Searches) -> DfResult<()> {
         let ticks_per_second = NS_PER_SECOND / ns_per_tick(&self.input.schema(), steps)?;
         let starts = REACH_SECONDS.map(|seconds| self.bound.saturating_sub(seconds * ticks_per_second));
@@ -78,9 +73,7 @@ impl History {
                     note_readings(&Rows::of(batch, steps)?, searches);
                 }
             }
-            for search in searches.values_mut().flatten() {
-                search.is_open &= search.found.is_none();
-            }
+            searches.values_mut().flatten().for_each(Search::end_round);
             end = first;
         }
         Ok(())
@@ -134,12 +127,13 @@ fn open_tables(searches: &Searches) -> Vec<String> {
     names
 }
 
-/// Later rows of a table replace what its earlier ones have given.
 fn note_readings(rows: &Rows, searches: &mut Searches) {
     for (name, range) in &rows.tables {
-        for (search, values) in searches.get_mut(name).into_iter().flatten().zip(&rows.series) {
-            if search.is_open {
-                search.found = rows.last_reading(values, range.clone()).or(search.found);
+        let of_table = searches.get_mut(name).into_iter().flatten().zip(&rows.series);
+        for (search, values) in of_table.filter(|(search, _)| search.is_open) {
+            match search.rule {
+                Rule::Increase => search.note(rows.last_reading(values, range.clone())),
+                Rule::Consumption => search.note(range.clone().filter_map(|row| rows.reading(values, row))),
             }
         }
     }

@@ -14,20 +14,14 @@ use datafusion::common::{Result as DfResult, internal_err};
 use proto::size::batch_bytes;
 
 use super::Steps;
+use super::number::Number as _;
 use crate::error::Invariant as _;
-
-/// A row whose value is a finite number. Its series uses either `float` or `exact`.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Reading {
-    pub(super) ticks: i64,
-    pub(super) float: f64,
-    pub(super) exact: i128,
-}
+use crate::function::counter::Reading;
 
 pub(super) struct Rows {
     pub(super) batch: RecordBatch,
     pub(super) ticks: ScalarBuffer<i64>,
-    /// Adjacent rows of one table. The name is empty if the scan reads only one.
+    /// The rows of each table. The name is empty if the scan reads only one.
     pub(super) tables: Vec<(String, Range<usize>)>,
     pub(super) series: Vec<Values>,
 }
@@ -55,14 +49,21 @@ impl Rows {
         batch_bytes(&self.batch) + names + self.series.len() * self.ticks.len() * size_of::<i128>()
     }
 
+    /// The reading of `values` in `row`, if that has one.
+    pub(super) fn reading(&self, values: &Values, row: usize) -> Option<Reading> {
+        if values.valid.as_ref().is_some_and(|valid| valid.is_null(row)) {
+            return None;
+        }
+        let ticks = *self.ticks.get(row)?;
+        Some(match &values.numbers {
+            Numbers::Float(numbers) => numbers.get(row)?.at(ticks),
+            Numbers::Exact(numbers) => numbers.get(row)?.at(ticks),
+        })
+    }
+
     /// The last reading of `values` in `rows`.
     pub(super) fn last_reading(&self, values: &Values, rows: Range<usize>) -> Option<Reading> {
-        let row = rows.rev().find(|row| values.valid.as_ref().is_none_or(|valid| valid.is_valid(*row)))?;
-        let reading = Reading { ticks: *self.ticks.get(row)?, ..Reading::default() };
-        Some(match &values.numbers {
-            Numbers::Float(numbers) => Reading { float: *numbers.get(row)?, ..reading },
-            Numbers::Exact(numbers) => Reading { exact: *numbers.get(row)?, ..reading },
-        })
+        rows.rev().find_map(|row| self.reading(values, row))
     }
 }
 
@@ -82,10 +83,14 @@ fn tables_of(column: &ArrayRef) -> DfResult<Vec<(String, Range<usize>)>> {
     };
     let names = as_string_array(dictionary.values())?;
     let keys: ArrayRef = Arc::new(dictionary.keys().clone());
-    let mut tables = Vec::new();
+    let mut tables: Vec<(String, Range<usize>)> = Vec::new();
     for rows in partition(&[keys])?.ranges() {
-        let key = dictionary.key(rows.start).invariant("each row has a table")?;
-        tables.push((names.value(key).to_owned(), rows));
+        let name = names.value(dictionary.key(rows.start).invariant("each row has a table")?);
+        // A dictionary can have a name twice.
+        match tables.last_mut() {
+            Some((last, range)) if last.as_str() == name => range.end = rows.end,
+            _ => tables.push((name.to_owned(), rows)),
+        }
     }
     Ok(tables)
 }

@@ -1,6 +1,6 @@
-//! Processes one partition, and carries the last reading of the current table from batch to batch.
+//! Processes one partition, and carries the last readings of the current table from batch to batch.
 //!
-//! The first reading of a table needs the one before the time range. Batches wait for that, so that one search serves
+//! The first reading of a table needs those before the time range. Batches wait for them, so that one search serves
 //! many tables.
 
 use std::collections::VecDeque;
@@ -11,11 +11,14 @@ use arrow_schema::SchemaRef;
 use datafusion::common::{DataFusionError, Result as DfResult};
 use futures::{StreamExt as _, stream};
 
-use super::Steps;
-use super::difference::{self, Stretch};
-use super::history::{History, Search, Searches};
-use super::rows::{Reading, Rows, ns_per_tick};
+use super::history::{History, Searches};
+use super::readings::Readings;
+use super::rows::{Rows, ns_per_tick};
+use super::search::Search;
+use super::small_drops::SmallDrops;
+use super::{Steps, consumption, difference};
 use crate::error::to_datafusion;
+use crate::function::counter::{Previous, Rule};
 use crate::memory::Reservation;
 use crate::operator::node::Batches;
 
@@ -29,13 +32,14 @@ pub(super) struct Run {
     history: Option<History>,
     output: SchemaRef,
     memory: Reservation,
+    small_drops: Arc<SmallDrops>,
     waiting: VecDeque<Rows>,
     /// For the tables of `waiting`.
     searches: Searches,
     /// The table of the last row that was returned.
     table: String,
-    /// Its last reading of each series.
-    previous: Vec<Option<Reading>>,
+    /// Its state in each series.
+    previous: Vec<Previous>,
 }
 
 impl Run {
@@ -45,14 +49,16 @@ impl Run {
         history: Option<History>,
         output: SchemaRef,
         memory: Reservation,
+        small_drops: Arc<SmallDrops>,
     ) -> Self {
         Self {
-            previous: vec![None; steps.series.len()],
+            previous: vec![Previous::default(); steps.series.len()],
             steps,
             input: Some(input),
             history,
             output,
             memory,
+            small_drops,
             waiting: VecDeque::new(),
             searches: Searches::new(),
             table: String::new(),
@@ -106,54 +112,43 @@ impl Run {
     fn open_searches(&mut self, rows: &Rows) {
         for (name, range) in &rows.tables {
             for (index, (values, previous)) in rows.series.iter().zip(&self.previous).enumerate() {
-                let is_known = previous.is_some() && *name == self.table;
+                let is_known = previous.b.is_some() && *name == self.table;
                 if is_known || rows.last_reading(values, range.clone()).is_none() {
                     continue;
                 }
-                let series = self.searches.entry(name.clone()).or_default();
-                series.resize(rows.series.len(), Search::default());
-                if let Some(search) = series.get_mut(index) {
+                let closed = || self.steps.series.iter().map(|series| Search::new(series.rule())).collect();
+                if let Some(search) = self.searches.entry(name.clone()).or_insert_with(closed).get_mut(index)
+                {
                     search.is_open = true;
                 }
             }
         }
     }
 
+    /// `rows` follow those of the last call.
     fn append_steps(&mut self, rows: &Rows) -> DfResult<RecordBatch> {
-        let (stretches, mut columns) = (self.stretches(rows), rows.batch.columns().to_vec());
-        for ((series, values), stretches) in self.steps.series.iter().zip(&rows.series).zip(&stretches) {
-            columns.push(difference::steps(series.counter, &values.numbers, stretches)?);
-            if series.has_spans {
-                columns.push(difference::spans(
-                    &rows.ticks,
-                    ns_per_tick(&self.output, &self.steps)?,
-                    stretches,
-                )?);
-            }
+        let (mut columns, mut states) = (rows.batch.columns().to_vec(), Vec::new());
+        let ns_per_tick = ns_per_tick(&self.output, &self.steps)?;
+        for (index, (series, values)) in self.steps.series.iter().zip(&rows.series).enumerate() {
+            let starts = rows.tables.iter().map(|(name, _)| self.start(name, index)).collect();
+            let readings = Readings { series: *series, rows, values, ns_per_tick, starts };
+            states.push(match series.rule() {
+                Rule::Increase => difference::append(&readings, &self.small_drops, &mut columns)?,
+                Rule::Consumption => consumption::append(&readings, &mut columns)?,
+            });
+        }
+        self.previous = states;
+        if let Some((name, _)) = rows.tables.last() {
+            self.table.clone_from(name);
         }
         Ok(RecordBatch::try_new(Arc::clone(&self.output), columns)?)
     }
 
-    /// The stretches of each series in `rows`, which follow the rows of the last call.
-    fn stretches(&mut self, rows: &Rows) -> Vec<Vec<Stretch>> {
-        let mut all: Vec<Vec<Stretch>> = rows.series.iter().map(|_| Vec::new()).collect();
-        for (name, range) in &rows.tables {
-            if *name != self.table {
-                self.table.clone_from(name);
-                self.previous.fill(None);
-            }
-            for (previous, search) in
-                self.previous.iter_mut().zip(self.searches.get(name).into_iter().flatten())
-            {
-                *previous = previous.or(search.found);
-            }
-            for ((stretches, values), previous) in all.iter_mut().zip(&rows.series).zip(&mut self.previous) {
-                for stretch in values.stretches(range.clone()) {
-                    let last = rows.last_reading(values, stretch.clone());
-                    stretches.push(Stretch { rows: stretch, previous: std::mem::replace(previous, last) });
-                }
-            }
-        }
-        all
+    /// What precedes the next rows of `table` in a series.
+    fn start(&self, table: &str, series: usize) -> Previous {
+        let carried =
+            self.previous.get(series).filter(|previous| previous.b.is_some() && table == self.table);
+        let found = || self.searches.get(table)?.get(series).map(Search::previous);
+        carried.copied().or_else(found).unwrap_or_default()
     }
 }
