@@ -71,7 +71,7 @@ impl Statements {
             });
         };
         let schema = Arc::new(schema::of_result(&rows.query.columns));
-        let (note, statement_handle) = (std::mem::take(&mut rows.note), new_key());
+        let (note, statement_handle) = (rows.take_note()(), new_key());
         let messages = result::of_query(call, Arc::clone(&schema), rows);
         self.results.insert(&call.session.user, &statement_handle, (call.session.clone(), messages), 0);
         Ok(Executed { schema, ticket: TicketStatementQuery { statement_handle }, affected: None, note })

@@ -179,11 +179,12 @@ async fn run(
     let mut zone = String::new();
     match engine.execute(session, cx, &request.sql).await? {
         Outcome::Rows(mut result) => {
-            note = std::mem::take(&mut result.note);
+            let finished_note = result.take_note();
             rows = tokio::select! {
                 sent = send_rows(result, answers) => sent?,
                 error = session.terminated() => return Err(error),
             };
+            note = finished_note();
         }
         other => {
             match other {

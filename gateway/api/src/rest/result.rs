@@ -33,8 +33,8 @@ pub(super) async fn respond(
 ) -> Result<Response> {
     let (response, note) = match outcome {
         Outcome::Rows(mut result) => {
-            let note = std::mem::take(&mut result.note);
-            (rows(gateway, session, Chunks::new(result, format), accepts_gzip(request)).await?, note)
+            let note = result.take_note();
+            (rows(gateway, session, Chunks::new(result, format), accepts_gzip(request)).await?, note())
         }
         Outcome::Affected(count) => (affected(count, format)?, String::new()),
         Outcome::Warned { affected: count, note } => (affected(count, format)?, note),

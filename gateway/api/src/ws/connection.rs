@@ -43,8 +43,8 @@ impl Connection {
     pub async fn register(&self, session: &Session, outcome: Outcome) -> Result<Value> {
         let (mut fields, note) = match outcome {
             Outcome::Rows(mut rows) => {
-                let note = std::mem::take(&mut rows.note);
-                (self.results.open(&self.gateway.engine, session, rows).await?, note)
+                let note = rows.take_note();
+                (self.results.open(&self.gateway.engine, session, rows).await?, note())
             }
             Outcome::Affected(count) => (update_fields(count), String::new()),
             Outcome::Warned { affected, note } => (update_fields(affected), note),

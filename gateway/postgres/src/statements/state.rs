@@ -343,7 +343,7 @@ impl State {
         match outcome {
             Outcome::Rows(mut result) => {
                 self.new_tables.forget();
-                self.control.note(std::mem::take(&mut result.note));
+                self.control.note(result.take_note()());
                 return Ok(Answer::Rows(Rows::of(result)));
             }
             Outcome::Affected(rows) => return Ok(Answer::Done(rows)),

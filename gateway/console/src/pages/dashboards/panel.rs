@@ -104,7 +104,7 @@ pub(super) async fn show(
     // A table shows the values that the query returns.
     let labeller = (kind != Kind::Table).then(|| Labeller::new(operator, &tables));
     let cut_at = read(&mut result, &mut *display, labeller).await?;
-    let note = std::mem::take(&mut result.note);
+    let note = result.take_note()();
     drop(result);
 
     let content = match (display.finish(), timed) {

@@ -164,9 +164,14 @@ impl Runner {
     }
 
     async fn keep(&self, mut rows: ResultStream, source: Option<(StatementContext, &str)>) -> Result<Output> {
-        let note = std::mem::take(&mut rows.note);
+        let note = rows.take_note();
         let source = source.map(|(context, sql)| Source { context, sql: sql.to_owned() });
         let kept = self.results.keep(&self.operator.session, &self.registration.tab, rows, source).await?;
-        Ok(Output::Rows { id: kept.id, count: kept.spool.rows(), is_cut: kept.spool.cut().is_some(), note })
+        Ok(Output::Rows {
+            id: kept.id,
+            count: kept.spool.rows(),
+            is_cut: kept.spool.cut().is_some(),
+            note: note(),
+        })
     }
 }
