@@ -1,4 +1,7 @@
 //! A search for the nearest point of each series, from given times of several tables.
+//!
+//! In a series of CONSUMPTION, a change alters the steps up to the third different value after it. There the search goes on
+//! to that value.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,6 +9,9 @@ use std::sync::Arc;
 use query::source::TimeRange;
 
 use super::ranges::range;
+
+/// The different values whose steps a change can alter. A 0 does not count, because CONSUMPTION skips it.
+const VALUES_REACHED: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
@@ -49,6 +55,8 @@ pub(super) struct Point {
     pub table: Arc<str>,
     pub series: usize,
     pub ticks: i64,
+    /// The last point that a change at the start can affect. Without values, it is `ticks`.
+    pub reach: i64,
     /// From the time at which its search began.
     pub distance_ticks: i64,
 }
@@ -66,7 +74,44 @@ pub(super) struct Nearest {
 struct Start {
     position: i64,
     /// For each series.
-    found: Vec<Option<i64>>,
+    found: Vec<Found>,
+}
+
+/// The points of one series beyond one start.
+#[derive(Clone, Debug, Default)]
+struct Found {
+    nearest: Option<i64>,
+    /// Set only if the points have values.
+    farthest: Option<i64>,
+    /// The nearest different values, each at its first position, ascending by that.
+    values: Vec<(i64, f64)>,
+}
+
+impl Found {
+    fn note(&mut self, position: i64) {
+        self.nearest = Some(self.nearest.map_or(position, |known| known.min(position)));
+    }
+
+    /// A value that comes back counts once. That can only lengthen the reach, and lets points come in any order.
+    fn note_value(&mut self, position: i64, value: f64) {
+        self.note(position);
+        self.farthest = self.farthest.max(Some(position));
+        match self.values.iter_mut().find(|(_, known)| *known == value) {
+            Some((first, _)) => *first = position.min(*first),
+            None if value == 0.0 => {}
+            None => self.values.push((position, value)),
+        }
+        self.values.sort_unstable_by_key(|(first, _)| *first);
+        self.values.truncate(VALUES_REACHED);
+    }
+
+    fn is_complete(&self) -> bool {
+        self.nearest.is_some() && (self.farthest.is_none() || self.values.len() == VALUES_REACHED)
+    }
+
+    fn reach(&self) -> Option<i64> {
+        self.values.get(VALUES_REACHED - 1).map(|(first, _)| *first).or(self.farthest).or(self.nearest)
+    }
 }
 
 impl Nearest {
@@ -77,7 +122,11 @@ impl Nearest {
             let position = goal.side.mirror(ticks);
             search.last_start = search.last_start.max(position);
             search.read_until = search.read_until.min(position);
-            search.tables.entry(table).or_default().push(Start { position, found: vec![None; goal.series] });
+            search
+                .tables
+                .entry(table)
+                .or_default()
+                .push(Start { position, found: vec![Found::default(); goal.series] });
         }
         search
     }
@@ -86,7 +135,7 @@ impl Nearest {
     pub fn next_round(&mut self, distance_ticks: Option<i64>) -> Option<Round> {
         let Goal { side, limit, max_time, .. } = self.goal;
         let lacks = |starts: &[Start], series: usize| {
-            starts.iter().any(|start| start.found.get(series).is_some_and(Option::is_none))
+            starts.iter().any(|start| start.found.get(series).is_some_and(|found| !found.is_complete()))
         };
         let is_open = |series: &usize| self.tables.values().any(|starts| lacks(starts, *series));
         let series = Vec::from_iter((0..self.goal.series).filter(is_open));
@@ -107,26 +156,36 @@ impl Nearest {
     /// Notes a point of the current round. They may come in any order.
     pub fn note(&mut self, table: &str, series: usize, ticks: i64) {
         let position = self.goal.side.mirror(ticks);
-        for start in self.tables.get_mut(table).into_iter().flatten() {
-            if position > start.position
-                && let Some(found) = start.found.get_mut(series)
-            {
-                *found = Some(found.map_or(position, |known| known.min(position)));
-            }
-        }
+        self.reached(table, series, position).for_each(|found| found.note(position));
+    }
+
+    /// As [`Self::note`], in a series of CONSUMPTION.
+    pub fn note_value(&mut self, table: &str, series: usize, ticks: i64, value: f64) {
+        let position = self.goal.side.mirror(ticks);
+        self.reached(table, series, position).for_each(|found| found.note_value(position, value));
+    }
+
+    /// What the starts before `position` have found.
+    fn reached(&mut self, table: &str, series: usize, position: i64) -> impl Iterator<Item = &mut Found> {
+        let starts = self.tables.get_mut(table).into_iter().flatten();
+        starts
+            .filter(move |start| position > start.position)
+            .filter_map(move |start| start.found.get_mut(series))
     }
 
     pub fn into_points(self) -> Vec<Point> {
         let mut points = Vec::new();
         for (table, starts) in &self.tables {
             for start in starts {
-                let found =
-                    start.found.iter().enumerate().filter_map(|(series, of)| Some((series, of.as_ref()?)));
-                points.extend(found.map(|(series, position)| Point {
-                    table: Arc::clone(table),
-                    series,
-                    ticks: self.goal.side.mirror(*position),
-                    distance_ticks: position.saturating_sub(start.position),
+                points.extend(start.found.iter().enumerate().filter_map(|(series, found)| {
+                    let position = found.nearest?;
+                    Some(Point {
+                        table: Arc::clone(table),
+                        series,
+                        ticks: self.goal.side.mirror(position),
+                        reach: self.goal.side.mirror(found.reach()?),
+                        distance_ticks: position.saturating_sub(start.position),
+                    })
                 }));
             }
         }
@@ -169,6 +228,21 @@ mod tests {
         assert_eq!(search.next_round(None), round(range(106, i64::MAX), &["b"], &[1]));
         search.note("b", 1, 8_000);
         assert_eq!(times(search), [3, 9, 6, 8_000]);
+    }
+
+    #[test]
+    fn a_search_with_values_goes_on_to_the_third_different_one() {
+        let goal = Goal { side: Side::After, series: 1, limit: i64::MAX, max_time: Some(9_000) };
+        let mut search = Nearest::new(goal, [(Arc::from("a"), 0), (Arc::from("b"), 0)]);
+        assert_eq!(search.next_round(Some(10)), round(range(1, 10), &["a", "b"], &[0]));
+        for (ticks, value) in [(9, 4.0), (8, 3.0), (7, 3.0), (5, 2.0), (4, 0.0), (3, 1.0), (2, 1.0)] {
+            search.note_value("a", 0, ticks, value);
+            search.note_value("b", 0, ticks, f64::min(value, 2.0));
+        }
+        assert_eq!(search.next_round(None), round(range(11, i64::MAX), &["b"], &[0]));
+        search.note_value("b", 0, 500, 0.0);
+        let reached = Vec::from_iter(search.into_points().iter().map(|point| (point.ticks, point.reach)));
+        assert_eq!(reached, [(2, 7), (2, 500)]);
     }
 
     #[test]

@@ -1,12 +1,14 @@
-//! Finds the rows next to a change or a window, for INCREASE and RATE, and for TWA and ELAPSED with INTERVAL.
+//! Finds the rows next to a change or a window, for counters, and for TWA and ELAPSED with INTERVAL.
 //!
-//! A change also affects the windows of its table's next point in each series. With interpolation, it affects those of the
-//! previous point too, and a query must read the points on both sides of its windows.
+//! A change also affects the windows of its table's next point in each series, and for CONSUMPTION those up to the third
+//! different value. With interpolation, it affects those of the previous point too, and a query must read the points on
+//! both sides of its windows.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use arrow::array::AsArray as _;
+use arrow::datatypes::Float64Type;
 use model::{Error, Result};
 use query::source::TimeRange;
 use query::stream::StreamPlan;
@@ -53,7 +55,7 @@ impl Neighbours {
             schedule.add_stored(cx.plan(), table.as_ref(), time, now_ns);
         }
         for point in points {
-            schedule.add_neighbour(cx.plan(), &point.table, point.ticks, now_ns);
+            schedule.add_neighbour(cx.plan(), &point.table, range(point.ticks, point.reach), now_ns);
         }
         Ok(())
     }
@@ -177,8 +179,16 @@ async fn read(
     let mut result = cx.query(cx.plan().points_query(tables, round.time, &round.series)).await?;
     while let Some(batch) = result.query.next().await.transpose()? {
         let (names, times) = (names_of(batch.columns().first())?, ticks_of(batch.columns().get(1))?);
-        for (series, flags) in round.series.iter().zip(batch.columns().iter().skip(2)) {
-            let flags = flags.as_boolean_opt().ok_or_else(|| Error::internal("a condition is no BOOL"))?;
+        for (series, column) in round.series.iter().zip(batch.columns().iter().skip(2)) {
+            if let Some(values) = column.as_primitive_opt::<Float64Type>() {
+                for ((name, ticks), value) in names.iter().zip(times.iter()).zip(values.iter()) {
+                    if let Some(value) = value.filter(|value| value.is_finite()) {
+                        nearest.note_value(name.unwrap_or_default(), *series, *ticks, value);
+                    }
+                }
+                continue;
+            }
+            let flags = column.as_boolean_opt().ok_or_else(|| Error::internal("a condition is no BOOL"))?;
             for ((name, ticks), is_point) in names.iter().zip(times.iter()).zip(flags.iter()) {
                 if is_point == Some(true) {
                     nearest.note(name.unwrap_or_default(), *series, *ticks);

@@ -283,10 +283,10 @@ impl Schedule {
         }
     }
 
-    /// Schedules the windows of a row next to a change, even if they are closed.
-    pub fn add_neighbour(&mut self, plan: &StreamPlan, table: &Arc<str>, ticks: i64, now_ns: i64) {
+    /// Schedules the windows of the rows in `time`, which are next to a change, even if they are closed.
+    pub fn add_neighbour(&mut self, plan: &StreamPlan, table: &Arc<str>, time: TimeRange, now_ns: i64) {
         let processed = range(self.min_time.unwrap_or(i64::MIN), i64::MAX);
-        self.add(plan, Some(table), plan.starts(range(ticks, ticks)).intersect(processed), now_ns);
+        self.add(plan, Some(table), plan.starts(time).intersect(processed), now_ns);
     }
 
     /// Notes the newest stored row. The backfill leaves open windows to this schedule.

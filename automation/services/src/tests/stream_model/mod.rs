@@ -3,12 +3,13 @@
 //!
 //! `workload` chooses the operations, and `run` applies them to the `server` and to the model of the `source`. `windows`
 //! and `sessions` judge the `results` of each `stream`. `power` makes the files lose their latest writes.
-//! `chained`, `first_window`, `lost_starts` and `reopened` test other streams on the same server and source.
+//! `chained`, `consumption`, `first_window`, `lost_starts` and `reopened` test other streams on the same server and source.
 //!
 //! The source does not change between the first step of a stream and the next check. So a final window must have what it
 //! had at the last check, however the steps were ordered or interrupted.
 
 mod chained;
+mod consumption;
 mod first_window;
 mod lost_starts;
 mod power;

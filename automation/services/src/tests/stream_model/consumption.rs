@@ -1,0 +1,109 @@
+//! Streams of CONSUMPTION and COUNTER_EVENT over faulty meters whose rows do not expire.
+
+use std::collections::BTreeMap;
+
+use super::server::Server;
+use super::source::{Change, Rows, Source, TABLES};
+use super::windows::window_of;
+use crate::tests::random::{Random, seeds};
+
+const LIMIT: i64 = 50;
+const HOURS: i64 = 48;
+const ROUNDS: usize = 6;
+/// The target, the key of the partitions, the hours of a window, and whether the stream counts events.
+const STREAMS: [(&str, &str, i64, bool); 3] =
+    [("hourly", "tbname", 1, false), ("shared", "k", 3, false), ("faults", "tbname", 1, true)];
+
+/// An hour and a value.
+type Reading = (i64, i64);
+
+fn fits((from_hour, from): Reading, (to_hour, to): Reading) -> bool {
+    (-LIMIT.min(from / 10)..=LIMIT * (to_hour - from_hour)).contains(&(to - from))
+}
+
+/// The step, and whether it has an event.
+fn step_between(b: Reading, x: Reading) -> (i64, bool) {
+    if fits(b, x) { (x.1 - b.1, x.1 < b.1) } else { (if x.1 < b.1 && x.1 <= LIMIT { x.1 } else { 0 }, true) }
+}
+
+/// `x` is added to the readings that count if it is one of them.
+fn step(counted: &mut Vec<Reading>, x: Reading) -> Option<(i64, bool)> {
+    let is_return = |a: Reading, b: Reading| {
+        fits(a, x) && (x.1 < b.1 || (x.1 - a.1).abs() < (x.1 - b.1).abs()) && !(fits(a, b) && fits(b, x))
+    };
+    let step = match *counted.as_slice() {
+        [] => None,
+        [.., b] if x.1 == b.1 || x.1 == 0 => return Some((0, x.1 != b.1)),
+        [.., a, b] if is_return(a, b) => Some((x.1 - a.1 - step_between(a, b).0, true)),
+        [.., b] => Some(step_between(b, x)),
+    };
+    counted.push(x);
+    step
+}
+
+/// The results of all tables by the start of their window. A table's first reading has no step.
+fn totals(source: &Source, hours: i64, counts_events: bool) -> BTreeMap<i64, i64> {
+    let mut totals = BTreeMap::new();
+    for table in &source.tables {
+        let mut counted = Vec::new();
+        for (&hour, &value) in &table.rows {
+            let term = match step(&mut counted, (hour, value)) {
+                stepped if counts_events => i64::from(stepped.is_some_and(|(_, has_event)| has_event)),
+                Some((amount, _)) => amount,
+                None => continue,
+            };
+            *totals.entry(window_of(hour, hours).start).or_default() += term;
+        }
+    }
+    totals
+}
+
+/// The meter catches up every four hours, so that it depends on the time of a repeated value whether it fits.
+fn reading(random: &mut Random, hour: i64) -> i64 {
+    let value = 1_000 + hour / 4 * 130;
+    match random.index(10) {
+        0 => 0,
+        1 | 2 => 65_535,
+        3 => value - random.within(1..9),
+        4 => random.within(1..LIMIT),
+        _ => value,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn results_follow_late_readings_and_deletes() {
+    for seed in seeds("STREAM_SEED") {
+        let (mut source, mut random) = (Source::new(HOURS, 2_400), Random(seed));
+        let mut server = Server::start(seed, &source).await;
+        for (target, key, hours, counts_events) in STREAMS {
+            let total = if counts_events { "COUNT(COUNTER_EVENT(v, 50))" } else { "CONSUMPTION(v, 50)" };
+            let sql = format!(
+                "CREATE STREAM to_{target} TRIGGER AT_ONCE IGNORE EXPIRED 0 FILL_HISTORY 1 INTO {target} AS \
+                 SELECT _wstart AS w, {total} AS total FROM raw.m PARTITION BY {key} INTERVAL({hours}h) \
+                 HAVING {total} IS NOT NULL"
+            );
+            server.run(&sql).await;
+        }
+        let mut supervisor = server.start_streams();
+        for round in 0..ROUNDS {
+            let (mut rows, writes) = (Rows::new(), if round == 0 { HOURS } else { 2 });
+            for table in 0..TABLES {
+                for _ in 0..writes {
+                    let hour = random.within(0..HOURS);
+                    rows.insert((table, hour), reading(&mut random, hour));
+                }
+            }
+            let (table, first) = (random.index(TABLES), random.within(0..HOURS));
+            for change in [Change::Write(rows), Change::Delete(Some(table), first..=first + 1)] {
+                server.change(&change).await;
+                source.apply(&change);
+            }
+            server.await_lag_0().await;
+            for (target, _, hours, counts_events) in STREAMS {
+                let expected = totals(&source, hours, counts_events);
+                assert_eq!(server.totals(target).await, expected, "{target} after round {round}");
+            }
+        }
+        supervisor.stop().await;
+    }
+}
