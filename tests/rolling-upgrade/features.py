@@ -7,6 +7,7 @@ import json
 import time
 from hashlib import sha256
 
+from nodes import NEW
 from waiting import eventually, note, wait_until
 
 FEATURES = []
@@ -54,6 +55,29 @@ def text_to_number(cluster, node):
     for other in cluster.nodes:
         assert other.sql("SELECT v FROM parsed.s ORDER BY ts") == [{"v": 21.5}, {"v": None}]
     node.sql("DROP DATABASE parsed")
+
+
+@feature
+def counters(cluster, node):
+    node.sql("CREATE DATABASE metered VGROUPS 1")
+    node.sql("CREATE TABLE metered.t (ts TIMESTAMP, v INT)")
+    node.sql("INSERT INTO metered.t VALUES (now - 2s, 100) (now - 1s, 110) (now, 108)")
+    select = "SELECT _wstart AS ts, INCREASE(v) AS total FROM metered.t INTERVAL(1h)"
+    node.sql(f"CREATE STREAM metering TRIGGER AT_ONCE FILL_HISTORY 1 INTO metered.hours AS {select}")
+    # The old release must get neither the new functions nor the report of the small drop.
+    for other in cluster.nodes:
+        assert other.sql("SELECT INCREASE(v) AS total FROM metered.t") == [{"total": 118}]
+    for other in cluster.running(NEW):
+        assert other.sql("SELECT CONSUMPTION(v, 50) AS total FROM metered.t") == [{"total": 8}]
+
+    def check():
+        for other in cluster.nodes:
+            [stream] = other.sql("SHOW metered.STREAMS")
+            assert (stream["status"], stream["lag"]) == ("ready", 0)
+            assert ("for a reset" in (stream["message"] or "")) == (min(cluster.formats()) == NEW.level)
+
+    eventually(check)
+    node.sql("DROP DATABASE metered")
 
 
 @feature

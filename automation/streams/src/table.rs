@@ -191,6 +191,7 @@ fn message(
                 left_out(progress, show(watermark)),
                 dated_ahead(&progress.future, show(progress.future.time)),
                 finals,
+                show(progress.small_drop).as_deref().map(took_small_drop),
             ])
         }
     }
@@ -216,6 +217,14 @@ fn left_final(finals: &FinalWindows, time: Option<String>) -> Option<String> {
         counted(finals.changes, "change"),
         time?
     ))
+}
+
+/// `time` is that of the latest such reading.
+fn took_small_drop(time: &str) -> String {
+    format!(
+        "INCREASE or RATE took a drop of less than 10 % for a reset, the latest at {time}, and counted the whole \
+         reading: for a meter, create the stream with CONSUMPTION(x, limit); COUNTER_EVENT(x) lists the resets"
+    )
 }
 
 /// `time` is that of the last future row.

@@ -31,6 +31,9 @@ pub enum Feature {
 
     /// A node asks a vgroup's leader which messages retention has deleted, and which a DROP TABLE would.
     LossCalls,
+
+    /// A stream's checkpoint has its small drop, so the mnode sends streams as it stores them.
+    SmallDrops,
 }
 
 impl Feature {
@@ -46,6 +49,8 @@ impl Feature {
             Self::AllTails => (12, "storing the tails of events and change feeds"),
 
             Self::LossCalls => (12, "asking which messages a reader loses"),
+
+            Self::SmallDrops => (12, "storing a counter's small drop"),
         }
     }
 }

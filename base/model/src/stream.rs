@@ -128,6 +128,10 @@ pub struct StreamProgress {
     /// Stored and sent like `future`.
     #[serde(skip)]
     pub finals: FinalWindows,
+    /// The latest reading whose drop of less than 10 % INCREASE or RATE has taken for a reset. It is stored and sent only
+    /// with [`Feature::SmallDrops`](crate::Feature::SmallDrops).
+    #[serde(skip)]
+    pub small_drop: Option<i64>,
 }
 
 impl StreamProgress {

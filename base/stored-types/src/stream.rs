@@ -6,7 +6,7 @@ use model::stream::{
 };
 
 use crate::pb::mnode as pb;
-use crate::{FromStored, ToStored, message, required};
+use crate::{FromStored, HasMessage, ToStored, message, required};
 
 message!(
     Stream = pb::Stream {
@@ -42,7 +42,8 @@ message!(
         ignored,
         untreated,
         future,
-        finals
+        finals,
+        small_drop
     }
 );
 message!(Ignored = pb::StreamIgnored { expired_rows, untreated_rows, past_keep_rows, skipped_results } or default);
@@ -66,6 +67,10 @@ message!(
 message!(Untreated = pb::StreamUntreated { vgroup, from, end });
 message!(Backfill = pb::Backfill { since, next_time, next_table });
 required!(Box<Stream> = pb::Stream);
+
+impl HasMessage for Stream {
+    type Message = pb::Stream;
+}
 
 impl ToStored<pb::Stream> for Box<Stream> {
     fn to_stored(&self) -> pb::Stream {

@@ -1,5 +1,6 @@
 //! Streams whose windows depend on the rows next to them. Each run continues from the checkpoints, as after a restart.
 
+use engine::Outcome;
 use model::Zone;
 
 use super::Fixture;
@@ -50,6 +51,48 @@ async fn a_change_reaches_the_window_of_the_next_reading() {
         f.expect_totals(&["10", "30"]).await;
         f.delete_minute("s", 2).await;
         f.expect_totals(&["1", "39"]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_of_consumption_reaches_the_third_different_value() {
+    for rest in ["s PARTITION BY tbname INTERVAL(1h)", "s SESSION(ts, 30m)"] {
+        let f = Fixture::new().await;
+        f.write_readings("a", &[(0, 1_000), (240, 1_010), (300, 0), (360, 99_999), (420, 1_200)]).await;
+        let select = format!("SELECT _wstart AS w, CONSUMPTION(v, 50) AS total FROM {rest}");
+        f.sql(&format!("CREATE STREAM st TRIGGER AT_ONCE FILL_HISTORY 1 INTO r AS {select}")).await;
+        f.expect_totals(&["", "10", "0", "0", "0"]).await;
+        // The meter has then had six hours for its last rise.
+        f.write_readings("a", &[(60, 1_010)]).await;
+        f.expect_totals(&["", "10", "0", "0", "0", "190"]).await;
+        f.delete_minute("a", 60).await;
+        f.expect_totals(&["", "10", "0", "0", "0"]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_drop_that_increase_takes_for_a_reset_is_reported() {
+    let f = Fixture::new().await;
+    let select = "SELECT _wstart AS w, INCREASE(v) AS total FROM s INTERVAL(1h)";
+    f.sql(&format!("CREATE STREAM st TRIGGER AT_ONCE INTO r AS {select}")).await;
+    let cx = f.engine.context(Some("d".into()), Zone::UTC);
+    // A reset, a small drop, and a rise after a restart.
+    for (rows, totals, is_reported) in [
+        (&[(0, 1_000), (1, 900)][..], &["900"][..], false),
+        (&[(2, 899)][..], &["1799"][..], true),
+        (&[(600, 900)][..], &["1799", "1"][..], true),
+    ] {
+        f.write_readings("a", rows).await;
+        f.expect_totals(totals).await;
+        let message = f.sql("SELECT `message` FROM information_schema.ins_streams").await.concat();
+        assert_eq!(message.contains("for a reset, the latest at"), is_reported, "{message}");
+
+        let Outcome::Rows(mut result) = f.engine.execute(&f.root, &cx, select).await.unwrap() else {
+            panic!("no rows")
+        };
+        let note = result.take_note();
+        result.query.collect().await.unwrap();
+        assert_eq!(note().contains("CONSUMPTION"), is_reported);
     }
 }
 

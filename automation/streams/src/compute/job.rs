@@ -433,6 +433,7 @@ impl Job {
             }
             gathered.take_selected(&batch)?;
         }
+        cx.small_drop = cx.small_drop.max(result.query.small_drops.latest());
         gathered.finish()
     }
 

@@ -77,7 +77,7 @@ use gap_steps::GapStepCheck;
 use job::Report;
 use mnode::StableChange;
 use model::stream::{FinalWindows, Ignored, Stream, StreamProgress, Trigger};
-use model::{DataType, DatabaseOptions, Error, Result, VgroupId, Zone};
+use model::{DataType, DatabaseOptions, Error, Feature, Result, VgroupId, Zone};
 use neighbours::Neighbours;
 use piece::Piece;
 use query::ast::CreateStream;
@@ -120,6 +120,8 @@ pub(crate) struct Computation {
     has_reopened: bool,
     /// Whether a result was not stored since the target's schema last changed.
     has_skipped: bool,
+    /// See [`StreamProgress::small_drop`].
+    small_drop: Option<i64>,
     /// Whether a future row or a wrong clock may have moved the watermark.
     is_watermark_ahead: bool,
     is_review_due: bool,
@@ -208,6 +210,7 @@ impl Computation {
                 has_orphans: false,
                 has_reopened: false,
                 has_skipped: false,
+                small_drop: stream.progress.small_drop,
                 is_watermark_ahead: false,
                 is_review_due: false,
                 clock_guard: ClockGuard::default(),
@@ -448,6 +451,8 @@ impl Computation {
         self.worker.schedule.save(progress);
         progress.finals.clone_from(&self.finals);
         self.expiry.save(&mut progress.finals);
+        progress.small_drop =
+            self.small_drop.filter(|_| self.engine.metadata().level().has(Feature::SmallDrops));
         progress.backfill = self.backfill.as_ref().map(|pass| pass.position().clone());
     }
 
@@ -511,6 +516,7 @@ impl Computation {
             target_uid: target.uid,
             target_keep,
             history_before: self.worker.schedule.min_time().unwrap_or(i64::MIN),
+            small_drop: self.small_drop,
             skipped: None,
             skipped_results: 0,
             wider_tag: None,
@@ -536,6 +542,7 @@ impl Computation {
                 self.expiry.settle_drops();
             }
         }
+        self.small_drop = cx.small_drop;
         self.has_skipped |= cx.skipped.is_some();
         self.worker.schedule.ignored.skipped_results += cx.skipped_results as u64;
         Ok(Step { rows: report.written_rows, skipped: cx.skipped })

@@ -41,6 +41,8 @@ pub(super) enum Request {
     AwaitMqttSessions(Version),
     CheckpointAlerts(BTreeMap<TopicId, AlertOffsets>),
     Abandon(Protobuf<Abandon>),
+    // As `Streams`, but the reply has each stream as a Protocol Buffers message, with all its fields.
+    StoredStreams,
 }
 
 pub(super) struct Abandon {

@@ -10,6 +10,7 @@ use mnode::{ChangeId, MqttSessionBatch};
 use model::{Code, DnodeId, Error, Result, Version};
 use routing::{MNODE_GROUP, MnodeClient as _};
 use serde::Serialize;
+use stored_types::Protobuf;
 
 use super::protocol::{Reply, Request, Watch};
 use crate::cluster::cut_off::{Dropped, Missed};
@@ -109,6 +110,9 @@ impl MnodeService {
                 }
                 Request::CheckpointAlerts(offsets) => self.reply(mnode.checkpoint_alerts(offsets).await),
                 Request::Streams => self.reply_of(mnode.streams().await)?.encode(),
+                Request::StoredStreams => {
+                    self.reply(mnode.streams().await.map(|all| Vec::from_iter(all.into_iter().map(Protobuf))))
+                }
                 Request::Executors => self.reply_of(mnode.executors().await)?.encode(),
             }
         })
