@@ -15,6 +15,7 @@ mod rejected;
 mod rewrite;
 mod rules;
 mod show;
+mod slip;
 mod source;
 mod standard;
 mod statement;
@@ -49,6 +50,7 @@ pub use rules::{
     AlertHours, AlertSelect, AlterQueue, CreateAlert, HoldEnd, RuleStatement, ShowAlarms, ShowRules,
 };
 pub use show::{Show, ShowTableKind, ShownTag};
+pub use slip::{EARLY_TICKS_END, Slip, SlipFinder, SlipKind};
 pub use source::{AlterSource, CreateSource, ShowSource, SourceStatement, SourceTarget};
 pub use standard::{StandardQuery, UNNAMED, cast_name, span_place};
 pub use statement::{Compact, Right, Statement, TimeText, TokenOptions};

@@ -74,12 +74,19 @@ impl Query {
     pub fn tables(&self) -> Vec<&ObjectName> {
         Sources::of(self).tables
     }
+
+    /// The WHERE of the query and of all its subqueries. Empty for standard SQL.
+    #[must_use]
+    pub fn filters(&self) -> Vec<&Expr> {
+        Sources::of(self).filters
+    }
 }
 
 /// What a query reads.
 #[derive(Default)]
 struct Sources<'q> {
     tables: Vec<&'q ObjectName>,
+    filters: Vec<&'q Expr>,
     has_subquery_outside_from: bool,
 }
 
@@ -115,6 +122,7 @@ impl<'q> Sources<'q> {
             self.has_subquery_outside_from = true;
             self.query(query);
         }
+        self.filters.extend(&select.filter);
         select.expressions().into_iter().for_each(|expr| self.expr(expr));
     }
 

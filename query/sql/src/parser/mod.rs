@@ -18,6 +18,7 @@ mod grant;
 mod integration;
 mod kafka;
 pub mod keywords;
+mod minutes;
 mod mode_hint;
 mod mqtt;
 mod no_effect;
@@ -55,6 +56,7 @@ use model::{Code, Error, Place, Result, SqlDialect};
 use crate::ast::{At, Expr, ObjectName, Query, Statement};
 use crate::lexer::{Lexer, Token, TokenKind, dialect_string, fold, unquote_name, unquote_text};
 
+pub use minutes::capital_minutes;
 use no_effect::NoEffect;
 pub use no_effect::ttl_note;
 use parameter::Parameters;
@@ -113,7 +115,8 @@ pub fn parse_with(sql: &str, options: &ParseOptions) -> Result<Statement> {
 pub struct Parsed {
     /// The statement.
     pub statement: Statement,
-    /// One line for each option that has no effect, and for each difference from PostgreSQL in a table definition.
+    /// One line for each option that has no effect, for each difference from PostgreSQL in a table definition, and for
+    /// [`capital_minutes`].
     pub notes: Vec<String>,
     /// Whether it defines a table with syntax that only standard mode has.
     pub has_postgres_syntax: bool,
