@@ -74,7 +74,7 @@ pub use rejected::{IngestProtocol, RejectedSource};
 pub use request_memory::RequestMemory;
 pub use select::{ColumnDescription, RelationDescription, SchemaDescription, SchemaRequest};
 pub use session::{Session, StatementContext};
-pub use statement::{Admission, BlockDrops};
+pub use statement::{Admission, BlockDrops, DeletePreview};
 pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::{
     GroupManager, GroupStatus, GroupVgroup, ResetOffset, ResetTarget, Subscriptions, TailStart,

@@ -17,6 +17,7 @@ pub use self::typed::TypedStatement;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
+use crate::statement::WrittenDelete;
 use crate::write::{InsertSelect, LoadKeys, LoadProgress, Written};
 
 /// A statement that can be executed many times. It keeps the current database, the time zone and the SQL mode of
@@ -282,10 +283,10 @@ impl Engine {
     ) -> Result<Outcome> {
         self.check_parameter_bytes(row.arrays().iter().flat_map(query::binding::value_lengths).sum())?;
         let parse = |sql: &str| parser::parse_prepared_in(sql, Some(row.constants(0)?), cx.dialect);
-        if cx.is_standard()
-            && let Some(select) = QueryTemplate::delete_as_select(sql)
-        {
-            return self.delete_standard(session, cx, parse(&select), &|| parse(sql)).await;
+        if let Some(select) = QueryTemplate::delete_as_select(sql) {
+            let selection = cx.is_standard().then(|| parse(&select));
+            let written = WrittenDelete { sql, selection, in_dialect: parse(sql) };
+            return self.delete_written(session, cx, written).await;
         }
         let statement = parse(sql)?;
         self.execute_listed(session, cx, sql, statement).await

@@ -155,6 +155,11 @@ impl Session {
         matches!(self.state.method, AuthMethod::Executor | AuthMethod::ExecutorPassword { .. })
     }
 
+    /// Whether the server itself or replication sends its statements. They have no typing slips, and nobody reads their notes.
+    pub(crate) fn is_automatic(&self) -> bool {
+        self.is_executor() || self.origin.is_replication()
+    }
+
     /// Whether an executor opened it with what is now the second cluster secret.
     #[must_use]
     pub fn uses_second_secret(&self) -> bool {

@@ -111,11 +111,13 @@ impl ResultStream {
 }
 
 impl Outcome {
-    /// Adds a line to the note of a result with rows, or of success without a result.
+    /// Adds a line to the note of a result with rows, of a number of rows, or of success without a result.
     pub(crate) fn with_note(self, line: &str) -> Self {
         match self {
             Self::Done => Self::Noted(line.to_owned()),
             Self::Noted(note) => Self::Noted(format!("{note}\n{line}")),
+            Self::Affected(affected) => Self::Warned { affected, note: line.to_owned() },
+            Self::Warned { affected, note } => Self::Warned { affected, note: format!("{note}\n{line}") },
             other => other.with_rows_note(line),
         }
     }

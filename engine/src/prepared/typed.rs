@@ -14,6 +14,7 @@ use super::result_types::{cast_result, changed_result, have_same_types};
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
+use crate::statement::WrittenDelete;
 use crate::write::{InsertSelect, Written};
 
 /// What a syntax tree takes for each byte of its text, and at least.
@@ -170,10 +171,13 @@ impl Engine {
                 }
                 Body::Delete(template) => {
                     let bound = self.bind_query(session, cx, template, arguments, types).await?;
-                    match template {
-                        Template::Standard(_) => self.delete_selected(session, cx, bound).await?,
-                        Template::Dialect(_) => self.execute_listed(session, cx, sql, bound).await?,
-                    }
+                    let (selection, in_dialect) = match template {
+                        Template::Standard(_) => {
+                            (Some(Ok(bound)), parser::parse_with(sql, &self.parse_options(cx)))
+                        }
+                        Template::Dialect(_) => (None, Ok(bound)),
+                    };
+                    self.delete_written(session, cx, WrittenDelete { sql, selection, in_dialect }).await?
                 }
                 Body::InsertValues(insert) => {
                     self.insert_executions(session, cx, insert, &[arguments], types).await?.into()

@@ -4,6 +4,7 @@ mod information_schema;
 mod listing;
 mod numeric_text;
 mod schemas;
+mod slips;
 mod view_expansion;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use tokio::time::{Instant, sleep};
 
 pub use self::listing::Listing;
 pub use self::schemas::{ColumnDescription, RelationDescription, SchemaDescription, SchemaRequest};
+pub(crate) use self::slips::find_slips;
 pub(crate) use self::view_expansion::{Expansion, hidden_source};
 use crate::engine::Engine;
 use crate::execution::outcome::{Outcome, ResultStream};
@@ -72,8 +74,15 @@ impl Engine {
                 let note =
                     if offline.is_empty() { note_on(&query).unwrap_or_default().to_owned() } else { offline };
                 let numeric_text = self.numeric_text(session, cx, &query, &relations).await;
+                let slips = {
+                    let tables = Vec::from_iter(relations.known.iter().map(|(_, table)| table));
+                    find_slips(cx, &query.filters(), &tables)
+                };
                 let rows = self.select_from(session, cx, query, relations).await;
-                let outcome = rows.map(|rows| Outcome::Rows(ResultStream { note, ..rows }));
+                let outcome = rows.map(|rows| {
+                    let outcome = Outcome::Rows(ResultStream { note, ..rows });
+                    slips.iter().fold(outcome, |outcome, slip| outcome.with_rows_note(&slip.note()))
+                });
                 match (outcome, numeric_text) {
                     (Ok(outcome), Some(text)) => Ok(outcome.with_rows_note(&text.note())),
                     (Err(error), Some(text)) => Err(text.explain(error)),

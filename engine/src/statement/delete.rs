@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use model::{Code, DatabaseInfo, Error, Result, Retry, TableUid, VgroupId, VgroupOutcomes};
-use query::ast::{Expr, ObjectName, Statement};
-use query::engine::QueryRequest;
-use query::plan::{DeletePlan, plan_delete, use_standard_comparisons};
+use query::ast::{Expr, ObjectName};
+use query::plan::{DeletePlan, plan_delete};
 use query::source::{Relation, RelationKind, TableFilter, TableListRequest, TimeRange};
 use routing::layout::{successors, vgroup_for};
 use vnode::{DeleteRequest, DeleteTarget};
@@ -21,9 +20,8 @@ use crate::session::{Session, StatementContext};
 /// the condition on tags is false.
 const NO_ROWS: TimeRange = TimeRange { first: i64::MIN, last_inclusive: i64::MIN };
 
-const DIALECT_NOTE: &str = "the condition is not standard SQL, and was read as in the dialect: write times as '2026-05-04 08:00' or now() - INTERVAL '1 day'";
-
 impl Engine {
+    /// Runs a TRUNCATE, or a DELETE that the server has built as a syntax tree.
     pub(crate) fn delete<'a>(
         &'a self,
         session: &'a Session,
@@ -40,78 +38,7 @@ impl Engine {
         })
     }
 
-    /// Deletes the rows of a bound [`query::parser::QueryTemplate::of_delete`], so that the condition means what it does in a
-    /// standard query.
-    pub(crate) fn delete_selected<'a>(
-        &'a self,
-        session: &'a Session,
-        cx: &'a StatementContext,
-        selection: Statement,
-    ) -> BoxFuture<'a, Result<Outcome>> {
-        Box::pin(async move {
-            let (relation, plan) = self.plan_selected(session, cx, selection).await?;
-            self.cache.guard(self.apply_delete(session, relation, plan)).await
-        })
-    }
-
-    /// Runs a DELETE of standard mode, given as the `selection` of its rows. Outside the PostgreSQL port, it may use
-    /// the dialect's expressions, such as ticks and `now - 1d`. `in_dialect` parses it for that case.
-    pub(crate) fn delete_standard<'a>(
-        &'a self,
-        session: &'a Session,
-        cx: &'a StatementContext,
-        selection: Result<Statement>,
-        in_dialect: &'a (dyn Fn() -> Result<Statement> + Sync),
-    ) -> BoxFuture<'a, Result<Outcome>> {
-        Box::pin(async move {
-            let refusal = match async { self.plan_selected(session, cx, selection?).await }.await {
-                Ok((relation, plan)) => {
-                    return self.cache.guard(self.apply_delete(session, relation, plan)).await;
-                }
-                Err(error) if cx.is_postgres || error.may_retry() => return Err(error),
-                Err(error) => error,
-            };
-            let Ok(Statement::Delete { table, mut filter }) = in_dialect() else { return Err(refusal) };
-            self.cache
-                .guard(async {
-                    self.require_write(session, cx.database_of(&table)?)?;
-                    let relation = self.relation(session, cx, &table, Purpose::Delete).await?;
-                    if let Some(filter) = &mut filter {
-                        use_standard_comparisons(filter, &relation);
-                    }
-                    let plan = plan_delete(filter.as_ref(), &relation, &self.plan_session(session, cx))?;
-                    Ok(match self.apply_delete(session, relation, plan).await? {
-                        Outcome::Affected(affected) => {
-                            Outcome::Warned { affected, note: DIALECT_NOTE.to_owned() }
-                        }
-                        other => other,
-                    })
-                })
-                .await
-        })
-    }
-
-    fn plan_selected<'a>(
-        &'a self,
-        session: &'a Session,
-        cx: &'a StatementContext,
-        selection: Statement,
-    ) -> BoxFuture<'a, Result<(Relation, DeletePlan)>> {
-        Box::pin(self.cache.guard(async move {
-            let Statement::Query(query) = selection else { return Err(Error::of(Code::DeleteWhere)) };
-            let [table] = query.tables()[..] else {
-                return Err(Error::of(Code::DeleteWhere).hint("name one table, and use no subquery"));
-            };
-            self.require_write(session, cx.database_of(table)?)?;
-            let relations = self.relations(session, cx, &query, Purpose::Delete).await?;
-            let relation = relations.get(table)?.clone();
-            let request = QueryRequest { query: *query, relations, session: self.plan_session(session, cx) };
-            let plan = self.queries.plan_delete(request, relation.clone()).await?;
-            Ok((relation, plan))
-        }))
-    }
-
-    fn apply_delete<'a>(
+    pub(super) fn apply_delete<'a>(
         &'a self,
         session: &'a Session,
         relation: Relation,
@@ -121,12 +48,12 @@ impl Engine {
             if plan.range.is_empty() {
                 return Ok(Outcome::Affected(0));
             }
-            let Relation { mut database, kind, .. } = relation;
+            let (mut database, kind) = (Arc::clone(&relation.database), &relation.kind);
             let (parts, is_selected) = loop {
                 let filter = plan.children.as_ref();
                 let prepared = async {
-                    let is_selected = self.is_selected(&database, &kind, filter).await?;
-                    Ok((self.delete_parts(&database, &kind, filter).await?, is_selected))
+                    let is_selected = self.is_selected(&database, kind, filter).await?;
+                    Ok((self.delete_parts(&database, kind, filter).await?, is_selected))
                 };
                 match prepared.await {
                     Ok(prepared) => break prepared,
@@ -138,7 +65,9 @@ impl Engine {
                 Some(refusal) => return Err(refusal),
                 None => plan.range,
             };
-            self.send_deletes(session, parts, range).await.map(Outcome::Affected)
+            let affected = self.send_deletes(session, parts, range).await?;
+            let note = if affected > 0 { self.delete_results_note(session, &relation) } else { None };
+            Ok(note.map_or(Outcome::Affected(affected), |note| Outcome::Warned { affected, note }))
         })
     }
 

@@ -18,6 +18,7 @@ mod kill_query;
 mod maintenance;
 mod mapping_impact;
 mod migrate;
+mod result_impact;
 mod scrub;
 mod set_tags;
 mod show;
@@ -27,8 +28,11 @@ mod topic;
 mod validate;
 mod view;
 mod view_impact;
+mod written_delete;
 
 pub use block::{Admission, BlockDrops};
+pub use written_delete::DeletePreview;
+pub(crate) use written_delete::WrittenDelete;
 
 use futures::future::BoxFuture;
 use model::{Result, Zone};
@@ -93,16 +97,8 @@ impl Engine {
             if parser::is_insert(sql) {
                 return self.insert(session, cx, sql).await.map(Outcome::from);
             }
-            if cx.is_standard()
-                && let Some(template) =
-                    parser::QueryTemplate::of_delete(sql, self.sql_bytes_max()).transpose()
-            {
-                let selection = template.and_then(|template| {
-                    query::binding::check_count(template.parameter_count(), 0)?;
-                    template.bind(&[], &[])
-                });
-                let in_dialect = || parser::parse_with(sql, &self.parse_options(cx));
-                return self.delete_standard(session, cx, selection, &in_dialect).await;
+            if let Some(written) = self.parse_delete(cx, sql) {
+                return self.delete_written(session, cx, written).await;
             }
             let parser::Parsed { statement, notes, .. } =
                 parser::parse_with_notes(sql, &self.parse_options(cx))?;
@@ -155,6 +151,10 @@ impl Engine {
             let views = self.dependent_views(session, cx, &statement);
             let mapping_note = self.mapping_note(session, cx, &statement);
             let keep_notes = self.keep_notes_before(session, &statement);
+            let results_notes = match &statement {
+                Statement::DropTables(tables) => self.drop_results_notes(session, cx, tables).await,
+                _ => Vec::new(),
+            };
             let mut outcome = match needs_admission(&statement) {
                 true => self.cache.guard(self.dispatch(session, cx, statement)).await,
                 false => self.dispatch(session, cx, statement).await,
@@ -165,8 +165,8 @@ impl Engine {
             if let Some(before) = keep_notes {
                 outcome = outcome.map(|outcome| self.with_keep_notes(session, &before, outcome));
             }
-            if let Some(note) = mapping_note {
-                outcome = outcome.map(|outcome| outcome.with_note(&note));
+            for note in mapping_note.iter().chain(&results_notes) {
+                outcome = outcome.map(|outcome| outcome.with_note(note));
             }
             outcome.map(|outcome| view_impact::with_view_note(outcome, &views))
         })

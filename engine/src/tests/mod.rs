@@ -19,6 +19,7 @@ mod restore_model;
 mod row_reader;
 mod schemaless;
 mod sessions;
+mod slips;
 mod split;
 mod split_consumers;
 mod split_model;

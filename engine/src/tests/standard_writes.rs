@@ -11,7 +11,7 @@ use crate::{LoadProgress, Outcome};
 
 impl Fixture {
     /// The affected rows and the note.
-    async fn write_in(&self, dialect: SqlDialect, sql: &str) -> Result<(u64, String)> {
+    pub(super) async fn write_in(&self, dialect: SqlDialect, sql: &str) -> Result<(u64, String)> {
         let cx = self.engine.context(Some("d".into()), Zone::UTC).with_dialect(dialect);
         Ok(match self.engine.execute(&self.root, &cx, sql).await? {
             Outcome::Affected(affected) => (affected, String::new()),

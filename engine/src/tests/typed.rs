@@ -38,7 +38,7 @@ impl Fixture {
         Ok(lines.join(" "))
     }
 
-    async fn run_once(&self, sql: &str, values: &[&str]) -> Result<String> {
+    pub(super) async fn run_once(&self, sql: &str, values: &[&str]) -> Result<String> {
         self.run_typed(&self.typed(sql, &[]).await?, values).await
     }
 }

@@ -21,6 +21,7 @@ mod query_alerts;
 mod random;
 mod rejected_values;
 mod resends;
+mod result_notes;
 mod rule_calls;
 mod session_catalog;
 mod session_queues;
