@@ -245,6 +245,11 @@ def test_values_are_exact_and_stay_text(page, new_database, sql):
     ]
 
 
+def test_the_question_before_a_delete_has_its_range_and_rows(http, power):
+    question = Client(http).run("DELETE FROM power.d0 WHERE ts < '2001-01-01'").json()["question"]
+    assert "Times: up to 2000-12-31T23:59:59.999" in question and "Rows now: 0." in question
+
+
 def test_a_result_belongs_to_its_session_until_the_next_run(http, power):
     client, other = Client(http), Client(http)
     result = client.result("SELECT * FROM power.d0", tab="a")

@@ -8,6 +8,7 @@ mod consequence;
 mod download;
 mod editor;
 mod names;
+mod question;
 mod report;
 mod results;
 mod run;

@@ -10,14 +10,12 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::editor::database_options;
+use super::question::question;
 use super::report::{self, Ending, Finished, Output};
 use super::results::{Results, Source, Tab};
 use super::running::{Control, Registration, RunningScripts};
 use super::script::{Effect, Script, Step};
 use crate::web::{Form, Operator, Reply};
-
-/// The most consequences that the question lists.
-const CONSEQUENCES_MAX: usize = 20;
 
 /// Answers with a `question` if the script is destructive and not `confirmed`. Nothing has run then.
 pub(super) async fn run(
@@ -36,7 +34,8 @@ pub(super) async fn run(
         // The task outlives the request, so that a statement that writes is never abandoned halfway.
         tokio::spawn(Box::pin(runner.run(script))).await.map_err(Error::internal)?
     } else {
-        json!({ "question": question(&script.consequences) })
+        let text = question(&operator, &script).await;
+        json!({ "question": text })
     };
     Ok(gateway_http::json(StatusCode::OK, answer.to_string()))
 }
@@ -72,14 +71,6 @@ async fn parse(form: &Form, dialect: SqlDialect, database: Option<String>) -> Re
     let text = form.get("sql").unwrap_or_default().to_owned();
     let script = tokio::task::spawn_blocking(move || Script::parse(text, start, dialect, database));
     script.await.map_err(Error::internal)?
-}
-
-fn question(consequences: &[String]) -> String {
-    let mut lines = Vec::from_iter(consequences.iter().take(CONSEQUENCES_MAX).cloned());
-    if consequences.len() > CONSEQUENCES_MAX {
-        lines.push(format!("{} more destructive statements follow.", consequences.len() - CONSEQUENCES_MAX));
-    }
-    format!("Run this? Nothing has run yet.\n\n{}", lines.join("\n"))
 }
 
 struct Runner {

@@ -2,9 +2,11 @@
 
 use std::ops::Range;
 
-use model::{Code, Error, Place, Result, SqlDialect};
-use query::ast::Statement;
-use query::parser::{ParseOptions, SQL_BYTES_MAX_LIMIT, is_insert, parse_with, split_statements_in};
+use model::{Code, Error, Place, Result, SqlDialect, Value, Zone};
+use query::ast::{Expr, Statement};
+use query::parser::{
+    ParseOptions, QueryTemplate, SQL_BYTES_MAX_LIMIT, is_insert, parse_with, split_statements_in,
+};
 
 use super::consequence;
 
@@ -22,8 +24,22 @@ pub(super) struct Script {
     pub count: usize,
     /// What the steps destroy.
     pub consequences: Vec<String>,
+    /// The steps that delete rows.
+    pub deletes: Vec<Delete>,
     /// Whether the history must not keep the text.
     pub is_secret: bool,
+}
+
+/// A DELETE, with the settings that the statements before it leave.
+pub(super) struct Delete {
+    /// Its index in the consequences.
+    pub consequence: usize,
+    /// Its bytes in the script.
+    pub range: Range<usize>,
+    pub database: Option<String>,
+    pub dialect: SqlDialect,
+    /// The last SET TIMEZONE, whose own `None` is the server's zone.
+    pub zone: Option<Option<Zone>>,
 }
 
 /// One statement.
@@ -51,11 +67,12 @@ impl Script {
     ) -> Result<Self> {
         let ranges = split(&text, dialect)?;
         let (mut steps, mut consequences) = (Vec::new(), Vec::new());
+        let (mut deletes, mut zone) = (Vec::new(), None);
         for range in &ranges {
             let sql = text.get(range.clone()).unwrap_or_default();
             // The engine applies the configured limit.
             let options = ParseOptions { sql_bytes_max: SQL_BYTES_MAX_LIMIT, dialect };
-            let effect = match (!is_insert(sql)).then(|| parse_with(sql, &options)) {
+            let effect = match (!is_insert(sql)).then(|| parse_step(sql, &options)) {
                 None => Effect::Writes,
                 Some(Err(error)) => Effect::Invalid(error),
                 Some(Ok(Statement::Use(name))) => {
@@ -72,7 +89,21 @@ impl Script {
                     | Statement::Show(_)
                     | Statement::Describe(_),
                 )) => Effect::Reads,
+                Some(Ok(Statement::SetZone(next))) => {
+                    zone = Some(next);
+                    Effect::Writes
+                }
                 Some(Ok(statement)) => {
+                    if matches!(statement, Statement::Delete { .. }) {
+                        let (consequence, range) = (consequences.len(), range.clone());
+                        deletes.push(Delete {
+                            consequence,
+                            range,
+                            database: database.clone(),
+                            dialect,
+                            zone,
+                        });
+                    }
                     consequences.extend(consequence::of(&statement, database.as_deref()));
                     Effect::Writes
                 }
@@ -84,7 +115,7 @@ impl Script {
             }
         }
         let is_secret = is_secret(&text, &steps);
-        Ok(Self { text, start, steps, count: ranges.len(), consequences, is_secret })
+        Ok(Self { text, start, steps, count: ranges.len(), consequences, deletes, is_secret })
     }
 
     pub fn sql(&self, step: &Step) -> &str {
@@ -109,6 +140,20 @@ impl Script {
     pub fn place_of(&self, offset: usize) -> Place {
         Place::of(&self.text, offset).in_whole(self.start)
     }
+}
+
+/// A DELETE of standard mode may have a condition that only a standard query can hold. Its tree gets a stand-in for that.
+fn parse_step(sql: &str, options: &ParseOptions) -> Result<Statement> {
+    parse_with(sql, options).or_else(|error| {
+        if options.dialect != SqlDialect::Standard {
+            return Err(error);
+        }
+        let Ok(Some(selection)) = QueryTemplate::of_delete(sql, options.sql_bytes_max) else {
+            return Err(error);
+        };
+        let table = selection.unbound().tables().into_iter().next().cloned().ok_or(error)?;
+        Ok(Statement::Delete { table, filter: Some(Expr::Literal(Value::Bool(true))) })
+    })
 }
 
 fn split(text: &str, dialect: SqlDialect) -> Result<Vec<Range<usize>>> {
@@ -187,6 +232,18 @@ mod tests {
             assert_eq!(parse(sql).consequences, [""; 0], "{sql}");
         }
         assert_eq!(parse("USE d; DELETE FROM t").consequences, ["Delete all rows of d.t."]);
+    }
+
+    #[test]
+    fn a_delete_has_the_settings_of_the_statements_before_it() {
+        let script = parse(
+            "DROP TABLE a; USE d; SET TIMEZONE 'UTC'; SET sql_dialect = 'standard'; \
+             DELETE FROM t WHERE ts < now() - INTERVAL '1 day'",
+        );
+        let [delete] = script.deletes.as_slice() else { panic!("{:?}", script.consequences) };
+        assert_eq!(script.consequences[delete.consequence], "Delete the matching rows of d.t.");
+        assert_eq!((delete.database.as_deref(), delete.dialect), (Some("d"), SqlDialect::Standard));
+        assert!(matches!(delete.zone, Some(Some(_))));
     }
 
     #[test]
