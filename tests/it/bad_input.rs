@@ -138,6 +138,7 @@ async fn errors_lead_on() {
         ("SELECT * FROM d.n a JOIN d.n b ON a.v = b.v", 0x2701, &["ON a.ts = b.ts"]),
         ("SELECT * FROM d.n a, d.n b", 0x2702, &["a.ts = b.ts"]),
         ("DELETE FROM d.n WHERE v > 5", 0x2655, &["ts >= .. AND ts < .."]),
+        ("INSERT INTO d.n (ts, Aflæst) VALUES (now, 1)", 0x0216, &["must be in backticks"]),
         // Rows of another width.
         ("INSERT INTO d.n VALUES (now, 1)", 0x0216, &["row 1 has 2 values for 3 columns: ts, v, s", &at(31)]),
         (

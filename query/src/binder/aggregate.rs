@@ -62,7 +62,7 @@ impl<'a> Binder<'a, '_> {
             return Ok(Some(groups.add_key(row)));
         }
         Err(match groups.missing {
-            Code::InvalidUsage => ungrouped_in_window(name),
+            Code::InvalidUsage => ungrouped_in_window(name, row.timeline),
             Code::NotGroupBy => Error::of(Code::NotGroupBy)
                 .hint(format!("add {name} to GROUP BY, or put it into an aggregate such as LAST({name})")),
             Code::NotSingleGroup => Error::of(Code::NotSingleGroup)

@@ -239,8 +239,13 @@ impl Groups {
 }
 
 /// The error for an ungrouped column in a window query.
-pub(super) fn ungrouped_in_window(name: &str) -> Error {
-    Error::with(Code::InvalidUsage, name).hint(format!(
-        "put {name} into an aggregate such as LAST({name}), or add PARTITION BY {name} before the window"
-    ))
+pub(super) fn ungrouped_in_window(name: &str, is_timeline: bool) -> Error {
+    let hint = if is_timeline {
+        format!("write _wstart for the start of each window, or LAST({name}) for the time of its last row")
+    } else {
+        format!(
+            "put {name} into an aggregate such as LAST({name}), or add PARTITION BY {name} before the window"
+        )
+    };
+    Error::with(Code::InvalidUsage, name).hint(hint)
 }

@@ -14,13 +14,13 @@ use datafusion::common::{Column, UnnestOptions};
 use datafusion::functions_aggregate::expr_fn::count;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Operator, lit};
 use model::{Code, Error, Result};
-use sql::ast::{Expr, Fill, Select};
+use sql::ast::{Expr, Fill, Select, SelectItem};
 
 use crate::binder::clauses::{BoundItem, SortKey, bind_items, bind_key, bind_order};
 use crate::binder::groups::Groups;
 use crate::binder::items::Item;
 use crate::binder::scope::{Role, Scope};
-use crate::binder::visit::walk;
+use crate::binder::visit::{any, walk};
 use crate::binder::{Binder, Clause};
 use crate::plan::context::Context;
 use crate::plan::counters::Counters;
@@ -168,7 +168,8 @@ fn bind_outputs(
     }
     let mut items = bind_items(&mut binder, &input.items)?;
     binder.clause = Clause::Having;
-    let having = input.select.having.as_ref().map(|having| binder.condition(having, true)).transpose()?;
+    let having = input.select.having.as_ref().map(|having| binder.condition(having, true)).transpose();
+    let having = having.map_err(|error| explain_alias_in_having(error, input.select))?;
     binder.clause = Clause::Select;
     let order = bind_order(&mut binder, input.order_by, &items)?;
     if let Some(window) = &groups.window {
@@ -181,6 +182,23 @@ fn bind_outputs(
         || (groups.window.is_some() && companion.is_none() && only_first_last(calls));
     let non_empty = omits_empty.then(|| non_empty_condition(cx, scope, groups, calls)).transpose()?;
     Ok(Outputs { items, order, filters: non_empty.into_iter().chain(having).collect() })
+}
+
+/// Gives the error of HAVING another hint if the column that it misses is an alias of the select list.
+fn explain_alias_in_having(error: Error, select: &Select) -> Error {
+    let is_missed = |part: &Expr, alias: &str| {
+        let Expr::Column { qualifier: None, name, at, .. } = part else { return false };
+        name == alias && at.0 == error.place()
+    };
+    let hint = select.items.iter().find_map(|item| {
+        let SelectItem::Expr { alias: Some(alias), text, .. } = item else { return None };
+        any(select.having.as_ref()?, |part| is_missed(part, alias))
+            .then(|| format!("HAVING cannot use an alias: write {text} instead of {alias}"))
+    });
+    match hint {
+        Some(hint) if error.code() == Code::InvalidColumn => error.hint(hint),
+        _ => error,
+    }
 }
 
 /// `_wend` is the timeline of an outer query only if the select list has no other, such as `_wstart`.

@@ -34,6 +34,20 @@ fn refused(store: &Store, statements: &[&str], code: Code, word: &str) {
 }
 
 #[test]
+fn the_time_in_a_window_and_an_alias_in_having_get_their_own_remedies() {
+    let store = fixture();
+    for (sql, hint) in [
+        ("SELECT ts, AVG(i) FROM m INTERVAL(1h)", "write _wstart"),
+        ("SELECT g, AVG(i) FROM m INTERVAL(1h)", "PARTITION BY g"),
+        ("SELECT AVG(i) AS mean FROM m GROUP BY g HAVING mean > 1", "write avg(i) instead of mean"),
+        ("SELECT AVG(i) AS mean FROM m GROUP BY g HAVING nosuch > mean", "DESCRIBE"),
+    ] {
+        let Err(error) = store.query(sql) else { panic!("{sql} was answered") };
+        assert!(error.help().contains(hint), "{sql}: {error}");
+    }
+}
+
+#[test]
 fn a_function_that_nobody_knows_is_named_wherever_it_stands() {
     let statements = [
         "SELECT nosuch(i) FROM a",

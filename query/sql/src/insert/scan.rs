@@ -241,7 +241,11 @@ impl<'a> Scan<'a> {
             if word.is_empty() && self.peek() == Some(b'?') {
                 return Err(self.placeholder());
             }
-            return Err(self.error("a name is expected"));
+            let error = self.error("a name is expected");
+            if word.is_ascii() {
+                return Err(error);
+            }
+            return Err(error.hint("a name with characters beyond ASCII must be in backticks"));
         }
         self.at = end;
         Ok(word.to_ascii_lowercase())

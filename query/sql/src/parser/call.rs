@@ -39,6 +39,8 @@ impl Parser<'_> {
             "first_day_of_week" => {
                 return Err(self.unsupported("FIRST_DAY_OF_WEEK()").hint(super::unsupported::WEEKS));
             }
+            // InfluxQL's window, whose syntax error gets a hint.
+            "time" if self.peek_at(2).kind == TokenKind::Duration => return Err(self.unexpected()),
             _ if !words::is_callable(&name) => return Err(self.unexpected_name()),
             _ => {}
         }

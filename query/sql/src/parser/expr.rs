@@ -247,7 +247,7 @@ impl Parser<'_> {
             }
             TokenKind::Placeholder => return self.value_parameter().map(Tree::leaf),
             TokenKind::LeftParen => return self.parenthesised(),
-            TokenKind::Quoted => return self.column_ref(),
+            TokenKind::Quoted | TokenKind::WideWord => return self.column_ref(),
             TokenKind::Word => return self.word_primary(),
             _ => return Err(self.unexpected()),
         };

@@ -590,7 +590,7 @@ impl<'a> Parser<'a> {
         token.kind == TokenKind::Gt && (is_in(token.start) || is_in(token.start.saturating_sub(1)))
     }
 
-    /// As [`Self::unexpected`], where a name is expected: a reserved word may be meant as one.
+    /// As [`Self::unexpected`], where a name is expected: a reserved word, or one beyond ASCII, may be meant as one.
     fn unexpected_name(&self) -> Error {
         let (error, token) = (self.unexpected(), self.peek());
         let word = self.text_of(token);
@@ -599,6 +599,13 @@ impl<'a> Parser<'a> {
         if word.eq_ignore_ascii_case("INTERVAL") && matches!(before, Some(TokenKind::Plus | TokenKind::Minus))
         {
             return error.hint("durations are written 1s, 10m, 1d, as in now - 1d");
+        }
+        if token.kind == TokenKind::WideWord
+            && word.starts_with(char::is_alphanumeric)
+            && self.redacted_error(token).is_none()
+        {
+            let name = self.dialect.quote_name(clip(word, NEAR_BYTES_MAX));
+            return error.hint(format!("a name with characters beyond ASCII must be quoted: write {name}"));
         }
         if token.kind == TokenKind::Word && !words::is_name(word) {
             let name = word.to_ascii_lowercase();

@@ -1,9 +1,10 @@
-//! Names the other SQL mode in the syntax error of a query that is valid there.
+//! Hints for the syntax error of a query that is valid in the other SQL mode, or has the window of another database.
 
-use model::{Code, Error, SqlDialect};
+use model::{Code, Error, Place, SqlDialect};
 
 use super::{Parser, is_insert, parse_all};
 use crate::ast::{Statement, TopicSource};
+use crate::lexer::{Lexer, Token, TokenKind};
 
 /// A longer statement is not parsed a second time.
 const CHECKED_BYTES_MAX: usize = 64 << 10;
@@ -21,6 +22,16 @@ pub(super) fn add_to_any(error: Error, sql: &str, dialect: SqlDialect, is_prepar
     if sql.len() > CHECKED_BYTES_MAX || is_insert(sql) {
         return error;
     }
+    if error.place().is_some_and(|place| follows_foreign_window(place, sql, dialect)) {
+        return error.hint(match dialect {
+            SqlDialect::Tdengine => {
+                "write windows of time with INTERVAL, as in SELECT _wstart, AVG(v) FROM t PARTITION BY site INTERVAL(1h)"
+            }
+            SqlDialect::Standard => {
+                "write windows of time as GROUP BY time_bucket(INTERVAL '1 hour', ts), or in the TDengine dialect as INTERVAL(1h)"
+            }
+        });
+    }
     let (other, name) = match dialect {
         SqlDialect::Tdengine => (SqlDialect::Standard, "standard SQL"),
         SqlDialect::Standard => (SqlDialect::Tdengine, "the TDengine dialect"),
@@ -35,6 +46,19 @@ pub(super) fn add_to_any(error: Error, sql: &str, dialect: SqlDialect, is_prepar
         specific => format!("{specific}; {advice}"),
     };
     error.hint(hint)
+}
+
+/// Whether InfluxQL's `time(1h)` or QuestDB's `SAMPLE BY 1h` begins at or before `place`.
+fn follows_foreign_window(place: Place, sql: &str, dialect: SqlDialect) -> bool {
+    let is = |token: &Token, text: &str| {
+        sql.get(token.start..token.end).is_some_and(|written| written.eq_ignore_ascii_case(text))
+    };
+    let start = Lexer::in_dialect(sql, dialect).tokens().windows(3).find_map(|tokens| {
+        let [first, second, third] = tokens else { return None };
+        let is_time = is(first, "time") && is(second, "(") && third.kind == TokenKind::Duration;
+        (is_time || (is(first, "SAMPLE") && is(second, "BY"))).then(|| Place::of(sql, first.start))
+    });
+    start.is_some_and(|start| (start.line, start.column) <= (place.line, place.column))
 }
 
 fn has_query(statement: &Statement) -> bool {

@@ -67,6 +67,13 @@ fn hints_tell_how_to_mend_it() {
         ("USE order", "write `order`"),
         ("DROP TABLE d.order", "write `order`"),
         ("DROP TOPIC from", "write `from`"),
+        // Names beyond ASCII.
+        ("SELECT AVG(Aflæst) FROM t", "write `Aflæst`"),
+        ("CREATE TABLE x (ts TIMESTAMP, Aflæst INT)", "write `Aflæst`"),
+        // The windows of other databases.
+        ("SELECT MEAN(v) FROM t GROUP BY site, time(1h) fill(null)", "INTERVAL(1h)"),
+        ("SELECT ts, AVG(v) FROM t SAMPLE BY 1h", "INTERVAL(1h)"),
+        ("SELECT ts, AVG(v) FROM t WHERE v > 0 SAMPLE BY 1h", "INTERVAL(1h)"),
         // Other aggregates than there are.
         ("SELECT MODE(distinct v) FROM t", "MODE does not take DISTINCT"),
         // Rights.
