@@ -205,7 +205,7 @@ fn what_loggers_write_loses_nothing_in_silence() {
     refused(
         "ts,sn,site,v\n1999-01-01,17,a,1\n",
         &["--into", "d.k", "--tags", "sn,site"],
-        "ALTER DATABASE .. KEEP",
+        "ALTER DATABASE .. KEEP for older rows, or raise the table's own KEEP; if a stream reads the table",
     );
     // Which of two times it is, is said.
     let (status, said) = import(&server, "h.csv", "ts,at,v\n2025-01-01,2026-01-01,1\n", &["--into", "d.h"]);

@@ -173,7 +173,8 @@ impl Rules<'_> {
         let what = format!("value={} is outside the time range of its table", show(&ticks));
         Err(job.error(row.line, field, &what).hint(format!(
             "the accepted range is {first} to {last}; extend it with ALTER DATABASE .. KEEP for older rows, \
-             or raise the table's own KEEP"
+             or raise the table's own KEEP; if a stream reads the table, older rows do not change its final results, so \
+             correct those in its target"
         )))
     }
 
