@@ -1,7 +1,8 @@
 //! Keeps SQL and rule chains that the previous release cannot run out of the catalog, until the upgrade is finalized.
 
 use mnode::{ReloadSpec, RuleChange, StreamChange, TopicSpec, ViewSpec};
-use model::{ClusterLevel, NewerNames, Result, SqlDialect};
+use model::{ClusterLevel, Feature, NewerNames, Result, SqlDialect};
+use query::lexer::{Lexer, Token};
 use query::topic::TopicDefinition;
 use routing::MetadataChange;
 
@@ -12,19 +13,34 @@ pub(crate) fn check(names: &NewerNames, level: ClusterLevel, change: &MetadataCh
         MetadataChange::CreateTopic(TopicSpec { definition, .. })
         | MetadataChange::ReloadTopic(ReloadSpec { definition, .. }) => {
             let Ok(topic) = serde_json::from_str::<TopicDefinition>(definition) else { return Ok(()) };
-            names.check_sql(level, &topic.sql, topic.dialect)
+            let query = topic.alert.as_ref().and_then(|alert| alert.query.as_ref());
+            check_sql(names, level, query.map_or(&topic.sql, |query| &query.sql), topic.dialect)
         }
         MetadataChange::CreateView(ViewSpec { definition, .. }) => {
-            names.check_sql(level, &definition.sql, definition.dialect)
+            check_sql(names, level, &definition.sql, definition.dialect)
         }
         MetadataChange::Stream(StreamChange::Create { stream, .. }) => {
-            names.check_sql(level, &stream.sql, SqlDialect::Tdengine)
+            check_sql(names, level, &stream.sql, SqlDialect::Tdengine)
         }
         MetadataChange::Rules(RuleChange::SaveChains { chains, .. }) => {
             chains.iter().try_for_each(|chain| names.check_chain(level, chain))
         }
         _ => Ok(()),
     }
+}
+
+fn check_sql(names: &NewerNames, level: ClusterLevel, sql: &str, dialect: SqlDialect) -> Result<()> {
+    let is = |token: &Token, word: &str| {
+        sql.get(token.start..token.end).is_some_and(|text| text.eq_ignore_ascii_case(word))
+    };
+    let tokens = Lexer::in_dialect(sql, dialect).tokens();
+    if tokens
+        .windows(3)
+        .any(|found| found.iter().zip([")", "CLOSED", "RIGHT"]).all(|(token, word)| is(token, word)))
+    {
+        level.require(Feature::ClosedRight)?;
+    }
+    names.check_sql(level, sql, dialect)
 }
 
 #[cfg(test)]
@@ -62,5 +78,17 @@ mod tests {
             check(&names, ClusterLevel::NEWEST, &change).unwrap();
             check(&NewerNames::default(), ClusterLevel::PREVIOUS, &change).unwrap();
         }
+    }
+
+    #[test]
+    fn closed_right_waits_for_the_level() {
+        let allows =
+            |level, sql: &str| check_sql(&NewerNames::default(), level, sql, SqlDialect::Tdengine).is_ok();
+        let sql = "SELECT COUNT(*) FROM t INTERVAL(1h) closed /* c */ Right";
+        assert!(!allows(ClusterLevel::PREVIOUS, sql) && allows(ClusterLevel::NEWEST, sql));
+        assert!(allows(
+            ClusterLevel::PREVIOUS,
+            "SELECT ') CLOSED RIGHT' FROM closed RIGHT JOIN t ON closed.ts = t.ts"
+        ));
     }
 }

@@ -34,6 +34,9 @@ pub enum Feature {
 
     /// A stream's checkpoint has its small drop, so the mnode sends streams as it stores them.
     SmallDrops,
+
+    /// The stored text of a stream, view or alert has `CLOSED RIGHT`.
+    ClosedRight,
 }
 
 impl Feature {
@@ -51,6 +54,8 @@ impl Feature {
             Self::LossCalls => (12, "asking which messages a reader loses"),
 
             Self::SmallDrops => (12, "storing a counter's small drop"),
+
+            Self::ClosedRight => (12, "storing a query with CLOSED RIGHT"),
         }
     }
 }

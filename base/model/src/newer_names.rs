@@ -11,7 +11,7 @@ use crate::sql_dialect::SqlDialect;
 pub const NEWER_NAMES: NewerNames = NewerNames {
     tdengine_functions: &["consumption", "counter_event"],
     standard_functions: &["consumption", "counter_event"],
-    plan_functions: &[],
+    plan_functions: &["window_shift"],
     script_functions: &[],
     node_types: &[],
 };

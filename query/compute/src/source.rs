@@ -601,6 +601,15 @@ impl TimeRange {
         }
     }
 
+    /// Moved by `ticks`. An unbounded end stays unbounded, and an empty range stays empty.
+    #[must_use]
+    pub fn shifted(self, ticks: i64) -> Self {
+        let moved = |time: i64, unbounded: i64| {
+            if time == unbounded || self.is_empty() { time } else { time.saturating_add(ticks) }
+        };
+        Self { first: moved(self.first, i64::MIN), last_inclusive: moved(self.last_inclusive, i64::MAX) }
+    }
+
     /// Whether `ticks` is in it.
     #[must_use]
     pub const fn contains(self, ticks: i64) -> bool {

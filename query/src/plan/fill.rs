@@ -13,7 +13,7 @@ use compute::source::TimeRange;
 use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, SortExpr};
 use model::{Code, Error, Precision, Result};
-use sql::ast::{Expr, Fill, Select, WindowDuration};
+use sql::ast::{Expr, Fill, Select, Window, WindowDuration};
 
 use crate::binder::clauses::{BoundItem, SortKey};
 use crate::binder::items::Item;
@@ -89,12 +89,13 @@ pub(super) fn plan_fill(
     for field in schema.fields().iter().skip(own.len()) {
         columns.push(filled_column(field, defaults.next(), ignores_null)?);
     }
+    let shift_ticks = select.window.as_ref().map_or(0, Window::row_shift_ticks);
     let operator = FillOperator {
         schema,
         keys: keys.len(),
         sort_keys: keys.len(),
         columns,
-        points: Points::windows(grid, range)?,
+        points: Points::windows(grid, range.shifted(-shift_ticks))?,
         mode: method.mode,
         distance_max: method.distance_max.unwrap_or(u64::MAX),
         omits_unfilled: false,

@@ -75,8 +75,7 @@ pub(super) fn plan_window(
         }
         Some(clause) => Some(numbered::plan(cx, input, groups, clause, &time, &mut calls)?),
     };
-    let has_edges = planned.as_ref().is_some_and(|planned| planned.grid.is_some());
-    calls.register(&mut input.scope, groups, &time, has_edges)?;
+    calls.register(&mut input.scope, groups, &time, select.window.as_ref())?;
     Ok(planned)
 }
 
@@ -88,6 +87,7 @@ fn plan_interval(
     time: Typed,
 ) -> Result<PlannedWindow> {
     let grid = Grid::new(clause, time.ty.precision, cx.bind.session.zone, input.range.first)?;
+    let time = window::shifted(time, -clause.row_shift_ticks());
     let row_start = if grid.slides() {
         let (ty, column) = (time.ty, Column::new_unqualified(format!("w{}", cx.unique())));
         input.plan = unnest(input.plan.clone(), window::sliding_starts(&grid, time)?, &column)?;

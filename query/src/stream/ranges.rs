@@ -1,4 +1,6 @@
 //! Which results a change can affect, and which source rows they depend on.
+//!
+//! With CLOSED RIGHT, a window's key is one tick before its first row. Only this module converts between the two.
 
 use compute::source::TimeRange;
 use sql::ast::Window;
@@ -39,7 +41,7 @@ impl StreamPlan {
     #[must_use]
     pub fn starts(&self, dirty: TimeRange) -> TimeRange {
         let Some(grid) = self.grid.as_ref().filter(|_| !dirty.is_empty()) else { return dirty };
-        let last = dirty.last_inclusive;
+        let last = dirty.shifted(-self.row_shift_ticks()).last_inclusive;
         let last_inclusive = if last == i64::MAX { last } else { grid.holding(last).0 };
         TimeRange { first: self.first_open(dirty.first), last_inclusive }
     }
@@ -63,7 +65,8 @@ impl StreamPlan {
                 last_row = if end == i64::MAX { end } else { end.saturating_sub(1) };
             }
         }
-        (!keys.is_empty()).then_some(Cover { source: TimeRange { last_inclusive: last_row, ..keys }, keys })
+        let source = TimeRange { last_inclusive: last_row, ..keys }.shifted(self.row_shift_ticks());
+        (!keys.is_empty()).then_some(Cover { source, keys })
     }
 
     /// Source rows before the returned time have no result with a timestamp of `key` or later.
@@ -72,15 +75,20 @@ impl StreamPlan {
         self.cover_starts(TimeRange { first: key, ..TimeRange::ALL }).map_or(key, |cover| cover.source.first)
     }
 
-    /// For INTERVAL, the start of the first window that ends after `watermark`. For other queries, `watermark`.
+    /// For INTERVAL, the start of the first window that holds a row at `watermark`. For other queries, `watermark`.
     #[must_use]
     pub fn first_open(&self, watermark: i64) -> i64 {
+        let watermark = watermark.saturating_sub(self.row_shift_ticks());
         match &self.grid {
             Some(_) if watermark == i64::MIN => watermark,
             Some(grid) if grid.slides() => grid.first_containing(watermark),
             Some(grid) => grid.holding(watermark).0,
             None => watermark,
         }
+    }
+
+    fn row_shift_ticks(&self) -> i64 {
+        self.select.window.as_ref().map_or(0, Window::row_shift_ticks)
     }
 
     /// For INTERVAL, the typical distance between the starts of two windows. For other queries, 1.

@@ -4,6 +4,7 @@
 mod acceptance;
 mod aggregates;
 mod blobs;
+mod closed_right;
 mod cluster;
 mod comparisons;
 mod consumption;

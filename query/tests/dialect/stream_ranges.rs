@@ -211,6 +211,8 @@ fn intervals() {
         "SELECT _wstart, IRATE(v) FROM a INTERVAL(4s) SLIDING(1s)",
         "SELECT _wstart, PERCENTILE(v, 50), COUNT(DISTINCT v) FROM a WHERE ts >= 3500 INTERVAL(6s)",
         "SELECT _wstart, LAST(*) FROM s PARTITION BY tbname, state INTERVAL(5s) FILL(NONE)",
+        "SELECT _wstart, _wend, COUNT(*), SUM(v) FROM s PARTITION BY tbname INTERVAL(2s) CLOSED RIGHT",
+        "SELECT _wstart, SUM(v) FROM s INTERVAL(5s, 1s) SLIDING(2s) CLOSED RIGHT",
     ] {
         check(SECONDS, "", select);
     }
@@ -223,6 +225,7 @@ fn calendar_intervals() {
     let months = Timeline { zone: "America/New_York", origin: 1_701_388_800_000, step: 101 * HOUR };
     for (timeline, window) in [
         (days, "INTERVAL(1d)"),
+        (days, "INTERVAL(1d) CLOSED RIGHT"),
         (days, "INTERVAL(2d, 150m) SLIDING(7h)"),
         (months, "INTERVAL(1n, 26d)"),
         (months, "INTERVAL(1n) SLIDING(17h)"),
@@ -324,7 +327,9 @@ fn queries_over_different_ranges_share_a_plan() {
 #[test]
 fn covers_reach_the_ends_of_time_without_overflow() {
     let store = SECONDS.store(&Data::from([(("a", 0), [None, None])]));
-    for window in ["INTERVAL(7s)", "INTERVAL(1d) SLIDING(5h)", "INTERVAL(1n, 3d)"] {
+    for window in
+        ["INTERVAL(7s)", "INTERVAL(1d) SLIDING(5h)", "INTERVAL(1n, 3d)", "INTERVAL(7s) CLOSED RIGHT"]
+    {
         let plan = fitted(&store, &format!("INTO out AS SELECT COUNT(*) FROM s {window}")).unwrap();
         assert_eq!(cover(&plan, TimeRange::ALL), Cover { source: TimeRange::ALL, keys: TimeRange::ALL });
         for time in [i64::MIN, i64::MIN + 1, -1, i64::MAX - 1, i64::MAX] {
@@ -336,4 +341,14 @@ fn covers_reach_the_ends_of_time_without_overflow() {
     assert_eq!([9_999, 10_000].map(|watermark| plan.first_open(watermark)), [0, 5_000]);
     assert_eq!(plan.cover_starts(TimeRange { first: 1, last_inclusive: 4_999 }), None);
     assert_eq!(plan.step_ticks(), 5_000);
+}
+
+#[test]
+fn a_row_at_the_end_of_a_window_that_is_closed_right_keeps_it_open() {
+    let store = SECONDS.store(&Data::from([(("a", 0), [None, None])]));
+    let plan = fitted(&store, "INTO out AS SELECT COUNT(*) FROM s INTERVAL(10s) CLOSED RIGHT").unwrap();
+    let range = |first, last_inclusive| TimeRange { first, last_inclusive };
+    assert_eq!([10_000, 10_001].map(|watermark| plan.first_open(watermark)), [0, 10_000]);
+    assert_eq!(cover(&plan, range(10_000, 10_000)), Cover { source: range(1, 10_000), keys: range(0, 0) });
+    assert_eq!(plan.first_row_from(10_000), 10_001);
 }

@@ -45,6 +45,23 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_window_that_is_closed_right_closes_after_its_end() {
+    let f = Fixture::new().await;
+    f.sql(&format!("CREATE STREAM h INTO hourly AS {HOURLY} CLOSED RIGHT")).await;
+    let totals = "SELECT SUM(total) FROM hourly INTERVAL(1h)";
+    f.write_minutes("a", &[30, 60, 120]).await;
+    f.run_streams().await;
+    assert_eq!(f.sql(totals).await, ["2"]);
+
+    // With the watermark at minute 120, only the first of these rows is late.
+    f.write_minutes("bb", &[60, 120]).await;
+    f.write_minutes("a", &[121]).await;
+    f.run_streams().await;
+    assert_eq!(f.sql(totals).await, ["2", "2"]);
+    assert_eq!(f.counts("h").await, [1, 0, 0, 1, 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn late_and_untreated_rows_are_counted_once() {
     let f = Fixture::new().await;
     assert_eq!(f.note(&format!("CREATE STREAM h INTO hourly AS {HOURLY}")).await, None);

@@ -199,7 +199,8 @@ impl Schedule {
             let (_, keys) = *previous.insert(known.unwrap_or_else(|| (*time, plan.starts(*time))));
             let first =
                 first_live.min(self.first_appended(plan, table, last.unwrap_or(i64::MIN).min(received)));
-            let late = spacing.rows_before(*time, first);
+            let first_row = plan.first_row_from(first);
+            let late = spacing.rows_before(*time, first_row);
             self.ignored.expired_rows += late;
             let kept_from = kept_from(table);
             if keys.first < kept_from {
@@ -211,7 +212,7 @@ impl Schedule {
                 self.extend_to(live.first);
                 self.history.note(table, live.first);
                 self.add(plan, Some(table), live, received_ns);
-                self.note_unlinked(plan, Some(table), time.intersect(range(first, i64::MAX)));
+                self.note_unlinked(plan, Some(table), time.intersect(range(first_row, i64::MAX)));
             }
         }
         if let Some(time) = newest {

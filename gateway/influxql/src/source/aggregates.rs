@@ -148,7 +148,12 @@ impl Grid {
     /// In ticks, so that the dialect applies no calendar.
     fn clause(self, ns_per_tick: i64) -> Window {
         let ticks = |ns: i64| WindowDuration::Ticks(ns / ns_per_tick);
-        Window::Interval { interval: ticks(self.length), offset: Some(ticks(self.phase)), sliding: None }
+        Window::Interval {
+            interval: ticks(self.length),
+            offset: Some(ticks(self.phase)),
+            sliding: None,
+            closes_right: false,
+        }
     }
 
     /// At least the number of windows in `time`.

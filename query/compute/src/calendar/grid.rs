@@ -25,6 +25,8 @@ const MONTHS_END: i64 = 12 * 262_143;
 /// The windows of one INTERVAL clause.
 ///
 /// Windows are laid out in wall-clock time, which private methods take and return. The others work on instants.
+///
+/// A window holds its start and not its end. For CLOSED RIGHT, callers look up the tick before a row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "GridSpec", try_from = "GridSpec")]
 pub struct Grid {
@@ -77,7 +79,7 @@ impl TryFrom<GridSpec> for Grid {
 impl Grid {
     /// Reads the clause. `first` is the lower bound that WHERE sets, for an offset of AUTO.
     pub fn new(window: &Window, precision: Precision, zone: Zone, first: i64) -> Result<Self> {
-        let Window::Interval { interval, offset, sliding } = window else {
+        let Window::Interval { interval, offset, sliding, .. } = window else {
             return Err(Error::internal(format_args!("window has no grid: window={}", window.name())));
         };
         let step = |d: WindowDuration| -> Result<Step> {
@@ -114,7 +116,7 @@ impl Grid {
         }
         match offset {
             None => {}
-            Some(WindowDuration::Auto) => grid.align_to(first),
+            Some(WindowDuration::Auto) => grid.align_to(first.saturating_sub(window.row_shift_ticks())),
             Some(offset) => {
                 check_offset(unit(offset), step(*offset)?, length, precision)?;
                 grid.offset = step(*offset)?;
@@ -339,8 +341,12 @@ mod tests {
 
     fn grid(interval: &str, offset: Option<&str>, sliding: Option<&str>, zone: Zone) -> Result<Grid> {
         let d = |t: &str| WindowDuration::Literal(DurationLiteral::parse(t).unwrap());
-        let window =
-            Window::Interval { interval: d(interval), offset: offset.map(d), sliding: sliding.map(d) };
+        let window = Window::Interval {
+            interval: d(interval),
+            offset: offset.map(d),
+            sliding: sliding.map(d),
+            closes_right: false,
+        };
         Grid::new(&window, Precision::Ms, zone, i64::MIN)
     }
 
@@ -415,7 +421,7 @@ mod tests {
         for count in [MONTHS_MAX / 12, MONTHS_MAX, 300_000, 2_147_483_648, i64::MAX] {
             for (unit, months) in [(TimeUnit::Month, 1), (TimeUnit::Year, 12)] {
                 let interval = WindowDuration::Literal(DurationLiteral { count, unit });
-                let window = Window::Interval { interval, offset: None, sliding: None };
+                let window = Window::Interval { interval, offset: None, sliding: None, closes_right: false };
                 let grid = Grid::new(&window, Precision::Ms, Zone::UTC, i64::MIN);
                 if count > MONTHS_MAX / months {
                     assert_eq!(grid.unwrap_err().code(), Code::OutOfRange, "{count} {unit:?}");
@@ -491,7 +497,7 @@ mod tests {
                 (TimeUnit::Day | TimeUnit::Week, Some(part)) => Some(d(["12h", "1h", "5h"][part - 1])),
                 _ => None,
             };
-            let window = Window::Interval { interval: d(interval), offset: offset.map(d), sliding };
+            let window = Window::Interval { interval: d(interval), offset: offset.map(d), sliding, closes_right: false };
             let zone = Zone::parse(zone).unwrap();
             let Ok(grid) = Grid::new(&window, precision, zone, i64::MIN) else { return Ok(()) };
             let is_in = |start: i64, end: i64| start <= tick && (tick < end || end == i64::MAX);

@@ -109,7 +109,16 @@ impl OrderedCall {
     }
 
     /// The result, given the output of [`summarize`] and, for INTERVAL, the start and end of the window in ticks.
-    pub fn result(&self, summary: Expr, edges: Option<[Expr; 2]>, precision: Precision) -> Typed {
+    pub fn result(
+        &self,
+        summary: Expr,
+        edges: Option<[Expr; 2]>,
+        closes_right: bool,
+        precision: Precision,
+    ) -> Typed {
+        // TWA stops one tick before the end that it gets.
+        let includes_end = closes_right && matches!(self.kind, Kind::Twa);
+        let edges = edges.map(|[start, end]| [start, if includes_end { end + lit(1_i64) } else { end }]);
         let edges = edges.filter(|_| self.uses_edges()).into_iter().flatten();
         let args = [summary].into_iter().chain(edges).collect();
         let double = Ty::plain(DataType::Double);

@@ -25,11 +25,19 @@ const STARTS: Kernel<Grid> =
 const END: Kernel<Grid> = Kernel::new("window_end", |grid, args| {
     args.cast_to_result(&args.integers(0)?.unary::<_, Int64Type>(|start| grid.end(start)))
 });
+/// The parameter is the number of ticks to add.
+const SHIFT: Kernel<i64> = Kernel::new("window_shift", shifted_times).monotonic();
 
 pub(super) fn register(registry: &mut Registry) {
+    registry.kernel(SHIFT);
     registry.kernel(START);
     registry.kernel(STARTS);
     registry.kernel(END);
+}
+
+/// `time` plus `ticks`, within the range of timestamps. It keeps the order of rows.
+pub fn shifted(time: Typed, ticks: i64) -> Typed {
+    if ticks == 0 { time } else { SHIFT.call(ticks, time.ty, vec![time.expr]) }
 }
 
 /// The start of the window that contains `time`, for windows that do not overlap.
@@ -45,6 +53,12 @@ pub fn sliding_starts(grid: &Grid, time: Typed) -> Result<Expr> {
 /// The exclusive end of the window that begins at `start`.
 pub fn end(grid: &Grid, start: Typed) -> Result<Typed> {
     Ok(END.call(grid.clone(), start.ty, vec![ticks(start)?.expr]))
+}
+
+fn shifted_times(ticks: &i64, args: &Args<'_>) -> Output {
+    let times = arrow::compute::cast(args.array(0)?, &Arrow::Int64)?;
+    let times = times.as_primitive::<Int64Type>();
+    args.cast_to_result(&times.unary::<_, Int64Type>(|time| time.saturating_add(*ticks)))
 }
 
 fn tumbling_starts(grid: &Grid, args: &Args<'_>) -> Output {

@@ -15,6 +15,8 @@ pub enum Window {
         offset: Option<WindowDuration>,
         /// SLIDING
         sliding: Option<WindowDuration>,
+        /// CLOSED RIGHT: a window holds the rows at its end instead of those at its start.
+        closes_right: bool,
     },
     /// SESSION
     Session {
@@ -73,6 +75,18 @@ impl Window {
             Self::Count { .. } => "COUNT_WINDOW",
             Self::External { .. } => "EXTERNAL_WINDOW",
         }
+    }
+
+    /// Whether it is an INTERVAL that is CLOSED RIGHT.
+    #[must_use]
+    pub const fn closes_right(&self) -> bool {
+        matches!(self, Self::Interval { closes_right: true, .. })
+    }
+
+    /// How far the rows of a window lie after its bounds: the first row can be at `_wstart` plus this.
+    #[must_use]
+    pub const fn row_shift_ticks(&self) -> i64 {
+        if self.closes_right() { 1 } else { 0 }
     }
 }
 

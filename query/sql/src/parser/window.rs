@@ -33,13 +33,15 @@ impl Parser<'_> {
             if p.take_word("AUTO") { Ok(WindowDuration::Auto) } else { p.window_duration() }
         })?;
         self.expect(TokenKind::RightParen)?;
+        let closes_right = self.take_words(&["CLOSED", "RIGHT"]);
         let sliding = self.clause("SLIDING", Self::window_duration)?;
+        let closes_right = closes_right || self.take_words(&["CLOSED", "RIGHT"]);
         self.refuse_word(
             "WATERMARK",
             "WATERMARK in a query",
             "it is an option of CREATE STREAM, before INTO",
         )?;
-        Ok(Window::Interval { interval, offset, sliding })
+        Ok(Window::Interval { interval, offset, sliding, closes_right })
     }
 
     fn session(&mut self) -> Result<Window> {

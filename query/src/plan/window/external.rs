@@ -5,6 +5,7 @@ use std::sync::Arc;
 use compute::error::from_datafusion;
 use compute::expr::{Ty, Typed};
 use compute::function::cast::rescaled;
+use compute::function::window::shifted;
 use compute::operator::node::OperatorNode;
 use compute::operator::window::{AssignWindows, Rule};
 use datafusion::common::{Column, ScalarValue};
@@ -26,6 +27,8 @@ pub(super) struct ExternalWindows {
     plan: LogicalPlan,
     start: Typed,
     end: Typed,
+    /// The distance from `start` to the first tick of a window.
+    start_shift_ticks: i64,
     excludes_end: bool,
     /// Each `alias.column` that the SELECT uses.
     references: Vec<(Expr, Typed)>,
@@ -69,7 +72,8 @@ impl ExternalWindows {
             plan,
             start,
             end,
-            excludes_end: ends_with_interval(query),
+            start_shift_ticks: interval_of(query, 0, "_wstart").map_or(0, Window::row_shift_ticks),
+            excludes_end: interval_of(query, 1, "_wend").is_some_and(|window| !window.closes_right()),
             references: references.collect::<Result<_>>()?,
         })
     }
@@ -95,8 +99,11 @@ impl ExternalWindows {
         for (index, (column, field)) in
             data.schema().columns().into_iter().zip(data.schema().fields()).enumerate()
         {
-            let for_window =
-                if index == rows.time { self.start.expr.clone() } else { null(field.data_type())? };
+            let for_window = if index == rows.time {
+                shifted(self.start.clone(), self.start_shift_ticks).expr
+            } else {
+                null(field.data_type())?
+            };
             layout.push((DfExpr::Column(column), for_window));
         }
         let width = layout.len();
@@ -131,12 +138,12 @@ impl ExternalWindows {
     }
 }
 
-/// Whether the second column is the `_wend` of an INTERVAL window, which belongs to the next window.
-fn ends_with_interval(query: &Query) -> bool {
-    let SetExpr::Select(select) = &query.body else { return false };
-    let Some(SelectItem::Expr { expr, .. }) = select.items.get(1) else { return false };
-    matches!(select.window, Some(Window::Interval { .. }))
-        && matches!(expr, Expr::Column { name, quoted: false, .. } if name == "_wend")
+/// The INTERVAL of `query`, if its column `index` is that window's `bound`. One of the two bounds belongs to a neighbour.
+fn interval_of<'q>(query: &'q Query, index: usize, bound: &str) -> Option<&'q Window> {
+    let SetExpr::Select(select) = &query.body else { return None };
+    let Some(SelectItem::Expr { expr, .. }) = select.items.get(index) else { return None };
+    let is_bound = matches!(expr, Expr::Column { name, quoted: false, .. } if name == bound);
+    select.window.as_ref().filter(|window| is_bound && matches!(window, Window::Interval { .. }))
 }
 
 fn find(columns: &[Output], name: &str) -> Result<Typed> {

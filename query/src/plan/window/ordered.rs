@@ -7,7 +7,7 @@ use compute::function::ordered::{OrderedCall, summarize};
 use compute::operator::window::neighbors::{EqualTimes, Neighbors, Series};
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan};
 use model::{Code, Error, Result};
-use sql::ast::Expr;
+use sql::ast::{Expr, Window};
 
 use super::rows::SortedRows;
 use super::{named, output_exprs};
@@ -78,15 +78,19 @@ impl OrderedCalls {
         scope: &mut Scope,
         groups: &mut Groups,
         time: &Typed,
-        has_edges: bool,
+        clause: Option<&Window>,
     ) -> Result<()> {
+        let has_edges = matches!(clause, Some(Window::Interval { .. }));
+        let closes_right = clause.is_some_and(Window::closes_right);
         let edges = match groups.window.as_ref().filter(|_| has_edges) {
             Some(window) => Some([ticks(window.start.clone())?.expr, ticks(window.end.clone())?.expr]),
             None => None,
         };
         for ((source, call), (value, links)) in self.calls.into_iter().zip(self.arguments) {
             let summary = groups.add_aggregate(summarize(ticks(time.clone())?.expr, value, links));
-            scope.computed.push((source, call.result(summary, edges.clone(), time.ty.precision)));
+            scope
+                .computed
+                .push((source, call.result(summary, edges.clone(), closes_right, time.ty.precision)));
         }
         Ok(())
     }

@@ -113,7 +113,7 @@ impl Parser<'_> {
         if sliding != Some(interval) {
             spans.push(sliding_span);
         }
-        Ok((Window::Interval { interval, offset, sliding }, spans))
+        Ok((Window::Interval { interval, offset, sliding, closes_right: false }, spans))
     }
 
     /// A query has the same clause without the parentheses.

@@ -62,6 +62,7 @@ fn all_clauses_in_order() {
             interval: literal("1d"),
             offset: Some(literal("8h")),
             sliding: Some(literal("12h")),
+            closes_right: false,
         })
     );
     assert!(matches!(select.fill, Some(Fill::Value { values, force: false }) if values.len() == 2));
@@ -72,12 +73,25 @@ fn windows_and_fills() {
     let window = |sql: &str| select(&format!("SELECT count(*) FROM t {sql}")).window;
     assert_eq!(
         window("INTERVAL(1000)"),
-        Some(Window::Interval { interval: WindowDuration::Ticks(1_000), offset: None, sliding: None })
+        Some(Window::Interval {
+            interval: WindowDuration::Ticks(1_000),
+            offset: None,
+            sliding: None,
+            closes_right: false
+        })
     );
     assert_eq!(
         window("INTERVAL(1w, AUTO)"),
-        Some(Window::Interval { interval: literal("1w"), offset: Some(WindowDuration::Auto), sliding: None })
+        Some(Window::Interval {
+            interval: literal("1w"),
+            offset: Some(WindowDuration::Auto),
+            sliding: None,
+            closes_right: false
+        })
     );
+    for clauses in ["CLOSED RIGHT SLIDING(1m)", "SLIDING(1m) closed right FILL(NULL)"] {
+        assert!(window(&format!("INTERVAL(1h) {clauses}")).unwrap().closes_right(), "{clauses}");
+    }
     let fill = |sql: &str| select(&format!("SELECT count(*) FROM t INTERVAL(1s) FILL({sql})")).fill;
     assert_eq!(fill("none"), Some(Fill::None));
     assert_eq!(fill("NULL_F"), Some(Fill::Null { force: true }));
