@@ -6,8 +6,8 @@ use futures::future::BoxFuture;
 use ingest::RejectedValue;
 use model::{Code, Error, Result, TableInfo};
 use query::ast::{
-    IntegrationStatement, KafkaStatement, MqttStatement, RuleStatement, ShowIntegration, ShowMqtt,
-    ShowRejected, ShowRules, StreamStatement,
+    IntegrationStatement, KafkaStatement, MqttStatement, ObjectName, RuleStatement, ShowIntegration,
+    ShowMqtt, ShowRejected, ShowRules, StreamStatement,
 };
 use query::source::Relation;
 
@@ -37,6 +37,8 @@ pub enum ServiceStatement {
     ShowRejected(ShowRejected),
     /// Changes a stream.
     Stream(Box<StreamStatement>),
+    /// Shows the statement of a stream.
+    ShowCreateStream(ObjectName),
 }
 
 /// The calls from the engine to its services.

@@ -32,6 +32,9 @@ impl ServiceHooks for Services {
             ServiceStatement::ShowRules(show) => self.rules.show(session, cx, show),
             ServiceStatement::ShowRejected(show) => self.rejected.show(session, cx, show),
             ServiceStatement::Stream(statement) => self.streams.execute(session, cx, *statement),
+            ServiceStatement::ShowCreateStream(name) => {
+                Box::pin(async move { self.streams.show_create(session, cx, &name) })
+            }
         }
     }
 

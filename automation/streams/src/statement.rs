@@ -1,4 +1,4 @@
-//! Dispatches the statements on streams, and executes DROP, PAUSE and RESUME STREAM.
+//! Dispatches the statements on streams, and executes DROP, PAUSE, RESUME and SHOW CREATE STREAM.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use engine::{Outcome, Session, StatementContext};
 use futures::future::BoxFuture;
 use mnode::StreamChange;
+use model::invariant::Invariant as _;
 use model::stream::Stream;
 use model::{Code, Error, Result};
 use query::ast::{ObjectName, StreamStatement};
@@ -47,6 +48,26 @@ impl Streams {
                 }
             }
         })
+    }
+
+    /// Runs SHOW CREATE STREAM.
+    ///
+    /// # Errors
+    /// Unless the user has created the stream, or is root.
+    pub fn show_create(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        name: &ObjectName,
+    ) -> Result<Outcome> {
+        let stream =
+            self.visible_stream(session, cx, name, false)?.invariant("a missing stream is an error")?;
+        self.engine.metadata().privileges(&session.user).require_owner(&stream.owner)?;
+        Outcome::text([
+            ("stream_name", vec![stream.name.clone()]),
+            ("create_sql", vec![stream.sql.clone()]),
+            ("time_zone", vec![stream.zone.clone()]),
+        ])
     }
 
     /// The stream called `name`, if the user may see it. The mnode decides who may change it.

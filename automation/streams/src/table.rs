@@ -28,6 +28,7 @@ const COLUMNS: &[(&str, Kind)] = &[
     ("ignored_rows", Big), ("skipped_results", Big), ("expired_rows", Big), ("untreated_rows", Big), ("past_keep_rows", Big),
     ("held_bytes", Big), ("unread_expires", Time),
     ("future_rows", Big), ("future_table", Text), ("future_time", Time), ("final_changes", Big),
+    ("time_zone", Text),
 ];
 
 impl Streams {
@@ -111,6 +112,7 @@ impl Streams {
                         .map(|(time, precision)| Cell::TimeMs(precision.convert(time, Precision::Ms)))
                         .into(),
                     stream.progress.finals.changes.into(),
+                    stream.zone.as_str().into(),
                 ]);
             }
             table.relation("ins_streams")

@@ -85,6 +85,7 @@ impl Engine {
                         "future_table",
                         "future_time",
                         "final_changes",
+                        "time_zone",
                     ];
                     let all = Listing::of("ins_streams").columns(columns).order_by(&["stream_name"]);
                     match database {
@@ -140,6 +141,7 @@ impl Engine {
                     return self.show_create_table(session, cx, &name).await;
                 }
                 Show::CreateView(name) => return self.show_create_view(session, cx, &name),
+                Show::CreateStream(name) => return service(ServiceStatement::ShowCreateStream(name)).await,
                 Show::CreateTopic(name) => {
                     let topic = self.visible_topic(session, &name)?;
                     return Outcome::text([

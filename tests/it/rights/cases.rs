@@ -239,6 +239,7 @@ pub const CASES: &[Case] = &[
     ),
     case("SHOW STREAMS", ALL),
     case("SHOW {db}.STREAMS", ALL),
+    case("SHOW CREATE STREAM m_root", FOREIGN_STREAM),
     case("PAUSE STREAM m_root", FOREIGN_STREAM),
     case("RESUME STREAM m_root", FOREIGN_STREAM),
     case("DROP STREAM m_root", FOREIGN_STREAM),

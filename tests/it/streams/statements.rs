@@ -38,9 +38,10 @@ async fn a_stream_is_created_listed_and_dropped() {
     run(&c, &["INSERT INTO a (ts, v) VALUES (1000, 1)", ROLLUP, "INSERT INTO a (ts, v) VALUES (2000, 2)"])
         .await;
     assert_eq!(sums(&c).await, ["2000,2"]);
+    let zone = listed(&c, "time_zone").await.concat();
     assert_eq!(
         sorted_rows(&c, "SHOW d.STREAMS").await,
-        ["rollup1,ready,NULL,0,NULL,0,0,0,NULL,0,NULL,NULL,0"]
+        [format!("rollup1,ready,NULL,0,NULL,0,0,0,NULL,0,NULL,NULL,0,{zone}")]
     );
     assert_eq!(query(&c, "SHOW other.STREAMS").await.iter().count(), 0);
     let columns = "source_db, source_table, target_db, target_table, `trigger`, `watermark`, owner, `sql`";

@@ -1,6 +1,8 @@
-//! Streams under a wrong clock.
+//! The time zone of a stream, and streams under a wrong clock.
 
 use std::time::Duration;
+
+use model::Zone;
 
 use super::Fixture;
 use crate::StreamSupervisor;
@@ -16,6 +18,17 @@ impl Fixture {
         };
         tokio::time::timeout(Duration::from_secs(60), matched).await.expect(sql);
     }
+}
+
+#[tokio::test]
+async fn a_stream_shows_its_statement_and_time_zone() {
+    let f = Fixture::new().await;
+    let sql = "CREATE STREAM sums INTO results AS SELECT SUM(v) FROM s INTERVAL(1d)";
+    let cx = f.engine.context(Some("d".into()), Zone::parse("Europe/Berlin").unwrap());
+    f.engine.execute(&f.root, &cx, sql).await.unwrap();
+    let shown = f.rows(&f.root, "SHOW CREATE STREAM sums", [0, 1, 2]).await.unwrap();
+    assert_eq!(shown, [["sums", sql, "Europe/Berlin"]]);
+    assert_eq!(f.sql("SELECT time_zone FROM information_schema.ins_streams").await, ["Europe/Berlin"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -24,6 +24,7 @@ pub enum Show {
     CreateStable(ObjectName),
     CreateTopic(String),
     CreateView(ObjectName),
+    CreateStream(ObjectName),
     Tags(ObjectName),
     /// Names of tags, or `tbname`, each with its alias; all in order where there are none.
     TableTags {

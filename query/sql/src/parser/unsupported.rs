@@ -97,7 +97,6 @@ const SHOW_FORMS: &[(&[&str], &str)] = &[
     (&["CLUSTERS"], "use SHOW CLUSTER"),
     (&["CPU_ALLOCATION"], "threads are not bound to cores; /metrics has the load"),
     (&["CREATE", "RSMA"], NO_ROLLUPS),
-    (&["CREATE", "STREAM"], "select the column sql of information_schema.ins_streams"),
     (&["CREATE", "VTABLE"], NO_VIRTUAL_TABLES),
     (&["ENCRYPT_ALGORITHMS"], NO_ENCRYPTION),
     (&["ENCRYPT_STATUS"], NO_ENCRYPTION),

@@ -90,6 +90,7 @@ fn row(stream: &Row) -> Markup {
                         dt { "Owner" } dd { (stream.text("owner")) }
                         dt { "Created" } dd { (format::short_time(stream.text("create_time"))) }
                         dt { "Trigger" } dd { (stream.text("trigger")) }
+                        dt { "Time zone" } dd { (stream.text("time_zone")) }
                     }
                     @if !sql.is_empty() { pre { (sql) } }
                 }

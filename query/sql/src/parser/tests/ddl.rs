@@ -480,6 +480,7 @@ fn shows() {
         ),
         ("SHOW CREATE STABLE m", Show::CreateStable(name("m"))),
         ("SHOW CREATE DATABASE d", Show::CreateDatabase("d".into())),
+        ("SHOW CREATE STREAM x", Show::CreateStream(name("x"))),
         ("SHOW CREATE TOPIC p", Show::CreateTopic("p".into())),
         ("SHOW TAGS FROM c FROM d", Show::Tags(ObjectName::new(Some("d"), "c"))),
         ("SHOW TABLE TAGS FROM s", Show::TableTags { tags: vec![], stable: name("s") }),

@@ -16,7 +16,6 @@ fn what_is_missing_is_refused_by_name_with_a_remedy() {
         ("ALTER TABLE t SET TAG g = d.u.g", "another table's tag"),
         ("CREATE TABLE n (ts TIMESTAMP, v INT) TAGS (g INT = 5)", "tags on a normal table"),
         ("CREATE SNODE ON DNODE 1", "CREATE SNODE"),
-        ("SHOW CREATE STREAM x", "SHOW CREATE STREAM"),
         ("SHOW STREAMS LIKE 'x%'", "SHOW STREAMS LIKE"),
         ("CREATE TSMA a ON s FUNCTION(AVG(v)) INTERVAL(1m)", "CREATE TSMA"),
         ("ALTER RSMA a FUNCTION(AVG(v))", "ALTER RSMA"),
