@@ -39,6 +39,8 @@ pub enum ServiceStatement {
     Stream(Box<StreamStatement>),
     /// Shows the statement of a stream.
     ShowCreateStream(ObjectName),
+    /// Shows the statement of a materialized view.
+    ShowCreateMaterializedView(ObjectName),
 }
 
 /// The calls from the engine to its services.

@@ -35,6 +35,9 @@ impl ServiceHooks for Services {
             ServiceStatement::ShowCreateStream(name) => {
                 Box::pin(async move { self.streams.show_create(session, cx, &name) })
             }
+            ServiceStatement::ShowCreateMaterializedView(name) => {
+                Box::pin(async move { self.streams.show_create_view(session, cx, &name) })
+            }
         }
     }
 

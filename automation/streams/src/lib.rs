@@ -4,7 +4,7 @@
 //!
 //! A module imports only those that are listed after it:
 //!
-//! 1. `statement`, `create`, `stored_rows`, `table`, `service`: the statements, `ins_streams` and the metrics.
+//! 1. `statement`, `views`, `create`, `stored_rows`, `table`, `service`: the statements, `ins_streams` and the metrics.
 //! 2. `runner`: reads the changes of each stream's source on the mnode's leader.
 //! 3. `compute`: turns those changes into rows of the target.
 //! 4. `vgroups`, `source_keep`: requests to all vgroups of a source or target, and the source's KEEP.
@@ -18,6 +18,7 @@ mod statement;
 mod stored_rows;
 mod table;
 mod vgroups;
+mod views;
 
 pub use runner::StreamSupervisor;
 pub use service::Streams;

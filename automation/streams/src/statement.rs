@@ -17,7 +17,7 @@ use crate::service::Streams;
 use crate::vgroups::{fence_stream, source_log_ends};
 
 impl Streams {
-    /// Runs CREATE, DROP, PAUSE or RESUME STREAM.
+    /// Runs a statement that changes a stream or a materialized view.
     #[inline(never)]
     pub fn execute<'a>(
         &'a self,
@@ -46,6 +46,22 @@ impl Streams {
                         None => Ok(Outcome::Done),
                     }
                 }
+                StreamStatement::CreateView(view) => Box::pin(self.create_view(session, cx, view)).await,
+                StreamStatement::RefreshView { name } => {
+                    let view = self.view(session, cx, &name)?;
+                    self.refresh_view(session, cx, view).await.map(|()| Outcome::Done)
+                }
+                StreamStatement::DropView { if_exists, name } => {
+                    let view = match self.view(session, cx, &name) {
+                        Err(error) if if_exists && error.code() == Code::StreamNotExist => {
+                            return Ok(Outcome::Done);
+                        }
+                        found => found?,
+                    };
+                    self.check_view_is_unused(session, &view)?;
+                    self.drop_stream(session, &view).await?;
+                    self.drop_view_target(session, cx, name).await
+                }
             }
         })
     }
@@ -70,7 +86,7 @@ impl Streams {
         ])
     }
 
-    /// The stream called `name`, if the user may see it. The mnode decides who may change it.
+    /// The stream or else the view called `name`, if the user may see it. The mnode decides who may change it.
     fn visible_stream(
         &self,
         session: &Session,
@@ -86,8 +102,9 @@ impl Streams {
                 privileges.sees_stream(stream) && home.is_none_or(|home| is_in_database(stream, home))
             })
         };
-        match visible().find(|stream| stream.name == name.name) {
-            Some(stream) => Ok(Some(Arc::clone(stream))),
+        let named = visible().find(|stream| stream.name == name.name).cloned();
+        match named.or_else(|| self.view(session, cx, name).ok()) {
+            Some(stream) => Ok(Some(stream)),
             None if if_exists => Ok(None),
             None => Err(Error::with(Code::StreamNotExist, name)
                 .hint_case(&name.name, visible().map(|stream| stream.name.as_str()))),

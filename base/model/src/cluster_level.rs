@@ -37,6 +37,9 @@ pub enum Feature {
 
     /// The stored text of a stream, view or alert has `CLOSED RIGHT`.
     ClosedRight,
+
+    /// A stream stands for a materialized view, which the previous release could neither refresh nor drop.
+    MaterializedViews,
 }
 
 impl Feature {
@@ -56,6 +59,8 @@ impl Feature {
             Self::SmallDrops => (12, "storing a counter's small drop"),
 
             Self::ClosedRight => (12, "storing a query with CLOSED RIGHT"),
+
+            Self::MaterializedViews => (12, "a materialized view"),
         }
     }
 }

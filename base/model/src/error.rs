@@ -186,6 +186,7 @@ codes! {
     TooManyStreams = 0x03F6, Limit, false, "Too many streams", "drop a stream first";
     StreamTargetInvalid = 0x03F7, Invalid, false, "Invalid stream target", "docs/streams.md describes the target table";
     InvalidStreamQuery = 0x6F52, Invalid, false, "Invalid stream query", "docs/streams.md describes what a stream can compute";
+    StreamStopped = 0x6F5E, State, false, "the stream cannot catch up", "SHOW STREAMS shows its status and last error";
     StreamCycle = 0x6F50, Invalid, false, "streams would form a cycle", "write to a table that does not feed the source";
     // shards
     InvalidVgroup = 0x0503, Unavailable, true, "Vnode is closed or removed", "";

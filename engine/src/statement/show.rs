@@ -142,6 +142,9 @@ impl Engine {
                 }
                 Show::CreateView(name) => return self.show_create_view(session, cx, &name),
                 Show::CreateStream(name) => return service(ServiceStatement::ShowCreateStream(name)).await,
+                Show::CreateMaterializedView(name) => {
+                    return service(ServiceStatement::ShowCreateMaterializedView(name)).await;
+                }
                 Show::CreateTopic(name) => {
                     let topic = self.visible_topic(session, &name)?;
                     return Outcome::text([

@@ -8,6 +8,7 @@ mod dashboard;
 mod expr;
 mod integration;
 mod kafka;
+mod materialized_view;
 mod mqtt;
 mod number_uses;
 mod query;
@@ -39,6 +40,7 @@ pub use integration::{
     ShowIntegration,
 };
 pub use kafka::KafkaStatement;
+pub use materialized_view::{CreateMaterializedView, ViewQuery, ViewSelect, ViewTerm};
 pub use model::source::PayloadFormat;
 pub use mqtt::{
     CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, SessionOwner, ShowMqtt,

@@ -4,7 +4,7 @@ use compute::calendar::grid::Grid;
 use compute::session::Session;
 use compute::source::{RelationKind, Relations};
 use model::{Error, Precision, Result};
-use sql::ast::{CreateStream, Expr, Select, Window, WindowDuration, any};
+use sql::ast::{CreateStream, Expr, ObjectName, Select, Window, WindowDuration, any};
 
 use super::neighbours::Series;
 use super::outputs::Outputs;
@@ -30,26 +30,15 @@ pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) 
     written.expressions().into_iter().try_for_each(check_expression)?;
     written.expressions().into_iter().try_for_each(check_counter_events)?;
     check_aggregates_have_window(written)?;
-    let relation = relations.get(name)?;
-    let Some(schema) = relation.schema() else {
-        let kind = if matches!(relation.kind, RelationKind::View(_)) { "view" } else { "system table" };
-        let hint = "read a super table, a child table or a normal table";
-        return Err(refused(format_args!("the {kind} {}", relation.name()), hint).or_at(name.at.0));
-    };
+    let source = source_table(name, alias, relations, session)?;
     let whole = plan(&create.query, relations, session)?;
-    let source = Source {
-        cx: BindContext::new(session),
-        scope: table_scope(name, alias, relations, session)?,
-        schema,
-        is_super_table: matches!(relation.kind, RelationKind::Stable(_)),
-    };
     let partitions = Partitions::new(create, written, &source)?;
     check_row_order(written, &source, partitions.merges_tables)?;
     check_interpolation(written, &source, &partitions)?;
     if whole.single_use || source.cx.is_single_use() {
         return Err(not_repeatable("NOW or TODAY"));
     }
-    let time = schema.columns.first().ok_or_else(|| Error::internal("table without columns"))?;
+    let time = source.schema.columns.first().ok_or_else(|| Error::internal("table without columns"))?;
     let mut compared = create.translation.iter().flat_map(|translation| &translation.time_columns);
     if let Some((name, at)) = compared.find(|(name, _)| *name != time.name) {
         let construct = format!("the window's bounds on {name}, which is not the primary timestamp");
@@ -76,7 +65,7 @@ pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) 
     // Reports now what would otherwise fail each time the stream runs.
     plan(&query(select.clone(), complete), relations, session)?;
 
-    let precision = relation.database.options.precision;
+    let precision = relations.get(name)?.database.options.precision;
     let interval = select.window.as_ref().filter(|window| matches!(window, Window::Interval { .. }));
     Ok(StreamPlan {
         grid: interval.map(|window| Grid::new(window, precision, session.zone, i64::MIN)).transpose()?,
@@ -92,6 +81,27 @@ pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) 
         target: create.target.clone(),
         column_names: create.columns.clone(),
         has_composite_key: create.has_composite_key,
+    })
+}
+
+/// The table in FROM, if a stream can read it.
+pub(super) fn source_table<'a>(
+    name: &ObjectName,
+    alias: Option<&str>,
+    relations: &'a Relations,
+    session: &'a Session,
+) -> Result<Source<'a>> {
+    let relation = relations.get(name)?;
+    let Some(schema) = relation.schema() else {
+        let kind = if matches!(relation.kind, RelationKind::View(_)) { "view" } else { "system table" };
+        let hint = "read a super table, a child table or a normal table";
+        return Err(refused(format_args!("the {kind} {}", relation.name()), hint).or_at(name.at.0));
+    };
+    Ok(Source {
+        cx: BindContext::new(session),
+        scope: table_scope(name, alias, relations, session)?,
+        schema,
+        is_super_table: matches!(relation.kind, RelationKind::Stable(_)),
     })
 }
 

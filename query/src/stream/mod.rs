@@ -3,6 +3,7 @@
 //! A stream keeps its target equal to the result of its query by running that query again for the tables and times
 //! that changed. [`analyze`] refuses queries for which this cannot work. [`StreamPlan`] says which windows a change
 //! affects. [`FittedPlan`] builds the restricted queries for one target schema and decodes their rows.
+//! [`translate_view`] turns a materialized view into a stream.
 //!
 //! This module does not run queries or write results.
 
@@ -21,17 +22,19 @@ mod source;
 mod syntax;
 mod target;
 mod value;
+mod view;
 
 pub use analyze::analyze;
 pub use child::{Child, is_stream_child};
 pub use ranges::{Cover, Reach, Segment};
 pub use value::value_at;
+pub use view::{ViewStream, translate_view, view_statement, view_stream_name};
 
 use std::ops::Deref;
 
 use compute::calendar::grid::Grid;
 use model::{ColumnDef, Precision};
-use sql::ast::{Expr, ObjectName, Select};
+use sql::ast::{Expr, ObjectName, Select, Window};
 
 use neighbours::Series;
 use outputs::Outputs;
@@ -126,6 +129,12 @@ impl StreamPlan {
     #[must_use]
     pub const fn window(&self) -> WindowKind {
         self.window
+    }
+
+    /// Whether the window is an INTERVAL that is CLOSED RIGHT.
+    #[must_use]
+    pub fn closes_right(&self) -> bool {
+        self.select.window.as_ref().is_some_and(Window::closes_right)
     }
 
     /// How source tables relate to the target's child tables.

@@ -21,6 +21,7 @@ mod insert;
 mod interp;
 mod joins;
 mod local_days;
+mod materialized_views;
 mod nan;
 mod numbers;
 mod oracle;

@@ -49,6 +49,12 @@ async fn a_cluster_keeps_the_previous_format_until_it_is_finalized() {
     let gauges = ["cluster_level", "cluster_level_supported"].map(|series| metric(cluster.node(2), series));
     assert_eq!(gauges, [Some(11.0), Some(12.0)]);
     assert_eq!(backup_format(&cluster).await, Some(11));
+    let view = connection.sql("CREATE MATERIALIZED VIEW d.v AS SELECT COUNT(*) FROM d.t INTERVAL(1h)").await;
+    let refusal = match view {
+        Ok(result) => result.rows().await.expect_err("it is refused"),
+        Err(error) => error,
+    };
+    assert_eq!(refusal.code(), Code::UpgradeNotFinalized);
 
     // An offline node stops it before any change.
     cluster.terminate(3);

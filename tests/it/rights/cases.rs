@@ -243,6 +243,13 @@ pub const CASES: &[Case] = &[
     case("PAUSE STREAM m_root", FOREIGN_STREAM),
     case("RESUME STREAM m_root", FOREIGN_STREAM),
     case("DROP STREAM m_root", FOREIGN_STREAM),
+    case(
+        "CREATE MATERIALIZED VIEW {db}.mv AS SELECT COUNT(*) AS n FROM {db}.t INTERVAL(1h) WITH NO DATA",
+        seen(DENIED, DENIED, DENIED, DENIED, OK),
+    ),
+    case("SHOW CREATE MATERIALIZED VIEW {db}.mv", FOREIGN_STREAM),
+    case("REFRESH MATERIALIZED VIEW {db}.mv", FOREIGN_STREAM),
+    case("DROP MATERIALIZED VIEW {db}.mv", FOREIGN_STREAM),
     case("SHOW VNODES ON DNODE 1", ALL),
     case("SHOW DNODE 1 VARIABLES", ALL),
     case("SHOW TRANSACTION 1", ALL),

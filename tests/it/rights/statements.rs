@@ -30,7 +30,8 @@ kinds!(SHOWS, show(Show):
     Databases, Stables, Tables, CreateDatabase, CreateTable, CreateStable, CreateTopic, CreateView, Tags, TableTags, Vgroups, Topics,
     Consumers, Subscriptions, Users, UserPrivileges, Tokens, Variables, Compacts, Compact,
     SystemTable, Functions, Streams, Indexes, Views, Tsmas, Vnodes, DnodeVariables, Transaction, ClusterAlive, Alive, DiskInfo,
-    TableDistributed, Integration, Mqtt, KafkaMappings, Rules, Rejected, Dashboards, CreateDashboard, CreateStream);
+    TableDistributed, Integration, Mqtt, KafkaMappings, Rules, Rejected, Dashboards, CreateDashboard, CreateStream,
+    CreateMaterializedView);
 kinds!(RIGHTS, right(Right): Subscribe, Database, CreateIntegration);
 
 fn filled(case: &Case, role: &str, database: &str, topic: &str) -> String {

@@ -13,6 +13,7 @@ mod ignored_rows;
 mod integrations;
 mod kafka_producers;
 mod mappings;
+mod materialized_views;
 mod mqtt_catalog;
 mod mqtt_gateway;
 mod mqtt_large;

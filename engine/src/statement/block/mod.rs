@@ -13,7 +13,7 @@ mod copies;
 
 use futures::future::BoxFuture;
 use model::{Code, Error, Result, SqlDialect, TableKind, Zone, quote_name, unquote_name};
-use query::ast::{ObjectName, Statement};
+use query::ast::{ObjectName, Statement, StreamStatement};
 use query::lexer::{Lexer, TokenKind};
 use query::parser::{self, Parsed};
 
@@ -324,6 +324,10 @@ impl Engine {
             Some(Statement::DropStable { name, .. }) => {
                 let found = self.table_to_drop(session, cx, name).await?;
                 Some(Vec::from_iter(found.filter(|object| object.kind == Kind::Stable)))
+            }
+            Some(Statement::Stream(stream)) if matches!(**stream, StreamStatement::DropView { .. }) => {
+                return Err(Error::not_supported("DROP MATERIALIZED VIEW in a transaction block")
+                    .hint("a rollback could not restore its results; run it with autocommit"));
             }
             Some(Statement::DropTables(tables)) => {
                 let mut all = Vec::new();

@@ -25,6 +25,7 @@ pub enum Show {
     CreateTopic(String),
     CreateView(ObjectName),
     CreateStream(ObjectName),
+    CreateMaterializedView(ObjectName),
     Tags(ObjectName),
     /// Names of tags, or `tbname`, each with its alias; all in order where there are none.
     TableTags {

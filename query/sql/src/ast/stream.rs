@@ -1,9 +1,9 @@
-//! CREATE, DROP, PAUSE and RESUME STREAM.
+//! The statements that change streams, including those of materialized views.
 
 use model::stream::Trigger;
 use model::{DataType, TableSchema};
 
-use super::{At, Expr, ObjectName, Query, SelectItem, SetExpr, any};
+use super::{At, CreateMaterializedView, Expr, ObjectName, Query, SelectItem, SetExpr, any};
 
 /// A statement that changes a stream.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,6 +31,20 @@ pub enum StreamStatement {
         /// IGNORE UNTREATED: skips the changes that the stream has not processed.
         ignore_untreated: bool,
         /// The stream.
+        name: ObjectName,
+    },
+    /// CREATE MATERIALIZED VIEW
+    CreateView(Box<CreateMaterializedView>),
+    /// REFRESH MATERIALIZED VIEW
+    RefreshView {
+        /// The view.
+        name: ObjectName,
+    },
+    /// DROP MATERIALIZED VIEW
+    DropView {
+        /// IF EXISTS
+        if_exists: bool,
+        /// The view.
         name: ObjectName,
     },
 }

@@ -18,6 +18,7 @@ mod grant;
 mod integration;
 mod kafka;
 pub mod keywords;
+mod materialized_view;
 mod minutes;
 mod mode_hint;
 mod mqtt;

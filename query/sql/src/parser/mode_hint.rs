@@ -3,7 +3,7 @@
 use model::{Code, Error, Place, SqlDialect};
 
 use super::{Parser, is_insert, parse_all};
-use crate::ast::{Statement, TopicSource};
+use crate::ast::{Statement, StreamStatement, TopicSource};
 use crate::lexer::{Lexer, Token, TokenKind};
 
 /// A longer statement is not parsed a second time.
@@ -64,6 +64,7 @@ fn follows_foreign_window(place: Place, sql: &str, dialect: SqlDialect) -> bool 
 fn has_query(statement: &Statement) -> bool {
     match statement {
         Statement::CreateTopic(topic) => matches!(topic.source, TopicSource::Query(_)),
+        Statement::Stream(stream) => matches!(**stream, StreamStatement::CreateView(_)),
         Statement::Query(_)
         | Statement::Explain { .. }
         | Statement::CreateView { .. }

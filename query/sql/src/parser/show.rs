@@ -198,6 +198,9 @@ impl Parser<'_> {
         if self.take_word("VIEW") {
             return self.object_name(NameKind::Table).map(Show::CreateView);
         }
+        if self.take_words(&["MATERIALIZED", "VIEW"]) {
+            return self.object_name(NameKind::Table).map(Show::CreateMaterializedView);
+        }
         if self.take_word("STREAM") {
             return self.object_name(NameKind::Topic).map(Show::CreateStream);
         }

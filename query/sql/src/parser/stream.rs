@@ -45,10 +45,10 @@ struct Options {
 }
 
 impl Parser<'_> {
-    /// A statement on a stream, if one begins here.
+    /// A statement on a stream or a materialized view, if one begins here.
     pub(super) fn stream_statement(&mut self) -> Result<Option<StreamStatement>> {
         if !self.is_word(self.peek_at(1), "STREAM") {
-            return Ok(None);
+            return self.materialized_view_statement();
         }
         let statement = if self.at_word("CREATE") {
             self.switch_to_dialect()?;

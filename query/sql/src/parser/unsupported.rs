@@ -11,7 +11,8 @@ pub(super) const NO_HYPERTABLES: &str = "every table is partitioned by time alre
 pub(super) const WEEKS: &str =
     "weeks begin on Thursday; INTERVAL(1w, 4d) begins them on Monday, and INTERVAL(1w, 3d) on Sunday";
 const NO_FUNCTIONS: &str = "use the built-in functions, a view, or a script in a rule chain";
-const NO_ROLLUPS: &str = "queries work without it; to keep aggregates in a table, use CREATE STREAM";
+const NO_ROLLUPS: &str =
+    "queries work without it; to keep aggregates in a table, use CREATE MATERIALIZED VIEW";
 const NO_ROLES: &str = "grant READ, WRITE or SUBSCRIBE to each user";
 const NO_TRANSACTIONS: &str = "there are no transactions: each statement takes effect by itself";
 const NO_OTHER_SOURCES: &str = "load the data with `tidemark import`, or from a broker with CREATE SOURCE";
@@ -28,7 +29,8 @@ const BY_ITSELF: &str = "it ends by itself; KILL QUERY and KILL COMPACT are supp
 /// The first words, the name in the error, and the remedy. A form comes before any that is a prefix of it.
 #[rustfmt::skip]
 const STATEMENTS: &[(&[&str], &str, &str)] = &[
-    (&["CREATE", "MATERIALIZED", "VIEW"], "CREATE MATERIALIZED VIEW", "use CREATE VIEW or CREATE STREAM"),
+    (&["CREATE", "OR", "REPLACE", "MATERIALIZED"], "CREATE OR REPLACE MATERIALIZED VIEW", "drop the view first"),
+    (&["ALTER", "MATERIALIZED"], "ALTER MATERIALIZED VIEW", "ALTER STABLE sets its KEEP; for another query, create a new view"),
     (&["CREATE", "OR", "REPLACE", "FUNCTION"], "CREATE FUNCTION", NO_FUNCTIONS),
     (&["CREATE", "OR", "REPLACE", "AGGREGATE"], "CREATE FUNCTION", NO_FUNCTIONS),
     (&["CREATE", "FUNCTION"], "CREATE FUNCTION", NO_FUNCTIONS),

@@ -286,6 +286,13 @@ fn of_stream(statement: &StreamStatement) -> Option<String> {
         StreamStatement::Resume { name, ignore_untreated: true, .. } => {
             Some(format!("Resume the stream {name} and skip the changes that it has not processed."))
         }
-        StreamStatement::Create(_) | StreamStatement::Pause { .. } | StreamStatement::Resume { .. } => None,
+        StreamStatement::DropView { name, .. } => {
+            Some(format!("Drop the materialized view {name} with all its results."))
+        }
+        StreamStatement::Create(_)
+        | StreamStatement::Pause { .. }
+        | StreamStatement::Resume { .. }
+        | StreamStatement::CreateView(_)
+        | StreamStatement::RefreshView { .. } => None,
     }
 }

@@ -139,7 +139,9 @@ impl Statement {
 
 impl Verb {
     fn new(mut words: String, mut rest: Tokens<'_>) -> Self {
-        if matches!(words.as_str(), "CREATE" | "ALTER" | "DROP") {
+        if matches!(words.as_str(), "CREATE" | "REFRESH" | "DROP") && rest.take("MATERIALIZED VIEW") {
+            words.push_str(" MATERIALIZED VIEW");
+        } else if matches!(words.as_str(), "CREATE" | "ALTER" | "DROP") {
             rest.take("OR REPLACE");
             words.extend([" ", &rest.peek().to_ascii_uppercase()]);
         }

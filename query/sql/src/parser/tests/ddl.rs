@@ -545,7 +545,7 @@ fn storage() {
 #[test]
 fn statements_that_are_not_built() {
     for (sql, construct) in [
-        ("CREATE MATERIALIZED VIEW v AS SELECT 1", "CREATE MATERIALIZED VIEW"),
+        ("ALTER MATERIALIZED VIEW v RENAME TO w", "ALTER MATERIALIZED VIEW"),
         ("RECALCULATE STREAM d.s FROM 1 TO 2", "RECALCULATE STREAM"),
         ("CREATE QNODE ON DNODE 1", "CREATE QNODE"),
         ("GRANT ALTER ON d.* TO u", "GRANT ALTER"),
