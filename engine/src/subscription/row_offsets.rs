@@ -63,6 +63,15 @@ impl Engine {
         Ok(offsets.iter().any(|offsets| offsets.snapshot.is_some()))
     }
 
+    /// Whether a group has a start in a vgroup that does not count as its offset.
+    ///
+    /// # Errors
+    /// If the vgroup does not serve.
+    pub async fn has_uncommitted_start(&self, group: &str, topic: TopicId, vgroup: VgroupId) -> Result<bool> {
+        let offsets = self.router.route(vgroup)?.offsets(group, &[topic]).await?;
+        Ok(offsets.iter().any(|at| at.committed.is_none() && at.start.is_some()))
+    }
+
     /// Whether a group has more in a vgroup than its start.
     ///
     /// # Errors

@@ -446,7 +446,7 @@ async fn position(
     Ok(offsets?.iter().any(Option::is_some).then(|| at(0)))
 }
 
-/// Whether the vgroup itself stores a position of the group.
+/// Whether the vgroup itself stores an offset of the group.
 pub(super) async fn has_own(
     engine: &Engine,
     group: &str,
@@ -454,7 +454,8 @@ pub(super) async fn has_own(
     vgroup: VgroupId,
 ) -> model::Result<bool> {
     let own = only(engine.row_offsets(group, vec![(vgroup, topic.info.id)]).await)?;
-    Ok(own.is_some_and(|own| !is_cleared(&own)))
+    Ok(own.is_some_and(|own| !is_cleared(&own))
+        && !engine.has_uncommitted_start(group, topic.info.id, vgroup).await?)
 }
 
 fn is_cleared(offset: &RowOffset) -> bool {
