@@ -15,7 +15,7 @@ class Difference(Enum):
     MATH = "These are computed in DOUBLE"
     OVERFLOW = "A float that is too large for its type becomes infinity"
     ROUND = "`round` rounds halves away from zero, also for DOUBLE"
-    NUMERIC = "Without a precision it has 10 digits after the point"
+    NUMERIC = "Without a DECIMAL precision, it has 10 digits after the point"
     SCALE = "All values of a decimal expression have the same scale"
     FLOAT = "A decimal that is compared with a FLOAT is converted to FLOAT"
     REPEATED_TIME = "A local time that occurs twice is the earlier instant"
