@@ -7,6 +7,9 @@ use super::{BinaryOp, Expr, walk};
 /// The lowest number with more than ten digits. As ticks of any precision, it is in 1970.
 pub const EARLY_TICKS_END: i64 = 10_000_000_000;
 
+/// `now` minus this many ticks is no slip in any precision: such a number is not a count of days or hours.
+const MEANT_TICKS_MIN: i64 = 1_000_000;
+
 /// One such time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slip {
@@ -114,9 +117,11 @@ impl SlipFinder<'_> {
     fn arithmetic(&self, column: &str, left: &Expr, op: BinaryOp, number: i64) -> Option<(String, String)> {
         match (left, op) {
             (Expr::Function { name, .. }, BinaryOp::Minus) if matches!(name.as_str(), "now" | "today") => {
-                // A program that counts ticks subtracts at least a second.
-                let precision = (self.precision_of)(column)
-                    .filter(|precision| (1..precision.ticks_per_second()).contains(&number))?;
+                let precision = (self.precision_of)(column)?;
+                // A program that counts ticks subtracts at least a second, or a large number.
+                if !(1..precision.ticks_per_second().min(MEANT_TICKS_MIN)).contains(&number) {
+                    return None;
+                }
                 let example = match (self.dialect, name.as_str()) {
                     (SqlDialect::Tdengine, _) => format!("{name} - {number}d"),
                     (SqlDialect::Standard, "now") => format!("now() - INTERVAL '{number} days'"),
@@ -196,6 +201,10 @@ mod tests {
             "serial = 1798880400 AND lot = 2027-01-04",
         ] {
             assert_eq!(notes(condition, Precision::Ms, SqlDialect::Tdengine), [""; 0], "{condition}");
+        }
+        for precision in [Precision::Us, Precision::Ns] {
+            assert!(notes("ts < now - 86400000", precision, SqlDialect::Tdengine).is_empty(), "{precision}");
+            assert_eq!(notes("ts < now - 86400", precision, SqlDialect::Tdengine).len(), 1, "{precision}");
         }
     }
 }
