@@ -1,6 +1,6 @@
 //! Times that are valid, but plainly not what their author meant. A query gets a note, and a DELETE can be refused.
 
-use model::{Place, Precision, SqlDialect, Value, Zone, format_timestamp};
+use model::{DataType, Place, Precision, SqlDialect, Value, Zone, format_timestamp};
 
 use super::{BinaryOp, Expr, walk};
 
@@ -91,6 +91,7 @@ impl SlipFinder<'_> {
         let place = at.0?;
         let (kind, (meaning, remedy)) = match bound {
             Expr::Literal(Value::Int(number)) => (SlipKind::EarlyTicks, self.early_ticks(name, *number)?),
+            Expr::Cast { expr, data_type: DataType::Timestamp } => return self.of_comparison(column, expr),
             Expr::Binary { left, op, right } => {
                 let Expr::Literal(Value::Int(number)) = &**right else { return None };
                 (SlipKind::Arithmetic, self.arithmetic(name, left, *op, *number)?)
@@ -174,6 +175,7 @@ mod tests {
             ("ts > 1798880400", "if it is in seconds, write '2027-01-02T09:00:00.000Z'"),
             ("ts BETWEEN 0 AND 1798880400", "so it is '1970-01-21T19:41:20.400Z'"),
             ("ts IN (1798880400, 1798880401)", "1798880400 counts ms"),
+            ("ts > CAST(1798880400 AS TIMESTAMP)", "1798880400 counts ms"),
             ("ts > 2027-01-04", "write '2027-01-04'"),
             ("ts > 2027/1/4", "write '2027-01-04'"),
             ("ts > 20270104", "write '2027-01-04'"),
