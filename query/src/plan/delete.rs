@@ -13,7 +13,7 @@ use sql::ast::{BinaryOp, Expr};
 use sql::binding::{Argument, SqlType};
 
 use crate::binder::scope::Scope;
-use crate::binder::visit::{any, walk};
+use crate::binder::visit::{any, is_counter_event, walk};
 use crate::binder::{BindContext, Binder, Clause};
 use crate::plan::from::vnode_table;
 
@@ -51,6 +51,10 @@ pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session
     };
     if any(filter, |part| matches!(part, Expr::Subquery { .. } | Expr::Over { .. })) {
         return Err(Error::of(Code::DeleteWhere).hint("a subquery or OVER cannot select rows to delete"));
+    }
+    if any(filter, is_counter_event) {
+        let hint = "select the timestamps of the rows with COUNTER_EVENT, and delete each by its timestamp";
+        return Err(Error::of(Code::DeleteWhere).hint(hint));
     }
     let if_selected = match refuse_text_for_numbers(filter, relation) {
         Err(error) if matches!(relation.kind, RelationKind::Stable(_)) => return Err(error),

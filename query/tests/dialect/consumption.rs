@@ -230,6 +230,19 @@ fn calls_without_a_defined_answer_are_refused() {
     }
 }
 
+#[test]
+fn a_delete_by_event_is_refused_with_a_remedy() {
+    let store = meters();
+    let Ok(Statement::Delete { table, filter }) =
+        store.parse("DELETE FROM a WHERE COUNTER_EVENT(v, 50) = 'dip'")
+    else {
+        panic!("not a DELETE")
+    };
+    let relation = store.relation(&table).unwrap();
+    let error = query::plan::plan_delete(filter.as_ref(), &relation, &store.session).unwrap_err();
+    assert!(error.help().contains("by its timestamp"), "{error}");
+}
+
 fn small_drop(store: &Store, sql: &str) -> Option<i64> {
     let Ok(Statement::Query(query)) = store.parse(sql) else { panic!("not a query: {sql}") };
     let relations = store.relations(&query).unwrap();
