@@ -58,6 +58,9 @@ async fn rows_are_skipped_only_once_their_table_is_gone() {
     // The commit is inside the write of `a`.
     let row = vnode.replica.state.read().rows.next() - 3;
     vnode.commit_row(row_commit(1, row)).await.unwrap();
+    assert_eq!(tallies(&losses_of(&vnode, "a").await), [("g", 0, true)], "its member may have read on");
+    let left = crate::OwnerChange { topic: T, group: "g".into(), epoch: model::Epoch(2), owner: None };
+    vnode.set_owner(left).await.unwrap();
     let losses = losses_of(&vnode, "a").await;
     assert_eq!(tallies(&losses), [("g", 2, false)]);
 

@@ -356,6 +356,8 @@ async fn groups_get_what_is_left_and_are_told_of_the_rest() {
         };
         log.vnode.commit(commit).await.unwrap();
     }
+    // The records of the commits are no loss.
+    let lost = log.vnode.positions().end();
     // Stands in the first segment while that goes.
     let stale = SubscribeRequest { group: "g0".into(), ..request(OffsetReset::Earliest) };
     let mut stale = log.vnode.subscribe(stale).await.unwrap();
@@ -382,7 +384,7 @@ async fn groups_get_what_is_left_and_are_told_of_the_rest() {
     own(&log.vnode, "g1", ME, 3).await;
     let first = log.first();
     for (group, epoch) in [("g0", 1), ("g1", 3)] {
-        assert_eq!(read_all(&log.vnode, group, epoch).await, (4, Some((committed, first))), "{group}");
+        assert_eq!(read_all(&log.vnode, group, epoch).await, (4, Some((lost, first))), "{group}");
     }
     log.vnode.close().await.unwrap();
 }
