@@ -7,7 +7,7 @@ use model::{Code, Error, Precision, Result, invariant, quote_name};
 use query::ast::{EARLY_TICKS_END, Expr, SetExpr, Slip, SlipKind, Statement, TableRef};
 use query::binding::check_count;
 use query::engine::QueryRequest;
-use query::parser::{self, QueryTemplate, capital_minutes};
+use query::parser::{self, QueryTemplate, misread_duration};
 use query::plan::{DeletePlan, plan_delete, use_standard_comparisons};
 use query::source::{Relation, TimeRange};
 use tokio::time::{Instant, timeout_at};
@@ -83,7 +83,7 @@ impl Engine {
         Box::pin(self.cache.guard(async move {
             // A cancellation point: the client may have left while a long statement was parsed.
             tokio::task::yield_now().await;
-            let minutes = capital_minutes(written.sql, cx.dialect);
+            let minutes = misread_duration(written.sql, cx.dialect);
             let deletion = self.plan_written(session, cx, written).await?;
             let mut notes = Vec::from_iter(deletion.is_fallback.then(|| DIALECT_NOTE.to_owned()));
             for slip in deletion.slips.iter().chain(&minutes) {
@@ -197,7 +197,7 @@ impl Engine {
     ) -> Result<bool> {
         let precision = deletion.relation.database.options.precision;
         let day_ago = precision.ticks_from_ns(cx.now_ns.saturating_sub(DAY_NS));
-        if kind == SlipKind::CapitalMinutes && deletion.plan.range.first >= day_ago {
+        if kind == SlipKind::Duration && deletion.plan.range.first >= day_ago {
             return Ok(true);
         }
         let times = match self.selected_rows(session, cx, deletion).await {
@@ -207,7 +207,7 @@ impl Engine {
         };
         Ok(match kind {
             // A job that keeps only some minutes never finds older rows.
-            SlipKind::CapitalMinutes => times.is_none_or(|times| times.first >= day_ago),
+            SlipKind::Duration => times.is_none_or(|times| times.first >= day_ago),
             // Rows that were written with such ticks can be deleted with them.
             SlipKind::EarlyTicks => times.is_some_and(|times| times.last_inclusive < EARLY_TICKS_END),
             SlipKind::Arithmetic => false,

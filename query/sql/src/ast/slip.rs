@@ -26,8 +26,8 @@ pub struct Slip {
 /// The kinds of [`Slip`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlipKind {
-    /// `6M`, which is minutes here, and months in Grafana and QuestDB.
-    CapitalMinutes,
+    /// `6M`, which is minutes here, and months in Grafana and QuestDB. Or `INTERVAL '30'`, which is seconds.
+    Duration,
     /// Unix seconds, or a date such as `20270104`. As ticks, both are below [`EARLY_TICKS_END`].
     EarlyTicks,
     /// `now - 30` or `2027-01-04`.

@@ -57,7 +57,7 @@ use model::{Code, Error, Place, Result, SqlDialect};
 use crate::ast::{At, Expr, ObjectName, Query, Statement};
 use crate::lexer::{Lexer, Token, TokenKind, dialect_string, fold, unquote_name, unquote_text};
 
-pub use minutes::capital_minutes;
+pub use minutes::misread_duration;
 use no_effect::NoEffect;
 pub use no_effect::ttl_note;
 use parameter::Parameters;
@@ -117,7 +117,7 @@ pub struct Parsed {
     /// The statement.
     pub statement: Statement,
     /// One line for each option that has no effect, for each difference from PostgreSQL in a table definition, and for
-    /// [`capital_minutes`].
+    /// [`misread_duration`].
     pub notes: Vec<String>,
     /// Whether it defines a table with syntax that only standard mode has.
     pub has_postgres_syntax: bool,

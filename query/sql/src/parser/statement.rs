@@ -10,7 +10,7 @@ use crate::lexer::TokenKind;
 impl Parser<'_> {
     pub(super) fn statement_with_notes(&mut self) -> Result<Parsed> {
         let statement = self.statement()?;
-        if let Some(slip) = super::capital_minutes(self.sql, self.dialect) {
+        if let Some(slip) = super::misread_duration(self.sql, self.dialect) {
             self.remark(slip.note());
         }
         Ok(Parsed { statement, notes: self.notes(), has_postgres_syntax: self.has_postgres_syntax })
