@@ -59,6 +59,7 @@ impl Streams {
                         found => found?,
                     };
                     self.check_view_is_unused(session, &view)?;
+                    Box::pin(self.check_view_is_repeatable(session, cx, &view)).await?;
                     self.drop_stream(session, &view).await?;
                     self.drop_view_target(session, cx, name).await
                 }

@@ -42,7 +42,12 @@ pub(crate) async fn note(
 }
 
 /// The first value of an extent query.
-async fn count(engine: &Engine, session: &Session, cx: &StatementContext, query: Query) -> Result<u64> {
+pub(crate) async fn count(
+    engine: &Engine,
+    session: &Session,
+    cx: &StatementContext,
+    query: Query,
+) -> Result<u64> {
     let Outcome::Rows(mut result) = engine.select(session, cx, query).await? else {
         return Err(Error::internal("a stream's query has no result"));
     };

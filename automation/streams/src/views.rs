@@ -7,12 +7,16 @@ use std::time::Duration;
 use engine::service::Purpose;
 use engine::{Outcome, Session, StatementContext};
 use model::stream::{Stream, StreamId};
-use model::{Code, Error, Feature, Result, SqlDialect, Version, VgroupId};
+use model::{Code, Error, Feature, Result, SqlDialect, Version, VgroupId, quote_name};
 use query::ast::{CreateMaterializedView, ObjectName, Statement};
+use query::parser::parse_query;
 use query::stream::{Partitioning, StreamPlan, ViewStream, translate_view, view_statement, view_stream_name};
 use tokio::time::timeout;
 
 use crate::service::Streams;
+use crate::source_keep::SourceKeep;
+use crate::stored_rows;
+use crate::table::counted;
 use crate::vgroups::{source_log_ends, stream_lag};
 
 /// How often a waiting statement looks at the checkpoint, which changes at most this often.
@@ -195,6 +199,34 @@ impl Streams {
             return Err(Error::of(Code::TopicMustDrop));
         }
         Ok(())
+    }
+
+    /// Refuses to drop results whose rows are past the source's KEEP, because nothing can compute them again.
+    pub(crate) async fn check_view_is_repeatable(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        view: &Stream,
+    ) -> Result<()> {
+        let source = Arc::clone(&self.engine.cache().catalog().database(&view.source_database)?.info);
+        let minutes = SourceKeep::of(view, &source.options).shortest_minutes;
+        let kept_from = *source.options.accepted_ticks_within(minutes, cx.now_ns).start();
+        let target = format!("{}.{}", quote_name(&view.target_database), quote_name(&view.target_table));
+        let query = parse_query(&format!("SELECT COUNT(*) FROM {target} WHERE _rowts < {kept_from}"))?;
+        let own_cx = StatementContext { dialect: SqlDialect::Tdengine, is_postgres: false, ..cx.clone() };
+        let results = stored_rows::count(&self.engine, session, &own_cx, query).await?;
+        if results == 0 {
+            return Ok(());
+        }
+        let text = format!(
+            "nothing was dropped, because the view has {} from rows past the KEEP of {}, which cannot be computed again",
+            counted(results, "result"),
+            view.source_table
+        );
+        Err(Error::text(Code::InvalidOperation, text).hint(format!(
+            "DROP STREAM {} stops the view and keeps its results; DROP STABLE {target} then deletes them",
+            quote_name(&view.name)
+        )))
     }
 
     pub(crate) async fn drop_view_target(

@@ -51,6 +51,25 @@ async fn create_and_refresh_return_when_the_results_are_complete() {
     supervisor.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn results_that_have_outlived_their_rows_survive_a_drop_and_a_change() {
+    let f = Fixture::new().await;
+    let mut supervisor = StreamSupervisor::start(&f.engine);
+    f.write_meter(0..=3).await;
+    f.sql(HOURLY).await;
+    f.sql("ALTER STABLE s KEEP 30d").await;
+    assert_eq!(f.code_of("DROP MATERIALIZED VIEW hourly").await, Code::InvalidOperation);
+
+    let [[_, text]] = &f.rows(&f.root, "SHOW CREATE STREAM hourly", [0, 1]).await.unwrap()[..] else {
+        panic!()
+    };
+    f.sql("DROP STREAM hourly").await;
+    f.sql(text).await;
+    f.sql("REFRESH MATERIALIZED VIEW hourly").await;
+    assert_eq!(f.sql("SELECT wh FROM hourly WHERE wh > 0").await, ["1000"; 3]);
+    supervisor.stop().await;
+}
+
 #[tokio::test]
 async fn show_create_gives_the_same_view_in_another_zone() {
     let f = Fixture::new().await;
