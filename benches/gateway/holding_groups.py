@@ -86,18 +86,16 @@ def idle_percents(servers: list[Server]) -> list[float]:
 
 
 def finish_search(server: Server, groups: int) -> float:
-    """An idle server throttles the search. Each request continues it."""
+    """Segments count as held once they are searched for every topic."""
 
     def is_found() -> bool:
-        return all(row["lag"] == 0 or row["oldest_ms"] is not None for row in server.rows(SHOW))
+        rows = server.rows(SHOW)
+        holders = {(row["topic_name"], row["consumer_group"]) for row in rows if row["held_bytes"]}
+        return len(holders) == groups and all(row["lag"] == 0 or row["oldest_ms"] is not None for row in rows)
 
     before = server.cpu_seconds()
-    segments.wait_until("each group's first message is found", is_found)
-    seconds = server.cpu_seconds() - before
-    holders = {(row["topic_name"], row["consumer_group"]) for row in server.rows(SHOW) if row["held_bytes"]}
-    if len(holders) != groups:
-        raise RuntimeError(f"{len(holders)} of {groups} groups hold segments")
-    return seconds
+    segments.wait_until("each group holds segments, and its first message is found", is_found)
+    return server.cpu_seconds() - before
 
 
 def session_ms(binary: Path, server: Server) -> float:
