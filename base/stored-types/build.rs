@@ -8,7 +8,8 @@ use protox::prost_reflect::{DescriptorPool, FieldDescriptor, Kind};
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
-    let descriptors = protox::compile(["calls.proto", "mnode.proto", "vnode.proto"], ["proto"])?;
+    let descriptors =
+        protox::compile(["calls.proto", "horizons.proto", "mnode.proto", "vnode.proto"], ["proto"])?;
     let pool = DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
     fs::write(Path::new(&env::var("OUT_DIR")?).join("schema.txt"), schema(&pool))?;
     // Ordered maps make the encoding deterministic.

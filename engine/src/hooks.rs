@@ -59,6 +59,9 @@ pub trait ServiceHooks: Send + Sync {
     /// A line for each stream that the user may see, and whose window is too long for the KEEP of its source.
     fn short_keep_notes(&self, session: &Session) -> Vec<String>;
 
+    /// Waits until the running streams let expiry delete what is due in `database`. Returns a note if that takes too long.
+    fn await_horizons<'a>(&'a self, database: &'a str) -> BoxFuture<'a, Result<Option<String>>>;
+
     /// Fails if a service still needs `table`, or without one anything in `database`. The user may drop it.
     fn check_drop<'a>(&'a self, database: &'a str, table: Option<&'a str>) -> BoxFuture<'a, Result<()>>;
 

@@ -82,6 +82,22 @@ impl Engine {
         Ok(session)
     }
 
+    /// The session in which a stream writes the server's own tables.
+    pub fn fenced_system_session(&self, fence: vnode::Fence) -> Session {
+        let mut session = self.executor_session();
+        session.fence = Some(fence);
+        session
+    }
+
+    /// The statement that creates the database of executors and services, unless it exists.
+    pub fn executor_database_statement(&self) -> String {
+        format!(
+            "CREATE DATABASE IF NOT EXISTS {} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d WAL_UNREAD_PERIOD 0 REPLICA {}",
+            model::EXECUTOR_DATABASE,
+            self.system_replicas()
+        )
+    }
+
     /// Counts, logs and delays a login that the caller has refused. Returns `error`.
     #[inline(never)]
     pub fn refuse_login(&self, error: Error, peer: Option<SocketAddr>) -> BoxFuture<'_, Error> {

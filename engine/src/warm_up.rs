@@ -116,7 +116,9 @@ impl Engine {
             precision: relation.database.options.precision,
             ..Session::default()
         };
-        self.queries.discard(QueryRequest { query, relations: Relations { known }, session }).await
+        self.queries
+            .discard(QueryRequest { query, relations: Relations { known }, session, bounds: None })
+            .await
     }
 }
 

@@ -15,7 +15,7 @@ use compute::memory::{Budget, QueryMemory, SpillSettings};
 use compute::operator::cooperative::hide_yields;
 use compute::operator::scan::VnodeTable;
 use compute::operator::steps::SmallDrops;
-use compute::source::Relation;
+use compute::source::{Relation, ScanBounds};
 use compute::tree::PlanTree as _;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result as DfResult};
@@ -93,6 +93,8 @@ pub struct QueryRequest {
     pub relations: Relations,
     /// The session that it runs in.
     pub session: Session,
+    /// Set for a stream's query of its source.
+    pub bounds: Option<Arc<ScanBounds>>,
 }
 
 impl fmt::Debug for Engine {
@@ -274,19 +276,22 @@ impl Engine {
     #[inline(never)]
     pub fn answer(&self, request: QueryRequest) -> BoxFuture<'_, Result<QueryStream>> {
         Box::pin(async move {
-            let QueryRequest { query, relations, session } = &request;
+            let QueryRequest { query, relations, session, bounds } = &request;
             if let Some((key, parameters)) = PlanCacheKey::split(query, relations, session) {
                 let prepared = match self.plans.get(&key) {
                     Some(prepared) => Some(prepared),
                     None => self.prepare_shared(key).await,
                 };
                 if let Some(prepared) = prepared {
-                    return self.start(&prepared.bind(&parameters, relations).map_err(from_datafusion)?);
+                    let bound = prepared.bind(&parameters, relations).map_err(from_datafusion)?;
+                    return self.start(&bound.within(bounds.as_ref()).map_err(from_datafusion)?);
                 }
             }
             let plan = plan(query, relations, session)?;
             tokio::task::yield_now().await;
-            self.execute(&plan).await
+            let prepared = self.prepare(&plan).await?;
+            tokio::task::yield_now().await;
+            self.start(&prepared.within(bounds.as_ref()).map_err(from_datafusion)?)
         })
     }
 

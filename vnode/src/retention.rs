@@ -37,7 +37,7 @@ pub struct Retention {
     pub unrecorded: Option<Unrecorded>,
     /// The shortest effective KEEP among its tables, and of a child that would be created now.
     pub keep_minutes: u64,
-    /// [`Self::digest_of`] the options that the vgroup applies. `None` if the leader cannot be asked.
+    /// [`DatabaseOptions::keep_digest`] of the options that the vgroup applies. `None` if the leader cannot be asked.
     pub keep_digest: Option<u64>,
     /// False only if KEEP hides no stored row.
     pub may_hide_rows: bool,
@@ -74,20 +74,6 @@ impl RetentionRequest {
     #[must_use]
     pub const fn summary(relation: TableUid, child: Option<TableUid>) -> Self {
         Self { relation, child, names: Vec::new(), page: None }
-    }
-}
-
-impl Retention {
-    /// Differs if the effective KEEP of a super table or of any of its children does.
-    #[must_use]
-    pub fn digest_of(options: &DatabaseOptions, relation: TableUid) -> u64 {
-        let keeps = &options.table_keeps;
-        let children = keeps.stables.get(&relation).into_iter().flat_map(|stable| stable.children.values());
-        let values =
-            children.flat_map(|child| [child.uid.0, options.effective_keep_minutes(Some(child.minutes))]);
-        values.fold(options.effective_keep_minutes(keeps.of_stable(relation)), |digest, value| {
-            digest.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31) ^ value
-        })
     }
 }
 

@@ -49,6 +49,10 @@ impl ServiceHooks for Services {
         self.streams.short_keep_notes(session)
     }
 
+    fn await_horizons<'a>(&'a self, database: &'a str) -> BoxFuture<'a, Result<Option<String>>> {
+        self.streams.await_horizons(database)
+    }
+
     fn check_drop<'a>(&'a self, database: &'a str, table: Option<&'a str>) -> BoxFuture<'a, Result<()>> {
         self.rules.check_drop(database, table)
     }

@@ -87,6 +87,7 @@ impl Streams {
             created_ns: cx.now_ns,
             paused: false,
             epoch: 0,
+            keep_changed_ns: 0,
             progress: StreamProgress {
                 offsets,
                 backfill: create.fill_history.then(Backfill::default),

@@ -4,19 +4,22 @@
 //!
 //! A module imports only those that are listed after it:
 //!
-//! 1. `statement`, `views`, `create`, `stored_rows`, `table`, `service`: the statements, `ins_streams` and the metrics.
+//! 1. `statement`, `views`, `create`, `stored_rows`, `trim`, `table`, `service`: the statements, `ins_streams` and the metrics.
 //! 2. `runner`: reads the changes of each stream's source on the mnode's leader.
 //! 3. `compute`: turns those changes into rows of the target.
-//! 4. `vgroups`, `source_keep`: requests to all vgroups of a source or target, and the source's KEEP.
+//! 4. `horizon_store`: stores which results are final.
+//! 5. `vgroups`, `source_keep`: requests to all vgroups of a source or target, and the source's KEEP.
 
 mod compute;
 mod create;
+mod horizon_store;
 mod runner;
 mod service;
 mod source_keep;
 mod statement;
 mod stored_rows;
 mod table;
+mod trim;
 mod vgroups;
 mod views;
 

@@ -1,5 +1,8 @@
-//! The KEEP of a stream's source, and whether it holds the stream's windows.
+//! The KEEP of a stream's source: when it deletes rows, and whether it holds the stream's windows.
 
+use std::collections::BTreeMap;
+
+use model::horizon::ExpiryHold;
 use model::stream::Stream;
 use model::{DatabaseOptions, Precision, TableUid, TimeUnit, minutes_text};
 use query::ast::{CreateStream, SetExpr, Window, WindowDuration};
@@ -7,6 +10,11 @@ use query::ast::{CreateStream, SetExpr, Window, WindowDuration};
 const MINUTE_NS: i128 = 60_000_000_000;
 const HOUR_NS: i128 = 60 * MINUTE_NS;
 const DAY_NS: i128 = 24 * HOUR_NS;
+
+/// A vgroup can accept a row for this long after it has expired, because the write took time or a clock is behind.
+pub(crate) const WRITE_MARGIN_NS: i64 = 60_000_000_000;
+/// How often a stream tries to advance its horizons while a window needs expired rows.
+const RETRY_NS: i64 = 3_600_000_000_000;
 
 /// The effective KEEP of the source's tables, or of the target's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +78,34 @@ const fn mix(digest: u64, value: u64) -> u64 {
     digest.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31) ^ value
 }
 
+/// The children of the source that have their own KEEP, with its effective value.
+pub(crate) fn own_keeps<'a>(stream: &Stream, options: &'a DatabaseOptions) -> BTreeMap<&'a str, u64> {
+    let children =
+        options.table_keeps.stables.get(&stream.source_uid).into_iter().flat_map(|of| &of.children);
+    children.map(|(name, keep)| (name.as_str(), options.effective_keep_minutes(Some(keep.minutes)))).collect()
+}
+
+/// An expiry at `now_ns` deletes the earlier rows of a table with this KEEP. It deletes whole time buckets.
+pub(crate) fn cut_off(options: &DatabaseOptions, keep_minutes: u64, now_ns: i64) -> i64 {
+    let edge = *options.accepted_ticks_within(keep_minutes, now_ns).start();
+    edge.saturating_sub(edge.rem_euclid(options.duration_ticks().max(1)))
+}
+
+/// When the stream has to advance its horizons, because expiry would delete more than the valid `hold` allows.
+pub(crate) fn advance_due_ns(stream: &Stream, options: &DatabaseOptions, hold: Option<ExpiryHold>) -> i64 {
+    let Some(ExpiryHold { until_ns, checked_ns, .. }) = hold else { return i64::MIN };
+    let until_next_bucket = |minutes: u64| {
+        let edge = *options.accepted_ticks_within(minutes, until_ns).start();
+        cut_off(options, minutes, until_ns).saturating_add(options.duration_ticks()).saturating_sub(edge)
+    };
+    let keeps = own_keeps(stream, options).into_values().map(until_next_bucket);
+    let ticks = keeps.fold(until_next_bucket(SourceKeep::of(stream, options).usual_minutes), i64::min);
+    let due_ns = until_ns
+        .saturating_add(ticks.saturating_mul(options.precision.ns_per_tick()))
+        .saturating_add(WRITE_MARGIN_NS);
+    if due_ns > checked_ns { due_ns } else { checked_ns.saturating_add(RETRY_NS) }
+}
+
 /// Why a KEEP cannot hold the windows of a stream, and what helps.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct TooLong {
@@ -86,7 +122,7 @@ impl TooLong {
         let with = if create.watermark_ns > 0 { " with its WATERMARK" } else { "" };
         (needed_ns >= i128::from(keep_minutes) * MINUTE_NS).then(|| Self {
             cause: format!(
-                "the INTERVAL{with} is too long for KEEP {} of the source, so a window loses rows before it closes",
+                "the INTERVAL{with} is too long for KEEP {} of the source",
                 minutes_text(keep_minutes)
             ),
             remedy: format!(

@@ -7,7 +7,9 @@ use engine::service::Kind::{self, Big, Int, Text, Time};
 use engine::service::{Cell, STATUS_TIMEOUT, SystemTable};
 use futures::future::{BoxFuture, join_all};
 use model::stream::{FinalWindows, FutureRows, Stream, StreamProgress};
-use model::{Code, DatabaseOptions, Error, Precision, Result, WalHolder, Zone, format_timestamp};
+use model::{
+    ClusterLevel, Code, DatabaseOptions, Error, Feature, Precision, Result, WalHolder, Zone, format_timestamp,
+};
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
 use query::source::Relation;
@@ -28,7 +30,7 @@ const COLUMNS: &[(&str, Kind)] = &[
     ("ignored_rows", Big), ("skipped_results", Big), ("expired_rows", Big), ("untreated_rows", Big), ("past_keep_rows", Big),
     ("held_bytes", Big), ("unread_expires", Time),
     ("future_rows", Big), ("future_table", Text), ("future_time", Time), ("final_changes", Big),
-    ("time_zone", Text),
+    ("final_until", Time), ("time_zone", Text),
 ];
 
 impl Streams {
@@ -70,14 +72,21 @@ impl Streams {
                 let delay_ticks =
                     delay.map(|(options, precision)| precision.ticks_from_ns(options.watermark_ns));
                 let future = &stream.progress.future;
-                let future_time = future.time.zip(precision).filter(|_| sees_source);
+                let time = |ticks: Option<i64>| {
+                    let visible = ticks.zip(precision).filter(|_| sees_source);
+                    Cell::from(
+                        visible
+                            .map(|(ticks, precision)| Cell::TimeMs(precision.convert(ticks, Precision::Ms))),
+                    )
+                };
                 let holder = WalHolder::Stream(stream.id.0);
                 let unread =
                     source.filter(|_| sees_source).and_then(|source| holds.total(&holder, &source.info));
                 let ignored = &stream.progress.ignored;
                 let definition = options.as_ref().zip(source);
-                let short_keep =
-                    definition.and_then(|(create, source)| too_long(stream, create, &source.info.options));
+                let short_keep = definition.and_then(|(create, source)| {
+                    too_long(stream, create, &source.info.options, metadata.level())
+                });
                 let message = joined([message(stream, &lag, precision, delay_ticks), short_keep]);
                 table.push([
                     stream.name.as_str().into(),
@@ -108,10 +117,9 @@ impl Streams {
                     unread.and_then(|unread| unread.expires_ns).map(Cell::Time).into(),
                     future.rows.into(),
                     future.table.as_deref().filter(|_| sees_source).into(),
-                    future_time
-                        .map(|(time, precision)| Cell::TimeMs(precision.convert(time, Precision::Ms)))
-                        .into(),
+                    time(future.time),
                     stream.progress.finals.changes.into(),
+                    time(stream.progress.final_until),
                     stream.zone.as_str().into(),
                 ]);
             }
@@ -149,7 +157,12 @@ impl Streams {
         let visible = metadata.streams().filter(|stream| privileges.sees_stream(stream));
         let notes = visible.filter_map(|stream| {
             let source = metadata.catalog().database(&stream.source_database).ok()?;
-            let text = too_long(stream, &parse_create_stream(&stream.sql).ok()?, &source.info.options)?;
+            let text = too_long(
+                stream,
+                &parse_create_stream(&stream.sql).ok()?,
+                &source.info.options,
+                metadata.level(),
+            )?;
             Some(format!("stream {}: {text}", stream.name))
         });
         notes.collect()
@@ -204,18 +217,27 @@ fn joined(parts: impl IntoIterator<Item = Option<String>>) -> Option<String> {
 }
 
 /// `source` has the options of the source's database.
-fn too_long(stream: &Stream, create: &CreateStream, source: &DatabaseOptions) -> Option<String> {
+fn too_long(
+    stream: &Stream,
+    create: &CreateStream,
+    source: &DatabaseOptions,
+    level: ClusterLevel,
+) -> Option<String> {
     let found = TooLong::check(create, source.precision, SourceKeep::of(stream, source).shortest_minutes)?;
-    Some(format!("{} and its result is partial or missing; {}", found.cause, found.remedy))
+    let effect = if level.has(Feature::StreamHorizons) {
+        "expired rows stay on disk until their window ends"
+    } else {
+        "its results are partial or missing"
+    };
+    Some(format!("{}, so {effect}; {}", found.cause, found.remedy))
 }
 
 /// `time` is the start of the last such window.
 fn left_final(finals: &FinalWindows, time: Option<String>) -> Option<String> {
     let table = finals.table.as_ref().map(|table| format!(" in table {table}")).unwrap_or_default();
     Some(format!(
-        "final windows have missed {}, the last{table} at {}: some of their rows, or the readings before them, were \
-         past the source's KEEP, and raising it helps only until those are deleted; results near or before that time \
-         may be missing or overlap",
+        "final windows have missed {}, the last{table} at {}: rows near that time are past the source's KEEP, so their \
+         results stay as they were",
         counted(finals.changes, "change"),
         time?
     ))

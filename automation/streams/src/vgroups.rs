@@ -19,7 +19,7 @@ pub(crate) const fn fence_of(stream: &Stream) -> Fence {
 /// After this, no write or delete of an epoch below `stream.epoch` reaches the target.
 pub(crate) async fn fence_stream(engine: &Engine, stream: &Stream) -> Result<()> {
     let unless_fenced = |error: Error| if error.code() == Code::StreamFenced { Ok(()) } else { Err(error) };
-    match fence_vgroups(engine, stream, unless_fenced).await {
+    match fence_vgroups(engine, stream, &stream.target_database, unless_fenced).await {
         Err(_) if engine.cache().catalog().database(&stream.target_database).is_err() => Ok(()),
         fenced => fenced,
     }
@@ -27,12 +27,22 @@ pub(crate) async fn fence_stream(engine: &Engine, stream: &Stream) -> Result<()>
 
 /// Like [`fence_stream`], but fails if the target has a higher epoch. It also makes the results durable.
 pub(crate) async fn fence_target(engine: &Engine, stream: &Stream) -> Result<()> {
-    fence_vgroups(engine, stream, Err).await
+    fence_database(engine, stream, &stream.target_database).await
 }
 
-async fn fence_vgroups(engine: &Engine, stream: &Stream, on_error: fn(Error) -> Result<()>) -> Result<()> {
+/// The same for another database that the stream writes.
+pub(crate) async fn fence_database(engine: &Engine, stream: &Stream, database: &str) -> Result<()> {
+    fence_vgroups(engine, stream, database, Err).await
+}
+
+async fn fence_vgroups(
+    engine: &Engine,
+    stream: &Stream,
+    database: &str,
+    on_error: fn(Error) -> Result<()>,
+) -> Result<()> {
     let fence = fence_of(stream);
-    let mut layout = Arc::clone(&engine.cache().catalog().database(&stream.target_database)?.info);
+    let mut layout = Arc::clone(&engine.cache().catalog().database(database)?.info);
     loop {
         let vgroups = layout.vgroups.iter().copied();
         let fenced =

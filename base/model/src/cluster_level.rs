@@ -32,8 +32,9 @@ pub enum Feature {
     /// A node asks a vgroup's leader which messages retention has deleted, and which a DROP TABLE would.
     LossCalls,
 
-    /// A stream's checkpoint has its small drop, so the mnode sends streams as it stores them.
-    SmallDrops,
+    /// Streams store their horizons and read hidden rows, and expiry waits for them. Their checkpoints have new fields, so
+    /// the mnode sends streams as it stores them.
+    StreamHorizons,
 
     /// The stored text of a stream, view or alert has `CLOSED RIGHT`.
     ClosedRight,
@@ -56,7 +57,7 @@ impl Feature {
 
             Self::LossCalls => (12, "asking which messages a reader loses"),
 
-            Self::SmallDrops => (12, "storing a counter's small drop"),
+            Self::StreamHorizons => (12, "storing a stream's horizons"),
 
             Self::ClosedRight => (12, "storing a query with CLOSED RIGHT"),
 

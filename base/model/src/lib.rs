@@ -8,10 +8,10 @@
 //! <!-- For maintainers. Each module imports only those after it:
 //!
 //! 1. `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
-//!    `stream`, `backup`: the objects that users create, and what executors exchange with the server.
+//!    `stream`, `backup`, `unread`, `horizon`: the objects that users create, and what executors exchange with the server.
 //! 2. `extension`, `number_text`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`, `table_keep`,
 //!    `accepted_times`: databases and tables.
-//! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`, `unread`:
+//! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`:
 //!    parts of requests and their results.
 //! 4. `value`, `decimal`, `types`: values and their types.
 //! 5. `invariant`, `reason`, `error`: errors and their codes.
@@ -37,6 +37,7 @@ mod error;
 pub mod executor;
 mod extension;
 pub mod fields;
+pub mod horizon;
 mod ids;
 pub mod integration;
 #[doc(hidden)]

@@ -373,6 +373,18 @@ impl DatabaseOptions {
         now.saturating_sub(minutes_to_ticks(keep_minutes, self.precision))..=self.precision.max_ticks()
     }
 
+    /// Differs if the effective KEEP of a super table or of any of its children does. Nodes compare it, and streams store it.
+    #[must_use]
+    pub fn keep_digest(&self, relation: TableUid) -> u64 {
+        let keeps = &self.table_keeps;
+        let children = keeps.stables.get(&relation).into_iter().flat_map(|stable| stable.children.values());
+        let values =
+            children.flat_map(|child| [child.uid.0, self.effective_keep_minutes(Some(child.minutes))]);
+        values.fold(self.effective_keep_minutes(keeps.of_stable(relation)), |digest, value| {
+            digest.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31) ^ value
+        })
+    }
+
     /// Checks the time of a row that the database accepts against the KEEP of its table: a child of `stable`, or a
     /// normal table.
     ///

@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Code, Error, Result};
+use crate::horizon::{ExpiryHold, ExpiryWait};
 pub use crate::ids::StreamId;
 use crate::ids::{TableUid, Version, VgroupId};
 use crate::time::Zone;
@@ -51,6 +52,10 @@ pub struct Stream {
     pub epoch: u64,
     /// The last checkpoint.
     pub progress: StreamProgress,
+    /// When the stream was created, or the KEEP of its source last changed. It differs after each change. The mnode sets it
+    /// from level 12 on, and it is 0 until then.
+    #[serde(skip)]
+    pub keep_changed_ns: i64,
 }
 
 impl Stream {
@@ -64,6 +69,20 @@ impl Stream {
     #[must_use]
     pub fn source_child(&self) -> Option<TableUid> {
         self.source_parent.map(|_| self.source_uid)
+    }
+
+    /// How long the expiry of its source waits for it.
+    #[must_use]
+    pub fn expiry_wait(&self) -> ExpiryWait {
+        ExpiryWait {
+            hold: self.progress.hold.filter(|hold| hold.keep_changed_ns == self.keep_changed_ns),
+            is_running: !self.paused && (self.progress.last_error.is_none() || self.progress.goes_on),
+            since_ns: self
+                .progress
+                .hold
+                .map_or(self.created_ns, |hold| hold.checked_ns)
+                .max(self.keep_changed_ns),
+        }
     }
 
     /// The time zone of its query.
@@ -129,9 +148,18 @@ pub struct StreamProgress {
     #[serde(skip)]
     pub finals: FinalWindows,
     /// The latest reading whose drop of less than 10 % INCREASE or RATE has taken for a reset. It is stored and sent only
-    /// with [`Feature::SmallDrops`](crate::Feature::SmallDrops).
+    /// with [`Feature::StreamHorizons`](crate::Feature::StreamHorizons).
     #[serde(skip)]
     pub small_drop: Option<i64>,
+    /// Stored and sent like `small_drop`. `None` until the stream has stored its first horizons.
+    #[serde(skip)]
+    pub hold: Option<ExpiryHold>,
+    /// The latest stored horizon. Stored and sent like `small_drop`.
+    #[serde(skip)]
+    pub final_until: Option<i64>,
+    /// Whether the stream runs in spite of `last_error`. Stored and sent like `small_drop`.
+    #[serde(skip)]
+    pub goes_on: bool,
 }
 
 impl StreamProgress {
@@ -197,20 +225,28 @@ pub struct FinalWindows {
     pub keep_digest: Option<u64>,
     /// The latest clock by which it hid them, in nanoseconds since the Unix epoch.
     pub hidden_at_ns: Option<i64>,
-    /// The start of the latest window that may have ignored a change.
+    /// From release 0.4.0: the start of the latest window that may have ignored a change.
     pub ignored_until: Option<i64>,
     /// Earlier source rows may have been deleted by an expiry that left no record.
     pub missing_before: Option<i64>,
-    /// KEEP may have hidden the earlier rows of a source table that has been dropped.
+    /// From release 0.4.0: KEEP may have hidden the earlier rows of a source table that has been dropped.
     pub dropped_before: Option<i64>,
-    /// Identifies the KEEP of all source tables when the stream last looked.
+    /// Only release 0.4.0 uses it, so it is kept for a rollback.
     pub steady_digest: Option<u64>,
-    /// Since when that KEEP has been in force, in nanoseconds since the Unix epoch.
+    /// Kept like `steady_digest`.
     pub steady_since_ns: Option<i64>,
     /// How many of [`Ignored::expired_rows`] a recomputation has applied since.
     pub applied_late_rows: u64,
     /// The same for [`Ignored::untreated_rows`].
     pub applied_untreated_rows: u64,
+}
+
+impl FinalWindows {
+    /// Counts a change that the window `time` has missed. A source without child tables has the empty name.
+    pub fn note(&mut self, table: Option<&str>, time: i64) {
+        self.changes = self.changes.saturating_add(1);
+        (self.table, self.time) = (table.filter(|table| !table.is_empty()).map(str::to_owned), Some(time));
+    }
 }
 
 /// Skipped records of one source vgroup.

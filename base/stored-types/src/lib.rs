@@ -8,6 +8,7 @@
 
 mod convert;
 mod document;
+mod horizon;
 mod integration;
 mod macros;
 mod mqtt;
@@ -30,6 +31,9 @@ pub mod pb {
     }
     pub mod common {
         include!(concat!(env!("OUT_DIR"), "/common.rs"));
+    }
+    pub mod horizons {
+        include!(concat!(env!("OUT_DIR"), "/horizons.rs"));
     }
     pub mod mnode {
         include!(concat!(env!("OUT_DIR"), "/mnode.rs"));

@@ -1,6 +1,7 @@
 //! Maps streams to `proto/mnode.proto`.
 
 use model::Result;
+use model::horizon::ExpiryHold;
 use model::stream::{
     Backfill, FinalWindows, FutureRows, Ignored, Stream, StreamId, StreamProgress, Untreated,
 };
@@ -29,6 +30,7 @@ message!(
         paused,
         epoch,
         progress,
+        keep_changed_ns,
     }
 );
 message!(
@@ -43,9 +45,13 @@ message!(
         untreated,
         future,
         finals,
-        small_drop
+        small_drop,
+        hold,
+        final_until,
+        goes_on
     }
 );
+message!(ExpiryHold = pb::StreamExpiryHold { until_ns, checked_ns, keep_digest, keep_changed_ns });
 message!(Ignored = pb::StreamIgnored { expired_rows, untreated_rows, past_keep_rows, skipped_results } or default);
 message!(FutureRows = pb::StreamFutureRows { rows, table, time, waiting_from } or default);
 message!(

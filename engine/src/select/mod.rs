@@ -16,7 +16,7 @@ use query::ast::{ObjectName, Query};
 use query::distributed::is_transient;
 use query::engine::QueryRequest;
 use query::plan::{OutputColumn, Relations, SoleChild, no_table, note_on, relations_named};
-use query::source::{Relation, RelationKind, RemoteVnode, VnodeSource};
+use query::source::{Relation, RelationKind, RemoteVnode, ScanBounds, VnodeSource};
 use rand::Rng as _;
 use routing::layout::vgroup_for;
 use routing::{Admission, Location};
@@ -88,6 +88,24 @@ impl Engine {
                     (Err(error), Some(text)) => Err(text.explain(error)),
                     (outcome, None) => outcome,
                 }
+            };
+            self.with_retries(session, cx, &query, start).await
+        })
+    }
+
+    /// Starts a stream's query of its source, which reads within `bounds` instead of KEEP.
+    #[inline(never)]
+    pub fn select_within<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        query: Query,
+        bounds: Option<Arc<ScanBounds>>,
+    ) -> BoxFuture<'a, Result<ResultStream>> {
+        Box::pin(async move {
+            let start = |query, relations| {
+                let session = self.plan_session(session, cx);
+                self.queries.start(QueryRequest { query, relations, session, bounds: bounds.clone() })
             };
             self.with_retries(session, cx, &query, start).await
         })
@@ -165,7 +183,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<ResultStream>> {
         Box::pin(async move {
             let session = self.plan_session(session, cx);
-            self.queries.start(QueryRequest { query, relations, session }).await
+            self.queries.start(QueryRequest { query, relations, session, bounds: None }).await
         })
     }
 

@@ -34,6 +34,10 @@ impl Engine {
                 // Consumers may lose messages, so this takes the same privilege as shortening WAL_RETENTION_PERIOD.
                 Maintenance::TrimWal => self.require_owner(session, name)?,
             }
+            let note = match self.hooks.get() {
+                Ok(hooks) if task == Maintenance::Trim => hooks.await_horizons(name).await?,
+                _ => None,
+            };
             let info = Arc::clone(&self.cache.catalog().database(name)?.info);
             // A retired vgroup has no rows to flush, but its WAL expires like any other.
             let vgroups = if task == Maintenance::Flush { info.vgroups.clone() } else { info.log_vgroups() };
@@ -48,7 +52,7 @@ impl Engine {
                     || self.cache.layout(info.id).is_ok_and(|now| !now.log_vgroups().contains(&vgroup));
                 failed.extend(done.err().filter(|_| !is_forgotten()).map(|error| (vgroup, error)));
             }
-            require_all_done(failed, vgroups.len()).map(|()| Outcome::Done)
+            require_all_done(failed, vgroups.len()).map(|()| note.map_or(Outcome::Done, Outcome::Noted))
         })
     }
 

@@ -85,6 +85,7 @@ impl Engine {
                         "future_table",
                         "future_time",
                         "final_changes",
+                        "final_until",
                         "time_zone",
                     ];
                     let all = Listing::of("ins_streams").columns(columns).order_by(&["stream_name"]);

@@ -180,7 +180,12 @@ impl Engine {
             let relations = self.relations(session, cx, &query, Purpose::Delete).await?;
             let relation = relations.get(table)?.clone();
             let from = TableRef::Subquery { query: query.clone(), alias: None };
-            let request = QueryRequest { query: *query, relations, session: self.plan_session(session, cx) };
+            let request = QueryRequest {
+                query: *query,
+                relations,
+                session: self.plan_session(session, cx),
+                bounds: None,
+            };
             let plan = self.queries.plan_delete(request, relation.clone()).await?;
             Ok(Deletion { relation, plan, from, filter: None, slips: Vec::new(), is_fallback: false })
         }))

@@ -249,7 +249,10 @@ impl MnodeState {
             IntentKind::CreateDatabase { database, creator } => {
                 self.finish_create_database(database, creator)
             }
-            IntentKind::AlterDatabase { database } => self.finish_alter_database(database),
+            IntentKind::AlterDatabase { database } => {
+                self.note_keep_change(&database, time_ns);
+                self.finish_alter_database(database);
+            }
             IntentKind::Stable(ddl) | IntentKind::ReplicatedStable(ddl) => {
                 self.finish_stable(intent.database, &ddl);
             }

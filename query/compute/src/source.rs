@@ -20,6 +20,10 @@ use sql::ast::{ObjectName, Query};
 
 use crate::memory::{QueryMemory, Reservation};
 
+mod bounds;
+
+pub use bounds::{ScanBounds, TableBound};
+
 /// A table that a query names, with everything the planner needs to know of it.
 #[derive(Clone, Debug)]
 pub struct Relation {
@@ -259,7 +263,7 @@ pub trait VnodeSource: Send + Sync + fmt::Debug {
     /// [`ScanRequest::as_of`] where given and still held.
     ///
     /// Rows come deduplicated (per table, timestamp and composite key the last write wins, column by column), without deleted rows, and
-    /// without rows older than KEEP.
+    /// without rows older than KEEP, unless the request has [bounds](ScanRequest::bounds).
     fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream>;
 
     /// As [`scan`](Self::scan), for a reader that takes a missing row for deleted: only a trusted clock hides rows past
@@ -541,6 +545,8 @@ pub struct ScanRequest {
     pub top: Option<TopN>,
     /// Show the rows as of this version.
     pub as_of: Option<Version>,
+    /// Set for a stream, which also reads the rows that KEEP hides.
+    pub bounds: Option<Arc<ScanBounds>>,
     /// What it may hold: rows that are made and not yet taken are reserved there.
     pub memory: QueryMemory,
 }

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use arrow_schema::{Schema, SchemaRef};
 use compute::error::to_datafusion;
 use compute::function::{Compiled, decode_udaf, decode_udf, encode_udaf, encode_udf};
+use compute::operator::scan::VnodeScan;
 use compute::operator::steps::StepsExec;
+use compute::source::ScanBounds;
 use datafusion::common::{DataFusionError, Result as DfResult, internal_err};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
@@ -24,11 +26,14 @@ use datafusion_proto::protobuf::{
 };
 use model::Error;
 use prost::Message as _;
+use serde::Serialize;
 
 /// Marks an expression that is wrapped in [`Compiled`].
 const COMPILED: &[u8] = b"compiled";
 /// Precedes the parameters of a [`StepsExec`].
 const STEPS: &[u8] = b"steps:";
+/// Precedes the [`ScanBounds`] of the scan that is its input.
+const BOUNDS: &[u8] = b"bounds:";
 
 pub(super) fn encode_schema(schema: &Schema) -> DfResult<Vec<u8>> {
     Ok(protobuf::Schema::try_from(schema)?.encode_to_vec())
@@ -56,15 +61,23 @@ pub(super) fn decode_expr(
 pub(super) fn encode_operator(operator: Arc<dyn ExecutionPlan>) -> DfResult<Vec<u8>> {
     // The library would encode the input of an extension too.
     if let Some(exec) = operator.downcast_ref::<StepsExec>() {
-        let steps = postcard::to_stdvec(exec.steps()).map_err(malformed)?;
-        let node = [STEPS, steps.as_slice()].concat();
-        let extension = PhysicalExtensionNode { node, inputs: vec![PhysicalPlanNode::default()] };
-        let physical_plan_type = Some(PhysicalPlanType::Extension(extension));
-        return Ok(PhysicalPlanNode { physical_plan_type }.encode_to_vec());
+        return encode_extension(STEPS, exec.steps());
     }
     let converter = Converter::default();
     Ok(PhysicalPlanNode::try_from_physical_plan_with_converter(operator, &Functions, &converter)?
         .encode_to_vec())
+}
+
+/// Encodes the bounds of a scan as the first operator above it. The previous release cannot read that.
+pub(super) fn encode_bounds(bounds: &ScanBounds) -> DfResult<Vec<u8>> {
+    encode_extension(BOUNDS, bounds)
+}
+
+fn encode_extension(kind: &[u8], parameters: &impl Serialize) -> DfResult<Vec<u8>> {
+    let node = postcard::to_extend(parameters, kind.to_vec()).map_err(malformed)?;
+    let extension = PhysicalExtensionNode { node, inputs: vec![PhysicalPlanNode::default()] };
+    let physical_plan_type = Some(PhysicalPlanType::Extension(extension));
+    Ok(PhysicalPlanNode { physical_plan_type }.encode_to_vec())
 }
 
 /// Rebuilds an operator over `input`.
@@ -214,6 +227,10 @@ impl PhysicalExtensionCodec for Functions {
         _context: &TaskContext,
         _converter: &dyn PhysicalProtoConverterExtension,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
+        if let (Some(bounds), [input]) = (bytes.strip_prefix(BOUNDS), inputs) {
+            let scan = input.downcast_ref::<VnodeScan>().ok_or_else(|| malformed("bounds without a scan"))?;
+            return Ok(Arc::new(scan.bounded(&Arc::new(postcard::from_bytes(bounds).map_err(malformed)?))));
+        }
         let (Some(steps), [input]) = (bytes.strip_prefix(STEPS), inputs) else {
             return Err(malformed("unknown operator"));
         };

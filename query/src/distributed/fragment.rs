@@ -27,7 +27,9 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use model::ColumnId;
 use serde::{Deserialize, Serialize};
 
-use super::codec::{decode_operator, decode_schema, encode_operator, encode_schema, malformed};
+use super::codec::{
+    decode_operator, decode_schema, encode_bounds, encode_operator, encode_schema, malformed,
+};
 use super::request::WireScanRequest;
 
 /// A chain of operators over one scan, without its yield and spill nodes.
@@ -79,6 +81,7 @@ impl Fragment {
             None => Ok((None, encode_operator(Arc::clone(operator))?)),
         };
         let ScanParts { request, output, reading, ordering, tag_ids, fetch } = &self.scan;
+        let bounds = request.bounds.iter().map(|bounds| Ok((None, encode_bounds(bounds)?)));
         let wire = WireFragment {
             request: WireScanRequest::encode(request)?,
             output: encode_schema(output)?,
@@ -86,7 +89,7 @@ impl Fragment {
             ordering: ordering.clone(),
             tag_ids: tag_ids.to_vec(),
             fetch: *fetch,
-            operators: self.operators.iter().map(operator).collect::<DfResult<_>>()?,
+            operators: bounds.chain(self.operators.iter().map(operator)).collect::<DfResult<_>>()?,
         };
         postcard::to_stdvec(&wire).map_err(malformed)
     }

@@ -102,6 +102,7 @@ impl WireScanRequest {
             limit: self.limit,
             top: self.top,
             as_of: self.as_of,
+            bounds: None,
             memory: QueryMemory::default(),
         })
     }

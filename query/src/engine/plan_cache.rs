@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use compute::operator::scan::{ScanParameters, VnodeScan};
+use compute::source::ScanBounds;
 use compute::tree::Tree as _;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{Result as DfResult, internal_err};
@@ -162,6 +163,18 @@ impl Prepared {
         let is_known = |name: &str| REUSABLE_OPERATORS.split_whitespace().any(|known| known == name);
         !self.has_standard
             || matches!(self.physical.any_node(&mut |node| Ok(!is_known(node.name()))), Ok(false))
+    }
+
+    /// The same plan, whose scans have a stream's `bounds`.
+    pub(super) fn within(self, bounds: Option<&Arc<ScanBounds>>) -> DfResult<Self> {
+        let Some(bounds) = bounds else { return Ok(self) };
+        let bounded = Arc::clone(&self.physical).rewrite_up(&mut |node| {
+            Ok(match node.downcast_ref::<VnodeScan>() {
+                Some(scan) => Transformed::yes(Arc::new(scan.bounded(bounds)) as Arc<dyn ExecutionPlan>),
+                None => Transformed::no(node),
+            })
+        });
+        Ok(Self { physical: bounded.data()?, ..self })
     }
 
     /// A copy with fresh execution state, whose scans use `parameters` and the vnodes of `relations`.

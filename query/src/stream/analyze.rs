@@ -6,6 +6,7 @@ use compute::source::{RelationKind, Relations};
 use model::{Error, Precision, Result};
 use sql::ast::{CreateStream, Expr, ObjectName, Select, Window, WindowDuration, any};
 
+use super::counters::reading_conditions;
 use super::neighbours::Series;
 use super::outputs::Outputs;
 use super::partition::Partitions;
@@ -71,6 +72,7 @@ pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) 
         grid: interval.map(|window| Grid::new(window, precision, session.zone, i64::MIN)).transpose()?,
         window: window_kind(select.window.as_ref(), precision),
         series: Series::new(&select, &outputs, source.is_super_table),
+        reading_conditions: reading_conditions(&select, &source, &time),
         select,
         source: name.clone(),
         time,

@@ -9,6 +9,7 @@
 
 mod analyze;
 mod child;
+mod counters;
 mod key_tags;
 mod neighbours;
 mod outputs;
@@ -26,6 +27,7 @@ mod view;
 
 pub use analyze::analyze;
 pub use child::{Child, is_stream_child};
+pub use counters::CounterSeries;
 pub use ranges::{Cover, Reach, Segment};
 pub use value::value_at;
 pub use view::{ViewStream, translate_view, view_statement, view_stream_name};
@@ -55,6 +57,8 @@ pub struct StreamPlan {
     outputs: Outputs,
     partitions: Partitions,
     series: Series,
+    /// The parts of WHERE that decide which rows are readings of a counter.
+    reading_conditions: Vec<Expr>,
     /// The names of the source's tags that results depend on.
     read_tags: Vec<String>,
     target: ObjectName,
@@ -111,6 +115,20 @@ pub enum WindowKind {
         /// Rows between the starts of two windows.
         slide: u64,
     },
+}
+
+impl WindowKind {
+    /// Whether the rows decide where its windows begin and end.
+    #[must_use]
+    pub const fn is_variable(self) -> bool {
+        !matches!(self, Self::Rows | Self::Interval)
+    }
+
+    /// How far after its last row a window can still get a row that joins it. It is 0 except for SESSION.
+    #[must_use]
+    pub const fn gap_ticks(self) -> i64 {
+        if let Self::Session { gap_ticks } = self { gap_ticks } else { 0 }
+    }
 }
 
 /// How source tables relate to the target's child tables.

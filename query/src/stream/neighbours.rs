@@ -108,6 +108,11 @@ impl StreamPlan {
         self.series.is_super_table
     }
 
+    /// The name of a row's table, which is empty without child tables.
+    pub(super) fn table_name(&self) -> Expr {
+        if self.has_child_tables() { pseudo("tbname") } else { Expr::Literal(Value::Text(String::new())) }
+    }
+
     /// The names of the source's child tables.
     #[must_use]
     pub fn tables_query(&self) -> Query {
@@ -126,17 +131,13 @@ impl StreamPlan {
     #[must_use]
     pub fn points_query(&self, tables: Option<&[String]>, range: TimeRange, series: &[usize]) -> Query {
         let points = Vec::from_iter(series.iter().filter_map(|index| self.series.points.get(*index)));
-        let (name, tables) = if self.has_child_tables() {
-            (pseudo("tbname"), tables.map(table_in))
-        } else {
-            (Expr::Literal(Value::Text(String::new())), None)
-        };
+        let tables = tables.filter(|_| self.has_child_tables()).map(table_in);
         let conditions =
             self.select.filter.clone().into_iter().chain(tables).chain(within(&self.time, range));
         let is_point = any_of(points.iter().map(|of| of.condition.clone()).collect());
         let filter = all_of(conditions.chain(is_point));
         let select = Select { from: self.select.from.clone(), filter, ..Select::default() };
         let columns = points.iter().map(|of| of.value.as_ref().unwrap_or(&of.condition).clone());
-        query(select, [name, self.time.clone()].into_iter().chain(columns))
+        query(select, [self.table_name(), self.time.clone()].into_iter().chain(columns))
     }
 }

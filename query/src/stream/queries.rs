@@ -21,6 +21,20 @@ impl StreamPlan {
         query(Select { from: self.select.from.clone(), filter, ..Select::default() }, extent(&self.time))
     }
 
+    /// The name of each table, and `FIRST` and `LAST` of its timestamps in `range`, without the stream's WHERE. Those are
+    /// NULL if it has none. Without child tables, the name is empty and `tables` is ignored.
+    #[must_use]
+    pub fn table_extents_query(&self, tables: Option<&[String]>, range: TimeRange) -> Query {
+        let tables = tables.filter(|_| self.has_child_tables()).map(table_in);
+        let select = Select {
+            from: self.select.from.clone(),
+            filter: all_of(tables.into_iter().chain(within(&self.time, range))),
+            group_by: Vec::from_iter(self.has_child_tables().then(|| pseudo("tbname"))),
+            ..Select::default()
+        };
+        query(select, [self.table_name(), call("first", self.time.clone()), call("last", self.time.clone())])
+    }
+
     /// `tables` can narrow the source only if no partition has rows of other tables.
     fn restriction(&self, tables: Option<&[String]>, range: TimeRange) -> Vec<Expr> {
         let tables = tables.filter(|_| self.partitioning() == Partitioning::PerTable);
@@ -87,7 +101,13 @@ impl FittedPlan {
     /// Lists the [`Segment`]s of the source rows in `range`, ascending within each partition.
     #[must_use]
     pub fn probe(&self, tables: Option<&[String]>, range: TimeRange) -> Query {
-        self.segments(self.restriction(tables, range))
+        self.segments(self.restriction(tables, range), false)
+    }
+
+    /// As [`Self::probe`] for EVENT_WINDOW, with a segment for each row that meets the start condition.
+    #[must_use]
+    pub fn probe_event_starts(&self, tables: Option<&[String]>, range: TimeRange) -> Query {
+        self.segments(self.restriction(tables, range), true)
     }
 
     /// Decodes a row of [`Self::probe`].
@@ -138,7 +158,7 @@ impl FittedPlan {
         query(self.restricted(conditions), values.chain(self.identity.iter().cloned()))
     }
 
-    fn segments(&self, conditions: Vec<Expr>) -> Query {
+    fn segments(&self, conditions: Vec<Expr>, lists_starts: bool) -> Query {
         let mut select = Select { having: None, ..self.restricted(conditions) };
         let mut items = [pseudo("_wstart"), pseudo("_wend"), call("count", Expr::Star)];
         match &mut select.window {
@@ -146,8 +166,9 @@ impl FittedPlan {
             Some(Window::State { extend, zeroth, true_for, .. }) => {
                 (*extend, *zeroth, *true_for) = (None, None, None);
             }
-            Some(Window::Event { start, true_for, .. }) => {
-                (*start, *true_for) = (Expr::Literal(Value::Bool(true)), None);
+            Some(Window::Event { start, end, true_for, .. }) => {
+                let ignored = if lists_starts { end } else { start };
+                (*ignored, *true_for) = (Expr::Literal(Value::Bool(true)), None);
             }
             Some(_) => {}
         }

@@ -1,10 +1,16 @@
 //! CONSUMPTION and COUNTER_EVENT in both SQL modes, and the small drops of INCREASE.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
+use arrow::array::AsArray as _;
+use arrow::datatypes::Int64Type;
+use model::horizon::{LastReadings, StoredReading};
 use model::{Code, SqlDialect};
 use query::ast::Statement;
 use query::engine::QueryRequest;
+use query::source::{ScanBounds, TableBound, TimeRange};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value as Json, json};
@@ -246,10 +252,10 @@ fn a_delete_by_event_is_refused_with_a_remedy() {
 fn small_drop(store: &Store, sql: &str) -> Option<i64> {
     let Ok(Statement::Query(query)) = store.parse(sql) else { panic!("not a query: {sql}") };
     let relations = store.relations(&query).unwrap();
-    let request = QueryRequest { query: *query, relations, session: store.session.clone() };
+    let request = QueryRequest { query: *query, relations, session: store.session.clone(), bounds: None };
     tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
         let stream = store.engine.answer(request).await.unwrap();
-        let small_drops = std::sync::Arc::clone(&stream.small_drops);
+        let small_drops = Arc::clone(&stream.small_drops);
         stream.collect().await.unwrap();
         small_drops.latest()
     })
@@ -267,6 +273,35 @@ fn a_query_learns_of_a_small_drop_on_any_node() {
             ("SELECT CONSUMPTION(v, 50), COUNT(COUNTER_EVENT(v)) FROM m", None),
         ] {
             assert_eq!(small_drop(&store, sql), expected, "{layout:?}: {sql}");
+        }
+    }
+}
+
+#[test]
+fn stored_readings_replace_the_rows_before_a_horizon_on_any_node() {
+    let readings = vec![StoredReading { ticks: 500, value: "90".to_owned() }];
+    let bound = TableBound { horizon: 2500, counters: [LastReadings { readings }].into() };
+    let bounds =
+        Arc::new(ScanBounds { tables: [("a".into(), bound)].into(), ..ScanBounds::within(TimeRange::ALL) });
+    for (layout, is_foreign) in [(Layout::Local, false), (Layout::Remote, false), (Layout::Remote, true)] {
+        let mut store = meters();
+        store.distribute(layout);
+        if is_foreign {
+            store.cluster().state.is_foreign.store(true, Ordering::Relaxed);
+            // The refusal of the first plan tells the encoding.
+            store.query("SELECT v FROM m").ok();
+        }
+        for (filter, expected) in [("", 34), ("WHERE ts >= 2000", 34), ("WHERE ts >= 4000", 12)] {
+            let sql = format!("SELECT CONSUMPTION(v, 50) FROM m {filter}");
+            let Ok(Statement::Query(query)) = store.parse(&sql) else { panic!("not a query: {sql}") };
+            let (relations, session) = (store.relations(&query).unwrap(), store.session.clone());
+            let request =
+                QueryRequest { query: *query, relations, session, bounds: Some(Arc::clone(&bounds)) };
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+            let batches =
+                runtime.block_on(async { store.engine.answer(request).await?.collect().await }).unwrap();
+            let total = batches[0].column(0).as_primitive::<Int64Type>().value(0);
+            assert_eq!(total, expected, "{layout:?} {is_foreign}: {sql}");
         }
     }
 }

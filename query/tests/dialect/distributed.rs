@@ -229,7 +229,7 @@ fn request(store: &Store, sql: &str, vnodes: impl Fn(Vnodes) -> Vnodes) -> Query
         let relation = store.relation(&name).unwrap();
         relations.insert(name, Relation { vnodes: vnodes(relation.vnodes.clone()), ..relation });
     }
-    QueryRequest { query: *query, relations, session: store.session.clone() }
+    QueryRequest { query: *query, relations, session: store.session.clone(), bounds: None }
 }
 
 /// Starts `sql` over one scripted vnode on the worker.

@@ -299,7 +299,7 @@ fn a_cancelled_query_removes_its_files() {
     for sql in ["SELECT ts, s FROM t1 ORDER BY s", "SELECT s, COUNT(*) FROM t1 GROUP BY s"] {
         let Ok(Statement::Query(query)) = store.parse(sql) else { panic!("not a query: {sql}") };
         let relations = store.relations(&query).unwrap();
-        let request = QueryRequest { query: *query, relations, session: store.session.clone() };
+        let request = QueryRequest { query: *query, relations, session: store.session.clone(), bounds: None };
         runtime.block_on(async {
             let mut stream: QueryStream = engine.answer(request).await.unwrap();
             while files(&dir).unwrap_or_default() == 0 {

@@ -93,7 +93,7 @@ fn check(zone: &str, layout: Layout, file: &str) {
             let (relations, session) = (store.relations(&query)?, store.session.clone());
             let stream = store
                 .engine
-                .answer(query::engine::QueryRequest { query: *query, relations, session })
+                .answer(query::engine::QueryRequest { query: *query, relations, session, bounds: None })
                 .await?;
             Ok::<_, model::Error>(Answer {
                 columns: stream.columns.clone(),

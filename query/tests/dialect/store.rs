@@ -183,7 +183,7 @@ impl Store {
     /// As [`Self::query`], for a parsed query.
     pub(crate) fn answer(&self, query: Query) -> Result<Answer> {
         let relations = self.relations(&query)?;
-        let question = QueryRequest { query, relations, session: self.session.clone() };
+        let question = QueryRequest { query, relations, session: self.session.clone(), bounds: None };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
             self.engine.answer(question.clone()).await?.collect().await?;

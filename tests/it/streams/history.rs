@@ -88,7 +88,7 @@ async fn a_source_may_have_more_tables_than_a_query_lists() {
 }
 
 #[tokio::test]
-async fn a_window_whose_first_rows_have_expired_gets_no_second_result() {
+async fn a_window_that_outlasts_keep_is_cut_in_two() {
     let (_server, db) = prepared().await;
     let setup = [
         "CREATE DATABASE short VGROUPS 1 DURATION 1 KEEP 100",
@@ -97,9 +97,9 @@ async fn a_window_whose_first_rows_have_expired_gets_no_second_result() {
     ];
     run(&db, &setup).await;
     let streams = [
-        ("m PARTITION BY tbname STATE_WINDOW(v)", &["1", "1", "1", "3"][..]),
-        ("m PARTITION BY g SESSION(ts, 46d)", &["1", "1", "3"]),
-        ("a STATE_WINDOW(v)", &["1", "3"]),
+        ("m PARTITION BY tbname STATE_WINDOW(v)", &["1", "1", "1", "1", "3"][..]),
+        ("m PARTITION BY g SESSION(ts, 46d)", &["1", "1", "1", "4"]),
+        ("a STATE_WINDOW(v)", &["1", "1", "3"]),
     ];
     for (index, (rest, _)) in streams.iter().enumerate() {
         let select = format!("SELECT _wstart, COUNT(*) AS n FROM short.{rest}");
@@ -111,7 +111,6 @@ async fn a_window_whose_first_rows_have_expired_gets_no_second_result() {
     run(&db, &["INSERT INTO short.a VALUES (NOW - 3d, 1) (NOW - 2d, 2) short.b VALUES (NOW, 1)"]).await;
     for (index, (rest, counts)) in streams.into_iter().enumerate() {
         assert_eq!(sorted_rows(&db, &format!("SELECT n FROM r{index}")).await, counts, "{rest}");
-        assert!(last_error(&db, &format!("s{index}")).await.contains("KEEP"), "{rest}");
     }
 }
 

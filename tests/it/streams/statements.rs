@@ -41,7 +41,7 @@ async fn a_stream_is_created_listed_and_dropped() {
     let zone = listed(&c, "time_zone").await.concat();
     assert_eq!(
         sorted_rows(&c, "SHOW d.STREAMS").await,
-        [format!("rollup1,ready,NULL,0,NULL,0,0,0,NULL,0,NULL,NULL,0,{zone}")]
+        [format!("rollup1,ready,NULL,0,NULL,0,0,0,NULL,0,NULL,NULL,0,NULL,{zone}")]
     );
     assert_eq!(query(&c, "SHOW other.STREAMS").await.iter().count(), 0);
     let columns = "source_db, source_table, target_db, target_table, `trigger`, `watermark`, owner, `sql`";

@@ -192,7 +192,11 @@ async fn results_outlive_source_rows_that_expire() {
     let queries = queries
         .map(|window| counting("tbname", &format!("short.m WHERE g > 0 PARTITION BY tbname {window}")));
     create_streams(&db, EVERY_CHANGE, &queries).await;
-    run(&db, &["INSERT INTO short.a VALUES (NOW - 50d, 1) (NOW - 2d, 1) (NOW - 1d, 1) (NOW, 1)"]).await;
+    run(
+        &db,
+        &["INSERT INTO short.a VALUES (NOW - 50d, 1) (NOW - 49d, 1) (NOW - 2d, 1) (NOW - 1d, 1) (NOW, 1)"],
+    )
+    .await;
     let results = async || {
         [sorted_rows(&db, "SELECT w, n FROM r0").await, sorted_rows(&db, "SELECT w, n FROM r1").await]
     };

@@ -85,8 +85,10 @@ fn assert_answer(server: &Server, case: &str) {
     let output = server.run(args[0], &args[1..]);
     assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
     let stdout = String::from_utf8(output.stdout).unwrap();
-    let recorded: Vec<_> = recorded.collect();
-    let mut lines: Vec<_> = stdout.lines().collect();
+    // Streams create this table once their rows expire.
+    let is_compared = |line: &&str| !line.contains(r#""stable_name":"stream_horizons""#);
+    let recorded: Vec<_> = recorded.filter(is_compared).collect();
+    let mut lines: Vec<_> = stdout.lines().filter(is_compared).collect();
     if let Some(statement) = args.last()
         && STATEMENTS_WITH_NEW_COLUMNS.iter().any(|start| statement.starts_with(start))
     {

@@ -14,7 +14,7 @@ use std::time::Duration;
 use model::{Code, DatabaseInfo, DatabaseOptions, Error, Result, Version};
 use tokio::sync::Mutex;
 
-use super::expiry_survey::Surveyor;
+use super::expiry_survey::{Surveyor, WaitsFor};
 use super::tails::TailSearch;
 use crate::blocking::blocking;
 use crate::checkpoint::{Checkpoints, holds_unread};
@@ -62,13 +62,17 @@ impl Expiry {
     pub(super) fn start(self: &Arc<Self>) {
         let is_oversized = || self.checkpoints.oversized_below(&self.replica) > Version::ZERO;
         let is_search_due = || self.tails.is_due(self.checkpoints.held_below(&self.replica));
-        if self.due_rows().is_none() && !self.holds.is_due() && !is_oversized() && !is_search_due() {
+        if self.due_rows(WaitsFor::Nobody).is_none()
+            && !self.holds.is_due()
+            && !is_oversized()
+            && !is_search_due()
+        {
             return;
         }
         let Ok(running) = Arc::clone(&self.running).try_lock_owned() else { return };
         let expiry = Arc::clone(self);
         tokio::spawn(async move {
-            let done = expiry.expire().await;
+            let done = expiry.expire(WaitsFor::AllStreams).await;
             expiry.report(done);
             // Once `stop` has the lock, this task must no longer hold the vnode's files.
             drop(expiry);
@@ -85,7 +89,7 @@ impl Expiry {
     /// Deletes what is due. A failure is logged, and the timer tries again.
     pub(crate) async fn run(&self) {
         let _running = self.running.lock().await;
-        let done = self.expire().await;
+        let done = self.expire(WaitsFor::AllStreams).await;
         self.report(done);
     }
 
@@ -93,12 +97,13 @@ impl Expiry {
     /// trusted.
     pub(crate) async fn trim(&self) -> Result<()> {
         let _running = self.running.lock().await;
-        self.expire().await?;
+        self.expire(WaitsFor::RunningStreams).await?;
         if !self.is_paused_leader() {
             return Ok(());
         }
         let (database, now_ns) = (self.replica.database(), self.replica.clock.now_ns());
-        let held = self.surveyor.survey(&database.options, now_ns, &mut BTreeMap::new()).await?;
+        let held =
+            self.surveyor.survey(&database.options, now_ns, WaitsFor::Nobody, &mut BTreeMap::new()).await?;
         if held.owners.is_empty() { Ok(()) } else { Err(self.paused()) }
     }
 
@@ -123,17 +128,19 @@ impl Expiry {
     }
 
     /// The caller holds `running`.
-    async fn expire(&self) -> Result<()> {
-        let expired = self.delete_due().await;
+    async fn expire(&self, waits_for: WaitsFor) -> Result<()> {
+        let is_disk_full =
+            self.due_rows(WaitsFor::Nobody).is_some() && self.replica.space.is_disk_short().await;
+        let expired = self.delete_due(if is_disk_full { WaitsFor::Nobody } else { waits_for }).await;
         self.holds.enforce_bound().await;
         self.tails.save().await;
         expired
     }
 
-    async fn delete_due(&self) -> Result<()> {
+    async fn delete_due(&self, waits_for: WaitsFor) -> Result<()> {
         // The clock is read first. The rows were then expired at a time when the confirmed KEEP was in force, or an ALTER
         // has since made them so.
-        let (rows, expired) = (self.due_rows(), self.checkpoints.expired_below(&self.replica));
+        let (rows, expired) = (self.due_rows(waits_for), self.checkpoints.expired_below(&self.replica));
         let oversized = self.checkpoints.oversized_below(&self.replica);
         // Held segments are released without a search, so they are searched as soon as a topic is created or reloaded.
         let due = expired.max(oversized).max(self.checkpoints.held_below(&self.replica));
@@ -161,7 +168,7 @@ impl Expiry {
         }
         let Some(rows) = rows else { return log };
         let expiration = Expiration { first_kept: cut_off(&database.options, rows.now_ns), ..rows };
-        log.and(Box::pin(self.expire_tables(expiration, &database.options)).await)
+        log.and(Box::pin(self.expire_tables(expiration, &database.options, waits_for)).await)
     }
 
     /// After a failure, the records stay held, or are reported as a gap that lost no message.
@@ -172,11 +179,11 @@ impl Expiry {
     }
 
     /// The expiration by this node's copy of KEEP, if this replica leads and a file may have something to lose.
-    fn due_rows(&self) -> Option<Expiration> {
+    fn due_rows(&self, waits_for: WaitsFor) -> Option<Expiration> {
         let now_ns = self.trusted_now_ns()?;
         let term = self.replica.group.serving_term().ok()?;
         let first_kept = cut_off(&self.replica.database().options, now_ns);
-        self.surveyor.is_due(now_ns).then_some(Expiration { term, now_ns, first_kept })
+        self.surveyor.is_due(now_ns, waits_for).then_some(Expiration { term, now_ns, first_kept })
     }
 
     /// Whether an expiry by this node's copy of KEEP would remove a file.
@@ -192,10 +199,15 @@ impl Expiry {
     }
 
     /// Expires each table by its own KEEP, and records what it loses.
-    async fn expire_tables(&self, expiration: Expiration, confirmed: &DatabaseOptions) -> Result<()> {
+    async fn expire_tables(
+        &self,
+        expiration: Expiration,
+        confirmed: &DatabaseOptions,
+        waits_for: WaitsFor,
+    ) -> Result<()> {
         let (replica, mut attempts) = (&self.replica, BTreeMap::new());
         loop {
-            let survey = self.surveyor.survey(confirmed, expiration.now_ns, &mut attempts).await?;
+            let survey = self.surveyor.survey(confirmed, expiration.now_ns, waits_for, &mut attempts).await?;
             if survey.owners.is_empty() {
                 return Ok(());
             }

@@ -3,22 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{DatabaseOptions, Result, TableKeeps, TableUid};
+use model::horizon::ExpiryWait;
+use model::{DatabaseOptions, Result, ServiceReader, TableKeeps, TableUid};
 use parking_lot::Mutex;
 
 use crate::blocking::blocking;
 use crate::propose::expire::cut_off;
-use crate::propose::expire_tables::{Losses, Survey, SurveyedOwner, bucket_cut_offs};
+use crate::propose::expire_tables::{Losses, RUNS_MAX, Survey, SurveyedOwner, bucket_cut_offs, runs_max};
 use crate::replica::Replica;
 use crate::state::VnodeState;
 use crate::store::{CutOffs, OldRows};
 
-/// About the most time ranges of deleted rows that a vnode stores, and the most items in one record.
-const RUNS_MAX: usize = 16_384;
-/// An owner may store this many ranges, however small its share of the tables is.
-const OWNER_RUNS_MIN: usize = 16;
 /// How often one expiry surveys an owner. A survey is outdated if expired rows arrive meanwhile.
 const ATTEMPTS_MAX: u8 = 3;
+
+/// The streams that an expiry waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum WaitsFor {
+    AllStreams,
+    RunningStreams,
+    Nobody,
+}
 
 /// Names of files.
 type Names = Arc<BTreeSet<String>>;
@@ -37,13 +42,14 @@ impl Surveyor {
     }
 
     /// Whether a survey may find something, by this node's copy of KEEP. Does no I/O.
-    pub(super) fn is_due(&self, now_ns: i64) -> bool {
-        !self.due(&self.replica.state.read(), now_ns).is_empty()
+    pub(super) fn is_due(&self, now_ns: i64, waits_for: WaitsFor) -> bool {
+        let waits = self.waits(waits_for);
+        !self.due(&self.replica.state.read(), now_ns, &waits).is_empty()
     }
 
-    /// Whether an expiry would remove a whole file. Does no I/O.
+    /// Whether an expiry on a full disk would remove a whole file. Does no I/O.
     pub(super) fn has_expired_file(&self, now_ns: i64) -> bool {
-        let due = self.due(&self.replica.state.read(), now_ns);
+        let due = self.due(&self.replica.state.read(), now_ns, &[]);
         due.iter().any(|(rows, cut_offs)| rows.has_expired_file(cut_offs))
     }
 
@@ -53,12 +59,14 @@ impl Surveyor {
         &self,
         confirmed: &DatabaseOptions,
         now_ns: i64,
+        waits_for: WaitsFor,
         attempts: &mut BTreeMap<TableUid, u8>,
     ) -> Result<Survey> {
+        let waits = self.waits(waits_for);
         let (version, due) = {
             let state = self.replica.state.read();
             self.clean.lock().retain(|owner, _| state.current_schema(*owner).is_some());
-            (state.applied(), self.due(&state, now_ns))
+            (state.applied(), self.due(&state, now_ns, &waits))
         };
         let (mut owners, mut items) = (Vec::new(), 0);
         for (rows, own) in due {
@@ -88,7 +96,7 @@ impl Surveyor {
             let tables = if state.tables.exists(owner) { vec![owner] } else { state.tables.children(owner) };
             (tables, state.tables.len(), state.expired.owners.get(&owner).cloned())
         };
-        let runs_max = (RUNS_MAX.saturating_mul(tables.len()) / all_tables.max(1)).max(OWNER_RUNS_MIN);
+        let runs_max = runs_max(tables.len(), all_tables);
         let (known, used) = (self.clean_files(owner, &cut_offs), cut_offs.clone());
         let (surveyed, clean) = blocking(move || {
             let found = rows.expired_times(&tables, &cut_offs, &known, || *closing.borrow())?;
@@ -107,8 +115,27 @@ impl Surveyor {
         Ok(surveyed)
     }
 
+    /// The source of each stream to wait for. The state must not be locked.
+    fn waits(&self, waits_for: WaitsFor) -> Vec<(TableUid, ExpiryWait)> {
+        if waits_for == WaitsFor::Nobody {
+            return Vec::new();
+        }
+        let wait = |reader| match reader {
+            ServiceReader::Stream { relation, wait: Some(wait), .. } => {
+                (wait.is_running || waits_for == WaitsFor::AllStreams).then_some((relation, wait))
+            }
+            _ => None,
+        };
+        self.replica.service_readers().into_iter().filter_map(wait).collect()
+    }
+
     /// The owners with files that may have something to lose, and their cut-offs. A sealed vnode keeps its rows.
-    fn due(&self, state: &VnodeState, now_ns: i64) -> Vec<(OldRows, CutOffs)> {
+    fn due(
+        &self,
+        state: &VnodeState,
+        now_ns: i64,
+        waits: &[(TableUid, ExpiryWait)],
+    ) -> Vec<(OldRows, CutOffs)> {
         if state.sealed_at().is_some() {
             return Vec::new();
         }
@@ -120,7 +147,11 @@ impl Surveyor {
             *options.accepted_ticks_within(TableKeeps::MINUTES_MIN, now_ns).start()
         };
         let due = |rows: OldRows| {
-            let cut_offs = bucket_cut_offs(state, options, rows.owner, now_ns);
+            let mut expiry_ns = now_ns;
+            for (_, wait) in waits.iter().filter(|(source, _)| *source == rows.owner) {
+                expiry_ns = expiry_ns.min(wait.expiry_ns(options, rows.owner, now_ns)?);
+            }
+            let cut_offs = bucket_cut_offs(state, options, rows.owner, expiry_ns);
             let is_due = rows.may_expire(&cut_offs, &self.clean_files(rows.owner, &cut_offs));
             is_due.then_some((rows, cut_offs))
         };

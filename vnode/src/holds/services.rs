@@ -69,7 +69,7 @@ fn resolve(
     feeds: &mut BTreeMap<TopicId, Feed>,
 ) -> Option<(WalHolder, Subject, Version)> {
     Some(match reader {
-        ServiceReader::Stream { id, relation, child, from } => {
+        ServiceReader::Stream { id, relation, child, from, .. } => {
             (WalHolder::Stream(id), Subject::Feed(Feed { relation, child }), from)
         }
         ServiceReader::Alert { topic, from } => {

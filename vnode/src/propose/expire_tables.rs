@@ -14,6 +14,16 @@ use crate::record::OffsetRecord;
 use crate::state::{OwnerLoss, VnodeState};
 use crate::store::CutOffs;
 
+/// About the most time ranges of deleted rows that a vnode stores, and the most items in one record.
+pub(crate) const RUNS_MAX: usize = 16_384;
+/// An owner may store this many ranges, however small its share of the tables is.
+const OWNER_RUNS_MIN: usize = 16;
+
+/// How many time ranges an owner with `tables` of a vnode's `all_tables` may store.
+pub(crate) fn runs_max(tables: usize, all_tables: usize) -> usize {
+    (RUNS_MAX.saturating_mul(tables) / all_tables.max(1)).max(OWNER_RUNS_MIN)
+}
+
 /// The expiry of some owners, as it was due at one version.
 #[derive(Debug)]
 pub(crate) struct Survey {

@@ -1,17 +1,20 @@
-//! Records the rows that KEEP hides of dropped children as expired.
+//! Records the rows that KEEP hides as expired, before DROP TABLE or DELETE removes them.
 //!
-//! A stream deletes the results of a dropped table, except those of expired rows. By the time it reads the drop, KEEP may be
-//! longer, and a child's own is gone.
+//! A stream deletes the results of removed rows, except those of expired ones. By the time it reads the change, KEEP may be
+//! longer, and a dropped child's own is gone.
 
 use std::collections::BTreeMap;
 
 use model::{Result, TableUid};
+use query::source::TimeRange;
 use wal::Kind;
 
+use super::expire_tables::{Losses, runs_max};
 use super::{Checked, Context, TableDdl};
 use crate::expired::{ExpiredOwner, LostRanges, covering};
 use crate::record::OffsetRecord;
 use crate::state::{TableKey, VnodeState};
+use crate::store::CutOffs;
 
 /// The time is rounded up to this, so that a series of drops needs few records. Each repeats all ranges of its owner.
 const STEP_NS: i64 = 60_000_000_000;
@@ -48,4 +51,28 @@ pub(crate) fn before_drop(
         return Ok(None);
     }
     Checked::new(Kind::Offset, OffsetRecord::ExpireTables(owners).encode()).map(Some)
+}
+
+/// The record that must precede a DELETE, which deletes nothing itself. `hidden` has the times that each table loses.
+pub(crate) fn before_delete(
+    state: &VnodeState,
+    owner: TableUid,
+    cut_offs: CutOffs,
+    hidden: &BTreeMap<TableUid, TimeRange>,
+) -> Result<Option<Checked>> {
+    if state.sealed_at().is_some() || hidden.is_empty() {
+        return Ok(None);
+    }
+    let tables = if state.tables.exists(owner) { vec![owner] } else { state.tables.children(owner) };
+    state.tables.check()?;
+    let times = tables.iter().map(|table| hidden.get(table).copied()).collect();
+    let (earlier, runs_max) = (state.expired.owners.get(&owner), runs_max(tables.len(), state.tables.len()));
+    let surveyed = Losses { tables: &tables, times, cut_offs }.surveyed(
+        owner,
+        earlier.map(AsRef::as_ref),
+        runs_max,
+        false,
+    );
+    let expired = ExpiredOwner { first_kept: i64::MIN, children: Vec::new(), ..surveyed.expired };
+    Checked::new(Kind::Offset, OffsetRecord::ExpireTables(vec![expired]).encode()).map(Some)
 }

@@ -139,7 +139,10 @@ impl ScanPlanner {
             } else {
                 None
             };
-            let cut_offs = state.cut_offs(&database.options, request.relation, request.child, now_ns);
+            let cut_offs = match &request.bounds {
+                Some(bounds) => state.horizon_cut_offs(bounds, request.time.first),
+                None => state.cut_offs(&database.options, request.relation, request.child, now_ns),
+            };
             let has_older_types = planned.is_some();
             let schema = planned.unwrap_or_else(|| Arc::clone(schema));
             (state.store.snapshot(), schema, has_older_types, tables, directory, last, cut_offs)

@@ -1,6 +1,7 @@
 //! Matches the KEEP of tables in the database's options with the tables of this vnode.
 
 use model::{DatabaseOptions, TableUid};
+use query::source::ScanBounds;
 
 use super::VnodeState;
 use crate::store::CutOffs;
@@ -24,6 +25,16 @@ impl VnodeState {
         let here =
             children.filter(|(name, keep)| self.tables.find(name).is_some_and(|found| found.uid == keep.uid));
         here.map(|(_, keep)| (keep.uid, options.effective_keep_minutes(Some(keep.minutes)))).collect()
+    }
+
+    /// What a stream's scan from the time `first` on hides in place of KEEP.
+    pub(crate) fn horizon_cut_offs(&self, bounds: &ScanBounds, first: i64) -> CutOffs {
+        let later =
+            bounds.tables.iter().filter(|(_, bound)| bounds.hides_earlier_rows && bound.horizon > first);
+        CutOffs::new(
+            i64::MIN,
+            later.filter_map(|(name, bound)| Some((self.tables.find(name)?.uid, bound.horizon))),
+        )
     }
 
     /// Where KEEP ends for an owner's tables, or for one `child`. Without a time, every row is kept.

@@ -138,6 +138,13 @@ impl Store {
         owners.into_iter().map(old_rows).collect()
     }
 
+    /// The same for one owner, even if it has no such file.
+    pub(crate) fn old_rows_of(&self, owner: TableUid) -> OldRows {
+        let (files, memtables) =
+            (owner_files(&self.files, owner).to_vec(), self.memtables().cloned().collect());
+        OldRows { owner, files, memtables, deletions: Arc::clone(&self.deletions) }
+    }
+
     /// Those of some owners that may have got a row before its table's cut-off since `version`.
     pub(crate) fn owners_written_before(
         &self,

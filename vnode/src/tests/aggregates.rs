@@ -132,7 +132,7 @@ async fn answer(engine: &Engine, vnode: &Arc<Vnode>, sql: &str) -> Vec<Vec<Strin
         };
         relations.insert(name, relation);
     }
-    let question = QueryRequest { query: *query, relations, session: Session::default() };
+    let question = QueryRequest { query: *query, relations, session: Session::default(), bounds: None };
     let batches = engine.answer(question).await.unwrap().collect().await.unwrap();
     let mut rows = Vec::new();
     for batch in &batches {

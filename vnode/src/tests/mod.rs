@@ -256,6 +256,7 @@ pub(super) fn request_all() -> ScanRequest {
         limit: None,
         top: None,
         as_of: None,
+        bounds: None,
     }
 }
 

@@ -73,7 +73,7 @@ impl Fixture {
 }
 
 const fn stream(from: Version) -> ServiceReader {
-    ServiceReader::Stream { id: 1, relation: METER, child: None, from }
+    ServiceReader::Stream { id: 1, relation: METER, child: None, from, wait: None }
 }
 
 fn group(start: Version) -> ServiceReader {

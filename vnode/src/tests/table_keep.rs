@@ -390,7 +390,7 @@ async fn the_digest_shows_a_keep_that_the_shortest_one_conceals() {
     for (name, days) in [("", 5), ("", 9), ("b", 3), ("b", 4)] {
         let lagging = retention(&vnode);
         set_keep(&mut database, &vnode, name, days);
-        let (current, digest) = (retention(&vnode), Some(Retention::digest_of(&database.options, METER)));
+        let (current, digest) = (retention(&vnode), Some(database.options.keep_digest(METER)));
         assert_eq!((current.keep_minutes, current.keep_digest), (lagging.keep_minutes, digest));
         assert_ne!(lagging.keep_digest, digest, "{name} {days}");
     }

@@ -77,6 +77,7 @@ fn list_request(stable: &StableInfo, filter: Option<TableFilter>, with_name: boo
         limit: None,
         top: None,
         as_of: None,
+        bounds: None,
         memory: query::memory::QueryMemory::default(),
     }
 }

@@ -50,7 +50,7 @@ impl Vnode {
             deleted,
             unrecorded: state.expired.unrecorded,
             keep_minutes,
-            keep_digest: Some(Retention::digest_of(options, owner)),
+            keep_digest: Some(options.keep_digest(owner)),
             may_hide_rows,
             tables: Some(tables),
         })

@@ -1,11 +1,16 @@
 //! The methods of a [`Vnode`] for the changes that a node of a cluster may resend in any order.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use futures::future::BoxFuture;
-use model::{Code, Error, Origin, Result, Version};
+use model::{Code, Error, Origin, Result, ServiceReader, Version};
+use query::source::TimeRange;
 
 use super::Vnode;
+use crate::blocking::blocking;
 use crate::propose::{
-    self, Answer, Checked, Context, DeleteOutcome, DeleteRequest, DeleteTarget, Once, Overlay, TableDdl,
+    self, Answer, Checked, Context, DeleteOutcome, DeletePlan, DeleteRequest, DeleteTarget, Once, Overlay,
+    TableDdl,
 };
 use crate::record::{ChangeAttempt, OffsetRecord};
 use crate::state::VnodeState;
@@ -128,6 +133,11 @@ impl Vnode {
             Ok(plan) => self.planner.count_rows(&plan, range).await.map(|found| (plan, found)),
             Err(error) => Err(error),
         };
+        if let Ok((plan, found)) = &counted
+            && let Some(time) = found.range
+        {
+            Box::pin(self.record_hidden_rows(plan, time)).await?;
+        }
         let (is_resend, rows) = (once.is_resend(), counted.as_ref().map_or(0, |(_, found)| found.rows));
         let check = |state: &VnodeState, context: &Context| {
             let checked = counted.and_then(|(plan, found)| {
@@ -147,6 +157,38 @@ impl Vnode {
             proposer.exclusive(|state, context, _| check(state, context)).await
         } else {
             proposer.pipelined(|state, context, _| check(state, context)).await
+        }
+    }
+
+    /// Lets streams keep the results of the hidden rows that a DELETE of `time` removes.
+    async fn record_hidden_rows(&self, plan: &DeletePlan, time: TimeRange) -> Result<()> {
+        let (replica, now_ns) = (&self.replica, self.replica.clock.hiding_now_ns());
+        let cut_offs =
+            replica.state.read().cut_offs(&replica.database().options, plan.owner, None, Some(now_ns));
+        let reads_owner = |reader: &ServiceReader| matches!(reader, ServiceReader::Stream { relation, .. } if *relation == plan.owner);
+        if time.first >= cut_offs.latest() || !replica.service_readers().iter().any(reads_owner) {
+            return Ok(());
+        }
+        let (owner, used) = (plan.owner, cut_offs.clone());
+        let (rows, mut tables) = {
+            let state = replica.state.read();
+            let all = || if state.tables.exists(owner) { vec![owner] } else { state.tables.children(owner) };
+            (state.store.old_rows_of(owner), plan.tables.as_deref().map_or_else(all, <[_]>::to_vec))
+        };
+        tables.sort_unstable();
+        let hidden: BTreeMap<_, _> = blocking(move || {
+            let times = rows.expired_times(&tables, &used, &BTreeSet::new(), || false)?.times;
+            let lost = |(table, old): (_, Option<TimeRange>)| Some((table, old?.intersect(time)));
+            Ok(tables.into_iter().zip(times).filter_map(lost).filter(|(_, lost)| !lost.is_empty()).collect())
+        })
+        .await?;
+        let record = |state: &VnodeState, _: &Context, _: &mut Overlay| {
+            propose::hidden_rows::before_delete(state, owner, cut_offs, &hidden)
+        };
+        match replica.proposer.exclusive(record).await {
+            // A DELETE is how users make room.
+            Err(error) if error.code() != Code::NoDiskSpace => Err(error),
+            _ => Ok(()),
         }
     }
 }

@@ -244,6 +244,7 @@ pub(super) fn scan_request(stable: &StableInfo, tables: Option<Vec<String>>, tim
         limit: None,
         top: None,
         as_of: None,
+        bounds: None,
         memory: QueryMemory::default(),
     }
 }

@@ -10,8 +10,9 @@ use model::stream::{Backfill, Trigger};
 use query::stream::Partitioning;
 
 use super::context::Context;
-use super::extent::extent;
+use super::extent::source_extent;
 use super::job::Report;
+use super::orphans;
 use super::piece::{Piece, Size, Windows};
 use super::ranges::range;
 use super::schedule::Schedule;
@@ -71,20 +72,21 @@ impl Pass {
         let Backfill { since, next_time, next_table } = &self.position;
         let whole = range(since.unwrap_or(i64::MIN), i64::MAX);
         let rest = range(next_time.unwrap_or(whole.first), i64::MAX);
-        let horizon = Schedule::horizon(cx.plan(), cx.statement.now_ns);
-        let unseen = range(worker.schedule.watermark().max_time().unwrap_or(i64::MIN).min(horizon), horizon);
-        let stored = extent(cx, cx.plan().extent_query(None, unseen)).await?;
+        let time_limit = Schedule::time_limit(cx.plan(), cx.statement.now_ns);
+        let unseen =
+            range(worker.schedule.watermark().max_time().unwrap_or(i64::MIN).min(time_limit), time_limit);
+        let stored = source_extent(cx, None, unseen).await?;
         let newest = (stored.rows > 0).then_some(stored.time.last_inclusive);
         if let Some(newest) = newest.or(worker.schedule.watermark().max_time()) {
             worker.schedule.note_stored(cx.plan(), newest);
         }
-        worker.schedule.future.note_stored_after(horizon);
+        worker.schedule.future.note_stored_after(time_limit);
         let windows =
             if worker.schedule.trigger() == Trigger::WindowClose { Windows::Closed } else { Windows::All };
         if cx.plan().partitioning() != Partitioning::PerTable {
             return Ok([Piece { tables: None, range: rest, windows, size: Size::Unknown }].into());
         }
-        worker.children.empty_orphans(cx).await?;
+        orphans::empty(cx, &mut worker.children).await?;
         let later = worker.children.tables().filter(|table| Some(&***table) > next_table.as_deref());
         let later = Vec::from_iter(later.map(|table| (Arc::clone(table), whole)));
         let begun = Vec::from_iter(next_table.iter().map(|table| (table.as_str().into(), rest)));

@@ -30,11 +30,6 @@ struct Probed {
     segments: Vec<Segment>,
 }
 
-/// Whether the plan has such windows.
-pub(super) fn has_boundaries(plan: &StreamPlan) -> bool {
-    matches!(plan.window(), WindowKind::Session { .. } | WindowKind::State | WindowKind::Event)
-}
-
 /// Returns a job for each round of probing that settled some partitions.
 pub(super) async fn jobs(
     cx: &mut Context<'_>,
@@ -71,10 +66,7 @@ fn widen(
     distances: [Option<i64>; 2],
     max_time: Option<i64>,
 ) -> TimeRange {
-    let margin = match plan.window() {
-        WindowKind::Session { gap_ticks } => gap_ticks.saturating_mul(2),
-        _ => 0,
-    };
+    let margin = plan.window().gap_ticks().saturating_mul(2);
     let [before, after] = distances.map(|distance| distance.map(|ticks| ticks.saturating_add(margin)));
     let last = after.map(|ticks| dirty.last_inclusive.saturating_add(ticks));
     range(
@@ -95,7 +87,7 @@ async fn probe(
     let tables = parts.iter().filter_map(Part::table_name);
     let mut found: HashMap<_, _> = tables.map(|table| (table.to_owned(), Probed::default())).collect();
     let tables = children.restrict(parts.iter().filter_map(Part::table_name));
-    let mut result = cx.query(plan.probe(tables.as_deref(), time)).await?;
+    let mut result = cx.read(plan.probe(tables.as_deref(), time)).await?;
     while let Some(batch) = result.query.next().await.transpose()? {
         for rows in plan.partitions(&batch)? {
             let partition = match plan.source_table(&batch, rows.start)? {
@@ -175,8 +167,7 @@ impl Round<'_> {
         if let Some(evidence) = self.boundary_evidence(keys.first, segments) {
             self.needed_ticks.push(dirty.first.saturating_sub(evidence));
         }
-        let scope = part.scope(RangeSet::of(keys), self.open_from(segments));
-        Some(Scope { segments: segments.iter().map(|segment| segment.time).collect(), ..scope })
+        Some(part.scope(RangeSet::of(keys), self.open_from(segments)))
     }
 
     /// The earliest row that a probe must read to find the boundary at `first_key`.

@@ -5,23 +5,18 @@
 //! A changed tag can give a table a new child. The former one keeps the final results, and each job of the table moves the
 //! others. So one decision covers both the write and the delete.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
-use model::{Clock as _, Result};
+use model::Result;
+use model::horizon::TableHorizon;
 use proto::write::TableName;
 use query::source::TimeRange;
 
-use super::context::{Context, names_of};
-use super::expiry;
-use super::extent::{first_keys, target_children};
-use super::first_steps;
-use super::ranges::{hull, without};
-use super::write::delete;
+use super::context::{Context, NAMES_MAX, names_of};
+use super::extent::target_children;
 
-/// The longest list of table names in a query.
-pub(super) const NAMES_MAX: usize = 4_096;
 /// A shorter list is always cheaper than reading the other tables.
 const SHORT_LIST_NAMES: usize = 64;
 
@@ -32,7 +27,6 @@ pub(super) struct Children {
     formers: HashMap<Arc<str>, Vec<Arc<TableName>>>,
     /// Whether the target does not tell the former children, so that only those seen here are known.
     remembers_formers: bool,
-    untraced: Vec<String>,
     has_listed_all: bool,
 }
 
@@ -60,9 +54,21 @@ impl Children {
         self.get(table).into_iter().chain(self.formers(table)).map(|child| child.name.as_str()).collect()
     }
 
-    /// The target children that may be former ones of any table.
-    pub fn untraced(&self) -> &[String] {
-        &self.untraced
+    /// The children of `table` that only the stream knows of, which are stored with its horizon.
+    pub fn untraced(&self, table: &str) -> Vec<String> {
+        self.family(table).into_iter().filter(|_| self.remembers_formers).map(str::to_owned).collect()
+    }
+
+    /// Starts with the children that were stored with the horizons.
+    pub fn remembering(tables: &[TableHorizon]) -> Self {
+        let children = |of: &TableHorizon| {
+            Vec::from_iter(of.children.iter().map(|child| Arc::new(TableName::new(child, None))))
+        };
+        let formers = tables
+            .iter()
+            .filter(|of| !of.children.is_empty())
+            .map(|of| (of.name.as_str().into(), children(of)));
+        Self { formers: formers.collect(), ..Self::default() }
     }
 
     /// [`Self::load_all`] must follow.
@@ -133,13 +139,12 @@ impl Children {
             formers.retain(|former| current.is_some_and(|child| child.name != former.name));
             !formers.is_empty()
         });
-        self.untraced = if self.remembers_formers { self.orphans(cx).await? } else { Vec::new() };
         self.has_listed_all = true;
         Ok(())
     }
 
     /// The target children that belong to no source table.
-    async fn orphans(&self, cx: &Context<'_>) -> Result<Vec<String>> {
+    pub async fn orphans(&self, cx: &Context<'_>) -> Result<Vec<String>> {
         let listed = target_children(cx).await?;
         let known = self.by_table.values().flatten().chain(self.formers.values().flatten());
         let known: HashSet<&str> = known.map(|child| child.name.as_str()).collect();
@@ -151,47 +156,6 @@ impl Children {
         while let Some(batch) = result.query.next().await.transpose()? {
             for (row, table) in names_of(batch.columns().first())?.iter().enumerate() {
                 self.by_table.insert(table.unwrap_or_default().into(), child_of(cx, &batch, row)?);
-            }
-        }
-        Ok(())
-    }
-
-    /// Deletes the live results of the target children that belong to no source table.
-    pub async fn empty_orphans(&mut self, cx: &mut Context<'_>) -> Result<()> {
-        self.load_all(cx).await?;
-        let orphans = self.orphans(cx).await?;
-        if orphans.is_empty() {
-            return Ok(());
-        }
-        // If a table has only moved, later steps must write the windows that this one deletes.
-        cx.expiry.renew_margin(cx.engine.clock().now_ns());
-        let (plan, loss) = (cx.plan(), expiry::summary(cx).await?);
-        if !loss.hidden.is_empty() {
-            cx.note_hidden();
-        }
-        cx.note_hidden_results(i64::MIN);
-        let mut live = loss.live_keys(&|time| plan.starts(time));
-        if self.remembers_formers && plan.reads_previous_row() && loss.recorded_end().is_some() {
-            let time = hull(live.iter().copied());
-            let kept = Box::pin(first_steps::kept_keys(cx, &orphans, time)).await?;
-            live = live.into_iter().flat_map(|time| without(time, &kept)).collect();
-        }
-        let past_keep = loss.past_keep(&|time| plan.starts(time));
-        for names in orphans.chunks(NAMES_MAX) {
-            if !past_keep.is_empty() && !first_keys(cx, Some(names), past_keep).await?.is_empty() {
-                cx.note_hidden();
-            }
-            let mut emptied: BTreeSet<String> = BTreeSet::new();
-            for &time in &live {
-                // Consumers of the target would see a DELETE that changes nothing.
-                let with_rows = first_keys(cx, Some(names), time).await?;
-                delete(cx, with_rows.keys().map(|name| (name.as_str(), time)).collect()).await?;
-                emptied.extend(with_rows.into_keys());
-            }
-            if !emptied.is_empty() {
-                let emptied = Vec::from_iter(emptied);
-                let kept = first_keys(cx, Some(emptied.as_slice()), TimeRange::ALL).await?;
-                kept.into_values().for_each(|key| cx.note_final(None, key));
             }
         }
         Ok(())

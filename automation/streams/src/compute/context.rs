@@ -5,21 +5,24 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray as _, StringArray};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
-use engine::{Engine, Outcome, ResultStream, Session, StatementContext};
+use engine::{Engine, ResultStream, Session, StatementContext};
 use futures::future::BoxFuture;
+use model::horizon::ExpiryHold;
 use model::stream::FinalWindows;
 use model::{Code, DatabaseInfo, Error, Result, TableUid};
 use query::ast::Query;
-use query::source::TimeRange;
+use query::source::{ScanBounds, TimeRange};
 use query::stream::FittedPlan;
 
 use super::definition::Definition;
 use super::expiry::Expiry;
-use super::followers::ChangedRows;
+use super::horizons::Horizons;
 use super::piece::{Piece, Size};
 use super::ranges::range;
 use crate::source_keep::SourceKeep;
 
+/// The longest list of table names in a query.
+pub(super) const NAMES_MAX: usize = 4_096;
 /// A piece is divided if the rows within its range take more memory.
 const PIECE_BYTES_MAX: usize = 48 << 20;
 /// The limit for a piece that cannot be divided, and for rows outside a piece's range.
@@ -38,29 +41,27 @@ pub(super) struct Context<'a> {
     pub target_keep: SourceKeep,
     /// The stream's WATERMARK.
     pub watermark_ns: i64,
-    /// When the stream was created.
-    pub created_ns: i64,
+    /// Whether its trigger also writes windows that have not closed.
+    pub writes_open_windows: bool,
     pub expiry: Expiry,
+    pub horizons: Horizons,
+    /// What the checkpoint allows expiry to delete.
+    pub hold: Option<ExpiryHold>,
+    /// What [`Self::read`] reads. `None` at level 11.
+    pub bounds: Option<Arc<ScanBounds>>,
+    /// Set while the first parts of windows are written that end before this time.
+    pub cut_at: Option<i64>,
+    /// Whether its changes were noted before the stream had stored any horizons.
+    pub has_backlog: bool,
+    /// Set while the first horizons are found.
+    pub is_new: bool,
     pub finals: FinalWindows,
-    /// Whether the KEEP of the source, and not only that of the target, may have left work undone.
-    pub awaits_source_keep: bool,
-    /// The latest final window that was reported since the stream last had no work.
-    pub last_final: Option<i64>,
     pub causes: Causes,
-    pub changed: Arc<ChangedRows>,
-    /// For SESSION, STATE and EVENT, the pieces that became due together with the current one.
-    pub due: Arc<[Piece]>,
-    /// The newest timestamp when the stream last had no work. A later window lacks a result only because it is new.
+    /// No result has a later row, unless it was written since the stream last had no work.
     pub settled_until: i64,
-    /// Without FILL_HISTORY, rows that the stream has not read may be stored up to about this time.
-    pub history_until: i64,
-    /// A restart under MAX_DELAY may have marked the rows of all tables as changed up to this time.
-    pub replayed_until: i64,
     /// Whether the step belongs to a pass over the stored rows.
     pub is_pass: bool,
-    /// Whether that pass replaces records which the stream has not read.
-    pub is_blind: bool,
-    /// Set with an error if the step must be repeated because KEEP or the clock has changed.
+    /// Set with an error if the step must be repeated because KEEP, the clock or a horizon has changed.
     pub must_repeat: bool,
     /// A window that ends earlier has only history that the stream was not asked to fill in.
     pub history_before: i64,
@@ -80,10 +81,6 @@ pub(super) struct Causes {
     pub has_delete: bool,
     /// A changed tag or a dropped table.
     pub has_table_change: bool,
-    /// A recomputation of shared partitions that a restart has interrupted. A changed tag may have caused it.
-    pub has_resumed_pass: bool,
-    /// The changes since the checkpoint. Their results may have been written before a crash.
-    pub has_replay: bool,
 }
 
 impl<'a> Context<'a> {
@@ -91,14 +88,24 @@ impl<'a> Context<'a> {
         &self.definition.plan
     }
 
-    /// Starts a query. The future's type is erased, which keeps those of the callers small.
+    /// Starts a query of the target, or of tags.
     pub fn query(&self, query: Query) -> BoxFuture<'_, Result<ResultStream>> {
-        Box::pin(async move {
-            match self.engine.select(&self.session, &self.statement, query).await? {
-                Outcome::Rows(result) => Ok(result),
-                _ => Err(Error::internal("a stream's query has no result")),
-            }
-        })
+        self.engine.select_within(&self.session, &self.statement, query, None)
+    }
+
+    /// Starts a query of the source's rows.
+    pub fn read(&self, query: Query) -> BoxFuture<'_, Result<ResultStream>> {
+        self.engine.select_within(&self.session, &self.statement, query, self.bounds.clone())
+    }
+
+    /// Narrows what [`Self::read`] reads.
+    pub fn read_within(&mut self, bounds: ScanBounds) {
+        self.bounds = self.expiry.has_horizons.then(|| Arc::new(bounds));
+    }
+
+    /// Lets [`Self::read`] read all stored rows.
+    pub fn read_all(&mut self) {
+        self.read_within(ScanBounds::within(TimeRange::ALL));
     }
 
     /// Reports results that cannot be stored. The stream goes on without them.
@@ -107,34 +114,23 @@ impl<'a> Context<'a> {
         self.skipped = Some(error.about("(a result was not stored)"));
     }
 
-    /// Reports a window that gets no result for its new rows, because its first ones have expired.
-    pub fn skip_outgrown_window(&mut self) {
-        let error = Error::with(
-            Code::TimestampOutOfRange,
-            "the window's first rows are older than the source's KEEP",
-        );
-        self.skip(
-            error.hint("make the source's KEEP longer than the windows; this does not restore deleted rows"),
-            1,
-        );
+    /// Reports that a final window has ignored a change, or lacks something.
+    pub fn note_final(&mut self, table: Option<&str>, key: i64) {
+        self.finals.note(table, key);
     }
 
-    /// Reports that a final window has ignored a change, or got no result or one without its first step.
-    pub fn note_final(&mut self, table: Option<&str>, key: i64) {
-        self.finals.changes = self.finals.changes.saturating_add(1);
-        if self.last_final <= Some(key) {
-            self.last_final = Some(key);
-            (self.finals.table, self.finals.time) = (table.map(str::to_owned), Some(key));
+    /// The same for a window that the step has left out. At level 11, a longer KEEP can make it live again.
+    pub fn note_left_out(&mut self, table: Option<&str>, key: i64) {
+        if !self.expiry.has_horizons {
+            self.await_keep();
+        }
+        if self.is_change() {
+            self.note_final(table, key);
         }
     }
 
-    /// Notes that work was left undone that another KEEP of the source may allow.
-    pub fn note_hidden(&mut self) {
-        self.awaits_source_keep = true;
-        self.await_keep();
-    }
-
-    fn await_keep(&mut self) {
+    /// Notes that work was left undone that another KEEP may allow.
+    pub fn await_keep(&mut self) {
         self.finals.keep_digest = Some(self.expiry.keep.digest_with(self.target_keep));
         self.finals.hidden_at_ns = self.finals.hidden_at_ns.max(Some(self.statement.now_ns));
     }
@@ -151,11 +147,6 @@ impl<'a> Context<'a> {
     /// Whether the step follows changes of the source. A pass also visits windows that nothing has changed.
     pub const fn is_change(&self) -> bool {
         !self.is_pass || self.causes.has_table_change
-    }
-
-    /// Whether the step may move results to other children, or finish such a move.
-    pub const fn may_move_results(&self) -> bool {
-        self.causes.has_table_change || (self.is_pass && self.causes.has_resumed_pass)
     }
 
     /// The error that ends the step, and makes the stream take it again.

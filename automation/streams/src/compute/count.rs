@@ -1,7 +1,7 @@
 //! Finds where to start counting, for COUNT windows.
 //!
 //! A window depends on the number of all earlier rows, so the source has no boundary to find. Any result before the change
-//! is a true window start, however. Without one, the count starts at the first source row.
+//! is a true window start, however. Without one, the count starts at the horizon, or at the first source row.
 
 use std::collections::HashMap;
 
@@ -12,14 +12,10 @@ use query::stream::Partitioning;
 use super::children::Children;
 use super::context::{Budget, Context, names_of};
 use super::diff::ticks_of;
-use super::expiry;
-use super::final_keys::results_around;
-use super::finality::Around;
 use super::job::{Job, Source};
 use super::part::Part;
 use super::piece::Piece;
 use super::ranges::{RangeSet, hull, range};
-use super::scope::Scope;
 use super::search::Search;
 
 /// The number of tables in a query that gives each its own start.
@@ -63,43 +59,8 @@ pub(super) async fn starts(
         round += 1;
     }
     search.learn(needed_ticks);
+    starts.iter_mut().for_each(|(start, part)| *start = part.live.first.max(*start));
     Ok(starts)
-}
-
-/// A count across missing rows would move all later windows. So it begins at the first result after them instead.
-/// Returns the starts of the parts that have also changed before the deleted rows, which are counted separately.
-pub(super) async fn skip_lost(
-    cx: &mut Context<'_>,
-    children: &Children,
-    starts: &mut [(i64, Part)],
-) -> Result<Vec<(i64, Part)>> {
-    let summary = cx.expiry.summary();
-    let reaching = starts.iter().filter(|(start, _)| summary.reaches(*start));
-    let tables = Vec::from_iter(reaching.filter_map(|(_, part)| part.table_name()));
-    let own = expiry::of_partitions(cx, children, &tables).await?;
-    let (mut early, mut moved, mut partitions) = (Vec::new(), Vec::new(), Vec::new());
-    for (index, (start, part)) in starts.iter_mut().enumerate() {
-        let loss = part.table_name().and_then(|table| own.get(table)).copied().unwrap_or(summary);
-        let Some(end) = loss.end().filter(|end| *start <= *end) else { continue };
-        part.lost_until = Some(end);
-        let intact = loss.before_deleted();
-        if !intact.intersect(part.dirty.hull()).is_empty() {
-            early.push((intact.first.max(*start), Part { intact, ..part.clone() }));
-        }
-        *start = end.saturating_add(1);
-        moved.push(index);
-        partitions.push((children.family(part.table_name().unwrap_or_default()), end));
-    }
-    // A query has one start for all partitions that are not tables.
-    if moved.is_empty() || cx.plan().partitioning() == Partitioning::Other {
-        return Ok(early);
-    }
-    for (index, Around { next, .. }) in moved.into_iter().zip(results_around(cx, &partitions).await?) {
-        if let (Some((start, _)), Some(next)) = (starts.get_mut(index), next) {
-            *start = next;
-        }
-    }
-    Ok(early)
 }
 
 /// The ascending keys of each part's child during `time`. The only child of a single partition has the empty name.
@@ -144,8 +105,7 @@ pub(super) fn jobs(
     let job = |source, parts: &[&(i64, Part)]| {
         let mut job = Job::new(source);
         for (start, part) in parts {
-            let scope = part.scope(RangeSet::of(range(*start, last_inclusive)), open_from);
-            job.add(part, Scope { count_from: *start, ..scope });
+            job.add(part, part.scope(RangeSet::of(range(*start, last_inclusive)), open_from));
         }
         job
     };

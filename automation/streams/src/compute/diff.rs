@@ -1,7 +1,6 @@
 //! Compares the rows that the target should have with those that it has.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::buffer::ScalarBuffer;
@@ -31,17 +30,13 @@ pub(super) struct Difference {
     pub deletes: Vec<(usize, TimeRange)>,
     /// Indices of expected rows, ascending by child and key.
     pub writes: Vec<usize>,
-    /// The child and the time of each final window whose expected result is not the stored one.
-    pub withheld: Vec<(usize, i64)>,
 }
 
-/// Nothing is written or deleted where `is_final` holds for a child and a time. `may_delete` tells whether `stored` has all
-/// rows of a child in a range.
+/// `may_delete` tells whether `stored` has all rows of a child in a range.
 pub(super) fn compare(
     expected: &ChildRows,
     stored: &ChildRows,
     has_composite_key: bool,
-    is_final: impl Fn(usize, i64) -> bool,
     may_delete: impl Fn(usize, TimeRange) -> bool,
 ) -> Result<Difference> {
     let converter = converter_for(expected)?;
@@ -53,11 +48,6 @@ pub(super) fn compare(
     let mut follows_delete = false;
     for ((child, ticks), expected, stored) in instants(&expected, &stored) {
         let differs = |row: &&Entry<'_>| find(stored, row).is_none_or(|found| found.values != row.values);
-        if is_final(child, ticks) {
-            difference.withheld.extend(expected.iter().any(|row| differs(&row)).then_some((child, ticks)));
-            follows_delete = false;
-            continue;
-        }
         let is_stale = stored.iter().any(|row| find(expected, row).is_none());
         match difference.deletes.last_mut() {
             _ if !is_stale => {}
@@ -72,28 +62,6 @@ pub(super) fn compare(
         difference.writes.extend(expected.iter().filter(|row| is_stale || differs(row)).map(|row| row.index));
     }
     Ok(difference)
-}
-
-/// Each child and time whose result is also in the child that `other` names for it. A late row may have changed its value
-/// there. With a composite key the rows must be equal, because that child may have got only some.
-pub(super) fn copies(
-    stored: &ChildRows,
-    has_composite_key: bool,
-    other: impl Fn(usize, i64) -> Option<usize>,
-) -> Result<Vec<(usize, i64)>> {
-    let encoded = Encoded::new(stored, &converter_for(stored)?, has_composite_key)?;
-    let mut by_instant: BTreeMap<(usize, i64), Vec<Row<'_>>> = BTreeMap::new();
-    for entry in encoded.sorted() {
-        by_instant.entry(entry.instant).or_default().push(entry.values);
-    }
-    let mut copies = Vec::new();
-    for (&(child, ticks), rows) in &by_instant {
-        let moved = other(child, ticks).and_then(|other| by_instant.get(&(other, ticks)));
-        if moved.is_some_and(|moved| !has_composite_key || moved == rows) {
-            copies.push((child, ticks));
-        }
-    }
-    Ok(copies)
 }
 
 fn converter_for(rows: &ChildRows) -> Result<RowConverter> {
@@ -197,7 +165,7 @@ mod tests {
     fn only_differences_are_written_and_adjacent_deletes_are_joined() {
         let expected = rows(&[(1, 5, Some(1)), (0, 4, None), (0, 3, Some(3))]);
         let stored = rows(&[(0, 1, None), (0, 2, None), (0, 3, Some(3)), (0, 4, Some(4)), (0, 5, None)]);
-        let difference = compare(&expected, &stored, false, |_, _| false, |_, _| true).unwrap();
+        let difference = compare(&expected, &stored, false, |_, _| true).unwrap();
         assert_eq!(difference.writes, [1, 0]);
         assert_eq!(difference.deletes, [(0, range(1, 2)), (0, range(5, 5))]);
     }
@@ -205,26 +173,7 @@ mod tests {
     #[test]
     fn rows_that_share_a_deleted_timestamp_are_written_again() {
         let (expected, stored) = (rows(&[(0, 1, Some(7))]), rows(&[(0, 1, Some(7)), (0, 1, Some(8))]));
-        let difference = compare(&expected, &stored, true, |_, _| false, |_, _| true).unwrap();
+        let difference = compare(&expected, &stored, true, |_, _| true).unwrap();
         assert_eq!((difference.deletes, difference.writes), (vec![(0, range(1, 1))], vec![0]));
-    }
-
-    #[test]
-    fn a_changed_result_is_a_copy_only_without_a_composite_key() {
-        let stored =
-            rows(&[(0, 1, Some(5)), (0, 2, Some(6)), (1, 1, Some(5)), (1, 2, Some(7)), (1, 3, None)]);
-        let other = |child: usize, _: i64| (child == 1).then_some(0);
-        assert_eq!(copies(&stored, false, other).unwrap(), [(1, 1), (1, 2)]);
-        assert_eq!(copies(&stored, true, other).unwrap(), [(1, 1)]);
-    }
-
-    #[test]
-    fn final_windows_are_not_written_changed_or_deleted() {
-        let expected = rows(&[(0, 2, Some(1)), (0, 3, Some(1))]);
-        let stored = rows(&[(0, 0, Some(9)), (0, 1, Some(9)), (0, 2, Some(9)), (0, 4, Some(9))]);
-        let difference =
-            compare(&expected, &stored, false, |_, key| (1..=3).contains(&key), |_, _| true).unwrap();
-        let deletes = vec![(0, range(0, 0)), (0, range(4, 4))];
-        assert_eq!(difference, Difference { deletes, writes: Vec::new(), withheld: vec![(0, 2), (0, 3)] });
     }
 }

@@ -1,13 +1,16 @@
 //! Queries that tell where a table has rows, without reading their values.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use arrow::array::Array as _;
+use engine::ResultStream;
 use model::{Result, Value};
 use query::ast::{At, BinaryOp, Expr, Query, Select, SelectItem, SetExpr, TableRef};
 use query::source::TimeRange;
+use query::stream::{Partitioning, Segment};
 
-use super::context::{Context, names_of};
+use super::context::{Context, NAMES_MAX, names_of};
 use super::diff::ticks_of;
 use super::ranges::{hull, range};
 
@@ -18,9 +21,25 @@ pub(super) struct Extent {
     pub time: TimeRange,
 }
 
-/// Runs an extent query of the stream's plan.
-pub(super) async fn extent(cx: &Context<'_>, query: Query) -> Result<Extent> {
-    let mut result = cx.query(query).await?;
+/// The rows of some source tables, or of all, during `time`.
+pub(super) async fn source_extent(
+    cx: &Context<'_>,
+    tables: Option<&[String]>,
+    time: TimeRange,
+) -> Result<Extent> {
+    extent(cx.read(cx.plan().extent_query(tables, time)).await?).await
+}
+
+/// The results of some target children, or of all, with one of `keys`.
+pub(super) async fn target_extent(
+    cx: &Context<'_>,
+    children: Option<&[String]>,
+    keys: TimeRange,
+) -> Result<Extent> {
+    extent(cx.query(cx.plan().target_extent_query(children, keys)).await?).await
+}
+
+async fn extent(mut result: ResultStream) -> Result<Extent> {
     let mut extent = Extent { rows: 0, time: hull([]) };
     while let Some(batch) = result.query.next().await.transpose()? {
         let value = |index: usize| {
@@ -32,6 +51,100 @@ pub(super) async fn extent(cx: &Context<'_>, query: Query) -> Result<Extent> {
         }
     }
     Ok(extent)
+}
+
+/// The first and the last row during `time` of each source table that has one.
+pub(super) async fn table_extents(
+    cx: &Context<'_>,
+    tables: Option<&[String]>,
+    time: TimeRange,
+) -> Result<HashMap<Arc<str>, TimeRange>> {
+    let (mut result, mut extents) =
+        (cx.read(cx.plan().table_extents_query(tables, time)).await?, HashMap::new());
+    while let Some(batch) = result.query.next().await.transpose()? {
+        let (names, lasts) = (names_of(batch.columns().first())?, batch.columns().get(2));
+        let (firsts, last_ticks) = (ticks_of(batch.columns().get(1))?, ticks_of(lasts)?);
+        for (row, ((name, first), last)) in names.iter().zip(firsts.iter()).zip(last_ticks.iter()).enumerate()
+        {
+            // An empty table forms a group too.
+            if let Some(name) = name.filter(|_| lasts.is_some_and(|lasts| lasts.is_valid(row))) {
+                extents.insert(name.into(), range(*first, *last));
+            }
+        }
+    }
+    Ok(extents)
+}
+
+/// The names of the source's tables. A source without child tables has the empty name.
+pub(super) async fn all_tables(cx: &Context<'_>) -> Result<Vec<Arc<str>>> {
+    if !cx.plan().has_child_tables() {
+        return Ok(vec![Arc::from("")]);
+    }
+    let (mut result, mut tables) = (cx.query(cx.plan().tables_query()).await?, Vec::new());
+    while let Some(batch) = result.query.next().await.transpose()? {
+        tables.extend(names_of(batch.columns().first())?.iter().flatten().map(Arc::<str>::from));
+    }
+    Ok(tables)
+}
+
+/// Which segments to list.
+#[derive(Clone, Copy)]
+pub(super) enum Probe {
+    Segments,
+    EventStarts,
+}
+
+/// Passes the segments during `time` to `note`, ascending within each partition. A partition is named by its source table
+/// or its target child, and has the empty name if it is the only one. If partitions are tables, `tables` has those to read.
+pub(super) async fn each_segment(
+    cx: &Context<'_>,
+    probe: Probe,
+    tables: &[String],
+    time: TimeRange,
+    note: &mut (dyn FnMut(&str, Segment) + Send),
+) -> Result<()> {
+    let plan = cx.plan();
+    let is_per_table = plan.partitioning() == Partitioning::PerTable;
+    for tables in if is_per_table { Vec::from_iter(tables.chunks(NAMES_MAX).map(Some)) } else { vec![None] } {
+        let query = match probe {
+            Probe::Segments => plan.probe(tables, time),
+            Probe::EventStarts => plan.probe_event_starts(tables, time),
+        };
+        let mut result = cx.read(query).await?;
+        while let Some(batch) = result.query.next().await.transpose()? {
+            for rows in plan.partitions(&batch)? {
+                let name = match plan.partitioning() {
+                    Partitioning::Other => plan.child_name(&batch, rows.start)?,
+                    _ => plan.source_table(&batch, rows.start)?.unwrap_or_default(),
+                };
+                for row in rows {
+                    note(&name, plan.segment(&batch, row)?);
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Passes the child and the key of the stream's results with one of `keys` to `note`, in no particular order.
+pub(super) async fn each_key(
+    cx: &Context<'_>,
+    children: Option<&[String]>,
+    keys: TimeRange,
+    note: &mut (dyn FnMut(&str, i64) + Send),
+) -> Result<()> {
+    let mut result = cx.query(query(select(cx, [table_name(), timestamp()], children, keys))).await?;
+    while let Some(batch) = result.query.next().await.transpose()? {
+        let (names, keys) = (names_of(batch.columns().first())?, ticks_of(batch.columns().get(1))?);
+        let mut owned = None;
+        for (name, key) in names.iter().zip(keys.iter()) {
+            if name != owned {
+                owned = name.filter(|name| cx.plan().owns_child(name));
+            }
+            owned.inspect(|name| note(name, *key));
+        }
+    }
+    Ok(())
 }
 
 /// The first timestamp of each target child that has rows during `time`.

@@ -19,16 +19,16 @@ const CLOCK_SET_NS: i64 = 1_577_836_800_000_000_000;
 const REVIEW_DELAY_NS: i64 = 10_000_000_000;
 
 /// The last timestamp that moves the watermark while the clock shows `clock_ns`.
-pub(super) fn horizon(precision: Precision, clock_ns: i64) -> i64 {
+pub(super) fn time_limit(precision: Precision, clock_ns: i64) -> i64 {
     if clock_ns < CLOCK_SET_NS {
         return i64::MAX;
     }
     precision.ticks_from_ns(clock_ns.saturating_add(AHEAD_MAX_NS))
 }
 
-/// Whether the newest timestamp came from a future row. The margin spares a row at the horizon when the clock steps back.
+/// Whether the newest timestamp came from a future row. The margin spares a row at the limit when the clock steps back.
 pub(super) fn is_stuck(precision: Precision, max_time: Option<i64>, now_ns: i64) -> bool {
-    max_time > Some(horizon(precision, now_ns).saturating_add(precision.ticks_from_ns(HOUR_NS)))
+    max_time > Some(time_limit(precision, now_ns).saturating_add(precision.ticks_from_ns(HOUR_NS)))
 }
 
 /// What a stream knows of its future rows.
@@ -50,20 +50,20 @@ impl FutureTracker {
         Self { has_unscheduled: saved.waiting_from.is_some(), saved }
     }
 
-    /// Counts the rows of a change that lie beyond `horizon`. Returns the timestamp of the newest other row.
+    /// Counts the rows of a change that lie beyond `time_limit`. Returns the timestamp of the newest other row.
     pub fn note_rows(
         &mut self,
         table: &str,
         time: TimeRange,
         spacing: &Spacing,
-        horizon: i64,
+        time_limit: i64,
     ) -> Option<i64> {
-        if time.last_inclusive > horizon {
-            self.saved.rows += spacing.rows() - spacing.rows_before(time, horizon + 1);
+        if time.last_inclusive > time_limit {
+            self.saved.rows += spacing.rows() - spacing.rows_before(time, time_limit + 1);
             (self.saved.table, self.saved.time) = (Some(table.to_owned()), Some(time.last_inclusive));
-            self.wait_from(time.first.max(horizon + 1));
+            self.wait_from(time.first.max(time_limit + 1));
         }
-        spacing.last_until(time, horizon)
+        spacing.last_until(time, time_limit)
     }
 
     /// Notes that the rows in `time` are gone from a table, or from all. The next review names another row, if there is one.
@@ -75,9 +75,9 @@ impl FutureTracker {
         }
     }
 
-    /// Notes that unknown rows may be stored beyond `horizon`.
-    pub fn note_stored_after(&mut self, horizon: i64) {
-        if let Some(first) = horizon.checked_add(1) {
+    /// Notes that unknown rows may be stored beyond `time_limit`.
+    pub fn note_stored_after(&mut self, time_limit: i64) {
+        if let Some(first) = time_limit.checked_add(1) {
             self.wait_from(first);
             self.has_unscheduled = true;
         }
@@ -112,16 +112,16 @@ mod tests {
     #[test]
     fn only_the_future_rows_of_a_range_are_counted_and_left_out() {
         let mut future = FutureTracker::new(&StreamProgress::default(), NOW);
-        let (horizon, spacing) = (horizon(Precision::Ms, NOW_NS), Spacing::Even { rows: 4 });
-        assert_eq!(future.note_rows("a", range(0, 30), &spacing, horizon), Some(30));
+        let (time_limit, spacing) = (time_limit(Precision::Ms, NOW_NS), Spacing::Even { rows: 4 });
+        assert_eq!(future.note_rows("a", range(0, 30), &spacing, time_limit), Some(30));
         assert_eq!((&future.saved, future.times(NOW)), (&FutureRows::default(), None));
 
         let mixed = range(NOW, NOW + 60 * HOUR);
-        assert_eq!(future.note_rows("b", mixed, &spacing, horizon), Some(NOW + 20 * HOUR));
-        assert_eq!(future.note_rows("c", range(2 * NOW, 2 * NOW + 3), &spacing, horizon), None);
-        let (table, time, waiting_from) = (Some("c".into()), Some(2 * NOW + 3), Some(horizon + 1));
+        assert_eq!(future.note_rows("b", mixed, &spacing, time_limit), Some(NOW + 20 * HOUR));
+        assert_eq!(future.note_rows("c", range(2 * NOW, 2 * NOW + 3), &spacing, time_limit), None);
+        let (table, time, waiting_from) = (Some("c".into()), Some(2 * NOW + 3), Some(time_limit + 1));
         assert_eq!(future.saved, FutureRows { rows: 6, table, time, waiting_from });
-        assert_eq!(future.review_due_ns(Precision::Ms), Some((horizon + 1) * 1_000_000 + REVIEW_DELAY_NS));
+        assert_eq!(future.review_due_ns(Precision::Ms), Some((time_limit + 1) * 1_000_000 + REVIEW_DELAY_NS));
     }
 
     #[test]

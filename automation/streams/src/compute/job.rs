@@ -1,29 +1,26 @@
 //! One run of the stream's query, and the update of the target from its result.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
-use model::Result;
 use model::invariant::Invariant as _;
+use model::{Clock as _, Result};
 use proto::size::batch_bytes;
 use proto::write::TableName;
 use query::source::TimeRange;
 use query::stream::{FittedPlan, WindowKind};
 
-use super::boundaries::has_boundaries;
 use super::children::{Children, child_of};
 use super::context::{Budget, Context, names_of};
-use super::diff::{ChildRows, Difference, compare, copies, ticks_of};
-use super::final_keys::{self, Run};
-use super::first_steps;
+use super::diff::{ChildRows, compare, ticks_of};
+use super::fallback;
 use super::gather::Gathered;
 use super::history::History;
 use super::neighbours::Neighbours;
-use super::overlaps;
 use super::part::Part;
-use super::ranges::{hull, range};
+use super::ranges::hull;
 use super::scope::{OpenWindows, Scope, Verdict, Window};
 use super::write::{delete, upsert};
 
@@ -55,20 +52,8 @@ struct Partition {
     table: Option<Arc<str>>,
     child: Arc<TableName>,
     scope: Scope,
-    /// For a former child of `table`, the index of the partition that has the current one.
-    current: Option<usize>,
-}
-
-/// A source table, or `None` for all. Partitions that are not tables have only that.
-pub(super) type Owner = Option<Arc<str>>;
-
-/// How the stored results of a window compare with those of its rows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
-    Equal,
-    Different,
-    /// None is stored.
-    Missing,
+    /// Whether `child` is one that `table` had with other tags.
+    is_former: bool,
 }
 
 /// What the jobs of a piece have done.
@@ -120,7 +105,7 @@ impl Job {
         Ok(jobs)
     }
 
-    /// The job that deletes the results of `parts`, except final ones.
+    /// The job that deletes the results of `parts`.
     pub fn without_results(parts: &[Part]) -> Self {
         let mut job = Self::new(Source::Nothing);
         for part in parts {
@@ -143,13 +128,13 @@ impl Job {
             table: Some(Arc::clone(table)),
             child: Arc::clone(child),
             scope,
-            current: None,
+            is_former: false,
         });
     }
 
     /// Adds a partition that is not a table, and returns its index.
     pub fn add_child(&mut self, child: Arc<TableName>, scope: Scope) -> usize {
-        self.push(Partition { table: None, child, scope, current: None })
+        self.push(Partition { table: None, child, scope, is_former: false })
     }
 
     fn push(&mut self, partition: Partition) -> usize {
@@ -178,47 +163,29 @@ impl Job {
         mut budget: Budget,
         report: &mut Report,
     ) -> Result<()> {
-        self.clip_to_storable(cx);
-        // One KEEP can hide both the rows and their results.
-        let (storable, loss) = (cx.storable(None), cx.expiry.summary());
-        let first_change = self.scopes().map(|scope| scope.dirty.first).min().unwrap_or(i64::MAX);
-        let is_past_keep = cx.is_change() && first_change < loss.kept_from;
-        if first_change < storable.first && (is_past_keep || !loss.hidden.is_empty()) {
-            cx.note_hidden();
-        }
-        cx.note_hidden_results(first_change);
+        self.partitions.iter_mut().for_each(|of| narrow(cx, &of.child.name, &mut of.scope));
+        self.others.iter_mut().for_each(|scope| scope.keys.clip(cx.storable(None)));
         if self.scopes().all(|scope| scope.keys.ranges().is_empty()) {
             return Ok(());
         }
+        let first_key = self.scopes().map(|scope| scope.keys.hull().first).min().unwrap_or(i64::MAX);
         let expected = self.read_source(cx, children, history, open, &mut budget, report).await?;
+        // A row before the first window could have joined it.
+        let first_row = first_key.saturating_sub(cx.plan().window().gap_ticks()).saturating_sub(1);
+        if !cx.expiry.is_recent(first_row, cx.engine.clock().now_ns()) {
+            let tables = self.others.is_none().then(|| self.by_table.keys().cloned().collect());
+            let bounds = cx.bounds.clone();
+            cx.read_all();
+            if Box::pin(fallback::after_read(cx, children, tables, first_row)).await? {
+                return Err(cx.repeat());
+            }
+            cx.bounds = bounds;
+        }
         self.add_formers(children);
         let stored = self.read_target(cx, children, &mut budget).await?;
-
-        let (keys, new_keys) = (ticks_of(stored.columns.first())?, ticks_of(expected.columns.first())?);
-        let first_row = self.scopes().map(Scope::first_row).min().unwrap_or(i64::MAX);
-        let mut runs = Vec::new();
-        let (has_finals, has_steps) =
-            (final_keys::may_exist(cx, first_row, [&keys, &new_keys]), cx.plan().reads_previous_row());
-        let earlier_loss = if has_finals { None } else { overlaps::earlier_loss(cx, first_row) };
-        if has_finals || has_steps || earlier_loss.is_some() {
-            runs = self.runs(&stored.children, &keys);
-            runs.iter_mut().for_each(|run| run.lost_until = earlier_loss);
-        }
-        if has_steps {
-            self.note_unstored(&mut runs, &expected)?;
-        }
-        if has_finals {
-            Box::pin(final_keys::find(cx, children, open, &mut runs)).await?;
-        }
-        if has_steps {
-            Box::pin(first_steps::report_missing(cx, &mut runs)).await?;
-        }
-        let difference = self.difference(cx, &expected, &stored, &runs)?;
-        if (has_finals || earlier_loss.is_some()) && has_boundaries(cx.plan()) {
-            let written = self.keys_by_run(&expected, &difference.writes)?;
-            Box::pin(overlaps::report(cx, open, &mut runs, &written)).await?;
-        }
-        report_finals(cx, &mut runs, &difference.withheld)?;
+        let may_delete =
+            |index: usize, time| self.partitions.get(index).is_some_and(|of| of.scope.keys.covers(time));
+        let difference = compare(&expected, &stored, has_composite_key(cx.plan()), may_delete)?;
 
         let names = Vec::from_iter(self.partitions.iter().map(|partition| Arc::clone(&partition.child)));
         let (mut stale, mut moved) = (Vec::new(), Vec::new());
@@ -226,7 +193,7 @@ impl Job {
         let may_move = (cx.causes.has_table_change || cx.is_pass) && !has_composite_key(cx.plan());
         for &(index, time) in &difference.deletes {
             let partition = self.partitions.get(index).invariant("an index of a partition is valid")?;
-            let deletes = if may_move || partition.current.is_some() { &mut moved } else { &mut stale };
+            let deletes = if may_move || partition.is_former { &mut moved } else { &mut stale };
             deletes.push((partition.child.name.as_str(), time));
         }
         delete(cx, stale).await?;
@@ -235,146 +202,18 @@ impl Job {
         delete(cx, moved).await
     }
 
-    /// Compares the target with the query's result within the scopes, and changes nothing.
-    pub async fn standings(
-        mut self,
-        cx: &mut Context<'_>,
-        children: &Children,
-        mut budget: Budget,
-    ) -> Result<HashMap<Owner, BTreeMap<i64, Standing>>> {
-        self.clip_to_storable(cx);
-        let (history, mut report) = (History::default(), Report::default());
-        let skipped = (cx.skipped.take(), cx.skipped_results);
-        let expected =
-            self.read_source(cx, children, &history, OpenWindows::Write, &mut budget, &mut report).await;
-        (cx.skipped, cx.skipped_results) = skipped;
-        let expected = expected?;
-        self.add_formers(children);
-        let mut stored = self.read_target(cx, children, &mut budget).await?;
-        // A result that has yet to leave a former child is not different for that.
-        stored.children.iter_mut().for_each(|index| *index = self.run_of(*index));
-        let difference =
-            compare(&expected, &stored, has_composite_key(cx.plan()), |_, _| false, |_, _| false)?;
-
-        let owner = |index: usize| self.partitions.get(index).and_then(|of| of.table.clone());
-        let mut standings: HashMap<Owner, BTreeMap<i64, Standing>> = HashMap::new();
-        for (&index, &key) in stored.children.iter().zip(ticks_of(stored.columns.first())?.iter()) {
-            standings.entry(owner(index)).or_default().insert(key, Standing::Equal);
-        }
-        let keys = ticks_of(expected.columns.first())?;
-        let writes = difference
-            .writes
-            .iter()
-            .filter_map(|row| Some((*expected.children.get(*row)?, *keys.get(*row)?)));
-        for (index, key) in writes.chain(difference.deletes.iter().map(|(index, time)| (*index, time.first)))
-        {
-            let standing = standings.entry(owner(index)).or_default().entry(key).or_insert(Standing::Missing);
-            if *standing == Standing::Equal {
-                *standing = Standing::Different;
-            }
-        }
-        Ok(standings)
-    }
-
-    fn clip_to_storable(&mut self, cx: &Context<'_>) {
-        for Partition { child, scope, .. } in &mut self.partitions {
-            scope.keys.clip(cx.storable(Some(&child.name)));
-        }
-        if let Some(scope) = &mut self.others {
-            scope.keys.clip(cx.storable(None));
-        }
-    }
-
     /// Adds the former children of the tables. No result belongs in them, so they lose those that are live.
     fn add_formers(&mut self, children: &Children) {
         let mut formers = Vec::new();
-        for (index, Partition { table, scope, .. }) in self.partitions.iter().enumerate() {
+        for Partition { table, scope, .. } in &self.partitions {
             for child in table.iter().flat_map(|table| children.formers(table)) {
-                let scope = Scope::new(scope.keys.clone(), scope.dirty, scope.open_from);
-                formers.push(Partition {
-                    table: table.clone(),
-                    child: Arc::clone(child),
-                    scope,
-                    current: Some(index),
-                });
+                let (table, child, scope) = (table.clone(), Arc::clone(child), scope.clone());
+                formers.push(Partition { table, child, scope, is_former: true });
             }
         }
         for former in formers {
             self.push(former);
         }
-    }
-
-    /// The index in [`Self::runs`] of a partition. Former children come last, and only if all partitions are tables.
-    fn run_of(&self, index: usize) -> usize {
-        self.partitions.get(index).and_then(|partition| partition.current).unwrap_or(index)
-    }
-
-    /// `owners` and `keys` have the partition and the time of each stored row.
-    fn runs(&self, owners: &[usize], keys: &[i64]) -> Vec<Run<'_>> {
-        let current = self.partitions.iter().filter(|partition| partition.current.is_none());
-        let scopes = current
-            .map(|of| (of.table.as_ref(), &of.scope))
-            .chain(self.others.iter().map(|scope| (None, scope)));
-        let mut runs = Vec::from_iter(scopes.map(|(table, scope)| Run::new(table, scope)));
-        for (index, partition) in self.partitions.iter().enumerate() {
-            if let Some(run) = runs.get_mut(self.run_of(index)) {
-                run.children.push(&partition.child.name);
-            }
-        }
-        for (&index, &key) in owners.iter().zip(keys) {
-            if let Some(run) = runs.get_mut(self.run_of(index)) {
-                run.stored.push(key);
-            }
-        }
-        runs.iter_mut().for_each(|run| run.stored.sort_unstable());
-        runs
-    }
-
-    /// Fills in [`Run::unstored`].
-    fn note_unstored(&self, runs: &mut [Run<'_>], expected: &ChildRows) -> Result<()> {
-        let keys = ticks_of(expected.columns.first())?;
-        for (&index, &key) in expected.children.iter().zip(keys.iter()) {
-            if let Some(run) = runs.get_mut(self.run_of(index))
-                && run.stored.binary_search(&key).is_err()
-            {
-                run.unstored.push(key);
-            }
-        }
-        runs.iter_mut().for_each(|run| run.unstored.sort_unstable());
-        Ok(())
-    }
-
-    /// The run and the key of some `rows` of `expected`.
-    fn keys_by_run(&self, expected: &ChildRows, rows: &[usize]) -> Result<Vec<(usize, i64)>> {
-        let keys = ticks_of(expected.columns.first())?;
-        let of = |row: &usize| Some((self.run_of(*expected.children.get(*row)?), *keys.get(*row)?));
-        Ok(rows.iter().filter_map(of).collect())
-    }
-
-    /// The changes to the target outside the final keys of `runs`.
-    fn difference(
-        &self,
-        cx: &Context<'_>,
-        expected: &ChildRows,
-        stored: &ChildRows,
-        runs: &[Run<'_>],
-    ) -> Result<Difference> {
-        let has_composite_key = has_composite_key(cx.plan());
-        let is_final =
-            |index: usize, key: i64| runs.get(self.run_of(index)).is_some_and(|run| run.is_final(key));
-        let may_delete =
-            |index: usize, time| self.partitions.get(index).is_some_and(|of| of.scope.keys.covers(time));
-        let mut difference = compare(expected, stored, has_composite_key, is_final, may_delete)?;
-        // An interrupted move has left its results in both children.
-        if !runs.is_empty() && self.partitions.iter().any(|partition| partition.current.is_some()) {
-            let current = |index: usize, key: i64| {
-                self.partitions.get(index).and_then(|of| of.current).filter(|_| is_final(index, key))
-            };
-            for (index, key) in copies(stored, has_composite_key, current)? {
-                difference.deletes.push((index, range(key, key)));
-            }
-        }
-        Ok(difference)
     }
 
     async fn read_source(
@@ -397,7 +236,7 @@ impl Job {
                 (plan.query(tables.as_deref(), *time), time.last_inclusive)
             }
         };
-        let (mut result, mut gathered) = (cx.query(query).await?, Gathered::new(plan));
+        let (mut result, mut gathered) = (cx.read(query).await?, Gathered::new(plan));
         while let Some(batch) = result.query.next().await.transpose()? {
             let (keys, row_bytes) = (ticks_of(batch.columns().first())?, row_bytes(&batch));
             for rows in plan.partitions(&batch)? {
@@ -408,13 +247,13 @@ impl Job {
                 for (row, &key) in
                     rows.clone().zip(keys.get(rows).invariant("a partition lies within its batch")?)
                 {
-                    if !scope.keys.contains(key) {
-                        continue;
-                    }
                     if let Some(window) = window_of(plan, &batch, row)? {
                         let verdict = scope.judge(window, open, last_inclusive == i64::MAX);
                         if verdict == Verdict::Wait {
                             report.open_windows.push((table.clone(), window.end));
+                        }
+                        if verdict == Verdict::Final {
+                            cx.note_left_out(table.as_deref(), key);
                         }
                         if verdict != Verdict::Write || window.end < cx.history_before.max(history_end) {
                             continue;
@@ -422,6 +261,8 @@ impl Job {
                         if key < history_end {
                             report.early_keys.extend(table.clone().map(|table| (table, key)));
                         }
+                    } else if !scope.keys.contains(key) {
+                        continue;
                     }
                     budget.charge(key, row_bytes)?;
                     report.first_key = Some(report.first_key.map_or(key, |first| first.min(key)));
@@ -463,7 +304,7 @@ impl Job {
             return Ok(None);
         };
         let mut scope = scope.clone();
-        scope.keys.clip(cx.storable(Some(&child.name)));
+        narrow(cx, &child.name, &mut scope);
         Ok(Some(self.add_child(child, scope)))
     }
 
@@ -507,36 +348,15 @@ impl Job {
             return Some(index);
         }
         let mut scope = self.others.as_ref().filter(|_| cx.plan().owns_child(child))?.clone();
-        scope.keys.clip(cx.storable(Some(child)));
+        narrow(cx, child, &mut scope);
         Some(self.add_child(Arc::new(TableName::new(child, None)), scope))
     }
 }
 
-/// Reports the last final window of each partition that has missed a change. `withheld` is that of [`Difference`].
-fn report_finals(cx: &mut Context<'_>, runs: &mut [Run<'_>], withheld: &[(usize, i64)]) -> Result<()> {
-    // After a changed tag, the result is in another partition.
-    let shared = runs.iter().filter(|run| run.table.is_none() && !withheld.is_empty());
-    let shared: HashSet<i64> = shared.flat_map(|run| &run.stored).copied().collect();
-    for &(index, key) in withheld {
-        let run = runs.get_mut(index).invariant("an index of a run is valid")?;
-        let has_result = run.stored.binary_search(&key).is_ok() || shared.contains(&key);
-        if run.followers.get(&key).copied().unwrap_or(cx.is_change() || !has_result) {
-            run.ignored_key = run.ignored_key.max(Some(key));
-        }
-    }
-    let mut ignored = Vec::from_iter(runs.iter().filter_map(|run| Some((run.table, run.ignored_key?))));
-    // Partitions that are not tables share their changes.
-    ignored.sort_unstable();
-    ignored.reverse();
-    ignored.dedup_by_key(|(table, _)| *table);
-    // Each pass finds the same windows.
-    ignored.retain(|(_, key)| cx.is_change() || cx.finals.time != Some(*key));
-    for (table, key) in ignored {
-        let mut steps = runs.iter().flat_map(|run| &run.step_tables);
-        let table = table.or_else(|| steps.find(|(of, _)| *of == key).map(|(_, table)| table));
-        cx.note_final(table.map(|table| &**table).filter(|table| !table.is_empty()), key);
-    }
-    Ok(())
+/// Leaves out the keys that are final in a target child, or past its KEEP.
+fn narrow(cx: &Context<'_>, child: &str, scope: &mut Scope) {
+    scope.live = cx.horizons.live_in(child, scope.live);
+    scope.keys.clip(scope.live.intersect(cx.storable(Some(child))));
 }
 
 /// `None` for INTERVAL and projections, whose scope says everything.

@@ -13,10 +13,10 @@ use model::{Error, Result};
 use query::source::TimeRange;
 use query::stream::StreamPlan;
 
-use super::children::NAMES_MAX;
-use super::context::{Context, names_of};
+use super::context::{Context, NAMES_MAX, names_of};
 use super::diff::ticks_of;
 use super::dirty::DirtyRange;
+use super::extent::all_tables;
 use super::nearest::{Goal, Nearest, Point, Round, Side};
 use super::part::Part;
 use super::piece::{Piece, Windows};
@@ -149,17 +149,10 @@ impl Neighbours {
 }
 
 /// Replaces a change of all tables with one for each. A source without child tables has the empty name.
-pub(super) async fn by_table(cx: &Context<'_>, changes: &[DirtyRange]) -> Result<Vec<(Arc<str>, TimeRange)>> {
+async fn by_table(cx: &Context<'_>, changes: &[DirtyRange]) -> Result<Vec<(Arc<str>, TimeRange)>> {
     let has_child_tables = cx.plan().has_child_tables();
-    let mut all: Vec<Arc<str>> = Vec::new();
-    if !has_child_tables {
-        all.push(Arc::from(""));
-    } else if changes.iter().any(|(table, _)| table.is_none()) {
-        let mut result = cx.query(cx.plan().tables_query()).await?;
-        while let Some(batch) = result.query.next().await.transpose()? {
-            all.extend(names_of(batch.columns().first())?.iter().flatten().map(Arc::<str>::from));
-        }
-    }
+    let needs_all = !has_child_tables || changes.iter().any(|(table, _)| table.is_none());
+    let all = if needs_all { all_tables(cx).await? } else { Vec::new() };
     let mut ranges = Vec::new();
     for (table, time) in changes {
         match table {
@@ -176,7 +169,7 @@ async fn read(
     round: &Round,
     nearest: &mut Nearest,
 ) -> Result<()> {
-    let mut result = cx.query(cx.plan().points_query(tables, round.time, &round.series)).await?;
+    let mut result = cx.read(cx.plan().points_query(tables, round.time, &round.series)).await?;
     while let Some(batch) = result.query.next().await.transpose()? {
         let (names, times) = (names_of(batch.columns().first())?, ticks_of(batch.columns().get(1))?);
         for (series, column) in round.series.iter().zip(batch.columns().iter().skip(2)) {

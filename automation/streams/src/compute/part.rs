@@ -16,15 +16,13 @@ pub(super) struct Part {
     /// The source table and its target child.
     pub table: Option<(Arc<str>, Arc<TableName>)>,
     pub dirty: RangeSet,
-    /// For COUNT, the times that can be counted without a gap.
-    pub intact: TimeRange,
-    /// See [`Scope::lost_until`].
-    pub lost_until: Option<i64>,
+    /// The keys that are not final.
+    pub live: TimeRange,
 }
 
 impl Part {
     const fn new(table: Option<(Arc<str>, Arc<TableName>)>, dirty: RangeSet) -> Self {
-        Self { table, dirty, intact: TimeRange::ALL, lost_until: None }
+        Self { table, dirty, live: TimeRange::ALL }
     }
 
     /// Leaves out tables that have been dropped.
@@ -52,11 +50,13 @@ impl Part {
 
     /// The scope of a run that replaces `keys`.
     pub fn scope(&self, mut keys: RangeSet, open_from: i64) -> Scope {
-        keys.clip(self.intact);
-        Scope {
-            changes: self.dirty.clone(),
-            lost_until: self.lost_until,
-            ..Scope::new(keys, self.dirty.hull(), open_from)
-        }
+        keys.clip(self.live);
+        Scope { keys, live: self.live, dirty: self.dirty.hull(), open_from }
+    }
+
+    /// The part for the keys `live`. `None` if it has no change in them.
+    pub fn within(mut self, live: TimeRange) -> Option<Self> {
+        self.dirty.clip(live);
+        (!self.dirty.ranges().is_empty()).then_some(Self { live, ..self })
     }
 }

@@ -108,15 +108,6 @@ impl Piece {
         Self { tables: tables.map(Iterator::collect), range, windows: self.windows, size: Size::Unknown }
     }
 
-    /// Whether it has a change at `time` in `table`, or in any table if that is `None`.
-    pub fn contains(&self, table: Option<&Arc<str>>, time: i64) -> bool {
-        self.range.contains(time)
-            && self.tables.as_ref().zip(table).is_none_or(|(tables, table)| {
-                let from = tables.iter().skip(tables.partition_point(|(name, _)| name < table));
-                from.take_while(|(name, _)| name == table).any(|(_, range)| range.contains(time))
-            })
-    }
-
     /// Whether `next` is the following part of a piece that was divided by time.
     pub fn is_continued_by(&self, next: &Self) -> bool {
         let has_same_table = match (self.tables.as_deref(), next.tables.as_deref()) {

@@ -5,32 +5,32 @@ use query::source::TimeRange;
 /// A set with more ranges joins the closest ones, until half as many remain.
 const RANGES_MAX: usize = 64;
 
+pub(super) const NONE: TimeRange = range(i64::MAX, i64::MIN);
+
 pub(super) const fn range(first: i64, last_inclusive: i64) -> TimeRange {
     TimeRange { first, last_inclusive }
 }
 
 /// The times before `next`.
 pub(super) const fn before(next: i64) -> TimeRange {
-    if next == i64::MIN { range(i64::MAX, i64::MIN) } else { range(i64::MIN, next - 1) }
+    if next == i64::MIN { NONE } else { range(i64::MIN, next - 1) }
 }
 
 /// The smallest range that contains all of `ranges`. It is empty if there are none.
 pub(super) fn hull(ranges: impl IntoIterator<Item = TimeRange>) -> TimeRange {
-    ranges.into_iter().filter(|next| !next.is_empty()).fold(range(i64::MAX, i64::MIN), |all, next| {
-        range(all.first.min(next.first), all.last_inclusive.max(next.last_inclusive))
-    })
+    ranges
+        .into_iter()
+        .filter(|next| !next.is_empty())
+        .fold(NONE, |all, next| range(all.first.min(next.first), all.last_inclusive.max(next.last_inclusive)))
 }
 
-/// The parts of `time` between the ascending `points`.
-pub(super) fn without(time: TimeRange, points: &[i64]) -> Vec<TimeRange> {
-    let (mut parts, mut rest) = (Vec::new(), time);
-    for &point in points {
-        parts.push(rest.intersect(before(point)));
-        rest.first = rest.first.max(point.saturating_add(1));
+/// The times after `earlier`, or all if that is empty.
+pub(super) const fn after(earlier: TimeRange) -> TimeRange {
+    if earlier.is_empty() {
+        TimeRange::ALL
+    } else {
+        range(earlier.last_inclusive.saturating_add(1), i64::MAX)
     }
-    parts.push(rest);
-    parts.retain(|part| !part.is_empty());
-    parts
 }
 
 /// Ascending ranges that neither overlap nor touch. To stay small, the set may grow by times that were never added.
@@ -130,11 +130,6 @@ mod tests {
         set.take_until(60, |part| taken.push(part));
         assert_eq!(taken, [range(0, 10), range(50, 60)]);
         assert_eq!(set.ranges(), [range(61, i64::MAX)]);
-    }
-
-    #[test]
-    fn points_divide_a_range() {
-        assert_eq!(without(range(0, 9), &[-5, 0, 4, 5, 20]), [range(1, 3), range(6, 9)]);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use model::Result;
 use query::source::TimeRange;
 
 use super::context::Context;
-use super::extent::{Extent, extent, source_table_at};
+use super::extent::{Extent, source_extent, source_table_at};
 use super::ranges::{hull, range};
 use super::schedule::Schedule;
 
@@ -16,11 +16,11 @@ pub(super) async fn future_rows(cx: &Context<'_>, schedule: &mut Schedule) -> Re
     let (plan, now_ns) = (cx.plan(), cx.statement.now_ns);
     let reached =
         plan.precision().ticks_from_ns(now_ns).max(schedule.watermark().max_time().unwrap_or(i64::MIN));
-    let horizon = Schedule::horizon(plan, now_ns).max(reached);
+    let time_limit = Schedule::time_limit(plan, now_ns).max(reached);
     let after = |time: i64, last| time.checked_add(1).map_or(hull([]), |next| range(next.max(first), last));
     let past = stored(cx, range(first, reached)).await?;
-    let near = stored(cx, after(reached, horizon)).await?;
-    let far = stored(cx, after(horizon, i64::MAX)).await?;
+    let near = stored(cx, after(reached, time_limit)).await?;
+    let far = stored(cx, after(time_limit, i64::MAX)).await?;
 
     // The stream has not read the records of these rows, or has lost their count, or the named one is gone.
     let is_unnamed = far.rows > 0 && schedule.future.saved.time.is_none();
@@ -37,9 +37,9 @@ pub(super) async fn future_rows(cx: &Context<'_>, schedule: &mut Schedule) -> Re
 /// Lowers the watermark to the newest stored row that is not in the future. Returns whether there is one. If not, the
 /// stream has missed nothing, and it is probably the clock that is behind.
 pub(super) async fn lower_watermark(cx: &Context<'_>, schedule: &mut Schedule) -> Result<bool> {
-    let horizon = Schedule::horizon(cx.plan(), cx.statement.now_ns);
-    let Some(since) = schedule.min_time().filter(|_| horizon < i64::MAX) else { return Ok(false) };
-    let sane = stored(cx, range(since, horizon)).await?;
+    let time_limit = Schedule::time_limit(cx.plan(), cx.statement.now_ns);
+    let Some(since) = schedule.min_time().filter(|_| time_limit < i64::MAX) else { return Ok(false) };
+    let sane = stored(cx, range(since, time_limit)).await?;
     if sane.rows > 0 {
         schedule.lower_watermark(sane.time.last_inclusive);
     }
@@ -50,5 +50,5 @@ async fn stored(cx: &Context<'_>, time: TimeRange) -> Result<Extent> {
     if time.is_empty() {
         return Ok(Extent { rows: 0, time: hull([]) });
     }
-    extent(cx, cx.plan().extent_query(None, time)).await
+    source_extent(cx, None, time).await
 }

@@ -92,8 +92,12 @@ impl Schedule {
     }
 
     /// Later rows are future rows. A query without a window needs no watermark, so it has none.
-    pub fn horizon(plan: &StreamPlan, clock_ns: i64) -> i64 {
-        if plan.window() == WindowKind::Rows { i64::MAX } else { future::horizon(plan.precision(), clock_ns) }
+    pub fn time_limit(plan: &StreamPlan, clock_ns: i64) -> i64 {
+        if plan.window() == WindowKind::Rows {
+            i64::MAX
+        } else {
+            future::time_limit(plan.precision(), clock_ns)
+        }
     }
 
     /// Call it before records are noted. Returns whether rows may have been late by a watermark that is too far ahead.
@@ -173,8 +177,8 @@ impl Schedule {
     ) {
         // The clock may have been ahead when the record was received.
         let received_ns = record.received_ns.min(now_ns);
-        let (received, horizon) =
-            (plan.precision().ticks_from_ns(received_ns), Self::horizon(plan, received_ns));
+        let (received, time_limit) =
+            (plan.precision().ticks_from_ns(received_ns), Self::time_limit(plan, received_ns));
         let watermark = self.watermark.before_record(vgroup, received_ns);
         let first_live =
             watermark.filter(|_| self.ignores_late_rows).map_or(i64::MIN, |at| first_live(plan, at));
@@ -193,7 +197,7 @@ impl Schedule {
             } else {
                 first_live
             };
-            let last = self.future.note_rows(table, *time, spacing, horizon);
+            let last = self.future.note_rows(table, *time, spacing, time_limit);
             newest = newest.max(last);
             let known = previous.filter(|(known, _)| known == time);
             let (_, keys) = *previous.insert(known.unwrap_or_else(|| (*time, plan.starts(*time))));
@@ -300,6 +304,13 @@ impl Schedule {
         }
     }
 
+    /// Makes the windows due that still wait for the watermark before `time`. Returns whether there are any.
+    pub fn close_before(&mut self, time: i64) -> bool {
+        let waiting = self.closing.take_until(time.saturating_sub(1));
+        waiting.iter().for_each(|(table, keys)| self.ready.add(table.as_ref(), *keys, self.gap_ticks));
+        !waiting.is_empty()
+    }
+
     /// Looks at `time` again when the watermark has passed it.
     pub fn wake_at(&mut self, table: Option<&Arc<str>>, time: i64) {
         self.closing.add(table, range(time, time), 0);
@@ -332,11 +343,7 @@ impl Schedule {
 
     /// No change that has been noted reaches beyond this time, except those of future rows.
     fn last_waiting(&self, plan: &StreamPlan) -> i64 {
-        let max_time = self.watermark.max_time().unwrap_or(i64::MIN);
-        match plan.window() {
-            WindowKind::Session { gap_ticks } => max_time.saturating_add(gap_ticks),
-            _ => max_time,
-        }
+        self.watermark.max_time().unwrap_or(i64::MIN).saturating_add(plan.window().gap_ticks())
     }
 
     /// Whether [`Self::take_due`] has work, whatever the time.

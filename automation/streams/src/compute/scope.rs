@@ -10,20 +10,12 @@ use super::ranges::{RangeSet, range};
 pub(super) struct Scope {
     /// Window starts, or the timestamps of a projection.
     pub keys: RangeSet,
+    /// The keys that are not final.
+    pub live: TimeRange,
     /// From the first to the last change.
     pub dirty: TimeRange,
-    /// The changes themselves. Empty for a former child.
-    pub changes: RangeSet,
     /// A window that ends at this time or later is open.
     pub open_from: i64,
-    /// The runs of rows between two boundaries that a probe found. For COUNT, only the first window.
-    pub segments: Vec<TimeRange>,
-    /// The windows that the run has written, or left out because they are open.
-    pub windows: Vec<TimeRange>,
-    /// For COUNT, the time from which rows are counted.
-    pub count_from: i64,
-    /// The last time of a missing row, if that has determined `count_from`.
-    pub lost_until: Option<i64>,
 }
 
 /// A SESSION, STATE, EVENT or COUNT window in a result.
@@ -51,39 +43,26 @@ pub(super) enum Verdict {
     Skip,
     /// Not written, because it is open.
     Wait,
+    /// Not written, because it has rows of a final window.
+    Final,
 }
 
 impl Scope {
-    pub fn new(keys: RangeSet, dirty: TimeRange, open_from: i64) -> Self {
-        let (count_from, lost_until) = (i64::MAX, None);
-        Self {
-            keys,
-            dirty,
-            changes: RangeSet::default(),
-            open_from,
-            segments: Vec::new(),
-            windows: Vec::new(),
-            count_from,
-            lost_until,
-        }
-    }
-
-    /// Its results depend on the source rows from this time on.
-    pub fn first_row(&self) -> i64 {
-        let probed = self.segments.first().map_or(i64::MAX, |segment| segment.first);
-        self.keys.hull().first.min(probed).min(self.count_from)
-    }
-
     /// Judges the next window of the partition, and narrows the scope around those that must stay as they are.
     /// `has_end` tells whether the query read the source to its end.
     pub fn judge(&mut self, window: Window, open: OpenWindows, has_end: bool) -> Verdict {
+        if window.start < self.live.first {
+            self.keys.clip(range(window.end.saturating_add(1), i64::MAX));
+            return if window.end < self.dirty.first { Verdict::Skip } else { Verdict::Final };
+        }
         if !self.keys.contains(window.start) {
             return Verdict::Skip;
         }
-        let (time, is_short) = (range(window.start, window.end), window.is_full == Some(false));
-        if window.is_full.is_some() && self.segments.is_empty() {
-            self.segments.push(time);
+        if window.end > self.live.last_inclusive {
+            self.keys.clip(range(i64::MIN, window.start.saturating_sub(1)));
+            return Verdict::Final;
         }
+        let is_short = window.is_full == Some(false);
         if window.is_full == Some(true) && window.end < self.dirty.first {
             self.keys.clip(range(window.start.saturating_add(1), i64::MAX));
             return Verdict::Skip;
@@ -92,13 +71,10 @@ impl Scope {
             return Verdict::Skip;
         }
         if open == OpenWindows::Write || (!is_short && window.end < self.open_from) {
-            self.windows.push(time);
             return Verdict::Write;
         }
         if open == OpenWindows::Keep {
             self.keys.clip(range(i64::MIN, window.start.saturating_sub(1)));
-        } else {
-            self.windows.push(time);
         }
         Verdict::Wait
     }
@@ -110,7 +86,12 @@ mod tests {
 
     #[test]
     fn unchanged_and_delayed_count_windows_leave_the_scope() {
-        let mut scope = Scope::new(RangeSet::of(range(0, 100)), range(15, 15), 100);
+        let mut scope = Scope {
+            keys: RangeSet::of(range(0, 100)),
+            live: TimeRange::ALL,
+            dirty: range(15, 15),
+            open_from: 100,
+        };
         let verdicts = [(0, 9, true), (10, 19, true), (20, 22, false)].map(|(start, end, is_full)| {
             scope.judge(Window { start, end, is_full: Some(is_full) }, OpenWindows::Keep, true)
         });

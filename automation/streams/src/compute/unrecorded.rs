@@ -7,7 +7,7 @@ use model::Result;
 
 use super::context::Context;
 use super::expiry::Searched;
-use super::extent::{extent, has_results};
+use super::extent::{has_results, source_extent};
 use super::ranges::{before, range};
 
 /// Searches once for each KEEP. A thorough search also spares the results before the oldest stored row.
@@ -51,7 +51,7 @@ async fn survey(cx: &Context<'_>, bound: i64) -> Result<Option<Survey>> {
     if !has_results(cx, keys).await? {
         return Ok(None);
     }
-    let rows = extent(cx, plan.extent_query(None, visible.intersect(before(bound)))).await?.time;
+    let rows = source_extent(cx, None, visible.intersect(before(bound))).await?.time;
     let first_row = rows.first.min(bound);
     let has_earlier_results = has_results(cx, keys.intersect(before(plan.first_open(first_row)))).await?;
     let later = keys.intersect(range(rows.last_inclusive.saturating_add(1), i64::MAX));

@@ -1,7 +1,7 @@
 //! The watermark: the newest source timestamp minus WATERMARK.
 //!
 //! A device's clock can be ahead, and so is a burst of rows without timestamps. That lead closes windows, but makes no
-//! other row late. Rows beyond the [horizon](super::future::horizon) are not noted here at all.
+//! other row late. Rows beyond the [time limit](super::future::time_limit) are not noted here at all.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -7,9 +7,9 @@ use model::stream::Trigger;
 use model::{Code, Result};
 use query::stream::{Partitioning, StreamPlan, WindowKind};
 
-use super::children::{Children, NAMES_MAX};
-use super::context::{Budget, Context};
-use super::extent::extent;
+use super::children::Children;
+use super::context::{Budget, Context, NAMES_MAX};
+use super::extent::{source_extent, target_extent};
 use super::job::{Job, Report};
 use super::neighbours::Neighbours;
 use super::part::Part;
@@ -18,7 +18,8 @@ use super::ranges::{hull, range};
 use super::schedule::Schedule;
 use super::scope::OpenWindows;
 use super::search::Search;
-use super::{boundaries, count};
+use super::spans::Span;
+use super::{boundaries, count, spans};
 
 /// A piece of unknown size is divided if it has more source rows.
 const SOURCE_ROWS_MAX: usize = 2_000_000;
@@ -48,6 +49,7 @@ impl Worker {
             return Ok(report);
         }
         let outcome = self.run(cx, piece, &mut report).await;
+        cx.read_all();
         self.note_report(cx.plan(), &report);
         match outcome {
             Ok(last_key) => remove_finished(queue, last_key),
@@ -93,8 +95,8 @@ impl Worker {
         let children = self.children.restrict(
             parts.iter().filter_map(Part::table_name).flat_map(|table| self.children.family(table)),
         );
-        let source = extent(cx, plan.extent_query(tables.as_deref(), cover.source)).await?;
-        let target = extent(cx, plan.target_extent_query(children.as_deref(), cover.keys)).await?;
+        let source = source_extent(cx, tables.as_deref(), cover.source).await?;
+        let target = target_extent(cx, children.as_deref(), cover.keys).await?;
         let source_rows_max =
             if plan.window() == WindowKind::Rows { RESULT_ROWS_MAX } else { SOURCE_ROWS_MAX };
         // Twice as many as necessary, so that uneven parts need not be divided again.
@@ -115,18 +117,40 @@ impl Worker {
         // The results of such a table are not computed, so each of its changes counts as one.
         let changes = piece.tables.iter().flatten();
         cx.skipped_results += changes.filter(|(table, _)| self.children.is_unstorable(table)).count();
-        let jobs = self.jobs(cx, piece).await?;
-        let last_key = jobs.iter().map(Job::last_common_key).min().unwrap_or(i64::MIN);
-        for job in jobs {
-            job.run(cx, &self.children, &self.schedule.history, open, Budget::of(piece), report).await?;
+        // One KEEP can hide both the rows and their results.
+        let is_past_keep = cx.is_change() && piece.range.first < cx.expiry.kept_from();
+        if piece.range.first < cx.storable(None).first && (is_past_keep || cx.expiry.hides_rows()) {
+            cx.await_keep();
         }
-        Ok(last_key)
+        cx.note_hidden_results(piece.range.first);
+        let mut last_key = None::<i64>;
+        for Span { parts, bounds } in
+            Box::pin(spans::of(cx, &self.children, Part::list(piece, &self.children))).await?
+        {
+            // No later row can join the last window before a final range or a cut.
+            let is_bounded = cx.plan().window().is_variable() && bounds.time.last_inclusive < i64::MAX;
+            let open = if is_bounded { OpenWindows::Write } else { open };
+            let end = piece.range.last_inclusive;
+            let last_row = if end >= bounds.time.last_inclusive { i64::MAX } else { end };
+            cx.read_within(bounds);
+            for job in self.jobs(cx, piece, parts, last_row).await? {
+                last_key = Some(job.last_common_key().min(last_key.unwrap_or(i64::MAX)));
+                job.run(cx, &self.children, &self.schedule.history, open, Budget::of(piece), report).await?;
+            }
+        }
+        Ok(last_key.unwrap_or(i64::MIN))
     }
 
-    async fn jobs(&mut self, cx: &mut Context<'_>, piece: &Piece) -> Result<Vec<Job>> {
+    /// COUNT windows are read up to `last_row`.
+    async fn jobs(
+        &mut self,
+        cx: &mut Context<'_>,
+        piece: &Piece,
+        mut parts: Vec<Part>,
+        last_row: i64,
+    ) -> Result<Vec<Job>> {
         let (plan, watermark) = (cx.plan(), self.schedule.watermark());
-        let mut parts = Part::list(piece, &self.children);
-        if matches!(plan.window(), WindowKind::Rows | WindowKind::Interval) {
+        if !plan.window().is_variable() {
             let last_due = self.schedule.last_due(plan);
             let keys = match piece.windows {
                 Windows::All => range(i64::MIN, i64::MAX),
@@ -144,12 +168,8 @@ impl Worker {
             return boundaries::jobs(cx, &self.children, piece, parts, &mut self.search, watermark).await;
         };
         let overlap = usize::try_from(size.div_ceil(slide.max(1))).unwrap_or(usize::MAX);
-        let mut starts = count::starts(cx, &self.children, piece, parts, &mut self.search, overlap).await?;
-        let early = Box::pin(count::skip_lost(cx, &self.children, &mut starts)).await?;
-        let early_end = hull(early.iter().map(|(_, part)| part.intact)).intersect(piece.range).last_inclusive;
-        let mut jobs = count::jobs(early, early_end, &self.search, watermark.get());
-        jobs.extend(count::jobs(starts, piece.range.last_inclusive, &self.search, watermark.get()));
-        Ok(jobs)
+        let starts = count::starts(cx, &self.children, piece, parts, &mut self.search, overlap).await?;
+        Ok(count::jobs(starts, last_row, &self.search, watermark.get()))
     }
 
     fn note_report(&mut self, plan: &StreamPlan, report: &Report) {

@@ -1,5 +1,6 @@
 //! Stores a stream's progress in the mnode. It runs beside the worker, so that results do not wait for an fsync.
-//! They wait for a checkpoint only after a read that has found rows older than all earlier ones.
+//! They wait for a checkpoint only after a read that has found rows older than all earlier ones, and before horizons
+//! are stored.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -62,7 +63,7 @@ impl<'a> Checkpointer<'a> {
                 Some(request) = self.requests.recv() => Some(request),
                 due = await_due(&mut self.updates, is_spaced) => due.map(|()| None)?,
             };
-            self.store().await?;
+            self.store(request.is_some()).await?;
             is_spaced = request.is_none();
             if let Some(request) = request {
                 // Fails only if the worker has ended.
@@ -71,10 +72,10 @@ impl<'a> Checkpointer<'a> {
         }
     }
 
-    /// Makes the results durable, and then stores the latest progress if it has changed.
-    pub(super) async fn store(&mut self) -> Result<()> {
+    /// Makes the results durable, and then stores the latest progress. Unless that has changed, it does so only on request.
+    pub(super) async fn store(&mut self, is_requested: bool) -> Result<()> {
         let Settled { progress, steps } = self.updates.borrow_and_update().clone();
-        if progress == self.stream.progress {
+        if progress == self.stream.progress && !is_requested {
             return Ok(());
         }
         if steps != self.durable_steps {

@@ -80,7 +80,7 @@ impl Runner {
             Err(error) = checkpointer.follow() => return Err(error),
             Err(error) = work => return Err(error),
         }
-        checkpointer.store().await
+        checkpointer.store(false).await
     }
 
     /// Stores `error` as the stream's last error, unless the stream is no longer this node's.
@@ -91,6 +91,7 @@ impl Runner {
         };
         let text = error.to_string();
         stream.progress.last_error = Some((self.engine.clock().now_ns(), text.clone()));
+        stream.progress.goes_on = false;
         let stored =
             self.engine.mnode().checkpoint_stream(stream.id, stream.epoch, stream.progress.clone()).await;
         if stored.is_ok() {

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::run::run;
+use crate::horizon_store;
 
 /// How often a node with streams checks whether it leads the mnode.
 const LEADER_CHECK_PERIOD: Duration = Duration::from_millis(100);
@@ -50,6 +51,7 @@ async fn supervise(engine: Arc<Engine>, mut stopping: watch::Receiver<bool>) {
     let mut cache = engine.cache().clone();
     let mut tasks = JoinSet::new();
     let mut running: BTreeMap<StreamId, AbortHandle> = BTreeMap::new();
+    let mut stable_count = None;
     loop {
         cache.take_change();
         let active: BTreeSet<StreamId> =
@@ -60,6 +62,11 @@ async fn supervise(engine: Arc<Engine>, mut stopping: watch::Receiver<bool>) {
         }
         for &id in active.iter().filter(|_| leads) {
             running.entry(id).or_insert_with(|| tasks.spawn(run(Arc::clone(&engine), id, stopping.clone())));
+        }
+        let count =
+            leads.then(|| cache.catalog().databases().map(|database| database.stables.len()).sum::<usize>());
+        if std::mem::replace(&mut stable_count, count) != count && leads {
+            tasks.spawn(remove_unused_horizons(Arc::clone(&engine)));
         }
         while tasks.try_join_next().is_some() {}
         metrics::gauge!("tidemark_streams_running").set(running.len() as f64);
@@ -74,5 +81,11 @@ async fn supervise(engine: Arc<Engine>, mut stopping: watch::Receiver<bool>) {
     if tokio::time::timeout(STOP_MAX, finished).await.is_err() {
         tracing::warn!(streams = tasks.len(), "stopping streams without a last checkpoint");
         tasks.shutdown().await;
+    }
+}
+
+async fn remove_unused_horizons(engine: Arc<Engine>) {
+    if let Err(error) = horizon_store::remove_unused(&engine).await {
+        tracing::debug!(%error, "cannot remove the horizons of dropped targets");
     }
 }

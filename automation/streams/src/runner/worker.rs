@@ -17,6 +17,7 @@ use super::checkpoint::{Request, Settled};
 use super::feed::Feed;
 use super::untreated;
 use crate::compute::Computation;
+use crate::horizon_store;
 
 /// The longest that a backlog is read before its results are computed.
 const READ_MAX: Duration = Duration::from_secs(1);
@@ -41,6 +42,8 @@ pub(super) struct Worker<'a> {
     untreated: Vec<Untreated>,
     /// The last result that could not be stored. Nothing retries it, so it stays the last error of this attempt.
     skipped: Option<(i64, String)>,
+    /// Why the horizons are not stored.
+    unsaved: Option<(i64, String)>,
 }
 
 impl<'a> Worker<'a> {
@@ -64,6 +67,7 @@ impl<'a> Worker<'a> {
             stored_min_time,
             untreated,
             skipped: None,
+            unsaved: None,
         })
     }
 
@@ -76,6 +80,7 @@ impl<'a> Worker<'a> {
             let rows = Box::pin(untreated::count_some(self.engine, self.stream, &mut self.untreated)).await?;
             self.computation.note_untreated(rows);
             self.publish(settled);
+            Box::pin(self.store_horizons(settled)).await?;
             let rest = (started.elapsed() * REST_FACTOR).min(REST_MAX);
             match (has_noted, self.steps > steps_before) {
                 _ if !self.feed.is_caught_up() => {}
@@ -160,18 +165,46 @@ impl<'a> Worker<'a> {
         let min_time = self.computation.min_time();
         if min_time != self.stored_min_time {
             settled.send_modify(|settled| settled.progress.min_time = min_time);
-            let (request, stored) = oneshot::channel();
-            self.checkpoints.send(request).await.map_err(|_| Error::of(Code::ShuttingDown))?;
-            stored.await.map_err(|_| Error::of(Code::ShuttingDown))?;
+            self.checkpoint().await?;
             self.stored_min_time = min_time;
         }
         Ok(())
     }
 
+    /// The results are made durable first, then the horizons, and last the hold that lets expiry delete their rows.
+    async fn store_horizons(&mut self, settled: &watch::Sender<Settled>) -> Result<()> {
+        let now_ns = self.engine.clock().now_ns();
+        if let Some(horizons) = self.computation.unsaved_horizons(now_ns) {
+            settled.send_modify(|settled| settled.steps = self.steps);
+            self.checkpoint().await?;
+            // Results go on without them, and expiry waits.
+            if let Err(error) = horizon_store::save(self.engine, self.stream, &horizons).await {
+                tracing::warn!(stream = self.stream.name, %error, "cannot store the stream's horizons, will retry");
+                self.computation.note_unsaved(now_ns);
+                self.unsaved = Some((now_ns, error.about("(expired rows cannot be deleted)").to_string()));
+                self.publish(settled);
+                return Ok(());
+            }
+            self.computation.note_saved();
+            self.unsaved = None;
+        }
+        if self.computation.renew_hold(now_ns) {
+            self.publish(settled);
+        }
+        Ok(())
+    }
+
+    /// Returns once the published progress is stored, and its results are durable.
+    async fn checkpoint(&mut self) -> Result<()> {
+        let (request, stored) = oneshot::channel();
+        self.checkpoints.send(request).await.map_err(|_| Error::of(Code::ShuttingDown))?;
+        stored.await.map_err(|_| Error::of(Code::ShuttingDown))
+    }
+
     fn publish(&self, settled: &watch::Sender<Settled>) {
         let mut progress = StreamProgress {
             offsets: self.feed.offsets(),
-            last_error: self.skipped.clone(),
+            last_error: self.unsaved.clone().or_else(|| self.skipped.clone()),
             untreated: self.untreated.clone(),
             ..settled.borrow().progress.clone()
         };

@@ -72,12 +72,8 @@ impl SystemLogs {
             if self.has_event_tables()? {
                 return Ok(());
             }
-            let replica = self.engine.system_replicas();
             let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
-            let database = format!(
-                "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d \
-                 WAL_UNREAD_PERIOD 0 REPLICA {replica}"
-            );
+            let database = self.engine.executor_database_statement();
             for sql in [database, STABLE.create_statement(), letters::STABLE.create_statement()] {
                 self.engine.define(&session, &cx, parse(&sql)?).await?;
                 // A user may have taken the name first.

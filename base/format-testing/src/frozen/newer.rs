@@ -11,5 +11,5 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("OffsetRecord::OwnerLost", Some(Feature::GroupStarts)),
     ("Order::SetOwnerWithStart", Some(Feature::GroupStarts)),
     ("Request::Abandon", Some(Feature::GroupStarts)),
-    ("Request::StoredStreams", Some(Feature::SmallDrops)),
+    ("Request::StoredStreams", Some(Feature::StreamHorizons)),
 ];

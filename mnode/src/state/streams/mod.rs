@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::stream::{Backfill, Stream, StreamId, StreamProgress};
-use model::{Code, Error, Result, TableUid, Version, VgroupId};
+use model::{Code, DatabaseInfo, Error, Feature, Result, TableUid, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
 use super::{Event, MnodeState};
@@ -168,12 +168,14 @@ impl MnodeState {
     }
 
     pub(super) fn apply_stream(&mut self, by: &str, change: &StreamChange, time_ns: i64) -> Vec<Event> {
+        let keep_changed_ns = if self.level().has(Feature::StreamHorizons) { time_ns } else { 0 };
         let streams = &mut self.streams;
         match change {
             StreamChange::Create { stream, .. } if !streams.by_name.contains_key(&stream.name) => {
                 streams.last_id += 1;
                 let (id, owner) = (StreamId(streams.last_id), by.to_owned());
-                let stream = Stream { id, owner, created_ns: time_ns, ..Stream::clone(stream) };
+                let stream =
+                    Stream { id, owner, created_ns: time_ns, keep_changed_ns, ..Stream::clone(stream) };
                 streams.by_name.insert(stream.name.clone(), Arc::new(stream));
             }
             StreamChange::Drop { id } if streams.get(*id).is_some() => {
@@ -197,6 +199,20 @@ impl MnodeState {
             _ => return vec![Event::Unchanged],
         }
         vec![Event::Catalog]
+    }
+
+    /// Voids the expiry holds of the streams whose source gets another KEEP from `altered`.
+    pub(super) fn note_keep_change(&mut self, altered: &DatabaseInfo, time_ns: i64) {
+        let Ok(database) = self.catalog.database(&altered.name) else { return };
+        if !self.level().has(Feature::StreamHorizons) {
+            return;
+        }
+        for stream in self.streams.by_name.values_mut().filter(|of| of.source_database == altered.name) {
+            let source = stream.source_relation();
+            if database.info.options.keep_digest(source) != altered.options.keep_digest(source) {
+                Arc::make_mut(stream).keep_changed_ns = time_ns.max(stream.keep_changed_ns.saturating_add(1));
+            }
+        }
     }
 
     /// The stream, if it is not paused and `epoch` is its current one.

@@ -1,8 +1,9 @@
-use model::{DataType, DatabaseOptions};
+use model::horizon::ExpiryHold;
+use model::{DataType, DatabaseChange, DatabaseOptions};
 
 use super::*;
 use crate::spec::{ColumnSpec, DatabaseSpec, StableSpec};
-use crate::state::{Command, ROOT, Snapshot};
+use crate::state::{ClusterCommand, Command, ROOT, Snapshot};
 
 /// A state with the database `d` and its super tables `t0`, `t1` and so on.
 fn with_tables(count: usize) -> MnodeState {
@@ -44,6 +45,7 @@ fn change(state: &mut MnodeState, change: StreamChange) -> Result<(), Code> {
 fn definition(state: &MnodeState, source: usize, target: usize) -> StreamChange {
     let uid = |number| state.catalog().stable("d", &format!("t{number}")).unwrap().uid;
     let stream = Stream {
+        keep_changed_ns: 0,
         id: StreamId(0),
         name: format!("s{source}_{target}"),
         owner: String::new(),
@@ -155,13 +157,38 @@ fn restored_streams_recompute_under_new_ids() {
 }
 
 #[test]
+fn a_change_of_keep_voids_the_expiry_hold_even_if_it_is_taken_back() {
+    let state = &mut with_tables(2);
+    run(state, Command::Cluster(ClusterCommand::RaiseLevel { level: model::ClusterLevel::NEWEST })).unwrap();
+    create(state, 0, 1).unwrap();
+    let id = state.streams().next().unwrap().id;
+    let hold = ExpiryHold { until_ns: 1, checked_ns: 2, keep_digest: 3, keep_changed_ns: 5 };
+    let offsets = [(VgroupId(2), Version(7))].into();
+    let progress = StreamProgress { offsets, hold: Some(hold), ..StreamProgress::default() };
+    run(state, Command::CheckpointStream { id, epoch: 0, progress }).unwrap();
+    let mut held_after = |change| {
+        run(state, Command::AlterDatabase { by: ROOT.into(), name: "d".into(), changes: vec![change] })
+            .unwrap();
+        match state.service_readers(VgroupId(2))[..] {
+            [model::ServiceReader::Stream { wait: Some(wait), .. }] => wait.hold,
+            _ => panic!("expiry does not wait"),
+        }
+    };
+    assert_eq!(held_after(DatabaseChange::WalRetentionPeriodS(7)), Some(hold));
+    let keep = DatabaseOptions::default().keep_minutes;
+    assert_eq!(held_after(DatabaseChange::KeepMinutes(keep.map(|minutes| minutes * 2))), None);
+    assert_eq!(held_after(DatabaseChange::KeepMinutes(keep)), None);
+}
+
+#[test]
 fn a_stream_holds_the_wal_from_its_checkpoint_until_it_is_dropped() {
     let state = &mut with_tables(2);
     create(state, 0, 1).unwrap();
     let (id, relation) = state.streams().map(|stream| (stream.id, stream.source_uid)).next().unwrap();
     run(state, checkpoint(id, 0, 7)).unwrap();
     change(state, StreamChange::Pause { id }).unwrap();
-    let reader = model::ServiceReader::Stream { id: id.0, relation, child: None, from: Version(7) };
+    let reader =
+        model::ServiceReader::Stream { id: id.0, relation, child: None, from: Version(7), wait: None };
     assert_eq!(state.service_readers(VgroupId(2)), [reader]);
     change(state, StreamChange::Drop { id }).unwrap();
     assert!(state.service_readers(VgroupId(2)).is_empty());

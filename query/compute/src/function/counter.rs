@@ -170,6 +170,11 @@ impl Counter {
         matches!(self, Self::Float { bound_bits: Some(_) } | Self::Exact { bound: Some(_), .. })
     }
 
+    /// That of its exact readings. `None` for floats.
+    pub(crate) const fn scale(self) -> Option<u8> {
+        if let Self::Exact { scale, .. } = self { Some(scale) } else { None }
+    }
+
     /// The type of a step.
     fn step_type(self) -> Ty {
         Ty::plain(match self {

@@ -33,8 +33,8 @@ use crate::memory::QueryMemory;
 use crate::operator::stored_time::{has_zone, with_zones};
 use crate::operator::values;
 use crate::source::{
-    RelationSize, Relations, ScanColumn, ScanOrder, ScanRequest, SelectedTable, Summary, SummedScan,
-    TableFilter, TableListRequest, TimeRange, TopN, VnodeSource,
+    RelationSize, Relations, ScanBounds, ScanColumn, ScanOrder, ScanRequest, SelectedTable, Summary,
+    SummedScan, TableFilter, TableListRequest, TimeRange, TopN, VnodeSource,
 };
 
 /// What a plan reads of a relation.
@@ -180,6 +180,18 @@ impl VnodeScan {
         let vnodes = vnodes.invariant("a cached plan scans only the tables of its query")?;
         let vnodes = if request.time.is_empty() { Vec::new() } else { vnodes.to_vec() };
         Ok(Self { vnodes, ..self.with_request(request) })
+    }
+
+    /// The same scan within a stream's `bounds`.
+    pub fn bounded(&self, bounds: &Arc<ScanBounds>) -> Self {
+        let time = self.request.time.intersect(bounds.time);
+        let scan =
+            self.with_request(ScanRequest { time, bounds: Some(Arc::clone(bounds)), ..self.request.clone() });
+        if time.is_empty() { Self { vnodes: Vec::new(), ..scan } } else { scan }
+    }
+
+    pub(crate) fn bounds(&self) -> Option<&Arc<ScanBounds>> {
+        self.request.bounds.as_ref()
     }
 
     /// The same scan, not yet run, with another request.

@@ -2,12 +2,13 @@
 //!
 //! The input only filters and projects one scan, which delivers table by table in time order. Each partition is
 //! processed by itself, and keeps its order. `history` finds the readings before the scan's time range.
-//! `difference` and `consumption` have the two rules.
+//! `difference` and `consumption` have the two rules. `last_readings` finds the state that a stream stores.
 
 mod consumption;
 mod difference;
 mod exec;
 mod history;
+mod last_readings;
 mod node;
 mod number;
 mod readings;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::function::counter::{Counter, CounterFunction, Rule};
 
 pub use exec::StepsExec;
+pub use last_readings::ReadingSearch;
 pub use node::{StepsNode, plan_steps};
 pub use small_drops::SmallDrops;
 

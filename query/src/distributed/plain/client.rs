@@ -12,7 +12,7 @@ use tonic::client::Grpc;
 use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::format::{PATH, decode_reply};
+use super::format::decode_reply;
 use crate::distributed::encoding::Encodings;
 use crate::distributed::{Dnodes as _, WorkerConnection, failure};
 
@@ -26,20 +26,25 @@ type Step = (RecordBatch, (Replies, Lost));
 pub(super) fn scan(
     dnodes: Arc<Encodings>,
     dnode: DnodeId,
+    path: &'static str,
     request: Vec<u8>,
 ) -> BoxStream<'static, Result<RecordBatch>> {
     let replies: Replies = match dnodes.connection(dnode) {
-        Ok(connection) => open(connection, request).try_flatten_stream().boxed(),
+        Ok(connection) => open(connection, path, request).try_flatten_stream().boxed(),
         Err(error) => return stream::iter([Err(error)]).boxed(),
     };
     let lost = async move { dnodes.lost(dnode).await }.boxed();
     stream::try_unfold((replies, lost), move |(replies, lost)| next(dnode, replies, lost)).boxed()
 }
 
-async fn open(connection: WorkerConnection, request: Vec<u8>) -> Result<Streaming<Vec<u8>>, Status> {
+async fn open(
+    connection: WorkerConnection,
+    path: &'static str,
+    request: Vec<u8>,
+) -> Result<Streaming<Vec<u8>>, Status> {
     let mut client = Grpc::new(connection).max_decoding_message_size(usize::MAX);
     client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
-    let (path, codec) = (PathAndQuery::from_static(PATH), ProstCodec::<Vec<u8>, Vec<u8>>::default());
+    let (path, codec) = (PathAndQuery::from_static(path), ProstCodec::<Vec<u8>, Vec<u8>>::default());
     Ok(client.server_streaming(Request::new(request), path, codec).await?.into_inner())
 }
 

@@ -11,7 +11,7 @@ use arrow::record_batch::RecordBatch;
 use compute::error::from_datafusion;
 use compute::memory::QueryMemory;
 use compute::operator::scan::{Reading, ScanParts};
-use compute::source::{ScanColumn, ScanOrder, ScanRequest, TimeRange};
+use compute::source::{ScanBounds, ScanColumn, ScanOrder, ScanRequest, TimeRange};
 use datafusion::common::Result as DfResult;
 use model::{ColumnId, Error, Result, TableUid, Version};
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,8 @@ use crate::distributed::codec::malformed;
 use crate::distributed::task::WireTask;
 
 pub(in crate::distributed) const PATH: &str = "/worker.WorkerService/TidemarkPlainScan";
+/// Takes a stream's [`ScanBounds`], followed by the same request. Nodes call it from level 12 on.
+pub(in crate::distributed) const BOUNDED_PATH: &str = "/worker.WorkerService/TidemarkBoundedScan";
 
 #[derive(Serialize, Deserialize)]
 struct Request {
@@ -50,6 +52,7 @@ enum Reply {
 /// `scan` must have no predicates. Its top N is left out, since a scan may always return more.
 pub(super) fn encode_request(task: WireTask, scan: ScanParts) -> DfResult<Vec<u8>> {
     let ScanParts { request, reading, tag_ids, .. } = scan;
+    let bounds = request.bounds.as_ref().map(postcard::to_stdvec).transpose().map_err(malformed)?;
     let request = Request {
         task,
         reading,
@@ -64,11 +67,15 @@ pub(super) fn encode_request(task: WireTask, scan: ScanParts) -> DfResult<Vec<u8
         limit: request.limit,
         as_of: request.as_of,
     };
-    postcard::to_stdvec(&request).map_err(malformed)
+    postcard::to_extend(&request, bounds.unwrap_or_default()).map_err(malformed)
 }
 
-pub(super) fn decode_request(bytes: &[u8]) -> DfResult<(WireTask, ScanParts)> {
-    let wire: Request = postcard::from_bytes(bytes).map_err(malformed)?;
+pub(super) fn decode_request(bytes: &[u8], is_bounded: bool) -> DfResult<(WireTask, ScanParts)> {
+    let (bounds, wire): (Option<Arc<ScanBounds>>, Request) = if is_bounded {
+        postcard::from_bytes(bytes).map(|(bounds, wire)| (Some(bounds), wire)).map_err(malformed)?
+    } else {
+        (None, postcard::from_bytes(bytes).map_err(malformed)?)
+    };
     let output = StreamReader::try_new(wire.schema.as_slice(), None).map_err(malformed)?.schema();
     if output.fields().len() != wire.columns.len() {
         return Err(malformed("the schema differs from the columns"));
@@ -85,6 +92,7 @@ pub(super) fn decode_request(bytes: &[u8]) -> DfResult<(WireTask, ScanParts)> {
         limit: wire.limit,
         top: None,
         as_of: wire.as_of,
+        bounds,
         memory: QueryMemory::default(),
     };
     let (reading, tag_ids) = (wire.reading, wire.tag_ids.into());
@@ -144,6 +152,7 @@ mod tests {
             limit: Some(5),
             top: None,
             as_of: Some(Version(4)),
+            bounds: None,
             memory: QueryMemory::default(),
         };
         let (output, tag_ids) = (batch().schema(), Arc::<[ColumnId]>::from([ColumnId(3)]));
@@ -155,7 +164,7 @@ mod tests {
 
     fn describe(label: &str, bytes: &[u8]) -> String {
         if label == "request" {
-            let (task, ScanParts { request, output, .. }) = decode_request(bytes).unwrap();
+            let (task, ScanParts { request, output, .. }) = decode_request(bytes, false).unwrap();
             let types = Vec::from_iter(output.fields().iter().map(|field| field.data_type().is_temporal()));
             let names = request.table_filter.unwrap().names;
             return format!("{} {:?} {types:?} {names:?} {:?}", task.vgroup, request.columns, request.limit);
@@ -190,6 +199,6 @@ mod tests {
     #[test]
     fn a_truncated_request_is_refused() {
         let bytes = request();
-        assert!((0..bytes.len()).all(|length| decode_request(&bytes[..length]).is_err()));
+        assert!((0..bytes.len()).all(|length| decode_request(&bytes[..length], false).is_err()));
     }
 }

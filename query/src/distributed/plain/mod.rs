@@ -26,7 +26,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use model::{ColumnId, Error, Result};
 
 use self::conditions::Conditions;
-pub(super) use self::format::PATH;
+pub(super) use self::format::{BOUNDED_PATH, PATH};
 pub(super) use self::service::PlainScanService;
 use super::task::WireTask;
 use super::{Distributor, Dnodes as _, Executable};
@@ -82,9 +82,10 @@ impl PlainVnode {
             return Ok(execute_stream(plan, context)?.boxed());
         }
         let batch_rows = self.context.session_config().batch_size();
+        let path = if scan.request.bounds.is_some() { BOUNDED_PATH } else { PATH };
         let request =
             format::encode_request(WireTask { coordinator: dnodes.id(), vgroup, batch_rows }, scan)?;
-        Ok(client::scan(Arc::clone(dnodes), dnode, request).map_err(to_datafusion).boxed())
+        Ok(client::scan(Arc::clone(dnodes), dnode, path, request).map_err(to_datafusion).boxed())
     }
 }
 

@@ -18,7 +18,7 @@ use tonic::server::{Grpc, ServerStreamingService};
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 
-use super::format::{decode_request, encode_end, encode_rows};
+use super::format::{BOUNDED_PATH, decode_request, encode_end, encode_rows};
 use crate::distributed::failure;
 use crate::distributed::fragment::Fragment;
 use crate::distributed::task::TaskCodec;
@@ -41,13 +41,18 @@ impl PlainScanService {
         Box::pin(async move {
             let codec = ProstCodec::<Vec<u8>, Vec<u8>>::default();
             let mut server = Grpc::new(codec).max_decoding_message_size(REQUEST_BYTES_MAX);
-            server.server_streaming(self, request).await
+            server
+                .server_streaming(
+                    Call { is_bounded: request.uri().path() == BOUNDED_PATH, service: self },
+                    request,
+                )
+                .await
         })
     }
 
     /// The batches, followed by the [outcome](failure).
-    fn start(&self, request: &[u8]) -> DfResult<SendableRecordBatchStream> {
-        let (task, scan) = decode_request(request)?;
+    fn start(&self, request: &[u8], is_bounded: bool) -> DfResult<SendableRecordBatchStream> {
+        let (task, scan) = decode_request(request, is_bounded)?;
         let fragment = Fragment::of_scan(scan);
         let runtime = RuntimeEnv { memory_pool: self.budget.query(), ..self.runtime.as_ref().clone() };
         let task = self.codec.incoming(&task, Arc::new(runtime), &|vnode, _| fragment.plan(vnode))?;
@@ -56,22 +61,28 @@ impl PlainScanService {
     }
 }
 
-impl ServerStreamingService<Vec<u8>> for PlainScanService {
+struct Call {
+    service: PlainScanService,
+    is_bounded: bool,
+}
+
+impl ServerStreamingService<Vec<u8>> for Call {
     type Response = Vec<u8>;
     type ResponseStream = BoxStream<'static, Result<Vec<u8>, Status>>;
     type Future = Ready<Result<Response<Self::ResponseStream>, Status>>;
 
     fn call(&mut self, request: Request<Vec<u8>>) -> Self::Future {
-        let dnode = self.codec.dnodes.id();
-        let replies: BoxStream<'static, Result<Vec<u8>>> = match self.start(request.get_ref()) {
-            Ok(batches) => batches
-                .map(move |batch| match batch {
-                    Ok(batch) => encode_rows(&batch),
-                    Err(outcome) => encode_end(failure::decode(dnode, &outcome).map(drop)),
-                })
-                .boxed(),
-            Err(error) => stream::iter([encode_end(Err(from_datafusion(error)))]).boxed(),
-        };
+        let dnode = self.service.codec.dnodes.id();
+        let replies: BoxStream<'static, Result<Vec<u8>>> =
+            match self.service.start(request.get_ref(), self.is_bounded) {
+                Ok(batches) => batches
+                    .map(move |batch| match batch {
+                        Ok(batch) => encode_rows(&batch),
+                        Err(outcome) => encode_end(failure::decode(dnode, &outcome).map(drop)),
+                    })
+                    .boxed(),
+                Err(error) => stream::iter([encode_end(Err(from_datafusion(error)))]).boxed(),
+            };
         let replies = replies.map(|reply| reply.map_err(|error| Status::internal(error.to_string())));
         ready(Ok(Response::new(replies.boxed())))
     }

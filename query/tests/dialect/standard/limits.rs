@@ -34,7 +34,7 @@ fn endless_queries_yield() {
     ] {
         let Statement::Query(query) = store.parse(sql).unwrap() else { panic!("not a query: {sql}") };
         let relations = store.relations(&query).unwrap();
-        let request = QueryRequest { query: *query, relations, session: store.session.clone() };
+        let request = QueryRequest { query: *query, relations, session: store.session.clone(), bounds: None };
         runtime.block_on(async {
             let mut stream = store.engine.answer(request).await.unwrap();
             for _ in 0..20 {

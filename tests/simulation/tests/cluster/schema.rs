@@ -124,6 +124,7 @@ pub async fn scan(source: &dyn VnodeSource, meter: TableUid) -> Result<Numbers> 
         limit: None,
         top: None,
         as_of: None,
+        bounds: None,
     };
     let batches: Vec<RecordBatch> =
         source.scan(request)?.try_collect().await.map_err(query::from_datafusion)?;

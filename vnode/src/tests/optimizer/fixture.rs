@@ -174,6 +174,7 @@ impl Fixture {
         }
         let zone = model::Zone::parse("America/New_York").unwrap();
         QueryRequest {
+            bounds: None,
             query: *query,
             relations,
             session: Session { zone, now_ns: START_NS, ..Session::default() },

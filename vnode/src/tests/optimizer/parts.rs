@@ -50,7 +50,7 @@ async fn all_parts_show_the_version_of_the_first_scan() {
     let mut rng = ChaCha8Rng::seed_from_u64(0);
     let (mut fixture, engine) = (Fixture::new(0, &mut rng).await, engine());
     let sql = "SELECT tbname, ts, v FROM s";
-    let QueryRequest { query, relations, session } = in_parts(&fixture, fixture.question(sql), 3);
+    let QueryRequest { query, relations, session, .. } = in_parts(&fixture, fixture.question(sql), 3);
     let parted = plan(&query, &relations, &session).unwrap();
     let before = rows(engine.execute(&parted).await, sql).await.unwrap();
     for table in ["c0", "c1", "c2", "c3", "c4"] {

@@ -1,5 +1,5 @@
 //! The stream `fine` writes `r`, and `coarse` adds that up by day. However `fine` moves its results, a day has the sum of the
-//! source's rows, or the sum that it had before the KEEP of `r` reached it.
+//! results of `fine`, unless `r` hid some of them when `coarse` was created.
 
 use std::collections::BTreeMap;
 
@@ -40,15 +40,24 @@ struct Chain {
     workload: Workload,
     /// The first hour that `r` shows.
     kept_from: i64,
-    /// The sum of each day at the last check.
-    stored: BTreeMap<i64, i64>,
+    /// The sum of each window of `fine` and each day at the last check.
+    stored: [BTreeMap<i64, i64>; 2],
+    /// The earlier days are final.
+    horizon: i64,
 }
 
 impl Chain {
     async fn start(seed: u64) -> Self {
         let source = Source::new(NOW, 2_400);
         let (server, workload) = (Server::start(seed, &source).await, Workload::new(seed));
-        let mut chain = Self { server, source, workload, kept_from: i64::MIN, stored: BTreeMap::new() };
+        let mut chain = Self {
+            server,
+            source,
+            workload,
+            kept_from: i64::MIN,
+            stored: Default::default(),
+            horizon: i64::MIN,
+        };
         chain.write_readings(0).await;
         let keys = if seed.is_multiple_of(2) { "tbname, k" } else { "k" };
         let names = if seed % 4 < 2 { "" } else { "SUBTABLE(CONCAT('k', CAST(k AS VARCHAR(4))))" };
@@ -60,6 +69,8 @@ impl Chain {
     }
 
     async fn create_coarse(&mut self) {
+        let hidden = self.stored[0].range(..self.kept_from).next_back();
+        self.horizon = self.horizon.max(hidden.map_or(i64::MIN, |(start, _)| window_of(*start, 24).end));
         let query = "SELECT _wstart AS w, SUM(total) AS total FROM r PARTITION BY tbname INTERVAL(24h)";
         self.server.run(&format!("CREATE STREAM coarse {OPTIONS} INTO days AS {query}")).await;
     }
@@ -107,16 +118,19 @@ impl Chain {
         // The lag of `coarse` does not include that of `fine`.
         self.server.await_lag_0().await;
         self.server.await_lag_0().await;
-        let mut expected = self.stored.clone();
-        expected.retain(|start, _| *start < self.kept_from);
-        for (&hour, &value) in self.source.tables.iter().flat_map(|table| &table.rows) {
-            let start = window_of(hour, 24).start;
-            if start >= self.kept_from {
-                *expected.entry(start).or_default() += value;
-            }
-        }
-        assert_eq!(self.server.totals("days").await, expected, "kept_from={}", self.kept_from);
-        self.stored = expected;
+        let rows = Vec::from_iter(self.source.tables.iter().flat_map(|table| table.rows.clone()));
+        let [fine, days] = &mut self.stored;
+        add_up(fine, rows, 6, self.kept_from);
+        add_up(days, Vec::from_iter(fine.clone()), 24, self.horizon);
+        assert_eq!(self.server.totals("days").await, *days, "kept_from={}", self.kept_from);
+    }
+}
+
+/// Replaces the `sums` of the windows that begin at `first` or later.
+fn add_up(sums: &mut BTreeMap<i64, i64>, rows: Vec<(i64, i64)>, hours: i64, first: i64) {
+    sums.retain(|start, _| *start < first);
+    for (hour, value) in rows.into_iter().filter(|(hour, _)| window_of(*hour, hours).start >= first) {
+        *sums.entry(window_of(hour, hours).start).or_default() += value;
     }
 }
 

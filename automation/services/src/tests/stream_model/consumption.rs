@@ -15,27 +15,33 @@ const STREAMS: [(&str, &str, i64, bool); 3] =
     [("hourly", "tbname", 1, false), ("shared", "k", 3, false), ("faults", "tbname", 1, true)];
 
 /// An hour and a value.
-type Reading = (i64, i64);
+pub(super) type Reading = (i64, i64);
 
-fn fits((from_hour, from): Reading, (to_hour, to): Reading) -> bool {
-    (-LIMIT.min(from / 10)..=LIMIT * (to_hour - from_hour)).contains(&(to - from))
+fn fits(limit: i64, (from_hour, from): Reading, (to_hour, to): Reading) -> bool {
+    (-limit.min(from / 10)..=limit * (to_hour - from_hour)).contains(&(to - from))
 }
 
 /// The step, and whether it has an event.
-fn step_between(b: Reading, x: Reading) -> (i64, bool) {
-    if fits(b, x) { (x.1 - b.1, x.1 < b.1) } else { (if x.1 < b.1 && x.1 <= LIMIT { x.1 } else { 0 }, true) }
+fn step_between(limit: i64, b: Reading, x: Reading) -> (i64, bool) {
+    if fits(limit, b, x) {
+        (x.1 - b.1, x.1 < b.1)
+    } else {
+        (if x.1 < b.1 && x.1 <= limit { x.1 } else { 0 }, true)
+    }
 }
 
 /// `x` is added to the readings that count if it is one of them.
-fn step(counted: &mut Vec<Reading>, x: Reading) -> Option<(i64, bool)> {
+pub(super) fn step(limit: i64, counted: &mut Vec<Reading>, x: Reading) -> Option<(i64, bool)> {
     let is_return = |a: Reading, b: Reading| {
-        fits(a, x) && (x.1 < b.1 || (x.1 - a.1).abs() < (x.1 - b.1).abs()) && !(fits(a, b) && fits(b, x))
+        fits(limit, a, x)
+            && (x.1 < b.1 || (x.1 - a.1).abs() < (x.1 - b.1).abs())
+            && !(fits(limit, a, b) && fits(limit, b, x))
     };
     let step = match *counted.as_slice() {
         [] => None,
         [.., b] if x.1 == b.1 || x.1 == 0 => return Some((0, x.1 != b.1)),
-        [.., a, b] if is_return(a, b) => Some((x.1 - a.1 - step_between(a, b).0, true)),
-        [.., b] => Some(step_between(b, x)),
+        [.., a, b] if is_return(a, b) => Some((x.1 - a.1 - step_between(limit, a, b).0, true)),
+        [.., b] => Some(step_between(limit, b, x)),
     };
     counted.push(x);
     step
@@ -47,7 +53,7 @@ fn totals(source: &Source, hours: i64, counts_events: bool) -> BTreeMap<i64, i64
     for table in &source.tables {
         let mut counted = Vec::new();
         for (&hour, &value) in &table.rows {
-            let term = match step(&mut counted, (hour, value)) {
+            let term = match step(LIMIT, &mut counted, (hour, value)) {
                 stepped if counts_events => i64::from(stepped.is_some_and(|(_, has_event)| has_event)),
                 Some((amount, _)) => amount,
                 None => continue,

@@ -1,23 +1,23 @@
 //! Streams against a model that keeps every row for ever. `STREAM_SEED=N` replays one seed, and `STREAM_SEEDS=N` runs that
 //! many.
 //!
-//! `workload` chooses the operations, and `run` applies them to the `server` and to the model of the `source`. `windows`
-//! and `sessions` judge the `results` of each `stream`. `power` makes the files lose their latest writes.
-//! `chained`, `consumption`, `first_window`, `lost_starts` and `reopened` test other streams on the same server and source.
+//! `workload` chooses the operations, and `run` applies them to the `server` and to the model of the `source`. The `judge`
+//! compares the `results` of each `stream` with its `windows` in the model. `power` makes the files lose their latest writes.
+//! `chained`, `close_keep`, `consumption`, `first_window` and `reopened` test other streams on the same server and source.
 //!
-//! The source does not change between the first step of a stream and the next check. So a final window must have what it
-//! had at the last check, however the steps were ordered or interrupted.
+//! The source does not change between the first step of a stream and the next check. So a window that has become final must
+//! have all changes before that check, however the steps were ordered or interrupted.
 
 mod chained;
+mod close_keep;
 mod consumption;
 mod first_window;
-mod lost_starts;
+mod judge;
 mod power;
 mod reopened;
 mod results;
 mod run;
 mod server;
-mod sessions;
 mod source;
 mod stream;
 mod windows;
@@ -45,7 +45,7 @@ const INTERRUPTIONS: [Interruption; 6] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_result_is_current_or_as_it_was_when_its_window_was_whole() {
+async fn each_result_has_all_changes_before_it_became_final() {
     for seed in seeds("STREAM_SEED") {
         let mut run = Run::start(seed).await;
         let rounds = if seed == 0 { DEFAULT_ROUNDS } else { ROUND_HOURS.len() };
@@ -56,6 +56,7 @@ async fn each_result_is_current_or_as_it_was_when_its_window_was_whole() {
             run.draw(2).await;
             let live = WHILE_RUNNING[round % WHILE_RUNNING.len()];
             run.catch_up(INTERRUPTIONS[round % INTERRUPTIONS.len()], live).await;
+            Box::pin(run.delete_hidden_row()).await;
             if let Some(index) = POWER_LOSS_ROUNDS.iter().position(|&of| of == round) {
                 Box::pin(run.lose_power(index.is_multiple_of(2))).await;
             }
@@ -63,19 +64,30 @@ async fn each_result_is_current_or_as_it_was_when_its_window_was_whole() {
 
         // A long KEEP shows which rows are gone, and a restore recomputes the windows that had them.
         run.change(Change::Keep(KeepOf::Database, 72)).await;
-        run.operate(Operation::Expire).await;
+        run.catch_up(Interruption::None, Operation::Expire).await;
         for (of, hours) in [(KeepOf::Database, 2_400), (KeepOf::Stable, 0), (KeepOf::Child, 0)] {
             run.change(Change::Keep(of, hours)).await;
         }
-        for operation in [Operation::WriteLate, Operation::Retag, Operation::Backup, Operation::Restore] {
+        for operation in [
+            Operation::WriteLate,
+            Operation::WriteHistory,
+            Operation::Retag,
+            Operation::Backup,
+            Operation::Restore,
+        ] {
             run.operate(operation).await;
         }
         run.catch_up(Interruption::None, Operation::WriteLate).await;
 
+        // The history expires too.
+        run.pass_time(1).await;
+        run.change(Change::Keep(KeepOf::Database, 72)).await;
+        run.catch_up(Interruption::None, Operation::Retag).await;
+
         let (coverage, operations) = (&run.coverage, &run.operations);
         assert!(DECK.iter().all(|operation| operations.contains(operation)), "{operations:?}");
         assert!(coverage.expired_rows > 0 && coverage.removed_rows > 0, "{coverage:?}");
-        assert!(coverage.final_windows > 0 && coverage.final_sessions > 0, "{coverage:?}");
+        assert!(coverage.final_windows > 0 && coverage.early_rows > 0, "{coverage:?}");
         assert!(coverage.ignored_changes > 0 && coverage.current_windows > 0, "{coverage:?}");
     }
 }

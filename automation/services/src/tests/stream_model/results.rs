@@ -1,5 +1,12 @@
 //! What a check reads from a target, and what the checks have met.
 
+use std::ops::Range;
+
+use super::source::TABLES;
+
+/// For each table, the hours in which its final windows begin.
+pub(super) type FinalHours = [Option<Range<i64>>; TABLES];
+
 /// One result. Times are hours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Row {
@@ -22,7 +29,9 @@ pub(super) struct Coverage {
     pub current_windows: usize,
     /// Windows with results that had to stay.
     pub final_windows: usize,
-    /// Those of them that the model has changed since.
+    /// Final ranges in which the model has changed since.
     pub ignored_changes: usize,
-    pub final_sessions: usize,
+    /// Rows before a final range.
+    pub early_rows: usize,
+    pub cut_windows: usize,
 }

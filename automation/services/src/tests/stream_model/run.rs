@@ -2,12 +2,12 @@
 
 use tempfile::TempDir;
 
+use super::judge::Judge;
 use super::results::Coverage;
 use super::server::Server;
-use super::sessions::Sessions;
-use super::source::{Change, Source};
-use super::stream::{FIRST_HOURS, Function, STREAMS};
-use super::windows::{Windows, window_of};
+use super::source::{BUCKET_HOURS, Change, Source};
+use super::stream::{FIRST_HOURS, Function, STREAMS, Window};
+use super::windows::window_of;
 use super::workload::{Operation, Workload};
 
 /// The first KEEP, and the history that the streams begin with.
@@ -22,9 +22,9 @@ pub(super) enum Interruption {
     None,
     /// The streams end in the middle of it, without a last checkpoint, and the node restarts.
     Kill,
-    /// The streams are paused, and their unread WAL is deleted.
+    /// The WAL that the streams have not read is deleted.
     WalExpiry,
-    /// The targets of the INTERVAL sums hide all but a day of their results, until the streams have caught up.
+    /// The targets of the INTERVAL sums hide all but a day of their results, while the running streams get a change.
     ShortTargets,
 }
 
@@ -34,12 +34,6 @@ struct Model {
     source: Source,
     /// One for each stream.
     judges: Vec<Judge>,
-}
-
-#[derive(Clone)]
-enum Judge {
-    Windows(Windows),
-    Sessions(Box<Sessions>),
 }
 
 pub(super) struct Run {
@@ -55,10 +49,7 @@ impl Run {
     pub async fn start(seed: u64) -> Self {
         let source = Source::new(KEEP_HOURS, KEEP_HOURS);
         let server = Server::start(seed, &source).await;
-        let judges = Vec::from_iter(STREAMS.into_iter().map(|stream| match stream.hours {
-            Some(hours) => Judge::Windows(Windows::new(stream, hours)),
-            None => Judge::Sessions(Box::default()),
-        }));
+        let judges = STREAMS.map(Judge::new).to_vec();
         let mut run = Self {
             server,
             model: Model { source, judges },
@@ -104,7 +95,7 @@ impl Run {
         self.operations.push(operation);
         self.server.note(&format!("{operation:?}"));
         match operation {
-            Operation::Expire => self.server.trim("TRIM DATABASE raw").await,
+            Operation::Expire => self.server.flush().await,
             Operation::Restart => self.server.restart(None).await,
             Operation::Backup => self.backup = Some(self.take_backup().await),
             Operation::Restore => self.restore().await,
@@ -135,20 +126,45 @@ impl Run {
         self.write_readings(self.model.source.now).await;
         self.server.note(&format!("the streams start, interruption: {interruption:?}"));
         match interruption {
-            Interruption::None => {}
+            Interruption::None | Interruption::ShortTargets => {}
             Interruption::Kill => self.kill().await,
             Interruption::WalExpiry => self.expire_wal().await,
-            Interruption::ShortTargets => self.set_target_keep("24h").await,
         }
         let mut supervisor = self.server.start_streams();
+        self.check().await;
         if matches!(interruption, Interruption::ShortTargets) {
+            self.set_target_keep("24h").await;
+            self.operate(Operation::WriteLate).await;
+            self.operate(Operation::Retag).await;
             self.server.await_lag_0().await;
             self.set_target_keep("0").await;
+            self.check().await;
         }
-        self.check().await;
         self.operate(live).await;
         self.check().await;
         supervisor.stop().await;
+    }
+
+    /// Deletes the newest hidden row of the first table, whose next reading is never current. No result changes.
+    pub async fn delete_hidden_row(&mut self) {
+        let (before, table) = (self.model.source.clone(), &self.model.source.tables[0]);
+        // Three undeleted rows before it give the readings.
+        let hidden = table.rows.range(window_of(table.kept_from - 1, BUCKET_HOURS).start..table.kept_from);
+        let Some((&hour, _)) = hidden.filter(|(hour, _)| !table.expired.contains(hour)).skip(3).last() else {
+            return;
+        };
+        self.change(Change::Delete(Some(0), hour..=hour)).await;
+        let mut supervisor = self.server.start_streams();
+        self.server.await_lag_0().await;
+        supervisor.stop().await;
+        for (number, judge) in self.model.judges.iter_mut().enumerate() {
+            judge.lose(
+                &before,
+                &self.model.source,
+                self.server.final_hours(number).await,
+                &mut self.coverage,
+            );
+        }
     }
 
     /// The source loses a write whose results are stored. `is_before_checkpoint` says that no checkpoint has passed it.
@@ -186,7 +202,7 @@ impl Run {
 
     async fn set_target_keep(&mut self, keep: &str) {
         for (number, stream) in STREAMS.into_iter().enumerate() {
-            if stream.function == Function::Sum && stream.hours.is_some() {
+            if stream.function == Function::Sum && matches!(stream.window, Window::Interval(_)) {
                 self.server.run(&format!("ALTER STABLE r{number} KEEP {keep}")).await;
             }
         }
@@ -203,19 +219,14 @@ impl Run {
     }
 
     async fn expire_wal(&mut self) {
-        for number in 0..STREAMS.len() {
-            self.server.run(&format!("PAUSE STREAM s{number}")).await;
-        }
         self.server.run("ALTER DATABASE raw WAL_RETENTION_PERIOD 0").await;
         self.server.trim("TRIM DATABASE raw WAL").await;
         self.server.run("ALTER DATABASE raw WAL_RETENTION_PERIOD 3600").await;
-        for number in 0..STREAMS.len() {
-            self.server.run(&format!("RESUME STREAM s{number}")).await;
-        }
     }
 
     async fn check(&mut self) {
         self.server.note("check");
+        self.server.await_horizons().await;
         self.server.await_lag_0().await;
         let Model { source, judges } = &mut self.model;
         source.observe(&self.server.source_rows().await);
@@ -225,10 +236,7 @@ impl Run {
         }
         for (number, judge) in judges.iter_mut().enumerate() {
             let rows = self.server.results(number).await;
-            match judge {
-                Judge::Windows(windows) => windows.check(source, &rows, &mut self.coverage),
-                Judge::Sessions(sessions) => sessions.check(source, &rows, &mut self.coverage),
-            }
+            judge.check(source, self.server.final_hours(number).await, &rows, &mut self.coverage);
         }
     }
 }

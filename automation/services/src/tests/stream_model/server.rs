@@ -7,15 +7,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use model::Clock as _;
+use model::horizon::StoredHorizons;
 use node::local::data_dir::DataDir;
 use node::restore::{finish_restore, plan_restore};
 use routing::{FileRange, SystemClock};
+use stored_types::pb::horizons as pb;
+use stored_types::v2::decode;
 use tempfile::TempDir;
 
 use super::power::{RebootedDisk, Snapshot};
-use super::results::Row;
+use super::results::{FinalHours, Row};
 use super::source::{BUCKET_HOURS, CHILD, Change, KeepOf, Rows, Source, TABLES};
-use super::stream::STREAMS;
+use super::stream::{STREAMS, Window};
+use super::windows::window_of;
 use crate::StreamSupervisor;
 use crate::tests::Fixture;
 
@@ -80,11 +84,21 @@ impl Server {
         clock.advance_ns(clock_ns(hour) - clock.now_ns());
     }
 
-    /// Flushes the source and runs `trim`. A restart or restore has paused deletion until then.
-    pub async fn trim(&mut self, trim: &str) {
+    /// Flushes the source, which also deletes what is due. A restart or restore has paused deletion until then.
+    pub async fn flush(&mut self) {
         self.fixture().engine.clock().end_grace();
         self.run("FLUSH DATABASE raw").await;
+    }
+
+    pub async fn trim(&mut self, trim: &str) {
+        self.flush().await;
         self.run(trim).await;
+    }
+
+    /// Waits until the streams have advanced their horizons.
+    pub async fn await_horizons(&self) {
+        self.fixture().engine.clock().end_grace();
+        assert_eq!(self.fixture().services.streams.await_horizons("raw").await.unwrap(), None);
     }
 
     pub fn start_streams(&self) -> StreamSupervisor {
@@ -126,10 +140,26 @@ impl Server {
         self.fixture().await_rows(&sql, &[count.as_str()]).await;
     }
 
-    /// Waits until each stream has counted a final change.
-    pub async fn await_final_changes(&self) {
-        let sql = "SELECT stream_name FROM information_schema.ins_streams WHERE final_changes = 0";
-        self.fixture().await_rows(sql, &[]).await;
+    /// The stored final ranges of a stream.
+    pub async fn final_hours(&self, number: usize) -> FinalHours {
+        let f = self.fixture();
+        let target = f.engine.metadata().stream(&format!("s{number}")).unwrap().target_uid;
+        let sql = format!(
+            "SELECT chunk FROM _executor.stream_horizons_{:x} ORDER BY row_key DESC LIMIT 1",
+            target.0
+        );
+        let hex = f.try_sql(&f.root, &sql).await.unwrap_or_default().concat();
+        let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
+        let stored: StoredHorizons = decode::<pb::StoredHorizons, _>(&Vec::from_iter(bytes)).unwrap();
+        let hour = |time_ms: i64| (time_ms - START_MS + HOUR_MS - 1).div_euclid(HOUR_MS);
+        // The range of an INTERVAL can end within its last window.
+        let length = if let Window::Interval(hours) = STREAMS[number].window { hours } else { 1 };
+        std::array::from_fn(|table| {
+            let own =
+                stored.tables.iter().find(|of| table_of(&of.name) == Some(table)).and_then(|of| of.range);
+            let range = stored.shared.or(own)?;
+            Some(hour(range.first)..window_of(hour(range.last_inclusive + 1) - 1, length).end)
+        })
     }
 
     /// The column `total` of a target by the hour in `w`, added up over its children.

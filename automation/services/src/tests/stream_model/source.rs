@@ -4,7 +4,7 @@
 //! that a test takes moves no row across an edge.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Range, RangeInclusive};
+use std::ops::RangeInclusive;
 
 pub(super) const TABLES: usize = 4;
 /// The child that can have its own KEEP.
@@ -139,17 +139,5 @@ impl Source {
     /// The latest time that a watermark can have reached.
     pub fn watermark_max(&self) -> i64 {
         self.written.range(..=self.now + AHEAD_HOURS_MAX).next_back().copied().unwrap_or(i64::MIN)
-    }
-}
-
-impl Table {
-    /// Whether KEEP hides a row in `hours`, or expiry is known to have deleted one.
-    pub fn lacks(&self, hours: Range<i64>) -> bool {
-        self.absent.range(hours.clone()).chain(self.expired.range(hours)).next().is_some()
-    }
-
-    /// No row from this hour on can be missing.
-    pub fn whole_from(&self) -> i64 {
-        self.kept_from.max(self.expirable_before)
     }
 }

@@ -11,6 +11,8 @@ const DECADE_HOURS: i64 = 87_600;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
     WriteLate,
+    /// Rows before all others. KEEP must be long.
+    WriteHistory,
     /// As with a wrong time zone, which closes windows early.
     WriteAhead,
     WriteFuture,
@@ -19,7 +21,7 @@ pub(super) enum Operation {
     Retag,
     Lower(KeepOf),
     Raise(KeepOf),
-    /// Deletes all buckets that are past KEEP.
+    /// Deletes the buckets that are past KEEP, as far as the streams allow.
     Expire,
     Restart,
     Backup,
@@ -85,6 +87,8 @@ impl Workload {
     /// Rows in about half of the hours since `first`. The last table is often silent.
     pub fn readings(&mut self, source: &Source, first: i64) -> Change {
         let mut rows = Rows::from([((0, source.now), self.value())]);
+        // Each table has a reading before any horizon.
+        rows.extend((0..TABLES).filter(|_| first == 0).map(|table| ((table, 1), 500)));
         for table in 0..TABLES - self.random.index(2) {
             for hour in first.max(source.tables[table].kept_from)..=source.now {
                 if self.random.index(2) == 0 {
@@ -107,6 +111,7 @@ impl Workload {
         let (oldest, horizon) = (source.tables[table].kept_from.max(0), now + AHEAD_HOURS_MAX + 1);
         Some(match operation {
             Operation::WriteLate => self.write(table, [oldest..oldest + 12, oldest..now, oldest..now]),
+            Operation::WriteHistory => self.write(table, [-60..-55, -55..-50, -30..-24]),
             Operation::WriteAhead => self.write(table, [now + 1..now + 6, now + 6..horizon]),
             Operation::WriteFuture => {
                 self.write(table, [horizon..horizon + 48, now + DECADE_HOURS..now + DECADE_HOURS + 48])
@@ -136,11 +141,12 @@ impl Workload {
         )
     }
 
-    /// Some hours around a row of `table`, which may have expired or be in the future.
+    /// Some hours around a row of `table`, which may be in the future. KEEP hides none of them.
     fn delete(&mut self, source: &Source, table: usize, only: Option<usize>) -> Change {
-        let of = &source.tables[table];
-        let hours = Vec::from_iter(of.rows.range(of.kept_from - BUCKET_HOURS..).map(|(hour, _)| *hour));
+        let tables = &source.tables[only.map_or(0..TABLES, |table| table..table + 1)];
+        let kept_from = tables.iter().map(|of| of.kept_from).max().unwrap();
+        let hours = Vec::from_iter(source.tables[table].rows.range(kept_from..).map(|(hour, _)| *hour));
         let hour = hours.get(self.random.index(hours.len().max(1))).copied().unwrap_or(source.now);
-        Change::Delete(only, hour - self.random.within(0..8)..=hour + self.random.within(0..8))
+        Change::Delete(only, kept_from.max(hour - self.random.within(0..8))..=hour + self.random.within(0..8))
     }
 }

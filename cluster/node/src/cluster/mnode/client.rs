@@ -278,7 +278,7 @@ impl MnodeClient for ClusterMnode {
 
     fn streams(&self) -> BoxFuture<'_, Result<Vec<Stream>>> {
         Box::pin(async move {
-            if self.peers.metadata().level().has(model::Feature::SmallDrops) {
+            if self.peers.metadata().level().has(model::Feature::StreamHorizons) {
                 let streams: Vec<Protobuf<Stream>> = self.call(Request::StoredStreams).await?;
                 return Ok(streams.into_iter().map(|stream| stream.0).collect());
             }

@@ -1,5 +1,10 @@
 //! What a counter carries from one reading to the next.
 
+use arrow::compute::kernels::cast_utils::parse_decimal;
+use arrow::datatypes::{Decimal128Type, DecimalType as _};
+use model::horizon::StoredReading;
+use model::{DECIMAL_DIGITS_MAX, Error, Result};
+
 /// How a counter's steps are computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
@@ -21,6 +26,24 @@ pub struct Reading {
 }
 
 impl Reading {
+    /// `scale` is that of an exact counter, and `None` for floats.
+    pub(crate) fn of_stored(stored: &StoredReading, scale: Option<u8>) -> Result<Self> {
+        let (ticks, text) = (stored.ticks, stored.value.as_str());
+        let reading = match scale {
+            Some(scale) => parse_decimal::<Decimal128Type>(text, DECIMAL_DIGITS_MAX, scale.cast_signed())
+                .ok()
+                .map(|exact| Self { ticks, float: 0.0, exact }),
+            None => text.parse().ok().map(|float| Self { ticks, float, exact: 0 }),
+        };
+        reading.ok_or_else(|| Error::internal("the stored reading of a counter does not fit its type"))
+    }
+
+    pub(crate) fn to_stored(self, scale: Option<u8>) -> StoredReading {
+        let exact =
+            |scale: u8| Decimal128Type::format_decimal(self.exact, DECIMAL_DIGITS_MAX, scale.cast_signed());
+        StoredReading { ticks: self.ticks, value: scale.map_or_else(|| self.float.to_string(), exact) }
+    }
+
     pub(crate) fn is_zero(self) -> bool {
         self.has_value_of(Self::default())
     }

@@ -283,6 +283,7 @@ impl VnodeTable {
             limit,
             top: None,
             as_of: None,
+            bounds: None,
             memory: QueryMemory::default(),
         };
         let time_name = self.time_name().filter(|_| self.single && self.reading == Reading::Rows);

@@ -22,6 +22,7 @@ use super::run::Run;
 use super::small_drops::SmallDrops;
 use crate::memory::QueryMemory;
 use crate::operator::node::Batches;
+use crate::operator::scan::VnodeScan;
 
 /// Appends the columns of [`Steps`] to each partition of its input.
 ///
@@ -76,8 +77,9 @@ impl StepsExec {
         let output = with_appended(schema, &self.steps);
         let history = History::of(&self.input, partition, context)?;
         let memory = QueryMemory::of(context).reservation("readings of counters");
-        let run =
-            Run::new(self.steps.clone(), rows, history, Arc::clone(&output), memory, SmallDrops::of(context));
+        let bounds = history::scan_of(&self.input)?.and_then(VnodeScan::bounds).cloned();
+        let (steps, small_drops) = (self.steps.clone(), SmallDrops::of(context));
+        let run = Run::new(steps, rows, history, bounds, Arc::clone(&output), memory, small_drops);
         Ok((run.batches(), output))
     }
 }

@@ -21,7 +21,7 @@ use super::search::Search;
 use crate::function::counter::Rule;
 use crate::operator::cooperative::YieldExec;
 use crate::operator::scan::VnodeScan;
-use crate::source::TimeRange;
+use crate::source::{ScanBounds, TimeRange};
 use crate::tree::Tree as _;
 
 /// How far each search reaches behind the lower bound: from a second to half a year. A last one reads the rest.
@@ -57,12 +57,17 @@ impl History {
     }
 
     /// Runs the open searches. Those that stay open have no more readings to find.
-    pub(super) async fn search(&self, steps: &Steps, searches: &mut Searches) -> DfResult<()> {
+    pub(super) async fn search(
+        &self,
+        steps: &Steps,
+        bounds: Option<&ScanBounds>,
+        searches: &mut Searches,
+    ) -> DfResult<()> {
         let ticks_per_second = NS_PER_SECOND / ns_per_tick(&self.input.schema(), steps)?;
         let starts = REACH_SECONDS.map(|seconds| self.bound.saturating_sub(seconds * ticks_per_second));
         let mut end = self.bound;
         for first in starts.into_iter().chain([i64::MIN]) {
-            let names = open_tables(searches);
+            let names = open_tables(searches, bounds, end);
             if names.is_empty() || first == end {
                 break;
             }
@@ -70,7 +75,7 @@ impl History {
             let mut batches = self.scan(time, steps.has_tables.then_some(names.as_slice()))?;
             while let Some(batch) = batches.next().await.transpose()? {
                 if batch.num_rows() > 0 {
-                    note_readings(&Rows::of(batch, steps)?, searches);
+                    note_readings(&Rows::of(batch, steps, bounds)?, searches);
                 }
             }
             searches.values_mut().flatten().for_each(Search::end_round);
@@ -107,21 +112,32 @@ fn with_scan(
     replaced.data()
 }
 
-/// The first tick that the scan of `plan` reads. Fails for a plan that could not run again with another scan.
+/// The first tick that the scan of `plan` reads.
 fn lower_bound(plan: &Arc<dyn ExecutionPlan>) -> DfResult<i64> {
+    Ok(scan_of(plan)?.map_or(i64::MIN, |scan| scan.time().first))
+}
+
+/// `None` for a plan without rows. Fails for one that could not run again with another scan.
+pub(super) fn scan_of(plan: &Arc<dyn ExecutionPlan>) -> DfResult<Option<&VnodeScan>> {
     let plan = YieldExec::below(plan);
     if let Some(scan) = plan.downcast_ref::<VnodeScan>() {
-        return Ok(scan.time().first);
+        return Ok(Some(scan));
     }
     match plan.children().pop() {
-        Some(input) if plan.is::<FilterExec>() || plan.is::<ProjectionExec>() => lower_bound(input),
-        None if plan.is::<EmptyExec>() => Ok(i64::MIN),
+        Some(input) if plan.is::<FilterExec>() || plan.is::<ProjectionExec>() => scan_of(input),
+        None if plan.is::<EmptyExec>() => Ok(None),
         _ => internal_err!("steps cannot read the output of {}", plan.name()),
     }
 }
 
-fn open_tables(searches: &Searches) -> Vec<String> {
-    let open = searches.iter().filter(|(_, series)| series.iter().any(|search| search.is_open));
+/// The tables whose rows before `end` can still matter.
+fn open_tables(searches: &Searches, bounds: Option<&ScanBounds>, end: i64) -> Vec<String> {
+    let has_rows = |name: &str, index: usize| {
+        bounds.and_then(|bounds| bounds.readings(name, index)).is_none_or(|(horizon, _)| horizon < end)
+    };
+    let open = searches.iter().filter(|(name, series)| {
+        series.iter().enumerate().any(|(index, search)| search.is_open && has_rows(name, index))
+    });
     let mut names: Vec<String> = open.map(|(name, _)| name.clone()).collect();
     names.sort_unstable();
     names

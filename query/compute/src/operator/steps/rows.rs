@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray as _};
+use arrow::array::{Array, ArrayRef, AsArray as _, NullBufferBuilder};
 use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::compute::{cast, partition, take};
 use arrow::datatypes::{Decimal128Type, Float64Type, Int32Type, Int64Type, UInt64Type};
@@ -17,6 +17,7 @@ use super::Steps;
 use super::number::Number as _;
 use crate::error::Invariant as _;
 use crate::function::counter::Reading;
+use crate::source::ScanBounds;
 
 pub(super) struct Rows {
     pub(super) batch: RecordBatch,
@@ -27,8 +28,8 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// `batch` must not be empty.
-    pub(super) fn of(batch: RecordBatch, steps: &Steps) -> DfResult<Self> {
+    /// `batch` must not be empty. Rows that the stored readings of `bounds` replace are no readings.
+    pub(super) fn of(batch: RecordBatch, steps: &Steps, bounds: Option<&ScanBounds>) -> DfResult<Self> {
         let column = |name: String| -> DfResult<ArrayRef> {
             Ok(Arc::clone(batch.column(batch.schema_ref().index_of(&name)?)))
         };
@@ -40,7 +41,19 @@ impl Rows {
             vec![(String::new(), 0..batch.num_rows())]
         };
         let series = (0..steps.series.len()).map(|series| Values::of(&column(steps.value_name(series))?));
-        let series = series.collect::<DfResult<Vec<_>>>()?;
+        let mut series = series.collect::<DfResult<Vec<_>>>()?;
+        if let Some(bounds) = bounds.filter(|bounds| !bounds.tables.is_empty()) {
+            for (index, values) in series.iter_mut().enumerate() {
+                values.exclude(
+                    tables.iter().filter_map(|(name, rows)| {
+                        let (horizon, _) = bounds.readings(name, index)?;
+                        let earlier = ticks.get(rows.clone())?.partition_point(|time| *time < horizon);
+                        (earlier > 0).then_some(rows.start..rows.start + earlier)
+                    }),
+                    ticks.len(),
+                );
+            }
+        }
         Ok(Self { batch, ticks, tables, series })
     }
 
@@ -51,14 +64,7 @@ impl Rows {
 
     /// The reading of `values` in `row`, if that has one.
     pub(super) fn reading(&self, values: &Values, row: usize) -> Option<Reading> {
-        if values.valid.as_ref().is_some_and(|valid| valid.is_null(row)) {
-            return None;
-        }
-        let ticks = *self.ticks.get(row)?;
-        Some(match &values.numbers {
-            Numbers::Float(numbers) => numbers.get(row)?.at(ticks),
-            Numbers::Exact(numbers) => numbers.get(row)?.at(ticks),
-        })
+        values.reading(row, *self.ticks.get(row)?)
     }
 
     /// The last reading of `values` in `rows`.
@@ -108,7 +114,7 @@ pub(super) enum Numbers {
 }
 
 impl Values {
-    fn of(column: &ArrayRef) -> DfResult<Self> {
+    pub(super) fn of(column: &ArrayRef) -> DfResult<Self> {
         if let Some(tag) = column.as_any_dictionary_opt() {
             return Self::of(&take(tag.values(), tag.keys(), None)?);
         }
@@ -131,6 +137,28 @@ impl Values {
             other => return internal_err!("the readings of a counter are no numbers: type={other}"),
         };
         Ok(Self { numbers, valid })
+    }
+
+    /// The reading in `row`, which has the timestamp `ticks`.
+    pub(super) fn reading(&self, row: usize, ticks: i64) -> Option<Reading> {
+        if self.valid.as_ref().is_some_and(|valid| valid.is_null(row)) {
+            return None;
+        }
+        Some(match &self.numbers {
+            Numbers::Float(numbers) => numbers.get(row)?.at(ticks),
+            Numbers::Exact(numbers) => numbers.get(row)?.at(ticks),
+        })
+    }
+
+    /// Makes the ascending `ranges` of its `count` rows no readings.
+    fn exclude(&mut self, ranges: impl Iterator<Item = Range<usize>>, count: usize) {
+        let mut kept = NullBufferBuilder::new(count);
+        for rows in ranges {
+            kept.append_n_non_nulls(rows.start - kept.len());
+            kept.append_n_nulls(rows.len());
+        }
+        kept.append_n_non_nulls(count - kept.len());
+        self.valid = NullBuffer::union(self.valid.as_ref(), kept.finish().as_ref());
     }
 
     /// The stretches of adjacent readings in `rows`, which is not empty.

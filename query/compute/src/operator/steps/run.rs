@@ -21,6 +21,7 @@ use crate::error::to_datafusion;
 use crate::function::counter::{Previous, Rule};
 use crate::memory::Reservation;
 use crate::operator::node::Batches;
+use crate::source::ScanBounds;
 
 /// Batches wait until they have this size, or query memory has no room for more.
 const WAITING_BYTES_MAX: usize = 4 << 20;
@@ -30,6 +31,7 @@ pub(super) struct Run {
     /// `None` after its end.
     input: Option<Batches>,
     history: Option<History>,
+    bounds: Option<Arc<ScanBounds>>,
     output: SchemaRef,
     memory: Reservation,
     small_drops: Arc<SmallDrops>,
@@ -47,6 +49,7 @@ impl Run {
         steps: Steps,
         input: Batches,
         history: Option<History>,
+        bounds: Option<Arc<ScanBounds>>,
         output: SchemaRef,
         memory: Reservation,
         small_drops: Arc<SmallDrops>,
@@ -56,6 +59,7 @@ impl Run {
             steps,
             input: Some(input),
             history,
+            bounds,
             output,
             memory,
             small_drops,
@@ -90,8 +94,9 @@ impl Run {
             if batch.num_rows() == 0 {
                 continue;
             }
-            let rows = Rows::of(batch, &self.steps)?;
-            if self.history.is_some() {
+            let rows = Rows::of(batch, &self.steps, self.bounds.as_deref())?;
+            if self.history.is_some() || self.bounds.as_ref().is_some_and(|bounds| !bounds.tables.is_empty())
+            {
                 self.open_searches(&rows);
             }
             bytes += rows.bytes();
@@ -100,12 +105,23 @@ impl Run {
                 break;
             }
         }
-        match &self.history {
-            Some(history) if !self.searches.is_empty() => {
-                history.search(&self.steps, &mut self.searches).await
-            }
-            _ => Ok(()),
+        if let Some(history) = self.history.as_ref().filter(|_| !self.searches.is_empty()) {
+            history.search(&self.steps, self.bounds.as_deref(), &mut self.searches).await?;
         }
+        self.add_stored_readings()
+    }
+
+    /// Ends the searches that have reached their table's horizon.
+    fn add_stored_readings(&mut self) -> DfResult<()> {
+        let Some(bounds) = &self.bounds else { return Ok(()) };
+        for (name, searches) in &mut self.searches {
+            for (index, (search, series)) in searches.iter_mut().zip(&self.steps.series).enumerate() {
+                if let Some((_, last)) = bounds.readings(name, index).filter(|_| search.is_open) {
+                    search.add_stored(last, series.counter.scale()).map_err(to_datafusion)?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Opens a search for each series of a table whose first reading may be in `rows`.

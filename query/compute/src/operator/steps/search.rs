@@ -3,6 +3,9 @@
 //! Each round reads earlier rows than the last one, in time order. The result is the state that reading all rows from the
 //! beginning would give.
 
+use model::Result;
+use model::horizon::LastReadings;
+
 use crate::function::counter::{Previous, Reading, Rule};
 
 /// For CONSUMPTION, `a` has the time of the first reading with its value. Only a third value shows where that is.
@@ -48,6 +51,15 @@ impl Search {
             (Rule::Consumption, [third, _, _]) => third.is_zero(),
             (Rule::Consumption, _) => true,
         };
+    }
+
+    /// Ends the search with readings that precede all rounds. See [`Reading::of_stored`] for `scale`.
+    pub(super) fn add_stored(&mut self, last: &LastReadings, scale: Option<u8>) -> Result<()> {
+        for stored in &last.readings {
+            self.note([Reading::of_stored(stored, scale)?]);
+        }
+        self.end_round();
+        Ok(())
     }
 
     pub(super) fn previous(&self) -> Previous {

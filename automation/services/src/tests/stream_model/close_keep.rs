@@ -1,5 +1,4 @@
-//! KEEP follows closely behind the newest row of an event or count window. The results are those of all rows ever written, or
-//! else `final_changes` says that they may not be.
+//! KEEP follows closely behind the newest row of a variable window. The results are those of all rows ever written.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +8,16 @@ use crate::tests::random::{Random, seeds};
 
 const NOW: i64 = 1_200;
 const ROUNDS: usize = 6;
+/// The hours between two rows. Five of them are longer than a time bucket, and shorter than the wait for a window.
+const SPACING: i64 = 7;
 const START: i64 = 1;
 const END: i64 = 4;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Event,
     Count,
-    /// With a column among the keys. It also writes its open window.
+    /// With a column among the keys. Its windows are cut at each horizon, so only their sum is known.
     CountByColumn,
 }
 
@@ -36,9 +37,8 @@ impl Kind {
     }
 }
 
-/// One table has a row in each hour. KEEP never hides its newest row, and an event has only one start.
-async fn run(seed: u64) {
-    let kind = [Kind::Event, Kind::Count, Kind::CountByColumn][usize::try_from(seed % 3).unwrap()];
+/// An event has only one start.
+async fn run(seed: u64, kind: Kind) {
     let (mut server, mut random) = (Server::start(seed, &Source::new(NOW, 2_400)).await, Random(seed));
     server.run(&kind.create_sql()).await;
     let mut supervisor = server.start_streams();
@@ -50,36 +50,39 @@ async fn run(seed: u64) {
         for _ in 0..random.within(2..6) {
             let value =
                 if kind == Kind::Event && next > open_from { [2, END][random.index(2)] } else { START };
-            rows.insert((0, next), value);
+            rows.insert((0, next * SPACING), value);
             next += 1;
-            let is_closed = if kind == Kind::Event { value == END } else { next - open_from == 3 };
-            if is_closed || kind == Kind::CountByColumn {
-                expected.insert(open_from, next - open_from);
-            }
-            if is_closed {
+            if if kind == Kind::Event { value == END } else { next - open_from == 3 } {
+                expected.insert(open_from * SPACING, next - open_from);
                 open_from = next;
             }
         }
         server.change(&Change::Write(rows)).await;
         server.await_lag_0().await;
         let found = server.totals("r").await;
-        if found != expected {
-            server.note(&format!("found {found:?}, expected {expected:?}"));
-            server.await_final_changes().await;
-            break;
+        if kind == Kind::CountByColumn {
+            assert_eq!(found.values().sum::<i64>(), next, "{found:?}");
+        } else {
+            assert_eq!(found, expected, "{kind:?}");
         }
-        let edge = next - random.within(1..6);
+        let edge = next - random.within(1..3);
         if edge > kept_from {
             kept_from = edge;
-            server.change(&Change::Keep(KeepOf::Stable, NOW - edge + 1)).await;
+            server.change(&Change::Keep(KeepOf::Stable, NOW - edge * SPACING + 1)).await;
+            server.trim("TRIM DATABASE raw").await;
         }
     }
+    server.await_rows("SELECT final_changes FROM information_schema.ins_streams", &["0"]).await;
+    server.change(&Change::Keep(KeepOf::Stable, 0)).await;
+    assert!(!server.source_rows().await.contains_key(&(0, 0)), "{kind:?}: no row was deleted");
     supervisor.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_event_or_count_window_is_right_or_reported() {
+async fn an_event_or_count_window_loses_no_row() {
     for seed in seeds("STREAM_SEED") {
-        Box::pin(run(seed)).await;
+        for kind in [Kind::Event, Kind::Count, Kind::CountByColumn] {
+            Box::pin(run(seed, kind)).await;
+        }
     }
 }

@@ -1,0 +1,195 @@
+//! Judges a stream by "Final windows" in `docs/streams.md`.
+//!
+//! It takes the final ranges from the server, and checks that they are neither too small nor too large. They then determine
+//! one result for each window.
+
+use std::ops::Range;
+
+use super::consumption::Reading;
+use super::results::{Coverage, FinalHours, Row};
+use super::source::{BUCKET_HOURS, Source, TABLES, Table};
+use super::stream::{Function, Partitions, Stream, Trigger, Window};
+use super::windows::{compute, merged, terms, window_of};
+
+/// How long a variable window may outlast KEEP.
+const OVERDUE_HOURS: i64 = 7 * 24;
+
+#[derive(Clone, Debug)]
+pub(super) struct Judge {
+    stream: Stream,
+    ranges: FinalHours,
+    /// The rows of each table from the time when the horizon passed them.
+    passed: [Vec<Reading>; TABLES],
+    /// The sum of the final results, apart from that of `passed`.
+    other_total: i64,
+    finals: Vec<Row>,
+}
+
+fn rows_in(table: &Table, hours: Range<i64>) -> Vec<Reading> {
+    table.rows.iter().map(|(hour, value)| (*hour, *value)).filter(|(hour, _)| hours.contains(hour)).collect()
+}
+
+fn sum(terms: impl IntoIterator<Item = Option<i64>>) -> i64 {
+    terms.into_iter().flatten().sum()
+}
+
+impl Judge {
+    pub fn new(stream: Stream) -> Self {
+        Self {
+            stream,
+            ranges: FinalHours::default(),
+            passed: Default::default(),
+            other_total: 0,
+            finals: Vec::new(),
+        }
+    }
+
+    /// The horizons have advanced as far as is due. `rows` are sorted.
+    pub fn check(&mut self, source: &Source, ranges: FinalHours, rows: &[Row], coverage: &mut Coverage) {
+        for (index, range) in ranges.iter().enumerate() {
+            self.check_range(source, index, range.clone());
+        }
+        self.pass(source, ranges, coverage);
+        let mut expected = self.finals.clone();
+        let mut total = self.other_total;
+        for (index, table) in source.tables.iter().enumerate() {
+            let range = self.ranges[index].clone().unwrap_or(i64::MIN..i64::MIN);
+            let (early, live) = (rows_in(table, i64::MIN..range.start), rows_in(table, range.end..i64::MAX));
+            expected.extend(compute(self.stream, index, table.tag, &[], &early));
+            expected.extend(compute(self.stream, index, table.tag, &self.passed[index], &live));
+            total += sum(terms(self.stream.function, &[], &early));
+            total += sum(terms(self.stream.function, &[], &[self.passed[index].as_slice(), &live].concat()));
+            coverage.early_rows += early.len();
+            coverage.ignored_changes += usize::from(rows_in(table, range) != self.passed[index]);
+        }
+        let (mut expected, mut rows) = (merged(expected), rows.to_vec());
+        if self.stream.trigger == Trigger::WindowClose {
+            // The model has no watermark. The row at the clock's time has closed the earlier windows.
+            expected.retain(|row| row.end <= source.now || rows.iter().any(|found| found.start == row.start));
+            assert!(
+                rows.iter().all(|row| row.end <= source.watermark_max()),
+                "an open window has a result: {rows:?}"
+            );
+        } else if self.stream.window != Window::Event {
+            assert_eq!(
+                sum(rows.iter().map(|row| row.total)),
+                total,
+                "{}",
+                self.difference(source, &rows, &expected)
+            );
+        }
+        rows.sort_unstable();
+        assert!(rows == expected, "{}", self.difference(source, &rows, &expected));
+        coverage.final_windows += self.finals.len();
+        coverage.current_windows += rows.len() - self.finals.len();
+    }
+
+    /// The first table has lost a hidden row since `before`. The results of that time become final.
+    pub fn lose(&mut self, before: &Source, after: &Source, ranges: FinalHours, coverage: &mut Coverage) {
+        let has_grown = ranges[0] != self.ranges[0];
+        self.pass(before, ranges, coverage);
+        if has_grown && self.stream.function == Function::Consumption {
+            // Its readings come from its remaining rows.
+            let rest = rows_in(&after.tables[0], self.ranges[0].clone().unwrap());
+            let total = |rows: &[Reading]| sum(terms(Function::Consumption, &[], rows));
+            self.other_total += total(&self.passed[0]) - total(&rest);
+            self.passed[0] = rest;
+        }
+    }
+
+    /// Makes the results of `source` final, as far as `ranges` say.
+    fn pass(&mut self, source: &Source, ranges: FinalHours, coverage: &mut Coverage) {
+        let mut finals = Vec::new();
+        for (index, table) in source.tables.iter().enumerate() {
+            let Some(new) = ranges[index].clone() else { continue };
+            let old = self.ranges[index].clone().unwrap_or(new.start..new.start);
+            assert!(
+                new.start <= old.start && old.end <= new.end,
+                "{:?}: {old:?} became {new:?}",
+                self.stream
+            );
+            let (early, next) = (rows_in(table, new.start..old.start), rows_in(table, old.end..new.end));
+            finals.extend(compute(self.stream, index, table.tag, &[], &early));
+            self.other_total += sum(terms(self.stream.function, &[], &early));
+
+            let whole = compute(
+                self.stream,
+                index,
+                table.tag,
+                &self.passed[index],
+                &rows_in(table, old.end..i64::MAX),
+            );
+            for cut in
+                whole.iter().filter(|row| !self.is_interval() && (row.start + 1..=row.end).contains(&new.end))
+            {
+                assert!(
+                    cut.start < table.kept_from - OVERDUE_HOURS,
+                    "{:?}: {cut:?} was cut at {}",
+                    self.stream,
+                    new.end
+                );
+                coverage.cut_windows += 1;
+            }
+            finals.extend(compute(self.stream, index, table.tag, &self.passed[index], &next));
+            self.passed[index].extend(next);
+        }
+        self.finals.extend(merged(finals));
+        self.ranges = ranges;
+    }
+
+    const fn is_interval(&self) -> bool {
+        matches!(self.stream.window, Window::Interval(_))
+    }
+
+    fn check_range(&self, source: &Source, index: usize, range: Option<Range<i64>>) {
+        let (table, stream) = (&source.tables[index], self.stream);
+        let sharing = if stream.partitions == Partitions::ByTable {
+            &source.tables[index..=index]
+        } else {
+            &source.tables
+        };
+        let is_final = |hour: &i64| range.as_ref().is_some_and(|range| range.contains(hour));
+        assert!(table.expired.iter().all(is_final), "{stream:?}: t{index} has lost a row outside {range:?}");
+
+        // Deletion waits for no more than one window.
+        let due = window_of(table.kept_from - 1, BUCKET_HOURS).start;
+        let due = match stream.window {
+            Window::Interval(hours) => window_of(due, hours).start,
+            _ => due - OVERDUE_HOURS,
+        };
+        assert!(
+            table.rows.range(..due).all(|(hour, _)| is_final(hour)),
+            "{stream:?}: t{index} has {range:?} at {due}"
+        );
+
+        // An accepted write still counts, and so does history that is older than all expired rows.
+        let Some(range) = range.filter(|range| Some(range) != self.ranges[index].as_ref()) else { return };
+        let old = self.ranges[index].clone().unwrap_or(std::ops::Range { start: i64::MAX, end: i64::MIN });
+        let edge = sharing.iter().map(|table| table.kept_from).max().unwrap();
+        assert!(
+            range.end <= edge.max(old.end),
+            "{stream:?}: t{index} has {range:?}, and KEEP ends at {edge}"
+        );
+        let oldest = sharing.iter().filter_map(|table| table.rows.keys().next()).min().unwrap();
+        let oldest = if let Window::Interval(hours) = stream.window {
+            window_of(*oldest, hours).start
+        } else {
+            *oldest
+        };
+        assert!(
+            range.start >= oldest.min(old.start),
+            "{stream:?}: t{index} has {range:?}, and rows from {oldest}"
+        );
+    }
+
+    fn difference(&self, source: &Source, found: &[Row], expected: &[Row]) -> String {
+        let only = |left: &[Row], right: &[Row]| {
+            Vec::from_iter(left.iter().copied().filter(|row| !right.contains(row)))
+        };
+        let (extra, missing) = (only(found, expected), only(expected, found));
+        format!(
+            "{:?} at hour {}, final: {:?}\nfound:    {extra:?}\nexpected: {missing:?}",
+            self.stream, source.now, self.ranges
+        )
+    }
+}

@@ -1,0 +1,78 @@
+//! Finds the stored rows of each table that are past its KEEP.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use model::Result;
+use query::source::TimeRange;
+
+use super::children::Children;
+use super::context::{Context, NAMES_MAX};
+use super::extent::{all_tables, first_keys, table_extents};
+use super::ranges::{NONE, before, hull, range};
+use crate::source_keep::own_keeps;
+
+/// The expired rows of one table.
+#[derive(Clone, Debug)]
+pub(super) struct Expired {
+    pub table: Arc<str>,
+    pub rows: TimeRange,
+    pub keep_minutes: u64,
+    /// Where its KEEP ends.
+    pub edge: i64,
+}
+
+/// The tables that have expired rows at `now_ns`.
+pub(super) async fn at(cx: &Context<'_>, now_ns: i64) -> Result<Vec<Expired>> {
+    let options = &cx.expiry.database.options;
+    let own = own_keeps(&cx.expiry.stream, options);
+    let mut by_keep: HashMap<u64, Vec<String>> = HashMap::new();
+    own.iter().for_each(|(table, minutes)| by_keep.entry(*minutes).or_default().push((*table).to_owned()));
+    let listed = by_keep
+        .iter()
+        .flat_map(|(minutes, tables)| tables.chunks(NAMES_MAX).map(|part| (*minutes, Some(part))));
+    let mut expired = Vec::new();
+    for (keep_minutes, tables) in Vec::from_iter(listed.chain([(cx.expiry.keep.usual_minutes, None)])) {
+        let edge = *options.accepted_ticks_within(keep_minutes, now_ns).start();
+        for (table, rows) in table_extents(cx, tables, before(edge)).await? {
+            if tables.is_some() || !own.contains_key(&*table) {
+                expired.push(Expired { table, rows, keep_minutes, edge });
+            }
+        }
+    }
+    Ok(expired)
+}
+
+/// What a stream's first horizons cover: the rows that were `expired` at `now_ns`, and the results that are older than any
+/// row. Those may come from another source.
+pub(super) async fn before_stream(
+    cx: &Context<'_>,
+    children: &Children,
+    expired: Vec<Expired>,
+    now_ns: i64,
+    is_upgraded: bool,
+) -> Result<HashMap<Arc<str>, TimeRange>> {
+    let mut hidden: HashMap<_, _> = expired.into_iter().map(|of| (of.table, of.rows)).collect();
+    let (plan, options) = (cx.plan(), &cx.expiry.database.options);
+    let kept_from =
+        plan.first_open(*options.accepted_ticks_within(cx.expiry.keep.longest_minutes, now_ns).start());
+    let mut results = first_keys(cx, None, before(kept_from)).await?;
+    results.retain(|child, _| plan.owns_child(child));
+    let Some(oldest) = results.values().min().copied() else { return Ok(hidden) };
+    // A variable window can have begun long ago, and need its hidden rows. Only release 0.4.0 has left those out.
+    let has_live_rows = plan.window().is_variable() && !is_upgraded;
+    let live = if has_live_rows { std::mem::take(&mut hidden) } else { HashMap::new() };
+    let all_live = hull(live.values().copied());
+    for table in all_tables(cx).await? {
+        let family = children.family(&table);
+        let own = family.iter().filter_map(|child| results.get(*child)).min().copied();
+        let (first, live) =
+            if family.is_empty() { (Some(oldest), Some(&all_live)) } else { (own, live.get(&table)) };
+        if let Some(first) = first {
+            let end = plan.first_row_from(kept_from).min(live.map_or(i64::MAX, |rows| rows.first));
+            let rows = hidden.entry(table).or_insert(NONE);
+            *rows = hull([*rows, range(plan.first_row_from(first), end - 1)]);
+        }
+    }
+    Ok(hidden)
+}

@@ -1,0 +1,168 @@
+//! Makes the windows final that have lost rows although no horizon had passed them.
+//!
+//! That happens if expiry did not wait for the stream, if DELETE or DROP TABLE has removed hidden rows, after some restores,
+//! and before a stream has stored its first horizons. At level 11, all final windows are found this way.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use model::Result;
+use query::source::TimeRange;
+use query::stream::Partitioning;
+
+use super::children::Children;
+use super::context::{Context, NAMES_MAX};
+use super::expiry::Loss;
+use super::extent::all_tables;
+use super::horizons::{Owner, owner_of};
+use super::lost_windows::{self, Lost};
+use super::raise::Raise;
+use super::ranges::{NONE, hull};
+use super::retention::{self, TableLoss};
+use crate::source_keep::cut_off;
+
+/// For a job that has read `tables`, or all, from `first_row` on. Returns whether more windows are final now.
+pub(super) async fn after_read(
+    cx: &mut Context<'_>,
+    children: &Children,
+    tables: Option<Vec<Arc<str>>>,
+    first_row: i64,
+) -> Result<bool> {
+    let summary = retention::summary(cx).await?;
+    let first_row = if cx.plan().reads_previous_row() { i64::MIN } else { first_row };
+    if !summary.reaches(first_row) || is_final(cx, None, summary.time()) {
+        return Ok(false);
+    }
+    // The shared range needs the readings of all tables.
+    let Some(tables) =
+        tables.filter(|tables| tables.iter().all(|table| owner_of(cx.plan(), table).is_some()))
+    else {
+        return check_all(cx, children, HashMap::new()).await;
+    };
+    let losses = retention::of_tables(cx, &tables).await?;
+    cover(cx, children, losses, HashMap::new()).await
+}
+
+/// Also notices dropped tables. `hidden` has rows that are stored, but count as lost. Returns as [`after_read`] does.
+pub(super) async fn check_all(
+    cx: &mut Context<'_>,
+    children: &Children,
+    hidden: HashMap<Arc<str>, TimeRange>,
+) -> Result<bool> {
+    if retention::summary(cx).await? == Loss::NONE && hidden.is_empty() && cx.horizons.all().is_empty() {
+        return Ok(false);
+    }
+    let tables = all_tables(cx).await?;
+    let losses = retention::of_tables(cx, &tables).await?;
+    cx.horizons.note_drops(&|name, uid| losses.get(name).is_none_or(|table| table.uid != uid));
+    cover(cx, children, losses, hidden).await
+}
+
+fn is_final(cx: &Context<'_>, table: Option<&str>, rows: TimeRange) -> bool {
+    let known = cx.horizons.range(table);
+    hull([known, cx.plan().starts(rows)]) == known
+}
+
+async fn cover(
+    cx: &mut Context<'_>,
+    children: &Children,
+    mut tables: HashMap<Arc<str>, TableLoss>,
+    hidden: HashMap<Arc<str>, TimeRange>,
+) -> Result<bool> {
+    add_predecessors(cx, children, &mut tables).await?;
+    if tables.is_empty() && cx.plan().partitioning() != Partitioning::PerTable {
+        // The shared range outlives the last table.
+        let (uid, keep_minutes) = (cx.expiry.stream.source_uid, cx.expiry.keep.usual_minutes);
+        tables.insert(Arc::from(""), TableLoss { uid, keep_minutes, loss: Loss::NONE });
+    }
+    let mut lost = by_owner(cx, &tables, &hidden);
+    lost.retain(|owner, lost| !is_final(cx, owner.as_deref(), lost.rows));
+    if lost.is_empty() {
+        return Ok(false);
+    }
+    let keys = Box::pin(lost_windows::find(cx, children, &mut lost)).await?;
+    let mut unreported = Vec::new();
+    for (owner, lost) in &lost {
+        // Without a result of the lost rows, the step from the older reading includes theirs.
+        lost.tables
+            .iter()
+            .filter(|_| lost.has_results)
+            .for_each(|(table, _)| cx.horizons.forget_readings(table));
+        if !cx.is_new
+            && cx.expiry.has_horizons
+            && (lost.is_unexpected || (lost.has_results && lost.is_recorded))
+        {
+            cx.note_final(owner.as_deref(), cx.plan().starts(lost.rows).last_inclusive);
+        } else if cx.expiry.has_horizons && lost.has_results {
+            unreported.extend(lost.tables.iter().filter_map(|(table, _)| tables.get_key_value(table)));
+        }
+    }
+    Raise::prepare(cx, keys).await?.apply(cx);
+    unreported.into_iter().for_each(|(name, table)| cx.horizons.note_lost_readings(name, table.uid));
+    retention::confirm(cx).map(|()| true)
+}
+
+fn by_owner(
+    cx: &Context<'_>,
+    tables: &HashMap<Arc<str>, TableLoss>,
+    hidden: &HashMap<Arc<str>, TimeRange>,
+) -> HashMap<Owner, Lost> {
+    let (plan, options) = (cx.plan(), &cx.expiry.database.options);
+    // Expiry deletes only final rows before this, but a vgroup with many tables records one range for several of them.
+    let is_expected = |loss: Loss, keep_minutes: u64| {
+        let cut_off = cx.hold.map_or(i64::MIN, |hold| cut_off(options, keep_minutes, hold.until_ns));
+        loss.deleted.is_empty() || loss.deleted.last_inclusive < cut_off
+    };
+    let mut lost: HashMap<Owner, Lost> = HashMap::new();
+    for (table, &TableLoss { uid, keep_minutes, mut loss }) in tables {
+        let owner = owner_of(plan, table);
+        if owner.is_some() && cx.horizons.knows(table, uid) && is_expected(loss, keep_minutes) {
+            loss.deleted = NONE;
+        }
+        // The summary also has the rows of dropped tables.
+        let all = if owner.is_some() { loss } else { cx.expiry.summary() };
+        let is_recorded = !is_final(cx, owner.as_deref(), all.deleted);
+        // After a change of KEEP, only a result tells a shared record from a loss of this table.
+        let may_be_shared = owner.is_some() && all.deleted.last_inclusive < cx.horizons.all().last_inclusive;
+        let found = lost.entry(owner).or_insert(Lost::NONE);
+        found.rows = hull([found.rows, all.time(), hidden.get(table).copied().unwrap_or(NONE)]);
+        found.is_recorded |= is_recorded;
+        found.is_unexpected |=
+            is_recorded && !is_expected(all, keep_minutes) && !(may_be_shared && cx.hold.is_none());
+        if loss.reaches(cx.horizons.bound(plan, table).horizon) {
+            found.tables.push((Arc::clone(table), loss.time().last_inclusive));
+        }
+    }
+    lost
+}
+
+/// A child that is older than its table has the results of a dropped table of that name, whose loss only the summary has.
+async fn add_predecessors(
+    cx: &Context<'_>,
+    children: &Children,
+    tables: &mut HashMap<Arc<str>, TableLoss>,
+) -> Result<()> {
+    let (summary, mut sources, mut targets) = (cx.expiry.summary(), Vec::new(), Vec::new());
+    for (name, table) in tables.iter().filter(|(_, table)| table.loss != summary) {
+        if !cx.horizons.knows(name, table.uid) {
+            for child in children.family(name) {
+                sources.push(Arc::clone(name));
+                targets.push((cx.target_database.id, child));
+            }
+        }
+    }
+    for (sources, targets) in sources.chunks(NAMES_MAX).zip(targets.chunks(NAMES_MAX)) {
+        let names = Vec::from_iter(sources.iter().map(|name| (cx.expiry.database.id, &**name)));
+        let found = cx.engine.lookup_tables(&names).await?;
+        let found = found.into_iter().zip(cx.engine.lookup_tables(targets).await?);
+        for (name, (table, child)) in sources.iter().zip(found) {
+            if child
+                .is_some_and(|child| table.is_none_or(|table| child.create_time_ns < table.create_time_ns))
+                && let Some(table) = tables.get_mut(name)
+            {
+                table.loss.assumed = hull([table.loss.assumed, summary.time()]);
+            }
+        }
+    }
+    Ok(())
+}
