@@ -1,7 +1,7 @@
 //! The state that all requests share.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use ingest::RejectedValue;
@@ -24,6 +24,7 @@ use crate::execution::running_queries::RunningQueries;
 use crate::execution::runtime::QueryRuntime;
 use crate::hooks::Hooks;
 use crate::keyed_lock::KeyedLock;
+use crate::load::NewestTimes;
 use crate::rejected::RejectedSource;
 use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::running_backups::Backups;
@@ -54,10 +55,13 @@ pub struct Engine {
     pub(crate) streams: Arc<StreamRegistry>,
     pub(crate) schemaless: SchemalessState,
     pub(crate) text_samples: TextSamples,
-    /// Held from the check of a table's guessed key until the rows are written.
+    /// Held from the check of a table's guessed key until the rows are written, and while it gets a hidden key.
     pub(crate) key_checks: KeyedLock<(model::DatabaseId, model::TableUid)>,
+    pub(crate) newest_times: NewestTimes,
+    /// For tasks that must outlive their request.
+    pub(crate) this: Weak<Self>,
     pub(crate) hooks: Hooks,
-    requests: RequestBudget,
+    pub(crate) requests: RequestBudget,
     client_memory: ClientMemory,
     shutdown: watch::Sender<bool>,
 }
@@ -93,7 +97,7 @@ impl Engine {
         if let Some(dnodes) = dnodes {
             queries = queries.in_cluster(dnodes);
         }
-        let engine = Arc::new(Self {
+        let engine = Arc::new_cyclic(|this| Self {
             endpoint,
             started_ns: clock.now_ns(),
             running_queries: Arc::new(RunningQueries::new(clock.now_ns())),
@@ -115,6 +119,8 @@ impl Engine {
             schemaless: SchemalessState::new(limits.queries.memory_bytes),
             text_samples: TextSamples::default(),
             key_checks: KeyedLock::new(),
+            newest_times: NewestTimes::default(),
+            this: Weak::clone(this),
             hooks: Hooks::default(),
             shutdown: watch::Sender::new(false),
         });
@@ -192,6 +198,7 @@ impl Engine {
             dialect: SqlDialect::Tdengine,
             now_ns: self.clock.now_ns(),
             is_postgres: false,
+            load: None,
         }
     }
 

@@ -15,8 +15,8 @@
 //! 5. `resolve`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
 //! 7. `hooks`, `execution`, `auth`, `session`, `connections`, `compactions`, `running_backups`, `stream_registry`,
-//!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`, `keyed_lock`,
-//!    `config`: its parts.
+//!    `schemaless_state`, `load`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`,
+//!    `keyed_lock`, `config`: its parts.
 
 mod auth;
 mod backfill;
@@ -31,6 +31,7 @@ mod engine;
 mod execution;
 mod hooks;
 mod keyed_lock;
+mod load;
 mod managed_groups;
 mod prepared;
 mod privileges;
@@ -67,6 +68,7 @@ pub use execution::query_text::calls_secret_function;
 pub use execution::result_memory::{MESSAGE_BYTES, ResultMemory};
 pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
+pub use load::{Load, LoadKeys};
 pub use managed_groups::Backlog;
 pub use mnode::{ConsumerRow, ConsumerState, TopicKind, TopicMeta};
 pub use prepared::{PreparedStatement, TypedStatement};
@@ -91,8 +93,8 @@ pub use vnode::subscribe::{
 };
 pub use vnode::{ROW_METADATA_BYTES_MAX, RowCommit, RowOffset};
 pub use write::{
-    LoadKeys, LoadProgress, PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol,
-    SchemalessWrite, StartedWrite, WriteTarget, Written,
+    LoadProgress, PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite,
+    StartedWrite, WriteTarget, Written,
 };
 
 #[cfg(test)]

@@ -16,9 +16,10 @@ use query::plan::OutputColumn;
 pub use self::typed::TypedStatement;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
+use crate::load::{Load, LoadKeys};
 use crate::session::{Session, StatementContext};
 use crate::statement::WrittenDelete;
-use crate::write::{InsertSelect, LoadKeys, LoadProgress, Written};
+use crate::write::{InsertSelect, LoadProgress, Written};
 
 /// A statement that can be executed many times. It keeps the current database, the time zone and the SQL mode of
 /// its preparation.
@@ -28,6 +29,8 @@ pub struct PreparedStatement {
     database: Option<String>,
     zone: Zone,
     dialect: SqlDialect,
+    /// Whether each execution is a [`Load`].
+    is_load: bool,
 }
 
 enum Body {
@@ -68,7 +71,8 @@ impl PreparedStatement {
     }
 
     fn context(&self, engine: &Engine) -> StatementContext {
-        engine.context(self.database.clone(), self.zone).with_dialect(self.dialect)
+        let cx = engine.context(self.database.clone(), self.zone).with_dialect(self.dialect);
+        StatementContext { load: self.is_load.then(Load::default), ..cx }
     }
 }
 
@@ -122,6 +126,7 @@ impl Engine {
                 database: cx.database.clone(),
                 zone: cx.zone,
                 dialect: cx.dialect,
+                is_load: cx.load.is_some(),
             })
         })
     }

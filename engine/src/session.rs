@@ -13,6 +13,7 @@ use routing::{CatalogCache, SystemClock};
 use tokio::sync::{Notify, watch};
 
 use crate::connections::{ClientInfo, Connection, Registration};
+use crate::load::Load;
 
 /// A logged-in user. The session does not become idle while a request, stream or socket holds a clone.
 #[derive(Clone)]
@@ -227,6 +228,9 @@ pub struct StatementContext {
     /// Whether the statement comes from a PostgreSQL client. Then `public` is a name of the current database, and in
     /// standard mode a DELETE cannot use the dialect's times.
     pub is_postgres: bool,
+    /// The load that the statement belongs to. Set on the PostgreSQL port and in Flight SQL, whose loads lose no row in a
+    /// table without a declared key.
+    pub load: Option<Load>,
 }
 
 impl StatementContext {

@@ -109,16 +109,15 @@ def test_an_empty_frame_is_zero_rows(cursor):
     assert rows(cursor, "SELECT v FROM t") == [(1,)]
 
 
-def test_a_new_table_refuses_rows_that_overwrite_each_other(cursor):
-    a, b = (pa.record_batch({"ts": times(2), "sensor": [name] * 2, "v": [1.5, 2.5]}) for name in "ab")
+def test_a_new_table_keeps_rows_with_the_same_time_unless_its_key_is_declared(cursor):
+    a, b = (pa.record_batch({"ts": times(2), "k": [1, 1], "sensor": [name] * 2, "v": [1.5, 2.5]}) for name in "ab")
     both = pa.Table.from_batches([a, b])
+    for mode in ("create", "append"):
+        assert cursor.adbc_ingest("t", both, mode=mode) == 4
+        assert rows(cursor, "SELECT sensor FROM t ORDER BY sensor") == [("a",), ("a",), ("b",), ("b",)]
+    rows(cursor, "CREATE TABLE keyed (ts TIMESTAMP, k BIGINT PRIMARY KEY, v DOUBLE)")
     with pytest.raises(dbapi.Error, match="overwrite each other.* differ in sensor"):
-        cursor.adbc_ingest("t", both.combine_chunks())
-    with pytest.raises(dbapi.Error, match="the first 2 rows took effect.* differ in sensor"):
-        cursor.adbc_ingest("t", both)
-    assert rows(cursor, "SELECT sensor FROM t") == [("a",), ("a",)]
-    cursor.adbc_ingest("t", both, mode="append")
-    assert rows(cursor, "SELECT sensor FROM t") == [("b",), ("b",)]
+        cursor.adbc_ingest("keyed", both.combine_chunks(), mode="replace")
 
 
 def test_refused_replace_keeps_the_table(cursor):

@@ -68,8 +68,8 @@ pub use options::{OptionsSource, ReaderSource, VnodeOptions, WalHold};
 pub use propose::{
     ChildTags, ClaimMode, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest,
     DeleteTarget, DropTable, NewChildren, Order, OwnerChange, OwnerWithStart, ROW_METADATA_BYTES_MAX,
-    RowCommit, SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest, TopicDdl, WriteOutcome,
-    WriteRequest,
+    ReplaceTable, RowCommit, SnapshotCommit, StableDdl, TableChange, TableDdl, TimesRequest, TopicDdl,
+    WriteOutcome, WriteRequest,
 };
 pub use record::{ChangeAttempt, Fence, FenceOwner, WriteId};
 pub use retention::{Retention, RetentionRequest, TablePage, TableRetention, Unrecorded};

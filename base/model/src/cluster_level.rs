@@ -36,6 +36,9 @@ pub enum Feature {
     /// the mnode sends streams as it stores them.
     StreamHorizons,
 
+    /// A table is replaced by one with a hidden key, which the previous release would neither compute nor hide.
+    HiddenKeys,
+
     /// The stored text of a stream, view or alert has `CLOSED RIGHT`.
     ClosedRight,
 
@@ -58,6 +61,8 @@ impl Feature {
             Self::LossCalls => (12, "asking which messages a reader loses"),
 
             Self::StreamHorizons => (12, "storing a stream's horizons"),
+
+            Self::HiddenKeys => (12, "a hidden key"),
 
             Self::ClosedRight => (12, "storing a query with CLOSED RIGHT"),
 

@@ -108,7 +108,8 @@ pub use reason::ErrorReason;
 pub use release::Release;
 pub use retype::{DOUBLE_INTEGER_MAX, TypeCheck};
 pub use schema::{
-    ColumnDef, ColumnStorage, Compression, Encoding, Level, StoredLevel, TableSchema, check_key_type,
+    ColumnDef, ColumnStorage, Compression, Encoding, HIDDEN_KEY, Level, StoredLevel, TableSchema,
+    check_key_type,
 };
 pub use server_databases::{EXECUTOR_DATABASE, REJECTED_DATABASE, is_server_database};
 pub use sql_dialect::SqlDialect;

@@ -9,6 +9,9 @@ use crate::{
     VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX,
 };
 
+/// The name of the hidden key: a composite key that INSERT computes from each row, and that `*` omits.
+pub const HIDDEN_KEY: &str = "_tm_row";
+
 macro_rules! named {
     ($(#[$doc:meta])* $name:ident { $($(#[$vdoc:meta])* $variant:ident = $text:literal),+ $(,)? }) => {
         $(#[$doc])*
@@ -365,6 +368,19 @@ impl TableSchema {
     #[must_use]
     pub fn key(&self) -> Option<&ColumnDef> {
         self.columns.get(1).filter(|column| column.is_key)
+    }
+
+    /// The composite key, if it is the [`HIDDEN_KEY`] of a normal table.
+    #[must_use]
+    pub fn hidden_key(&self) -> Option<&ColumnDef> {
+        self.key()
+            .filter(|key| key.name == HIDDEN_KEY && key.data_type == DataType::BigInt && self.tags.is_empty())
+    }
+
+    /// The data columns without the hidden key, and their places.
+    pub fn visible_columns(&self) -> impl Iterator<Item = (usize, &ColumnDef)> {
+        let has_hidden_key = self.hidden_key().is_some();
+        self.columns.iter().enumerate().filter(move |(_, column)| !(has_hidden_key && column.is_key))
     }
 
     /// Checks where the key is and what type it has.

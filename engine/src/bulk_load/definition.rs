@@ -79,7 +79,21 @@ impl Definition {
     }
 
     pub fn create_statement(&self, if_not_exists: bool) -> Result<Statement> {
-        query::parser::create_table(self.name.clone(), specs(&self.columns), specs(&self.tags), if_not_exists)
+        let mut create = query::parser::create_table(
+            self.name.clone(),
+            specs(&self.columns),
+            specs(&self.tags),
+            if_not_exists,
+        )?;
+        if let (Statement::CreateTable { options, .. }, false) = (&mut create, self.has_declared_key()) {
+            options.comment = Some(query::parser::MAY_GET_KEY_COMMENT.to_owned());
+        }
+        Ok(create)
+    }
+
+    /// Whether tags or a composite key tell its rows apart.
+    pub fn has_declared_key(&self) -> bool {
+        !self.tags.is_empty() || self.columns.iter().any(|column| column.spec.is_key)
     }
 
     pub fn schema(&self) -> TableSchema {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
 use futures::future::BoxFuture;
-use model::{Code, DatabaseInfo, Error, Result, SqlDialect, StableInfo, TableSchema, TableUid};
+use model::{Code, DatabaseInfo, Error, Feature, Result, SqlDialect, StableInfo, TableSchema, TableUid};
 use query::ast::{DropTable, ObjectName, Statement};
 use query::binding::Binding;
 use query::insert::{InsertCatalog, InsertTarget, InsertTemplate, TargetKind};
@@ -15,6 +15,7 @@ use query::insert::{InsertCatalog, InsertTarget, InsertTemplate, TargetKind};
 use self::definition::Definition;
 use self::overwrites::Overwrites;
 use crate::engine::Engine;
+use crate::load::Load;
 use crate::privileges::writable;
 use crate::session::{Session, StatementContext};
 use crate::system::{TableDescription, TableType};
@@ -49,7 +50,9 @@ pub struct IngestRequest {
 pub struct Ingest {
     template: InsertTemplate,
     /// Set if this load created the table.
-    created: Option<(Definition, Overwrites)>,
+    created: Option<Definition>,
+    /// Set if that table cannot get a hidden key.
+    overwrites: Option<Overwrites>,
 }
 
 impl Engine {
@@ -80,7 +83,9 @@ impl Engine {
             match (&existing, if_exists) {
                 (None, _) if creates => {}
                 (None, _) => return Err(self.no_such_table(&database.name, &table).await),
-                (Some(_), IfExists::Append) => return Ok(Ingest { template, created: None }),
+                (Some(_), IfExists::Append) => {
+                    return Ok(Ingest { template, created: None, overwrites: None });
+                }
                 (Some(_), IfExists::Fail) => {
                     return Err(
                         Error::with(Code::TableExists, &table.name).hint("append to it, or replace it")
@@ -101,7 +106,11 @@ impl Engine {
             // Concurrent loads may all find the table missing.
             let create = definition.create_statement(if_exists == IfExists::Append)?;
             self.dry_run(cx, &template, PlannedTable::new(database, definition.schema()), first).await?;
-            definition.overwrites(names.clone()).check(&Binding::new(first.columns().to_vec())?)?;
+            let keeps_all =
+                !definition.has_declared_key() && self.cache.metadata().level().has(Feature::HiddenKeys);
+            if !keeps_all {
+                definition.overwrites(names.clone()).check(&Binding::new(first.columns().to_vec())?)?;
+            }
             if existing.is_some() {
                 self.execute_parsed(
                     session,
@@ -111,15 +120,15 @@ impl Engine {
                 .await?;
             }
             self.execute_parsed(session, cx, create).await?;
-            let overwrites = definition.overwrites(names);
-            Ok(Ingest { template, created: Some((definition, overwrites)) })
+            let overwrites = (!keeps_all).then(|| definition.overwrites(names));
+            Ok(Ingest { template, created: Some(definition), overwrites })
         }))
     }
 
     /// Writes a batch. A table that this load created is widened for longer strings.
     ///
     /// # Errors
-    /// As [`Self::execute_many`], and [`Code::RowsCollide`] for a table that this load created.
+    /// As [`Self::execute_many`], and [`Code::RowsCollide`] if rows would overwrite each other.
     #[inline(never)]
     pub fn ingest<'a>(
         &'a self,
@@ -131,14 +140,20 @@ impl Engine {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let rows = Binding::new(batch.columns().to_vec())?;
-            if let Some((definition, overwrites)) = &mut ingest.created {
+            if let Some(overwrites) = &mut ingest.overwrites {
                 overwrites.check(&rows)?;
+            }
+            if let Some(definition) = &mut ingest.created {
                 for alter in definition.widen(batch.columns()) {
                     self.execute_parsed(session, cx, alter).await?;
                 }
             }
             // A batch is not SQL, and converts alike in both modes.
-            let cx = &cx.clone().with_dialect(SqlDialect::Tdengine);
+            let cx = &StatementContext {
+                dialect: SqlDialect::Tdengine,
+                load: Some(Load::default()),
+                ..cx.clone()
+            };
             self.insert_chunks(session, cx, &ingest.template, &rows, progress).await
         })
     }

@@ -1,4 +1,4 @@
-//! Refuses a load that creates a table in which most of its rows would overwrite each other.
+//! Refuses a load that creates a table with tags or a key, in which most of its rows would overwrite each other.
 
 use model::{Code, Error, Result};
 use query::binding::Binding;

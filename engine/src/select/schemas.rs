@@ -85,8 +85,12 @@ impl RelationDescription {
             is_key,
             is_nullable: !is_key,
         };
-        let data = schema.columns.iter().enumerate();
+        let data = schema.visible_columns();
         let mut columns = Vec::from_iter(data.map(|(index, data)| column(data, index == 0 || data.is_key)));
+        if let (Some(time), Some(_)) = (columns.first_mut(), schema.hidden_key()) {
+            // No visible columns identify a row.
+            time.is_key = false;
+        }
         if table_type == TableType::Stable {
             columns.extend(schema.tags.iter().map(|tag| column(tag, false)));
             let name = "tbname".to_owned();

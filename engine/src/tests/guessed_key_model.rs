@@ -58,7 +58,7 @@ fn explain(table: &Table, statements: &[(&Statement, bool)], values: &[u32]) -> 
     })
 }
 
-/// Later rounds have later times. Most statements have the rows of one device.
+/// Later rounds have later times. Most statements have the rows of one device, and none repeats a key.
 fn random_statement(rng: &mut StdRng, round: u32, last_value: &mut u32) -> Statement {
     let (mut device, mut statement) = (rng.random_range(0..3_u8), Statement::new());
     for _ in 0..rng.random_range(1..4_u8) {
@@ -67,7 +67,9 @@ fn random_statement(rng: &mut StdRng, round: u32, last_value: &mut u32) -> State
         }
         *last_value += 1;
         let key = (round + rng.random_range(0..2_u32), rng.random_range(0..2_u32));
-        statement.push((key, Reading { device, value: *last_value }));
+        if statement.iter().all(|(known, _)| *known != key) {
+            statement.push((key, Reading { device, value: *last_value }));
+        }
     }
     statement
 }

@@ -179,8 +179,7 @@ async fn a_guessed_key_lets_no_device_replace_another() {
     ] {
         let insert = |rows: &[String]| run(format!("INSERT INTO {table} VALUES {}", rows.join(", ")));
         assert_eq!(run(format!("CREATE TABLE {table} ({columns}, v int)")).await, None);
-        assert_eq!(insert(&[row(one, 1), row(other, 2)]).await, expected, "{table}");
-        assert_eq!(insert(&[row(one, 1), row(one, 2)]).await, None, "{table}");
+        assert_eq!(insert(&[row(one, 1)]).await, None, "{table}");
         assert_eq!(insert(&[row(other, 3)]).await, expected, "{table}");
         assert_eq!(insert(&[row(one, 4)]).await, None, "{table}");
         assert_eq!(fixture.sql(&format!("SELECT v FROM {table}")).await, ["4"], "{table}");

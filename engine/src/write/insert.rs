@@ -23,10 +23,10 @@ use query::lexer::{Lexer, TokenKind, with_dialect_quotes};
 use routing::TableLookup;
 use routing::layout::vgroup_for;
 
-use super::load_keys::LoadKeys;
 use super::select::InsertSelect;
 use super::written::Written;
 use crate::engine::Engine;
+use crate::load::LoadKeys;
 use crate::privileges::writable;
 use crate::session::{Session, StatementContext};
 
@@ -73,11 +73,8 @@ impl Engine {
         sql: &str,
         keys: Option<&mut LoadKeys>,
     ) -> Result<Written> {
-        let mut plan = self.bind_insert(session, cx, sql, parse_insert).await?;
-        if let Some(keys) = keys {
-            keys.record(self, &mut plan).await?;
-        }
-        self.write_statement(session, cx, plan, &|| mentions_clock(sql)).await
+        let plan = self.bind_insert(session, cx, sql, parse_insert).await?;
+        self.write_batch(session, cx, plan, keys, &|| mentions_clock(sql)).await
     }
 
     /// Checks an INSERT without writing anything.

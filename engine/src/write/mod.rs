@@ -4,16 +4,20 @@ mod blocks;
 mod device_columns;
 mod file;
 mod guessed_key;
+mod hidden_key;
 mod insert;
-mod load_keys;
+mod keyless;
+mod rekey;
+mod repeated_keys;
 mod schemaless;
 mod select;
 mod standard_values;
+mod statement;
+mod stored_rows;
 mod template;
 mod written;
 
 pub use blocks::{StartedWrite, WriteTarget};
-pub use load_keys::LoadKeys;
 pub use schemaless::{
     PointOptions, RejectedPoint, SchemalessOutcome, SchemalessProtocol, SchemalessWrite, TimeChooser,
 };

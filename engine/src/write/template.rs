@@ -8,10 +8,10 @@ use query::literal::Warnings;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::insert::mentions_clock;
-use super::load_keys::LoadKeys;
 use super::written::Written;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
+use crate::load::{Load, LoadKeys};
 use crate::session::{Session, StatementContext};
 
 /// The planning memory for one chunk of a bulk load.
@@ -31,6 +31,7 @@ pub struct LoadProgress {
     pub(crate) note: Option<String>,
     warnings: Warnings,
     keys: LoadKeys,
+    load: Load,
 }
 
 impl From<LoadProgress> for Outcome {
@@ -56,11 +57,8 @@ impl Engine {
         Box::pin(async move {
             let bytes = bindings.iter().map(|binding| template.planning_bytes(binding)).sum();
             let _memory = self.reserve_request(bytes).await?;
-            let mut plan = self.plan_bound(session, cx, template, bindings, rows_before, bytes).await?;
-            if let Some(keys) = keys {
-                keys.record(self, &mut plan).await?;
-            }
-            self.write_statement(session, cx, plan, &|| mentions_clock(template.sql())).await
+            let plan = self.plan_bound(session, cx, template, bindings, rows_before, bytes).await?;
+            self.write_batch(session, cx, plan, keys, &|| mentions_clock(template.sql())).await
         })
     }
 
@@ -90,6 +88,8 @@ impl Engine {
         progress: &'a mut LoadProgress,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
+            let cx =
+                &StatementContext { load: cx.load.as_ref().map(|_| progress.load.clone()), ..cx.clone() };
             for chunk in chunks(template, binding) {
                 let rows = chunk.rows();
                 let keys = Some(&mut progress.keys);

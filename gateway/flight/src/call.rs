@@ -58,7 +58,11 @@ impl Call {
         let for_set = settings.filter(|_| dialect.is_none());
         let database = database.or_else(|| for_use.as_ref()?.database.lock().clone());
         let dialect = dialect.or_else(|| *for_set.as_ref()?.dialect.lock()).unwrap_or(SqlDialect::Standard);
-        let cx = engine.context(database, zone).with_dialect(dialect);
+        let cx = StatementContext {
+            dialect,
+            load: Some(engine::Load::default()),
+            ..engine.context(database, zone)
+        };
         Ok(Self { engine: Arc::clone(engine), session, cx, for_use, for_set, for_zone })
     }
 

@@ -183,6 +183,7 @@ async fn primary_keys(call: &Call, command: CommandGetPrimaryKeys) -> Result<Rec
     // Only `tbname` would make the key of a super table unique, and its schema has no such field.
     let table = table
         .filter(|table| table.table_type != TableType::Stable && is_our_catalog(command.catalog.as_deref()));
+    let table = table.filter(|table| table.schema.hidden_key().is_none());
     let keys = Vec::from_iter(
         table.iter().flat_map(|table| table.schema.columns.first().into_iter().chain(table.schema.key())),
     );

@@ -38,9 +38,8 @@ pub(super) fn of_table(table: &TableDescription) -> Schema {
     let field = |column: &ColumnDef| field(&column.name, column.data_type, table.database.options.precision);
     let columns = table
         .schema
-        .columns
-        .iter()
-        .map(|column| field(column).with_nullable(column.id != ColumnId::TIMESTAMP && !column.is_key));
+        .visible_columns()
+        .map(|(_, column)| field(column).with_nullable(column.id != ColumnId::TIMESTAMP && !column.is_key));
     let tags = table.schema.tags.iter().filter(|_| table.table_type == TableType::Stable).map(|tag| {
         let mut field = field(tag);
         field.metadata_mut().insert(TAG_KEY.to_owned(), "true".to_owned());

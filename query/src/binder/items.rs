@@ -70,7 +70,7 @@ pub(crate) fn expand(items: &[SelectItem], scope: &Scope) -> Result<Vec<Item>> {
 /// A super table shows its tags behind its columns, unless it is part of a join.
 fn wildcard(table: &ScopeTable, joined: bool) -> impl Iterator<Item = Item> + '_ {
     let tags = table.kind == SourceKind::Stable && !joined;
-    table.columns.iter().filter(move |c| c.role == Role::Data || (tags && c.role == Role::Tag)).map(|c| {
+    table.visible_columns().filter(move |c| c.role == Role::Data || (tags && c.role == Role::Tag)).map(|c| {
         Item {
             name: c.name.to_string(),
             alias: None,
@@ -158,7 +158,7 @@ fn calls_of_star(function: &str, qualifier: Option<&str>, scope: &Scope, into: &
         scope.tables_called(qualifier).filter(|table| qualifier.is_some() || !scope.is_shadowed(table))
     {
         let qualifier = table.alias.as_deref().filter(|_| scope.tables.len() > 1);
-        for column in table.columns.iter().filter(|c| c.role == Role::Data) {
+        for column in table.visible_columns().filter(|c| c.role == Role::Data) {
             let arg = Expr::Column {
                 qualifier: qualifier.map(str::to_owned),
                 name: column.name.to_string(),

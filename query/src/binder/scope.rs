@@ -72,6 +72,22 @@ pub(crate) struct ScopeTable {
 pub(crate) struct ColumnNames(OnceCell<HashMap<Arc<str>, Vec<usize>>>);
 
 impl ScopeTable {
+    /// Whether the column at `index` is the hidden key of a table.
+    pub(crate) fn is_hidden_key(&self, index: usize) -> bool {
+        self.kind == SourceKind::Normal
+            && index == 1
+            && self.columns.get(index).is_some_and(|column| &*column.name == model::HIDDEN_KEY)
+    }
+
+    /// The columns without the hidden key.
+    pub(crate) fn visible_columns(&self) -> impl Iterator<Item = &ScopeColumn> {
+        self.columns
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| !self.is_hidden_key(*index))
+            .map(|(_, column)| column)
+    }
+
     fn called<'t>(&'t self, name: &str) -> impl Iterator<Item = &'t ScopeColumn> + use<'t> {
         let names = self.names.0.get_or_init(|| {
             let mut names: HashMap<Arc<str>, Vec<usize>> = HashMap::new();

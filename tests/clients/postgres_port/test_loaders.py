@@ -50,21 +50,34 @@ def test_adbc_creates_and_replaces_a_table(port, database, connection):
         assert stored(connection) == ROWS[1:]
 
 
-def test_adbc_is_refused_where_times_would_shift_or_devices_be_lost(port, database, connection):
+def test_adbc_is_refused_where_times_would_shift(port, database, connection):
     naive = FRAME.assign(timestamp=FRAME.timestamp.dt.tz_localize(None))
     with adbc.connect(port.url(database)) as loader:
         FRAME.to_sql("t", loader, schema="public", index=False)
-        for bad, message in [
-            (naive, "without a time zone"),
-            (FRAME.assign(device="a", sensor=[1, 2]), "another sensor"),
-        ]:
-            with loader.cursor() as cursor:
-                cursor.execute("SET TimeZone = 'Europe/Berlin'")
-            with pytest.raises((adbc.Error, pd.errors.DatabaseError)) as refusal:
-                bad.to_sql("t", loader, schema="public", if_exists="replace", index=False)
-            assert message in str(refusal.value.__cause__ or refusal.value)
-            loader.rollback()
-            assert stored(connection) == ROWS
+        with loader.cursor() as cursor:
+            cursor.execute("SET TimeZone = 'Europe/Berlin'")
+        with pytest.raises((adbc.Error, pd.errors.DatabaseError)) as refusal:
+            naive.to_sql("t", loader, schema="public", if_exists="replace", index=False)
+        assert "without a time zone" in str(refusal.value.__cause__ or refusal.value)
+        loader.rollback()
+        assert stored(connection) == ROWS
+
+
+def test_a_block_is_one_load_and_a_statement_outside_of_it_another(port, database, connection):
+    connection.execute("CREATE TABLE t (ts timestamptz, device text, v float8)")
+    insert = "INSERT INTO t VALUES ('2026-01-01', 'a', {})"
+    warnings = []
+    connection.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
+    connection.execute(f"{insert.format(1)}; {insert.format(2)}")
+    assert stored(connection) == [("a", 2)]
+    assert ["earlier load" in warning for warning in warnings] == [True]
+    with connection.transaction():
+        connection.execute(insert.format(3))
+        with connection.cursor().copy("COPY t FROM STDIN") as copy:
+            copy.write_row(("2026-01-01", "a", 4))
+    assert sorted(stored(connection)) == [("a", 3), ("a", 4)]
+    with connection.cursor().copy("COPY t TO STDOUT") as copy:
+        assert [len(row) for row in copy.rows()] == [3, 3]
 
 
 def test_a_drop_waits_for_its_commit(port, database, connection):

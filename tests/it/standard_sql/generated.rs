@@ -12,6 +12,12 @@ async fn queries_match_postgresql() {
 }
 
 #[tokio::test]
+#[ignore = "real clients: needs Python and PostgreSQL; run tests/clients/run"]
+async fn loads_of_frames_match_postgresql() {
+    run("test_frames.py").await;
+}
+
+#[tokio::test]
 #[ignore = "extended suite: thousands of writes, each also on PostgreSQL"]
 async fn extended_writes_match_postgresql() {
     run("test_writes.py").await;

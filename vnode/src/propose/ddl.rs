@@ -12,8 +12,8 @@ use wal::Kind;
 
 use super::write::check_new_name;
 use super::{
-    Checked, Context, CreateTable, CreateTableKind, DropTable, Overlay, TableChange, TableDdl, no_stable,
-    set_tags, stables, tags,
+    Checked, Context, CreateTable, CreateTableKind, DropTable, Overlay, ReplaceTable, TableChange, TableDdl,
+    no_stable, set_tags, stables, tags,
 };
 use crate::record::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, SchemaStep};
 use crate::state::{TableKey, VnodeState};
@@ -39,6 +39,10 @@ pub(crate) fn tables(
         TableDdl::Drop(tables) | TableDdl::DropClaimed(tables, _) => {
             tables.iter().try_for_each(|table| not_moved(&table.name))?;
             drop_tables(state, tables)
+        }
+        TableDdl::Replace(table) => {
+            not_moved(&table.0.name)?;
+            replace_table(state, context, overlay, table.0)
         }
         TableDdl::Alter { name, change } => not_moved(&name).and_then(|()| alter_table(state, &name, change)),
         TableDdl::Claim { name, .. } => not_moved(&name).map(|()| Vec::new()),
@@ -82,6 +86,22 @@ fn create_tables(
         overlay.next_table += 1;
     }
     if created.is_empty() { Ok(Vec::new()) } else { meta(&[MetaRecord::CreateTables(created)]) }
+}
+
+/// Nothing is dropped unless the new table is valid.
+fn replace_table(
+    state: &VnodeState,
+    context: &Context,
+    overlay: &mut Overlay,
+    ReplaceTable { name, schema, ttl_days, comment, .. }: ReplaceTable,
+) -> Result<Vec<Checked>> {
+    let mut records = drop_tables(state, vec![DropTable { name: name.clone(), if_exists: false }])?;
+    let kind = CreateTableKind::Normal(schema);
+    let table = CreateTable { name, if_not_exists: false, kind, ttl_days, comment };
+    let table = new_table(state, context.uid(overlay.next_table)?, table)?;
+    overlay.next_table += 1;
+    records.extend(meta(&[MetaRecord::CreateTables(vec![table])])?);
+    Ok(records)
 }
 
 fn new_table(state: &VnodeState, uid: TableUid, table: CreateTable) -> Result<NewTable> {

@@ -11,7 +11,7 @@ use proto::write::WriteBlock;
 use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
 use stored_types::pb::vnode as pb;
-use stored_types::{HasMessage, message};
+use stored_types::{HasMessage, Protobuf, message};
 
 use crate::record::{Fence, SchemaChange, TopicDefinition};
 
@@ -213,6 +213,35 @@ pub enum TableDdl {
     /// Sets those of the tags that are NULL, unless SET TAG may have made them so. Children and tags that no longer exist are
     /// skipped.
     FillTags(Vec<ChildTags>),
+    /// Drops a table and creates a normal table with its name, in one proposal. It ends the holder's claim.
+    Replace(Protobuf<ReplaceTable>),
+}
+
+/// A normal table that takes the place of a claimed one. It needs [`model::Feature::HiddenKeys`].
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReplaceTable {
+    /// The name of both.
+    pub name: String,
+    /// The holder of the claim.
+    pub holder: u64,
+    /// The new columns.
+    pub schema: TableSchema,
+    /// The TTL; 0 means no expiry.
+    pub ttl_days: u32,
+    /// COMMENT
+    pub comment: Option<String>,
+}
+
+message!(ReplaceTable = pb::ReplaceTable { name, holder, schema, ttl_days, comment });
+
+impl HasMessage for ReplaceTable {
+    type Message = pb::ReplaceTable;
+}
+
+impl From<ReplaceTable> for TableDdl {
+    fn from(table: ReplaceTable) -> Self {
+        Self::Replace(Protobuf(table))
+    }
 }
 
 /// What a claim does with other clients' changes of its table.
@@ -256,6 +285,7 @@ impl TableDdl {
             Self::Create(tables) | Self::CreateClaimed(tables, _) => {
                 tables.iter().any(|table| matches!(table.kind, CreateTableKind::Normal(_)))
             }
+            Self::Replace(_) => true,
             Self::Alter { change, .. } => {
                 matches!(
                     change,

@@ -9,9 +9,9 @@ use model::{Error, Result};
 use query::insert::file::{Block, InsertFile};
 
 use self::source::Source;
-use super::load_keys::LoadKeys;
 use super::written::Written;
 use crate::engine::Engine;
+use crate::load::LoadKeys;
 use crate::session::{Session, StatementContext};
 
 impl Engine {

@@ -28,6 +28,7 @@ use super::template::{chunks, run_planning};
 use super::written::Written;
 use crate::engine::Engine;
 use crate::execution::outcome::{Outcome, ResultStream};
+use crate::load::Load;
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
 pub(crate) use syntax::InsertSelect;
@@ -127,9 +128,11 @@ impl Engine {
             }
             let keys = WrittenKeys::new(target.composite_key, &result.query.memory);
             let written = Written { rows: 0, warnings: target.warnings };
-            let mut load = Load { engine: self, session, cx, target, keys, rows_read: 0, written };
-            let loaded = load.write_all(Chunks { result, has_ended: false }, reads_target).await;
-            let written = load.written;
+            let load = cx.load.clone().unwrap_or_default();
+            let mut writer =
+                ChunkWriter { engine: self, session, cx, target, keys, load, rows_read: 0, written };
+            let loaded = writer.write_all(Chunks { result, has_ended: false }, reads_target).await;
+            let written = writer.written;
             loaded.map(|()| written).map_err(|error| after_rows(error, written.rows, reads_target))
         })
     }
@@ -247,17 +250,18 @@ impl Chunks {
 }
 
 /// Writes chunks to the target.
-struct Load<'a> {
+struct ChunkWriter<'a> {
     engine: &'a Engine,
     session: &'a Session,
     cx: &'a StatementContext,
     target: Target,
     keys: WrittenKeys,
+    load: Load,
     rows_read: usize,
     written: Written,
 }
 
-impl Load<'_> {
+impl ChunkWriter<'_> {
     async fn write_all(&mut self, mut chunks: Chunks, reads_target: bool) -> Result<()> {
         let Some(first) = chunks.read().await? else { return Ok(()) };
         if chunks.has_ended || !reads_target {
@@ -295,9 +299,13 @@ impl Load<'_> {
             let (rows, bytes) = (part.rows(), template.planning_bytes(&part));
             let _memory = engine.reserve_request(bytes).await?;
             let mut plan = engine.plan_bound(session, cx, template, &[part], self.rows_read, bytes).await?;
-            run_planning(bytes, || self.keys.merge(&mut plan))?;
+            let keyless = engine.keyless_tables(cx, &mut plan).await?;
+            if keyless.is_empty() {
+                run_planning(bytes, || self.keys.merge(&mut plan))?;
+            }
             let is_server_timed = || mentions_clock(template.sql());
-            self.written += engine.write_statement(session, cx, plan, &is_server_timed).await?;
+            self.written +=
+                engine.write_in_load(session, cx, plan, keyless, &self.load, &is_server_timed).await?;
             self.rows_read += rows;
         }
         Ok(())

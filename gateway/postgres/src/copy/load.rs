@@ -124,7 +124,7 @@ impl CopyIn {
 
     /// The warnings to send before the tag or the error.
     pub fn take_notices(&mut self) -> Vec<Notice> {
-        let Progress { rejections, repeated, .. } = &self.progress;
+        let Progress { rejections, warnings: of_engine, .. } = &self.progress;
         let (rejected, is_ignored) = (rejections.count(), self.writer.on_error == OnError::Ignore);
         let is_first_in_error = !is_ignored && (self.is_complete || self.writer.on_error == OnError::Stop);
         let mut notices = Vec::from_iter(rejections.warnings().skip(usize::from(is_first_in_error)));
@@ -140,7 +140,7 @@ impl CopyIn {
             self.decoder.has_excess.then(|| "the data after the end marker was ignored".to_owned()),
         ];
         let mut warnings = times.warnings;
-        warnings.replaced = *repeated;
+        warnings += *of_engine;
         let texts = summaries.into_iter().flatten().chain(warnings.lines());
         notices.extend(texts.map(|text| Notice::warning("01000", text)));
         notices

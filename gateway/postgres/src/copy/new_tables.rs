@@ -135,6 +135,7 @@ mod tests {
             dialect: SqlDialect::Standard,
             now_ns: 1_798_761_600_000_000_000,
             is_postgres: true,
+            load: None,
         };
         let mut tables = NewTables::default();
         tables.add(Some(NewTable::parse(&cx, &format!(r#"CREATE TABLE "d" . "t" ({columns})"#)).unwrap().0));

@@ -1,5 +1,7 @@
 //! What a load has stored and rejected, and how the client learns of it.
 
+use query::literal::Warnings;
+
 use crate::errors::{Notice, PgError};
 
 /// How many rejected rows are described. The others are counted.
@@ -56,8 +58,7 @@ impl Rejections {
 #[derive(Default)]
 pub(super) struct Progress {
     pub stored: u64,
-    /// Stored rows that are known to have replaced another one of the load.
-    pub repeated: u64,
+    pub warnings: Warnings,
     pub rejections: Rejections,
     /// The line of the last stored row.
     pub last_line: u64,
@@ -69,7 +70,7 @@ impl Progress {
     /// Adds the progress of a later batch.
     pub fn merge(&mut self, later: Self) {
         self.stored += later.stored;
-        self.repeated += later.repeated;
+        self.warnings += later.warnings;
         self.rejections.merge(later.rejections);
         self.last_line = self.last_line.max(later.last_line);
         self.uncertain_lines = self.uncertain_lines.or(later.uncertain_lines);

@@ -17,7 +17,7 @@ pub(super) struct Target {
     pub is_row_time: bool,
 }
 
-/// All columns of a table. Those of a super table are followed by its tags and `tbname`, as in the catalog.
+/// The visible columns of a table. Those of a super table are followed by its tags and `tbname`, as in the catalog.
 pub(super) fn all_targets(table: &TableDescription) -> Vec<Target> {
     let target = |column: &ColumnDef, is_row_time| Target {
         name: column.name.clone(),
@@ -25,7 +25,8 @@ pub(super) fn all_targets(table: &TableDescription) -> Vec<Target> {
         is_key: column.is_key || is_row_time,
         is_row_time,
     };
-    let columns = table.schema.columns.iter().map(|column| target(column, column.id == ColumnId::TIMESTAMP));
+    let columns =
+        table.schema.visible_columns().map(|(_, column)| target(column, column.id == ColumnId::TIMESTAMP));
     let mut targets = Vec::from_iter(columns);
     if table.table_type == TableType::Stable {
         targets.extend(table.schema.tags.iter().map(|tag| target(tag, false)));

@@ -6,6 +6,7 @@ use engine::{Engine, LoadKeys, Session, StatementContext};
 use model::{Code, Error, Result};
 use query::ast::ObjectName;
 use query::binding::Binding;
+use query::literal::Warnings;
 
 use super::decoder::Batch;
 use super::options::OnError;
@@ -31,12 +32,12 @@ pub(super) struct Written {
 }
 
 impl Writer {
-    /// Stores all rows, or none if one of them is invalid. Returns how many replace another row of the load.
-    pub async fn insert(&self, rows: Binding, keys: Option<&mut LoadKeys>) -> Result<u64> {
+    /// Stores all rows, or none if one of them is invalid. Returns the engine's warnings.
+    pub async fn insert(&self, rows: Binding, keys: Option<&mut LoadKeys>) -> Result<Warnings> {
         self.session.check_open()?;
         let (table, columns) = (self.table.clone(), Some(self.columns.clone()));
         let written = self.engine.load_arrays(&self.session, &self.cx, table, columns, rows, keys).await?;
-        Ok(written.warnings.replaced)
+        Ok(written.warnings)
     }
 
     /// Stores the rows in their order. If the engine refuses some, halving the batch finds them.
@@ -46,9 +47,9 @@ impl Writer {
         while let Some((start, lines)) = parts.pop() {
             let (Some(&first), Some(&last)) = (lines.first(), lines.last()) else { continue };
             match self.insert(batch.rows.slice(start..start + lines.len()), Some(&mut keys)).await {
-                Ok(replaced) => {
+                Ok(warnings) => {
                     progress.stored += lines.len() as u64;
-                    progress.repeated += replaced;
+                    progress.warnings += warnings;
                     progress.last_line = last;
                 }
                 Err(error) if !is_about_row(error.code()) => {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{BlockDrops, ClientInfo, Engine, Outcome, Session, StatementContext, TypedStatement};
+use engine::{BlockDrops, ClientInfo, Engine, Load, Outcome, Session, StatementContext, TypedStatement};
 use model::{Error, SqlDialect};
 use query::plan::OutputColumn;
 
@@ -29,6 +29,8 @@ pub(crate) struct State {
     drops: BlockDrops,
     named_tables: NamedTables,
     new_tables: NewTables,
+    /// That of the transaction block. Outside of one, that of a simple query's statement, or of all executions until Sync.
+    load: Load,
 }
 
 /// A statement for the engine or the catalog.
@@ -68,6 +70,7 @@ impl State {
             drops: BlockDrops::default(),
             named_tables: NamedTables::default(),
             new_tables: NewTables::default(),
+            load: Load::default(),
         }
     }
 
@@ -113,6 +116,13 @@ impl State {
     /// Call this before ReadyForQuery. Outside a transaction block, local settings end here.
     pub fn end_implicit(&mut self) {
         self.control.end_implicit();
+        self.end_load();
+    }
+
+    fn end_load(&mut self) {
+        if self.control.status() == b'I' {
+            self.load = Load::default();
+        }
     }
 
     pub fn statement_timeout(&self) -> Option<Duration> {
@@ -130,6 +140,7 @@ impl State {
 
     /// Runs one statement from [`Self::split_first`].
     pub async fn run(&mut self, sql: &str) -> PgResult<Reply> {
+        self.end_load();
         let statement = Statement::parse(sql, self.control.settings.dialect())?;
         let request = Request::Text(statement.passed_on(sql).unwrap_or_default());
         self.perform(&statement, request).await
@@ -187,7 +198,12 @@ impl State {
         self.control.admit(statement)?;
         match statement {
             Statement::Empty => Ok(Reply::Empty),
-            Statement::Command(command) => self.command(command).await,
+            Statement::Command(command) => {
+                if matches!(command, Command::End { .. }) {
+                    self.load = Load::default();
+                }
+                self.command(command).await
+            }
             Statement::Sql(verb) => self.pass_on(verb, request).await,
             Statement::Copy(copy) => self.copy(copy).await,
             Statement::Declare(cursor) => {
@@ -459,7 +475,11 @@ impl State {
     fn context(&self) -> StatementContext {
         let settings = &self.control.settings;
         let cx = self.engine.context(settings.database().map(str::to_owned), settings.style().zone);
-        StatementContext { is_postgres: true, ..cx.with_dialect(settings.dialect()) }
+        StatementContext {
+            is_postgres: true,
+            load: Some(self.load.clone()),
+            ..cx.with_dialect(settings.dialect())
+        }
     }
 }
 

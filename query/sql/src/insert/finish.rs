@@ -12,7 +12,7 @@ use proto::write::{TableName, TableRun, WriteBlock};
 
 use super::gather::{Batch, Gather, Relation, Run};
 use super::merge::{self, Assembled};
-use super::{InsertPlan, MergedRows, VgroupWrite};
+use super::{InsertPlan, NormalRows, VgroupWrite};
 use crate::literal::Warnings;
 
 /// A batch whose columns are finished.
@@ -113,36 +113,48 @@ fn finish_relation(mut relation: Relation, now_ns: i64, writes: &mut Writes) -> 
     let precision = relation.database.options.precision;
     let batches: Vec<Finished> =
         std::mem::take(&mut relation.batches).into_iter().map(|b| Finished::new(b, precision)).collect();
-    let affected_before = writes.plan.affected;
-    for batch in &batches {
-        check_times(&relation, batch, now_ns)?;
-        if let Some(slot) = plain_slot(&relation, batch) {
+    batches.iter().try_for_each(|batch| check_times(&relation, batch, now_ns))?;
+    let (None, Some(table)) = (relation.stable, relation.tables.first()) else {
+        return push_blocks(&relation, &batches, writes);
+    };
+    let columns = batches.iter().map(|batch| with_ids(&relation, &batch.places, batch.columns.clone()));
+    let mut rows = NormalRows {
+        database: Arc::clone(&relation.database),
+        table: table.name.clone(),
+        schema: Arc::clone(&relation.schema),
+        batches: columns.collect(),
+        merged: 0,
+    };
+    let unmerged = writes.plan.affected + batches.iter().map(|batch| batch.ticks().len() as u64).sum::<u64>();
+    if rows.lack_hidden_key() {
+        rows.batches.iter().try_for_each(|columns| proto::size::check_rows(&relation.schema, columns))?;
+        writes.plan.affected = unmerged;
+    } else {
+        push_blocks(&relation, &batches, writes)?;
+        rows.merged = unmerged.saturating_sub(writes.plan.affected);
+    }
+    writes.plan.normal.push(rows);
+    Ok(())
+}
+
+fn push_blocks(relation: &Relation, batches: &[Finished], writes: &mut Writes) -> Result<()> {
+    for batch in batches {
+        if let Some(slot) = plain_slot(relation, batch) {
             let runs = batch.runs.iter().map(|run| (run.table, run.end));
-            let block = block(&relation, &batch.places, batch.columns.clone(), runs)?;
-            writes.push(&relation, slot, block)?;
+            let block = block(relation, &batch.places, batch.columns.clone(), runs)?;
+            writes.push(relation, slot, block)?;
         } else {
-            for part in merge::rearrange(&relation, batch)? {
-                let block = assembled(&relation, part.1)?;
-                writes.push(&relation, part.0, block)?;
+            for part in merge::rearrange(relation, batch)? {
+                let block = assembled(relation, part.1)?;
+                writes.push(relation, part.0, block)?;
             }
         }
     }
     if relation.tables.iter().any(|t| t.scattered) {
-        for part in merge::scattered(&relation, &batches)? {
-            let block = assembled(&relation, part.1)?;
-            writes.push(&relation, part.0, block)?;
+        for part in merge::scattered(relation, batches)? {
+            let block = assembled(relation, part.1)?;
+            writes.push(relation, part.0, block)?;
         }
-    }
-    let rows: usize = batches.iter().map(|batch| batch.ticks().len()).sum();
-    if let (None, Some(table)) = (relation.stable, relation.tables.first())
-        && writes.plan.affected - affected_before < rows as u64
-    {
-        let batches = batches.into_iter().map(|batch| with_ids(&relation, &batch.places, batch.columns));
-        writes.plan.merged.push(MergedRows {
-            database: relation.database.id,
-            table: table.name.clone(),
-            batches: batches.collect(),
-        });
     }
     Ok(())
 }

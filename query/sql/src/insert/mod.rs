@@ -21,10 +21,7 @@ mod template;
 use std::sync::Arc;
 
 use arrow_array::ArrayRef;
-use model::{
-    Code, ColumnId, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableSchema, TableUid, VgroupId,
-    Zone,
-};
+use model::{Code, ColumnId, DatabaseInfo, Error, Result, StableInfo, TableSchema, TableUid, VgroupId, Zone};
 use proto::write::WriteBlock;
 
 pub use prepare::{Parameter, PreparedInsert, prepare_insert};
@@ -117,19 +114,33 @@ pub struct InsertPlan {
     pub composite_key: Option<ColumnId>,
     /// What to tell the user once it is written.
     pub warnings: Warnings,
-    /// The normal tables in which rows with the same key were merged.
-    pub merged: Vec<MergedRows>,
+    /// The rows of each normal table. Those that [lack their hidden key](NormalRows::lack_hidden_key) are only here.
+    pub normal: Vec<NormalRows>,
 }
 
 /// The rows that a statement has for one normal table, before those with the same key were merged.
 #[derive(Clone, Debug)]
-pub struct MergedRows {
+pub struct NormalRows {
     /// The table's database.
-    pub database: DatabaseId,
+    pub database: Arc<DatabaseInfo>,
     /// The table's name.
     pub table: String,
+    /// The schema that they were read with.
+    pub schema: Arc<TableSchema>,
     /// The supplied columns, for each list of columns in the statement.
     pub batches: Vec<Vec<(ColumnId, ArrayRef)>>,
+    /// How many were merged with another one.
+    pub merged: u64,
+}
+
+impl NormalRows {
+    /// Whether the caller must compute their key, and add them to the plan's writes.
+    #[must_use]
+    pub fn lack_hidden_key(&self) -> bool {
+        let lacks =
+            |key: ColumnId| self.batches.iter().any(|columns| columns.iter().all(|(id, _)| *id != key));
+        self.schema.hidden_key().is_some_and(|key| lacks(key.id))
+    }
 }
 
 /// What one vgroup is to write.

@@ -59,7 +59,7 @@ impl RowReader<'_, '_> {
     ) -> Result<()> {
         let schema = Arc::clone(&self.relation.schema);
         let written: Vec<usize> = match names {
-            None => (0..schema.columns.len()).collect(),
+            None => schema.visible_columns().map(|(place, _)| place).collect(),
             Some(names) => {
                 let scan = &*self.scan;
                 let place = |(name, at): &(String, usize)| {
@@ -300,7 +300,7 @@ pub(super) fn column_places(
         return Err(Error::text(Code::InvalidOperation, "Primary timestamp column should not be null")
             .hint("the column list must name the primary timestamp"));
     }
-    if schema.key().is_some() && set.get(1) != Some(&1) {
+    if schema.key().is_some() && schema.hidden_key().is_none() && set.get(1) != Some(&1) {
         return Err(Error::text(Code::InvalidOperation, "Primary key column should not be none")
             .hint("the column list must name the composite key"));
     }

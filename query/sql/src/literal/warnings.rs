@@ -34,11 +34,20 @@ const LENIENCIES: [(Leniency, &str); 8] = [
     (Leniency::TextColumn, "a text column was converted to the type of its target: cast it"),
 ];
 
+const CORRECTED: &str = "rows of an earlier load were replaced, because they have the same time and key: to keep both, \
+    send them in one load; to correct rows without this warning, declare a primary key";
+const ADDED_KEY: &str = "rows of this load have the same time and key, so their table now has a hidden key: it keeps \
+    every different row, and a later load adds rows instead of correcting them";
+
 /// The warnings of one write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Warnings {
     /// Rows that were merged with another row of the write, because they have the same key.
     pub replaced: u64,
+    /// Whether a row has changed one of an earlier load, in a table without a declared key.
+    pub has_corrected: bool,
+    /// Whether a table has been given a hidden key.
+    pub has_added_key: bool,
     /// One bit for each [`Leniency`].
     leniencies: u16,
 }
@@ -72,13 +81,17 @@ impl Warnings {
             )
         });
         let made = LENIENCIES.into_iter().filter(|(leniency, _)| self.contains(*leniency));
-        replaced.into_iter().chain(made.map(|(_, text)| text.to_owned())).collect()
+        let keys = [(self.has_corrected, CORRECTED), (self.has_added_key, ADDED_KEY)];
+        let keys = keys.into_iter().filter_map(|(applies, text)| applies.then_some(text));
+        replaced.into_iter().chain(keys.chain(made.map(|(_, text)| text)).map(str::to_owned)).collect()
     }
 }
 
 impl AddAssign for Warnings {
     fn add_assign(&mut self, other: Self) {
         self.replaced += other.replaced;
+        self.has_corrected |= other.has_corrected;
+        self.has_added_key |= other.has_added_key;
         self.leniencies |= other.leniencies;
     }
 }

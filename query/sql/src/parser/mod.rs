@@ -62,7 +62,7 @@ use no_effect::NoEffect;
 pub use no_effect::ttl_note;
 use parameter::Parameters;
 pub use parameter::{count_parameters, count_parameters_in, parse_prepared, parse_prepared_in};
-pub use postgres_table::GUESSED_KEY_COMMENT;
+pub use postgres_table::{GUESSED_KEY_COMMENT, MAY_GET_KEY_COMMENT};
 pub use script::split_statements_in;
 pub use standard::{
     Inputs, Lexeme, LexemeKind, QueryTemplate, StandardLexer, StatementTemplate, bind_arguments,

@@ -16,6 +16,10 @@ use crate::lexer::TokenKind;
 /// the text must not change.
 pub const GUESSED_KEY_COMMENT: &str = "no primary key was declared";
 
+/// In the comment of a table without a declared key that may still get a hidden one. Tables of releases before 0.5 lack it.
+/// The text must not change either.
+pub const MAY_GET_KEY_COMMENT: &str = "gets a hidden key if a load repeats a key";
+
 /// The types that take no length.
 const ALIASES: &[(&[&str], DataType)] = &[
     (&["BOOLEAN"], DataType::Bool),

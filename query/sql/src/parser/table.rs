@@ -6,7 +6,7 @@ use model::limits::{check_columns, check_tags};
 use model::{Code, ColumnStorage, Compression, DataType, Encoding, Error, Level, Result, check_key_type};
 
 use super::no_effect::NoEffect;
-use super::postgres_table::{GUESSED_KEY_COMMENT, Spelling};
+use super::postgres_table::{GUESSED_KEY_COMMENT, MAY_GET_KEY_COMMENT, Spelling};
 use super::types::TypePlace;
 use super::unsupported::{NO_HYPERTABLES, NO_NORMAL_TAGS, NO_VIRTUAL_TABLES};
 use super::{NameKind, Parser, check_name, is_system_database};
@@ -74,8 +74,10 @@ impl Parser<'_> {
         if is_key_guessed {
             let comment = match options.comment.take() {
                 Some(own) if own.ends_with(GUESSED_KEY_COMMENT) => own,
-                Some(own) if !own.is_empty() => format!("{own}; {GUESSED_KEY_COMMENT}"),
-                _ => GUESSED_KEY_COMMENT.to_owned(),
+                Some(own) if !own.is_empty() => {
+                    format!("{own}; {MAY_GET_KEY_COMMENT}; {GUESSED_KEY_COMMENT}")
+                }
+                _ => format!("{MAY_GET_KEY_COMMENT}; {GUESSED_KEY_COMMENT}"),
             };
             if comment.len() > COMMENT_BYTES_MAX {
                 return Err(Error::of(Code::CommentTooLong).hint("shorten it, or declare a primary key"));

@@ -51,7 +51,7 @@ pub(crate) fn plan_row_query(
     let columns = fields.iter().enumerate().map(|(index, field)| SourceColumn {
         name: field.name().clone(),
         declared: None,
-        is_hidden: index + 1 == fields.len(),
+        is_hidden: index + 1 == fields.len() || (index == 1 && field.name() == model::HIDDEN_KEY),
         is_timeline: index == 0,
     });
     let sources = [Source {

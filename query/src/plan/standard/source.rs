@@ -150,6 +150,7 @@ fn columns_of(table: &ScopeTable) -> Vec<SourceColumn> {
         name: unique_name(&column.name, index, &mut taken),
         declared: Some(column.ty.declared()),
         is_hidden: column.role == Role::Tbname
+            || table.is_hidden_key(index)
             || (column.role == Role::Tag && table.kind == SourceKind::Child),
         is_timeline: table.timeline == Some(index),
     });

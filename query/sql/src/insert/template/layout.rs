@@ -42,9 +42,9 @@ impl InsertTemplate {
     pub fn with_current_columns(mut self, catalog: &mut dyn InsertCatalog) -> Result<Self> {
         let Some(target) = self.fixed_target(catalog)? else { return Ok(self) };
         let schema = schema_of(&target);
-        self.columns.get_or_insert_with(|| names_of(&schema.columns));
+        self.columns.get_or_insert_with(|| names_of(schema.visible_columns().map(|(_, column)| column)));
         if let Some(using) = &mut self.using {
-            using.tags.get_or_insert_with(|| names_of(&schema.tags));
+            using.tags.get_or_insert_with(|| names_of(schema.tags.iter()));
         }
         Ok(self)
     }
@@ -137,7 +137,7 @@ impl InsertTemplate {
         layouts.collect()
     }
 
-    /// The role and schema index of each name. Without a list, these are all tags or else all columns.
+    /// The role and schema index of each name. Without a list, these are all tags or else all visible columns.
     fn resolve(
         &self,
         names: Option<&Names>,
@@ -149,8 +149,10 @@ impl InsertTemplate {
         let tags = schema.tags.iter().enumerate().map(|(index, tag)| (&*tag.name, (Role::Tag, index)));
         let known = columns.chain(tags).chain([(TBNAME, (Role::TableName, 0))]);
         let Some(names) = names else {
+            let hidden = schema.hidden_key().map(|_| (Role::Column, 1));
             return Ok(known
                 .map(|(_, found)| found)
+                .filter(|found| Some(*found) != hidden)
                 .filter(|(role, _)| roles.first() == Some(role))
                 .collect());
         };
@@ -195,8 +197,8 @@ pub(super) fn bound_target(name: &ObjectName, catalog: &mut dyn InsertCatalog) -
     Ok(target)
 }
 
-fn names_of(columns: &[ColumnDef]) -> Names {
-    columns.iter().map(|column| (column.name.clone(), 0)).collect()
+fn names_of<'c>(columns: impl Iterator<Item = &'c ColumnDef>) -> Names {
+    columns.map(|column| (column.name.clone(), 0)).collect()
 }
 
 fn check_count(code: Code, what: &str, expected: usize, given: usize) -> Result<()> {

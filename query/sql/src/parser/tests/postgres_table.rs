@@ -96,10 +96,12 @@ fn the_time_moves_to_the_front_and_a_row_id_joins_the_key() {
 
 #[test]
 fn a_guessed_key_is_recorded_in_the_comment() {
+    let guessed = "gets a hidden key if a load repeats a key; no primary key was declared";
+    let with_own = format!("own; {guessed}");
     for (definition, expected) in [
-        ("(ts timestamptz, v int)", Some("no primary key was declared")),
-        ("(site int, ts timestamp)", Some("no primary key was declared")),
-        ("(ts timestamptz, v int) COMMENT 'own'", Some("own; no primary key was declared")),
+        ("(ts timestamptz, v int)", Some(guessed)),
+        ("(site int, ts timestamp)", Some(guessed)),
+        ("(ts timestamptz, v int) COMMENT 'own'", Some(with_own.as_str())),
         ("(ts timestamptz PRIMARY KEY, site text)", None),
         ("(ts timestamptz, _dlt_id text)", None),
         ("(ts timestamp, site varchar(9))", None),

@@ -11,8 +11,7 @@ use model::{Error, Result};
 use proto::keys::RowKeys;
 use query::insert::InsertPlan;
 
-use crate::engine::Engine;
-use crate::request_memory::RequestMemory;
+use crate::request_memory::{RequestBudget, RequestMemory};
 
 const BYTES_MAX: usize = 64 << 20;
 /// The memory of one series, run and key, including the spare capacity of its collection.
@@ -40,12 +39,26 @@ pub struct LoadKeys {
 
 impl LoadKeys {
     /// Remembers the keys of `plan`, and adds those that were known to its warnings.
-    pub(super) async fn record(&mut self, engine: &Engine, plan: &mut InsertPlan) -> Result<()> {
+    pub(crate) async fn record(&mut self, budget: &RequestBudget, plan: &mut InsertPlan) -> Result<()> {
+        plan.warnings.replaced += self.add_plan(plan)?;
+        self.charge(budget).await
+    }
+
+    /// Whether keys may have been forgotten.
+    pub(super) const fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    pub(super) fn contains(&self, id: u64, ticks: i64) -> bool {
+        self.series.get(&id).is_some_and(|series| series.latest == ticks || series.contains(ticks))
+            || self.others.contains(&key_of(id, ticks))
+    }
+
+    /// Reserves the memory of the keys that were added.
+    pub(super) async fn charge(&mut self, budget: &RequestBudget) -> Result<()> {
         if self.memory.is_none() {
-            self.memory = Some(engine.reserve_request(0).await?);
+            self.memory = Some(budget.reserve(0).await?);
         }
-        let repeats = self.add_plan(plan)?;
-        plan.warnings.replaced += repeats;
         let bytes = self.bytes;
         self.is_full |= bytes > BYTES_MAX;
         self.is_full |= !self.memory.as_mut().is_some_and(|memory| memory.grow_if_spare(bytes));
@@ -80,7 +93,7 @@ impl LoadKeys {
     }
 
     /// Returns how many of the `times` of a series were known.
-    fn add(&mut self, id: u64, times: &[i64]) -> u64 {
+    pub(super) fn add(&mut self, id: u64, times: &[i64]) -> u64 {
         let mut untracked = Series { runs: Vec::new(), latest: i64::MAX };
         let series = match self.series.entry(id) {
             Entry::Occupied(entry) => entry.into_mut(),
@@ -92,7 +105,7 @@ impl LoadKeys {
         };
         let mut repeats = 0;
         for &ticks in times {
-            let key = id.wrapping_add(ticks.cast_unsigned()).wrapping_mul(MULTIPLIER);
+            let key = key_of(id, ticks);
             let is_in_order = ticks > series.latest;
             if is_in_order {
                 series.latest = ticks;
@@ -116,7 +129,11 @@ impl LoadKeys {
     }
 }
 
-fn hash(value: impl Hash) -> u64 {
+const fn key_of(id: u64, ticks: i64) -> u64 {
+    id.wrapping_add(ticks.cast_unsigned()).wrapping_mul(MULTIPLIER)
+}
+
+pub(super) fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
@@ -177,6 +194,9 @@ mod tests {
             let start = batch * 10 - random.random_range(0..100_i64);
             let step = random.random_range(1..5_i64);
             let times = Vec::from_iter((0..random.random_range(0..8_i64)).map(|row| start + row * step));
+            for ticks in &times {
+                assert_eq!(keys.contains(id, *ticks), plain.contains(&(id, *ticks)), "batch={batch}");
+            }
             let known = times.iter().filter(|ticks| !plain.insert((id, **ticks))).count();
             assert_eq!(keys.add(id, &times), known as u64, "batch={batch}");
         }
