@@ -14,9 +14,9 @@
 //! 4. `managed_groups`, `system`, `topic_status`: the state of groups, vgroups and topics, and the system tables.
 //! 5. `resolve`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
-//! 7. `hooks`, `execution`, `auth`, `session`, `connections`, `compactions`, `running_backups`, `stream_registry`,
-//!    `schemaless_state`, `load`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`,
-//!    `keyed_lock`, `config`: its parts.
+//! 7. `hooks`, `execution`, `auth`, `session`, `load`, `connections`, `compactions`, `running_backups`, `stream_registry`,
+//!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`, `keyed_lock`,
+//!    `config`: its parts.
 
 mod auth;
 mod backfill;

@@ -13,7 +13,6 @@ use routing::{CatalogCache, SystemClock};
 use tokio::sync::{Notify, watch};
 
 use crate::connections::{ClientInfo, Connection, Registration};
-use crate::load::Load;
 
 /// A logged-in user. The session does not become idle while a request, stream or socket holds a clone.
 #[derive(Clone)]
@@ -230,7 +229,7 @@ pub struct StatementContext {
     pub is_postgres: bool,
     /// The load that the statement belongs to. Set on the PostgreSQL port and in Flight SQL, whose loads lose no row in a
     /// table without a declared key.
-    pub load: Option<Load>,
+    pub load: Option<crate::load::Load>,
 }
 
 impl StatementContext {

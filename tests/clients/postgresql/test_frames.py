@@ -1,4 +1,4 @@
-"""pandas, polars and ADBC load random frames with their defaults, and Tidemark stores the rows that PostgreSQL stores."""
+"""pandas, polars and ADBC load random frames with their defaults, and Tidemark stores what PostgreSQL stores."""
 
 import os
 import random
