@@ -116,7 +116,7 @@ async fn a_table_that_cannot_get_the_key_refuses_the_load() {
     check(&db, &db.root, "not finalized").await;
     db.node.mnode().raise_level_if_alone().await.unwrap();
     db.sql(&format!("CREATE USER u PASS '{PASSWORD}'")).await;
-    db.sql("GRANT WRITE ON d TO u").await;
+    db.sql("GRANT WRITE ON d.* TO u").await;
     check(&db, &log_in(&db.engine, "u", PASSWORD).await, "READ").await;
     db.sql("ALTER TABLE t KEEP 30000d").await;
     check(&db, &db.root, "KEEP").await;

@@ -24,8 +24,6 @@ use super::written::Written;
 use crate::engine::Engine;
 use crate::session::{Session, StatementContext};
 
-/// The column of pandas' index, over SQLAlchemy and over ADBC.
-const INDEX_NAMES: [&str; 2] = ["index", "__index_level_0__"];
 /// How often a statement is checked while other nodes check its table.
 const ATTEMPTS_MAX: u32 = 40;
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -234,19 +232,12 @@ fn compare(
     }
     let (table, device_column, key) =
         (&rows.table, &device_column.name, rows.schema.key().map(|key| key.name.as_str()));
-    let remedy = if key.is_some_and(|key| INDEX_NAMES.contains(&key)) {
-        "pandas numbers each frame from 0: load all as one, with pd.concat(frames, ignore_index=True), or give \
-             each frame an index range of its own"
-    } else {
-        "create the table again with a first column that names the whole device, as after df.insert(0, \
-             'device', df.site + '/' + df.sensor), or use a super table"
-    };
     let key = key.map(|key| format!(" and {key}")).unwrap_or_default();
     let what =
         format!("a row of {table} would replace one with the same time{key}, but another {device_column}");
     let quoted = quote_name(table);
     Err(Error::text(Code::RowsCollide, what).hint(format!(
-        "{remedy}; if {device_column} does not identify a device, turn this check off with \
-             ALTER TABLE {quoted} COMMENT ''"
+        "send all devices in one load, as with pd.concat(frames) and if_exists=\"replace\", or use a super table; if \
+         {device_column} does not identify a device, turn this check off with ALTER TABLE {quoted} COMMENT ''"
     )))
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use model::{
-    Code, ColumnDef, ColumnId, DataType, DatabaseInfo, Error, ErrorReason, Feature, HIDDEN_KEY, Result,
-    TableInfo, TableKind, TableSchema, Zone, quote_name,
+    Code, ColumnDef, DataType, DatabaseInfo, Error, ErrorReason, Feature, HIDDEN_KEY, Result, TableInfo,
+    TableKind, TableSchema, Zone, quote_name,
 };
 use query::insert::NormalRows;
 use query::parser::MAY_GET_KEY_COMMENT;
@@ -127,13 +127,15 @@ impl Rekey {
         }
         let interrupted = |error: Error| {
             tracing::warn!(table = name, copy, %error, "a table was interrupted while it got its hidden key");
-            error.about(format_args!("(while {name} got a hidden key; its earlier rows are in {copy})")).hint(
-                format!(
-                    "run INSERT INTO {} SELECT * FROM {}, which adds no row twice, and drop the copy",
-                    quote_name(name),
-                    quote_name(&copy)
-                ),
-            )
+            // Its own code could make a client repeat the load, which would succeed without those rows.
+            let what = format!(
+                "{name} may lack rows that are in {copy}, because adding its hidden key failed: {error}"
+            );
+            Error::text(Code::Io, what).hint(format!(
+                "run INSERT INTO {} SELECT * FROM {}, which adds no row twice, and drop the copy",
+                quote_name(name),
+                quote_name(&copy)
+            ))
         };
         match self.define(name, replacement(format!("{comment}; incomplete, more rows are in {copy}"))).await
         {
@@ -202,8 +204,7 @@ fn with_hidden_key(old: &TableSchema) -> Result<TableSchema> {
     let mut schema = TableSchema::new(Vec::new(), Vec::new());
     (schema.columns, schema.next_column_id) = (vec![time.clone()], old.next_column_id);
     for column in [key].into_iter().chain(others) {
-        let id: ColumnId = schema.next_column_id;
-        schema.append(ColumnDef { id, ..column }, false);
+        schema.append(ColumnDef { id: schema.next_column_id, ..column }, false);
     }
     Ok(schema)
 }

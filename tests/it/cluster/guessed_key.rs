@@ -44,3 +44,23 @@ async fn of_devices_that_write_one_key_through_different_nodes_only_one_is_store
     assert_eq!(accepted.len(), 8);
     assert_eq!(column::<String>(&connection, "SELECT site FROM d.t ORDER BY ts").await, accepted);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_gets_its_hidden_key_through_any_node() {
+    let args = vec!["--postgres".to_owned(), "127.0.0.1:0".to_owned()];
+    let cluster = Cluster::start_with(ClusterOptions { args, ..ClusterOptions::default() }).await;
+    let connection = cluster.connect().await;
+    query(&connection, "CREATE DATABASE d VGROUPS 1").await;
+    for id in 1..=3 {
+        let insert = |status: &str| format!("INSERT INTO t{id} VALUES ('2024-01-01', '{status}')");
+        let (on, off) = (insert("on"), insert("off"));
+        let load = format!(
+            "CREATE TABLE IF NOT EXISTS t{id} (ts timestamptz, status text); BEGIN; {on}; {off}; {on}; COMMIT"
+        );
+        for node in [id, id % 3 + 1] {
+            connect(cluster.node(node)).await.batch_execute(&load).await.unwrap();
+            let stored = format!("SELECT status FROM d.t{id} ORDER BY status");
+            assert_eq!(column::<String>(&connection, &stored).await, ["off", "on", "on"]);
+        }
+    }
+}

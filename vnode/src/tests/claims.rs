@@ -88,3 +88,26 @@ async fn a_turn_ends_with_another_claim_but_not_with_an_unclaimed_write() {
     assert_eq!(refusal(&vnode, "a", Some(Fence::of_claim(HOLDER + 1))).await, None);
     vnode.close().await.unwrap();
 }
+
+#[tokio::test]
+async fn a_replacement_needs_its_claim_and_ends_it() {
+    let (dir, clock) = (tempfile::tempdir().unwrap(), clock());
+    let vnode = open(dir.path(), &clock).await;
+    with_meter(&vnode).await;
+    let replace = async |first| {
+        let columns = vec![("ts".into(), first), ("v".into(), model::DataType::Int)];
+        let schema = model::TableSchema::new(columns, Vec::new());
+        let table =
+            crate::ReplaceTable { name: "a".into(), holder: HOLDER, schema, ttl_days: 0, comment: None };
+        vnode.define(table.into(), Origin::Client).await.err().map(|error| error.code())
+    };
+    assert_eq!(refusal(&vnode, "a", None).await, None);
+    assert_eq!(replace(model::DataType::Timestamp).await, Some(Code::StreamFenced));
+    claim(&vnode, ClaimMode::Hold).await;
+    assert_eq!(replace(model::DataType::Int).await, Some(Code::FirstColumn));
+    // The invalid one has dropped nothing.
+    claim(&vnode, ClaimMode::Hold).await;
+    assert_eq!(replace(model::DataType::Timestamp).await, None);
+    assert_eq!(refusal(&vnode, "a", None).await, Some(Code::OtherStable));
+    vnode.close().await.unwrap();
+}
