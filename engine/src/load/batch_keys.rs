@@ -1,5 +1,7 @@
 //! The primary keys of a batch of rows.
 
+use std::sync::OnceLock;
+
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::buffer::ScalarBuffer;
 use arrow::compute::cast;
@@ -19,6 +21,8 @@ pub(crate) struct BatchKeys {
     times: ScalarBuffer<i64>,
     pub composite: RowKeys,
     table_hash: u64,
+    /// The series and length of each run.
+    runs: OnceLock<Vec<(u64, usize)>>,
 }
 
 impl BatchKeys {
@@ -41,11 +45,16 @@ impl BatchKeys {
             times: times.as_primitive::<Int64Type>().values().clone(),
             composite,
             table_hash: hash(table),
+            runs: OnceLock::new(),
         })
     }
 
     pub fn len(&self) -> usize {
         self.times.len()
+    }
+
+    pub fn times(&self) -> &[i64] {
+        &self.times
     }
 
     pub fn time(&self, row: usize) -> i64 {
@@ -70,22 +79,33 @@ impl BatchKeys {
 
     /// Each series with the times of its adjacent rows.
     pub fn runs(&self) -> impl Iterator<Item = (u64, &[i64])> {
-        let mut next = 0;
-        std::iter::from_fn(move || {
-            let start = next;
-            let rest = self.times.get(start..).filter(|rest| !rest.is_empty())?;
-            next = match self.composite {
-                RowKeys::None => self.len(),
-                _ => (start + 1..self.len())
-                    .find(|&row| self.composite.compare(start, row).is_ne())
-                    .unwrap_or(self.len()),
-            };
-            Some((self.series(start), rest.get(..next - start)?))
+        let mut rest: &[i64] = &self.times;
+        self.runs.get_or_init(|| self.find_runs()).iter().map(move |&(series, rows)| {
+            let (times, later) = rest.split_at(rows);
+            rest = later;
+            (series, times)
         })
+    }
+
+    fn find_runs(&self) -> Vec<(u64, usize)> {
+        if matches!(self.composite, RowKeys::None) {
+            return Vec::from_iter((self.len() > 0).then_some((self.table_hash, self.len())));
+        }
+        let mut runs: Vec<(u64, usize)> = Vec::new();
+        for row in 0..self.len() {
+            match (self.series(row), runs.last_mut()) {
+                (series, Some((last, rows))) if series == *last => *rows += 1,
+                (series, _) => runs.push((series, 1)),
+            }
+        }
+        runs
     }
 
     /// The largest number of the composite key, which is 0 if it is text or missing. `None` without rows.
     pub fn number_max(&self) -> Option<i64> {
-        (0..self.len()).map(|row| self.composite.number(row)).max()
+        match self.composite {
+            RowKeys::None | RowKeys::Text(_) => (self.len() > 0).then_some(0),
+            _ => (0..self.len()).map(|row| self.composite.number(row)).max(),
+        }
     }
 }

@@ -93,12 +93,16 @@ impl LoadState {
     /// The rows that may replace a stored one.
     pub fn candidates(&self, table: TableId, keys: &BatchKeys) -> Vec<usize> {
         let Some(known) = self.tables.get(&table) else { return (0..keys.len()).collect() };
-        let may_replace = |&row: &usize| {
-            let ticks = keys.time(row);
-            ticks <= known.newest.of_series(keys.series(row))
+        let (newest, mut rows) = (known.newest.of_all(), Vec::new());
+        for (row, &ticks) in keys.times().iter().enumerate() {
+            if ticks <= newest
                 && (ticks <= known.newest_before || self.is_own(known, keys, row))
-        };
-        (0..keys.len()).filter(may_replace).collect()
+                && ticks <= known.newest.of_series(keys.series(row))
+            {
+                rows.push(row);
+            }
+        }
+        rows
     }
 
     fn is_own(&self, table: &Table, keys: &BatchKeys, row: usize) -> bool {

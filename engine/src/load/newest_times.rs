@@ -63,6 +63,7 @@ impl Newest {
     pub(super) fn raise(&self, keys: &BatchKeys) {
         let mut all = i64::MIN;
         for (series, times) in keys.runs() {
+            // The rows of a statement need not be in order.
             let newest = times.iter().copied().fold(i64::MIN, i64::max);
             self.slot(series).fetch_max(newest, Ordering::Relaxed);
             all = all.max(newest);

@@ -68,6 +68,9 @@ async fn the_key_is_hidden_and_computed_on_every_port() {
         db.column(&db.root, "SELECT LAST(*) FROM t", 1).await.unwrap(),
         db.sql("SELECT LAST(status) FROM t").await
     );
+    let renamed =
+        db.column_in(SqlDialect::Standard, &db.root, "SELECT b FROM t AS x (a, b, c) ORDER BY c", 0).await;
+    assert_eq!(renamed.unwrap(), ["on", "off", "idle"]);
     // Export and replication copy the key, which a repeated load must compute again in every later release.
     assert_eq!(db.sql("DESCRIBE t").await, ["ts", "_tm_row", "status", "v", "w"]);
     assert_eq!(db.sql("SELECT _tm_row FROM t WHERE status = 'on'").await, ["7124538945305240870"]);

@@ -131,7 +131,7 @@ impl Rekey {
             let what = format!(
                 "{name} may lack rows that are in {copy}, because adding its hidden key failed: {error}"
             );
-            Error::text(Code::Io, what).hint(format!(
+            Error::text(Code::Internal, what).hint(format!(
                 "run INSERT INTO {} SELECT * FROM {}, which adds no row twice, and drop the copy",
                 quote_name(name),
                 quote_name(&copy)

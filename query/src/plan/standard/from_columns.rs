@@ -6,7 +6,7 @@ use std::cell::Cell;
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 
-use model::{Code, Error, Result};
+use model::{Code, Error, HIDDEN_KEY, Result};
 use sql::ast::span_place;
 use sql::visitor::{NodeMut, VisitorMut, visit_mut};
 use sqlparser::ast::{
@@ -111,6 +111,12 @@ impl<'a> FromColumns<'a> {
         };
         if let Some(alias) = alias {
             qualifier = vec![folded(&alias.name)];
+            // The alias lists only visible columns, but DataFusion also counts a hidden key.
+            if let Some((key, false)) = columns.get(1).filter(|(name, _)| name == HIDDEN_KEY)
+                && alias.columns.len() > 1
+            {
+                alias.columns.insert(1, TableAliasColumnDef { name: quoted(key), data_type: None });
+            }
             let mut names: Vec<String> = columns.iter().map(|(name, _)| name.clone()).collect();
             rename(alias, &mut names);
             columns.iter_mut().zip(names).for_each(|((name, _), renamed)| *name = renamed);
