@@ -16,7 +16,7 @@
 //! 6. `engine`: the shared state.
 //! 7. `hooks`, `execution`, `auth`, `session`, `connections`, `compactions`, `running_backups`, `stream_registry`,
 //!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`, `keyed_lock`,
-//!    `config`: its parts.
+//!    `saved_rows`, `config`: its parts.
 
 mod auth;
 mod backfill;
@@ -38,6 +38,7 @@ mod rejected;
 mod request_memory;
 mod resolve;
 mod running_backups;
+mod saved_rows;
 mod schemaless_state;
 mod select;
 pub mod service;

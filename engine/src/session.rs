@@ -13,6 +13,7 @@ use routing::{CatalogCache, SystemClock};
 use tokio::sync::{Notify, watch};
 
 use crate::connections::{ClientInfo, Connection, Registration};
+use crate::saved_rows::SavedRowsSlot;
 
 /// A logged-in user. The session does not become idle while a request, stream or socket holds a clone.
 #[derive(Clone)]
@@ -23,6 +24,8 @@ pub struct Session {
     pub origin: Origin,
     /// Set in the session of a stream, or of the holder of a claim on a table. All its writes and deletes carry it.
     pub(crate) fence: Option<vnode::Fence>,
+    /// Set while a DELETE runs in a transaction block.
+    pub(crate) saved_rows: Option<SavedRowsSlot>,
     /// Set if the server has generated the timestamps that the session inserts. Each vgroup's leader then moves them past
     /// the last generated timestamp of their table.
     pub generates_times: bool,
@@ -77,6 +80,7 @@ impl Session {
             user,
             origin: Origin::Client,
             fence: None,
+            saved_rows: None,
             generates_times: false,
             bi_mode: false,
             keeps_wall_clocks: false,

@@ -19,6 +19,7 @@ mod maintenance;
 mod mapping_impact;
 mod migrate;
 mod result_impact;
+mod row_copies;
 mod scrub;
 mod set_tags;
 mod show;

@@ -12,12 +12,17 @@ use query::plan::{DeletePlan, plan_delete, use_standard_comparisons};
 use query::source::{Relation, TimeRange};
 use tokio::time::{Instant, timeout_at};
 
+use super::row_copies::{first_kept, name_and_schema};
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
+use crate::saved_rows::{RowSelection, SavedRows, SavedRowsSlot};
 use crate::select::{Purpose, find_slips};
 use crate::session::{Session, StatementContext};
 
 const DIALECT_NOTE: &str = "the condition is not standard SQL, and was read as in the dialect: write times as '2026-05-04 08:00' or now() - INTERVAL '1 day'";
+
+const UNSAVED: &str =
+    "the others have just arrived, are about to pass KEEP, or cannot be read without the privilege READ";
 
 const DAY_NS: i64 = 86_400_000_000_000;
 
@@ -84,7 +89,7 @@ impl Engine {
             // A cancellation point: the client may have left while a long statement was parsed.
             tokio::task::yield_now().await;
             let minutes = misread_duration(written.sql, cx.dialect);
-            let deletion = self.plan_written(session, cx, written).await?;
+            let mut deletion = self.plan_written(session, cx, written).await?;
             let mut notes = Vec::from_iter(deletion.is_fallback.then(|| DIALECT_NOTE.to_owned()));
             for slip in deletion.slips.iter().chain(&minutes) {
                 if !self.may_be_meant(session, cx, &deletion, slip.kind).await? {
@@ -92,9 +97,56 @@ impl Engine {
                 }
                 notes.push(slip.note());
             }
+            let saved = match &session.saved_rows {
+                Some(slot) => Some(self.save_for_rollback(session, cx, &mut deletion, slot).await?),
+                None => None,
+            };
             let outcome = self.apply_delete(session, deletion.relation, deletion.plan).await?;
+            if let (Some(saved), Outcome::Affected(affected) | Outcome::Warned { affected, .. }) =
+                (saved, &outcome)
+                && *affected > saved
+            {
+                notes.push(format!(
+                    "a rollback would restore only {saved} of the {affected} deleted rows: {UNSAVED}"
+                ));
+            }
             Ok(notes.iter().fold(outcome, |outcome, line| outcome.with_note(line)))
         }))
+    }
+
+    /// Copies the rows that the user can read, and returns their number. The DELETE then ends at the newest of them, so
+    /// that it takes no live rows that arrive meanwhile.
+    async fn save_for_rollback(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        deletion: &mut Deletion,
+        slot: &SavedRowsSlot,
+    ) -> Result<u64> {
+        let (relation, plan) = (deletion.relation.clone(), &deletion.plan);
+        // With `if_selected`, it is refused or deletes nothing.
+        if plan.if_selected.is_some() || self.require_read(session, &relation.database.name).is_err() {
+            return Ok(0);
+        }
+        let copying = async {
+            let Some(times) = self.selected_rows(session, cx, deletion).await?.times else { return Ok(None) };
+            let range = TimeRange { first: times.first.max(first_kept(&relation, cx.now_ns)), ..times };
+            let children = self.selected_children(&relation, plan.children.as_ref()).await?;
+            let copy = self.copy_name(name_and_schema(&relation)?.0, "saved");
+            let saved =
+                SavedRows { selection: RowSelection { relation, range, children }, copy, is_complete: false };
+            // Recorded first, because the future may be dropped.
+            *slot.lock() = Some(saved.clone());
+            let rows = self.copy_rows(session, &saved.selection, &saved.copy).await?;
+            *slot.lock() = Some(SavedRows { is_complete: true, ..saved });
+            Ok(Some((rows, times.last_inclusive)))
+        };
+        let copied = copying.await.map_err(|error: Error| {
+            error.about("(nothing was deleted, because the rows were not saved for a rollback; autocommit saves none)")
+        })?;
+        let Some((rows, newest)) = copied else { return Ok(0) };
+        deletion.plan.range.last_inclusive = newest;
+        Ok(rows)
     }
 
     /// Plans a DELETE without running it, and counts its rows until `deadline`.

@@ -19,13 +19,17 @@ async fn filled() -> Fixture {
 }
 
 /// Runs statements as the PostgreSQL port does in a block. Returns the last outcome.
-async fn run(fixture: &Fixture, block: &mut BlockDrops, script: &str) -> Result<Outcome> {
+pub(super) async fn run(fixture: &Fixture, block: &mut BlockDrops, script: &str) -> Result<Outcome> {
     let cx = fixture.engine.context(Some("d".into()), Zone::UTC).with_dialect(SqlDialect::Standard);
     let mut last = Outcome::Done;
     for sql in script.split("; ") {
-        last = match fixture.engine.admit_to_block(&fixture.root, &cx, block, sql).await?.deferred {
+        let mut session = fixture.root.clone();
+        last = match fixture.engine.admit_to_block(&session, &cx, block, sql).await?.deferred {
             Some(outcome) => outcome,
-            None => fixture.engine.execute(&fixture.root, &cx, sql).await?,
+            None => {
+                block.attach(&mut session);
+                fixture.engine.execute(&session, &cx, sql).await?
+            }
         };
     }
     Ok(last)

@@ -1,14 +1,15 @@
 //! Copies a table that a block drops before its COMMIT, and restores it.
 
-use model::{Code, Error, ErrorReason, Result, TableKind, TableUid, Zone, quote_name};
+use model::{Code, Error, ErrorReason, Result, TableUid, Zone};
 use query::ast::ObjectName;
+use query::source::{Relation, TimeRange};
 use vnode::ClaimMode;
 
-use super::super::describe::definitions;
 use super::claim::Claim;
 use super::{COMMIT_FIRST, DropStep, Kind, Object};
 use crate::engine::Engine;
 use crate::resolve::Found;
+use crate::saved_rows::RowSelection;
 use crate::session::Session;
 
 /// What it takes to create a copied table again.
@@ -16,7 +17,7 @@ pub(super) struct Original {
     uid: TableUid,
     is_child: bool,
     create_table: String,
-    column_names: String,
+    relation: Relation,
 }
 
 impl Engine {
@@ -48,8 +49,10 @@ impl Engine {
             }
         }
         drop_step.original = None;
-        self.drop_copy(session, drop_step).await?;
-        let copy = self.copy_name(&drop_step.object, "saved");
+        if let Some(copy) = &drop_step.copy {
+            self.drop_object(session, &Object::new(Kind::Table, &drop_step.object.database, copy)).await?;
+        }
+        let copy = self.copy_name(&drop_step.object.name, "saved");
         drop_step.copy = Some(copy.clone());
         drop_step.original = self.copy_table(session, &drop_step.object, &copy).await?;
         if drop_step.original.is_none() {
@@ -65,50 +68,24 @@ impl Engine {
         }
     }
 
-    fn copy_name(&self, object: &Object, purpose: &str) -> String {
-        // This fits a table's name even if each character has four bytes.
-        format!("{:.40}_{purpose}_{}", object.name, self.context(None, Zone::UTC).now_ns)
-    }
-
     /// Copies the rows into the new normal table `copy`. `None` if there is no such table.
     async fn copy_table(&self, session: &Session, object: &Object, copy: &str) -> Result<Option<Original>> {
         let Some(Found::Table(found)) = self.find(&object.database, &object.name).await? else {
             return Ok(None);
         };
-        let columns = match &found.table.kind {
-            TableKind::Normal { schema } => schema.columns.clone(),
-            TableKind::Child { stable, .. } => self.stable_of(&found, *stable)?.schema.columns.clone(),
-        };
-        let column_names = Vec::from_iter(columns.iter().map(|column| quote_name(&column.name))).join(", ");
+        let (uid, is_child) = (found.table.uid, found.table.stable().is_some());
         let create_table = self.create_table_text(&found, true)?;
-        let (target, table) = (quote_name(copy), quote_name(&object.name));
-        self.run_in_database_of(
-            session,
-            object,
-            &format!("CREATE TABLE {target} ({})", definitions(&columns)),
-        )
-        .await?;
-        self.run_in_database_of(
-            session,
-            object,
-            &format!("INSERT INTO {target} SELECT {column_names} FROM {table}"),
-        )
-        .await?;
-        let copied = self.count_rows_in_database_of(session, object, copy).await?;
-        if self.count_rows_in_database_of(session, object, &object.name).await? != copied {
+        let (relation, _) = self.relation_of(Found::Table(found))?;
+        let all = RowSelection { relation, range: TimeRange::ALL, children: None };
+        let copied = self.copy_rows(session, &all, copy).await?;
+        if self.count_rows_of(session, object).await? != copied {
             return Err(changed_while_saved(object));
         }
-        let is_child = found.table.stable().is_some();
-        Ok(Some(Original { uid: found.table.uid, is_child, create_table, column_names }))
+        Ok(Some(Original { uid, is_child, create_table, relation: all.relation }))
     }
 
-    async fn count_rows_in_database_of(
-        &self,
-        session: &Session,
-        object: &Object,
-        table: &str,
-    ) -> Result<u64> {
-        let name = ObjectName::new(Some(object.database.as_str()), table);
+    async fn count_rows_of(&self, session: &Session, table: &Object) -> Result<u64> {
+        let name = ObjectName::new(Some(table.database.as_str()), &table.name);
         self.count_rows(session, &self.context(None, Zone::UTC), &name).await
     }
 
@@ -129,9 +106,7 @@ impl Engine {
             if !self.prepare_restore(session, &claim, drop_step, original, warnings).await? {
                 return Ok(());
             }
-            let (table, copy, columns) = (quote_name(&object.name), quote_name(copy), &original.column_names);
-            let insert = format!("INSERT INTO {table} ({columns}) SELECT {columns} FROM {copy}");
-            self.run_in_database_of(&claim.session, object, &insert).await?;
+            self.write_back(&claim.session, &original.relation, copy).await?;
             warnings.push(format!("table {} was restored from a copy, as a new table", object.name));
             if original.is_child {
                 warnings.push(format!(
@@ -163,7 +138,7 @@ impl Engine {
                 return Err(Error::text(Code::TableExists, "a super table has that name"));
             }
             Some(Found::Table(found)) => {
-                let has_rows = self.count_rows_in_database_of(session, object, &object.name).await? > 0;
+                let has_rows = self.count_rows_of(session, object).await? > 0;
                 let must_drop = has_rows || self.create_table_text(&found, true)? != original.create_table;
                 if must_drop && !drop_step.is_replaced {
                     return Err(Error::text(Code::TableExists, "another table has that name"));
@@ -186,7 +161,7 @@ impl Engine {
     /// Copies the rows of a replacement table that is rolled back, since other clients may have written some. Returns a
     /// warning.
     async fn save_replacement_rows(&self, session: &Session, object: &Object) -> Result<String> {
-        let copy = self.copy_name(object, "undone");
+        let copy = self.copy_name(&object.name, "undone");
         if let Err(error) = self.copy_table(session, object, &copy).await {
             self.drop_object(session, &Object::new(Kind::Table, &object.database, &copy)).await?;
             return Err(error);
@@ -195,14 +170,13 @@ impl Engine {
     }
 
     /// Drops the copy. Returns a warning if that fails.
-    pub(super) async fn discard_copy(&self, session: &Session, drop_step: &DropStep) -> Option<String> {
-        let error = self.drop_copy(session, drop_step).await.err()?;
-        Some(format!("the copy {} was not dropped: {error}", drop_step.copy.as_ref()?))
+    pub(super) async fn discard_copy(&self, session: &Session, database: &str, copy: &str) -> Option<String> {
+        let error = self.drop_object(session, &Object::new(Kind::Table, database, copy)).await.err()?;
+        Some(format!("the copy {copy} was not dropped: {error}"))
     }
 
-    async fn drop_copy(&self, session: &Session, drop_step: &DropStep) -> Result<()> {
-        let Some(copy) = &drop_step.copy else { return Ok(()) };
-        self.drop_object(session, &Object::new(Kind::Table, &drop_step.object.database, copy)).await.map(drop)
+    pub(super) async fn discard_dropped(&self, session: &Session, drop_step: &DropStep) -> Option<String> {
+        self.discard_copy(session, &drop_step.object.database, drop_step.copy.as_ref()?).await
     }
 }
 

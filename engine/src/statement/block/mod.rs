@@ -1,15 +1,17 @@
-//! Keeps a transaction block that fails from destroying tables.
+//! Keeps a transaction block that fails from destroying tables and rows.
 //!
 //! There are no transactions. So in a block, DROP of a table, super table or database waits for COMMIT. If other
 //! statements come first, they must see the effect. A normal or child table is then copied before it is dropped. A super
 //! table or database cannot be copied: the CREATE of its replacement waits too, and other statements that need the DROP
 //! are refused.
 //!
-//! A rollback removes no row, because other clients may have written since. DELETE never waits, because at COMMIT it would
-//! delete their rows too. A `claim` keeps the copy from missing their changes, and the restore from overwriting them.
+//! A rollback removes no row, because other clients may have written since. A `claim` keeps the copy from missing their
+//! changes, and the restore from overwriting them. DELETE never waits, because at COMMIT it would delete their rows too. It
+//! copies its rows first.
 
 mod claim;
 mod copies;
+mod deletes;
 
 use futures::future::BoxFuture;
 use model::{Code, Error, Result, SqlDialect, TableKind, Zone, quote_name, unquote_name};
@@ -21,12 +23,13 @@ use self::copies::Original;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::resolve::Found;
+use crate::saved_rows::SavedRowsSlot;
 use crate::session::{Session, StatementContext};
 
 const COMMIT_FIRST: &str =
     "a rollback could not restore what is dropped; COMMIT right after the DROP, or use autocommit";
 
-/// What a transaction block drops, in the order of its statements. Without a commit or rollback, what is pending never
+/// What a transaction block drops and deletes, in the order of its statements. Without a commit or rollback, what is pending never
 /// happens, and the copies stay.
 #[derive(Default)]
 pub struct BlockDrops(Vec<Step>);
@@ -34,6 +37,7 @@ pub struct BlockDrops(Vec<Step>);
 enum Step {
     Drop(Box<DropStep>),
     Create(Box<Replacement>),
+    Delete(SavedRowsSlot),
 }
 
 struct DropStep {
@@ -73,12 +77,14 @@ enum Kind {
 pub struct Admission {
     /// The result of a statement that now waits for COMMIT. Otherwise the caller runs the statement.
     pub deferred: Option<Outcome>,
+    /// Whether a rollback undoes the statement.
+    pub is_undoable: bool,
     /// What has been dropped before its COMMIT.
     pub warnings: Vec<String>,
 }
 
 impl BlockDrops {
-    /// The number of recorded DROP and CREATE statements. A savepoint stores it.
+    /// The number of recorded DROP, CREATE and DELETE statements. A savepoint stores it.
     pub fn count(&self) -> usize {
         self.0.len()
     }
@@ -87,6 +93,14 @@ impl BlockDrops {
     #[must_use]
     pub fn split_off(&mut self, count: usize) -> Self {
         Self(self.0.split_off(count.min(self.0.len())))
+    }
+
+    /// Call this before each statement runs in `session`, also outside a block. An admitted DELETE then saves its rows.
+    pub fn attach(&self, session: &mut Session) {
+        session.saved_rows = match self.0.last() {
+            Some(Step::Delete(slot)) => Some(SavedRowsSlot::clone(slot)),
+            _ => None,
+        };
     }
 
     /// Refuses a statement that might use a table or database whose CREATE waits for COMMIT.
@@ -112,7 +126,7 @@ impl BlockDrops {
     fn replacements(&self) -> impl Iterator<Item = &Object> {
         self.0.iter().filter_map(|step| match step {
             Step::Create(replacement) => Some(&replacement.object),
-            Step::Drop(_) => None,
+            _ => None,
         })
     }
 
@@ -216,7 +230,7 @@ impl Engine {
                     self.check_unused(&object)?;
                     block.defer_drop(object)?;
                 }
-                return Ok(Admission { deferred, warnings: Vec::new() });
+                return Ok(Admission { is_undoable: deferred.is_some(), deferred, warnings: Vec::new() });
             }
             let waiting = self.must_wait(session, cx, block, sql, next).await?;
             if let (Some(object), Some(Parsed { statement, mut notes, .. })) = (waiting, statement) {
@@ -224,15 +238,13 @@ impl Engine {
                 self.trial_create(session, &replacement).await?;
                 notes.push(format!("{} will be replaced at COMMIT", replacement.object.name));
                 block.0.push(Step::Create(Box::new(replacement)));
-                return Ok(Admission {
-                    deferred: Some(Outcome::Noted(notes.join("\n"))),
-                    warnings: Vec::new(),
-                });
+                let deferred = Some(Outcome::Noted(notes.join("\n")));
+                return Ok(Admission { deferred, is_undoable: true, warnings: Vec::new() });
             }
-            Ok(Admission {
-                deferred: None,
-                warnings: self.drop_pending_tables(session, cx, block, sql).await?,
-            })
+            let warnings = self.drop_pending_tables(session, cx, block, sql).await?;
+            let is_undoable = verb == "DELETE";
+            block.0.extend(is_undoable.then(|| Step::Delete(SavedRowsSlot::default())));
+            Ok(Admission { deferred: None, is_undoable, warnings })
         })
     }
 
@@ -258,15 +270,20 @@ impl Engine {
                 }
             };
             for step in &block.0 {
-                if let Step::Drop(drop_step) = step {
-                    notes.extend(self.discard_copy(session, drop_step).await);
+                match step {
+                    Step::Drop(drop_step) => notes.extend(self.discard_dropped(session, drop_step).await),
+                    Step::Delete(slot) => {
+                        let Some(saved) = slot.lock().take() else { continue };
+                        notes.extend(self.discard_saved_rows(session, &saved).await);
+                    }
+                    Step::Create(_) => {}
                 }
             }
             Ok(notes)
         })
     }
 
-    /// Forgets what is pending, and restores the copied tables. Returns a warning for each copy.
+    /// Forgets what is pending, and restores the copied tables and rows. Returns a warning for each copy.
     #[inline(never)]
     pub fn roll_back_block<'a>(
         &'a self,
@@ -276,7 +293,15 @@ impl Engine {
         Box::pin(async move {
             let mut warnings = Vec::new();
             while let Some(step) = block.0.pop() {
-                let Step::Drop(drop_step) = step else { continue };
+                let drop_step = match step {
+                    Step::Drop(drop_step) => drop_step,
+                    Step::Delete(slot) => {
+                        let Some(saved) = slot.lock().take() else { continue };
+                        warnings.extend(self.undo_delete(session, &saved).await);
+                        continue;
+                    }
+                    Step::Create(_) => continue,
+                };
                 if let Err(error) = self.restore_table(session, &drop_step, &mut warnings).await {
                     let (Object { database, name, .. }, copy) =
                         (&drop_step.object, drop_step.copy.as_deref().unwrap_or("?"));
@@ -286,7 +311,7 @@ impl Engine {
                         .push(format!("table {name} was not restored, and its rows are in {copy}: {error}"));
                     continue;
                 }
-                warnings.extend(self.discard_copy(session, &drop_step).await);
+                warnings.extend(self.discard_dropped(session, &drop_step).await);
             }
             warnings
         })
@@ -299,7 +324,7 @@ impl Engine {
                 Step::Drop(drop_step) if drop_step.is_pending => {
                     notes.extend(self.drop_object(session, &drop_step.object).await?)
                 }
-                Step::Drop(_) => {}
+                Step::Drop(_) | Step::Delete(_) => {}
                 Step::Create(replacement) => {
                     self.execute_parsed(session, &replacement.cx, replacement.statement.clone()).await?;
                 }

@@ -100,7 +100,7 @@ impl State {
         self.control.fail();
     }
 
-    /// Call this when the connection ends. It restores the tables that an open block has dropped.
+    /// Call this when the connection ends. It restores what an open block has dropped or deleted.
     pub async fn close(&mut self) {
         self.engine.roll_back_block(&self.session, std::mem::take(&mut self.drops)).await;
     }
@@ -236,12 +236,14 @@ impl State {
     /// See [`Engine::admit_to_block`]. Returns the outcome of a statement that waits for COMMIT.
     async fn defer(&mut self, cx: &StatementContext, sql: &str) -> PgResult<Option<Outcome>> {
         if self.control.status() == b'I' {
+            self.drops.attach(&mut self.session);
             return Ok(None);
         }
         let admission = self.engine.admit_to_block(&self.session, cx, &mut self.drops, sql).await?;
+        self.drops.attach(&mut self.session);
         self.control.drops = self.drops.count();
         self.control.warn_of_tables(admission.warnings);
-        if admission.deferred.is_some() {
+        if admission.is_undoable {
             self.control.writes = self.control.writes.saturating_sub(1);
         }
         Ok(admission.deferred)

@@ -1,0 +1,57 @@
+//! Restores the rows that a DELETE in a block has saved.
+
+use model::Result;
+
+use super::super::row_copies::name_and_schema;
+use super::{Kind, Object};
+use crate::engine::Engine;
+use crate::saved_rows::SavedRows;
+use crate::session::Session;
+
+impl Engine {
+    /// Writes the rows back and drops their copy. Returns warnings.
+    pub(super) async fn undo_delete(&self, session: &Session, saved: &SavedRows) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if saved.is_complete
+            && let Err(error) = self.restore_rows(session, saved, &mut warnings).await
+        {
+            let (database, copy) = (&saved.selection.relation.database.name, &saved.copy);
+            // Also logged, because the client may have disconnected.
+            tracing::warn!(%database, copy, %error, "deleted rows were not restored");
+            warnings.push(format!("the deleted rows were not restored, and are in {copy}: {error}"));
+            return warnings;
+        }
+        warnings.extend(self.discard_saved_rows(session, saved).await);
+        warnings
+    }
+
+    /// Drops the copy. Returns a warning if that fails.
+    pub(super) async fn discard_saved_rows(&self, session: &Session, saved: &SavedRows) -> Option<String> {
+        self.discard_copy(session, &saved.selection.relation.database.name, &saved.copy).await
+    }
+
+    /// Rows that were written since stay, unless a restored row replaces them. They may be another client's, so they are
+    /// copied first.
+    async fn restore_rows(
+        &self,
+        session: &Session,
+        saved: &SavedRows,
+        warnings: &mut Vec<String>,
+    ) -> Result<()> {
+        let relation = &saved.selection.relation;
+        let (name, _) = name_and_schema(relation)?;
+        let undone = self.copy_name(name, "undone");
+        match self.copy_rows(session, &saved.selection, &undone).await {
+            Ok(1..) => warnings
+                .push(format!("the rows that were written to {name} since the DELETE are also in {undone}")),
+            none => {
+                self.drop_object(session, &Object::new(Kind::Table, &relation.database.name, &undone))
+                    .await?;
+                none?;
+            }
+        }
+        self.write_back(session, relation, &saved.copy).await?;
+        warnings.push(format!("the deleted rows of {name} were restored from a copy"));
+        Ok(())
+    }
+}
