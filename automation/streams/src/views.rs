@@ -235,8 +235,8 @@ impl Streams {
         cx: &StatementContext,
         name: ObjectName,
     ) -> Result<Outcome> {
-        let dropped =
-            self.engine.execute_parsed(session, cx, Statement::DropStable { if_exists: true, name }).await;
+        let statement = Statement::DropStable { if_exists: true, name, cascades: false };
+        let dropped = self.engine.execute_parsed(session, cx, statement).await;
         dropped.map_err(|error| error.about("(the view's stream is dropped; DROP STABLE drops its results)"))
     }
 }

@@ -106,7 +106,7 @@ impl Engine {
                 self.execute_parsed(
                     session,
                     cx,
-                    Statement::DropTables(vec![DropTable { if_exists: true, name: table }]),
+                    Statement::DropTables(vec![DropTable { if_exists: true, name: table, cascades: false }]),
                 )
                 .await?;
             }

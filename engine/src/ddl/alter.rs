@@ -24,10 +24,18 @@ impl Engine {
         change: AlterTable,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            if let AlterTable::AddColumns(columns) = change {
+            if let AlterTable::AddColumns { columns, optional } = change {
                 for column in columns {
-                    self.alter_table(session, cx, must_be_stable, name, AlterTable::AddColumn(column))
-                        .await?;
+                    let may_exist = optional.contains(&column.name);
+                    match self
+                        .alter_table(session, cx, must_be_stable, name, AlterTable::AddColumn(column))
+                        .await
+                    {
+                        Err(error)
+                            if may_exist
+                                && matches!(error.code(), Code::DuplicateColumn | Code::ColumnExists) => {}
+                        added => added?,
+                    }
                 }
                 return Ok(());
             }
@@ -110,7 +118,7 @@ impl Engine {
                 compression: column.compression,
                 level: column.level,
             },
-            AlterTable::AddColumns(_) => return Err(several_columns()),
+            AlterTable::AddColumns { .. } => return Err(several_columns()),
             AlterTable::DropColumn(name) => TableChange::DropColumn { name },
             AlterTable::ModifyColumn { name, data_type } => TableChange::ModifyColumn { name, data_type },
             AlterTable::ModifyStorage { name, storage } => TableChange::ModifyStorage { name, storage },
@@ -165,7 +173,7 @@ fn stable_change(change: ast::AlterTable) -> Result<StableChange> {
     use ast::AlterTable as From;
     Ok(match change {
         From::AddColumn(column) => StableChange::AddColumn(column_spec(column)),
-        From::AddColumns(_) => return Err(several_columns()),
+        From::AddColumns { .. } => return Err(several_columns()),
         From::DropColumn(name) => StableChange::DropColumn(name),
         From::ModifyColumn { name, data_type } => StableChange::ModifyColumn { name, data_type },
         From::ModifyStorage { name, storage } => StableChange::ModifyStorage { name, storage },

@@ -87,7 +87,7 @@ impl Engine {
                     self.alter_table(session, cx, stable, &name, change).await
                 }
                 Statement::DropTables(tables) => self.drop_tables(session, cx, tables).await,
-                Statement::DropStable { if_exists, name } => {
+                Statement::DropStable { if_exists, name, .. } => {
                     self.drop_stable(session, cx, &name, if_exists).await
                 }
                 Statement::CreateDatabase { if_not_exists, name, mut options, implied_unread_period_s } => {

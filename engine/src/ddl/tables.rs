@@ -160,7 +160,7 @@ impl Engine {
         Box::pin(async move {
             let metadata = self.cache.metadata();
             let mut names = Vec::with_capacity(tables.len());
-            for ast::DropTable { name, if_exists } in &tables {
+            for ast::DropTable { name, if_exists, .. } in &tables {
                 let database = writable(&metadata, &session.user, cx.database_of(name)?)?;
                 match database.stables.contains_key(&name.name) {
                     true if tables.len() == 1 => {

@@ -149,7 +149,8 @@ impl Engine {
                 tokio::task::yield_now().await;
             }
             let baseline = self.impact_baseline(session, cx, &statement).await;
-            let views = self.dependent_views(session, cx, &statement);
+            let mut views = self.dependent_views(session, cx, &statement);
+            let cascades = statement.cascades();
             let mapping_note = self.mapping_note(session, cx, &statement);
             let keep_notes = self.keep_notes_before(session, &statement);
             let results_notes = match &statement {
@@ -169,7 +170,18 @@ impl Engine {
             for note in mapping_note.iter().chain(&results_notes) {
                 outcome = outcome.map(|outcome| outcome.with_note(note));
             }
-            outcome.map(|outcome| view_impact::with_view_note(outcome, &views))
+            let mut outcome = outcome?;
+            if cascades {
+                for name in std::mem::take(&mut views) {
+                    let drop = Statement::DropView { if_exists: true, name: name.clone(), cascades };
+                    match self.execute_parsed(session, cx, drop).await {
+                        Ok(dropped) => outcome = view_impact::with_dropped_view(outcome, &name, &dropped),
+                        // The statement's own DROP has succeeded, and the note names what is left.
+                        Err(_) => views.push(name),
+                    }
+                }
+            }
+            Ok(view_impact::with_view_note(outcome, &views))
         })
     }
 
@@ -200,7 +212,9 @@ impl Engine {
                 Statement::CreateView { or_replace, name, query, text } => {
                     self.create_view(session, cx, or_replace, name, *query, text).await
                 }
-                Statement::DropView { if_exists, name } => self.drop_view(session, cx, name, if_exists).await,
+                Statement::DropView { if_exists, name, .. } => {
+                    self.drop_view(session, cx, name, if_exists).await
+                }
                 Statement::CreateTopic(topic) => self.create_topic(session, cx, topic).await,
                 Statement::ReloadTopic(topic) => self.reload_topic(session, cx, topic).await,
                 Statement::CreateToken { if_not_exists, name, user, options } => {

@@ -1,10 +1,10 @@
-//! The note that names the views which a DROP statement breaks.
+//! The views that a DROP statement breaks, and the notes that name them.
 
 use std::collections::BTreeSet;
 
 use mnode::ViewSource;
 use model::cold::ColdCollect as _;
-use query::ast::Statement;
+use query::ast::{ObjectName, Statement};
 
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
@@ -21,7 +21,7 @@ impl Engine {
         session: &Session,
         cx: &StatementContext,
         statement: &Statement,
-    ) -> Vec<String> {
+    ) -> Vec<ObjectName> {
         let (names, dropped_database) = match statement {
             Statement::DropTables(tables) => (Vec::from_iter(tables.iter().map(|table| &table.name)), None),
             Statement::DropStable { name, .. } | Statement::DropView { name, .. } => (vec![name], None),
@@ -44,7 +44,7 @@ impl Engine {
                 database.views.iter().filter(|_| Some(&database.info.name) != dropped_database)
             {
                 if view.definition.sources.iter().any(is_dropped) && sees_sources(privileges, view) {
-                    dependents.push(format!("{}.{name}", database.info.name));
+                    dependents.push(ObjectName::new(Some(database.info.name.as_str()), name));
                 }
             }
         }
@@ -53,7 +53,7 @@ impl Engine {
 }
 
 /// Adds the note about `views` to the outcome of the DROP statement.
-pub(super) fn with_view_note(outcome: Outcome, views: &[String]) -> Outcome {
+pub(super) fn with_view_note(outcome: Outcome, views: &[ObjectName]) -> Outcome {
     if views.is_empty() {
         return outcome;
     }
@@ -61,7 +61,16 @@ pub(super) fn with_view_note(outcome: Outcome, views: &[String]) -> Outcome {
     let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
     let note = format!(
         "these views read what was dropped, and fail while it is missing: {}{more}",
-        named.join(", ")
+        Vec::from_iter(named.iter().map(ObjectName::to_string)).join(", ")
     );
     outcome.with_note(&note)
+}
+
+/// Adds that CASCADE has dropped `view`, and the notes of that DROP.
+pub(super) fn with_dropped_view(outcome: Outcome, view: &ObjectName, dropped: &Outcome) -> Outcome {
+    let outcome = outcome.with_note(&format!("CASCADE has dropped the view {view}"));
+    match dropped {
+        Outcome::Noted(note) => outcome.with_note(note),
+        _ => outcome,
+    }
 }

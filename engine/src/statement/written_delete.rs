@@ -173,6 +173,15 @@ impl Engine {
         }))
     }
 
+    pub(super) async fn check_delete(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        written: WrittenDelete<'_>,
+    ) -> Result<()> {
+        self.plan_written(session, cx, written).await.map(drop)
+    }
+
     fn plan_written<'a>(
         &'a self,
         session: &'a Session,

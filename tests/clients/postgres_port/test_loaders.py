@@ -77,6 +77,36 @@ def test_a_drop_waits_for_its_commit(port, database, connection):
     assert connection.execute("SHOW TABLES").fetchall() == []
 
 
+def test_a_failed_reload_keeps_the_deleted_rows(port, database, connection):
+    engine = sa.create_engine(port.url(database, "postgresql+psycopg"))
+    FRAME.to_sql("t", engine, index=False)
+    with pytest.raises((sa.exc.DBAPIError, pd.errors.DatabaseError)):
+        FRAME.assign(unknown=1).to_sql("t", engine, if_exists="delete_rows", index=False)
+    assert stored(connection) == ROWS
+    FRAME.tail(1).to_sql("t", engine, if_exists="delete_rows", index=False)
+    assert stored(connection) == ROWS[1:]
+    with port.connect(database, autocommit=False) as other:
+        assert other.execute("DELETE FROM t WHERE timestamp <= %s", [FRAME.timestamp[0]]).rowcount == 1
+        other.rollback()
+    assert stored(connection) == ROWS[1:]
+    engine.dispose()
+
+
+@pytest.mark.parametrize(
+    ("script", "message"),
+    [
+        ("DROP TABLE t; ALTER TABLE t_new RENAME TO t", "RENAME TO"),
+        ("DROP TABLE t CASCADE; SELECT 1; COMMENT ON TABLE t_new IS 'new'", "COMMENT ON"),
+        ("DELETE FROM t; DELETE FROM t WHERE device = 'b'", "DELETE statement"),
+    ],
+)
+def test_a_script_with_an_unsupported_change_runs_nothing(connection, script, message):
+    connection.execute("CREATE TABLE t (ts timestamptz, device text, v float8); INSERT INTO t VALUES (now(), 'a', 1)")
+    with pytest.raises(psycopg.Error, match=message):
+        connection.execute(script)
+    assert stored(connection) == [("a", 1)]
+
+
 def test_a_script_drops_nothing_for_an_invalid_definition(connection):
     connection.execute("CREATE TABLE t (ts timestamptz, device text, v float8); INSERT INTO t VALUES (now(), 'a', 1)")
     script = "DROP TABLE t; DROP TABLE IF EXISTS u; CREATE TABLE t (ts timestamptz, device text, v float8 {})"

@@ -58,7 +58,7 @@ impl Engine {
         if drop_step.original.is_none() {
             return Ok(None);
         }
-        match self.drop_object(&claim.session, &drop_step.object).await {
+        match self.drop_with(&claim.session, &drop_step.object, drop_step.cascades).await {
             // Only after this error is it certain that the table was not dropped.
             Err(error) if error.reason() == Some(ErrorReason::ClaimLost) => {
                 drop_step.original = None;

@@ -42,6 +42,7 @@ enum Step {
 
 struct DropStep {
     object: Object,
+    cascades: bool,
     is_pending: bool,
     /// The name of the copy, which may be incomplete.
     copy: Option<String>,
@@ -134,13 +135,19 @@ impl BlockDrops {
         self.replacements().any(|replacement| replacement.has_name_of(object))
     }
 
-    fn defer_drop(&mut self, object: Object) -> Result<()> {
+    fn defer_drop(&mut self, object: Object, cascades: bool) -> Result<()> {
         if self.has_replacement(&object) {
             return Err(needs_commit(&object));
         }
         if self.pending().all(|known| *known != object) {
-            let drop_step =
-                DropStep { object, is_pending: true, copy: None, original: None, is_replaced: false };
+            let drop_step = DropStep {
+                object,
+                cascades,
+                is_pending: true,
+                copy: None,
+                original: None,
+                is_replaced: false,
+            };
             self.0.push(Step::Drop(Box::new(drop_step)));
         }
         Ok(())
@@ -185,13 +192,13 @@ impl Object {
             && self.name == other.name
     }
 
-    fn drop_sql(&self) -> String {
+    fn drop_sql(&self, cascades: bool) -> String {
         let kind = match self.kind {
             Kind::Table => "TABLE",
             Kind::Stable => "STABLE",
             Kind::Database => "DATABASE",
         };
-        format!("DROP {kind} IF EXISTS {}", quote_name(&self.name))
+        format!("DROP {kind} IF EXISTS {}{}", quote_name(&self.name), if cascades { " CASCADE" } else { "" })
     }
 }
 
@@ -228,7 +235,7 @@ impl Engine {
                 let deferred = (!objects.is_empty()).then(|| Outcome::Noted(note.to_owned()));
                 for object in objects {
                     self.check_unused(&object)?;
-                    block.defer_drop(object)?;
+                    block.defer_drop(object, next.is_some_and(Statement::cascades))?;
                 }
                 return Ok(Admission { is_undoable: deferred.is_some(), deferred, warnings: Vec::new() });
             }
@@ -322,7 +329,7 @@ impl Engine {
         for step in &block.0 {
             match step {
                 Step::Drop(drop_step) if drop_step.is_pending => {
-                    notes.extend(self.drop_object(session, &drop_step.object).await?)
+                    notes.extend(self.drop_with(session, &drop_step.object, drop_step.cascades).await?)
                 }
                 Step::Drop(_) | Step::Delete(_) => {}
                 Step::Create(replacement) => {
@@ -533,7 +540,11 @@ impl Engine {
 
     /// Drops `object`, which may be gone already. Returns the note on the topics and views that it harms.
     async fn drop_object(&self, session: &Session, object: &Object) -> Result<Option<String>> {
-        match self.run_in_database_of(session, object, &object.drop_sql()).await {
+        self.drop_with(session, object, false).await
+    }
+
+    async fn drop_with(&self, session: &Session, object: &Object, cascades: bool) -> Result<Option<String>> {
+        match self.run_in_database_of(session, object, &object.drop_sql(cascades)).await {
             Ok(Outcome::Noted(note)) => Ok(Some(note)),
             Err(error) if !matches!(error.code(), Code::DatabaseNotExist | Code::TableNotExist) => Err(error),
             _ => Ok(None),

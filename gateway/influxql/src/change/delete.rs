@@ -45,7 +45,7 @@ pub(super) async fn drop_series(cx: &Context, deletion: &Deletion) -> Result<()>
             let mut drops = Vec::with_capacity(chunk.len());
             for table in chunk {
                 let name = ObjectName::new(Some(&measurement.database.name), &table.name);
-                drops.push(DropTable { if_exists: true, name });
+                drops.push(DropTable { if_exists: true, name, cascades: false });
             }
             execute(cx, Statement::DropTables(drops)).await?;
         }
@@ -60,7 +60,7 @@ pub(super) async fn drop_measurement(cx: &Context, name: &str) -> Result<()> {
     let from = [ast::Measurement { database: None, policy: None, name, place: Place::default() }];
     for measurement in source::measurements(cx, None, &from, Purpose::Delete).await? {
         let name = ObjectName::new(Some(&measurement.database.name), &measurement.stable.name);
-        execute(cx, Statement::DropStable { if_exists: true, name }).await?;
+        execute(cx, Statement::DropStable { if_exists: true, name, cascades: false }).await?;
     }
     Ok(())
 }

@@ -104,6 +104,10 @@ async fn simple_query(client: &mut Client<'_>, script: &str) -> Handled {
     if next.is_none() {
         client.socket.output.put(&EmptyQueryResponse::new());
     }
+    if next.is_some_and(|(_, rest)| client.state.split_first(rest).is_some()) && client.state.status() != b'E'
+    {
+        Box::pin(check_supported(&client.state, script)).await?;
+    }
     let mut unchecked_bytes = script.len();
     while let Some((sql, rest)) = next {
         if rest.len() < unchecked_bytes && client.state.status() == b'I' && Tokens::new(sql).is("DROP") {
@@ -112,6 +116,28 @@ async fn simple_query(client: &mut Client<'_>, script: &str) -> Handled {
         simple_statement(client, sql).await.map_err(|failure| failure.positioned(script, sql))?;
         // Only now, because the statement may have changed the SQL mode.
         next = client.state.split_first(rest);
+    }
+    Ok(())
+}
+
+/// Refuses a script with a change that Tidemark does not have, so that it does not stop halfway through a rebuild.
+async fn check_supported(state: &State, script: &str) -> Handled {
+    let (mut rest, mut has_same_tables) = (script, true);
+    while let Some((sql, after)) = state.split_first(rest) {
+        let mut words = Tokens::new(sql);
+        let verb = words.take_any(&["ALTER", "COMMENT", "CREATE", "DELETE", "DROP", "RESET", "SET", "USE"]);
+        if matches!(verb, Some("ALTER" | "COMMENT" | "DELETE" | "DROP")) {
+            let checked = state.check_supported(sql, has_same_tables).await;
+            checked.map_err(|error| Failure::Error(error).positioned(script, sql))?;
+        }
+        // The SQL mode decides where the later statements end.
+        if matches!(verb, Some("RESET" | "SET"))
+            && (words.is("ALL") || sql.to_ascii_lowercase().contains("sql_dialect"))
+        {
+            break;
+        }
+        has_same_tables &= matches!(verb, None | Some("DELETE"));
+        rest = after;
     }
     Ok(())
 }

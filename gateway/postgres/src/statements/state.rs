@@ -144,6 +144,15 @@ impl State {
         Ok(())
     }
 
+    /// See [`Engine::check_supported`].
+    pub async fn check_supported(&self, sql: &str, reads_catalog: bool) -> PgResult<()> {
+        let cx = self.context();
+        if let Ok(Route::Engine(sql)) = self.route(&cx, sql, &[]).await {
+            self.engine.check_supported(&self.session, &cx, &sql, reads_catalog).await?;
+        }
+        Ok(())
+    }
+
     /// Prepares a text with at most one statement. `declared` has the OIDs of its first parameters, or 0.
     pub async fn prepare(&mut self, text: &str, declared: &[u32]) -> PgResult<Prepared> {
         let Some((sql, rest)) = self.split_first(text) else {

@@ -116,6 +116,8 @@ pub enum Statement {
         if_exists: bool,
         /// Name.
         name: ObjectName,
+        /// CASCADE: the views that read it are dropped too.
+        cascades: bool,
     },
     /// ALTER TABLE or ALTER STABLE
     AlterTable {
@@ -172,6 +174,8 @@ pub enum Statement {
         if_exists: bool,
         /// Name.
         name: ObjectName,
+        /// CASCADE: the views that read it are dropped too.
+        cascades: bool,
     },
     /// CREATE TOPIC
     CreateTopic(CreateTopic),
@@ -289,6 +293,18 @@ pub enum Statement {
         /// Value.
         value: String,
     },
+}
+
+impl Statement {
+    /// Whether it is a DROP with CASCADE.
+    #[must_use]
+    pub fn cascades(&self) -> bool {
+        match self {
+            Self::DropTables(tables) => tables.iter().any(|table| table.cascades),
+            Self::DropStable { cascades, .. } | Self::DropView { cascades, .. } => *cascades,
+            _ => false,
+        }
+    }
 }
 
 /// The options of CREATE TOKEN and ALTER TOKEN.

@@ -82,6 +82,8 @@ pub struct DropTable {
     pub if_exists: bool,
     /// Name.
     pub name: ObjectName,
+    /// CASCADE: the views that read it are dropped too.
+    pub cascades: bool,
 }
 
 /// A change of ALTER TABLE.
@@ -89,8 +91,13 @@ pub struct DropTable {
 pub enum AlterTable {
     /// ADD COLUMN
     AddColumn(ColumnSpec),
-    /// ADD COLUMN several times. The columns are added one by one.
-    AddColumns(Vec<ColumnSpec>),
+    /// ADD COLUMN several times, or with IF NOT EXISTS. The columns are added one by one.
+    AddColumns {
+        /// Definitions.
+        columns: Vec<ColumnSpec>,
+        /// The names of those with IF NOT EXISTS.
+        optional: Vec<String>,
+    },
     /// DROP COLUMN
     DropColumn(String),
     /// MODIFY COLUMN: a longer VARCHAR or NCHAR

@@ -149,7 +149,8 @@ impl Parser<'_> {
         }
         if self.take_word("STABLE") {
             let if_exists = self.if_exists()?;
-            return Ok(Statement::DropStable { if_exists, name: self.object_name(NameKind::Table)? });
+            let name = self.object_name(NameKind::Table)?;
+            return Ok(Statement::DropStable { if_exists, name, cascades: self.cascades() });
         }
         if self.take_word("TABLE") {
             return self.drop_tables();

@@ -8,7 +8,7 @@ use model::{Code, ColumnStorage, Compression, DataType, Encoding, Error, Level, 
 use super::no_effect::NoEffect;
 use super::postgres_table::{GUESSED_KEY_COMMENT, Spelling};
 use super::types::TypePlace;
-use super::unsupported::{NO_HYPERTABLES, NO_NORMAL_TAGS, NO_VIRTUAL_TABLES};
+use super::unsupported::{NO_HYPERTABLES, NO_NORMAL_TAGS, NO_RENAME, NO_VIRTUAL_TABLES};
 use super::{NameKind, Parser, check_name, is_system_database};
 use crate::ast::{
     AlterTable, ColumnSpec, CreateChild, DropTable, ObjectName, Statement, TableOptions, TagLiteral,
@@ -354,10 +354,26 @@ impl Parser<'_> {
     }
 
     pub(super) fn drop_tables(&mut self) -> Result<Statement> {
-        let tables = self.comma_separated(|p| {
-            Ok(DropTable { if_exists: p.if_exists()?, name: p.object_name(NameKind::Table)? })
+        let mut tables = self.comma_separated(|p| {
+            Ok(DropTable {
+                if_exists: p.if_exists()?,
+                name: p.object_name(NameKind::Table)?,
+                cascades: false,
+            })
         })?;
+        // In PostgreSQL, one IF EXISTS covers the list.
+        let covers_all = self.is_standard() && tables.first().is_some_and(|table| table.if_exists);
+        let cascades = self.cascades();
+        for table in &mut tables {
+            table.if_exists |= covers_all;
+            table.cascades = cascades;
+        }
         Ok(Statement::DropTables(tables))
+    }
+
+    /// `[CASCADE | RESTRICT]` at the end of a DROP.
+    pub(super) fn cascades(&mut self) -> bool {
+        !self.take_word("RESTRICT") && self.take_word("CASCADE")
     }
 
     pub(super) fn alter_table(&mut self, stable: bool) -> Result<Statement> {
@@ -406,6 +422,9 @@ impl Parser<'_> {
             }
             return Ok(AlterTable::RenameColumn { name, new_name });
         }
+        if self.at_words(&["RENAME", "TO"]) {
+            return Err(self.unsupported("ALTER TABLE .. RENAME TO").hint(NO_RENAME));
+        }
         if self.take_words(&["RENAME", "TAG"]) {
             let (name, new_name) = (self.name(NameKind::Column)?, self.name(NameKind::Column)?);
             return Ok(AlterTable::RenameTag { name, new_name });
@@ -424,19 +443,24 @@ impl Parser<'_> {
         Err(self.unexpected().hint(format!("expected one of: {changes}")))
     }
 
-    /// One column, or in standard mode `column [, ADD COLUMN column]..`.
+    /// `[IF NOT EXISTS] column`. In standard mode, `, ADD COLUMN` can begin more of them.
     fn add_columns(&mut self) -> Result<AlterTable> {
-        let first = self.added(TypePlace::Column)?;
-        if !self.is_standard() || !self.at(TokenKind::Comma) {
-            return Ok(AlterTable::AddColumn(first));
-        }
-        let mut columns = vec![first];
-        while self.take(TokenKind::Comma) {
+        let (mut columns, mut optional) = (Vec::new(), Vec::new());
+        loop {
+            let if_not_exists = self.take_words(&["IF", "NOT", "EXISTS"]);
+            let column = self.added(TypePlace::Column)?;
+            let is_last = !(self.is_standard() && self.take(TokenKind::Comma));
+            if is_last && columns.is_empty() && !if_not_exists {
+                return Ok(AlterTable::AddColumn(column));
+            }
+            optional.extend(if_not_exists.then(|| column.name.clone()));
+            columns.push(column);
+            if is_last {
+                return Ok(AlterTable::AddColumns { columns, optional });
+            }
             self.expect_word("ADD")?;
             self.expect_word("COLUMN")?;
-            columns.push(self.added(TypePlace::Column)?);
         }
-        Ok(AlterTable::AddColumns(columns))
     }
 
     fn added(&mut self, place: TypePlace) -> Result<ColumnSpec> {

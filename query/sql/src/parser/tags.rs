@@ -111,6 +111,8 @@ impl Parser<'_> {
     pub(super) fn drop_index(&mut self) -> Result<Statement> {
         self.if_exists()?;
         self.ignore("DROP INDEX", NoEffect::Index);
-        self.object_name(NameKind::Table).map(|_| Statement::DropIndex)
+        self.object_name(NameKind::Table)?;
+        self.cascades();
+        Ok(Statement::DropIndex)
     }
 }

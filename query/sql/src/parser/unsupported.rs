@@ -1,4 +1,4 @@
-//! Statements of TDengine that Tidemark does not have. Each is refused by name, with a remedy.
+//! Statements of TDengine and PostgreSQL that Tidemark does not have. Each is refused by name, with a remedy.
 
 use model::Result;
 
@@ -8,6 +8,8 @@ pub(super) const NO_VIRTUAL_TABLES: &str = "create a view that joins the source 
 pub(super) const NO_NORMAL_TAGS: &str = "create a super table with these tags, and the table as its child";
 pub(super) const NO_HYPERTABLES: &str = "every table is partitioned by time already, and holds one series; for many \
     devices, create a super table, as in CREATE STABLE m (ts timestamptz, v float8) TAGS (device text)";
+pub(super) const NO_RENAME: &str =
+    "create the table under the new name, copy the rows with INSERT INTO .. SELECT, and drop the old one";
 pub(super) const WEEKS: &str =
     "weeks begin on Thursday; INTERVAL(1w, 4d) begins them on Monday, and INTERVAL(1w, 3d) on Sunday";
 const NO_FUNCTIONS: &str = "use the built-in functions, a view, or a script in a rule chain";
@@ -62,6 +64,8 @@ const STATEMENTS: &[(&[&str], &str, &str)] = &[
     (&["ASSIGN", "LEADER"], "ASSIGN LEADER", "use BALANCE VGROUP LEADER"),
     (&["RESTORE"], "RESTORE", "a node that starts with an empty data directory and --join restores its replicas"),
     (&["RECALCULATE"], "RECALCULATE STREAM", "drop the stream, and create it again with the option FILL_HISTORY"),
+    (&["COMMENT", "ON"], "COMMENT ON", "write ALTER TABLE name COMMENT 'text'; columns have no comments"),
+    (&["DROP", "SCHEMA"], "DROP SCHEMA", "each schema is a database: use DROP DATABASE"),
     (&["BEGIN"], "BEGIN", NO_TRANSACTIONS),
     (&["START", "TRANSACTION"], "START TRANSACTION", NO_TRANSACTIONS),
     (&["COMMIT"], "COMMIT", NO_TRANSACTIONS),

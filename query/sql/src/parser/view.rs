@@ -26,6 +26,10 @@ impl Parser<'_> {
 
     pub(super) fn drop_view(&mut self) -> Result<Statement> {
         let if_exists = self.if_exists()?;
-        Ok(Statement::DropView { if_exists, name: self.object_name(NameKind::Table)? })
+        Ok(Statement::DropView {
+            if_exists,
+            name: self.object_name(NameKind::Table)?,
+            cascades: self.cascades(),
+        })
     }
 }

@@ -16,12 +16,13 @@ const NAMES_MAX: usize = 5;
 pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String> {
     let full =
         |name: &ObjectName| ObjectName::new(name.database.as_deref().or(database), &*name.name).to_string();
+    let views = if statement.cascades() { " Also drop the views that read it." } else { "" };
     Some(match statement {
         Statement::DropDatabase { name, .. } => {
             format!("Drop the database {name} with all its tables and rows.")
         }
         Statement::DropStable { name, .. } => {
-            format!("Drop the super table {} with all its child tables and rows.", full(name))
+            format!("Drop the super table {} with all its child tables and rows.{views}", full(name))
         }
         Statement::DropTables(tables) => {
             let mut names = Vec::from_iter(tables.iter().take(NAMES_MAX).map(|table| full(&table.name)));
@@ -29,7 +30,7 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
                 names.push(format!("and {} more", tables.len() - NAMES_MAX));
             }
             let noun = if tables.len() == 1 { "table" } else { "tables" };
-            format!("Drop the {noun} {} with all rows.", names.join(", "))
+            format!("Drop the {noun} {} with all rows.{views}", names.join(", "))
         }
         Statement::Delete { table, filter: None } => format!("Delete all rows of {}.", full(table)),
         Statement::Delete { table, .. } => format!("Delete the matching rows of {}.", full(table)),
@@ -50,7 +51,7 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
             let which = if filter.is_some() { "the matching" } else { "all" };
             format!("Overwrite tags of {which} child tables of {}.", full(stable))
         }
-        Statement::DropView { name, .. } => format!("Drop the view {}.", full(name)),
+        Statement::DropView { name, .. } => format!("Drop the view {}.{views}", full(name)),
         Statement::CreateView { or_replace: true, name, .. } => {
             format!("Replace the view {}, if it exists.", full(name))
         }
@@ -135,7 +136,7 @@ fn of_table_change(table: &str, change: &AlterTable) -> Option<String> {
             Some(format!("Change KEEP of {table}. Rows that are older will be deleted."))
         }
         AlterTable::AddColumn(_)
-        | AlterTable::AddColumns(_)
+        | AlterTable::AddColumns { .. }
         | AlterTable::ModifyColumn { .. }
         | AlterTable::ModifyStorage { .. }
         | AlterTable::RenameColumn { .. }

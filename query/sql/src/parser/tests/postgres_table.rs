@@ -131,6 +131,8 @@ fn statements_of_loaders_parse() {
         Statement::CreateIndex { .. }
     ));
     let added = statement("ALTER TABLE t ADD COLUMN a bigint, ADD COLUMN b boolean");
-    let Statement::AlterTable { change: AlterTable::AddColumns(columns), .. } = added else { panic!() };
+    let Statement::AlterTable { change: AlterTable::AddColumns { columns, .. }, .. } = added else {
+        panic!()
+    };
     assert_eq!(Vec::from_iter(columns.iter().map(|c| c.data_type)), [DataType::BigInt, DataType::Bool]);
 }

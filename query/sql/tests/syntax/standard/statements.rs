@@ -45,7 +45,10 @@ fn view_statements_parse_in_both_modes() {
         assert_eq!(query.standard().is_some(), mode == SqlDialect::Standard);
         assert!(parse_query_in(&text, mode).is_ok());
         for (sql, expected) in [
-            ("DROP VIEW IF EXISTS d.v", Statement::DropView { if_exists: true, name: view.clone() }),
+            (
+                "DROP VIEW IF EXISTS d.v",
+                Statement::DropView { if_exists: true, name: view.clone(), cascades: false },
+            ),
             ("SHOW CREATE VIEW d.v", Statement::Show(Show::CreateView(view.clone()))),
             ("SHOW VIEWS", Statement::Show(Show::Views { database: None, like: None })),
             (
