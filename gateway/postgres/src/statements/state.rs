@@ -103,7 +103,7 @@ impl State {
         self.control.fail();
     }
 
-    /// Call this when the connection ends. It restores the tables that an open block has dropped.
+    /// Call this when the connection ends. It restores what an open block has dropped or deleted.
     pub async fn close(&mut self) {
         self.engine.roll_back_block(&self.session, std::mem::take(&mut self.drops)).await;
     }
@@ -151,6 +151,15 @@ impl State {
         let cx = self.context();
         if let Route::Engine(sql) = self.route(&cx, sql, &[]).await? {
             self.engine.validate(&self.session, &cx, &sql).await?;
+        }
+        Ok(())
+    }
+
+    /// See [`Engine::check_supported`].
+    pub async fn check_supported(&self, sql: &str, reads_catalog: bool) -> PgResult<()> {
+        let cx = self.context();
+        if let Ok(Route::Engine(sql)) = self.route(&cx, sql, &[]).await {
+            self.engine.check_supported(&self.session, &cx, &sql, reads_catalog).await?;
         }
         Ok(())
     }
@@ -252,12 +261,14 @@ impl State {
     /// See [`Engine::admit_to_block`]. Returns the outcome of a statement that waits for COMMIT.
     async fn defer(&mut self, cx: &StatementContext, sql: &str) -> PgResult<Option<Outcome>> {
         if self.control.status() == b'I' {
+            self.drops.attach(&mut self.session);
             return Ok(None);
         }
         let admission = self.engine.admit_to_block(&self.session, cx, &mut self.drops, sql).await?;
+        self.drops.attach(&mut self.session);
         self.control.drops = self.drops.count();
         self.control.warn_of_tables(admission.warnings);
-        if admission.deferred.is_some() {
+        if admission.is_undoable {
             self.control.writes = self.control.writes.saturating_sub(1);
         }
         Ok(admission.deferred)
