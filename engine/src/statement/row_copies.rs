@@ -35,7 +35,10 @@ impl Engine {
         let create = parser::parse(&format!("CREATE TABLE {copy} ({columns})"))?;
         self.cache.guard(self.define_with_note(session, &cx, create)).await?;
 
-        let insert = format!("INSERT INTO {copy} SELECT {values} FROM {table} WHERE {}", within(rows.range));
+        // Without a list, INSERT would not take a hidden key.
+        let list = if schema.hidden_key().is_some() { format!("({values})") } else { String::new() };
+        let insert =
+            format!("INSERT INTO {copy} {list} SELECT {values} FROM {table} WHERE {}", within(rows.range));
         let Some(children) = &rows.children else {
             return Ok(self.insert(session, &cx, &insert).await?.rows);
         };
