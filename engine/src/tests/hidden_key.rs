@@ -7,7 +7,7 @@ use model::{ClusterLevel, Code, Result, SqlDialect, Zone};
 use tokio::sync::oneshot;
 
 use super::{Fixture, PASSWORD, log_in};
-use crate::{Load, Outcome, SqlSettings, StatementContext};
+use crate::{BlockDrops, Load, Outcome, SqlSettings, StatementContext};
 
 const CREATE: &str = "CREATE TABLE t (ts timestamptz, status text, v float8)";
 const EARLIER: &str = "INSERT INTO t VALUES ('2023-01-01', 'old', 0)";
@@ -129,6 +129,19 @@ async fn a_table_that_cannot_get_the_key_refuses_the_load() {
     db.sql("DROP TOPIC readings").await;
     db.loads(&[COLLIDING]).await;
     assert_eq!(db.sql(STATUSES).await, ["old", "on", "off"]);
+}
+
+#[tokio::test]
+async fn a_rollback_restores_identical_rows() {
+    let db = Fixture::new().await;
+    db.loads(&[CREATE, &format!("{COLLIDING}, ('2024-01-01', 'on', 1)")]).await;
+    for script in ["DELETE FROM t", "DROP TABLE t; SELECT 1"] {
+        let mut block = BlockDrops::default();
+        super::block::run(&db, &mut block, script).await.unwrap();
+        db.engine.roll_back_block(&db.root, block).await;
+        db.loads(&[COLLIDING]).await;
+        assert_eq!(db.sql(STATUSES).await, ["on", "on", "off"], "{script}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
