@@ -8,9 +8,9 @@
 //!
 //! A module imports, and calls the methods of, only those that are listed after it:
 //!
-//! 1. [`service`], `backfill`, `system_stable`, `system_query`: the interface for services.
+//! 1. [`service`], `backfill`, `doubled_series`, `system_stable`, `system_query`: the interface for services.
 //! 2. `prepared`, `bulk_load`, `statement`, `subscription`, `statistics`, [`backup`], `warm_up`: the requests.
-//! 3. `write`, `ddl`, `select`: writes, schema changes and queries.
+//! 3. `write`, `ddl`, `select`, `series_search`: writes, schema changes, queries, and the search for a series by its tags.
 //! 4. `managed_groups`, `system`, `topic_status`: the state of groups, vgroups and topics, and the system tables.
 //! 5. `resolve`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
@@ -27,6 +27,7 @@ mod compactions;
 mod config;
 mod connections;
 mod ddl;
+mod doubled_series;
 mod engine;
 mod execution;
 mod hooks;
@@ -40,6 +41,7 @@ mod resolve;
 mod running_backups;
 mod schemaless_state;
 mod select;
+mod series_search;
 pub mod service;
 mod session;
 mod statement;

@@ -19,6 +19,7 @@ pub use crate::managed_groups::{ManagedGroup, Partition, PartitionBacklog, by_vg
 pub use crate::privileges::writable;
 pub use crate::resolve::{Found, FoundTable, Routed};
 pub use crate::select::{Listing, Purpose};
+pub use crate::series_search::WantedSeries;
 use crate::session::Session;
 pub use crate::system::{Cell, Kind, STATUS_TIMEOUT, SystemTable};
 pub use crate::system_stable::{CheckedStable, SystemRows, SystemStable, changed_meanwhile};

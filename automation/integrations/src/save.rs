@@ -324,7 +324,7 @@ impl Integrations {
         }
         self.engine.require_write(session, name)?;
         let metadata = self.engine.metadata();
-        mappings::check_source(inbound, metadata.catalog().database(name)?, self.engine.time_zone())
+        mappings::check_source(inbound, metadata.catalog().database(name)?, &self.engine)
     }
 
     /// Only added sources need a privilege, so that an owner who has lost one can still disable the integration.

@@ -1,38 +1,42 @@
 //! Refuses a definition that could not store its messages.
 
+use engine::Engine;
 use mnode::{Database, KafkaMapping, MqttMapping};
 use model::source::{Inbound, Mapping, PayloadFormat};
 use model::template::{self, Piece};
-use model::{Code, Error, Result, Zone};
+use model::{Code, Error, Feature, Result};
 
-use crate::mapping::{definition_of, time_rules};
+use crate::mapping::{definition_of, option_values, time_rules};
 
 /// Besides headers. A produced record has no offset, and its partition is always 0.
 const PRODUCER_VARIABLES: [&str; 5] = ["topic", "key", "timestamp", "partition", "clientId"];
 
-/// Checks a mapping of the MQTT listener against its `database`, which is `None` before it is created. `zone` is the
-/// server's.
+/// Checks a mapping of the MQTT listener against its `database`, which is `None` before it is created.
 ///
 /// # Errors
 /// [`Code::MqttDefinition`].
-pub fn check_listener_mapping(mapping: &MqttMapping, database: Option<&Database>, zone: Zone) -> Result<()> {
-    check(Code::MqttDefinition, Some(&definition_of(mapping)), &mapping.options, database, zone)
+pub fn check_listener_mapping(
+    mapping: &MqttMapping,
+    database: Option<&Database>,
+    engine: &Engine,
+) -> Result<()> {
+    check(Code::MqttDefinition, Some(&definition_of(mapping)), &mapping.options, database, engine)
 }
 
-/// Checks the target and the mapping of a source against its `database`. `zone` is the server's.
+/// Checks the target and the mapping of a source against its `database`.
 ///
 /// # Errors
 /// [`Code::IntegrationConfig`].
-pub fn check_source(inbound: &Inbound, database: &Database, zone: Zone) -> Result<()> {
+pub fn check_source(inbound: &Inbound, database: &Database, engine: &Engine) -> Result<()> {
     check_source_database(&inbound.database)?;
-    check(Code::IntegrationConfig, inbound.mapping.as_ref(), &inbound.options, Some(database), zone)
+    check(Code::IntegrationConfig, inbound.mapping.as_ref(), &inbound.options, Some(database), engine)
 }
 
-/// Checks a mapping for Kafka producers against its `database`. `zone` is the server's.
+/// Checks a mapping for Kafka producers against its `database`.
 ///
 /// # Errors
 /// [`Code::KafkaMappingInvalid`].
-pub fn check_producer_mapping(stored: &KafkaMapping, database: &Database, zone: Zone) -> Result<()> {
+pub fn check_producer_mapping(stored: &KafkaMapping, database: &Database, engine: &Engine) -> Result<()> {
     let code = Code::KafkaMappingInvalid;
     check_database(code, &stored.database)?;
     for piece in stored.mapping.iter().flat_map(pieces) {
@@ -45,7 +49,7 @@ pub fn check_producer_mapping(stored: &KafkaMapping, database: &Database, zone: 
             ));
         }
     }
-    check(code, stored.mapping.as_ref(), &stored.options, Some(database), zone)
+    check(code, stored.mapping.as_ref(), &stored.options, Some(database), engine)
 }
 
 pub(crate) fn check_source_database(name: &str) -> Result<()> {
@@ -65,13 +69,29 @@ fn check(
     mapping: Option<&Mapping>,
     options: &[(String, String)],
     database: Option<&Database>,
-    zone: Zone,
+    engine: &Engine,
 ) -> Result<()> {
-    time_rules(options, zone).map_err(|error| Error::with(code, error.message()).hint(error.help()))?;
+    time_rules(options, engine.time_zone())
+        .map_err(|error| Error::with(code, error.message()).hint(error.help()))?;
+    if let [.., Some(value)] = option_values(options) {
+        check_update_tags(code, value, mapping)?;
+        engine.metadata().level().require(Feature::UpdateTags)?;
+    }
     let Some(mapping) = mapping else { return Ok(()) };
     check_roles(code, database, &mapping.stable, &mapping.tags, &mapping.columns)?;
     check_table(code, database, mapping)?;
     check_fields(code, mapping)
+}
+
+fn check_update_tags(code: Code, value: &str, mapping: Option<&Mapping>) -> Result<()> {
+    if mapping.is_none() {
+        return Err(Error::with(code, "FORMAT LINE has no updateTags")
+            .hint("remove it: other tags are another series"));
+    }
+    if ["true", "false"].iter().any(|known| value.eq_ignore_ascii_case(known)) {
+        return Ok(());
+    }
+    Err(Error::with(code, format_args!("invalid updateTags: value={value}")).hint("use 'true' or 'false'"))
 }
 
 /// Refuses a fixed name that no child table can have.

@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use engine::service::SystemRows;
+use engine::{IngestProtocol, RejectedSource};
 use futures::future::BoxFuture;
 use ingest::messages::{MESSAGE_ROWS_MAX, Point, Rejections, Series, json};
 use mnode::MqttDevice;
@@ -12,7 +13,7 @@ use serde_json::Value as Json;
 
 use crate::bound::{Bound, device_series};
 use crate::receipt::{Receipt, Stored};
-use crate::writer::{Destination, RowWriter};
+use crate::writer::{Destination, Naming, RowWriter};
 
 /// The messages that are parsed before they are bound.
 const PARSED_MAX: usize = 32;
@@ -50,7 +51,8 @@ impl ChainTable {
             SchemaOwner::Stable(name) => (name, None),
             SchemaOwner::Itself(table) => (&self.name, Some(table)),
         };
-        Destination { database: &self.database, stable, normal, adds_columns, time: None }
+        let naming = matches!(self.owner, SchemaOwner::Device(_)).then_some(Naming::Device);
+        Destination { database: &self.database, stable, normal, adds_columns, time: None, naming }
     }
 
     /// Its series without rows.
@@ -75,7 +77,7 @@ impl RowWriter {
         let series = [Series { points: points(&document, ts_ns, rejected), ..table.series() }];
         let bound = self.bind(&table.destination(self.settings.auto_columns), &series, rejected).await?.pop();
         let Some(bound) = bound else { return Ok(None) };
-        self.queue_bound(Bound { mark, ..bound }).await.map(Some)
+        self.queue_for(table, Bound { mark, ..bound }).await.map(Some)
     }
 
     /// Queues the telemetry of many messages as one job, which costs much less than a job for each. Returns `None`, and
@@ -108,7 +110,7 @@ impl RowWriter {
                 }
             }
             let bound = joined.filter(|bound| bound.child.rows.len() <= MESSAGE_ROWS_MAX)?;
-            self.queue_bound(Bound { mark, ..bound }).await.ok()
+            self.queue_for(table, Bound { mark, ..bound }).await.ok()
         })
     }
 
@@ -129,6 +131,18 @@ impl RowWriter {
     /// Queues rows behind those that were queued for their table before.
     pub async fn queue_system_rows(&self, rows: SystemRows) -> Result<Stored> {
         self.queue_bound(Bound::of_system_rows(rows, self.engine.clock().now_ns())).await
+    }
+
+    async fn queue_for(&self, table: &ChainTable, mut bound: Bound) -> Result<Stored> {
+        let to = table.destination(self.settings.auto_columns);
+        for (_, note) in self.choose_tables(&to, std::slice::from_mut(&mut bound)).await? {
+            let unknown = RejectedSource::new(IngestProtocol::RuleChain, &table.database);
+            self.engine.record_rejected(
+                &RejectedSource { table: &table.name, device: &table.name, ..unknown },
+                &note,
+            );
+        }
+        self.queue_bound(bound).await
     }
 
     async fn queue_bound(&self, bound: Bound) -> Result<Stored> {

@@ -59,6 +59,7 @@ impl ServiceHooks for Services {
 
     fn tables_dropped<'a>(&'a self, tables: &'a [Arc<TableInfo>]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
+            self.writer.note_dropped_tables();
             self.mqtt.sessions().end_dropped(tables).await;
             self.logs.report_dropped_mqtt_tables(tables).await;
         })

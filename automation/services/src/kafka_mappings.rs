@@ -79,7 +79,7 @@ fn checked(
     let stored = KafkaMapping { name, database, mapping, options, created_ms: 0 };
     let catalog = engine.cache().catalog();
     let database = catalog.database(&stored.database).map_err(|error| error.or_at(at.0))?;
-    check_producer_mapping(&stored, database, engine.time_zone())?;
+    check_producer_mapping(&stored, database, engine)?;
     Ok(stored)
 }
 

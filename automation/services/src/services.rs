@@ -48,6 +48,7 @@ pub struct Services {
     /// Reaches the services of the node that leads a Raft group.
     pub leaders: Arc<dyn Leaders>,
     pub(crate) streams: Streams,
+    pub(crate) writer: Arc<RowWriter>,
     pub(crate) logs: Arc<SystemLogs>,
     _state_leader: Arc<StateLeader>,
 }
@@ -77,7 +78,7 @@ impl Services {
         let rules = RuleState::new(
             engine.clone(),
             logs.clone(),
-            writer,
+            writer.clone(),
             relay,
             leaders.clone(),
             settings.chain_compiler,
@@ -91,6 +92,7 @@ impl Services {
             leaders,
             producers,
             rules,
+            writer,
             logs,
             engine,
         });

@@ -68,6 +68,7 @@ impl Streams {
         let offsets = source_log_ends(&self.engine, &source.database.name).await?;
         let prepared = self.prepare_stream_target(session, &database, target, plan).await;
         let (target_uid, fitted) = prepared.map_err(|error| error.or_at(target.at.0))?;
+        self.engine.check_no_doubled_series(&source, &database, target_uid, &fitted).await?;
         let stream = Stream {
             id: StreamId::default(),
             name: create.name.clone(),

@@ -32,6 +32,12 @@ pub enum Feature {
     /// A node asks a vgroup's leader which messages retention has deleted, and which a DROP TABLE would.
     LossCalls,
 
+    /// A node asks a vgroup's leader for the children with some tags, so that writers share the table of a series.
+    TagDigests,
+
+    /// A mapping has the option `updateTags`, which the previous release would ignore.
+    UpdateTags,
+
     /// Streams store their horizons and read hidden rows, and expiry waits for them. Their checkpoints have new fields, so
     /// the mnode sends streams as it stores them.
     StreamHorizons,
@@ -56,6 +62,10 @@ impl Feature {
             Self::AllTails => (12, "storing the tails of events and change feeds"),
 
             Self::LossCalls => (12, "asking which messages a reader loses"),
+
+            Self::TagDigests => (12, "finding a series by its tags"),
+
+            Self::UpdateTags => (12, "the option updateTags"),
 
             Self::StreamHorizons => (12, "storing a stream's horizons"),
 

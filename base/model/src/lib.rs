@@ -7,7 +7,7 @@
 //!
 //! <!-- For maintainers. Each module imports only those after it:
 //!
-//! 1. `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
+//! 1. `tag_digest`, `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
 //!    `stream`, `backup`, `unread`, `horizon`: the objects that users create, and what executors exchange with the server.
 //! 2. `extension`, `number_text`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`, `table_keep`,
 //!    `accepted_times`: databases and tables.
@@ -68,6 +68,7 @@ pub mod source_pack;
 mod sql_dialect;
 pub mod stream;
 mod table_keep;
+pub mod tag_digest;
 pub mod template;
 mod time;
 mod time_pattern;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use model::tag_digest::DigestRequest;
 use model::{
     ColumnId, DataType, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId,
     TypeCheck, UnreadHold, Version,
@@ -62,6 +63,10 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// The child tables that match a tag filter.
     fn select_children(&self, request: TableListRequest) -> BoxFuture<'_, Result<Vec<TableUid>>>;
+
+    /// The names of the children whose tags have certain digests. Its cost does not depend on the number of children. It
+    /// needs [`model::Feature::TagDigests`].
+    fn children_by_digest<'a>(&'a self, request: &'a DigestRequest) -> BoxFuture<'a, Result<Vec<String>>>;
 
     /// Finds the leader, where queries scan this vgroup.
     fn locate(&self) -> BoxFuture<'_, Result<Location>>;

@@ -19,10 +19,11 @@ pub struct Table {
 }
 
 impl Table {
-    /// Whether line protocol added this tag by itself, so that a file need not have it.
+    /// Whether this tag is the server's, or line protocol added it by itself, so that a file need not have it.
     pub(super) fn is_hidden(&self, tag: &Column) -> bool {
-        [ingest::RETENTION_POLICY, ingest::NO_TAG].contains(&tag.name.as_str())
-            && self.columns.first().is_some_and(|time| time.name == ingest::POINT_TIME)
+        model::tag_digest::is_server_tag(&tag.name)
+            || ([ingest::RETENTION_POLICY, ingest::NO_TAG].contains(&tag.name.as_str())
+                && self.columns.first().is_some_and(|time| time.name == ingest::POINT_TIME))
     }
 
     /// Gives the column or tag with the name of `changed` its type.

@@ -7,12 +7,13 @@
 //! A module imports only those that are listed after it:
 //!
 //! 1. [`points`], [`messages`]: typed points and loosely typed messages become rows.
-//! 2. `schema`: the columns that values need, and the limits of a table.
+//! 2. `schema`, [`identity`]: the columns that values need, and the limits of a table; the table of a series.
 //! 3. `convert`: what a column of each type makes of a value.
 //! 4. `rejected`, `time`: rejected values, and times.
 //! 5. `names`, `value`: stored names, and values before they have a column.
 
 mod convert;
+pub mod identity;
 pub mod messages;
 mod names;
 pub mod points;

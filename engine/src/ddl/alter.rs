@@ -78,8 +78,8 @@ impl Engine {
         })
     }
 
-    /// Call this before the tags of `child`, or of all children, change. Schemaless writes then search for the table of a
-    /// new series by its tags, which is too slow to do for every super table.
+    /// Call this before the tags of `child`, or of all children, change. Points then also search the tables with generated
+    /// names by their tags, and in every vgroup.
     pub(crate) async fn mark_retagged(
         &self,
         session: &Session,

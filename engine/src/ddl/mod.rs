@@ -50,7 +50,8 @@ impl Engine {
         Box::pin(async move { self.define_with_note(session, cx, statement).await.map(drop) })
     }
 
-    /// As [`Self::define`], with a note if a KEEP was not set because its table exists, or if SS_KEEPLOCAL moves nothing.
+    /// As [`Self::define`], with a note if a KEEP was not set because its table exists, if SS_KEEPLOCAL moves nothing,
+    /// or if SET TAG gives two tables the same series.
     pub(crate) fn define_with_note<'a>(
         &'a self,
         session: &'a Session,
@@ -63,8 +64,17 @@ impl Engine {
             }
             let keeps = self.plan_keeps(session, cx, &statement).await?;
             let note = keeps.note();
+            let retagged = match &statement {
+                Statement::AlterTable { name, change: query::ast::AlterTable::SetTags(_), .. } => {
+                    Some(name.clone())
+                }
+                _ => None,
+            };
             let outcome = self.define_without_keeps(session, cx, statement).await;
-            self.apply_keeps(session, keeps, outcome).await.map(|()| note)
+            self.apply_keeps(session, keeps, outcome).await?;
+            let Some(table) = retagged else { return Ok(note) };
+            let database = self.cache.catalog().database(cx.database_of(&table)?)?.info.id;
+            Ok(Box::pin(self.twins_note(session, database, &[&table.name])).await)
         })
     }
 

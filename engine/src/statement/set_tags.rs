@@ -47,7 +47,7 @@ impl Engine {
             match change {
                 SetTags::Listed(tables) => {
                     let children = self.listed_changes(session, cx, &tables).await?;
-                    self.write_tags(session, children, None).await.map(|()| Outcome::Done)
+                    self.write_tags(session, children, None).await
                 }
                 SetTags::Filtered { stable, tags, filter } => {
                     self.set_tags_using(session, cx, &stable, &tags, filter.as_ref()).await
@@ -142,8 +142,8 @@ impl Engine {
         }
         let using = TagsUsing { stable: stable.name.clone(), replacements };
         let is_empty = children.is_empty();
-        self.write_tags(session, children, Some(using)).await?;
-        Ok(if is_empty { Outcome::Noted("no child table matches".to_owned()) } else { Outcome::Done })
+        let outcome = self.write_tags(session, children, Some(using)).await?;
+        Ok(if is_empty { Outcome::Noted("no child table matches".to_owned()) } else { outcome })
     }
 
     /// The children for which `filter` holds. `None` if it is always false.
@@ -207,7 +207,7 @@ impl Engine {
         session: &Session,
         children: Vec<(DatabaseId, ChildTags)>,
         using: Option<TagsUsing>,
-    ) -> Result<()> {
+    ) -> Result<Outcome> {
         let to_ddl = |children| TableDdl::SetTags { children, using: using.clone() };
         for (round, part) in children.chunks(ROUND_CHILDREN).enumerate() {
             let written =
@@ -219,7 +219,15 @@ impl Engine {
                     .about(format_args!("({done} tables were changed before the error)")),
             })?;
         }
-        Ok(())
+        for of_database in children.chunk_by(|(a, _), (b, _)| a == b) {
+            let names = Vec::from_iter(of_database.iter().map(|(_, child)| child.name.as_str()));
+            if let Some((database, _)) = of_database.first()
+                && let Some(note) = self.twins_note(session, *database, &names).await
+            {
+                return Ok(Outcome::Noted(note));
+            }
+        }
+        Ok(Outcome::Done)
     }
 }
 

@@ -94,7 +94,7 @@ impl Model {
     fn candidates(&self, point: &Point) -> Vec<&str> {
         let fits = |name: &str, child: &Child| match point.table {
             Some(table) => name == table,
-            None => !is_named(name) && (child.original == point.tags || child.content.tags == point.tags),
+            None => child.content.tags == point.tags || (!is_named(name) && child.original == point.tags),
         };
         let fitting = self.children.iter().filter(|(name, child)| fits(name.as_str(), child));
         fitting.map(|(name, _)| name.as_str()).collect()
@@ -117,7 +117,9 @@ impl Model {
         let found = stored.iter().find(|(_, content)| content.rows.get(&point.time) == Some(&point.value));
         let (name, found) = found.expect("an acknowledged point is stored");
         let candidates = self.candidates(point);
-        if candidates.is_empty() {
+        // Tags that several named tables share identify none of them, unless the series already has one.
+        let are_shared = candidates.len() > 1 && candidates.iter().all(|name| is_named(name));
+        if candidates.is_empty() || (are_shared && !self.children.contains_key(name)) {
             assert!(!self.children.contains_key(name), "{name} has got a point of another series");
             assert_eq!(point.table, is_named(name).then_some(name.as_str()));
             let content = Content { tags: point.tags.clone(), rows: BTreeMap::new() };

@@ -105,6 +105,7 @@ forward! {
     list_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
     list_normal_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
     select_children(request: [TableListRequest]) -> Vec<TableUid>;
+    children_by_digest(request: [&'a model::tag_digest::DigestRequest]) -> Vec<String>;
     subscribe(request: [SubscribeRequest]) -> Box<dyn TopicReader>;
     row_reader(topic: [TopicId]) -> Box<dyn RowReader>;
     find_row(search: [vnode::subscribe::RowSearch]) -> vnode::subscribe::RowPosition;

@@ -164,13 +164,39 @@ async fn a_series_keeps_one_table_through_every_change_of_its_tags() {
 }
 
 #[tokio::test]
-async fn set_tag_of_no_table_changes_nothing_and_lets_points_find_a_child_by_its_tags() {
+async fn points_find_the_one_child_with_their_tags_and_then_only_confirm_it() {
     let db = Fixture::new().await;
-    db.sql("CREATE STABLE m (ts TIMESTAMP, v BIGINT) TAGS (id INT)").await;
-    db.sql("CREATE TABLE m_17_0 USING m TAGS (17)").await;
-    db.sql("ALTER TABLE USING m SET TAG id = NULL WHERE 1 = 0").await;
-    db.partial_lines("m,id=17 v=1i 1".into()).await;
+    db.sql("CREATE STABLE m (ts TIMESTAMP, v BIGINT) TAGS (id INT, ss_note INT)").await;
+    db.sql("CREATE TABLE m_17_0 USING m TAGS (17, 1)").await;
+    for _ in 0..2 {
+        db.router.take_requests();
+        db.partial_lines("m,id=17 v=1i 1".into()).await;
+    }
+    assert_eq!(db.router.take_requests(), [("begin_write", 1), ("lookup_tables", 1)]);
     assert_eq!(db.sql("SELECT tbname FROM m WHERE id = 17").await, ["m_17_0"]);
+}
+
+#[tokio::test]
+async fn a_new_series_needs_other_vgroups_only_once_a_series_has_been_found_by_its_tags() {
+    let db = Fixture::new().await;
+    db.lines("m,h=first v=1i 1").await.unwrap();
+    db.sql("CREATE TABLE named USING m TAGS ('named')").await;
+    let layout = std::sync::Arc::clone(&db.engine.cache.catalog().database("d").unwrap().info);
+    let offline = layout.vgroup_of("named");
+    let mut written = 0;
+    *db.router.unreachable.lock() = offline;
+    for host in 0..20 {
+        written += db.lines(&format!("m,h={host} v=1i 1")).await.unwrap_or(0);
+    }
+    assert!(written > 0);
+
+    *db.router.unreachable.lock() = None;
+    db.lines("m,h=named v=1i 1").await.unwrap();
+    let db = db.restart().await;
+    *db.router.unreachable.lock() = offline;
+    for host in (20..40).map(|host| host.to_string()).chain(["named".to_owned()]) {
+        assert!(db.lines(&format!("m,h={host} v=2i 2")).await.unwrap_err().may_retry());
+    }
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use sha2::{Digest as _, Sha256};
 use super::syntax::is_pseudo;
 use super::value::cell;
 use super::{FittedPlan, Partitioning, TagSource};
+use crate::ast::Expr;
 
 /// Where a name from SUBTABLE is cut.
 const NAME_BYTES_MAX: usize = 192;
@@ -37,6 +38,21 @@ struct PartitionHash {
 
 /// The methods that take a batch accept the results of [`Self::query`], [`Self::probe`] and [`Self::children_query`].
 /// They return an internal error for any other batch.
+/// Where the value of a target's tag comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TagOrigin<'a> {
+    /// The tag stays NULL.
+    Unset,
+    /// The hash of the partition.
+    GroupId,
+    /// The name of the source table.
+    TableName,
+    /// The source's tag or column with this name.
+    Named(&'a str),
+    /// Any other expression.
+    Computed,
+}
+
 impl FittedPlan {
     /// The runs of adjacent rows that belong to one partition.
     pub fn partitions(&self, batch: &RecordBatch) -> Result<Vec<Range<usize>>> {
@@ -113,6 +129,21 @@ impl FittedPlan {
             let (TagSource::Identity(index) | TagSource::Key(index)) = source else { return None };
             is_pseudo(self.identity.get(*index)?, "tbname").then_some(def.name.as_str())
         })
+    }
+
+    /// One for each tag of the target.
+    #[must_use]
+    pub fn tag_origins(&self) -> Vec<TagOrigin<'_>> {
+        let origin = |source: &TagSource| match source {
+            TagSource::Null => TagOrigin::Unset,
+            TagSource::GroupId => TagOrigin::GroupId,
+            TagSource::Identity(index) | TagSource::Key(index) => match self.identity.get(*index) {
+                Some(expr) if is_pseudo(expr, "tbname") => TagOrigin::TableName,
+                Some(Expr::Column { name, .. }) => TagOrigin::Named(name),
+                _ => TagOrigin::Computed,
+            },
+        };
+        self.tags.iter().map(|(_, source)| origin(source)).collect()
     }
 
     fn identity_start(&self, batch: &RecordBatch) -> Result<usize> {

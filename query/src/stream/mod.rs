@@ -26,7 +26,7 @@ mod value;
 mod view;
 
 pub use analyze::analyze;
-pub use child::{Child, is_stream_child};
+pub use child::{Child, TagOrigin, is_stream_child};
 pub use counters::CounterSeries;
 pub use ranges::{Cover, Reach, Segment};
 pub use value::value_at;

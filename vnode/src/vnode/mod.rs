@@ -15,6 +15,7 @@ mod scrub;
 mod split;
 mod statements;
 mod streams;
+mod tag_digests;
 mod tiering;
 mod type_checks;
 

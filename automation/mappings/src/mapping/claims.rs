@@ -9,6 +9,7 @@ use std::hash::BuildHasher as _;
 
 use engine::Engine;
 use futures::future::BoxFuture;
+use ingest::identity::Choice;
 use ingest::messages::Rejections;
 use model::{Result, TableInfo, TableKind, Value};
 use parking_lot::Mutex;
@@ -141,7 +142,7 @@ impl Mapping {
         });
     }
 
-    /// Whether the table with the plain name is that of `claim`. Creates it if it is missing.
+    /// Whether the table with the plain name is that of `claim`. Creates it if it is missing, unless another table has the series.
     async fn claim(&self, engine: &Engine, claim: &Claim, bound: &Bound) -> Result<bool> {
         let names = [claim.name.as_str(), &bound.child.name].map(|name| (bound.database.id, name));
         let mut found = engine.lookup_tables(&names).await?;
@@ -150,6 +151,13 @@ impl Mapping {
         }
         let mut table = found.pop().flatten();
         if table.is_none() {
+            let wanted = [self.naming().wanted(bound)];
+            if let [Choice::Existing(_)] =
+                engine.choose_tables(&bound.database, &bound.stable, &wanted).await?[..]
+            {
+                // The name with the hash has no table either, so the writer makes the same choice.
+                return Ok(false);
+            }
             create(engine, claim, bound).await?;
             table = engine.lookup_tables(&names).await?.into_iter().next().flatten();
         }

@@ -18,13 +18,13 @@ use mnode::{MqttFormat, MqttMapping};
 use model::mqtt::{Filter, MAPPING_OPTIONS};
 use model::source::{Mapping as Definition, PayloadFormat};
 use model::{Error, Result, Zone};
-use row_writer::Destination;
+use row_writer::{Destination, Naming};
 
 pub use self::claims::Claims;
 use self::claims::SettledNames;
 pub use self::envelope::Envelope;
 pub use self::payload::{Record, decoded_bytes};
-use self::template::{Missing, Scope, Template};
+use self::template::{Missing, Piece, Scope, Template};
 
 /// A mapping with its templates parsed.
 pub struct Mapping {
@@ -35,6 +35,11 @@ pub struct Mapping {
     table: Template,
     tags: Vec<(String, Template)>,
     columns: Vec<(String, Template)>,
+    /// For each placeholder of `table`, the tags that hold its value.
+    name_tags: Vec<Vec<String>>,
+    /// Whether two records of a message can have the same table and different tags.
+    has_record_tags: bool,
+    updates_tags: bool,
     /// Whether a template starts at an index, or takes the whole document.
     reads_arrays: bool,
     /// The names in `columns`, which `*` must not give to another key.
@@ -46,9 +51,14 @@ pub struct Mapping {
 
 /// How a mapping reads times. `zone` applies unless it names one.
 pub(crate) fn time_rules(options: &[(String, String)], zone: Zone) -> Result<TimeRules> {
-    let value = |name| options.iter().find(|(given, _)| given == name).map(|(_, value)| value.as_str());
-    let [unit, named_zone, format] = MAPPING_OPTIONS.map(value);
+    let [unit, named_zone, format, _] = option_values(options);
     TimeRules::parse(unit, named_zone, format, zone)
+}
+
+/// In the order of [`MAPPING_OPTIONS`].
+pub(crate) fn option_values(options: &[(String, String)]) -> [Option<&str>; MAPPING_OPTIONS.len()] {
+    MAPPING_OPTIONS
+        .map(|name| options.iter().find(|(given, _)| given == name).map(|(_, value)| value.as_str()))
 }
 
 /// What a mapping of the MQTT listener has in common with that of a source.
@@ -72,7 +82,7 @@ impl Mapping {
     #[must_use]
     pub fn of_listener(mapping: &MqttMapping, zone: Zone) -> Self {
         let (filters, time) = (vec![mapping.filter.clone()], time_rules(&mapping.options, zone));
-        Self::new(mapping.database.clone(), definition_of(mapping), filters, time)
+        Self::new(mapping.database.clone(), definition_of(mapping), filters, time, &mapping.options)
     }
 
     pub(crate) fn new(
@@ -80,6 +90,7 @@ impl Mapping {
         definition: Definition,
         filters: Vec<Filter>,
         time: Result<TimeRules>,
+        options: &[(String, String)],
     ) -> Self {
         let parse = |all: &[(String, String)]| {
             Vec::from_iter(all.iter().map(|(name, text)| (name.clone(), Template::new(text))))
@@ -88,7 +99,19 @@ impl Mapping {
             (Template::new(&definition.table), parse(&definition.tags), parse(&definition.columns));
         let reads_arrays = table.reads_an_array()
             || tags.iter().chain(&columns).any(|(_, template)| template.reads_an_array());
+        let holders = |part| {
+            Vec::from_iter(tags.iter().filter(|(_, tag)| tag.holds(part)).map(|(name, _)| name.clone()))
+        };
+        let is_record_value = |piece: &Piece| {
+            matches!(piece, Piece::Field(_)) && !table.placeholders().any(|part| part.is_same_as(piece))
+        };
+        let name_tags = table.placeholders().map(holders).collect();
+        let has_record_tags = tags.iter().flat_map(|(_, tag)| tag.placeholders()).any(is_record_value);
+        let [.., update_tags] = option_values(options);
         Self {
+            name_tags,
+            has_record_tags,
+            updates_tags: update_tags.is_some_and(|value| value.eq_ignore_ascii_case("true")),
             table,
             tags,
             columns,
@@ -110,7 +133,12 @@ impl Mapping {
             normal: None,
             adds_columns: true,
             time: self.time.as_ref().ok(),
+            naming: Some(self.naming()),
         }
+    }
+
+    fn naming(&self) -> Naming<'_> {
+        Naming::Mapping { name_tags: &self.name_tags, updates_tags: self.updates_tags }
     }
 
     /// The records of a payload. Each can become a row.
@@ -145,7 +173,8 @@ impl Mapping {
             };
             let is_new =
                 matches!(&table, Some(Ok(name)) if all.last().is_none_or(|last| last.table != *name));
-            let tags = if is_new { self.fields(&self.tags, &mut scope, rejected) } else { Vec::new() };
+            let reads_tags = is_new || (self.has_record_tags && matches!(table, Some(Ok(_))));
+            let tags = if reads_tags { self.fields(&self.tags, &mut scope, rejected) } else { Vec::new() };
             if let Err(error) = check_size("decoded_bytes", bytes, MESSAGE_BYTES_MAX) {
                 rejected.payload(&record.text(), error.about("this row and all behind it"));
                 break;
@@ -154,7 +183,9 @@ impl Mapping {
             match (table, all.last_mut()) {
                 (None, _) => {}
                 (Some(Err(missing)), _) => rejected.payload(&record.text(), lacks("TABLE", &missing)),
-                (Some(Ok(_)), Some(last)) if !is_new => last.points.push(point),
+                (Some(Ok(_)), Some(last)) if !is_new && (!reads_tags || are_same(&last.tags, &tags)) => {
+                    last.points.push(point)
+                }
                 (Some(Ok(table)), _) => {
                     let tags = tags.into_iter().map(|(name, value)| (name, label(value))).collect();
                     all.push(Series { table, tags, points: vec![point] });
@@ -218,6 +249,11 @@ fn lacks(what: &str, missing: &Missing<'_>) -> Error {
     };
     bad_payload(format_args!("{what} needs a value that is missing or not UTF-8: placeholder={}", missing.0))
         .hint(hint)
+}
+
+fn are_same(tags: &[Field<'_>], others: &[Field<'_>]) -> bool {
+    tags.len() == others.len()
+        && tags.iter().zip(others).all(|(a, b)| a.0 == b.0 && a.1.bytes() == b.1.bytes())
 }
 
 fn label(value: Datum<'_>) -> Datum<'_> {

@@ -89,6 +89,20 @@ impl Template {
         }
     }
 
+    pub fn placeholders(&self) -> impl Iterator<Item = &Piece> {
+        self.0.iter().filter(|piece| !piece.is_literal())
+    }
+
+    /// Whether its value tells that of the placeholder `part`. Several joined values could be divided in different ways.
+    pub fn holds(&self, part: &Piece) -> bool {
+        let mut placeholders = self.placeholders();
+        match (placeholders.next(), placeholders.next(), part) {
+            (Some(Piece::Variable(_, Variable::Topic)), None, Piece::Variable(_, Variable::Level(_))) => true,
+            (Some(only), None, _) => only.is_same_as(part),
+            _ => false,
+        }
+    }
+
     pub fn reads_an_array(&self) -> bool {
         self.0.iter().any(|piece| matches!(piece, Piece::Field(path) if path.reads_an_array()))
     }

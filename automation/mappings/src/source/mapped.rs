@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use engine::service::Backfill;
 use engine::{Engine, IngestProtocol, RejectedSource, RequestMemory};
 use ingest::messages::{Rejections, bad_payload};
+use model::invariant::Invariant as _;
 use model::source_pack::{Messages, Outcome};
 use model::{Clock as _, Code, Error, Result};
 use row_writer::{Binding, Bound, Receipt, RowWriter, Stored, is_bad_content};
@@ -64,9 +65,11 @@ impl MappedPack {
         while first < self.messages.len() {
             let range = self.next_range(first, count_max);
             let error = match self.bind(range.clone()).await {
-                Ok((slice, tables)) => {
+                Ok((slice, mut tables)) => {
                     turn.wait().await;
                     if let Some(error) = self.earlier_failure().await {
+                        error
+                    } else if let Err(error) = self.choose_tables(&slice, &mut tables).await {
                         error
                     } else {
                         (first, count_max) = (slice.end, count_max.saturating_mul(2));
@@ -169,6 +172,19 @@ impl MappedPack {
             Ok((slice, binding))
         };
         if self.messages.bytes() <= INLINE_BYTES_MAX { work() } else { self.engine.compute(work).await? }
+    }
+
+    /// It must be the slice's turn, because its rows may change tags.
+    async fn choose_tables(&self, slice: &Slice, tables: &mut [Bound]) -> Result<()> {
+        for (table, note) in self.writer.choose_tables(&self.mapping.destination(), tables).await? {
+            let link = slice.links.iter().find(|link| link.table == table);
+            let (link, rows) =
+                link.zip(tables.get(table)).invariant("a note has its rows and their message")?;
+            let mut rejected = Rejections::default();
+            rejected.push(&rows.child.name, note);
+            self.log(link.message, rejected);
+        }
+        Ok(())
     }
 
     /// Queues the rows of a slice. After an error, the slice's remaining tables have failed with it.

@@ -132,7 +132,13 @@ impl SourceWriter {
         }
         // This node may lack the time zone, which is not the fault of the messages.
         let time = time_rules(&inbound.options, self.engine.time_zone())?;
-        let mapping = Mapping::new(inbound.database.clone(), definition.clone(), filters(source), Ok(time));
+        let mapping = Mapping::new(
+            inbound.database.clone(),
+            definition.clone(),
+            filters(source),
+            Ok(time),
+            &inbound.options,
+        );
         let mapping = Arc::new(mapping);
         all.retain(|id, _| metadata.integration_by_id(*id).is_some());
         all.insert(source.id, (source.revision, Arc::clone(&mapping)));

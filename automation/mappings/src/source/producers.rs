@@ -87,8 +87,13 @@ impl ProducerWriter {
         }
         // This node may lack the time zone, which is not the fault of the messages.
         let time = time_rules(&stored.options, self.engine.time_zone())?;
-        let mapping =
-            Arc::new(Mapping::new(stored.database.clone(), definition.clone(), Vec::new(), Ok(time)));
+        let mapping = Arc::new(Mapping::new(
+            stored.database.clone(),
+            definition.clone(),
+            Vec::new(),
+            Ok(time),
+            &stored.options,
+        ));
         let metadata = self.engine.metadata();
         all.retain(|name, _| metadata.kafka().mapping(name).is_some());
         all.insert(stored.name.clone(), Parsed { stored: Arc::clone(stored), mapping: Arc::clone(&mapping) });

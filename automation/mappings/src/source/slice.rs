@@ -92,16 +92,20 @@ struct Tables {
 }
 
 impl Tables {
-    /// Returns the table's index, if the series has rows. A table's first rows give it its tags.
+    /// Returns the table's index, if the series has rows. Rows with other tags than those before them get a new index.
     fn add(&mut self, binder: &mut Binder<'_>, series: &Series<'_>) -> Option<usize> {
-        if let Some(&index) = self.by_name.get(&*series.table) {
+        let table = if let Some(&index) = self.by_name.get(&*series.table) {
             let table = self.rows.get_mut(index)?;
             let before = table.rows.len();
-            binder.bind_more(series, table);
-            self.bytes += table.rows.iter().skip(before).map(Row::bytes).sum::<usize>();
-            return (table.rows.len() > before).then_some(index);
-        }
-        let (table, index) = (binder.bind(series)?, self.rows.len());
+            let Some(with_other_tags) = binder.bind_more(series, table) else {
+                self.bytes += table.rows.iter().skip(before).map(Row::bytes).sum::<usize>();
+                return (table.rows.len() > before).then_some(index);
+            };
+            with_other_tags
+        } else {
+            binder.bind(series)?
+        };
+        let index = self.rows.len();
         self.bytes += table.bytes();
         self.by_name.insert(table.name.clone(), index);
         self.rows.push(table);

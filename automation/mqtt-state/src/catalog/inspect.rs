@@ -86,7 +86,7 @@ impl MqttState {
         check_own_database(&database)?;
         let (mapping, catalog) = (mapping_of(create, database)?, self.engine.cache().catalog());
         let existing = catalog.database(&mapping.database).ok().map(Arc::as_ref);
-        check_listener_mapping(&mapping, existing, self.engine.time_zone())?;
+        check_listener_mapping(&mapping, existing, &self.engine)?;
         Ok(mapping)
     }
 }

@@ -124,7 +124,7 @@ impl MqttState {
     fn mapping_change(&self, cx: &StatementContext, create: CreateMqttMapping) -> Result<MqttChange> {
         let (database, if_not_exists) = (self.mqtt_target(cx, &create.stable)?, create.if_not_exists);
         let mapping = mapping_of(create, database.info.name.clone())?;
-        check_listener_mapping(&mapping, Some(&database), self.engine.time_zone())?;
+        check_listener_mapping(&mapping, Some(&database), &self.engine)?;
         Ok(MqttChange::CreateMapping { mapping, if_not_exists })
     }
 

@@ -156,8 +156,11 @@ impl Store {
         let mut tables = self.engine.lookup_tables(&names).await?.into_iter();
         let mut all = Vec::with_capacity(devices.len());
         for (device, stable) in devices.iter().zip(stables) {
-            let table =
+            let mut table =
                 stable.and_then(|(_, stable)| tables.next()?.filter(|table| is_child_of(table, stable.uid)));
+            if table.is_none() {
+                table = self.writer.adopted_table(device).await?;
+            }
             let (Some((database, stable)), Some(TableKind::Child { tags, .. })) =
                 (stable, table.as_ref().map(|table| &table.kind))
             else {

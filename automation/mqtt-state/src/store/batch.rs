@@ -312,6 +312,7 @@ impl<'a> Batch<'a> {
             mapping.settle_names(&store.engine, &claims, &mut bound).await?;
             mapping.rename_tables(&claims, rejected);
         }
+        store.writer.choose_tables_of_message(&to, &mut bound, rejected).await?;
         Ok(bound)
     }
 

@@ -10,6 +10,7 @@ use mnode::MqttDevice;
 use model::{Clock as _, Code, DatabaseInfo, Error, ErrorKind, Precision, Result, StableInfo};
 
 use super::RowWriter;
+use super::naming::Naming;
 use crate::bound::{Bound, normal_owner};
 
 const ATTEMPTS_MAX: u32 = 20;
@@ -28,12 +29,15 @@ pub struct Destination<'a> {
     pub adds_columns: bool,
     /// How times are read. With `None`, as for devices.
     pub time: Option<&'a TimeRules>,
+    /// With `None`, rows go only to the table of their name.
+    pub naming: Option<Naming<'a>>,
 }
 
 impl<'a> Destination<'a> {
     /// The super table of a device.
     pub fn of_device(device: &'a MqttDevice, adds_columns: bool) -> Self {
-        Self { database: &device.database, stable: &device.stable, normal: None, adds_columns, time: None }
+        let (database, stable, naming) = (&device.database, &device.stable, Some(Naming::Device));
+        Self { database, stable, normal: None, adds_columns, time: None, naming }
     }
 }
 

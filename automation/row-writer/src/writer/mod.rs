@@ -1,13 +1,18 @@
 //! Binds series to their tables, and writes the rows of many callers together.
 //!
 //! The caller's task checks a message against its super table and extends that (`bind`), so a bad or slow message
-//! affects only that caller. The rows then join the queue of their vgroup (`tables`, `lane`), with the
-//! timestamps that this node proposes (`times`, `time_queue`).
+//! affects only that caller. It also chooses their table (`series`). The rows then join the queue of their vgroup
+//! (`tables`, `lane`), with the timestamps that this node proposes (`times`, `time_queue`).
 
 mod backfill;
 mod bind;
+mod device_tables;
 mod dry_run;
 mod lane;
+mod mapped_tags;
+mod naming;
+mod series;
+mod settled;
 mod sync;
 mod tables;
 mod tags;
@@ -16,6 +21,7 @@ mod times;
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use engine::{Engine, RejectedSource};
 use ingest::messages::{Rejections, bad_payload};
@@ -24,6 +30,7 @@ use ingest::{RejectedValue, TimeRules};
 pub use self::bind::{Binding, Destination};
 pub use self::dry_run::DryRun;
 pub use self::lane::Reservation;
+pub use self::naming::Naming;
 use self::tables::Tables;
 pub use self::tables::{Table, is_child_of};
 pub use self::tags::{SavedTags, named_tags};
@@ -34,13 +41,15 @@ pub struct RowWriter {
     pub(crate) engine: Arc<Engine>,
     pub(crate) settings: IngestSettings,
     tables: Tables,
+    /// The number of DROP TABLE statements that this node has run.
+    drops: AtomicU64,
 }
 
 impl RowWriter {
     /// A node needs exactly one, because it keeps the rows of each table in order.
     #[must_use]
     pub fn new(engine: Arc<Engine>, settings: IngestSettings) -> Self {
-        Self { engine, settings, tables: Tables::default() }
+        Self { engine, settings, tables: Tables::default(), drops: AtomicU64::new(0) }
     }
 
     /// How the times of devices are read.

@@ -22,6 +22,7 @@ use vnode::TimesRequest;
 
 use super::RowWriter;
 use super::lane::{Job, Lane, Reservation};
+use super::settled::Settled;
 use super::times::{LEAD_MAX_NS, TableTimes};
 use crate::bound::Bound;
 use crate::receipt::Ticket;
@@ -69,6 +70,8 @@ pub struct Table {
     times: TableTimes,
     /// Whether `times` covers the readings that were queued before the server started.
     knows_queued_times: AtomicBool,
+    /// The table that was chosen for the rows with this name.
+    pub(super) settled: Mutex<Option<Settled>>,
 }
 
 impl Table {
@@ -279,6 +282,7 @@ impl RowWriter {
             owner: 0.into(),
             times: TableTimes::after(database.forgotten_tick),
             knows_queued_times: false.into(),
+            settled: Mutex::default(),
         });
         database.tables.insert(name.to_owned(), Arc::clone(&table));
         Ok(table)

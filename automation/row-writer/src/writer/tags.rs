@@ -50,7 +50,9 @@ impl RowWriter {
                 return Ok(SavedTags::default());
             };
             let tags = defined.into_iter().map(|tag| (tag.position, tag.value)).collect();
-            let bound = checked.bound(ChildRows { name: series.table.to_string(), tags, rows: Vec::new() });
+            let mut bound =
+                checked.bound(ChildRows { name: series.table.to_string(), tags, rows: Vec::new() });
+            self.choose_tables_of_message(to, std::slice::from_mut(&mut bound), rejected).await?;
             self.write_tags(&bound, given, is_only_changes, rejected).await
         })
     }
@@ -63,7 +65,6 @@ impl RowWriter {
         rejected: &mut Rejections,
     ) -> Result<SavedTags<'a>> {
         let (session, name) = (self.engine.executor_session(), &bound.child.name);
-        let define = |ddl| self.engine.define_table(&session, Arc::clone(&bound.database), name, ddl);
         let (found, schema) = (self.look_up(bound).await?, bound.stable.schema.tags.as_slice());
         let known = match found.as_ref().map(|table| &table.kind) {
             Some(TableKind::Child { tags, .. }) if tags.len() >= schema.len() => Some(tags),
@@ -72,10 +73,7 @@ impl RowWriter {
         let mut values = known.map_or_else(|| bound.tag_values(), |tags| tags.to_vec());
         keep_fitting(schema, &mut values, &mut given, &mut |value| rejected.push(name, value));
         if found.is_none() {
-            let kind = CreateTableKind::Child { stable: bound.stable.uid, tags: values };
-            let table =
-                CreateTable { name: name.clone(), if_not_exists: true, kind, ttl_days: 0, comment: None };
-            define(TableDdl::Create(vec![table])).await?;
+            self.create_child(bound, values).await?;
         }
         // Also for a new table, which a queued row may have created first.
         let (mut saved, mut changes) = (SavedTags::default(), Vec::new());
@@ -88,9 +86,20 @@ impl RowWriter {
             }
         }
         if !changes.is_empty() {
-            define(TableDdl::Alter { name: name.clone(), change: TableChange::SetTags(changes) }).await?;
+            let ddl = TableDdl::Alter { name: name.clone(), change: TableChange::SetTags(changes) };
+            self.engine.define_table(&session, Arc::clone(&bound.database), name, ddl).await?;
         }
         Ok(saved)
+    }
+
+    /// Creates the table of `bound` unless it exists.
+    pub(super) async fn create_child(&self, bound: &Bound, tags: Vec<Value>) -> Result<()> {
+        let (session, name) = (self.engine.executor_session(), &bound.child.name);
+        let kind = CreateTableKind::Child { stable: bound.stable.uid, tags };
+        let table = CreateTable { name: name.clone(), if_not_exists: true, kind, ttl_days: 0, comment: None };
+        self.engine
+            .define_table(&session, Arc::clone(&bound.database), name, TableDdl::Create(vec![table]))
+            .await
     }
 }
 

@@ -73,7 +73,7 @@ impl TableAccess<'_> {
             let stored =
                 |name: &String| stored_column(schema, Role::Tag, name).map_or(name, |tag| &tag.name).clone();
             let change = TableChange::SetTags(names.iter().map(|name| (stored(name), Value::Null)).collect());
-            let (session, name) = (self.rules.engine.executor_session(), &originator.name);
+            let (session, name) = (self.rules.engine.executor_session(), &table.info.name);
             let ddl = TableDdl::Alter { name: name.clone(), change };
             self.rules.engine.define_table(&session, table.database, name, ddl).await?;
         }

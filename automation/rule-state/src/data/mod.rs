@@ -55,6 +55,13 @@ impl<'a> TableAccess<'a> {
             let found = self.rules.engine.lookup_tables(&[(database.info.id, name)]).await?.pop().flatten();
             self.set_found(found);
         }
+        if matches!(self.lookup, Lookup::Missing)
+            && let Some(device) =
+                mqtt_device(&self.rules.engine.metadata(), &database.info.name, name).cloned()
+        {
+            let adopted = self.rules.writer.adopted_table(&device).await?;
+            self.set_found(adopted);
+        }
         let Lookup::Found(info) = &self.lookup else { return Ok(None) };
         let owner = match info.kind {
             TableKind::Child { stable, .. } => database.stable_by_uid(stable).cloned(),

@@ -18,6 +18,7 @@ mod mqtt_catalog;
 mod mqtt_gateway;
 mod mqtt_large;
 mod mqtt_store;
+mod one_series;
 mod query_alerts;
 mod random;
 mod rejected_values;

@@ -27,8 +27,9 @@ pub const SESSIONS_STABLE: &str = "sessions";
 /// Ends [`Message::queued_for`] if further sessions may be owed the message. The connected ones get it live.
 pub const UNLISTED_SESSIONS: u64 = u64::MAX;
 
-/// The options of a mapping: the unit, the zone and the format of the times in its payloads.
-pub const MAPPING_OPTIONS: [&str; 3] = ["timeUnit", "timeZone", "timeFormat"];
+/// The options of a mapping: the unit, the zone and the format of the times in its payloads, and whether a changed
+/// value replaces a tag.
+pub const MAPPING_OPTIONS: [&str; 4] = ["timeUnit", "timeZone", "timeFormat", "updateTags"];
 
 /// A published message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

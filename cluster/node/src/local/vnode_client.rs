@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use model::tag_digest::DigestRequest;
 use model::{
     Code, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold, Version,
 };
@@ -170,6 +171,10 @@ impl VnodeClient for LocalVnode {
             }
             Ok(uids)
         })
+    }
+
+    fn children_by_digest<'a>(&'a self, request: &'a DigestRequest) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move { self.current_tables().await?.children_by_digest(request).await })
     }
 
     fn locate(&self) -> BoxFuture<'_, Result<Location>> {

@@ -245,10 +245,10 @@ impl<'a> Children<'a> {
         let mut first_names: HashMap<String, &String> = HashMap::new();
         let mut twins = Vec::new();
         for child in &self.all {
-            if let Some(other) = stored.others(&child.name, &child.tags).first() {
-                twins.push((child.name.clone(), other.clone()));
+            if let Some((other, _)) = stored.others(&self.job.plan, &child.name, &child.tags).first() {
+                twins.push((child.name.clone(), (*other).to_owned()));
             } else if self.job.plan.name.naming != Naming::Given && stored.tags(&child.name).is_none() {
-                let first = *first_names.entry(tags_key(&child.tags)).or_insert(&child.name);
+                let first = *first_names.entry(tags_key(&self.job.plan, &child.tags)).or_insert(&child.name);
                 if *first != child.name {
                     twins.push((child.name.clone(), first.clone()));
                 }
@@ -287,7 +287,7 @@ fn second_name(job: &Job<'_>, child: &Child, earlier: Option<&Child>) -> Option<
     let taken = earlier.map(|earlier| &earlier.tags).or_else(|| job.children.tags(&child.name))?;
     let table = &job.args.into.table;
     let joined = |tags: &[Value]| ingest::points::imported_table_name(table, tags);
-    if are_same(taken, &child.tags) || joined(taken) != joined(&child.tags) {
+    if are_same(&job.plan, taken, &child.tags) || joined(taken) != joined(&child.tags) {
         return None;
     }
     let given = job.plan.given_tags(&child.tags).map(|(field, tag)| (field.column.name.as_str(), tag));
@@ -306,7 +306,7 @@ fn check_child(job: &Job<'_>, child: &Child, earlier: Option<&Child>, line: u64)
         Some(earlier) => Some((&earlier.tags, "had other tags in an earlier line")),
         None => job.children.tags(&child.name).map(|tags| (tags, "exists with other tags")),
     };
-    if let Some((tags, what)) = expected.filter(|(tags, _)| !are_same(tags, &child.tags)) {
+    if let Some((tags, what)) = expected.filter(|(tags, _)| !are_same(&job.plan, tags, &child.tags)) {
         let literal = |tag: &Value| match tag {
             Value::Text(text) => quote_text(text),
             other => other.to_string(),

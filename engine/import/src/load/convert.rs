@@ -193,22 +193,22 @@ impl Rules<'_> {
         }
         plan.name.fill(row, &mut self.name);
         let stored = &self.job.children;
-        if plan.name.naming == Naming::Given || stored.has(&self.name, &tags) {
+        let is_given = plan.name.naming == Naming::Given;
+        let is_taken = || is_given && stored.tags(&self.name).is_some();
+        if !plan.name.tags_hold_name || is_taken() || stored.has(plan, &self.name, &tags) {
             return Ok(Child { name: self.name.clone(), tags });
         }
         let fraction = |(field, tag): (&Field, &Value)| Fraction::of(tag, row.cell(field.source).trimmed());
         let fractions: Vec<_> = plan.given_tags(&tags).filter_map(fraction).collect();
-        let others = stored.others(&self.name, &tags);
+        let mut others = stored.others(plan, &self.name, &tags);
         let fits = |name: &str| fractions.iter().all(|fraction| fraction.fits(name));
         let fits_loosely = |name: &str| fractions.iter().all(|fraction| fraction.fits_loosely(name));
-        let has_fitting = others.iter().any(|name| fits(name));
-        let mut others =
-            others.iter().filter(|name| if has_fitting { fits(name) } else { fits_loosely(name) });
-        // Tags that several children share identify none of them.
-        let name = match (others.next(), others.next()) {
-            (Some(name), None) => name.clone(),
+        let has_fitting = others.iter().any(|(name, _)| fits(name));
+        others.retain(|(name, _)| if has_fitting { fits(name) } else { fits_loosely(name) });
+        let name = match ingest::identity::choose(&self.job.args.into.table, true, &others, |child| *child) {
+            ingest::identity::Choice::Existing((name, _)) => name.to_owned(),
             // Only the template's name keeps the spelling.
-            _ if !fractions.iter().all(Fraction::is_plain) => self.name.clone(),
+            _ if is_given || !fractions.iter().all(Fraction::is_plain) => self.name.clone(),
             _ => self.new_name(&tags),
         };
         Ok(Child { name, tags })

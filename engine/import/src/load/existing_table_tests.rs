@@ -165,12 +165,32 @@ fn a_series_that_exists_keeps_its_child() {
     for expected in ["INV-1 [", "t_b [", "t_c [", r#"[("t_c", "x")] []"#] {
         has(&said, expected);
     }
+    let said = load(&stored("ts"), &children, file, "--tags site --name n{site}");
+    for expected in ["INV-1 [", "nb [", r#"[("nc", "x")]"#] {
+        has(&said, expected);
+    }
+    // The tags do not hold these names.
     has(
-        &load(&stored("ts"), &children, file, "--tags site --name n{site}"),
-        r#"[("na", "INV-1"), ("nc", "x")]"#,
+        &load(&stored("ts"), &children, file, "--tags site --name n{v}"),
+        r#"[("n1", "INV-1"), ("n3", "x")]"#,
     );
     let hashed = ingest::points::series_table_name("t", &[("site", &Value::Text("b".into()))]);
     has(&load(&stored(ingest::POINT_TIME), &children, file, "--tags site"), &hashed);
+}
+
+#[test]
+fn a_file_may_omit_the_tags_of_the_server_and_they_are_then_not_compared() {
+    let stored = table(&[("ts", Timestamp), ("v", Int)], &[("ss_retired", Int), ("site", NChar(8))]);
+    let child = |name: &str, site: &str| Child {
+        name: name.into(),
+        tags: vec![Value::Int(1), Value::Text(site.into())],
+    };
+    let children = [child("pump", "a"), child("t_b", "b")];
+    let said = load(&stored, &children, "ts,site,v\n2026-01-01,a,1\n2026-01-01,b,2\n", "");
+    for expected in ["pump [", "t_b [", "[] [] []"] {
+        has(&said, expected);
+    }
+    has(&load(&stored, &children, "ts,ss_retired,site,v\n2026-01-01,0,a,1\n", ""), "t_0_a [");
 }
 
 #[test]

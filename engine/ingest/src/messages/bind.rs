@@ -133,14 +133,19 @@ impl<'a> Binder<'a> {
         (!rows.is_empty()).then(|| ChildRows { name: table.to_owned(), tags, rows })
     }
 
-    /// Adds the rows that have a value to `child`, which this binder has returned for the same table. It keeps its tags.
-    pub fn bind_more(&mut self, series: &Series<'_>, child: &mut ChildRows) {
+    /// Adds the rows that have a value to `child`, which this binder has returned for the same table. If the series has other
+    /// tags, it returns its rows instead.
+    pub fn bind_more(&mut self, series: &Series<'_>, child: &mut ChildRows) -> Option<ChildRows> {
         if !self.has_tags(child, &series.tags) && self.check_bytes().is_ok() {
-            // They may need a schema change, or be rejected.
-            self.cells(&series.table, Role::Tag, &series.tags, false);
-            self.needed.commit();
+            let other = self.bind(series)?;
+            if other.tags != child.tags {
+                return Some(other);
+            }
+            child.rows.extend(other.rows);
+        } else {
+            self.push_rows(series, &mut child.rows);
         }
-        self.push_rows(series, &mut child.rows);
+        None
     }
 
     /// Whether `tags` are the text values that `child` has.

@@ -257,7 +257,7 @@ fn a_repeated_key_and_a_bad_table_name_are_rejected() {
 }
 
 #[test]
-fn more_rows_of_a_table_keep_its_tags_but_other_values_are_still_checked() {
+fn more_rows_of_a_table_join_the_earlier_ones_only_if_they_have_the_same_tags() {
     let series = |site: &str| Series {
         table: "t".into(),
         tags: vec![("site".into(), Datum::Label(site.to_owned().into()))],
@@ -265,9 +265,11 @@ fn more_rows_of_a_table_keep_its_tags_but_other_values_are_still_checked() {
     };
     let mut binder = binder(false);
     let mut child = binder.bind(&series("north")).unwrap();
-    binder.bind_more(&series("north"), &mut child);
+    assert!(binder.bind_more(&series("north"), &mut child).is_none());
     assert!(binder.rejected.is_empty() && !binder.needed.is_changed());
-    binder.bind_more(&series(&"x".repeat(70_000)), &mut child);
-    assert_eq!((binder.rejected.entries().len(), child.rows.len()), (1, 3));
+    let moved = binder.bind_more(&series("south"), &mut child).unwrap();
+    assert_eq!(moved.tags, [(0, model::Value::Text("south".into()))]);
+    let untagged = binder.bind_more(&series(&"x".repeat(70_000)), &mut child).unwrap();
+    assert_eq!((binder.rejected.entries().len(), untagged.rows.len(), child.rows.len()), (1, 1, 2));
     assert_eq!(child.tags, [(0, model::Value::Text("north".into()))]);
 }

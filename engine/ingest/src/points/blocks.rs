@@ -228,15 +228,8 @@ fn new_target(
         let (ids, values) = tags.unzip();
         TableName::with_tags(table.name, ids, values)
     };
-    let target = context.cache.target(
-        &context.database,
-        stable,
-        series.folded_from,
-        name,
-        table.is_by_tags,
-        series.digest,
-    )?;
-    if table.exists && (table.is_exclusive || table.is_by_tags) {
+    let target = context.cache.target(&context.database, stable, series.folded_from, name, series.digest)?;
+    if table.exists && table.is_exclusive {
         context.cache.insert(series.key, Arc::clone(&target));
     }
     Ok(target)

@@ -33,9 +33,7 @@ pub(super) struct Target {
     pub measurement: Box<str>,
     /// Whether the super table has another name. It loses the series once a table has the exact name.
     pub is_folded: bool,
-    /// Whether the table was found by its tags. They can change, so each chunk compares them again.
-    pub is_by_tags: bool,
-    /// Of the table as it was found by its name. `None` if that is a hash.
+    /// Of the table as it was found. `None` if its name is the hash of the series.
     pub digest: Option<u64>,
     pub stable: TableUid,
     pub schema_version: SchemaVersion,
@@ -123,7 +121,6 @@ impl SeriesCache {
         stable: &StableInfo,
         folded_from: Option<Box<str>>,
         table: TableName,
-        is_by_tags: bool,
         digest: Option<u64>,
     ) -> Result<Arc<Target>> {
         Ok(Arc::new(Target {
@@ -135,7 +132,6 @@ impl SeriesCache {
             table: Arc::new(table),
             is_folded: folded_from.is_some(),
             measurement: folded_from.unwrap_or_else(|| stable.name.as_str().into()),
-            is_by_tags,
             digest,
             stable: stable.uid,
             schema_version: stable.schema.version,

@@ -1,21 +1,23 @@
 //! Collects and validates a bounded number of points.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 use model::limits::check_table_name;
-use model::{Code, DatabaseInfo, Error, Result, TableInfo, TableUid, Value};
+use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, Value};
 
 use super::cache::{Lookup, SeriesCache, Target, digest};
-use super::changed_tags::{MissingTags, TagSearch, has_tags};
+use super::changed_tags::MissingTags;
 use super::measurement::{Measurement, duplicate};
 use super::point::{Field, PointError, PointResult};
 use super::rejections::Rejections;
 use super::rows::{Cells, Row};
 use super::series::TableSearch;
+use crate::identity::{Choice, twins};
 use crate::names::{FoundStable, stored_policy};
+use crate::rejected::RejectedValue;
 use crate::schema::{NeededSchema, SchemaCache, SchemaRules, Style};
 
 // Estimates of the memory that each item takes until the chunk is written.
@@ -73,6 +75,15 @@ impl ChunkContext {
 #[derive(Clone, Copy, Debug)]
 pub struct SeriesId(usize);
 
+/// The series of one super table for which no name has found a table.
+#[derive(Debug)]
+pub struct NewSeries<'a> {
+    /// The super table.
+    pub stable: &'a Arc<StableInfo>,
+    /// Each with its tags and their positions in the schema.
+    pub series: Vec<(SeriesId, &'a [(usize, Value)])>,
+}
+
 pub(super) struct Series {
     pub measurement: usize,
     pub table: SeriesTable,
@@ -90,10 +101,8 @@ pub(super) struct UncachedSeries {
     /// The measurement, if the super table has another name.
     pub folded_from: Option<Box<str>>,
     pub search: TableSearch,
-    /// Of the table that the search has found, unless its name is a hash.
+    /// Of the table that the search has found, unless its name is the hash of the series.
     pub digest: Option<u64>,
-    /// The table that had its tags at an earlier write. It is looked up before the search begins.
-    pub last_table: Option<Arc<Target>>,
     /// The position of its first point in the request.
     pub offset: usize,
 }
@@ -241,7 +250,7 @@ impl Chunk {
             return None;
         }
         let target = self.context.cache.get(&self.key)?;
-        if target.is_by_tags || target.vgroup_count != self.context.database.vgroups.len() {
+        if target.vgroup_count != self.context.database.vgroups.len() {
             return None;
         }
         if self.repeats_searches && target.digest.is_some() {
@@ -281,16 +290,8 @@ impl Chunk {
         let folded_from = (self.measurements[index].needed.name() != measurement).then(|| measurement.into());
         self.bytes += SERIES_BYTES + 4 * self.key.len() + TAG_BYTES * values.len();
         self.uncached_by_key.insert(self.key.clone(), self.series.len());
-        let last_table = self.context.cache.get(&self.key).filter(|target| target.is_by_tags);
-        let series = UncachedSeries {
-            key: self.key.clone(),
-            tags: values,
-            folded_from,
-            search,
-            digest: None,
-            last_table,
-            offset,
-        };
+        let series =
+            UncachedSeries { key: self.key.clone(), tags: values, folded_from, search, digest: None, offset };
         self.series.push(Series { measurement: index, table: SeriesTable::Uncached(Box::new(series)) });
         Ok(SeriesId(self.series.len() - 1))
     }
@@ -602,11 +603,7 @@ impl Chunk {
         for (index, Series { measurement, table }) in self.series.iter().enumerate() {
             if let SeriesTable::Uncached(series) = table
                 && let Some(stable) = self.measurements[*measurement].needed.stored()
-                && let Some(name) = series
-                    .last_table
-                    .as_ref()
-                    .map(|last| last.table.name.as_str())
-                    .or_else(|| series.search.lookup())
+                && let Some(name) = series.search.lookup()
             {
                 lookups.push((SeriesId(index), name));
                 values += stable.schema.tags.len();
@@ -623,12 +620,6 @@ impl Chunk {
         if let Some(Series { measurement, table: SeriesTable::Uncached(series) }) = self.series.get_mut(index)
             && let Some(stable) = self.measurements[*measurement].needed.stored()
         {
-            if series.last_table.take().is_some() {
-                if let Some(table) = found.filter(|table| has_tags(stable, table, &series.tags)) {
-                    series.search.end_by_tags(table.name.clone());
-                }
-                return;
-            }
             series.search.advance(stable, found);
             let Some(table) = found.filter(|_| series.search.is_found()) else { return };
             series.digest = (!series.search.has_hashed_name()).then(|| digest(table));
@@ -643,34 +634,38 @@ impl Chunk {
         }
     }
 
-    /// After the lookups: a search for the new series of each super table whose tags SQL has changed. Pass each to
-    /// [`Self::resolve_by_tags`].
+    /// After the lookups: the series for which no name has found a table, by super table.
     #[must_use]
-    pub fn tag_searches(&self, retagged: &BTreeSet<TableUid>) -> Vec<TagSearch> {
-        if retagged.is_empty() {
-            return Vec::new();
-        }
-        let mut searches = BTreeMap::new();
+    pub fn new_series(&self) -> Vec<NewSeries<'_>> {
+        let mut all = BTreeMap::new();
         for (index, Series { measurement, table }) in self.series.iter().enumerate() {
             if let SeriesTable::Uncached(series) = table
                 && series.search.is_new()
                 && let Some(stable) = self.measurements[*measurement].needed.stored()
-                && retagged.contains(&stable.uid)
             {
-                searches
-                    .entry(*measurement)
-                    .or_insert_with(|| TagSearch::new(stable))
-                    .add(index, &series.tags);
+                let empty = || NewSeries { stable, series: Vec::new() };
+                all.entry(*measurement).or_insert_with(empty).series.push((SeriesId(index), &series.tags));
             }
         }
-        searches.into_values().collect()
+        all.into_values().collect()
     }
 
-    /// Gives series the tables that a search has found.
-    pub fn resolve_by_tags(&mut self, search: &TagSearch) {
-        for (index, name) in search.found() {
-            if let Some(Series { table: SeriesTable::Uncached(series), .. }) = self.series.get_mut(index) {
-                series.search.end_by_tags(name.to_owned());
+    /// Takes the result of the search by tags for one of [`Self::new_series`].
+    pub fn resolve_by_tags(&mut self, SeriesId(index): SeriesId, choice: &Choice<Arc<TableInfo>>) {
+        let Some(Series { measurement, table: SeriesTable::Uncached(series) }) = self.series.get_mut(index)
+        else {
+            return;
+        };
+        match choice {
+            Choice::New => {}
+            Choice::Existing(table) => {
+                series.search.end_by_tags(table.name.clone());
+                series.digest = Some(digest(table));
+            }
+            Choice::Twin(other) => {
+                let reason = twins(&self.context.database.name, series.search.created_name(), &other.name);
+                let note = PointError::of_value(RejectedValue::new("", &[], reason), series.offset);
+                self.notes.push(note.in_table(self.measurements[*measurement].needed.name()));
             }
         }
     }

@@ -17,15 +17,16 @@ mod series;
 
 pub use blocks::{ChunkPlan, VgroupPart};
 pub use cache::{Lookup, SeriesCache};
-pub use changed_tags::{MissingTags, NewTable, TagSearch};
-pub use chunk::{Chunk, ChunkContext, SeriesId};
+pub use changed_tags::{MissingTags, NewTable};
+pub use chunk::{Chunk, ChunkContext, NewSeries, SeriesId};
 pub use decode::{
     Cursor, Decoder, LineMessages, LinePrecision, Protocol, ScannedLine, ScannedPoint, Sender, scan_line,
 };
 pub use point::{Field, PointError, PointResult};
 pub use rejections::Rejections;
-pub use series::{imported_table_name, is_series_name, series_table_name};
+pub use series::{is_series_name, series_table_name};
 
+pub use crate::identity::imported_table_name;
 pub use crate::value::Scalar;
 
 #[cfg(test)]

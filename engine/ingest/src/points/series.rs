@@ -13,13 +13,15 @@
 //! A super table that points did not create may have the series under the *imported* name, which `tidemark import` gives:
 //! the super table and the tags, joined by `_`. That table is used if neither hashed name exists and it has the same tags.
 //!
-//! If no name finds a table, SQL may have given another table the tags of the series: see `changed_tags`.
+//! If no name finds a table, the writer searches by tags: see [`crate::identity`].
 
 use md5::{Digest as _, Md5};
 use model::limits::{NAME_BYTES_MAX, check_table_name};
+use model::series::is_generated_name;
 use model::{Code, Error, Result, StableInfo, TableInfo, TableKind, Value};
 
 use super::point::Field;
+use crate::identity::{imported_table_name, tag_text};
 use crate::names::{POINT_TIME, RETENTION_POLICY, Role, written_name};
 use crate::value::Scalar;
 
@@ -86,8 +88,6 @@ pub(super) struct ChosenTable {
     pub exists: bool,
     /// False if another series could get the name after DROP TABLE.
     pub is_exclusive: bool,
-    /// Whether the table has the series only as long as it has its tags.
-    pub is_by_tags: bool,
 }
 
 impl TableSearch {
@@ -223,6 +223,14 @@ impl TableSearch {
         matches!(self.step, Step::Done { exists: true, .. } | Step::FoundImported)
     }
 
+    /// The name with which the table is created, once [`Self::is_new`].
+    pub fn created_name(&self) -> &str {
+        match (self.step, &self.second) {
+            (Step::Done { is_alternate: true, .. }, SecondName::Alternate(identity)) => &identity.alternate,
+            _ => &self.name,
+        }
+    }
+
     /// Whether the tags identify the series, and none of its names has a table.
     pub const fn is_new(&self) -> bool {
         !self.is_named && matches!(self.step, Step::Done { exists: false, .. })
@@ -245,15 +253,10 @@ impl TableSearch {
 
     pub fn finish(self) -> Result<ChosenTable> {
         if matches!(self.step, Step::FoundByTags) {
-            return Ok(ChosenTable { name: self.name, exists: true, is_exclusive: false, is_by_tags: true });
+            return Ok(ChosenTable { name: self.name, exists: true, is_exclusive: true });
         }
         if let (Step::FoundImported, Some(imported)) = (self.step, self.imported) {
-            return Ok(ChosenTable {
-                name: imported.name,
-                exists: true,
-                is_exclusive: true,
-                is_by_tags: false,
-            });
+            return Ok(ChosenTable { name: imported.name, exists: true, is_exclusive: true });
         }
         let Step::Done { is_alternate, exists } = self.step else { return Err(name_taken(&self.name)) };
         let (name, is_exclusive) = match self.second {
@@ -262,7 +265,7 @@ impl TableSearch {
             SecondName::Alternate(identity) => (self.name, identity.is_plain),
             SecondName::Folded(_) | SecondName::None => (self.name, true),
         };
-        Ok(ChosenTable { name, exists, is_exclusive, is_by_tags: false })
+        Ok(ChosenTable { name, exists, is_exclusive })
     }
 }
 
@@ -287,33 +290,16 @@ pub fn series_table_name(stable: &str, tags: &[(&str, &Value)]) -> String {
     }
 }
 
-/// The name under which points look for an imported child of `stable`. `tags` are in the super table's order.
-#[must_use]
-pub fn imported_table_name(stable: &str, tags: &[Value]) -> String {
-    tags.iter().map(tag_text).fold(stable.to_owned(), |name, part| name + "_" + &part).replace('.', "_")
-}
-
 /// Whether a child of `stable` has the form of a hashed or imported name, so that it can be the table of a series.
 #[must_use]
 pub fn is_series_name(stable: &StableInfo, child: &str) -> bool {
-    let is_hash = |hash: &str| hash.len() == 32 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
-    child.strip_prefix("t_").is_some_and(is_hash)
+    is_generated_name(child)
         || (is_foreign(stable) && child.starts_with(&(stable.name.replace('.', "_") + "_")))
 }
 
 /// Whether points did not create the super table.
 fn is_foreign(stable: &StableInfo) -> bool {
     stable.schema.columns.first().is_some_and(|time| time.name != POINT_TIME)
-}
-
-pub(super) fn tag_text(tag: &Value) -> String {
-    match tag {
-        Value::Null => String::new(),
-        // `Value` pads and rounds floats for display.
-        Value::Float(float) => float.to_string(),
-        Value::Double(float) => float.to_string(),
-        _ => tag.to_string(),
-    }
 }
 
 impl Identity {

@@ -5,6 +5,7 @@
 //! of once per table. A zone keeps its indexes until one of its tables changes. So unused tags and the creation of tables
 //! cost no indexing, and the query's own expression decides each comparison.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use model::{ColumnId, Result, SchemaVersion, TableUid, Value, Version};
 use parking_lot::Mutex;
 use query::source::TagCondition;
 
+use super::digests::{DigestOf, DigestScope, Digests};
 use super::raw_tags::RawTags;
 use crate::arrays::{evaluate_predicate, value_array};
 use crate::store::KeyedTag;
@@ -33,6 +35,7 @@ pub(super) struct Children {
     /// In uid order, without overlap. No zone is empty.
     zones: Vec<Arc<Zone>>,
     len: usize,
+    digests: Mutex<Digests>,
 }
 
 /// Looks up children, starting at the previous result. The tables of a write usually have consecutive uids.
@@ -102,8 +105,9 @@ impl Children {
 
     pub(super) fn uids_from(&self, first: TableUid) -> impl Iterator<Item = TableUid> {
         let at = self.zones.partition_point(|zone| zone.tables.last().is_some_and(|last| *last < first));
-        let uids = self.zones.iter().skip(at).flat_map(|zone| zone.tables.iter().copied());
-        uids.skip_while(move |uid| *uid < first)
+        self.zones.iter().skip(at).flat_map(move |zone| {
+            zone.tables.iter().skip(zone.tables.partition_point(|uid| *uid < first)).copied()
+        })
     }
 
     /// The zone that has `uid`, or would have it.
@@ -130,6 +134,7 @@ impl Children {
             self.zones.insert(at, Arc::new(Zone::of(tables)));
         }
         self.len += 1;
+        self.digests.get_mut().note(uid, self.len);
     }
 
     pub(super) fn remove(&mut self, uid: TableUid) {
@@ -141,6 +146,7 @@ impl Children {
             self.zones.remove(at);
         }
         self.len -= 1;
+        self.digests.get_mut().note(uid, self.len);
     }
 
     /// Discards the indexes of the zone of a table whose tags have changed.
@@ -148,6 +154,20 @@ impl Children {
         if let Some((_, zone)) = self.zone_of(uid) {
             Zone::change(zone);
         }
+        self.digests.get_mut().note(uid, self.len);
+    }
+
+    /// The children that have one of the `wanted` digests. `None` if the index needs a further call to catch up.
+    pub(super) fn with_digests(
+        &self,
+        wanted: &[u64],
+        scope: DigestScope,
+        digest_of: DigestOf<'_>,
+    ) -> Option<BTreeSet<TableUid>> {
+        let mut digests = self.digests.lock();
+        digests.cover(scope);
+        let is_complete = digests.catch_up(|first| self.uids_from(first), digest_of);
+        is_complete.then(|| wanted.iter().flat_map(|digest| digests.find(*digest, digest_of)).collect())
     }
 }
 

@@ -4,6 +4,7 @@
 //! pages, and decoded to a [`TableEntry`] on demand.
 
 mod children;
+mod digests;
 mod entry;
 mod loader;
 mod packed;
@@ -24,6 +25,7 @@ use self::children::Children;
 use self::raw_tags::{Head, RawTags};
 
 pub(crate) use self::children::{ChildFinder, Matching, Zone};
+pub(crate) use self::digests::{DigestOf, DigestScope};
 pub use self::entry::{OlderTags, TableAt, TableEntry, TagsAt};
 pub(crate) use self::loader::TablesLoader;
 pub(crate) use self::packed::Packed;
@@ -260,6 +262,18 @@ impl Tables {
         };
         zone.index_tags(conditions, place, self.raw_tags())?;
         Ok(Some(Arc::clone(zone)))
+    }
+
+    /// The children that have one of the `wanted` digests. `None` if the index needs a further call to catch up.
+    pub(crate) fn with_digests(
+        &self,
+        stable: TableUid,
+        wanted: &[u64],
+        scope: DigestScope,
+        digest_of: DigestOf<'_>,
+    ) -> Option<BTreeSet<TableUid>> {
+        let Some(children) = self.children.get(&stable) else { return Some(BTreeSet::new()) };
+        children.with_digests(wanted, scope, digest_of)
     }
 
     /// The zone of a super table's children that has `uid`, if any does.

@@ -265,7 +265,11 @@ impl Store {
                 Err(error) if is_bad_content(&error) => {
                     entries.iter().for_each(|(report, _)| report.reject(error.clone(), rejected));
                 }
-                bound => all.extend(bound?),
+                bound => {
+                    let mut bound = bound?;
+                    self.writer.choose_tables_of_message(&to, &mut bound, rejected).await?;
+                    all.extend(bound);
+                }
             }
             publisher.note_progress();
         }

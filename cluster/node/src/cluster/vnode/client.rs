@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
+use model::tag_digest::DigestRequest;
 use model::{
     Code, DnodeId, Error, Feature, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold,
     Version,
@@ -25,6 +26,7 @@ use vnode::{
 };
 
 use super::change::Change;
+use super::digest_messages::{DigestCall, DigestReply};
 use super::failover::is_leader_lost;
 use super::handle::ClusterVnode;
 use super::loss_messages::{ConfirmDropReply, DropLossesRequest, IntactFromReply, IntactFromRequest};
@@ -206,6 +208,22 @@ impl VnodeClient for ClusterVnode {
             let local = |vnode: Arc<LocalVnode>| async move { vnode.select_children(request.clone()).await };
             self.on_leader(|| Ok(Call::SelectChildren(encode_table_list_request(request)?.into())), local)
                 .await
+        })
+    }
+
+    fn children_by_digest<'a>(&'a self, request: &'a DigestRequest) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            self.peers.metadata().level().require(Feature::TagDigests)?;
+            let attempt = |leader| async move {
+                if leader == self.peers.id() {
+                    return self.vnodes.client(self.vgroup)?.children_by_digest(request).await;
+                }
+                let DigestRequest { stable, digests, includes_generated } = request.clone();
+                let call =
+                    Call::ChildrenByDigest(Protobuf(DigestCall { stable, digests, includes_generated }));
+                self.call::<Protobuf<DigestReply>>(leader, &call).await.map(|reply| reply.0.names)
+            };
+            self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
         })
     }
 

@@ -6,6 +6,7 @@
 mod change;
 mod client;
 mod compaction;
+mod digest_messages;
 mod failover;
 #[cfg(test)]
 mod frozen_tests;

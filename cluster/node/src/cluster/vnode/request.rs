@@ -12,6 +12,7 @@ use vnode::changes::ChangesRequest;
 use vnode::subscribe::{DropLosses, RowSearch, SubscribeRequest};
 use vnode::{ChangeAttempt, CommitRequest, DeleteRequest, Fence, TableDdl};
 
+use super::digest_messages::DigestCall;
 use super::failover::Messages;
 use super::loss_messages::{DropLossesRequest, IntactFromRequest};
 use crate::cluster::peers::Peers;
@@ -87,6 +88,8 @@ pub(super) enum Call {
     DropLosses(Protobuf<DropLossesRequest>),
     /// The reply is a `ConfirmDropReply`.
     ConfirmDrop(Protobuf<DropLosses>),
+    /// The reply is a `DigestReply`.
+    ChildrenByDigest(Protobuf<DigestCall>),
 }
 
 /// The first message of a stream, sent with its vgroup.

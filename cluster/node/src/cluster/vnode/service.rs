@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
+use model::tag_digest::DigestRequest;
 use model::{Code, DatabaseId, DnodeId, Error, Result, Version, VgroupId};
 use query::distributed::decode_table_list_request;
 use routing::VnodeClient as _;
@@ -13,6 +14,7 @@ use stored_types::Protobuf;
 use vnode::InspectedFile;
 use vnode::store::BucketKey;
 
+use super::digest_messages::{DigestCall, DigestReply};
 use super::failover::Messages;
 use super::loss_messages::{ConfirmDropReply, IntactFromReply};
 use super::request::{Call, Open};
@@ -67,6 +69,10 @@ impl PeerHandler for VnodeService {
                 }
                 Call::SelectChildren(request) => {
                     encode(&vnode.select_children(decode_table_list_request(&request)?).await?)
+                }
+                Call::ChildrenByDigest(Protobuf(DigestCall { stable, digests, includes_generated })) => {
+                    let request = DigestRequest { stable, digests, includes_generated };
+                    encode(&Protobuf(DigestReply { names: vnode.children_by_digest(&request).await? }))
                 }
                 Call::Since(time_ns) => encode(&vnode.since(time_ns).await?),
                 Call::FindRow(search) => encode(&vnode.find_row(search).await?),

@@ -1,0 +1,29 @@
+//! The messages of the call that needs [`model::Feature::TagDigests`].
+
+use model::TableUid;
+use stored_types::pb::calls as pb;
+use stored_types::{HasMessage, message};
+
+/// A [`model::tag_digest::DigestRequest`].
+#[derive(Debug)]
+pub(super) struct DigestCall {
+    pub stable: TableUid,
+    pub digests: Vec<u64>,
+    pub includes_generated: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct DigestReply {
+    pub names: Vec<String>,
+}
+
+message!(DigestCall = pb::DigestRequest { stable, digests, includes_generated });
+message!(DigestReply = pb::DigestReply { names });
+
+impl HasMessage for DigestCall {
+    type Message = pb::DigestRequest;
+}
+
+impl HasMessage for DigestReply {
+    type Message = pb::DigestReply;
+}

@@ -1,0 +1,297 @@
+//! Finds the table of a series by its tags. The rule is that of [`ingest::identity`], and this module gives it the children.
+//!
+//! A super table is marked as *retagged* once a series may be in a table that its name does not find: after SQL has changed
+//! tags, or after a writer has chosen an existing table. A new series then needs an answer from every vgroup, or an outage
+//! would give it a second table. Before that, a vgroup that does not answer is left out.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::datatypes::{Field, Schema};
+use datafusion::common::ScalarValue;
+use datafusion::error::Result as DfResult;
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::{Column, Literal, in_list};
+use futures::future::{BoxFuture, join_all};
+use ingest::identity::{Choice, choose, has_tags, twins};
+use ingest::points::is_series_name;
+use model::series::is_generated_name;
+use model::tag_digest::{DigestRequest, digest, is_absent, is_server_tag};
+use model::{
+    ColumnDef, DatabaseId, DatabaseInfo, Feature, Precision, Result, StableInfo, TableInfo, TableKind, Value,
+};
+use query::source::{TableFilter, TableListRequest, TagCondition};
+use query::stream::is_stream_child;
+use vnode::value_array;
+
+use crate::engine::Engine;
+use crate::session::Session;
+
+/// The most tables that are listed with one request, and the most that one statement has checked for twins.
+const PAGE_TABLES: usize = 256;
+
+/// A series whose own name has no table.
+#[derive(Clone, Copy, Debug)]
+pub struct WantedSeries<'a> {
+    /// The tags that its writer gives, with their positions in the schema.
+    pub tags: &'a [(usize, Value)],
+    /// Whether they hold every part of its name that varies.
+    pub tags_hold_name: bool,
+}
+
+type Child = Arc<TableInfo>;
+
+impl Engine {
+    /// The table of each series.
+    ///
+    /// # Errors
+    /// A vgroup that may have one of them cannot be reached.
+    #[inline(never)]
+    pub fn choose_tables<'a>(
+        &'a self,
+        layout: &'a Arc<DatabaseInfo>,
+        stable: &'a StableInfo,
+        wanted: &'a [WantedSeries<'_>],
+    ) -> BoxFuture<'a, Result<Vec<Choice<Child>>>> {
+        Box::pin(async move {
+            let children = self.children_by_digest(layout, stable, wanted, true).await?;
+            self.choose_among(layout, stable, wanted, children).await
+        })
+    }
+
+    /// As [`Self::choose_tables`]. Points have already looked for their generated name, so in a super table that only points
+    /// write to, the vgroups index nothing.
+    pub(crate) async fn choose_for_points(
+        &self,
+        layout: &Arc<DatabaseInfo>,
+        stable: &StableInfo,
+        wanted: &[WantedSeries<'_>],
+    ) -> Result<Vec<Choice<Child>>> {
+        let is_retagged = self.is_retagged(layout, stable)?;
+        let children = if is_retagged && !self.has_digests() {
+            let filter = shared_tags_filter(stable, wanted, layout.options.precision);
+            let filter = Some(filter.map_err(query::from_datafusion)?);
+            let mut children =
+                self.list_children(layout, TableListRequest { stable: stable.uid, filter }).await?;
+            // Nodes of the previous release choose no other table.
+            children.retain(|child| is_series_name(stable, &child.name));
+            children
+        } else {
+            self.children_by_digest(layout, stable, wanted, is_retagged).await?
+        };
+        self.choose_among(layout, stable, wanted, children).await
+    }
+
+    /// After a change of their tags: the first of these tables that now seems to hold the series of another, and that other.
+    ///
+    /// # Errors
+    /// A vgroup cannot be reached.
+    #[inline(never)]
+    pub fn first_twins<'a>(
+        &'a self,
+        database: DatabaseId,
+        names: &'a [&str],
+    ) -> BoxFuture<'a, Result<Option<(Child, Child)>>> {
+        Box::pin(async move {
+            let (layout, catalog) = (self.cache.layout(database)?, self.cache.catalog());
+            let names = Vec::from_iter(names.iter().take(PAGE_TABLES).map(|name| (database, *name)));
+            for table in self.lookup_tables(&names).await?.into_iter().flatten() {
+                let stable =
+                    table.stable().and_then(|uid| catalog.database_by_id(database)?.stable_by_uid(uid));
+                let Some(stable) = stable else { continue };
+                let mut tags = Vec::from_iter(tags_of(&table).iter().cloned().enumerate());
+                tags.retain(|(_, value)| !is_absent(value));
+                let wanted = [WantedSeries { tags: &tags, tags_hold_name: false }];
+                let mut others = self.children_by_digest(&layout, stable, &wanted, true).await?;
+                others.retain(|other| other.uid != table.uid);
+                let choice = self.choose_among(&layout, stable, &wanted, others).await?.pop();
+                if let Some(Choice::Twin(other)) = choice {
+                    return Ok(Some((table, other)));
+                }
+            }
+            Ok(None)
+        })
+    }
+
+    /// The note of a SET TAG that has given one of these tables the tags of another series. A failed lookup only omits it.
+    pub(crate) async fn twins_note(
+        &self,
+        session: &Session,
+        database: DatabaseId,
+        names: &[&str],
+    ) -> Option<String> {
+        let layout = self.cache.layout(database).ok()?;
+        self.require_read(session, &layout.name).ok()?;
+        let (changed, other) = self.first_twins(database, names).await.ok()??;
+        let report = twins(&layout.name, &other.name, &changed.name);
+        Some(format!("{}; {}", report.message(), report.help()))
+    }
+
+    async fn choose_among(
+        &self,
+        layout: &DatabaseInfo,
+        stable: &StableInfo,
+        wanted: &[WantedSeries<'_>],
+        children: Vec<Child>,
+    ) -> Result<Vec<Choice<Child>>> {
+        if children.is_empty() {
+            return Ok(vec![Choice::New; wanted.len()]);
+        }
+        let mut by_digest = BTreeMap::<u64, Vec<Child>>::new();
+        // A stream would delete the rows that another writer puts into its child.
+        for child in children.into_iter().filter(|child| !is_stream_child(&stable.name, &child.name)) {
+            by_digest.entry(digest(stable.schema.tags.iter().zip(tags_of(&child)))).or_default().push(child);
+        }
+        let choice = |series: &WantedSeries<'_>| {
+            let similar = by_digest.get(&series.digest(stable)).into_iter().flatten();
+            let equal = Vec::from_iter(similar.filter(|child| series.matches(stable, child)).cloned());
+            choose(&stable.name, series.tags_hold_name, &equal, |child| (child.name.as_str(), tags_of(child)))
+        };
+        let choices = Vec::from_iter(wanted.iter().map(choice));
+        if choices.iter().any(|choice| matches!(choice, Choice::Existing(_))) {
+            // The mark only guards against an outage, so a write does not fail for it. The next search tries again.
+            _ = self.mark_retagged(&self.executor_session(), &layout.name, stable, None).await;
+        }
+        Ok(choices)
+    }
+
+    fn has_digests(&self) -> bool {
+        self.cache.metadata().level().has(Feature::TagDigests)
+    }
+
+    fn is_retagged(&self, layout: &DatabaseInfo, stable: &StableInfo) -> Result<bool> {
+        Ok(self.cache.catalog().database(&layout.name)?.retagged.contains(&stable.uid))
+    }
+
+    /// The children that may have the tags of one of the series. Until an upgrade is finalized, it finds none.
+    async fn children_by_digest(
+        &self,
+        layout: &Arc<DatabaseInfo>,
+        stable: &StableInfo,
+        wanted: &[WantedSeries<'_>],
+        includes_generated: bool,
+    ) -> Result<Vec<Child>> {
+        if !self.has_digests() {
+            return Ok(Vec::new());
+        }
+        let digests = wanted.iter().map(|series| series.digest(stable)).collect();
+        let request = &DigestRequest { stable: stable.uid, digests, includes_generated };
+        let (mut layout, needs_all) = (Arc::clone(layout), self.is_retagged(layout, stable)?);
+        let names = 'routing: loop {
+            let ask = |vgroup| async move { self.vnode(vgroup)?.children_by_digest(request).await };
+            let (answers, mut names) =
+                (join_all(Vec::from_iter(layout.vgroups.iter().copied().map(ask))), Vec::new());
+            for answer in answers.await {
+                match answer {
+                    Ok(found) => names.extend(found),
+                    Err(error) => match self.await_new_layout(&layout, error).await {
+                        Ok(newer) => {
+                            layout = newer;
+                            continue 'routing;
+                        }
+                        Err(error) if needs_all => return Err(error),
+                        Err(_) => {}
+                    },
+                }
+            }
+            break names;
+        };
+        let names = Vec::from_iter(names.iter().map(|name| (layout.id, name.as_str())));
+        let tables = self.lookup_tables(&names).await?.into_iter().flatten();
+        Ok(tables.filter(|table| table.stable() == Some(stable.uid)).collect())
+    }
+
+    /// The children that `request` selects, from all vgroups.
+    pub(crate) async fn list_children(
+        &self,
+        layout: &Arc<DatabaseInfo>,
+        request: TableListRequest,
+    ) -> Result<Vec<Child>> {
+        let mut layout = Arc::clone(layout);
+        loop {
+            match self.list_children_in(&layout, &request).await {
+                Ok(children) => return Ok(children),
+                Err(error) => layout = self.await_new_layout(&layout, error).await?,
+            }
+        }
+    }
+
+    async fn list_children_in(
+        &self,
+        layout: &DatabaseInfo,
+        request: &TableListRequest,
+    ) -> Result<Vec<Child>> {
+        let mut children = Vec::new();
+        for &vgroup in &layout.vgroups {
+            let vnode = self.vnode(vgroup)?;
+            let mut uids = vnode.select_children(request.clone()).await?;
+            uids.sort_unstable();
+            let mut rest = uids.as_slice();
+            while let Some(&first) = rest.first() {
+                let page = vnode.list_tables(first, rest.len().min(PAGE_TABLES)).await?;
+                let Some(last) = page.last().map(|table| table.uid) else { break };
+                children.extend(page.into_iter().filter(|table| rest.binary_search(&table.uid).is_ok()));
+                rest = rest.get(rest.partition_point(|uid| *uid <= last)..).unwrap_or_default();
+            }
+        }
+        Ok(children)
+    }
+}
+
+impl<'a> WantedSeries<'a> {
+    fn tag(&self, position: usize) -> Option<&'a Value> {
+        self.tags.iter().find(|(given, _)| *given == position).map(|(_, value)| value)
+    }
+
+    fn digest(&self, stable: &StableInfo) -> u64 {
+        digest(
+            self.tags
+                .iter()
+                .filter_map(|(position, value)| Some((stable.schema.tags.get(*position)?, value))),
+        )
+    }
+
+    fn matches(&self, stable: &StableInfo, child: &TableInfo) -> bool {
+        let is_server =
+            |position: usize| stable.schema.tags.get(position).is_some_and(|tag| is_server_tag(&tag.name));
+        // Without any tag, only its name tells what a table holds.
+        (self.tags.iter().any(|(_, value)| !is_absent(value)) || is_generated_name(&child.name))
+            && has_tags(tags_of(child), |position| self.tag(position), is_server)
+    }
+}
+
+/// Empty for a normal table.
+pub(crate) fn tags_of(table: &TableInfo) -> &[Value] {
+    match &table.kind {
+        TableKind::Child { tags, .. } => tags,
+        TableKind::Normal { .. } => &[],
+    }
+}
+
+/// Selects the children by each tag that all of the series have.
+fn shared_tags_filter(
+    stable: &StableInfo,
+    wanted: &[WantedSeries<'_>],
+    precision: Precision,
+) -> DfResult<TableFilter> {
+    let mut filter = TableFilter::all();
+    for (position, tag) in stable.schema.tags.iter().enumerate() {
+        let values = wanted.iter().map(|series| series.tag(position).filter(|value| !is_absent(value)));
+        if let Some(values) = values.collect::<Option<Vec<_>>>() {
+            filter.tags.push(one_of(tag, &values, precision)?);
+        }
+    }
+    Ok(filter)
+}
+
+fn one_of(tag: &ColumnDef, values: &[&Value], precision: Precision) -> DfResult<TagCondition> {
+    let data_type = tag.data_type.arrow(precision);
+    let array = value_array(&data_type, values.iter().copied().map(Some));
+    let mut list: Vec<Arc<dyn PhysicalExpr>> = Vec::with_capacity(values.len());
+    for row in 0..values.len() {
+        list.push(Arc::new(Literal::new(ScalarValue::try_from_array(&array, row)?)));
+    }
+    let schema = Arc::new(Schema::new(vec![Field::new(tag.name.clone(), data_type, true)]));
+    let predicate = in_list(Arc::new(Column::new(&tag.name, 0)), list, &false, &schema)?;
+    Ok(TagCondition { tag: tag.id, predicate, schema })
+}
