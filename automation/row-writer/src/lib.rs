@@ -23,7 +23,8 @@ pub use chains::{ChainTable, SchemaOwner, Telemetry, device_originator};
 pub use receipt::{Receipt, Stored, Ticket, is_bad_content};
 pub use settings::IngestSettings;
 pub use writer::{
-    Binding, Destination, DryRun, Naming, Reservation, RowWriter, SavedTags, Table, is_child_of, named_tags,
+    Binding, DEVICE_TAG, Destination, DryRun, Naming, Reservation, RowWriter, SavedTags, Table, is_child_of,
+    named_tags,
 };
 
 #[cfg(test)]

@@ -17,8 +17,9 @@ use super::RowWriter;
 use super::bind::Destination;
 use crate::bound::Bound;
 
-/// It is in the server scope, so that no device can read or change it, and other writers do not compare it.
-const DEVICE_TAG: &str = "ss_device";
+/// The tag with the name of the device that writes to a table with another name. It is in the server scope, so that no
+/// device can read or change it, and other writers do not compare it.
+pub const DEVICE_TAG: &str = "ss_device";
 
 impl RowWriter {
     /// The table that a device has chosen in place of one with its own name.

@@ -28,6 +28,7 @@ use ingest::messages::{Rejections, bad_payload};
 use ingest::{RejectedValue, TimeRules};
 
 pub use self::bind::{Binding, Destination};
+pub use self::device_tables::DEVICE_TAG;
 pub use self::dry_run::DryRun;
 pub use self::lane::Reservation;
 pub use self::naming::Naming;

@@ -8,7 +8,7 @@ use axum::response::Response;
 use maud::{Markup, html};
 use model::Result;
 use query::ast::MqttStatement;
-use services::MqttDevice;
+use services::{DEVICE_TAG, MqttDevice};
 
 use super::layout::{self, Search, Tab};
 use super::{DROP_DEVICE, NEW_DEVICE, NEW_TOKEN, mapping, statements};
@@ -47,7 +47,7 @@ async fn content(operator: &Operator) -> Result<Markup> {
             None if connected.contains(device.name.as_str()) => ui::badge(Tone::Good, "Connected"),
             None => ui::badge(Tone::Neutral, absent),
         };
-        row(operator, device, &state, newest.get(&device.name).copied())
+        row(operator, device, &state, newest.get(&device.name))
     };
     Ok(html! {
         (Search::bar(operator, devices.len(), "device", "Name, table or tag"))
@@ -83,30 +83,50 @@ fn ways_in(mappings: usize) -> Markup {
     }
 }
 
-/// The time of each device's newest row. A table that cannot be read now leaves its devices out.
-async fn newest_rows(operator: &Operator, devices: &[Arc<MqttDevice>]) -> HashMap<String, i64> {
+/// The newest row of a device.
+struct Newest {
+    table: String,
+    time_ms: i64,
+}
+
+/// By the name of the device. A table that cannot be read now leaves its devices out.
+async fn newest_rows(operator: &Operator, devices: &[Arc<MqttDevice>]) -> HashMap<String, Newest> {
     let mut by_table: BTreeMap<[&str; 2], Vec<&str>> = BTreeMap::new();
     for device in devices {
         by_table.entry([device.database.as_str(), device.stable.as_str()]).or_default().push(&device.name);
     }
-    let query = |(table, names): ([&str; 2], Vec<&str>)| {
+    let (metadata, mut queries, mut newest) = (operator.engine.metadata(), Vec::new(), HashMap::new());
+    for (table @ [database, stable], names) in by_table {
+        let stable = metadata.catalog().database(database).ok().and_then(|it| it.stables.get(stable));
+        let has_device_tag = stable.is_some_and(|stable| stable.schema.tag(DEVICE_TAG).is_some());
         let (table, names) = (statements::name(&table), statements::text_list(names.into_iter()));
-        format!(
-            "SELECT tbname, LAST_ROW(_rowts) AS seen FROM {table} WHERE tbname IN ({names}) GROUP BY tbname"
-        )
-    };
-    let (queries, mut newest) = (Vec::from_iter(by_table.into_iter().map(query)), HashMap::new());
-    for sql in queries {
+        let select = "SELECT tbname, LAST_ROW(_rowts) AS seen";
+        if has_device_tag {
+            let tables = format!("{table} WHERE {DEVICE_TAG} IN ({names})");
+            queries.push((
+                DEVICE_TAG,
+                format!("{select}, {DEVICE_TAG} FROM {tables} GROUP BY tbname, {DEVICE_TAG}"),
+            ));
+        }
+        // A table with the device's own name comes last, because it takes the rows if both exist.
+        queries.push(("tbname", format!("{select} FROM {table} WHERE tbname IN ({names}) GROUP BY tbname")));
+    }
+    for (device, sql) in queries {
         for row in statements::select(operator, &sql).await.unwrap_or_default() {
-            newest.extend(statements::time_ms(&row, "seen").map(|ms| (row.text("tbname").to_owned(), ms)));
+            let Some(time_ms) = statements::time_ms(&row, "seen") else { continue };
+            newest.insert(
+                row.text(device).to_owned(),
+                Newest { table: row.text("tbname").to_owned(), time_ms },
+            );
         }
     }
     newest
 }
 
-fn row(operator: &Operator, device: &MqttDevice, state: &Markup, newest_ms: Option<i64>) -> Markup {
+fn row(operator: &Operator, device: &MqttDevice, state: &Markup, newest: Option<&Newest>) -> Markup {
     let (name, fields) = (&device.name, [("name", device.name.as_str())]);
-    let table = statements::name(&[device.database.as_str(), name.as_str()]);
+    let newest_ms = newest.map(|newest| newest.time_ms);
+    let table = statements::name(&[device.database.as_str(), newest.map_or(name, |it| &it.table).as_str()]);
     let latest = layout::query_href(&format!("SELECT * FROM {table} ORDER BY _rowts DESC LIMIT 100"));
     let replace = format!("Give {name} a new token? The old one stops working at once.");
     let others = if device.is_gateway { " The devices that it has added are dropped too." } else { "" };

@@ -17,8 +17,12 @@ use crate::web::{Form, Operator, Reply, fragment, navigate};
 
 const TITLE: &str = "New mapping";
 /// The label and the placeholder of each of [`MAPPING_OPTIONS`].
-const OPTION_FIELDS: [(&str, &str); 3] =
-    [("Time unit", "ms; or s, us, ns"), ("Time zone", "The server's"), ("Time format", "ISO 8601")];
+const OPTION_FIELDS: [(&str, &str); MAPPING_OPTIONS.len()] = [
+    ("Time unit", "ms; or s, us, ns"),
+    ("Time zone", "The server's"),
+    ("Time format", "ISO 8601"),
+    ("Update changed tags", "false; or true"),
+];
 
 pub(super) async fn page(operator: Operator) -> Response {
     let content = content(&operator).await;
@@ -129,7 +133,7 @@ fn fields(operator: &Operator, draft: &Draft) -> Markup {
             }
         }
         details open[!draft.options.is_empty()] {
-            summary.muted { "Times in the payload" }
+            summary.muted { "Times and tags in the payload" }
             div.device-fields {
                 @for (name, (text, default)) in MAPPING_OPTIONS.into_iter().zip(OPTION_FIELDS) {
                     label { (text) input name=(name) value=[option(name)] placeholder=(default); }

@@ -29,6 +29,9 @@ const COLUMNS: &[Field] = &[
         .when(FORMAT, MAPPED),
     Field::new("/into/tags", "Tags", Templates("tag")).help("Values have the same placeholders as the child table.")
         .when(FORMAT, MAPPED),
+    Field::new("/into/options/updateTags", "A changed tag value", Choice(&[
+        ("", "Default: is logged"), ("true", "Replaces the tag"), ("false", "Is logged"),
+    ])).when(FORMAT, MAPPED),
     Field::new("/into/columns", "Columns", Templates("column")).when(FORMAT, MAPPED)
         .help("Such as voltage with $[data.u], or $[1] for CSV. The column ts is the row's time."),
 ];
