@@ -11,7 +11,7 @@ use model::{Error, Result, Value, quote_text};
 
 use super::job::Job;
 use super::spellings::Spellings;
-use super::stored::{are_same, tags_key};
+use super::stored::{are_same, is_series, tags_key};
 use crate::message::{excerpt, list};
 use crate::plan::Plan;
 use crate::plan::child_name::Naming;
@@ -248,7 +248,7 @@ impl<'a> Children<'a> {
             if let Some((other, _)) = stored.others(&self.job.plan, &child.name, &child.tags).first() {
                 twins.push((child.name.clone(), (*other).to_owned()));
             } else if self.job.plan.name.naming != Naming::Given && stored.tags(&child.name).is_none() {
-                let first = *first_names.entry(tags_key(&self.job.plan, &child.tags)).or_insert(&child.name);
+                let first = *first_names.entry(tags_key(&child.tags)).or_insert(&child.name);
                 if *first != child.name {
                     twins.push((child.name.clone(), first.clone()));
                 }
@@ -287,7 +287,12 @@ fn second_name(job: &Job<'_>, child: &Child, earlier: Option<&Child>) -> Option<
     let taken = earlier.map(|earlier| &earlier.tags).or_else(|| job.children.tags(&child.name))?;
     let table = &job.args.into.table;
     let joined = |tags: &[Value]| ingest::points::imported_table_name(table, tags);
-    if are_same(&job.plan, taken, &child.tags) || joined(taken) != joined(&child.tags) {
+    let is_taken_by_it = if earlier.is_some() {
+        are_same(taken, &child.tags)
+    } else {
+        is_series(&job.plan, taken, &child.tags)
+    };
+    if is_taken_by_it || joined(taken) != joined(&child.tags) {
         return None;
     }
     let given = job.plan.given_tags(&child.tags).map(|(field, tag)| (field.column.name.as_str(), tag));
@@ -306,7 +311,7 @@ fn check_child(job: &Job<'_>, child: &Child, earlier: Option<&Child>, line: u64)
         Some(earlier) => Some((&earlier.tags, "had other tags in an earlier line")),
         None => job.children.tags(&child.name).map(|tags| (tags, "exists with other tags")),
     };
-    if let Some((tags, what)) = expected.filter(|(tags, _)| !are_same(&job.plan, tags, &child.tags)) {
+    if let Some((tags, what)) = expected.filter(|(tags, _)| !is_series(&job.plan, tags, &child.tags)) {
         let literal = |tag: &Value| match tag {
             Value::Text(text) => quote_text(text),
             other => other.to_string(),
