@@ -55,9 +55,13 @@ impl Fixture {
     }
 
     async fn reopened(self) -> Self {
-        let Self { engine, services, root, _node: node, _dir: dir } = self;
-        drop((root, services, engine));
-        node.close().await.unwrap();
+        self._node.close().await.unwrap();
+        // Tasks of the old engine may keep the lock on its directory for a moment.
+        let dir = tempfile::tempdir().unwrap();
+        let entries = Vec::from_iter(std::fs::read_dir(self._dir.path()).unwrap().map(Result::unwrap));
+        for entry in entries.iter().filter(|entry| entry.file_name() != "LOCK") {
+            std::fs::rename(entry.path(), dir.path().join(entry.file_name())).unwrap();
+        }
         let fixture = Self::open(dir, Arc::new(wal::StdDisk), |_| {}).await;
         start_executor(&fixture);
         fixture
