@@ -180,23 +180,7 @@ impl Import<'_> {
             outcome.repeats.count = outcome.written.saturating_sub(stored);
             outcome.repeats.is_lower_bound = false;
         }
-        if !outcome.spelled.is_empty() && self.let_points_find(&job, &outcome.spelled) {
-            outcome.spelled.clear();
-        }
         Ok(report::summary(self.args, outcome, is_new_table))
-    }
-
-    /// Makes the server search the super table by tags, and returns whether points then find all of `children`.
-    fn let_points_find(&self, job: &Job<'_>, children: &[String]) -> bool {
-        let mut tags = job.plan.tags.iter().map(|field| field.column.name.as_str());
-        let Some(tag) = tags.find(|name| *name != ingest::RETENTION_POLICY) else { return false };
-        let prefix = ingest::points::imported_table_name(&self.args.into.table, &[]) + "_";
-        // Without the list, a child may be an older one with other tags.
-        job.children.is_listed
-            && job.plan.name.naming != Naming::Points
-            && children.iter().all(|child| child.starts_with(&prefix))
-            && self.target.finds_series_by_tags()
-            && (self.args.dry_run || self.target.mark_retagged(tag).is_ok())
     }
 }
 

@@ -144,18 +144,8 @@ pub(super) fn unchecked_children(args: &Options, reason: &str) -> String {
 }
 
 pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> Summary {
-    let Outcome {
-        rows,
-        written,
-        may_have_written,
-        skipped,
-        repeats,
-        null_words,
-        moved_times,
-        twins,
-        spelled,
-        error,
-    } = outcome;
+    let Outcome { rows, written, may_have_written, skipped, repeats, null_words, moved_times, twins, error } =
+        outcome;
     let mut notes = Vec::new();
     if !null_words.is_empty() {
         let words = list(null_words.iter().map(|(word, count)| format!("{word} ({count})")), ", ");
@@ -177,13 +167,6 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
         notes.push(format!(
             "new child tables have the same tags as another one: {pairs}; to write to that one, give its name \
              with --name or in a column tbname"
-        ));
-    }
-    if !spelled.is_empty() {
-        notes.push(format!(
-            "line protocol will not find these child tables, whose names keep the file's spelling of a tag: {}; \
-             if it also writes these series, import into a super table whose tag is text",
-            list(spelled, ", ")
         ));
     }
     if repeats.count > 0 {

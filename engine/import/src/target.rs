@@ -52,21 +52,6 @@ impl<'a> Target<'a> {
         Self { server, into: &args.into, precision_flag: args.precision }
     }
 
-    /// Whether points find a child by its tags after SET TAG. A server below level 11 accepts [`Self::mark_retagged`] without
-    /// effect.
-    pub fn finds_series_by_tags(&self) -> bool {
-        let rows =
-            self.server.query("SELECT `level` FROM information_schema.ins_cluster").unwrap_or_default();
-        rows.iter().flatten().next().and_then(|level| level.to_string().parse::<u32>().ok()) >= Some(11)
-    }
-
-    /// Makes the server search the super table by tags. It selects no child, so streams and topics see nothing.
-    pub fn mark_retagged(&self, tag: &str) -> Result<()> {
-        let [database, table, tag] =
-            [self.into.database.as_str(), self.into.table.as_str(), tag].map(quote_name);
-        self.server.execute(&format!("ALTER TABLE USING {database}.{table} SET TAG {tag} = NULL WHERE 1 = 0"))
-    }
-
     pub fn writer(&self) -> Result<Box<dyn Writer + 'a>> {
         let writer = self.server.writer(self.into)?;
         writer.table().columns.first().map_or(Ok(()), |time| self.check_precision(time.precision))?;

@@ -135,7 +135,7 @@ impl Engine {
                 }
             };
         }
-        // `tidemark import` uses a condition that is always false to mark the super table as retagged without changing a
+        // Earlier releases of `tidemark import` use a condition that is always false to mark the super table as retagged without changing a
         // tag.
         if request.is_none() || children.iter().any(|(_, child)| is_series_name(stable, &child.name)) {
             self.mark_retagged(session, &relation.database.name, stable, None).await?;

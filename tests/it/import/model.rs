@@ -77,19 +77,16 @@ impl Run<'_> {
         DEVICES[self.rng.random_range(0..DEVICES.len())]
     }
 
-    /// Whether points cannot find the child of `device`.
-    fn is_hidden_from_points(&self, device: Device) -> bool {
-        self.time == "_ts" && device != device.plain()
-    }
-
     /// Checks that a new row is in a child for whose device `fits` holds, or in a new child if there is none.
     fn add_row(&mut self, stored: &Stored, value: i64, device: Device, fits: &dyn Fn(Device) -> bool) {
         let (child, _) = stored.get(&value).unwrap_or_else(|| panic!("the row v={value} is lost"));
         match self.children.get(child) {
             Some(owner) => assert!(fits(*owner), "v={value} of {device:?} is in the child of {owner:?}"),
             None => {
-                let first = self.children.iter().find(|(_, owner)| fits(**owner));
-                assert_eq!(first, None, "v={value} has started the second child {child}");
+                // Tags that several other spellings share identify none of them.
+                let owners = Vec::from_iter(self.children.values().filter(|owner| fits(**owner)));
+                let is_second = owners.len() == 1 || owners.contains(&&device);
+                assert!(!is_second, "v={value} has started the second child {child}");
                 self.children.insert(child.clone(), device);
             }
         }
@@ -120,9 +117,6 @@ impl Run<'_> {
         let imported = self.fixture.load_into(&format!("d.{}", self.table), file, &args);
         assert_eq!(imported.status, 0, "{}", imported.stderr);
 
-        let is_new = |device: Device| !self.children.values().any(|owner| *owner == device);
-        let hides = rows.iter().any(|&(_, device)| is_new(device) && self.is_hidden_from_points(device));
-        assert_eq!(imported.stderr.contains("line protocol will not find"), hides, "{}", imported.stderr);
         let stored = self.stored().await;
         for (value, device) in rows {
             self.add_row(&stored, value, device, &|owner| owner == device);
@@ -140,13 +134,8 @@ impl Run<'_> {
         assert_eq!(status(&response), 204, "{response}");
 
         // A point has no spelling, so any child with its tags may get it.
-        let fitting = Vec::from_iter(
-            DEVICES
-                .into_iter()
-                .filter(|owner| owner.plain() == device && !self.is_hidden_from_points(*owner)),
-        );
         let stored = self.stored().await;
-        self.add_row(&stored, value, device, &|owner| fitting.contains(&owner));
+        self.add_row(&stored, value, device, &|owner| owner.plain() == device);
         assert_eq!(stored, self.rows);
     }
 

@@ -256,25 +256,6 @@ impl<'a> Children<'a> {
         }
         twins
     }
-
-    /// The new tables that points do not find by name, which keeps a spelling such as `17.0` or `True`.
-    pub fn spelled(&self) -> Vec<String> {
-        let (plan, table) = (&self.job.plan, &self.job.args.into.table);
-        let is_spelled = |child: &&Child| {
-            let named = plan.given_tags(&child.tags).map(|(field, tag)| (field.column.name.as_str(), tag));
-            plan.name.naming != Naming::Given
-                && child.tags.iter().any(|tag| {
-                    matches!(
-                        tag,
-                        Value::Bool(_) | Value::Int(_) | Value::UInt(_) | Value::Float(_) | Value::Double(_)
-                    )
-                })
-                && self.job.children.tags(&child.name).is_none()
-                && child.name != ingest::points::imported_table_name(table, &child.tags)
-                && child.name != ingest::points::series_table_name(table, &named.collect::<Vec<_>>())
-        };
-        self.all.iter().filter(is_spelled).map(|child| child.name.clone()).collect()
-    }
 }
 
 /// Another name for a child whose tags give the same name as those of another, such as `a.b` and `a_b`. Later imports

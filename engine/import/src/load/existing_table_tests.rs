@@ -47,9 +47,8 @@ fn load(stored: &Table, children: &[Child], content: &str, flags: &str) -> Strin
     let outcome = run(&job, Some(&mut report.rows), &errors);
     let names = Vec::from_iter(report.rows.keys().map(|(child, _)| child));
     let notes = &job.plan.notes;
-    let (definition, spelled, twins) = (table.definition(99), outcome.spelled, outcome.twins);
-    let spelled = if spelled.is_empty() { String::new() } else { format!("spelled={spelled:?} ") };
-    format!("{spelled}{definition} {names:?} {notes:?} {twins:?} {:?}", errors.into_inner())
+    let (definition, twins) = (table.definition(99), outcome.twins);
+    format!("{definition} {names:?} {notes:?} {twins:?} {:?}", errors.into_inner())
 }
 
 #[track_caller]
@@ -240,20 +239,19 @@ fn two_spellings_in_one_file_are_listed_as_twins() {
 }
 
 #[test]
-fn a_new_child_keeps_the_spelling_of_its_tag_and_is_listed_if_points_derive_another_name() {
-    for (data_type, cell, name, is_listed) in [
-        (Int, "17", "t_17", false),
-        (Int, "17.0", "t_17_0", true),
-        (DataType::Bool, "true", "t_true", false),
-        (DataType::Bool, "True", "t_True", true),
-        (Double, "1.5", "t_1_5", false),
-        (Double, "2.0", "t_2_0", true),
-        (Double, "2.50", "t_2_50", true),
+fn a_new_child_keeps_the_spelling_of_its_tag() {
+    for (data_type, cell, name) in [
+        (Int, "17", "t_17"),
+        (Int, "17.0", "t_17_0"),
+        (DataType::Bool, "true", "t_true"),
+        (DataType::Bool, "True", "t_True"),
+        (Double, "1.5", "t_1_5"),
+        (Double, "2.0", "t_2_0"),
+        (Double, "2.50", "t_2_50"),
     ] {
         let stored = table(&[("ts", Timestamp), ("v", Int)], &[("id", data_type)]);
         let said = load(&stored, &[], &format!("ts;id;v\n2026-01-01;{cell};1\n"), "--tags id");
         has(&said, &format!("[\"{name} ["));
-        assert_eq!(said.starts_with(&format!("spelled=[\"{name}\"]")), is_listed, "{said}");
     }
 }
 

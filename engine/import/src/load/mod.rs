@@ -76,8 +76,6 @@ pub(super) struct Outcome {
     pub moved_times: LineCount,
     /// New tables, each with another one that has the same tags.
     pub twins: Vec<(String, String)>,
-    /// New tables that points do not find by name.
-    pub spelled: Vec<String>,
     /// Why it stopped early.
     pub error: Option<Error>,
 }
@@ -132,7 +130,7 @@ pub(super) fn run(
     )
     .err();
     let Load { output, children, mut outcome, .. } = load;
-    (outcome.error, outcome.twins, outcome.spelled) = (error, children.twins(), children.spelled());
+    (outcome.error, outcome.twins) = (error, children.twins());
     if let Some(mut output) = output {
         if let Err(error) = output.finish(children) {
             (outcome.error, outcome.may_have_written) = (Some(error), true);
