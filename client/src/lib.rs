@@ -77,6 +77,8 @@ pub use model::{
 pub use options::ConnectOptions;
 pub use prepare::PreparedInsert;
 #[doc(hidden)]
+pub use proto::v1::ReplacedValue;
+#[doc(hidden)]
 pub use refusal::Refusal;
 #[doc(hidden)]
 pub use renewable::Renewable;

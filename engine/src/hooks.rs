@@ -73,6 +73,9 @@ pub trait ServiceHooks: Send + Sync {
 
     /// Adds a value to the rejected log, without waiting.
     fn record_rejected(&self, source: &RejectedSource<'_>, value: &RejectedValue);
+
+    /// Writes the values that wait for the rejected log, or gives up after a few seconds.
+    fn flush_rejected(&self) -> BoxFuture<'_, ()>;
 }
 
 /// The registered hooks. The reference is weak, because the services own the engine.

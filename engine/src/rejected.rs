@@ -17,11 +17,13 @@ pub enum IngestProtocol {
     Source,
     /// A record of a Kafka producer.
     Kafka,
+    /// A file of `tidemark import` or of the console's upload.
+    Import,
 }
 
 impl IngestProtocol {
     /// Every protocol.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Mqtt,
         Self::RuleChain,
         Self::Line,
@@ -29,6 +31,7 @@ impl IngestProtocol {
         Self::Prometheus,
         Self::Source,
         Self::Kafka,
+        Self::Import,
     ];
 
     /// Its name in the log and in metrics.
@@ -41,6 +44,7 @@ impl IngestProtocol {
             Self::Prometheus => "prometheus",
             Self::Source => "source",
             Self::Kafka => "kafka",
+            Self::Import => "import",
         }
     }
 }
@@ -58,7 +62,7 @@ pub struct RejectedSource<'a> {
     pub user: &'a str,
     /// The MQTT device, or the originator of a rule message.
     pub device: &'a str,
-    /// The MQTT or Kafka client identifier, or the name of the rule chain or the source.
+    /// The MQTT or Kafka client identifier, or the name of the rule chain, the source or the imported file.
     pub client: &'a str,
     /// The MQTT or Kafka topic.
     pub topic: &'a str,

@@ -71,4 +71,8 @@ impl ServiceHooks for Services {
     fn record_rejected(&self, source: &RejectedSource<'_>, value: &RejectedValue) {
         self.rejected.record(source, value);
     }
+
+    fn flush_rejected(&self) -> BoxFuture<'_, ()> {
+        self.rejected.flush()
+    }
 }

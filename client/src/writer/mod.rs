@@ -244,6 +244,20 @@ impl Writer {
         self.shared.window.lock().acknowledged_rows()
     }
 
+    /// For `tidemark import`: adds up to 1,000 values of `file` to the server's log of rejected values.
+    #[doc(hidden)]
+    pub fn log_replaced(&self, file: &str, values: &[v1::ReplacedValue]) -> BoxFuture<'_, Result<()>> {
+        let (database, file, values) = (self.shared.database.clone(), file.to_owned(), values.to_vec());
+        let message = v1::LogReplacedRequest { database, file, values };
+        Box::pin(async move {
+            let logged = self.shared.connection.call(Repeat::IfNotExecuted, |session| {
+                let request = session.request(message.clone());
+                async move { session.writer().log_replaced(request).await.map(drop) }
+            });
+            logged.await
+        })
+    }
+
     fn start_driver(&self) {
         let mut driver = self.driver.lock();
         if driver.as_ref().is_none_or(JoinHandle::is_finished) {

@@ -304,6 +304,13 @@ fn message(generation: u64, version: u64, end: u64) -> Event {
 
 #[tonic::async_trait]
 impl Writer for Fake {
+    async fn log_replaced(
+        &self,
+        _: Request<v1::LogReplacedRequest>,
+    ) -> Result<Response<v1::LogReplacedResponse>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
     async fn write_lines(
         &self,
         r: Request<v1::WriteLinesRequest>,

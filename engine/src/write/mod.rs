@@ -6,6 +6,7 @@ mod file;
 mod guessed_key;
 mod insert;
 mod load_keys;
+mod replaced;
 mod schemaless;
 mod select;
 mod standard_values;

@@ -70,6 +70,14 @@ impl v1::writer_server::Writer for WriterService {
         Ok(Response::new(v1::WriteLinesResponse { affected_rows }))
     }
 
+    async fn log_replaced(&self, request: Request<v1::LogReplacedRequest>) -> Reply<v1::LogReplacedResponse> {
+        let session = session(&self.0, &request)?;
+        refuse_if_stopping(&self.0)?;
+        let v1::LogReplacedRequest { database, file, values } = request.into_inner();
+        self.0.log_replaced(&session, &database, &file, &values).await.map_err(|e| to_status(&e))?;
+        Ok(Response::new(v1::LogReplacedResponse {}))
+    }
+
     type WriteStream = ReceiverStream<Result<v1::WriteResponse, Status>>;
 
     async fn write(&self, request: Request<Streaming<v1::WriteRequest>>) -> Reply<Self::WriteStream> {

@@ -48,6 +48,7 @@ const METHODS: &[Row] = &[
     ("Writer.DescribeTarget", WRITES),
     ("Writer.Write", WRITES),
     ("Writer.WriteLines", WRITES),
+    ("Writer.LogReplaced", WRITES),
     ("Subscription.Subscribe", SUBSCRIBES),
     ("Subscription.Heartbeat", ROOTS_OWN),
     ("Subscription.WatchAssignment", ROOTS_OWN),
@@ -210,6 +211,10 @@ impl Caller {
                     unit: "a".into(),
                 };
                 code(WriterClient::new(channel).write_lines(self.request(request)).await)
+            }
+            "Writer.LogReplaced" => {
+                let request = v1::LogReplacedRequest { database: "plant".into(), ..Default::default() };
+                code(WriterClient::new(channel).log_replaced(self.request(request)).await)
             }
             "Subscription.Subscribe" => self.subscribe(role + 1).await,
             "Subscription.Heartbeat" => {
