@@ -42,7 +42,7 @@ pub(super) struct PointReader<'a> {
     time_digits: u32,
     /// Between `# DDL` and `# DML`, lines are InfluxQL.
     is_in_ddl: bool,
-    /// Whether `# DML` was read.
+    /// Whether the first comment of `influx_inspect export` was read. Files for `influx -import` have only the others.
     pub is_export: bool,
 }
 
@@ -120,7 +120,8 @@ impl<'a> PointReader<'a> {
     fn follow(&mut self, comment: &str) {
         match comment.split_once(':').unwrap_or((comment, "")) {
             ("# DDL", "") => self.is_in_ddl = true,
-            ("# DML", "") => (self.is_in_ddl, self.is_export) = (false, true),
+            ("# DML", "") => self.is_in_ddl = false,
+            ("# INFLUXDB EXPORT", _) => self.is_export = true,
             ("# CONTEXT-DATABASE", name) => name.trim().clone_into(&mut self.origin.database),
             ("# CONTEXT-RETENTION-POLICY", name) => name.trim().clone_into(&mut self.origin.policy),
             _ => {}

@@ -121,6 +121,17 @@ fn the_unit_is_detected_or_given() {
 }
 
 #[test]
+fn only_an_export_is_known_to_have_nanoseconds() {
+    let unit =
+        |header: &str, time: &str| open(&format!("{header}m v=1 {time}\n"), &[]).map(|file| file.unit.name);
+    let header = "# DDL\nCREATE DATABASE w\n# DML\n# CONTEXT-DATABASE: w\n";
+    assert_eq!(unit(header, "1767261600").unwrap(), "seconds");
+    assert_eq!(unit(header, "1767261600000000000").unwrap(), "nanoseconds");
+    assert!(unit(header, "5").unwrap_err().help().contains("--time-format"));
+    assert_eq!(unit(EXPORT, "1767261600").unwrap(), "nanoseconds");
+}
+
+#[test]
 fn a_table_is_not_taken_for_points() {
     let error = open("Sample rate=100\nts,v\n2026-01-01,1\n", &[]).err().unwrap();
     assert!(error.help().contains("--into DB.TABLE"), "{error}");
