@@ -17,6 +17,8 @@ use crate::sample::Sample;
 use crate::table::{Database, Table};
 use crate::target::{Server, Target};
 
+const LOGGED_AT_ONCE: usize = 1_000;
+
 /// A file whose format is known.
 pub struct DataFile {
     input: Input,
@@ -172,18 +174,23 @@ impl Import<'_> {
         job.may_delay_tables = is_new_table || (may_have_many_tables && !self.target.may_have_stream());
         let mut outcome = load::run(&job, destination, self.reporter);
         // A new table holds only this file's rows, so its size gives the exact number of repeats.
-        if outcome.repeats.is_lower_bound
+        let mut is_complete = outcome.repeats.are_all_marked();
+        if !is_complete
             && is_new_table
             && outcome.written > 0
             && let Ok(Some(stored)) = self.target.count()
         {
             outcome.repeats.count = outcome.written.saturating_sub(stored);
-            outcome.repeats.is_lower_bound = false;
+            is_complete = outcome.repeats.count == outcome.collisions.repeats;
         }
+        let mut values = outcome.collisions.replaced.logged.chunks(LOGGED_AT_ONCE);
+        let logged = writer
+            .map(|mut writer| values.try_for_each(|values| writer.log_replaced(job.input.file(), values)));
+        let repeat_notes = report::repeats(&outcome, is_complete, logged);
         if !outcome.spelled.is_empty() && self.let_points_find(&job, &outcome.spelled) {
             outcome.spelled.clear();
         }
-        Ok(report::summary(self.args, outcome, is_new_table))
+        Ok(report::summary(self.args, outcome, repeat_notes, is_new_table))
     }
 
     /// Makes the server search the super table by tags, and returns whether points then find all of `children`.

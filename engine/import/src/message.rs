@@ -1,6 +1,6 @@
 //! Bounded quotations of the input for errors and notes.
 
-use model::{Code, Error};
+use model::{Code, Error, Zone};
 
 const EXCERPT_CHARS_MAX: usize = 64;
 const LIST_ITEMS_MAX: usize = 12;
@@ -34,6 +34,13 @@ pub(super) fn shell_word(text: &str) -> String {
         return text.to_owned();
     }
     format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+/// The flag for a clock that ignores the change of `zone` at `unix_s`, and stays on winter time.
+pub(super) fn fixed_zone_flag(zone: Zone, unix_s: i64) -> String {
+    let [before, after] = [-86_400, 86_400].map(|step| zone.offset_at(unix_s.saturating_add(step)));
+    let minutes = before.min(after) / 60;
+    format!("--tz {}{:02}:{:02}", if minutes < 0 { '-' } else { '+' }, minutes.abs() / 60, minutes.abs() % 60)
 }
 
 /// An error about a whole line.

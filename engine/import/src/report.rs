@@ -5,8 +5,8 @@ use model::{Code, Error, Result, quote_name};
 
 use super::detect::times::TimeReading;
 use super::detect::{Detected, names};
-use super::load::{Observer, Outcome};
-use super::message::{list, printable};
+use super::load::{Collisions, Observer, Outcome};
+use super::message::{excerpt, list, printable};
 use super::options::Options;
 use super::parse::calendar::DateOrder;
 use super::parse::time_format::TimeFormat;
@@ -42,7 +42,7 @@ pub struct Summary {
     pub written: u64,
     /// Invalid lines that were left out.
     pub skipped: u64,
-    /// Lines that a later one with the same table and time overwrites.
+    /// Lines with the table and time of an earlier line.
     pub repeats: u64,
     /// The closing notes.
     pub notes: Vec<String>,
@@ -143,13 +143,57 @@ pub(super) fn unchecked_children(args: &Options, reason: &str) -> String {
     )
 }
 
-pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> Summary {
+/// `is_complete` tells whether all repeats were found. `logged` is the answer of the server's log, unless this is a dry run.
+pub(super) fn repeats(outcome: &Outcome, is_complete: bool, logged: Option<Result<()>>) -> Vec<String> {
+    let (Collisions { merged_rows, replaced, .. }, mut notes) = (&outcome.collisions, Vec::new());
+    if outcome.repeats.count > 0 {
+        notes.push(format!(
+            "repeats={}: lines with the same table and time as an earlier line; if they belong to different devices \
+             or times, pass --tags or --ts, or --tz for a clock change",
+            outcome.repeats.count
+        ));
+    }
+    if *merged_rows > 0 {
+        notes.push(format!("merged={merged_rows}: rows made of lines that fill different columns"));
+    }
+    if let Some(first) = replaced.logged.first() {
+        let place = match logged {
+            None => "the import would add them to the log of rejected values".to_owned(),
+            Some(Err(error)) => format!("cannot add them to the log of rejected values: {}", error.message()),
+            Some(Ok(())) if replaced.count > replaced.logged.len() as u64 => {
+                format!("SHOW REJECTED VALUES lists {} of them", replaced.logged.len())
+            }
+            Some(Ok(())) => "SHOW REJECTED VALUES lists them".to_owned(),
+        };
+        let example = format!("{}={} ({})", excerpt(&first.column), excerpt(&first.value), first.reason);
+        notes.push(format!(
+            "replaced={}: values that are not stored, such as {example}; {place}",
+            replaced.count
+        ));
+    }
+    if !is_complete {
+        notes.push(
+            "the file has too many unsorted rows to find all lines that overwrite another; sort it by time to have \
+             them merged or logged"
+                .into(),
+        );
+    }
+    notes
+}
+
+pub(super) fn summary(
+    args: &Options,
+    outcome: Outcome,
+    repeat_notes: Vec<String>,
+    is_new_table: bool,
+) -> Summary {
     let Outcome {
         rows,
         written,
         may_have_written,
         skipped,
         repeats,
+        collisions: _,
         null_words,
         moved_times,
         twins,
@@ -166,7 +210,8 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
     }
     if moved_times.count > 0 {
         notes.push(format!(
-            "times that a clock change skips in {} were moved forward: {}, first on line {}",
+            "times that a clock change skips in {} were moved forward: {}, first on line {}; if the clock never \
+             changes, pass its offset to --tz",
             args.zone_name(),
             moved_times.count,
             moved_times.first
@@ -186,16 +231,7 @@ pub(super) fn summary(args: &Options, outcome: Outcome, is_new_table: bool) -> S
             list(spelled, ", ")
         ));
     }
-    if repeats.count > 0 {
-        notes.push(format!(
-            "repeats={}: lines overwritten by a later line with the same table and time; if they belong \
-             to different devices or times, pass --tags or --ts, or --tz for a clock change",
-            repeats.count
-        ));
-    }
-    if repeats.is_lower_bound {
-        notes.push("the file has too many unsorted rows to count all lines that overwrite another".into());
-    }
+    notes.extend(repeat_notes);
     if error.as_ref().is_some_and(|error| error.code() == Code::OtherStable) {
         notes.push(
             "a child table's name is already used in this database: import into another database, \

@@ -1,6 +1,6 @@
 //! The statements that look up, create and change the target of an import.
 
-use client::Column;
+use client::{Column, ReplacedValue};
 use hashbrown::HashMap;
 use model::{Code, DurationLiteral, Error, ErrorKind, Precision, Result, Value, quote_name, quote_text};
 
@@ -27,6 +27,8 @@ pub trait Writer: Destination {
     fn table(&self) -> Table;
     /// Names the columns of all later batches, the primary timestamp first.
     fn select(&mut self, columns: &[&str]) -> Result<()>;
+    /// Adds up to 1,000 values of `file` to the server's log of rejected values.
+    fn log_replaced(&mut self, file: &str, values: &[ReplacedValue]) -> Result<()>;
 }
 
 /// The quoted `DEFAULT_POLICY` in the result of SHOW CREATE DATABASE, which prints no quoted text behind it, and omits

@@ -20,6 +20,42 @@ fn overwritten_lines_are_counted_in_an_existing_table() {
 }
 
 #[test]
+fn lines_are_merged_and_replaced_values_are_logged() {
+    let f = Fixture::new();
+    let table = f.create("(ts TIMESTAMP, a DECIMAL(5,2), b FLOAT, c NCHAR(4), d TINYINT UNSIGNED, e BOOL)");
+    let file = "ts,a,b,c,d,e\n2026-01-25,1.25,,ä,,true\n2026-01-26,,0.1,,,\n2026-01-25,,7.5,,200,\n2026-01-26,,0.2,,,\n";
+    f.load_into(&table, file, &["--dry-run"]).says(&["merged=1", "replaced=1", "would add"]);
+    f.load_into(&table, file, &[]).has("a, b, c, d, e", &["1.25,7.5,ä,200,true", ",0.2,,,"]).says(&[
+        "repeats=2",
+        "SHOW REJECTED VALUES lists them",
+        "rows=4 written=4 skipped=0",
+    ]);
+    let logged = f
+        .server
+        .sql("SELECT `protocol`, `table_name`, `key`, `value`, `reason` FROM _ingest.rejected_values");
+    let expected = "import,t0,b,0.1,line 3 is replaced by line 5: time=2026-01-26T00:00:00.000Z";
+    assert_eq!(Vec::from_iter(logged.lines().skip(1)), [expected]);
+
+    // More values than the log's queue holds.
+    let lines = (0..3_001).map(|line| format!("{},{line}\n", 1_769_328_000 + line % 500));
+    f.load(format!("ts,v\n{}", String::from_iter(lines)), &["--allow-repeats"]).says(&["replaced=2501"]);
+    assert_eq!(f.server.sql("SELECT COUNT(*) FROM _ingest.rejected_values").lines().last(), Some("2502"));
+}
+
+#[test]
+fn the_advised_composite_key_keeps_events_with_the_same_time() {
+    let (f, file) = (
+        Fixture::new(),
+        "ts,event\n2026-01-24,idle\n2026-01-25,open\n2026-01-25,shut\n2026-01-26,open\n2026-01-27,shut\n",
+    );
+    let refused = f.load_into("d.log", file, &[]);
+    refused.is_refused(&["differ in event", "--allow-repeats"]);
+    let (_, advice) = refused.stderr.split_once("first run ").unwrap();
+    f.server.sql(advice.split(';').next().unwrap());
+    f.load_into("d.log", file, &[]).has("COUNT(*)", &["5"]);
+}
+
+#[test]
 fn a_file_that_replaces_the_rows_of_another_device_is_refused_or_gets_a_note() {
     let f = Fixture::new();
     for (column, data_type, is_device) in [

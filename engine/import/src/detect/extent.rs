@@ -13,6 +13,7 @@ pub struct Extent {
     pub earliest_s: i64,
     pub has_time_of_day: bool,
     pub has_repeated_hour: bool,
+    pub has_skipped_time: bool,
     pub(super) latest_s: i64,
     /// Equal for columns with the same instants on the same lines. It is a sum, so lines can be added in any order.
     pub(super) checksum: u64,
@@ -29,6 +30,7 @@ impl Extent {
             checksum: 0,
             has_time_of_day: false,
             has_repeated_hour: false,
+            has_skipped_time: false,
             digits: 0,
             resolver: Resolver::new(zone),
         }
@@ -47,7 +49,11 @@ impl Extent {
         self.earliest_s = self.earliest_s.min(time.seconds);
         self.digits = self.digits.max(time.digits);
         self.has_time_of_day |= time.seconds % SECONDS_PER_DAY != 0;
-        self.has_repeated_hour |= matches!(self.resolver.resolve(time), Instant::Repeated { .. });
+        match self.resolver.resolve(time) {
+            Instant::Unique(_) => {}
+            Instant::Repeated { .. } => self.has_repeated_hour = true,
+            Instant::Skipped(_) => self.has_skipped_time = true,
+        }
     }
 
     pub(super) fn merge(self, other: &Self) -> Self {
@@ -58,6 +64,7 @@ impl Extent {
             earliest_s: self.earliest_s.min(other.earliest_s),
             has_time_of_day: self.has_time_of_day || other.has_time_of_day,
             has_repeated_hour: self.has_repeated_hour || other.has_repeated_hour,
+            has_skipped_time: self.has_skipped_time || other.has_skipped_time,
             digits: self.digits.max(other.digits),
             ..self
         }

@@ -1,10 +1,9 @@
 //! Samples the rows by their time and tags, to find those that would overwrite each other.
 
-use std::collections::HashSet;
-
 use model::{Error, Result};
 use sql::collisions::{KeySample, combine, combine_bytes};
 
+use super::key_hashes::KeyHashes;
 use super::names::{self, TimeName};
 use crate::parse::is_one_of;
 use crate::read::Input;
@@ -22,6 +21,7 @@ pub struct Keys {
     /// The time column and the tags.
     pub columns: Vec<usize>,
     pub sample: KeySample,
+    hashes: KeyHashes,
     width: usize,
     rows: u64,
     /// Nothing needs the sample of a file with more rows.
@@ -41,10 +41,23 @@ impl Keys {
     pub fn of(input: &Input, columns: &[usize]) -> Result<Self> {
         let new = || Self::new(input, columns.to_vec());
         let mut all = new();
-        for part in for_each_block(input, |_| new(), |keys, block| keys.add(block), |added| added)? {
-            all.sample.merge(part.sample);
-        }
+        all.merge(for_each_block(input, |_| new(), |keys, block| keys.add(block), |added| added)?);
         Ok(all)
+    }
+
+    /// Takes the rows of all threads of a pass.
+    pub fn merge(&mut self, threads: Vec<Self>) {
+        let mut hashes = Vec::new();
+        for thread in threads {
+            self.sample.merge(thread.sample);
+            hashes.push(thread.hashes);
+        }
+        self.hashes = KeyHashes::finish(hashes);
+    }
+
+    /// Whether it is certain that no two rows spell their key alike. Unlike the sample, this covers all rows.
+    pub fn are_distinct(&self) -> bool {
+        matches!(self.hashes, KeyHashes::Distinct)
     }
 
     /// For advice: if rows share their `key`, the one of `columns` that is named as an identifier or a device, and keeps them apart.
@@ -54,33 +67,19 @@ impl Keys {
             return None;
         }
         let named = columns.iter().copied().filter(|column| names::is_identifier(input.name(*column)));
-        let is_device =
-            |column: &usize| is_one_of(input.name(*column), &["name", "device", "sensor", "channel"]);
-        let named = named.chain(columns.iter().copied().filter(is_device));
+        let named = named.chain(columns.iter().copied().filter(|column| is_device(input.name(*column))));
         named.take(SEARCHED_COLUMNS_MAX).find(|column| is_unique(&[key, &[*column]].concat()))
-    }
-
-    /// For advice: whether some of the first rows share their `key`, and never fill the same one of `readings`.
-    pub fn are_split(input: &Input, key: &[usize], readings: &[usize]) -> Result<bool> {
-        let (mut reader, mut block) = (input.reader()?, Block::default());
-        let (mut keys, mut filled, mut rows) = (HashSet::new(), HashSet::new(), 0_u64);
-        while rows < SEARCHED_ROWS_MAX && reader.next(&mut block)? {
-            for row in (0..block.rows()).map(|row| block.row(row)) {
-                let hash = key.iter().fold(0, |hash, column| combine_cell(hash, row.raw(*column)));
-                let mut values = readings.iter().filter(|column| !row.cell(**column).is_blank());
-                if !values.all(|column| filled.insert((hash, *column))) {
-                    return Ok(false);
-                }
-                keys.insert(hash);
-                rows += 1;
-            }
-        }
-        Ok(!filled.is_empty() && (keys.len() as u64) < rows)
     }
 
     fn new(input: &Input, columns: Vec<usize>) -> Self {
         let width = input.names.len();
-        Self { columns, sample: KeySample::new(width), width, rows: 0, rows_max: u64::MAX }
+        let hashes = match input.refuses_overwrites {
+            true => {
+                KeyHashes::new(input.source.limits().memory_bytes_max() / input.parallelism.threads.max(1))
+            }
+            false => KeyHashes::MayRepeat,
+        };
+        Self { columns, sample: KeySample::new(width), hashes, width, rows: 0, rows_max: u64::MAX }
     }
 
     pub fn add(&mut self, block: &Block) -> Result<()> {
@@ -88,7 +87,9 @@ impl Keys {
         if self.rows > self.rows_max {
             return Ok(());
         }
-        for (row, key) in hashes(block, &self.columns)?.into_iter().enumerate() {
+        let keys = hashes(block, &self.columns)?;
+        self.hashes.add(&keys);
+        for (row, key) in keys.into_iter().enumerate() {
             if self.sample.wants(key) {
                 let mut cells = vec![0_u64; self.width];
                 for (column, hash) in cells.iter_mut().enumerate() {
@@ -99,6 +100,11 @@ impl Keys {
         }
         Ok(())
     }
+}
+
+/// Whether whole numbers under this name are devices.
+pub fn is_device(name: &str) -> bool {
+    is_one_of(name, &["name", "device", "sensor", "channel"])
 }
 
 /// The hash of each row's cells in `columns`.

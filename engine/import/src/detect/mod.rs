@@ -12,6 +12,7 @@ mod header_names;
 mod header_shape;
 mod hour_numbers;
 mod json_wrapper;
+mod key_hashes;
 pub(super) mod keys;
 mod known_words;
 pub(super) mod names;
@@ -79,6 +80,7 @@ fn in_layout(
     table: Option<&Table>,
     notes: &mut Vec<String>,
 ) -> Result<Detected> {
+    notes.extend(influx::apply_zone(&input, args)?);
     header_names::keep_known(&mut input, args, table);
     let has = |name: &str| names::position(input.names.iter(), name).is_some();
     let tags: Vec<&client::Column> = table.map_or_else(Vec::new, |table| {

@@ -105,8 +105,10 @@ impl Profile {
             profile.first_fault = profile.first_fault.take().or(fault.map(|(_, error)| error));
             Ok(())
         };
-        for (part, keys) in for_each_block(input, |_| (columns(), Keys::guess(input, tags)), add, count)? {
-            profile.keys.sample.merge(keys.sample);
+        let threads = for_each_block(input, |_| (columns(), Keys::guess(input, tags)), add, count)?;
+        let (parts, keys): (Vec<_>, Vec<_>) = threads.into_iter().unzip();
+        profile.keys.merge(keys);
+        for part in parts {
             profile.columns.iter_mut().zip(part).for_each(|(column, part)| column.merge(part));
         }
         profile.columns.iter_mut().for_each(|column| column.times.order_of_file = input.date_order);

@@ -252,6 +252,11 @@ impl TimeStats {
         self.by_unit.iter().map(|(_, extent)| extent.count).sum()
     }
 
+    /// Cells that are a date or a time of day.
+    pub fn dates_and_clocks(&self) -> u64 {
+        self.dates().max(self.formatted.count) + self.clocks
+    }
+
     /// Whether the numbers are dates without separators.
     pub fn is_compact(&self) -> bool {
         self.is_nearly_all(self.compact.count)

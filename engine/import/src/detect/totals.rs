@@ -1,10 +1,12 @@
 //! Finds totals without a label, such as a row for the year below those of its days.
 //!
 //! In a table of periods, a total starts with one shorter period of its series and ends with another. Elsewhere it is the
-//! first or last row, and holds the sums of the others. It would overwrite a reading, or has no time at all.
+//! first or last row, and holds the sums of the others. It would overwrite a reading, or has no time at all. Its
+//! values go to the log of rejected values.
 
 use std::collections::HashMap;
 
+use client::ReplacedValue;
 use model::Result;
 use sql::collisions::combine_bytes;
 
@@ -21,6 +23,7 @@ use crate::parse::time_format::TimeFormat;
 use crate::read::block::{Block, Row};
 use crate::read::parallel::for_each_block;
 use crate::read::record::Kind;
+use crate::read::replaced::{REMEDY_FOR_TOTALS, Replaced};
 use crate::table::Table;
 
 /// Rows that are compared at once. Of earlier rows, only the first period of each series is kept.
@@ -35,6 +38,14 @@ struct Period {
     start_ns: i128,
     end_ns: i128,
     line: u64,
+}
+
+/// A period that starts with a shorter one.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Longer {
+    line: u64,
+    /// Whether it also ends with a shorter one.
+    is_total: bool,
 }
 
 /// The first or the last row.
@@ -53,7 +64,10 @@ pub fn leave_out(detected: &mut Detected, args: &Options, table: Option<&Table>)
     {
         return Ok(None);
     }
-    let mut lines = find(detected, args)?;
+    let (totals, others): (Vec<_>, Vec<_>) =
+        find(detected, args)?.into_iter().partition(|longer| longer.is_total);
+    let mut lines = Vec::from_iter(totals.iter().map(|total| total.line));
+    detected.input.longer_periods = others.iter().map(|longer| longer.line).collect();
     let note = if let Some(first) = lines.first() {
         format!(
             "ignored totals, whose period spans those of other lines: {}, first on line {first}; --allow-repeats loads them",
@@ -64,9 +78,32 @@ pub fn leave_out(detected: &mut Detected, args: &Options, table: Option<&Table>)
         lines.push(line);
         format!("ignored line {line}, which holds the sums of the other lines")
     };
+    detected.input.left_out_values = values(detected, args, &lines)?;
     detected.input.left_out = lines;
     detected.profile = Profile::of(&detected.input, args, &detected.tags)?;
     Ok(Some(note))
+}
+
+/// The values of `lines`, which are in ascending order.
+fn values(detected: &Detected, args: &Options, lines: &[u64]) -> Result<Replaced> {
+    let (input, mut replaced) = (&detected.input, Replaced::default());
+    let (mut reader, mut block) = (input.reader()?, Block::default());
+    while reader.next(&mut block)? {
+        let rows = (0..block.rows()).filter(|row| lines.binary_search(&block.line(*row)).is_ok());
+        for row in rows.map(|row| block.row(row)) {
+            for &column in detected.values.iter().filter(|column| !row.cell(**column).is_blank()) {
+                replaced.count += 1;
+                replaced.keep(ReplacedValue {
+                    table: args.into.table.clone(),
+                    column: names::label(input, column),
+                    value: Replaced::cut(row.cell(column).trimmed()),
+                    reason: format!("line {} is a total of other lines", row.line),
+                    remedy: REMEDY_FOR_TOTALS.to_owned(),
+                });
+            }
+        }
+    }
+    Ok(replaced)
 }
 
 /// The first or last line, if it has no time of its own and holds the sums of half of its numeric columns.
@@ -120,8 +157,8 @@ fn number(row: Row<'_>, column: &ColumnProfile, args: &Options) -> f64 {
     plain.and_then(|plain| plain.parse::<f64>().ok()).unwrap_or(0.0)
 }
 
-/// The lines of the totals, in ascending order.
-fn find(detected: &Detected, args: &Options) -> Result<Vec<u64>> {
+/// The longer periods, in the order of their lines.
+fn find(detected: &Detected, args: &Options) -> Result<Vec<Longer>> {
     let time = detected.profile.column(detected.time)?;
     let given = args.time_format.clone().map(TimeReading::Format);
     let reading = given.or_else(|| time.times.reading(time.first.as_ref()).ok());
@@ -145,7 +182,7 @@ fn find(detected: &Detected, args: &Options) -> Result<Vec<u64>> {
         for period in periods? {
             window.push(period);
             if window.len() >= kept + WINDOW_ROWS {
-                lines.extend(totals(&mut window));
+                lines.extend(longer_periods(&mut window));
                 window.dedup_by_key(|period| period.series);
                 kept = window.len();
             }
@@ -153,13 +190,13 @@ fn find(detected: &Detected, args: &Options) -> Result<Vec<u64>> {
         Ok(())
     };
     for_each_block(&detected.input, |_| String::new(), of_block, add)?;
-    lines.extend(totals(&mut window));
+    lines.extend(longer_periods(&mut window));
     lines.sort_unstable();
     Ok(lines)
 }
 
-/// Sorts `periods`, and returns the lines of the totals among them.
-fn totals(periods: &mut [Period]) -> Vec<u64> {
+/// Sorts `periods`, and returns the longer ones among them.
+fn longer_periods(periods: &mut [Period]) -> Vec<Longer> {
     periods.sort_unstable();
     let mut longer = Vec::<&Period>::new();
     for group in periods.chunk_by(|a, b| (a.series, a.start_ns) == (b.series, b.start_ns)) {
@@ -173,8 +210,9 @@ fn totals(periods: &mut [Period]) -> Vec<u64> {
             *start_ns = period.start_ns;
         }
     }
-    longer.retain(|period| last_starts.get(&end(period)).is_some_and(|start_ns| *start_ns > period.start_ns));
-    longer.iter().map(|period| period.line).collect()
+    let is_total =
+        |period: &Period| last_starts.get(&end(period)).is_some_and(|start_ns| *start_ns > period.start_ns);
+    longer.iter().map(|period| Longer { line: period.line, is_total: is_total(period) }).collect()
 }
 
 /// The columns that hold the end together; none if the time's own cell has it. `None` if rows are no periods.

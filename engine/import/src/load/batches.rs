@@ -29,6 +29,12 @@ pub struct Batch {
     selected: Vec<u32>,
 }
 
+impl Batch {
+    pub(super) fn new(arrays: Vec<ArrayRef>, tables: Vec<usize>) -> Self {
+        Self { parts: vec![arrays], tables, selected: Vec::new() }
+    }
+}
+
 #[derive(Default)]
 pub struct Batches {
     pending: Vec<Batch>,

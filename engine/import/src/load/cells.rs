@@ -159,7 +159,7 @@ pub fn pick(occurrence: Option<Occurrence>, first: i128, second: i128) -> Result
         Some(Occurrence::Second) => Ok(second),
         None => Err(Misfit::new(
             "occurs twice because of a clock change (end of daylight saving time), and the order of the lines does not tell which is meant",
-            "give --repeated-hour first or second, or write the time with its offset",
+            "give --tz with an offset if the clock never changes, or else --repeated-hour first or second",
         )),
     }
 }

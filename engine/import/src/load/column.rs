@@ -77,6 +77,16 @@ impl<'a> Column<'a> {
         }
     }
 
+    /// The array of values that are converted already.
+    pub fn array_of(field: &'a Field, values: impl Iterator<Item = Value>) -> Result<ArrayRef, ArrowError> {
+        let (mut column, mut rows) = (Self::new(field, 0, &[], Zone::UTC), 0);
+        for value in values {
+            column.values.push(rows, field.column.data_type, value);
+            rows += 1;
+        }
+        column.finish(rows)
+    }
+
     /// Makes this the primary timestamp, which cannot be NULL or outside `accepted`.
     pub fn primary(self, accepted: RangeInclusive<i64>) -> Self {
         Self { accepted: Some(accepted), ..self }

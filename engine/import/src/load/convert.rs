@@ -10,6 +10,7 @@ use super::children::{Child, ChildCache, ChildRefs};
 use super::column::Column;
 use super::fractions::Fraction;
 use super::job::Job;
+use super::repeats::RowKey;
 use crate::message::excerpt;
 use crate::parse::local_time::Instant;
 use crate::parse::number::has_leading_zeros;
@@ -34,6 +35,13 @@ pub struct Converted {
     pub moved_rows: Vec<usize>,
     /// Each word that was read as NULL, with its row.
     pub null_words: Vec<(usize, String)>,
+}
+
+impl Converted {
+    #[inline]
+    pub fn key(&self, row: usize, table: usize, ticks: i64) -> RowKey {
+        RowKey { table, ticks, composite: self.composites.get(row).copied().unwrap_or(0) }
+    }
 }
 
 /// The state of one thread.

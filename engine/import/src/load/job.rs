@@ -5,8 +5,9 @@ use model::{Error, Result};
 use super::cells::{Cells, Misfit, pick};
 use super::repeated_hour::RepeatedHours;
 use super::stored::StoredChildren;
-use crate::message::{bad_cell, excerpt};
+use crate::message::{bad_cell, excerpt, fixed_zone_flag};
 use crate::options::{Occurrence, OnError, Options};
+use crate::parse::NS_PER_SECOND;
 use crate::parse::local_time::Instant;
 use crate::plan::Plan;
 use crate::plan::field::Field;
@@ -68,11 +69,11 @@ impl<'a> Job<'a> {
                 let picked = pick(job.occurrence(table, row.line, first), first, second);
                 picked.map(drop).map_err(|misfit| {
                     let hint = match job.hours.lines(table, first) {
-                        0 | 1 => misfit.hint,
-                        2 => Some(HINT_FOR_PAIRS),
-                        _ => Some(HINT_FOR_DEVICES),
+                        0 | 1 => hint_for_single_line(args, first),
+                        2 => HINT_FOR_PAIRS.to_owned(),
+                        _ => HINT_FOR_DEVICES.to_owned(),
                     };
-                    job.misfit(row, &job.plan.time, Misfit { hint, ..misfit })
+                    job.misfit(row, &job.plan.time, misfit).hint(hint)
                 })
             })?;
         }
@@ -114,4 +115,10 @@ impl<'a> Job<'a> {
         }
         Ok(())
     }
+}
+
+/// A clock that goes back lists the hour twice, so this one may have no summer time.
+fn hint_for_single_line(args: &Options, time_ns: i128) -> String {
+    let flag = fixed_zone_flag(args.zone(), (time_ns / NS_PER_SECOND).try_into().unwrap_or(i64::MAX));
+    format!("give {flag} if the clock never changes, or else --repeated-hour first or second")
 }

@@ -472,7 +472,8 @@ fn advice_names_the_flags_or_the_shape_that_a_file_needs() {
     );
     let lines = ["a,{8},1.5,,", "b,{8},2.5,,", "a,{8},,3.5,", "b,{8},,4.5,", "a,{8},,,5.5", "b,{8},,,6.5"];
     let split = dated(&format!("meter,ts,x,y,z\n{}\n", lines.join("\n")));
-    says(split, "", "one line for each time and meter, then pass --tags meter;");
+    says(&split, "", "pass --tags meter;");
+    assert!(says(&split, "--tags meter", "written=6")[0].ends_with("then 1.5|3.5|5.5"));
     let array = r#"[{"date":{"month":5,"year":2026},"v":1}]"#;
     for file in [array.to_owned(), format!("{{\"in\":{array},\"out\":{array}}}"), r#"{"y":[1,2]}"#.to_owned()]
     {

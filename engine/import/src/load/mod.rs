@@ -3,6 +3,9 @@
 mod batches;
 mod cells;
 mod children;
+#[cfg(test)]
+mod collision_tests;
+mod collisions;
 mod column;
 mod convert;
 #[cfg(test)]
@@ -11,6 +14,7 @@ mod fractions;
 mod job;
 #[cfg(test)]
 mod layout_tests;
+mod merged_row;
 #[cfg(test)]
 mod new_table_tests;
 pub(super) mod overwrites;
@@ -37,11 +41,13 @@ use super::read::parallel::for_each_block;
 pub use batches::Batch;
 pub use children::Child;
 use children::Children;
+use collisions::Apart;
+pub(super) use collisions::Collisions;
 use convert::{Converted, Converter};
 pub(super) use job::Job;
 pub(super) use partitions::PARTITION_TABLES;
 use partitions::Partitions;
-use repeats::{Repeats, RowKey};
+use repeats::Repeats;
 pub(super) use stored::StoredChildren;
 
 /// Where the rows of a load go. Its methods block.
@@ -72,6 +78,7 @@ pub(super) struct Outcome {
     pub may_have_written: bool,
     pub skipped: u64,
     pub repeats: Repeats,
+    pub collisions: Collisions,
     pub null_words: BTreeMap<String, u64>,
     pub moved_times: LineCount,
     /// New tables, each with another one that has the same tags.
@@ -114,10 +121,32 @@ pub(super) fn first_rows(job: &Job<'_>, rows_max: usize) -> Result<Vec<(u64, Vec
     Ok(rows)
 }
 
-/// Loads all rows. Without a destination it only checks them. It blocks.
+/// Loads all lines, and then the rows that are merged from several. Without a destination it only checks them. It blocks.
 pub(super) fn run(
     job: &Job<'_>,
-    destination: Option<&mut dyn Destination>,
+    mut destination: Option<&mut dyn Destination>,
+    observer: &dyn Observer,
+) -> Outcome {
+    let mut outcome = load_lines(job, destination.as_deref_mut(), observer);
+    if outcome.may_have_written {
+        return outcome;
+    }
+    let resolved = collisions::resolve(job, &outcome.repeats, &Apart::default(), destination.as_deref_mut());
+    // If a write failed, only `flush` knows why.
+    match destination.map_or(Ok(()), |destination| destination.flush()).and(resolved) {
+        Ok(collisions) => {
+            outcome.repeats.count = outcome.repeats.count.max(collisions.repeats);
+            outcome.collisions = collisions;
+        }
+        Err(error) => (outcome.error, outcome.may_have_written) = (Some(error), outcome.written > 0),
+    }
+    outcome
+}
+
+/// Writes each valid line as it is, so that topics deliver all of them.
+fn load_lines(
+    job: &Job<'_>,
+    destination: Option<&mut (dyn Destination + '_)>,
     observer: &dyn Observer,
 ) -> Outcome {
     let output =
@@ -193,8 +222,8 @@ impl Load<'_, '_> {
                     }
                 },
             };
-            let key = RowKey { table, ticks, composite: block.composites.get(row).copied().unwrap_or(0) };
-            let is_new_key = self.outcome.repeats.insert(key);
+            let key = block.key(row, table, ticks);
+            let is_new_key = self.outcome.repeats.insert(key, line);
             self.outcome.rows += 1;
             if let Some(output) = &mut self.output
                 && output.batches.push(index, key, is_new_key, &self.children.all)

@@ -1,23 +1,32 @@
-//! Refuses to create a table in which most rows of the file would overwrite each other, or chooses its tags.
+//! Chooses the tags of a new table, and refuses to create one in which different rows would overwrite each other.
 
-use model::{Code, DataType, Error, Result};
+use std::cmp::Reverse;
+use std::collections::HashSet;
+
+use model::limits::NAME_BYTES_MAX;
+use model::{Code, DataType, Error, Result, quote_name};
 use sql::collisions::Identifier;
 
-use super::{Job, Observer, Outcome};
-use crate::detect::keys::Keys;
+use super::collisions::{Apart, Collisions, resolve};
+use super::stored::tags_key;
+use super::{Job, Observer, Outcome, first_rows, load_lines};
+use crate::detect::keys::{Keys, is_device};
 use crate::detect::profile::Profile;
 use crate::detect::{Detected, names};
-use crate::message::{list, shell_word};
+use crate::message::{fixed_zone_flag, list, printable, shell_word};
 use crate::options::Options;
 use crate::parse::calendar::Calendar;
+use crate::plan::child_name::Naming;
+use crate::plan::field::Field;
 use crate::plan::{Plan, new_table};
+use crate::table::Table;
 
 /// Shorter numbers may be counts or levels.
 const METER_DIGITS_MIN: usize = 6;
-/// Each takes a pass over the first rows.
-const SPLIT_COLUMNS_MAX: usize = 4;
+/// If no value recurs in this many first rows, a column numbers the rows, and names no devices.
+const NUMBERED_ROWS: std::ops::RangeInclusive<usize> = 100..=5_000;
 
-/// For a new table that [`check`] would refuse, applies its advice if there is no other choice, and returns a note.
+/// If most rows of a new table would overwrite each other, takes the only choice of tags, and returns a note.
 pub fn choose_tags(detected: &mut Detected, args: &mut Options, now_s: i64) -> Result<Option<String>> {
     if args.allow_repeats || !args.tags.is_empty() || detected.input.exported.is_some() {
         return Ok(None);
@@ -42,7 +51,7 @@ pub fn choose_tags(detected: &mut Detected, args: &mut Options, now_s: i64) -> R
             .iter()
             .any(|tag| input.name(*tag).is_empty() || input.name(*tag) == names::child_column(input))
         || ![&identifiers, &meters, &named].into_iter().any(|columns| sample.is_only_choice(&tags, columns))
-        || Job::new(input, args, plan).is_ok_and(|job| has_few_repeats(&super::run(&job, None, &Quiet)))
+        || Job::new(input, args, plan).is_ok_and(|job| has_few_repeats(&load_lines(&job, None, &Quiet)))
     {
         return Ok(None);
     }
@@ -57,7 +66,8 @@ pub fn choose_tags(detected: &mut Detected, args: &mut Options, now_s: i64) -> R
     Ok(Some(note))
 }
 
-/// It blocks. Before it fails, `suggest` gets the tags that would keep the rows apart.
+/// Fails if most lines lose values, if a text or id column tells colliding lines apart, or if a clock change makes them
+/// collide. It blocks. In the first case, `suggest` gets the tags that would keep the rows apart.
 pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) -> Result<()> {
     if job.args.allow_repeats {
         return Ok(());
@@ -66,65 +76,186 @@ pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) ->
     let key: Vec<_> = [detected.time].into_iter().chain(job.plan.name.columns()).chain(composite).collect();
     let guessed = &detected.profile.keys;
     let exact = (guessed.columns != key).then(|| Keys::of(job.input, &key)).transpose()?;
-    let identifiers = identifiers(&job.plan, job.input.names.len());
-    let Some(mut collision) = exact.as_ref().unwrap_or(guessed).sample.collision(&identifiers) else {
+    let (keys, identifiers) =
+        (exact.as_ref().unwrap_or(guessed), identifiers(&job.plan, job.input.names.len()));
+    let (sampled, labels) = (keys.sample.collision(&identifiers), labels(job, detected, &identifiers));
+    let times = detected.profile.column(detected.time)?.times.extent(&job.plan.time.times);
+    if sampled.is_none() && !times.has_skipped_time && (labels.is_empty() || keys.are_distinct()) {
         return Ok(());
-    };
-    let outcome = super::run(job, None, &Quiet);
-    if has_few_repeats(&outcome) {
-        return Ok(());
     }
-    let Outcome { rows, repeats, .. } = outcome;
-    if collision.tags.is_empty() {
-        collision.tags.extend(Keys::identifier(job.input, rows, &key, &detected.values));
+    let Outcome { rows, repeats, .. } = load_lines(job, None, &Quiet);
+    let resolve = |apart: &Apart| resolve(job, &repeats, apart, None);
+    let (all, is_much) = (resolve(&Apart::default())?, |found: &Collisions| found.replaced_lines * 5 > rows);
+    let sampled = sampled.filter(|_| is_much(&all) || !repeats.are_all_marked());
+    let position = |tag: &usize| job.plan.values.iter().position(|field| field.source == *tag);
+    let columns = sampled.iter().flat_map(|collision| &collision.tags).filter_map(position).collect();
+    let mut apart = Apart { columns, moved: all.moved.is_some() };
+    let mut left = if apart.moved || !apart.columns.is_empty() { resolve(&apart)? } else { all.clone() };
+    // Each column is tried, so that the advised command is not refused in its turn.
+    let mut second_key = None;
+    while let Some((column, makes_tag)) = best_label(job, detected, &labels, &left, &apart)? {
+        second_key = second_key.or((!makes_tag).then_some(column));
+        apart.columns.push(column);
+        left = resolve(&apart)?;
     }
-    let tags = detected.tags.iter().chain(&collision.tags).map(|tag| names::label(job.input, *tag));
-    let tags: Vec<_> = tags.collect();
-    if !collision.tags.is_empty() {
-        suggest(&tags);
-    }
-    let remedy = match list(&tags, ",") {
-        _ if collision.tags.is_empty() => remedy_without_tags(job, detected, &key),
-        tags => format!("pass --tags {}", shell_word(&tags)),
-    };
-    let naming = if job.args.name.is_some() { ", and use them in --name" } else { "" };
-    let detail = format!("file={} rows={rows} repeats={}", job.input.file(), repeats.count);
-    let is_transposed = job.input.names.iter().filter(|name| Calendar::parse(name).is_some()).count() > 1;
-    let transpose = if is_transposed {
-        "the header has dates, so copy those columns transposed to get a line for each date; to keep them as columns, "
+    let moved = if apart.moved {
+        resolve(&Apart { moved: false, columns: apart.columns.clone() })?.moved
     } else {
-        ""
+        None
     };
-    Err(Error::with(Code::RowsCollide, detail)
-        .hint(format!("{transpose}{remedy}{naming}; --allow-repeats keeps only the last line of each time")))
+    if sampled.as_ref().is_some_and(|collision| collision.tags.is_empty()) && is_much(&left) {
+        apart.columns.clear();
+    }
+    let advice = Advice::new(job, &apart.columns, second_key, moved);
+    let (file, counts) =
+        (job.input.file(), format!("rows={rows} repeats={}", all.repeats.max(repeats.count)));
+    let line = apart.columns.iter().filter_map(|column| all.differences.get(*column)?.1).min();
+    let text = match (&sampled, line, moved) {
+        (Some(_), ..) => format!("{}: file={file}", Code::RowsCollide.message()),
+        (None, Some(line), _) => {
+            let fields = apart.columns.iter().filter_map(|column| job.plan.values.get(*column));
+            let names = list(fields.map(|field| &field.label), ", ");
+            format!("lines that differ in {names} would overwrite each other: file={file} line={line}")
+        }
+        (None, None, Some((line, _))) => format!(
+            "a time that a clock change skips in {} would overwrite a later time: file={file} line={line}",
+            job.args.zone_name()
+        ),
+        (None, None, None) => return Ok(()),
+    };
+    if sampled.is_some() && !advice.tags.is_empty() && advice.second_key.is_none() {
+        suggest(&advice.tag_names());
+    }
+    Err(Error::text(Code::RowsCollide, format!("{text} {counts}")).hint(advice.hint()))
 }
 
-/// The advice if no tags keep the rows apart.
-fn remedy_without_tags(job: &Job<'_>, detected: &Detected, key: &[usize]) -> String {
-    let sources = |is_numeric: bool| {
-        let fields = job.plan.values.iter().filter(|field| field.column.data_type.is_numeric() == is_numeric);
-        Vec::from_iter(fields.map(|field| field.source))
+/// The positions of the text and id columns among the plan's values. Other times, such as a period's end, are neither.
+fn labels(job: &Job<'_>, detected: &Detected, identifiers: &[Identifier]) -> Vec<usize> {
+    let is_label = |field: &Field| match identifiers.get(field.source) {
+        Some(Identifier::Text) => detected
+            .profile
+            .column(field.source)
+            .is_ok_and(|text| !text.is_majority(text.times.dates_and_clocks())),
+        Some(Identifier::Integer) => names_device(field),
+        _ => false,
     };
-    let (readings, texts) = (sources(true), sources(false));
-    let mut choices = [None].into_iter().chain(texts.into_iter().take(SPLIT_COLUMNS_MAX).map(Some));
-    let is_split = |tag: &Option<usize>| {
-        Keys::are_split(job.input, &[key, tag.as_slice()].concat(), &readings).is_ok_and(|is_split| is_split)
-    };
-    let Some(tag) = choices.find(is_split) else {
-        return "name the columns that identify a device with --tags, or all parts of the time with --ts"
-            .to_owned();
-    };
-    let start = "lines with the same time fill different columns, and no flag merges them: \
-        rewrite the file with one line for each time";
-    match list(detected.tags.iter().copied().chain(tag).map(|tag| names::label(job.input, tag)), ",") {
-        tags if tags.is_empty() => start.to_owned(),
-        tags => format!("{start} and {tags}, then pass --tags {}", shell_word(&tags)),
+    job.plan.values.iter().enumerate().filter(|(_, field)| is_label(field)).map(|(at, _)| at).collect()
+}
+
+fn names_device(field: &Field) -> bool {
+    names::is_identifier(&field.label) || is_device(&field.label)
+}
+
+/// Of the `labels` in which colliding lines still differ, the one that most likely names a device, and whether it can be a tag.
+fn best_label(
+    job: &Job<'_>,
+    detected: &Detected,
+    labels: &[usize],
+    found: &Collisions,
+    apart: &Apart,
+) -> Result<Option<(usize, bool)>> {
+    let differing =
+        Vec::from_iter(labels.iter().filter(|at| !apart.columns.contains(at)).filter_map(|&at| {
+            let (rows, _) = found.differences.get(at).filter(|(rows, _)| *rows > 0)?;
+            Some((at, job.plan.values.get(at)?, *rows))
+        }));
+    if differing.is_empty() {
+        return Ok(None);
+    }
+    let first = first_rows(job, *NUMBERED_ROWS.end())?;
+    let bytes =
+        |field: &Field| detected.profile.columns.get(field.source).map_or(0, |column| column.bytes_max + 1);
+    let tags = job.plan.tags.iter().chain(apart.columns.iter().filter_map(|at| job.plan.values.get(*at)));
+    let name_bytes = job.args.into.table.len() + tags.map(bytes).sum::<usize>();
+    let ranks = differing.into_iter().map(|(at, field, rows)| {
+        let place = 1 + job.plan.tags.len() + at;
+        let values: HashSet<_> =
+            first.iter().filter_map(|(_, row)| row.get(place..=place)).map(tags_key).collect();
+        let numbers_rows = values.len() == first.len() && NUMBERED_ROWS.contains(&first.len());
+        let is_last_column = apart.columns.len() + 1 == job.plan.values.len();
+        let is_unfit = numbers_rows || is_last_column || name_bytes + bytes(field) > NAME_BYTES_MAX;
+        (is_unfit, !names_device(field), Reverse(rows), values.len(), at)
+    });
+    Ok(ranks.min().map(|(is_unfit, .., at)| (at, !is_unfit)))
+}
+
+/// How to import a refused file without loss.
+struct Advice<'a> {
+    job: &'a Job<'a>,
+    /// With those that the import has already. Empty if no further tags help.
+    tags: Vec<&'a Field>,
+    /// A column that keeps rows apart, but as a tag would give a table to each row, too long a name, or leave no column.
+    second_key: Option<&'a Field>,
+    zone_flag: Option<String>,
+}
+
+impl<'a> Advice<'a> {
+    fn new(
+        job: &'a Job<'a>,
+        columns: &[usize],
+        second_key: Option<usize>,
+        moved: Option<(u64, i64)>,
+    ) -> Self {
+        let second_key = second_key.filter(|key| columns.contains(key));
+        let added =
+            columns.iter().filter(|at| Some(**at) != second_key).filter_map(|at| job.plan.values.get(*at));
+        let ticks_per_second = job.plan.time.column.precision.ticks_per_second();
+        Self {
+            job,
+            tags: job.plan.tags.iter().filter(|_| !columns.is_empty()).chain(added).collect(),
+            second_key: second_key.and_then(|at| job.plan.values.get(at)),
+            zone_flag: moved.map(|(_, ticks)| fixed_zone_flag(job.args.zone(), ticks / ticks_per_second)),
+        }
+    }
+
+    fn tag_names(&self) -> Vec<String> {
+        self.tags.iter().map(|tag| tag.label.clone()).collect()
+    }
+
+    fn hint(&self) -> String {
+        let Self { job, tags, second_key, zone_flag } = self;
+        let is_named = job.plan.name.naming == Naming::Given && !job.plan.tags.is_empty();
+        let naming = if is_named { ", and use them in --name" } else { "" };
+        let apart = match second_key {
+            Some(key) => Some(format!("first run {}", self.create_statement(key))),
+            None if tags.is_empty() => None,
+            None => Some(format!("pass --tags {}{naming}", shell_word(&list(self.tag_names(), ",")))),
+        };
+        let zone = zone_flag.as_ref().map(|flag| format!("pass {flag} if the clock never changes"));
+        let remedy = match Vec::from_iter(apart.into_iter().chain(zone)).join(", and ") {
+            none if none.is_empty() => format!(
+                "name the columns that identify a device with --tags, or all parts of the time with --ts{naming}"
+            ),
+            remedy => remedy,
+        };
+        let is_transposed = job.input.names.iter().filter(|name| Calendar::parse(name).is_some()).count() > 1;
+        let transpose = if is_transposed {
+            "the header has dates, so copy those columns transposed to get a line for each date; to keep them as columns, "
+        } else {
+            ""
+        };
+        format!(
+            "{transpose}{remedy}; --allow-repeats keeps the last line of each time, and logs the other values"
+        )
+    }
+
+    /// The import adds the other columns.
+    fn create_statement(&self, key: &Field) -> String {
+        let (plan, into) = (&self.job.plan, &self.job.args.into);
+        let table = Table {
+            columns: vec![plan.time.column.clone(), key.column.clone()],
+            tags: self.tags.iter().map(|tag| tag.column.clone()).collect(),
+            key: Some(key.column.name.clone()),
+            times: plan.times.clone(),
+        };
+        let (database, name) = (quote_name(&into.database), quote_name(&into.table));
+        printable(format!("CREATE TABLE {database}.{name} {}", table.definition(usize::MAX)).chars())
     }
 }
 
 /// The sample compares text, and equal local times can be different instants.
 fn has_few_repeats(outcome: &Outcome) -> bool {
-    outcome.repeats.count * 5 <= outcome.rows && !outcome.repeats.is_lower_bound
+    outcome.repeats.count * 5 <= outcome.rows && !outcome.repeats.is_lower_bound()
 }
 
 fn identifiers(plan: &Plan, width: usize) -> Vec<Identifier> {

@@ -16,7 +16,6 @@ const TABLE_BITS: u32 = 13;
 pub const PARTITION_TABLES: u64 = 1 << TABLE_BITS;
 /// More partitions have more tables than a write stream remembers, so each batch sends its names and tags again.
 const REMEMBERED_MAX: usize = 8;
-const PENDING_BYTES_MAX: usize = 192 << 20;
 
 /// The rows that are not written yet. Those of one table leave in file order.
 pub struct Partitions {
@@ -29,7 +28,7 @@ pub struct Partitions {
 
 impl Partitions {
     pub fn of(job: &Job<'_>) -> Self {
-        let bytes_max = job.input.source.limits().pending_bytes_max.unwrap_or(PENDING_BYTES_MAX);
+        let bytes_max = job.input.source.limits().memory_bytes_max();
         Self::new(if job.may_delay_tables { TABLE_BITS } else { usize::BITS - 1 }, bytes_max)
     }
 

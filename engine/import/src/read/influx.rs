@@ -1,10 +1,12 @@
-//! Splits the column `_value` of an InfluxDB 2 result by the type that `#datatype` gives it in each block.
+//! The annotations of InfluxDB 2's CSV: `#timezone`, and `#datatype`, by whose types the column `_value` is split.
 
-use model::{DataType, Result};
+use model::{DataType, Result, Zone};
 
 use super::input::Input;
 use super::lines::Lines;
 use super::value_columns::ValueColumns;
+use crate::message::excerpt;
+use crate::options::Options;
 use crate::table::Table;
 
 const VALUE: &str = "_value";
@@ -34,6 +36,26 @@ impl Class {
             Self::Text => "_value_text",
         }
     }
+}
+
+/// Sets the zone that `#timezone` names above the header, unless `--tz` is given. Returns a note if there is such a line.
+pub fn apply_zone(input: &Input, args: &mut Options) -> Result<Option<String>> {
+    let header = input.csv().map_or(0, |csv| csv.first.line);
+    let mut lines = Lines::open(&input.source, input.encoding);
+    while lines.number() + 1 < header && lines.advance()? {
+        let Some(rest) = lines.text().and_then(|text| text.strip_prefix("#timezone")) else { continue };
+        let zone = rest.trim_matches(|c: char| c.is_whitespace() || ",;:=".contains(c));
+        let named = format!("the zone {} of line {}", excerpt(zone), lines.number());
+        return Ok(Some(match &args.zone {
+            Some(given) => format!("times are read in --tz {given}, which overrides {named}"),
+            None if Zone::parse(zone).is_none() => format!("{named} is unknown, and not applied; give --tz"),
+            None => {
+                args.zone = Some(zone.to_owned());
+                format!("times without an offset are read in {named}; --tz selects another zone")
+            }
+        }));
+    }
+    Ok(None)
 }
 
 /// Reads the annotations, and adds a column to `input` for each further class. `table` is the target, if it exists.

@@ -5,6 +5,7 @@ use model::DataType;
 
 use super::csv_table::CsvLayout;
 use super::parallelism::Parallelism;
+use super::replaced::Replaced;
 use super::source::Source;
 use super::value_columns::ValueColumns;
 use crate::export_schema::ExportSchema;
@@ -37,6 +38,10 @@ pub(crate) struct Input {
     pub date_order: Option<DateOrder>,
     /// The lines of rows that are not read, in ascending order.
     pub left_out: Vec<u64>,
+    /// The values of those rows.
+    pub left_out_values: Replaced,
+    /// The other lines that start with a shorter period of their series, in ascending order.
+    pub longer_periods: Vec<u64>,
     /// The schema that `tidemark export` stored with the file.
     pub exported: Option<ExportSchema>,
     /// For a result of InfluxDB, the columns that `_value` is split into.
@@ -44,7 +49,7 @@ pub(crate) struct Input {
     pub parallelism: Parallelism,
     /// Whether [`super::parallel::for_each_block`] may leave columns typed. No result depends on it.
     pub keeps_types: bool,
-    /// Whether the import is refused if most rows overwrite each other.
+    /// Whether the import is refused if different rows overwrite each other.
     pub refuses_overwrites: bool,
 }
 
@@ -62,6 +67,8 @@ impl Input {
             time_suffix: "",
             date_order: None,
             left_out: Vec::new(),
+            left_out_values: Replaced::default(),
+            longer_periods: Vec::new(),
             exported: None,
             value_columns: ValueColumns::default(),
             parallelism,

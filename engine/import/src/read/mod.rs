@@ -19,6 +19,7 @@ pub(super) mod parallelism;
 pub(super) mod parquet;
 mod reader;
 pub(super) mod record;
+pub(super) mod replaced;
 pub(super) mod source;
 mod span;
 mod text_views;

@@ -20,13 +20,18 @@ pub struct Limits {
     pub unpacked_bytes_max: Option<u64>,
     /// The child tables that are held in memory: those of the file, and those that exist.
     pub tables_max: Option<usize>,
-    /// The memory of rows that wait for more rows of their tables.
+    /// The memory of rows that wait for more rows of their tables, or for other lines with their time.
     pub pending_bytes_max: Option<usize>,
     /// Setting it ends the import at its next line or read.
     pub is_stopped: Arc<AtomicBool>,
 }
 
 impl Limits {
+    /// What one pass may keep of the rows.
+    pub(crate) fn memory_bytes_max(&self) -> usize {
+        self.pending_bytes_max.unwrap_or(192 << 20)
+    }
+
     /// Fails once [`Self::is_stopped`] is set.
     #[inline]
     pub(crate) fn check_stop(&self, file: &str) -> Result<()> {

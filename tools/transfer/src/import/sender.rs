@@ -1,6 +1,6 @@
 //! Writes batches to the server.
 
-use client::{Table, Writer};
+use client::{ReplacedValue, Table, Writer};
 use import::{Batch, Child, Destination};
 use model::{Error, Result};
 use tokio::runtime::Handle;
@@ -37,6 +37,10 @@ impl import::Writer for Sender {
     fn select(&mut self, columns: &[&str]) -> Result<()> {
         self.batch = self.writer.batch_of(columns)?;
         Ok(())
+    }
+
+    fn log_replaced(&mut self, file: &str, values: &[ReplacedValue]) -> Result<()> {
+        self.runtime.block_on(self.writer.log_replaced(file, values))
     }
 }
 

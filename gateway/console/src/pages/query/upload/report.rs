@@ -76,7 +76,7 @@ impl Report {
             div.stats {
                 (ui::stat(label, format::count(count), html! { "of " (rows_text(summary.rows)) }))
                 (ui::stat("Rejected", format::count(summary.skipped), "invalid lines"))
-                (ui::stat("Colliding", format::count(summary.repeats), "replaced by a later line"))
+                (ui::stat("Colliding", format::count(summary.repeats), "merged or replaced lines"))
             }
         }
     }

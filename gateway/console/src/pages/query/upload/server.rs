@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray as _, UInt32Array};
 use arrow::compute::{cast, concat, take};
 use arrow::datatypes::{DataType as ArrowType, Int64Type};
-use client::{Column, value_at};
+use client::{Column, ReplacedValue, value_at};
 use engine::{Outcome, WriteTarget};
 use gateway_http::plain_arrays;
 use import::{Batch, Child, Destination, Server, Table, TableName, Writer};
@@ -89,6 +89,11 @@ impl Writer for LocalWriter<'_> {
         };
         self.columns = columns.iter().map(id).collect::<Result<_>>()?;
         Ok(())
+    }
+
+    fn log_replaced(&mut self, file: &str, values: &[ReplacedValue]) -> Result<()> {
+        let Operator { engine, session, .. } = self.operator;
+        Handle::current().block_on(engine.log_replaced(session, &self.target.database.name, file, values))
     }
 }
 
