@@ -8,7 +8,6 @@ use crate::detect::{self, Detected};
 use crate::load::{self, Destination, Job, StoredChildren};
 use crate::options::Options;
 use crate::other_device;
-use crate::plan::child_name::Naming;
 use crate::plan::{Plan, new_table};
 use crate::read::Input;
 use crate::read::source::Source;
