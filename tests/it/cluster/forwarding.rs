@@ -163,3 +163,17 @@ async fn every_node_changes_tables_and_maintains_all_replicas() {
     }
     assert_eq!(number(&connections[0], "SELECT COUNT(*) FROM m").await, 9);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn points_find_a_table_by_its_tags_through_every_node() {
+    let (cluster, _) = one_vgroup().await;
+    query(&cluster.connect().await, "CREATE STABLE d.m (ts TIMESTAMP, v BIGINT) TAGS (meter NCHAR(8))").await;
+    for node in cluster.up() {
+        let connection = cluster.connect_to(node).await;
+        query(&connection, "USE d").await;
+        query(&connection, &format!("CREATE TABLE d.named{node} USING d.m TAGS ('{node}')")).await;
+        let line = format!("m,meter={node} v=1i {FIRST_MS}");
+        connection.write_lines(&line, TimeUnit::Millisecond).await.unwrap();
+        assert_eq!(number(&connection, &format!("SELECT COUNT(*) FROM d.named{node}")).await, 1);
+    }
+}
