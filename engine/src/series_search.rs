@@ -196,6 +196,9 @@ impl Engine {
             }
             break names;
         };
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
         let names = Vec::from_iter(names.iter().map(|name| (layout.id, name.as_str())));
         let tables = self.lookup_tables(&names).await?.into_iter().flatten();
         Ok(tables.filter(|table| table.stable() == Some(stable.uid)).collect())

@@ -36,6 +36,8 @@ pub(super) struct Children {
     zones: Vec<Arc<Zone>>,
     len: usize,
     digests: Mutex<Digests>,
+    /// Whether any child has had a name that is not generated. Until then, the requests of points need no `digests`.
+    pub(super) has_had_other_names: bool,
 }
 
 /// Looks up children, starting at the previous result. The tables of a write usually have consecutive uids.
@@ -164,6 +166,9 @@ impl Children {
         scope: DigestScope,
         digest_of: DigestOf<'_>,
     ) -> Option<BTreeSet<TableUid>> {
+        if !scope.includes_generated && !self.has_had_other_names {
+            return Some(BTreeSet::new());
+        }
         let mut digests = self.digests.lock();
         digests.cover(scope);
         let is_complete = digests.catch_up(|first| self.uids_from(first), digest_of);

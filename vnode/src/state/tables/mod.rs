@@ -16,6 +16,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashTable;
+use model::series::is_generated_name;
 use model::{
     ColumnId, Error, SchemaVersion, TableInfo, TableKind, TableSchema, TableUid, Value, Version, invariant,
 };
@@ -402,11 +403,15 @@ impl Tables {
             self.with_history.insert(uid);
         }
         let named = entry.is_live().then(|| self.hasher.hash_one(&entry.info.name));
-        let stable = entry.stable();
+        let (stable, is_generated) = (entry.stable(), is_generated_name(&entry.info.name));
         self.entries.put(entry);
         let hash = named?;
         match stable {
-            Some(stable) => self.children.entry(stable).or_default().insert(uid),
+            Some(stable) => {
+                let children = self.children.entry(stable).or_default();
+                children.insert(uid);
+                children.has_had_other_names |= !is_generated;
+            }
             None => self.normal += 1,
         }
         Some(Named { hash, uid })
