@@ -3,6 +3,8 @@
 //! A writer first uses the table of the name that it would give. If there is none, it passes the children that
 //! [have its tags](has_tags) to [`choose`]. The result depends only on what is stored, so it is the same after a restart.
 
+use std::cmp::Reverse;
+
 use model::series::is_generated_name;
 use model::tag_digest::is_absent;
 use model::{Code, Error, Value, quote_name};
@@ -29,21 +31,32 @@ pub fn choose<T: Clone>(
     describe: impl Fn(&T) -> (&str, &[Value]),
 ) -> Choice<T> {
     let by_name = |a: &&T, b: &&T| describe(a).0.cmp(describe(b).0);
+    let is_series = |child: &&T| is_named_after_tags(stable, describe(child));
     match equal {
         [only] if tags_hold_name => Choice::Existing(only.clone()),
-        [only] => {
-            let (name, tags) = describe(only);
-            let is_named_after_tags = is_generated_name(name)
-                || name.trim_end_matches('_') == imported_table_name(stable, tags).trim_end_matches('_');
-            if is_named_after_tags { Choice::Twin(only.clone()) } else { Choice::New }
-        }
+        [only] if is_series(&only) => Choice::Twin(only.clone()),
         _ if !tags_hold_name => Choice::New,
-        // Users may give their own tables the same tags. A table of points has no other meaning than its tags.
-        _ => match equal.iter().filter(|child| is_generated_name(describe(child).0)).min_by(by_name) {
-            Some(of_points) => Choice::Existing(of_points.clone()),
+        _ => match equal.iter().filter(is_series).min_by(by_name) {
+            Some(first) => Choice::Existing(first.clone()),
             None => equal.iter().min_by(by_name).cloned().map_or(Choice::New, Choice::Twin),
         },
     }
+}
+
+/// Whether points or an import have named a child after its tags. It then stands for their series, whereas users may give
+/// their own tables the same tags.
+fn is_named_after_tags(stable: &str, (name, tags): (&str, &[Value])) -> bool {
+    // An import appends the generated name if the joined one is taken.
+    let end = name.rfind("t_").filter(|at| name.get(*at..).is_some_and(is_generated_name));
+    let joined = end.and_then(|end| name.get(..end)).unwrap_or(name);
+    let Some(rest) = joined.strip_prefix(&stable.replace('.', "_")) else { return joined.is_empty() };
+    // An import may join the tags in another order, and keeps spellings such as `17.0` or `True`.
+    let mut parts = Vec::from_iter(tags.iter().map(|tag| tag_text(tag).replace('.', "_").to_lowercase()));
+    parts.sort_by_key(|part| Reverse(part.len()));
+    let without = |rest: String, part: &String| rest.contains(part).then(|| rest.replacen(part, "", 1));
+    let has_number = tags.iter().any(|tag| !matches!(tag, Value::Text(_) | Value::Null));
+    let is_filler = |c: char| c == '_' || (c == '0' && has_number);
+    parts.iter().try_fold(rest.to_lowercase(), without).is_some_and(|left| left.chars().all(is_filler))
 }
 
 /// Whether a child with the `stored` tags has those of a series. `given` returns the series' tag at a position, or `None` if
@@ -113,6 +126,7 @@ mod tests {
             (true, &["x"], Choice::Existing("x")),
             (true, &["y", "x"], Choice::Twin("x")),
             (true, &["x", HASHED], Choice::Existing(HASHED)),
+            (true, &["a", "m_a"], Choice::Existing("m_a")),
             (false, &["x"], Choice::New),
             (false, &["m_a"], Choice::Twin("m_a")),
             (false, &[HASHED], Choice::Twin(HASHED)),
@@ -125,6 +139,17 @@ mod tests {
                 Choice::Twin((name, _)) => Choice::Twin(name),
             };
             assert_eq!(name, expected, "{tags_hold_name} {equal:?}");
+        }
+    }
+
+    #[test]
+    fn an_imported_name_may_have_any_order_and_spelling_but_nothing_else() {
+        let tags = [Value::Text("a.b".into()), Value::Double(1.1), Value::Bool(true), Value::Null];
+        for name in ["m_a_b_1_1_true_", "m_True_1_10_a_b", &format!("m_a_b_1_10_true_{HASHED}"), HASHED] {
+            assert!(is_named_after_tags("m", (name, &tags)), "{name}");
+        }
+        for name in ["m_a_b_1_1_true_2", "m_a_b_true", "n_a_b_1_1_true"] {
+            assert!(!is_named_after_tags("m", (name, &tags)), "{name}");
         }
     }
 

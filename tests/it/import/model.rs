@@ -83,10 +83,8 @@ impl Run<'_> {
         match self.children.get(child) {
             Some(owner) => assert!(fits(*owner), "v={value} of {device:?} is in the child of {owner:?}"),
             None => {
-                // Tags that several other spellings share identify none of them.
-                let owners = Vec::from_iter(self.children.values().filter(|owner| fits(**owner)));
-                let is_second = owners.len() == 1 || owners.contains(&&device);
-                assert!(!is_second, "v={value} has started the second child {child}");
+                let first = self.children.iter().find(|(_, owner)| fits(**owner));
+                assert_eq!(first, None, "v={value} has started the second child {child}");
                 self.children.insert(child.clone(), device);
             }
         }
