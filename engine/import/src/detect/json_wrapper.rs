@@ -22,9 +22,6 @@ const ARRAYS_MAX: usize = 64;
 /// Keys and values are cut to this length.
 const TOKEN_BYTES_MAX: usize = 256;
 
-/// The archive of Fronius inverters keys its values by the seconds since `Start`.
-const FRONIUS_KEY: &[u8] = b"SeriesType";
-const FRONIUS_HINT: &str = r#"convert this Fronius archive: `jq -c '.Body.Data | keys[] as $device | .[$device] | .Start as $s | .Data | keys[] as $channel | .[$channel].Values | to_entries[] | {time: ((($s[:19] + "Z" | fromdate) + (.key | tonumber) | todate)[:19] + $s[19:]), $device, $channel, value}' FILE | tidemark import - --into DB.TABLE --tags device,channel`"#;
 pub const RESHAPE_HINT: &str = r#"each reading needs its own time; rewrite the file as an array such as [{"time": "2026-01-25 08:00", "value": 1}], or download it as CSV"#;
 
 /// The bytes of the array, in the text as UTF-8. `None` unless the file is a single object that has one.
@@ -53,14 +50,10 @@ pub fn rows(
     }
     match scanner.found.as_slice() {
         _ if !scanner.is_closed => Ok(None),
-        [] if !scanner.has_time && (scanner.is_multiline || scanner.is_fronius) => {
+        [] if !scanner.has_time && scanner.is_multiline => {
             let text =
                 format!("file={} is one JSON object, and has no array of rows with a time", source.name());
-            Err(Error::text(Code::CsvCell, text).hint(if scanner.is_fronius {
-                FRONIUS_HINT
-            } else {
-                RESHAPE_HINT
-            }))
+            Err(Error::text(Code::CsvCell, text).hint(RESHAPE_HINT))
         }
         [] => Ok(None),
         [(path, bytes)] => {
@@ -104,7 +97,6 @@ struct Scanner {
     is_escaped: bool,
     is_closed: bool,
     is_multiline: bool,
-    is_fronius: bool,
     /// Whether the document itself could be a row.
     has_time: bool,
     /// Whether the time of some row is a string or a number, unlike `{"month": 5, "year": 2026}`.
@@ -135,7 +127,6 @@ impl Scanner {
             b':' => {
                 let Frame::Object(key) = self.open.last_mut()? else { return None };
                 *key = Some(String::from_utf8_lossy(&self.token).into_owned());
-                self.is_fronius |= self.token == FRONIUS_KEY;
                 self.token.clear();
             }
             b',' => {

@@ -333,7 +333,7 @@ fn nem12_gives_a_row_for_each_interval() {
 #[test]
 fn a_json_document_without_rows_is_named() {
     says("{\n\"peak\": [{\"total\": 1}]\n}\n", "", "has no array of rows with a time");
-    says(r#"{"Body": {}, "Head": {"SeriesType": "Detail"}}"#, "", "convert this Fronius archive");
+    says(r#"{"Body": {}, "Head": {"SeriesType": "Detail"}}"#, "", "rewrite the file as an array");
 }
 
 #[test]
