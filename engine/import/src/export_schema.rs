@@ -90,7 +90,7 @@ pub fn sidecar_path(csv: &Path) -> PathBuf {
 }
 
 /// Reads a type as DDL writes it.
-fn parse_type(text: &str) -> Option<DataType> {
+pub(crate) fn parse_type(text: &str) -> Option<DataType> {
     use DataType::*;
     let arguments = text.split_once('(').and_then(|(_, rest)| rest.strip_suffix(')')).unwrap_or_default();
     let (first, second) = arguments.split_once(',').unwrap_or((arguments, ""));

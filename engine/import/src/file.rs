@@ -1,5 +1,12 @@
 //! The steps of an import: detect, plan, create or widen what the file needs, load.
 
+#[cfg(test)]
+mod plan_tests;
+#[cfg(test)]
+mod reading_tests;
+#[cfg(test)]
+pub(crate) mod testing;
+
 use client::Column;
 use model::Result;
 
@@ -9,7 +16,7 @@ use crate::load::{self, Destination, Job, StoredChildren};
 use crate::options::Options;
 use crate::other_device;
 use crate::plan::child_name::Naming;
-use crate::plan::{Plan, new_table};
+use crate::plan::{Plan, new_table, print, units};
 use crate::read::Input;
 use crate::read::source::Source;
 use crate::report::{self, Reporter, Summary};
@@ -55,9 +62,10 @@ impl DataFile {
         let existing = Target::new(server, &args).table()?;
         args.server_zone = server.zone()?;
         let mut detected = detect::columns(input, &mut args, existing.as_ref(), &mut notes)?;
-        if existing.is_none() && !reporter.offers_tags() {
+        if existing.is_none() && !args.states_tags() && !reporter.offers_tags() {
             notes.extend(load::overwrites::choose_tags(&mut detected, &mut args, now_s)?);
         }
+        notes.extend(units::remove(&mut detected, &args, existing.as_ref())?);
         notes.extend(detect::totals::leave_out(&mut detected, &args, existing.as_ref())?);
         let import = Import { args: &args, target: Target::new(server, &args), reporter, detected, notes };
         let job = match &existing {
@@ -87,6 +95,12 @@ impl Import<'_> {
         Ok(job)
     }
 
+    /// Offers the final plan and its first rows.
+    fn show(&self, job: &Job<'_>) -> Result<()> {
+        self.reporter.planned(&|rows| Sample::of_job(job, rows));
+        self.reporter.plan(&|| print::text(&self.detected, &job.plan, self.args))
+    }
+
     fn prepare_existing(&self, stored: &Table) -> Result<Job<'_>> {
         let Self { args, reporter, detected, .. } = self;
         let mut table = new_table::extended(detected, args, stored)?;
@@ -96,7 +110,8 @@ impl Import<'_> {
             widened.iter().for_each(|column| table.change(column));
             job.plan = Plan::new(detected, &table, args)?;
         }
-        reporter.planned(&|rows| Sample::of_job(&job, rows));
+        new_table::kept_types_note(detected, &job.plan).iter().for_each(|text| reporter.note(text));
+        self.show(&job)?;
         if !table.tags.is_empty() {
             match self.target.children(stored, job.input.source.limits().tables_max)? {
                 Ok(children) => job.children = StoredChildren::new(children),
@@ -143,7 +158,7 @@ impl Import<'_> {
         let table = new_table::table(detected, args, database, now_s)?;
         let mut job = self.plan_and_report(&table)?;
         job.children = StoredChildren::new(hashbrown::HashMap::new());
-        reporter.planned(&|rows| Sample::of_job(&job, rows));
+        self.show(&job)?;
         load::check_first_row(&job)?;
         load::overwrites::check(&job, detected, &|tags| reporter.needs_tags(tags))?;
         if existing.is_none() {

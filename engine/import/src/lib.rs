@@ -9,7 +9,7 @@
 //! 1. `points`, `file`: the steps of an import.
 //! 2. `other_device`, `report`, `sample`, `target`, `replicas`: what it tells the user, and what it asks of the server.
 //! 3. `load`: rows to writes.
-//! 4. `plan`: input columns to table columns.
+//! 4. `plan`: input columns to table columns, and the text of a plan.
 //! 5. `detect`: the format, and what each column holds.
 //! 6. `read`: bytes to blocks of rows.
 //! 7. `options`, `table`, [`export_schema`]: the flags, the target's schema, and the schema that an export stores.

@@ -4,8 +4,9 @@ use std::fmt;
 
 use clap::{Args, Command, FromArgMatches as _, ValueEnum};
 use encoding_rs::Encoding;
-use model::{Code, Error, Precision, Zone};
+use model::{Code, DataType, Error, Precision, Zone};
 
+use super::parse::calendar::DateOrder;
 use super::parse::number::DecimalMark;
 use super::parse::time_format::TimeFormat;
 
@@ -27,12 +28,34 @@ pub enum Occurrence {
     Second,
 }
 
+/// What separates the cells of a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delimiter {
+    /// One ASCII character.
+    Byte(u8),
+    /// Any number of spaces.
+    Spaces,
+}
+
+impl fmt::Display for Delimiter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Byte(b'\t') => f.write_str("tab"),
+            Self::Byte(byte) => write!(f, "{}", char::from(*byte)),
+            Self::Spaces => f.write_str("spaces"),
+        }
+    }
+}
+
 /// How a file is read, and where its rows go.
 #[derive(Clone, Debug, Args)]
 pub struct Options {
     /// The table that gets the rows.
     #[arg(skip)]
     pub into: TableName,
+    /// What a plan adds to the flags.
+    #[arg(skip)]
+    pub plan: PlanExtras,
     /// Column with the time, or two columns separated by a comma, such as DATE,TIME [default: detected]
     #[arg(long, value_name = "COL", value_delimiter = ',')]
     pub ts: Vec<String>,
@@ -46,9 +69,9 @@ pub struct Options {
     /// Sheet of an Excel workbook [default: the first that has cells]
     #[arg(long, value_name = "NAME")]
     pub sheet: Option<String>,
-    /// Cell delimiter: one character, or `tab` [default: detected]
+    /// Cell delimiter: one character, `tab`, or `spaces` for any number of them [default: detected]
     #[arg(long, value_name = "CHAR", value_parser = parse_delimiter)]
-    pub delimiter: Option<u8>,
+    pub delimiter: Option<Delimiter>,
     /// Line with the column names; 0 if there is none [default: detected]
     #[arg(long, value_name = "N")]
     pub header_line: Option<u64>,
@@ -59,7 +82,7 @@ pub struct Options {
     #[arg(long, value_name = "CHAR", value_parser = parse_decimal)]
     pub decimal: Option<DecimalMark>,
     /// Format of the time column: a pattern such as '%d/%m/%Y %H:%M', or one of unix, unix_ms, unix_us,
-    /// unix_ns and excel
+    /// unix_ns, excel and month
     /// [default: detected]
     #[arg(long, value_name = "FORMAT", verbatim_doc_comment)]
     pub time_format: Option<TimeFormat>,
@@ -120,6 +143,19 @@ impl Options {
         self.on_error == OnError::Skip
     }
 
+    /// Whether the tags are settled. Only a plan can say that there are none.
+    pub(super) fn states_tags(&self) -> bool {
+        !self.tags.is_empty() || self.plan.line("tags").is_some()
+    }
+
+    /// For messages: the flag `key`, or the line of the plan that has set it.
+    pub(super) fn origin(&self, key: &str) -> String {
+        match self.plan.line(key) {
+            Some(line) => format!("plan={} line={line} {key}", self.plan.file),
+            None => format!("--{key}"),
+        }
+    }
+
     pub(super) fn zone(&self) -> Zone {
         Zone::parse(self.zone_name()).unwrap_or_default()
     }
@@ -127,6 +163,39 @@ impl Options {
     pub(super) fn zone_name(&self) -> &str {
         self.zone.as_deref().or(self.server_zone.as_deref()).unwrap_or("UTC")
     }
+}
+
+/// The parts of a plan that no flag has. Its other keys are in [`Options`].
+#[derive(Clone, Debug, Default)]
+pub struct PlanExtras {
+    pub(super) file: String,
+    /// The line of each key that no flag overrides.
+    pub(super) lines: Vec<(String, u32)>,
+    /// How the time column writes dates such as `01/02/2026`.
+    pub(super) date_order: Option<DateOrder>,
+    pub(super) columns: Vec<ColumnChoice>,
+}
+
+impl PlanExtras {
+    fn line(&self, key: &str) -> Option<u32> {
+        self.lines.iter().find(|(own, _)| own == key).map(|(_, line)| *line)
+    }
+}
+
+/// What a plan says about one column.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ColumnChoice {
+    /// Its name in the file.
+    pub column: String,
+    /// The line of the plan.
+    pub line: u32,
+    pub is_skipped: bool,
+    /// Its name in the table.
+    pub name: Option<String>,
+    /// Its type if it is created. The length 0 is detected.
+    pub data_type: Option<DataType>,
+    /// The text that is removed beside each number.
+    pub unit: Option<String>,
 }
 
 /// A database and a table, as they were given.
@@ -144,28 +213,29 @@ impl fmt::Display for TableName {
     }
 }
 
-fn parse_zone(text: &str) -> Result<String, String> {
+pub(super) fn parse_zone(text: &str) -> Result<String, String> {
     match Zone::parse(text) {
         Some(_) => Ok(text.to_owned()),
         None => Err(format!("`{text}` is not a time zone: use a value such as UTC, +08:00 or Europe/Berlin")),
     }
 }
 
-fn parse_delimiter(text: &str) -> Result<u8, String> {
+pub(super) fn parse_delimiter(text: &str) -> Result<Delimiter, String> {
     match text.as_bytes() {
-        b"tab" | b"\\t" => Ok(b'\t'),
-        [byte] if byte.is_ascii() && !matches!(byte, b'"' | b'\r' | b'\n') => Ok(*byte),
-        _ => Err(format!("`{text}` is not a delimiter: use one ASCII character, or tab")),
+        b"tab" | b"\\t" => Ok(Delimiter::Byte(b'\t')),
+        b"spaces" => Ok(Delimiter::Spaces),
+        [byte] if byte.is_ascii() && !matches!(byte, b'"' | b'\r' | b'\n') => Ok(Delimiter::Byte(*byte)),
+        _ => Err(format!("`{text}` is not a delimiter: use one ASCII character, tab or spaces")),
     }
 }
 
-fn parse_encoding(text: &str) -> Result<&'static Encoding, String> {
+pub(super) fn parse_encoding(text: &str) -> Result<&'static Encoding, String> {
     Encoding::for_label(text.as_bytes()).ok_or_else(|| {
         format!("`{text}` is not a known encoding: use one such as windows-1252, utf-16le or gbk")
     })
 }
 
-fn parse_decimal(text: &str) -> Result<DecimalMark, String> {
+pub(super) fn parse_decimal(text: &str) -> Result<DecimalMark, String> {
     match text {
         "." => Ok(DecimalMark::Point),
         "," => Ok(DecimalMark::Comma),
@@ -173,7 +243,7 @@ fn parse_decimal(text: &str) -> Result<DecimalMark, String> {
     }
 }
 
-fn parse_precision(text: &str) -> Result<Precision, String> {
+pub(super) fn parse_precision(text: &str) -> Result<Precision, String> {
     Precision::parse(text).ok_or_else(|| format!("`{text}` is not a precision: use ms, us or ns"))
 }
 
@@ -191,11 +261,10 @@ mod tests {
 
     #[test]
     fn delimiters_are_one_character() {
-        assert_eq!(parse_delimiter(";"), Ok(b';'));
-        assert_eq!(
-            (parse_delimiter("tab"), parse_delimiter("\\t"), parse_delimiter("\t")),
-            (Ok(9), Ok(9), Ok(9))
-        );
+        assert_eq!(parse_delimiter(";"), Ok(Delimiter::Byte(b';')));
+        for tab in ["tab", "\\t", "\t"] {
+            assert_eq!(parse_delimiter(tab), Ok(Delimiter::Byte(9)));
+        }
         for bad in ["", ";;", "ä", "\"", "\n"] {
             assert!(parse_delimiter(bad).is_err(), "{bad:?}");
         }

@@ -23,6 +23,13 @@ pub trait Reporter: Observer {
     fn note(&self, text: &str);
     /// The columns have their types. `sample` converts the given number of rows.
     fn planned(&self, _sample: &dyn Fn(usize) -> Result<Sample>) {}
+    /// The same moment. `text` gives the plan as `--plan` reads it.
+    ///
+    /// # Errors
+    /// An error ends the import before its first write.
+    fn plan(&self, _text: &dyn Fn() -> Result<String>) -> Result<()> {
+        Ok(())
+    }
     /// Whether the caller offers the tags of [`Self::needs_tags`] to its user. The import then chooses none itself.
     fn offers_tags(&self) -> bool {
         false

@@ -7,6 +7,7 @@ mod limits;
 #[cfg(target_os = "linux")]
 mod model;
 mod numbers;
+mod plan;
 mod round_trip;
 mod rows;
 mod times;
@@ -32,7 +33,7 @@ fn status_and_stderr(output: &Output) -> (i32, String) {
 /// The rows that most files in these tests hold.
 const TWO_ROWS: [&str; 2] = ["2026-01-25T08:00:00.000Z,1", "2026-01-25T09:00:00.000Z,2"];
 
-/// A server with the database `d`.
+/// A server with the database `d`, and `planned` for its copies.
 struct Fixture {
     server: Server,
     tables: Cell<u32>,
@@ -41,18 +42,54 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let server = Server::start();
-        server.sql("CREATE DATABASE d KEEP 36500 VGROUPS 1");
+        server.sql("CREATE DATABASE d KEEP 36500 VGROUPS 1; CREATE DATABASE planned KEEP 36500 VGROUPS 1");
         Self { server, tables: Cell::new(0) }
     }
 
     /// Imports into a new table.
     fn load(&self, content: impl AsRef<[u8]>, args: &[&str]) -> Imported<'_> {
-        self.load_into(&self.new_name(), content, args)
+        let imported = self.load_into(&self.new_name(), &content, args);
+        if imported.status == 0 && content.as_ref().len() < 1 << 16 && !args.contains(&"--dry-run") {
+            self.check_plan(&imported.table, content.as_ref(), args);
+        }
+        imported
+    }
+
+    /// The printed plan, without the flags, must give a table in another database the columns and rows of `table`.
+    fn check_plan(&self, table: &str, content: &[u8], args: &[&str]) {
+        let copy = table.replacen("d.", "planned.", 1);
+        let plan = self.print_plan(&copy, content, args).expect("a plan");
+        let on_error = if args.contains(&"skip") { "skip" } else { "stop" };
+        let planned =
+            self.load_into(&copy, content, &["--plan", &self.save_plan(&plan), "--on-error", on_error]);
+        assert_eq!(planned.status, 0, "{plan}{}", planned.stderr);
+        let [expected, found] = [table, &copy].map(|table| {
+            let csv = self.server.sql(&format!("DESCRIBE {table}; SELECT tbname, * FROM {table}"));
+            let mut lines = Vec::from_iter(csv.lines().map(str::to_owned));
+            lines.sort_unstable();
+            lines
+        });
+        assert_eq!(found, expected, "{plan}");
     }
 
     fn load_into(&self, table: &str, content: impl AsRef<[u8]>, args: &[&str]) -> Imported<'_> {
         let (status, stderr) = import(&self.server, "input", content, &[&["--into", table], args].concat());
         Imported { server: &self.server, table: table.to_owned(), status, stderr }
+    }
+
+    /// The plan, if the file is valid.
+    fn print_plan(&self, table: &str, content: impl AsRef<[u8]>, args: &[&str]) -> Option<String> {
+        let file = self.server.scratch().join("input");
+        std::fs::write(&file, content).expect("a file");
+        let fixed = [file.to_str().expect("UTF-8"), "--into", table, "--print-plan"];
+        let output = self.server.run("import", &[&fixed, args].concat());
+        output.status.success().then(|| String::from_utf8(output.stdout).expect("UTF-8"))
+    }
+
+    fn save_plan(&self, content: impl AsRef<[u8]>) -> String {
+        let file = self.server.scratch().join("plan.toml");
+        std::fs::write(&file, content).expect("a file");
+        file.to_str().expect("UTF-8").to_owned()
     }
 
     /// Imports `path` into a new table, with `content` on stdin.

@@ -5,8 +5,8 @@ use model::{Code, Error, Result};
 use text::csv::Dialect;
 
 use super::header::Sample;
-use super::header_shape;
-use crate::options::Options;
+use super::{header_shape, stacked_header};
+use crate::options::{Delimiter, Options};
 use crate::read::csv::CsvReader;
 use crate::read::csv_table::{CsvLayout, has_values, is_border};
 use crate::read::lines::Lines;
@@ -33,12 +33,14 @@ struct Score {
 
 pub fn detect(source: &Source, encoding: &'static Encoding, args: &Options) -> Result<CsvLayout> {
     let announced = announced_delimiter(Lines::open(source, encoding))?;
-    let given = args.delimiter.or(announced);
+    let given =
+        args.delimiter.map(|given| if let Delimiter::Byte(byte) = given { byte } else { b' ' }).or(announced);
+    let is_padded = given != Some(b' ') || args.delimiter == Some(Delimiter::Spaces);
     let first_line = args.header_line.unwrap_or(0).max(1 + u64::from(announced.is_some()));
     let (mut best, mut fault): (Option<(Score, CsvLayout)>, _) = (None, None);
     for &delimiter in if given.is_some() { given.as_slice() } else { DELIMITERS } {
         for quote in *b"\"'" {
-            let dialect = Dialect { delimiter, quote, is_padded: given != Some(b' ') };
+            let dialect = Dialect { delimiter, quote, is_padded };
             let mut rows = Vec::new();
             if let Err(error) = read_sample(Lines::open(source, encoding), dialect, first_line, &mut rows) {
                 // A wrong delimiter can exceed the column limit in a good file.
@@ -56,7 +58,8 @@ pub fn detect(source: &Source, encoding: &'static Encoding, args: &Options) -> R
     }
     match (best, fault) {
         (Some((score, layout)), fault) if fault.is_none() || (score.has_columns && score.has_times) => {
-            Ok(layout)
+            let upper_words = stacked_header::upper_words(Lines::open(source, encoding), &layout)?;
+            Ok(CsvLayout { upper_words, ..layout })
         }
         (_, Some(fault)) => Err(fault),
         _ => Err(Error::text(
@@ -121,7 +124,7 @@ fn evaluate(mut rows: Vec<Record>, dialect: Dialect, args: &Options) -> Option<(
     let is_quoted = |column| rows.iter().any(|row| row.cell(column).kind == Kind::Quoted);
     let uses_quotes = sample.time_column.is_some_and(is_quoted)
         || header.map_or_else(|| (0..sample.width).any(is_quoted), is_all_quoted);
-    let is_convincing = score.header_fits && score.has_times;
+    let is_convincing = args.delimiter.is_some() || (score.header_fits && score.has_times);
     if (score.is_single_quoted && !uses_quotes) || (!score.is_usual_delimiter && !is_convincing) {
         return None;
     }
@@ -135,8 +138,10 @@ fn evaluate(mut rows: Vec<Record>, dialect: Dialect, args: &Options) -> Option<(
         has_header: header.is_some(),
         above: Box::new(above.cloned().unwrap_or_default()),
         below: Box::new(below.cloned().unwrap_or_default()),
+        upper_words: Vec::new(),
         unit_lines: [unit_lines, level_lines].concat(),
         width: header.map_or(sample.width, |header| header.used().max(labeled)),
+        row_width: sample.width,
         selected: None,
         time_column: sample.time_column,
     };

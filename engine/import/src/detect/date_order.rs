@@ -1,17 +1,30 @@
 //! The order of day, month and year, if each date of the time column is valid in several orders.
 
-use model::Result;
+use model::{Code, Error, Result};
 
 use super::detected::Detected;
 use super::profile::ColumnProfile;
+use crate::options::Options;
 use crate::parse::SECONDS_PER_DAY;
-use crate::parse::calendar::{Calendar, DateOrder, is_time_of_day};
+use crate::parse::calendar::{Calendar, DateOrder, dotted_fields, is_time_of_day};
 use crate::read::Input;
 use crate::read::block::Block;
 
 /// Looks for evidence in the rest of the file. If there is some, sets the order and returns a note.
-pub fn settle(detected: &mut Detected) -> Result<Option<String>> {
+pub fn settle(detected: &mut Detected, args: &Options) -> Result<Option<String>> {
     let time = detected.profile.column(detected.time)?;
+    if let Some(order) = args.plan.date_order {
+        if order != DateOrder::Dmy
+            && time.first.as_ref().is_some_and(|first| dotted_fields(&first.text).is_some())
+        {
+            let detail =
+                format!("{}: dates with dots are read with the day first", args.origin("date-order"));
+            return Err(Error::with(Code::InvalidParameters, detail)
+                .hint("replace it with a time-format such as \"%m.%d.%Y %H:%M\""));
+        }
+        set(detected, args, order);
+        return Ok(None);
+    }
     let open = time.times.open_orders();
     let (order, reason) = if open.is_empty() {
         return Ok(None);
@@ -27,11 +40,15 @@ pub fn settle(detected: &mut Detected) -> Result<Option<String>> {
     } else {
         return Ok(None);
     };
-    detected.input.date_order = Some(order);
-    detected.profile.columns.iter_mut().for_each(|column| column.times.order_of_file = Some(order));
+    set(detected, args, order);
     Ok(Some(format!(
         "no date shows the order of day and month, so it is the one that {reason}; --time-format selects another"
     )))
+}
+
+fn set(detected: &mut Detected, args: &Options, order: DateOrder) {
+    detected.input.date_order = Some(order);
+    detected.profile.set_date_order(&detected.input, args);
 }
 
 /// As in `Date (DD/MM/YYYY)`.

@@ -41,7 +41,7 @@ pub fn open(
     if args.ts.is_empty() {
         args.ts = schema.names(Role::Time);
     }
-    if args.tags.is_empty() {
+    if !args.states_tags() {
         args.tags = schema.names(Role::Tag);
     }
     args.raw_text |= schema.raw_text;

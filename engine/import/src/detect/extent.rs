@@ -9,6 +9,8 @@ use crate::parse::local_time::{Instant, Resolver, WallTime};
 #[derive(Clone, Copy, Debug)]
 pub struct Extent {
     pub count: u64,
+    /// Whether some time has no offset.
+    pub has_local: bool,
     /// Seconds since 1970, ignoring the zone.
     pub earliest_s: i64,
     pub has_time_of_day: bool,
@@ -24,6 +26,7 @@ impl Extent {
     pub(super) fn new(zone: Zone) -> Self {
         Self {
             count: 0,
+            has_local: false,
             earliest_s: i64::MAX,
             latest_s: i64::MIN,
             checksum: 0,
@@ -37,6 +40,7 @@ impl Extent {
     #[inline]
     pub(super) fn add(&mut self, time: WallTime, line: u64) {
         self.count += 1;
+        self.has_local |= time.offset.is_none();
         self.latest_s = self.latest_s.max(time.seconds);
         let seconds = time.seconds.wrapping_sub(time.offset.unwrap_or(0).into()).cast_unsigned();
         let parts = [seconds, time.fraction_ns.into(), line];
@@ -53,6 +57,7 @@ impl Extent {
     pub(super) fn merge(self, other: &Self) -> Self {
         Self {
             count: self.count + other.count,
+            has_local: self.has_local || other.has_local,
             latest_s: self.latest_s.max(other.latest_s),
             checksum: self.checksum.wrapping_add(other.checksum),
             earliest_s: self.earliest_s.min(other.earliest_s),

@@ -6,7 +6,7 @@ use model::{Code, Error, Result};
 use super::header::is_time;
 use super::names::TimeName;
 use super::{csv_layout, encoding, header_names, json_wrapper};
-use crate::options::Options;
+use crate::options::{Delimiter, Options};
 use crate::parse::number::is_number;
 use crate::parse::time_format::TimeFormat;
 use crate::read::block::Block;
@@ -26,8 +26,8 @@ pub fn open(source: Source, args: &Options, notes: &mut Vec<String>) -> Result<I
         let args = of_sheet(args);
         // A sheet with an error is chosen, so that the error is reported.
         let is_skipped = |sheet: &Source| is_cover(sheet, &args).is_ok_and(|is_cover| is_cover);
-        let sheet = workbook::to_csv(&source, args.sheet.as_deref(), &is_skipped, notes)?;
-        return Ok(Input { is_sheet: true, ..describe(sheet, false, encoding_rs::UTF_8, &args)? });
+        let (csv, name) = workbook::to_csv(&source, args.sheet.as_deref(), &is_skipped, notes)?;
+        return Ok(Input { sheet: Some(name), ..describe(csv, false, encoding_rs::UTF_8, &args)? });
     }
     if args.sheet.is_some() {
         let detail = format!("--sheet: file={} is not an Excel workbook (xlsx)", source.name());
@@ -96,16 +96,30 @@ pub fn with_months(input: &Input, args: &Options) -> Option<(Input, Options)> {
         return None;
     }
     let args = Options { time_format: Some(TimeFormat::Month), ..args.clone() };
-    let Input { is_sheet, is_encoding_assumed, .. } = *input;
-    let layout_args = if is_sheet { of_sheet(&args) } else { args.clone() };
-    let monthly = describe(input.source.clone(), false, input.encoding, &layout_args).ok()?;
+    let monthly = describe_again(input, &args).ok()?;
     let has_months = monthly.csv()?.time_column.is_some();
-    has_months.then_some((Input { is_sheet, is_encoding_assumed, ..monthly }, args))
+    has_months.then_some((monthly, args))
+}
+
+/// The names that the columns of `input` would have with other flags.
+pub fn names_with(input: &Input, args: &Options) -> Result<Vec<String>> {
+    let mut names = input.names.clone();
+    if input.exported.is_none() && input.csv().is_some_and(|layout| layout.has_header) {
+        names.iter_mut().zip(describe_again(input, args)?.names).for_each(|(name, other)| *name = other);
+    }
+    Ok(names)
+}
+
+/// Detects the layout of a CSV file or a sheet with other flags.
+fn describe_again(input: &Input, args: &Options) -> Result<Input> {
+    let args = if input.sheet.is_some() { of_sheet(args) } else { args.clone() };
+    let other = describe(input.source.clone(), false, input.encoding, &args)?;
+    Ok(Input { sheet: input.sheet.clone(), is_encoding_assumed: input.is_encoding_assumed, ..other })
 }
 
 /// The flags that read the CSV of a sheet.
 fn of_sheet(args: &Options) -> Options {
-    Options { delimiter: Some(b','), raw_text: true, ..args.clone() }
+    Options { delimiter: Some(Delimiter::Byte(b',')), raw_text: true, ..args.clone() }
 }
 
 /// Whether a sheet is short, has no header that names a time, and has times on few of its rows.

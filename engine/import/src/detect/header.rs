@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::names::TimeName;
+use super::names::{self, TimeName};
 use super::zone;
 use crate::options::Options;
 use crate::parse::calendar::{self, Calendar};
@@ -124,7 +124,18 @@ impl<'a> Sample<'a> {
     fn header_without_times(&self) -> Option<&'a Record> {
         let names_time = |row: &&Record| row.cells().any(|cell| self.rank(cell.trimmed()) == TimeName::Exact);
         let wide = self.rows.iter().filter(|row| filled(row) > 1);
-        let header = wide.clone().find(|row| names_time(row) && !has_values(row));
+        let names_date = |row: &&Record| {
+            names::CALENDAR_FIELDS
+                .iter()
+                .take(2)
+                .all(|words| row.cells().any(|cell| is_one_of(cell.trimmed(), words)))
+        };
+        let header = wide.clone().find(|row| (names_time(row) || names_date(row)) && !has_values(row));
+        // Metadata above the table may have its own header.
+        let header = header.or_else(|| {
+            let first = wide.clone().find(|row| !is_comment(row)).filter(|first| !self.fits(first))?;
+            wide.clone().find(|row| row.line > first.line && self.fits(row)).filter(|row| !has_values(row))
+        });
         let header = header.or_else(|| wide.clone().find(|row| !is_comment(row))).or(self.rows.first());
         header.filter(|row| row.len() == 0 || !row.cells().all(|cell| is_number(cell.trimmed())))
     }

@@ -18,15 +18,27 @@ pub fn of(layout: &CsvLayout, raw_text: bool) -> Vec<String> {
     if !layout.has_header {
         return names;
     }
+    if layout.upper_words.is_empty() {
+        return by_cells(layout, names);
+    }
+    number_repeats(layout.upper_words.iter().zip(&names).map(|(upper, name)| join(upper, name)).collect())
+}
+
+fn by_cells(layout: &CsvLayout, names: Vec<String>) -> Vec<String> {
     number_repeats(with_row_below(layout, &names).or_else(|| with_row_above(layout, &names)).unwrap_or(names))
 }
 
-/// Ignores the second header row if the table or the flags use the names without it, which release 0.3.0 gave.
+/// Ignores the second header row if the table or the flags use the names without it, which earlier releases gave.
 pub fn keep_known(input: &mut Input, args: &Options, table: Option<&Table>) {
-    let Some(layout) = input.csv().filter(|layout| layout.has_header && layout.below.used() > 0) else {
+    let Some(layout) = input.csv().filter(|layout| layout.has_header && args.plan.columns.is_empty()) else {
         return;
     };
-    let plain = of_one_row(layout, args.raw_text || input.is_sheet);
+    let mut plain = of_one_row(layout, args.raw_text || input.sheet.is_some());
+    if !layout.upper_words.is_empty() {
+        plain = by_cells(layout, plain);
+    } else if layout.below.used() == 0 {
+        return;
+    }
     let stored = table.into_iter().flat_map(|table| table.columns.iter().chain(&table.tags));
     let known = stored.map(|column| &column.name).chain(&args.tags).chain(&args.ts);
     let known: HashSet<_> = known.map(|name| name.to_lowercase()).collect();

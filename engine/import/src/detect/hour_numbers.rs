@@ -6,6 +6,7 @@ use model::Result;
 use super::names;
 use super::profile::{ColumnProfile, Profile};
 use crate::message::excerpt;
+use crate::options::Options;
 use crate::parse::calendar::{self, Calendar, DateOrder};
 use crate::parse::is_one_of;
 use crate::read::Input;
@@ -109,10 +110,14 @@ pub fn may_be(input: &Input, column: &ColumnProfile) -> bool {
 }
 
 /// If the joined time lacks only its minutes, makes the input add them, and returns a note.
-pub fn add_minutes(input: &mut Input, profile: &Profile) -> Option<String> {
+pub fn add_minutes(input: &mut Input, profile: &Profile, args: &Options) -> Option<String> {
     let [date, hour] = input.time_parts[..] else { return None };
     let joined = &profile.columns.get(date)?.first.as_ref()?.text;
-    if Calendar::parse(joined).is_some() || Calendar::parse(&format!("{joined}{MINUTES}")).is_none() {
+    let is_time = |text: &str| match &args.time_format {
+        Some(format) => format.parse(text).is_some(),
+        None => Calendar::parse(text).is_some(),
+    };
+    if is_time(joined) || !is_time(&format!("{joined}{MINUTES}")) {
         return None;
     }
     input.time_suffix = MINUTES;

@@ -1,5 +1,6 @@
 //! Works out how the input is written. Flags override detection; data with two readings is an error that names the flag.
 
+mod clock_ranges;
 mod csv_layout;
 mod date_order;
 mod detected;
@@ -19,6 +20,7 @@ pub(super) mod numbers;
 pub(super) mod profile;
 mod short_numbers;
 mod side_by_side;
+mod stacked_header;
 mod thousands;
 mod time_column;
 pub(super) mod times;
@@ -28,13 +30,14 @@ mod zone;
 
 use model::{Code, Error, Result};
 
-use super::message::{excerpt, list};
+use super::message::{bad_line, excerpt, list};
 use super::options::Options;
 use super::parse::calendar::month_start;
+use super::read::csv_table::CsvLayout;
 use super::read::{Input, influx, nem12};
 use super::table::Table;
 pub(super) use detected::Detected;
-pub(super) use format::open;
+pub(super) use format::{names_with, open};
 use profile::Profile;
 
 /// Reads all rows and assigns each column its role. `table` is the target, if it exists. A zone that the header names
@@ -88,12 +91,12 @@ fn in_layout(
         args.tags = tags.iter().map(|tag| tag.name.clone()).collect();
         notes.push(format!("tags={}, as in {}", list(&args.tags, ","), args.into));
     }
-    if args.tags.is_empty() && table.is_none() && input.source.original_format() == Some(nem12::FORMAT) {
+    if !args.states_tags() && table.is_none() && input.source.original_format() == Some(nem12::FORMAT) {
         args.tags = nem12::TAGS.map(str::to_owned).into();
     }
     let mut detected = in_valid_encoding(input, args, table, notes)?;
     if args.time_format.is_none() {
-        notes.extend(date_order::settle(&mut detected)?);
+        notes.extend(date_order::settle(&mut detected, args)?);
     }
     notes.extend(thousands::settle(&detected, args)?);
     zone::apply(&mut detected, args, notes)?;
@@ -129,11 +132,12 @@ fn assign_roles(
 ) -> Result<Detected> {
     if let Some(layout) = input.csv().filter(|layout| !layout.has_header) {
         let has_time = layout.time_column.is_some() || !args.ts.is_empty();
-        if has_time && table.is_none_or(names::are_numbered) {
+        let planned = &args.plan.columns;
+        if !planned.is_empty() && planned.iter().all(|choice| names::is_numbered(&choice.column)) {
             input.names = vec![String::new(); layout.width];
-            notes.push(
-                "no header: columns are named ts and column_N; create the table first to choose names".into(),
-            );
+        } else if has_time && table.is_none_or(names::are_numbered) {
+            input.names = vec![String::new(); layout.width];
+            notes.push("no header: columns are named ts and column_N; a --plan chooses other names".into());
         } else {
             input.names = names::by_position(input.file(), layout, table)?;
             // A column that a later file added is last, wherever that file had it.
@@ -147,15 +151,20 @@ fn assign_roles(
     names::check_unique(&input)?;
     input.refuses_overwrites = table.is_none() && !args.allow_repeats;
     influx::add_value_columns(&mut input, table)?;
-    input.time_parts = names::of_flag(&input, "--ts", &args.ts)?;
-    let tags = names::of_flag(&input, "--tags", &args.tags)?;
+    input.time_parts = names::of_flag(&input, &args.origin("ts"), &args.ts)?;
+    let tags = names::of_flag(&input, &args.origin("tags"), &args.tags)?;
+    apply_choices(&mut input, args)?;
     let mut profile = Profile::of(&input, args, &tags)?;
+    check_width(&input, &profile)?;
     notes.extend(input.csv().and_then(header_names::repeats_note));
     let mut ignored = side_by_side::select(&mut input, &profile)?;
     if !ignored.is_empty() {
         profile = Profile::of(&input, args, &tags)?;
     }
-    ignored.extend(names::influx_metadata(&input));
+    let skipped = |column: &usize| input.choice(*column).is_some_and(|choice| choice.is_skipped);
+    ignored.extend((0..input.names.len()).filter(skipped));
+    ignored
+        .extend(names::influx_metadata(&input).into_iter().filter(|column| input.choice(*column).is_none()));
     if input.time_parts.is_empty() {
         input.time_parts =
             time_column::choose(&input, &profile, table, &[&tags[..], &ignored].concat(), notes)?;
@@ -164,24 +173,80 @@ fn assign_roles(
         }
     }
     if args.time_format.is_none()
-        && let Some(note) = hour_numbers::add_minutes(&mut input, &profile)
+        && let Some(note) = clock_ranges::keep_starts(&mut input, &profile)?
     {
         notes.push(note);
         profile = Profile::of(&input, args, &tags)?;
     }
+    if let Some(note) = hour_numbers::add_minutes(&mut input, &profile, args) {
+        notes.push(note);
+        profile = Profile::of(&input, args, &tags)?;
+    }
     if let Some(tag) = tags.iter().find(|tag| input.time_parts.contains(tag)) {
-        let text = format!("--tags {}: the time column cannot be a tag", excerpt(input.name(*tag)));
+        let text =
+            format!("{} {}: the time column cannot be a tag", args.origin("tags"), excerpt(input.name(*tag)));
         return Err(Error::text(Code::InvalidParameters, text));
     }
     let time = input.time_parts.first().copied().unwrap_or_default();
     let has_role = |column: &usize| tags.contains(column) || input.time_parts.contains(column);
-    ignored.extend(index_and_empty(&input, &profile));
+    ignored.extend(
+        index_and_empty(&input, &profile).into_iter().filter(|column| input.choice(*column).is_none()),
+    );
     let (ignored, values): (Vec<_>, Vec<_>) = (0..input.names.len())
         .filter(|column| !has_role(column))
         .partition(|column| ignored.contains(column));
     names::check_positions(&input, &values)?;
     notes.extend(names::ignored_note(&input, &ignored));
     Ok(Detected { input, profile, time, offset: None, tags, values })
+}
+
+/// Gives each column what the plan says about it.
+fn apply_choices(input: &mut Input, args: &Options) -> Result<()> {
+    let mut choices = vec![None; input.names.len()];
+    let key = |(column, name): (usize, &String)| {
+        if name.is_empty() { names::numbered(column) } else { name.clone() }
+    };
+    let keys: Vec<_> = input.names.iter().enumerate().map(key).collect();
+    for choice in &args.plan.columns {
+        let error = |what: &str| {
+            let detail = format!(
+                "plan={} line={} column {} {what}",
+                args.plan.file,
+                choice.line,
+                excerpt(&choice.column)
+            );
+            Error::with(Code::InvalidParameters, detail)
+        };
+        let column = names::position(keys.iter(), &choice.column).ok_or_else(|| {
+            error(&format!("is not in {}", input.file())).hint(format!(
+                "remove the line, or use one of {}; `name` renames a column",
+                list(&keys, ", ")
+            ))
+        })?;
+        if choice.name.as_deref() == Some(names::TBNAME) {
+            return Err(error("cannot be named tbname").hint(format!(
+                "to name the child tables, add name = \"{{{}}}\" above [columns]",
+                excerpt(&choice.column)
+            )));
+        }
+        if choices.get_mut(column).and_then(|slot| slot.replace(choice.clone())).is_some() {
+            return Err(error("is listed twice").hint("remove one of the lines"));
+        }
+        input.units.extend(choice.unit.clone().map(|unit| (column, unit)));
+    }
+    input.choices = choices;
+    Ok(())
+}
+
+/// Refuses a header that fits no line. Nothing tells which of its names go with the cells.
+fn check_width(input: &Input, profile: &Profile) -> Result<()> {
+    let is_misfit =
+        |csv: &&CsvLayout| csv.has_header && csv.time_column.is_some() && csv.row_width != csv.width;
+    let Some(csv) = input.csv().filter(is_misfit).filter(|_| profile.rows == 0) else { return Ok(()) };
+    let what = format!("has {} names, but the lines below it have {} cells", csv.width, csv.row_width);
+    Err(bad_line(input.file(), csv.first.line, &what).hint(
+        "give the header one name for each cell, or load the cells as column_N with --header-line 0 --on-error skip",
+    ))
 }
 
 /// Unnamed columns that are empty or hold the row index of pandas or R.

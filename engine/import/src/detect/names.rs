@@ -12,7 +12,17 @@ use crate::read::csv_table::CsvLayout;
 use crate::table::Table;
 
 /// The column in which exports name the child table.
-const TBNAME: &str = "tbname";
+pub const TBNAME: &str = "tbname";
+
+/// The names of columns that hold a time together, from the year to the second.
+pub const CALENDAR_FIELDS: [&[&str]; 6] = [
+    &["year", "yr", "yyyy", "jahr"],
+    &["month", "mo", "monat"],
+    &["day", "dy", "tag"],
+    &["hour", "hr", "hh", "time", "stunde"],
+    &["minute"],
+    &["second", "sec", "sekunde"],
+];
 
 /// The column that names the child table. An export calls it otherwise if the table has its own `tbname`.
 pub fn child_column(input: &Input) -> &str {
@@ -160,10 +170,13 @@ pub fn is_start_time(name: &str) -> bool {
 
 /// Whether the table has the names that [`label`] makes up. They tell each column's position in the file.
 pub fn are_numbered(table: &Table) -> bool {
-    let named =
-        table.columns.iter().skip(1).chain(&table.tags).filter(|column| column.name != ingest::NO_COLUMN);
-    let mut numbers = named.map(|column| column.name.strip_prefix("column_"));
-    numbers.all(|number| number.is_some_and(|number| number.parse::<usize>().is_ok()))
+    let mut columns = table.columns.iter().skip(1).chain(&table.tags);
+    columns.all(|column| column.name == ingest::NO_COLUMN || is_numbered(&column.name))
+}
+
+/// Whether [`numbered`] gives this name.
+pub fn is_numbered(name: &str) -> bool {
+    name.strip_prefix("column_").is_some_and(|number| number.parse::<usize>().is_ok())
 }
 
 /// The position of `wanted`: an exact match, else the only match that ignores case.
@@ -175,8 +188,11 @@ pub fn position<'a>(names: impl Iterator<Item = &'a String> + Clone, wanted: &st
     })
 }
 
-/// The name of a column, or one made up for it if it has none.
+/// The name that the plan gives a column, else its own, else one made up for it.
 pub fn label(input: &Input, column: usize) -> String {
+    if let Some(name) = input.choice(column).and_then(|choice| choice.name.clone()) {
+        return name;
+    }
     match input.name(column) {
         "" if input.time_parts.first() == Some(&column) && !input.names.iter().any(|name| name == "ts") => {
             "ts".to_owned()
@@ -191,7 +207,7 @@ pub fn numbered(column: usize) -> String {
     format!("column_{}", column + 1)
 }
 
-/// The columns that a flag names.
+/// The columns that a flag or a key of the plan names. `flag` is for messages.
 pub fn of_flag(input: &Input, flag: &str, wanted: &[String]) -> Result<Vec<usize>> {
     let labels: Vec<_> = (0..input.names.len()).map(|column| label(input, column)).collect();
     let find = |name: &String| {

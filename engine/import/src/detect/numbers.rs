@@ -28,6 +28,8 @@ pub struct NumberStats {
     ambiguous: u64,
     ambiguous_point: Option<Example>,
     ambiguous_comma: Option<Example>,
+    /// The first whole number like `101,102,104`, which may also be a list.
+    pub grouped: Option<Example>,
     point_has_fractions: bool,
     comma_has_fractions: bool,
     has_leading_zeros: bool,
@@ -55,6 +57,7 @@ impl NumberStats {
         self.ambiguous += other.ambiguous;
         Example::keep_first(&mut self.ambiguous_point, other.ambiguous_point);
         Example::keep_first(&mut self.ambiguous_comma, other.ambiguous_comma);
+        Example::keep_first(&mut self.grouped, other.grouped);
         self.point_has_fractions |= other.point_has_fractions;
         self.comma_has_fractions |= other.comma_has_fractions;
         self.has_leading_zeros |= other.has_leading_zeros;
@@ -174,6 +177,12 @@ impl NumberStats {
                     if text.contains(',') { &mut self.ambiguous_comma } else { &mut self.ambiguous_point };
                 example.get_or_insert_with(|| Example::new(line, text));
             }
+        }
+        if self.grouped.is_none()
+            && text.matches([',', '.']).count() > 1
+            && text.contains(',') != text.contains('.')
+        {
+            self.grouped = Some(Example::new(line, text));
         }
         let has_fraction =
             |plain: Option<&str>| plain.and_then(Plain::of).is_some_and(|plain| !plain.is_whole());

@@ -6,12 +6,15 @@ use model::{Error, Result};
 
 use super::keys::Keys;
 use super::known_words::KnownWords;
+use super::names::TimeName;
 use super::numbers::NumberStats;
 use super::short_numbers::ShortNumbers;
 use super::times::TimeStats;
 use super::typed_numbers::TypedNumbers;
 use crate::message::Example;
 use crate::options::Options;
+use crate::parse::calendar::{Calendar, DateOrder, is_time_of_day};
+use crate::parse::clock_range::ClockRange;
 use crate::parse::iso::IsoParser;
 use crate::parse::number::{Plain, is_infinity, is_number};
 use crate::parse::{boolean_word, is_null_word, is_surely_text};
@@ -55,6 +58,7 @@ pub struct ColumnProfile {
     has_unquoted: bool,
     /// The longest cell. For floats of Parquet it may be an upper bound.
     pub bytes_max: usize,
+    /// The first value. In a column of times, the first valid one.
     pub first: Option<Example>,
     /// Whether white space was trimmed from `first`. It may be the reason for its quotes.
     is_first_trimmed: bool,
@@ -109,12 +113,23 @@ impl Profile {
             profile.keys.sample.merge(keys.sample);
             profile.columns.iter_mut().zip(part).for_each(|(column, part)| column.merge(part));
         }
-        profile.columns.iter_mut().for_each(|column| column.times.order_of_file = input.date_order);
+        profile.set_date_order(input, args);
         profile.quotes_everything = profile.columns.iter().all(|column| !column.has_unquoted);
         profile.quotes_text |= input.csv().is_some_and(|csv| {
             profile.columns.iter().any(|column| column.is_needlessly_quoted(csv.dialect.delimiter))
         });
+        for column in &mut profile.columns {
+            column.find_first_time(input, args)?;
+        }
         Ok(profile)
+    }
+
+    pub(super) fn set_date_order(&mut self, input: &Input, args: &Options) {
+        for column in &mut self.columns {
+            column.times.order_of_file = input.date_order;
+            column.times.is_order_given =
+                args.plan.date_order.is_some() && input.time_parts.first() == Some(&column.index);
+        }
     }
 
     pub fn column(&self, index: usize) -> Result<&ColumnProfile> {
@@ -142,6 +157,33 @@ impl ColumnProfile {
             iso: IsoParser::default(),
             words: KnownWords::new(is_tag),
         }
+    }
+
+    /// A logger may start without a clock, and the first value stands for the notation of the whole column.
+    fn find_first_time(&mut self, input: &Input, args: &Options) -> Result<()> {
+        let count = self.times.dates() + self.times.clocks + self.times.formatted.count;
+        let is_time = |text: &str| {
+            let is_date = |date: Calendar| DateOrder::ALL.into_iter().any(|order| date.read(order).is_some());
+            Calendar::parse(text).is_some_and(is_date)
+                || is_time_of_day(text)
+                || ClockRange::parse(text).is_some()
+                || args.time_format.as_ref().is_some_and(|format| format.parse(text).is_some())
+        };
+        let is_likely = self.is_majority(count)
+            || (count > self.numbers.count(None) && TimeName::of(input.name(self.index)) > TimeName::No);
+        if !is_likely || self.first.as_ref().is_none_or(|first| is_time(&first.text)) {
+            return Ok(());
+        }
+        let (mut reader, mut block) = (input.reader()?, Block::default());
+        while reader.next(&mut block)? {
+            let mut cells =
+                (0..block.rows()).map(|row| (block.line(row), block.row(row).cell(self.index).trimmed()));
+            if let Some((line, text)) = cells.find(|(_, text)| is_time(text)) {
+                self.first = Some(Example::new(line, text));
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Does what [`Self::add_rows`] does for all rows of a typed column. Returns `false` if it needs their text.

@@ -16,7 +16,7 @@ const NUMBERS_MIN: usize = 5;
 /// If some column shows that the mark separates thousands, sets the decimal mark in `args` and returns a note.
 pub fn settle(detected: &Detected, args: &mut Options) -> Result<Option<String>> {
     let input = &detected.input;
-    let Some(layout) = input.csv().filter(|_| args.decimal.is_none() && !input.is_sheet) else {
+    let Some(layout) = input.csv().filter(|_| args.decimal.is_none() && input.sheet.is_none()) else {
         return Ok(None);
     };
     let columns = detected.values.iter().filter_map(|column| detected.profile.columns.get(*column));

@@ -3,6 +3,7 @@
 use model::{Code, Error, Precision, Result, Zone, parse_timestamp};
 use sql::collisions::Identifier;
 
+use super::clock_ranges;
 use super::extent::Extent;
 use super::hour_numbers::{self, HourNumbers};
 use super::json_wrapper::RESHAPE_HINT;
@@ -12,7 +13,9 @@ use super::profile::{ColumnProfile, Profile};
 use crate::message::{excerpt, list, shell_word};
 use crate::parse::calendar::{self, Calendar, DateOrder};
 use crate::parse::number::is_number;
+use crate::parse::time_format::TimeFormat;
 use crate::parse::{SECONDS_PER_DAY, is_one_of};
+use crate::read::block::Block;
 use crate::read::{Format, Input};
 use crate::table::Table;
 
@@ -223,15 +226,7 @@ impl<'a> Chooser<'a> {
 
     /// Columns named `year`, `month`, `day` and so on, if nothing else holds a time.
     fn calendar_fields(&self) -> Option<Vec<&'a ColumnProfile>> {
-        const NAMES: [&[&str]; 6] = [
-            &["year", "yr", "yyyy", "jahr"],
-            &["month", "mo", "monat"],
-            &["day", "dy", "tag"],
-            &["hour", "hr", "hh", "time", "stunde"],
-            &["minute"],
-            &["second", "sec", "sekunde"],
-        ];
-        let fields: Vec<_> = NAMES.iter().map_while(|names| self.named(names)).collect();
+        let fields: Vec<_> = names::CALENDAR_FIELDS.iter().map_while(|names| self.named(names)).collect();
         let rivals = self.having(|column| {
             // `min` may be a minute or a minimum.
             let may_be_minute =
@@ -309,6 +304,12 @@ impl<'a> Chooser<'a> {
             return Ok(None);
         }
         let is_stored = |clock: &&ColumnProfile| self.is_stored(clock);
+        for other in self.having(|other| other.index != date.index && !is_stored(&other)) {
+            let is_only_clock = clocks.iter().all(|clock| clock.index == other.index);
+            if is_only_clock && date.times.formatted.count == 0 && clock_ranges::is_in(self.input, other)? {
+                return Ok(Some(other));
+            }
+        }
         if clocks.is_empty() {
             let numbered =
                 self.having(|column| hour_numbers::may_be(self.input, column) && !is_stored(&column));
@@ -475,9 +476,9 @@ impl<'a> Chooser<'a> {
             && likely.map_or_else(is_document, is_nested)
         {
             RESHAPE_HINT.to_owned()
-        } else if self.input.is_sheet && likely.is_none() {
+        } else if self.input.sheet.is_some() && likely.is_none() {
             format!("select the sheet with --sheet NAME; {NO_DATES_HINT}")
-        } else if self.input.names.len() == 1 && !self.input.is_sheet && self.input.csv().is_some() {
+        } else if self.input.names.len() == 1 && self.input.sheet.is_none() && self.input.csv().is_some() {
             "the header has one column; name the separator with --delimiter".to_owned()
         } else if self.columns.iter().all(|column| column.bytes_max == 0) {
             "the file needs lines below the header".to_owned()
@@ -492,14 +493,37 @@ impl<'a> Chooser<'a> {
                     shell_word(&name)
                 ),
                 false if is_clock(column) => NO_DATES_HINT.to_owned(),
-                false => "correct the value, or describe it with --time-format; --ts selects another column"
-                    .to_owned(),
+                false => self.format_hint(column).unwrap_or_else(|| {
+                    "correct the value, or describe it with --time-format; --ts selects another column"
+                        .to_owned()
+                }),
             }
         } else {
             text.extend(named.and_then(place));
             NO_DATES_HINT.to_owned()
         };
         Error::text(Code::CsvCell, text).hint(hint)
+    }
+
+    /// Names the patterns that read most of the first cells of `column`.
+    fn format_hint(&self, column: &ColumnProfile) -> Option<String> {
+        let mut block = Block::default();
+        self.input.reader().ok()?.next(&mut block).ok()?;
+        let reads = |pattern: &String| {
+            let cells = (0..block.rows()).map(|row| block.row(row).cell(column.index).trimmed());
+            let Ok(format) = pattern.parse::<TimeFormat>() else { return false };
+            cells.filter(|cell| format.parse(cell).is_some()).count() * 10 > block.rows() * 9
+        };
+        let value = first_value(column);
+        let starts_with_year =
+            value.split(|c: char| !c.is_ascii_digit()).find(|field| !field.is_empty())?.len() == 4;
+        let orders = if starts_with_year { &[DateOrder::Ymd][..] } else { &[DateOrder::Dmy, DateOrder::Mdy] };
+        let patterns = orders.iter().map(|order| calendar::pattern(value, *order)).filter(reads);
+        let patterns: Vec<_> = patterns.map(|pattern| shell_word(&pattern)).collect();
+        // The pattern would take the name of a zone for mere text.
+        let zone =
+            if value.ends_with(char::is_alphabetic) { ", with --tz if the value names a zone" } else { "" };
+        (!patterns.is_empty()).then(|| format!("give --time-format {}{zone}", patterns.join(" or ")))
     }
 
     fn having(&self, test: impl Fn(&ColumnProfile) -> bool) -> Vec<&'a ColumnProfile> {

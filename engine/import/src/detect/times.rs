@@ -39,6 +39,8 @@ pub struct TimeStats {
     by_order: [(DateOrder, Extent); 3],
     /// Decides if several orders read all of them.
     pub(super) order_of_file: Option<DateOrder>,
+    /// Whether it also decides otherwise, because the plan states it.
+    pub(super) is_order_given: bool,
     first_unordered: Option<Example>,
     /// A bit for each hour of the day that they have.
     unordered_hours: u32,
@@ -69,6 +71,7 @@ impl TimeStats {
             unordered: 0,
             by_order: DateOrder::ALL.map(|order| (order, empty)),
             order_of_file: None,
+            is_order_given: false,
             first_unordered: None,
             unordered_hours: 0,
             first_ambiguous: None,
@@ -265,6 +268,11 @@ impl TimeStats {
         self.all_dates().has_time_of_day || self.epochs() > 0
     }
 
+    /// Whether some date depends on the order of its fields.
+    pub fn needs_order(&self) -> bool {
+        self.unordered > 0
+    }
+
     pub fn is_constant(&self) -> bool {
         let all = self.all_dates();
         all.earliest_s == all.latest_s
@@ -274,7 +282,7 @@ impl TimeStats {
         self.all_dates().checksum == other.all_dates().checksum
     }
 
-    fn all_dates(&self) -> Extent {
+    pub(super) fn all_dates(&self) -> Extent {
         let others = self.by_order.iter().map(|(_, extent)| extent).chain([&self.formatted, &self.compact]);
         others.fold(self.known, Extent::merge)
     }
@@ -368,6 +376,9 @@ impl TimeStats {
     }
 
     fn order(&self) -> Result<DateOrder, Ambiguity> {
+        if let Some(order) = self.order_of_file.filter(|_| self.is_order_given) {
+            return Ok(order);
+        }
         let complete = self.complete_orders();
         let of_file = self.order_of_file.filter(|order| self.unordered > 0 && complete.contains(order));
         if let Some(order) = of_file.or_else(|| self.continuous_order()) {

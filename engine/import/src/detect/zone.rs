@@ -8,7 +8,7 @@ use super::profile::{ColumnProfile, Profile};
 use super::times::TimeReading;
 use crate::message::{Ambiguity, excerpt, list, shell_word};
 use crate::options::Options;
-use crate::parse::calendar::{self, Calendar, DateOrder};
+use crate::parse::calendar;
 use crate::parse::{SECONDS_PER_DAY, is_one_of};
 use crate::read::Input;
 use crate::read::lines::Lines;
@@ -41,7 +41,7 @@ pub enum Stated<'a> {
 /// Applies the zone in the header, unless `--tz` is given or the times have their own offset.
 pub fn apply(detected: &mut Detected, args: &mut Options, notes: &mut Vec<String>) -> Result<()> {
     let (input, time) = (&detected.input, detected.profile.column(detected.time)?);
-    let Some(first) = time.first.as_ref().filter(|first| is_local(&first.text, args)) else { return Ok(()) };
+    let Some(first) = time.first.as_ref().filter(|_| has_local_times(time, args)) else { return Ok(()) };
     let unit = |column: usize| input.csv().map_or("", |layout| layout.below.cell(column).trimmed());
     let mut labels = input.time_parts.iter().flat_map(|column| [input.name(*column), unit(*column)]);
     let found = labels.find_map(|label| Some((label, stated(label)?)));
@@ -56,7 +56,12 @@ pub fn apply(detected: &mut Detected, args: &mut Options, notes: &mut Vec<String
     };
     let shown = excerpt(label);
     if let Some(given) = &args.zone {
-        if zone != Stated::Unclear {
+        let is_same = match zone {
+            Stated::Offset(offset) => given.starts_with(['+', '-']) && args.zone().offset_at(0) == offset,
+            Stated::Named(name) => name == given,
+            Stated::Unclear => true,
+        };
+        if !is_same {
             notes.push(format!("times are read in --tz {given}, which overrides the zone in \"{shown}\""));
         }
         return Ok(());
@@ -160,28 +165,31 @@ fn preamble_note(input: &Input, args: &Options) -> Result<Option<String>> {
     let Some(header) = input.csv().map(|layout| layout.first.line).filter(|line| *line > 1) else {
         return Ok(None);
     };
-    let mut lines = Lines::open(&input.source, input.encoding);
+    let (mut lines, mut mention) = (Lines::open(&input.source, input.encoding), None);
     while lines.number() + 1 < header.min(PREAMBLE_LINES_MAX) && lines.advance()? {
-        let name = lines.text().filter(|text| text.len() <= LABEL_BYTES_MAX).and_then(iana_name);
-        if let Some(name) = name.filter(|name| args.server_zone.as_deref() != Some(*name)) {
-            let line = lines.number();
-            return Ok(Some(format!(
-                "line {line} names a zone, which is not applied; give --tz {name} if the times are in it"
-            )));
+        let (line, text) = (lines.number(), lines.text().unwrap_or_default());
+        match Some(text).filter(|text| text.len() <= LABEL_BYTES_MAX).and_then(iana_name) {
+            Some(name) if args.server_zone.as_deref() == Some(name) => return Ok(None),
+            Some(name) => {
+                return Ok(Some(format!(
+                    "line {line} names a zone, which is not applied; give --tz {name} if the times are in it"
+                )));
+            }
+            None if text.to_lowercase().replace([' ', '_'], "").contains("timezone") => {
+                mention.get_or_insert(line);
+            }
+            None => {}
         }
     }
-    Ok(None)
+    Ok(mention.map(|line| {
+        format!("line {line} mentions a zone, which is not applied; give it with --tz if the times are in it")
+    }))
 }
 
-fn is_local(text: &str, args: &Options) -> bool {
-    let time = match &args.time_format {
-        Some(format) => format.parse(text),
-        None => DateOrder::ALL
-            .into_iter()
-            .find_map(|order| Calendar::parse(text)?.read(order))
-            .or_else(|| calendar::compact(text)),
-    };
-    time.is_some_and(|time| time.offset.is_none())
+fn has_local_times(time: &ColumnProfile, args: &Options) -> bool {
+    let given = args.time_format.clone().map(TimeReading::Format);
+    let reading = given.or_else(|| time.times.reading(time.first.as_ref()).ok());
+    reading.map_or_else(|| time.times.all_dates(), |reading| time.times.extent(&reading)).has_local
 }
 
 pub fn stated(label: &str) -> Option<Stated<'_>> {

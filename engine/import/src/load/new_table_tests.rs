@@ -8,6 +8,7 @@ use super::tests::{ONE_BLOCK, import};
 
 /// Everything that an import says, and the values that it writes in the order of their tables and times.
 fn load(content: impl AsRef<[u8]>, flags: &str) -> (String, Vec<String>) {
+    crate::file::testing::check_plan(content.as_ref(), flags);
     let report = import(content.as_ref(), flags, None, ONE_BLOCK);
     let rows = report.rows.iter().map(|((_, time), writes)| format!("{time} {}", writes.join(" then ")));
     (format!("{} {}", report.messages.borrow().join("\n"), report.summary), rows.collect())

@@ -5,6 +5,7 @@
 use chrono::{Month, NaiveDate, NaiveTime, Weekday};
 use model::Zone;
 
+use super::clock_range::ClockRange;
 use super::local_time::WallTime;
 use super::month;
 
@@ -19,6 +20,14 @@ pub enum DateOrder {
 
 impl DateOrder {
     pub const ALL: [Self; 3] = [Self::Ymd, Self::Dmy, Self::Mdy];
+
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Ymd => "ymd",
+            Self::Dmy => "dmy",
+            Self::Mdy => "mdy",
+        }
+    }
 }
 
 /// A date with an optional time of day and offset.
@@ -178,9 +187,19 @@ pub fn month_start(text: &str) -> Option<WallTime> {
     (year.len() == 4).then(|| compact(&format!("{year}{number:02}01")))?
 }
 
+/// A time that ends in `a`, `p`, `a.m.` or `p. m.`, with the `am` or `pm` that `%p` reads.
+pub fn with_plain_meridiem(text: &str) -> Option<String> {
+    let head = text.strip_suffix("m.").map_or(text, |head| head.trim_end().trim_end_matches('.'));
+    let clock = head.strip_suffix(['a', 'p'])?;
+    clock.trim_end().ends_with(|c: char| c.is_ascii_digit()).then(|| format!("{head}m"))
+}
+
 /// The `--time-format` that reads the numeric date and time `text` in `order`.
 pub fn pattern(text: &str, order: DateOrder) -> String {
-    let text = period_start(text).unwrap_or(text);
+    let hours = ClockRange::parse(text).filter(|range| !range.minutes.is_empty()).map(|range| range.start);
+    let text = period_start(text).or(hours).unwrap_or(text);
+    let plain = with_plain_meridiem(text);
+    let text = plain.as_deref().unwrap_or(text);
     let is_short = text.split(|c: char| !c.is_ascii_digit()).take(3).all(|field| field.len() <= 2);
     let year = if is_short { "%y" } else { "%Y" };
     let date = match order {
@@ -309,7 +328,7 @@ impl<'a> Scanner<'a> {
         Some(WallTime { seconds: second_of_day(pair()?, pair()?, pair()?)?, ..WallTime::default() })
     }
 
-    /// `8:00`, `08:00:00.25`, `8:00 PM`, `8.00 PM`, `08.00.00`, `08-00-00`
+    /// `8:00`, `08:00:00.25`, `8:00 PM`, `8:00p`, `8.00 PM`, `08.00.00`, `08-00-00`
     fn clock(&mut self) -> Option<WallTime> {
         let mut hour = self.field(2)?.value;
         let separator = [b":", b".", b"-"].into_iter().find(|separator| self.take(*separator))?;
@@ -325,7 +344,7 @@ impl<'a> Scanner<'a> {
             // `8.50` may be decimal hours, and `08-09` a range.
             return None;
         }
-        if self.0.len() > 1
+        if !matches!(self.0, [] | [b'Z'])
             && let Some(half) = self.attempt(Self::meridiem)
         {
             hour = (hour <= 12).then_some(hour % 12 + half)?;
@@ -345,8 +364,9 @@ impl<'a> Scanner<'a> {
         match self.word() {
             "AM" | "am" => Some(0),
             "PM" | "pm" => Some(12),
-            half @ ("a" | "p") => (self.skip(". \u{a0}\u{202f}".as_bytes()) && self.take(b"m."))
-                .then_some(if half == "a" { 0 } else { 12 }),
+            half @ ("a" | "p") => (self.0.is_empty()
+                || (self.skip(". \u{a0}\u{202f}".as_bytes()) && self.take(b"m.")))
+            .then_some(if half == "a" { 0 } else { 12 }),
             _ => None,
         }
     }
@@ -481,9 +501,14 @@ mod tests {
 
     #[test]
     fn suggested_patterns_read_their_example() {
-        for text in
-            ["01/02/2026", "1-2-26 8:05 PM", "01/02/2026 08:05:07.250 +0100", "01/02/2026 08:05-05:00"]
-        {
+        for text in [
+            "01/02/2026",
+            "1-2-26 8:05 PM",
+            "1/2/26 4:05p",
+            "1/2/26 12:05 a.m.",
+            "01/02/2026 08:05:07.250 +0100",
+            "01/02/2026 08:05-05:00",
+        ] {
             for order in [DateOrder::Dmy, DateOrder::Mdy] {
                 let expected = Calendar::parse(text).unwrap().read(order).unwrap();
                 let read = pattern(text, order).parse::<TimeFormat>().unwrap().parse(text);

@@ -1,6 +1,7 @@
 //! Parsers for single cells. They know nothing of files or tables.
 
 pub(super) mod calendar;
+pub(super) mod clock_range;
 pub(super) mod digits;
 pub(super) mod epoch;
 pub(super) mod iso;
@@ -8,6 +9,7 @@ pub(super) mod local_time;
 mod month;
 pub(super) mod number;
 pub(super) mod time_format;
+pub(super) mod unit;
 
 pub(super) const NS_PER_SECOND: i128 = 1_000_000_000;
 pub(super) const SECONDS_PER_DAY: i64 = 86_400;

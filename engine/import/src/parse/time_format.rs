@@ -2,10 +2,11 @@
 
 use std::str::FromStr;
 
-use chrono::{NaiveDate, NaiveTime, TimeDelta};
+use chrono::{NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
 use model::TimePattern;
 
-use super::calendar::{month_start, period_start};
+use super::calendar::{month_start, period_start, with_plain_meridiem};
+use super::clock_range::ClockRange;
 use super::epoch::EpochUnit;
 use super::local_time::WallTime;
 use super::number::{DecimalMark, normalize};
@@ -13,13 +14,13 @@ use super::number::{DecimalMark, normalize};
 /// How times are written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TimeFormat {
-    /// A `strftime` pattern.
-    Pattern(TimePattern),
+    /// A `strftime` pattern, and its text.
+    Pattern(TimePattern, String),
     /// Units since 1970.
     Unix(EpochUnit),
     /// A spreadsheet's serial number: local days since 1899-12-30.
     Excel,
-    /// A month and its year. It is detected, and no flag selects it.
+    /// A month and its year.
     Month,
 }
 
@@ -33,27 +34,54 @@ impl FromStr for TimeFormat {
             "unix_us" => Self::Unix(EpochUnit::Us),
             "unix_ns" => Self::Unix(EpochUnit::Ns),
             "excel" => Self::Excel,
+            "month" => Self::Month,
             _ => {
                 let wrong = || format!("`{text}` is not a time format: use one such as %d.%m.%Y %H:%M:%S");
-                Self::Pattern(TimePattern::new(text).ok_or_else(wrong)?)
+                Self::Pattern(TimePattern::new(text).ok_or_else(wrong)?, text.to_owned())
             }
         })
     }
 }
 
 impl TimeFormat {
+    /// The value of the flag.
+    pub(crate) fn as_str(&self) -> &str {
+        match self {
+            Self::Pattern(_, text) => text,
+            Self::Unix(EpochUnit::Seconds) => "unix",
+            Self::Unix(EpochUnit::Ms) => "unix_ms",
+            Self::Unix(EpochUnit::Us) => "unix_us",
+            Self::Unix(EpochUnit::Ns) => "unix_ns",
+            Self::Excel => "excel",
+            Self::Month => "month",
+        }
+    }
+
     pub(crate) fn parse(&self, text: &str) -> Option<WallTime> {
         let number = || normalize(text, DecimalMark::Point).or_else(|| normalize(text, DecimalMark::Comma));
         match self {
-            Self::Pattern(pattern) => pattern
+            Self::Pattern(pattern, _) => pattern
                 .read(text)
                 .or_else(|| pattern.read(period_start(text)?))
+                .or_else(|| end_of_day(pattern, text))
+                .or_else(|| pattern.read(&with_plain_meridiem(text)?))
+                .or_else(|| {
+                    let ClockRange { start, minutes, .. } = ClockRange::parse(text)?;
+                    pattern.read(start).or_else(|| pattern.read(&[start, minutes].concat()))
+                })
                 .map(|(time, offset)| WallTime::of(time, offset)),
             Self::Unix(unit) => WallTime::from_unix_ns(unit.to_ns(&number()?)?),
             Self::Excel => by_serial(number()?.parse().ok()?),
             Self::Month => month_start(text),
         }
     }
+}
+
+/// Meters write `24:00`, which `%H` does not read.
+fn end_of_day(pattern: &TimePattern, text: &str) -> Option<(NaiveDateTime, Option<i32>)> {
+    let (date, rest) = text.split_once(" 24:00")?;
+    let (start, offset) = pattern.read(&format!("{date} 00:00{rest}"))?;
+    (start.time() == NaiveTime::MIN).then_some((start.checked_add_signed(TimeDelta::days(1))?, offset))
 }
 
 fn by_serial(days: f64) -> Option<WallTime> {
@@ -87,6 +115,7 @@ mod tests {
             ("%Y%m%d%H", "1970010108", 28_800_000),
             ("%F %T.%f", "1970-01-01 00:00:01.25", 1_250),
             ("%m/%d/%Y %I:%M %p %z", "01/01/1970 01:00 PM +0100", 43_200_000),
+            ("%F %H:%M", "1970-01-01 24:00", 86_400_000),
             ("%s", "17", 17_000),
             ("unix", "-1.5", -1_500),
             ("excel", "25569,3333333333", 28_800_000),

@@ -3,7 +3,10 @@
 pub(super) mod child_name;
 pub(super) mod field;
 pub(super) mod new_table;
+mod parse;
+pub(super) mod print;
 mod readings;
+pub(super) mod units;
 
 use client::Column;
 use model::{AcceptedTimes, Code, Error, Result, Value};
@@ -69,6 +72,7 @@ impl Plan {
             detected.profile.column(detected.time)?.times.extent(&time.times).has_repeated_hour;
         let mut notes = readings.notes(&values);
         notes.extend(readings.numbers_as_text_note(&values));
+        notes.extend(readings.grouped_note(&values));
         if absent_tags
             .iter()
             .filter_map(|at| table.tags.get(*at))

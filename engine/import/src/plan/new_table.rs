@@ -7,6 +7,7 @@ use model::limits::{NAME_BYTES_MAX, check_columns, check_tags};
 use model::{Code, DataType, Error, Precision, Result, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX};
 
 use super::child_name::ChildName;
+use super::field::Field;
 use super::readings::Readings;
 use super::{Plan, only_names_child};
 use crate::detect::profile::ColumnProfile;
@@ -26,7 +27,7 @@ pub fn database(detected: &Detected, args: &Options, now_s: i64) -> Result<Datab
     let time = extent(detected.profile.column(detected.time)?)?;
     let mut precision = time.precision();
     for column in &detected.profile.columns {
-        if detected.input.declared_type(column.index) == Some(DataType::Timestamp) {
+        if detected.input.stated_type(column.index) == Some(DataType::Timestamp) {
             precision = std::cmp::max_by_key(precision, extent(column)?.precision(), |of| of.digits());
         }
     }
@@ -90,9 +91,9 @@ fn column(readings: &Readings<'_>, source: usize, precision: Precision) -> Resul
     let max = if is_tag { VARCHAR_TAG_BYTES_MAX } else { VARCHAR_BYTES_MAX };
     // Rounded up to leave room for the next file.
     let length = |bytes: usize| u16::try_from(bytes.next_power_of_two().max(16)).unwrap_or(max).min(max);
-    let data_type = match detected.input.declared_type(source) {
+    let data_type = match detected.input.stated_type(source) {
         _ if source == detected.time => DataType::Timestamp,
-        Some(exact) if detected.input.exported.is_some() && exact.length() > 0 => exact,
+        Some(exact) if detected.input.exact_type(source).is_some() => exact,
         Some(DataType::Varchar(_)) => DataType::Varchar(length(stats.bytes_max)),
         Some(DataType::NChar(_)) => DataType::NChar(length(stats.bytes_max)),
         Some(DataType::Varbinary(_)) => DataType::Varbinary(length(stats.bytes_max.saturating_sub(2) / 2)),
@@ -117,16 +118,13 @@ pub fn notes(detected: &Detected, plan: &Plan) -> Vec<String> {
     let note = |why: &str, applies: fn(&ColumnProfile) -> bool| {
         let texts = plan.values.iter().filter(|field| {
             matches!(field.column.data_type, DataType::Varchar(_))
+                && input.planned_type(field.source).is_none()
                 && (is_foreign_parquet || input.declared_type(field.source).is_none())
                 && detected.profile.column(field.source).is_ok_and(applies)
         });
         let labels: Vec<_> = texts.map(|field| &field.label).collect();
-        (!labels.is_empty()).then(|| {
-            format!(
-                "{} stored as text: {why}; create the table first to choose another type",
-                list(labels, ", ")
-            )
-        })
+        (!labels.is_empty())
+            .then(|| format!("{} stored as text: {why}; a --plan chooses another type", list(labels, ", ")))
     };
     let numbers =
         note("the numbers are in quotes, and either look like identifiers or are mixed with text", |stats| {
@@ -135,6 +133,22 @@ pub fn notes(detected: &Detected, plan: &Plan) -> Vec<String> {
     let booleans =
         note("true and false are in quotes or among other values", |stats| stats.is_majority(stats.booleans));
     numbers.into_iter().chain(booleans).collect()
+}
+
+/// Names the columns of an existing table that keep another type than the plan's.
+pub fn kept_types_note(detected: &Detected, plan: &Plan) -> Option<String> {
+    let differs = |field: &&Field| {
+        let stored = field.column.data_type;
+        detected.input.planned_type(field.source).is_some_and(|planned| {
+            planned != stored
+                && !(planned.has_length() && planned.length() == 0 && planned.name() == stored.name())
+        })
+    };
+    let kept = plan.values.iter().chain(&plan.tags).filter(differs);
+    let kept: Vec<_> =
+        kept.map(|field| format!("{} {}", field.column.name, field.column.data_type)).collect();
+    (!kept.is_empty())
+        .then(|| format!("the plan's types apply only to new columns; the table keeps {}", list(kept, ", ")))
 }
 
 fn numeric_type(readings: &Readings<'_>, stats: &ColumnProfile, is_tag: bool) -> Result<Option<DataType>> {
@@ -163,11 +177,13 @@ fn check(table: &Table) -> Result<()> {
     let mut seen = HashSet::new();
     for Column { name, .. } in table.columns.iter().chain(&table.tags) {
         if name.len() > NAME_BYTES_MAX {
-            return Err(Error::with(Code::InvalidIdentifier, excerpt(name))
-                .hint(format!("a column name has at most {NAME_BYTES_MAX} bytes; shorten it in the file")));
+            return Err(Error::with(Code::InvalidIdentifier, excerpt(name)).hint(format!(
+                "a column name has at most {NAME_BYTES_MAX} bytes; shorten it in the file or in a --plan"
+            )));
         }
         if !seen.insert(name) {
-            return Err(Error::with(Code::DuplicateColumn, excerpt(name)));
+            return Err(Error::with(Code::DuplicateColumn, excerpt(name))
+                .hint("give one of the columns another name, in the file or in a --plan"));
         }
     }
     if table.columns.len() < 2 {

@@ -9,7 +9,7 @@ use super::field::{Field, TextRules};
 use crate::detect::profile::ColumnProfile;
 use crate::detect::times::TimeReading;
 use crate::detect::{Detected, names};
-use crate::message::{Ambiguity, list};
+use crate::message::{Ambiguity, excerpt, list};
 use crate::options::Options;
 use crate::parse::calendar::{DateOrder, dotted_fields};
 use crate::parse::number::DecimalMark;
@@ -63,7 +63,7 @@ impl<'a> Readings<'a> {
         let Detected { input, profile, .. } = self.detected;
         // A writer that quotes only where it must tells empty text from NULL.
         let tells_empty_text = !profile.quotes_everything && !profile.quotes_text;
-        input.declared_type(source).is_none()
+        input.stated_type(source).is_none()
             && profile.column(source).is_ok_and(|stats| {
                 stats.values == 0 && !stats.has_infinity && !(tells_empty_text && stats.has_quoted_empty)
             })
@@ -120,18 +120,40 @@ impl<'a> Readings<'a> {
         (!commas.is_empty()).then(|| format!("decimal comma in {}", list(commas, ", "))).into_iter().collect()
     }
 
+    /// Names a number that loses its separators, because it may be a list of codes.
+    pub fn grouped_note(&self, fields: &[Field]) -> Option<String> {
+        let Detected { input, profile, .. } = self.detected;
+        let mut guessed = fields.iter().filter(|field| {
+            field.column.data_type.is_numeric() && input.planned_type(field.source).is_none()
+        });
+        guessed.find_map(|field| {
+            let example = profile.columns.get(field.source)?.numbers.grouped.as_ref()?;
+            Some(format!(
+                "{} on line {} is read as one number with thousands separators; to keep the text, make {} a VARCHAR in a --plan",
+                example.text,
+                example.line,
+                excerpt(&field.label)
+            ))
+        })
+    }
+
+    /// Whether a numeric type holds all values of the column.
+    pub fn has_only_numbers(&self, stats: &ColumnProfile) -> bool {
+        stats.values > 0
+            && stats.numbers.count(None) == stats.values
+            && (stats.count(Kind::String) == 0 || self.has_quoted_numbers(stats))
+            && self.mark(stats).is_ok_and(|mark| {
+                stats.numbers.count(Some(mark)) == stats.values
+                    && stats.numbers.data_type(mark, false).is_some()
+            })
+    }
+
     /// Names the text columns to which the file gives only numbers.
     pub fn numbers_as_text_note(&self, fields: &[Field]) -> Option<String> {
-        let has_only_numbers = |stats: &ColumnProfile| {
-            stats.values > 0
-                && stats.numbers.count(None) == stats.values
-                && (stats.count(Kind::String) == 0 || self.has_quoted_numbers(stats))
-                && self.mark(stats).is_ok_and(|mark| stats.numbers.data_type(mark, false).is_some())
-        };
         let texts = fields.iter().filter(|field| {
             matches!(field.column.data_type, DataType::Varchar(_) | DataType::NChar(_))
-                && self.detected.input.declared_type(field.source).is_none()
-                && self.detected.profile.column(field.source).is_ok_and(has_only_numbers)
+                && self.detected.input.stated_type(field.source).is_none()
+                && self.detected.profile.column(field.source).is_ok_and(|stats| self.has_only_numbers(stats))
         });
         let names: Vec<_> = texts.map(|field| &field.column.name).collect();
         (!names.is_empty()).then(|| {

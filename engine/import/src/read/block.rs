@@ -211,6 +211,21 @@ impl Block {
         }
     }
 
+    /// Replaces each cell of `column` by the two parts that `edit` makes of its trimmed text, if it makes any.
+    pub(super) fn edit(&mut self, column: usize, edit: impl Fn(&str) -> Option<[&str; 2]>) {
+        let mut edited = String::new();
+        for index in 0..self.rows() {
+            let Some(parts) = edit(self.row(index).cell(column).trimmed()) else { continue };
+            edited.clear();
+            edited.extend(parts);
+            let start = self.text.len();
+            self.text.push_str(&edited);
+            if let Some(span) = self.spans.get_mut(index * self.width + column) {
+                *span = Span::new(start, self.text.len(), span.kind);
+            }
+        }
+    }
+
     /// Keeps the decimal point of such cells from being taken for a thousands separator.
     pub(super) fn mark_bare_cells_as_numbers(&mut self) {
         let bare = self.spans.iter_mut().filter(|span| span.kind == Kind::Bare && span.end > span.start);

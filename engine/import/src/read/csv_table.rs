@@ -48,10 +48,14 @@ pub struct CsvLayout {
     /// The rows of words directly above and below the header; empty if there are none.
     pub above: Box<Record>,
     pub below: Box<Record>,
+    /// In a table that is aligned by spaces, the word above each name; empty if the names take one line.
+    pub upper_words: Vec<String>,
     /// Lines of units or further names below the header.
     pub unit_lines: Vec<u64>,
     /// Number of columns.
     pub width: usize,
+    /// The usual number of cells in the first rows.
+    pub row_width: usize,
     /// A column in which data rows have a time.
     pub time_column: Option<usize>,
     /// Of tables side by side, the columns of the one that is read.
@@ -68,8 +72,10 @@ impl CsvLayout {
             has_header: true,
             above,
             below,
+            upper_words: Vec::new(),
             unit_lines,
             width,
+            row_width: width,
             time_column,
             selected: None,
         }

@@ -8,6 +8,7 @@ use super::parallelism::Parallelism;
 use super::source::Source;
 use super::value_columns::ValueColumns;
 use crate::export_schema::ExportSchema;
+use crate::options::ColumnChoice;
 use crate::parse::calendar::DateOrder;
 
 /// A file format with the settings needed to read it.
@@ -25,14 +26,20 @@ pub(crate) struct Input {
     pub encoding: &'static Encoding,
     /// Whether the encoding is UTF-8 only because the start of the file is.
     pub is_encoding_assumed: bool,
-    /// Whether this is the CSV that [`super::workbook`] wrote.
-    pub is_sheet: bool,
+    /// The name of the sheet, if this is the CSV that [`super::workbook`] wrote.
+    pub sheet: Option<String>,
     /// Column names; empty for a column without one.
     pub names: Vec<String>,
     /// Columns that hold the time together. Their joined text replaces the cell of the first.
     pub time_parts: Vec<usize>,
     /// What follows the joined text.
     pub time_suffix: &'static str,
+    /// The one of them whose cells end in a period such as `00 - 01`. Only its start is read.
+    pub clock_ranges: Option<usize>,
+    /// Columns whose cells are read without this text beside their number.
+    pub units: Vec<(usize, String)>,
+    /// What the plan says about each column. Empty without a plan.
+    pub choices: Vec<Option<ColumnChoice>>,
     /// The order of dates that are valid in several, if something else in the file shows it.
     pub date_order: Option<DateOrder>,
     /// The lines of rows that are not read, in ascending order.
@@ -56,10 +63,13 @@ impl Input {
             format,
             encoding,
             is_encoding_assumed: false,
-            is_sheet: false,
+            sheet: None,
             names,
             time_parts,
             time_suffix: "",
+            clock_ranges: None,
+            units: Vec::new(),
+            choices: Vec::new(),
             date_order: None,
             left_out: Vec::new(),
             exported: None,
@@ -84,7 +94,30 @@ impl Input {
 
     /// Whether text such as `'=1+1` got its apostrophe to keep spreadsheets from running it.
     pub fn escapes_formulas(&self) -> bool {
-        self.csv().is_some() && !self.is_sheet
+        self.csv().is_some() && self.sheet.is_none()
+    }
+
+    pub fn unit(&self, column: usize) -> Option<&str> {
+        self.units.iter().find(|(of, _)| *of == column).map(|(_, unit)| unit.as_str())
+    }
+
+    pub fn choice(&self, column: usize) -> Option<&ColumnChoice> {
+        self.choices.get(column)?.as_ref()
+    }
+
+    pub fn planned_type(&self, column: usize) -> Option<DataType> {
+        self.choice(column)?.data_type
+    }
+
+    /// The type in the plan, or else the one in the file.
+    pub fn stated_type(&self, column: usize) -> Option<DataType> {
+        self.planned_type(column).or_else(|| self.declared_type(column))
+    }
+
+    /// The same, if the plan or an export also states its length.
+    pub fn exact_type(&self, column: usize) -> Option<DataType> {
+        let is_exact = self.planned_type(column).is_some() || self.exported.is_some();
+        self.stated_type(column).filter(|stated| is_exact && stated.length() > 0)
     }
 
     pub fn declared_type(&self, column: usize) -> Option<DataType> {

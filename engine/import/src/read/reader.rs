@@ -8,6 +8,8 @@ use super::input::{Format, Input};
 use super::json::JsonChunk;
 use super::lines::Lines;
 use super::parquet::{ParquetChunk, ParquetFile, ParquetReader};
+use crate::parse::clock_range::ClockRange;
+use crate::parse::unit;
 
 /// One pass over the data of an [`Input`].
 pub(crate) struct Reader<'a> {
@@ -48,18 +50,27 @@ impl Input {
     /// Completes the block that [`Reader::read`] began. Blocks can be decoded in any order.
     pub(super) fn decode(&self, chunk: Chunk, block: &mut Block, keeps_types: bool) -> Result<()> {
         match chunk {
-            Chunk::Csv if self.is_sheet => block.mark_bare_cells_as_numbers(),
+            Chunk::Csv if self.sheet.is_some() => block.mark_bare_cells_as_numbers(),
             Chunk::Csv => {}
             Chunk::Json(chunk) => chunk.decode(self, block),
             Chunk::Parquet(chunk) => {
                 // Only text can be joined or left out.
                 let keeps_types = keeps_types && self.left_out.is_empty();
                 let joined: &[usize] = if self.time_parts.len() > 1 { &self.time_parts } else { &[] };
-                chunk.decode(self.file(), block, &|column| keeps_types && !joined.contains(&column))?;
+                let is_edited = |column| self.clock_ranges == Some(column) || self.unit(column).is_some();
+                chunk.decode(self.file(), block, &|column| {
+                    keeps_types && !joined.contains(&column) && !is_edited(column)
+                })?;
             }
         }
         self.value_columns.spread(block);
         block.leave_out(&self.left_out);
+        for (column, text) in &self.units {
+            block.edit(*column, |cell| unit::remove(cell, text));
+        }
+        if let Some(column) = self.clock_ranges {
+            block.edit(column, |cell| ClockRange::parse(cell).map(|range| [range.start, range.minutes]));
+        }
         block.join(&self.time_parts, self.time_suffix);
         block.pad();
         Ok(())

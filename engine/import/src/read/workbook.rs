@@ -42,12 +42,13 @@ pub fn has_magic(head: &[u8]) -> bool {
 }
 
 /// Reads the sheet `wanted`, else the first visible one that has cells. If that `is_cover`, a later one is preferred.
+/// Also returns its name.
 pub fn to_csv(
     source: &Source,
     wanted: Option<&str>,
     is_cover: &dyn Fn(&Source) -> bool,
     notes: &mut Vec<String>,
-) -> Result<Source> {
+) -> Result<(Source, String)> {
     let mut workbook = open(source)?;
     let mut sheets = match &workbook {
         Workbook::Xlsx(book) => book.sheets_metadata().to_vec(),
@@ -83,9 +84,9 @@ pub fn to_csv(
         let csv = reader.write(&columns, &merged)?;
         if !(has_choice && is_cover(&csv)) {
             notes.append(&mut found);
-            return Ok(csv);
+            return Ok((csv, sheet.name.clone()));
         }
-        cover.get_or_insert((csv, found));
+        cover.get_or_insert(((csv, sheet.name.clone()), found));
     }
     if let Some((csv, mut found)) = cover {
         notes.append(&mut found);

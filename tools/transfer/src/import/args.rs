@@ -15,8 +15,9 @@ decimal mark and NULL words, reports them on stderr, then loads the rows. If a v
 (01/02/2026, \"1,200\"), nothing is written and the error names the flag that resolves it.
 
 Creates the database, the table and child tables if they are missing. Whole numbers become BIGINT, other
-numbers DOUBLE, true and false BOOL, the rest VARCHAR, as do identifiers such as 0017. Create the table
-first to choose other types. Column names keep their case, so SQL may need `Name` in backticks.
+numbers DOUBLE, true and false BOOL, the rest VARCHAR, as do identifiers such as 0017. Column names keep
+their case, so SQL may need `Name` in backticks. To choose other types or names, or to leave columns out,
+save the output of --print-plan, edit it, and pass it to --plan.
 
 If a timestamp repeats within a table, the later line wins and `repeats=N` counts the overwritten lines.
 If most lines of a new table would overwrite each other, the import looks for columns that tell the
@@ -34,7 +35,8 @@ INFLUX_USERNAME and INFLUX_PASSWORD.
 Limits: 4 MiB per line and 5121 columns. See docs/import.md.
 
 Examples:
-tidemark import sensor.csv --into plant.sensor --dry-run
+tidemark import sensor.csv --into plant.sensor --print-plan > sensor.toml
+tidemark import sensor.csv --into plant.sensor --plan sensor.toml
 tidemark import air.csv.gz --into city.air --tags station --name 'air_{station}' --tz +08:00
 tidemark import excel.csv --into plant.m --ts Date,Time --time-format '%d/%m/%Y %H:%M'
 tidemark import export.lp.gz --into sensors
@@ -53,6 +55,12 @@ pub struct ImportArgs {
     /// For line protocol, a directory or a URL, give only the database
     #[arg(long, value_name = "DB[.TABLE]", value_parser = parse_into, verbatim_doc_comment)]
     pub into: Destination,
+    /// Print how the file would be read, as a plan that can be edited. Implies --dry-run
+    #[arg(long)]
+    pub print_plan: bool,
+    /// Read the file as this plan says. Flags override it, and what it leaves out is detected
+    #[arg(long = "plan", id = "plan_file", value_name = "FILE")]
+    pub plan: Option<String>,
     /// How the file is read
     #[command(flatten)]
     pub options: Options,
@@ -69,6 +77,15 @@ impl ImportArgs {
     pub fn check(&self) -> Result<(), String> {
         if self.file.is_dir() && !self.into.name.table.is_empty() {
             return Err(format!("{} is a directory: give --into only a database", self.file.display()));
+        }
+        if (self.print_plan || self.plan.is_some())
+            && (self.into.name.table.is_empty() || influx::is_url(&self.file))
+        {
+            return Err(
+                "a plan describes one file that goes --into DB.TABLE, and does not apply to line protocol, \
+                a directory or a URL"
+                    .to_owned(),
+            );
         }
         influx::check(&self.file, &self.into.name, &self.options, &self.influx)
     }

@@ -4,6 +4,7 @@ mod args;
 mod directory;
 mod exported_keep;
 mod influx;
+mod plan;
 mod report;
 mod schema_files;
 mod sender;
@@ -11,12 +12,13 @@ mod server;
 
 use std::process::ExitCode;
 
-use import::{DataFile, Options, PointFile, Source};
+use import::{DataFile, Options, PointFile, Reporter, Source};
 use model::{Code, Result, TimeUnit};
 use tool_common::connect::shared;
 use tool_common::{print_error, unix_time_ns};
 
 pub use args::ImportArgs;
+use plan::PlanPrinter;
 use report::Progress;
 use server::Remote;
 
@@ -54,9 +56,15 @@ async fn import_files(imports: Vec<ImportArgs>) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn import_file(ImportArgs { file, into, options, connect, .. }: ImportArgs) -> Result<ExitCode> {
-    let is_dry_run = options.dry_run;
-    let (source, options) = (Source::open(&file)?, Options { into: into.name, ..options });
+async fn import_file(args: ImportArgs) -> Result<ExitCode> {
+    let ImportArgs { file, into, print_plan, plan, options, connect, .. } = args;
+    let is_dry_run = options.dry_run || print_plan;
+    let options = Options { into: into.name, dry_run: is_dry_run, ..options };
+    let options = match plan {
+        Some(path) => plan::apply(&path, options)?,
+        None => options,
+    };
+    let source = Source::open(&file)?;
     let now_s = || unix_time_ns() / 1_000_000_000;
     let summary = if options.into.table.is_empty() {
         let file = match PointFile::open(source, options) {
@@ -80,7 +88,11 @@ async fn import_file(ImportArgs { file, into, options, connect, .. }: ImportArgs
             && server.0.writer(&database, &table).await.is_err_and(|error| {
                 matches!(error.code(), Code::DatabaseNotExist | Code::TableNotExist | Code::StableNotExist)
             });
-        let summary = tokio::task::block_in_place(|| data.import(&server, &Progress::new(), now_s()))?;
+        let summary = tokio::task::block_in_place(|| {
+            let progress = Progress::new();
+            let reporter: &dyn Reporter = if print_plan { &PlanPrinter(&progress) } else { &progress };
+            data.import(&server, reporter, now_s())
+        })?;
         if gets_keep && summary.error.is_none() {
             exported_keep::restore(&server.0, &file, &database, &table, now_s()).await;
         }

@@ -183,6 +183,14 @@ impl Reporter for Recorder<'_> {
         }
     }
 
+    fn plan(&self, text: &dyn Fn() -> Result<String>) -> Result<()> {
+        let mut report = self.report.borrow_mut();
+        if report.is_preview {
+            report.plan = text()?;
+        }
+        Ok(())
+    }
+
     fn loading(&self, _: u64) {
         *self.is_writing.lock() = !self.report.borrow().is_preview;
     }

@@ -22,6 +22,8 @@ pub(super) struct Report {
     /// Whether the table existed before.
     pub has_table: bool,
     pub sample: Sample,
+    /// As `--print-plan` writes it. Empty if the preview stopped earlier.
+    pub plan: String,
     pub notes: Vec<String>,
     pub rejected: Vec<Error>,
     /// `None` if it stopped before the rows were loaded.
@@ -50,6 +52,12 @@ impl Report {
             @if !notes.is_empty() {
                 h3 { "Notes" }
                 ul.notes { @for note in notes { li { (note) } } }
+            }
+            @if !self.plan.is_empty() {
+                (ui::fold("plan", "Plan", html! {
+                    p.muted { "To change names or types, save and edit this text, and pass it to " code { "tidemark import --plan" } "." }
+                    pre { (self.plan) }
+                }))
             }
         }
     }
