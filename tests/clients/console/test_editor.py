@@ -192,6 +192,8 @@ def test_an_upload_keeps_to_the_table_the_privileges_and_the_limit(http, sql, pl
         assert answer["isValid"], answer["markup"]
     stored = root.get("/table", result=root.result("SELECT k FROM plant.keyed WHERE id = 7 ORDER BY ts, k")).text
     assert re.findall(r">([abc])<", stored) == ["c", "a", "b"]
+    preview = upload(root, content, table="keyed", write="false").json()["markup"]
+    assert "tags = [&quot;id&quot;]" in preview and "v = &quot;FLOAT&quot;" in preview
 
     # The refusal does not wait for the body.
     host, port = http.rsplit(":", 1)

@@ -43,6 +43,7 @@ fn a_plan_that_does_not_apply_is_refused() {
     let fixture = Fixture::new();
     let path = fixture.save_plan("\ntz = 'Mars'");
     fixture.load(FILE, &["--plan", &path]).is_refused(&["line=2 tz: `Mars` is not a time zone"]);
+    fixture.load(FILE, &["--plan", &fixture.save_plan("")]).is_refused(&["plan.toml is empty"]);
     fixture.load(FILE, &["--plan", "missing.toml"]).is_refused(&["cannot read: path=missing.toml"]);
     let (status, stderr) = import(&fixture.server, "points", "m v=1\n", &["--into", "d", "--print-plan"]);
     assert!(status == 2 && stderr.contains("--into DB.TABLE"), "{stderr}");

@@ -20,7 +20,7 @@ const NAMED_PERIODS_MIN: usize = 2;
 /// Whether the column seems to hold the periods of a day.
 pub fn is_in(input: &Input, column: &ColumnProfile) -> Result<bool> {
     let name = input.name(column.index);
-    let is_named = TimeName::of(name).max(TimeName::of(name.trim_end_matches('s'))) > TimeName::No;
+    let is_named = TimeName::of(name).max(TimeName::of(name.trim_end_matches(['s', 'S']))) > TimeName::No;
     has_periods(input, column, if is_named { NAMED_PERIODS_MIN } else { UNNAMED_PERIODS_MIN })
 }
 

@@ -142,6 +142,7 @@ fn evaluate(mut rows: Vec<Record>, dialect: Dialect, args: &Options) -> Option<(
         unit_lines: [unit_lines, level_lines].concat(),
         width: header.map_or(sample.width, |header| header.used().max(labeled)),
         row_width: sample.width,
+        omits_last: false,
         selected: None,
         time_column: sample.time_column,
     };

@@ -1,5 +1,6 @@
 //! Works out how the input is written. Flags override detection; data with two readings is an error that names the flag.
 
+mod choices;
 mod clock_ranges;
 mod csv_layout;
 mod date_order;
@@ -30,10 +31,9 @@ mod zone;
 
 use model::{Code, Error, Result};
 
-use super::message::{bad_line, excerpt, list};
+use super::message::{excerpt, list};
 use super::options::Options;
 use super::parse::calendar::month_start;
-use super::read::csv_table::CsvLayout;
 use super::read::{Input, influx, nem12};
 use super::table::Table;
 pub(super) use detected::Detected;
@@ -153,9 +153,9 @@ fn assign_roles(
     influx::add_value_columns(&mut input, table)?;
     input.time_parts = names::of_flag(&input, &args.origin("ts"), &args.ts)?;
     let tags = names::of_flag(&input, &args.origin("tags"), &args.tags)?;
-    apply_choices(&mut input, args)?;
+    choices::apply(&mut input, args)?;
     let mut profile = Profile::of(&input, args, &tags)?;
-    check_width(&input, &profile)?;
+    header_shape::check_width(&input, &profile)?;
     notes.extend(input.csv().and_then(header_names::repeats_note));
     let mut ignored = side_by_side::select(&mut input, &profile)?;
     if !ignored.is_empty() {
@@ -198,55 +198,6 @@ fn assign_roles(
     names::check_positions(&input, &values)?;
     notes.extend(names::ignored_note(&input, &ignored));
     Ok(Detected { input, profile, time, offset: None, tags, values })
-}
-
-/// Gives each column what the plan says about it.
-fn apply_choices(input: &mut Input, args: &Options) -> Result<()> {
-    let mut choices = vec![None; input.names.len()];
-    let key = |(column, name): (usize, &String)| {
-        if name.is_empty() { names::numbered(column) } else { name.clone() }
-    };
-    let keys: Vec<_> = input.names.iter().enumerate().map(key).collect();
-    for choice in &args.plan.columns {
-        let error = |what: &str| {
-            let detail = format!(
-                "plan={} line={} column {} {what}",
-                args.plan.file,
-                choice.line,
-                excerpt(&choice.column)
-            );
-            Error::with(Code::InvalidParameters, detail)
-        };
-        let column = names::position(keys.iter(), &choice.column).ok_or_else(|| {
-            error(&format!("is not in {}", input.file())).hint(format!(
-                "remove the line, or use one of {}; `name` renames a column",
-                list(&keys, ", ")
-            ))
-        })?;
-        if choice.name.as_deref() == Some(names::TBNAME) {
-            return Err(error("cannot be named tbname").hint(format!(
-                "to name the child tables, add name = \"{{{}}}\" above [columns]",
-                excerpt(&choice.column)
-            )));
-        }
-        if choices.get_mut(column).and_then(|slot| slot.replace(choice.clone())).is_some() {
-            return Err(error("is listed twice").hint("remove one of the lines"));
-        }
-        input.units.extend(choice.unit.clone().map(|unit| (column, unit)));
-    }
-    input.choices = choices;
-    Ok(())
-}
-
-/// Refuses a header that fits no line. Nothing tells which of its names go with the cells.
-fn check_width(input: &Input, profile: &Profile) -> Result<()> {
-    let is_misfit =
-        |csv: &&CsvLayout| csv.has_header && csv.time_column.is_some() && csv.row_width != csv.width;
-    let Some(csv) = input.csv().filter(is_misfit).filter(|_| profile.rows == 0) else { return Ok(()) };
-    let what = format!("has {} names, but the lines below it have {} cells", csv.width, csv.row_width);
-    Err(bad_line(input.file(), csv.first.line, &what).hint(
-        "give the header one name for each cell, or load the cells as column_N with --header-line 0 --on-error skip",
-    ))
 }
 
 /// Unnamed columns that are empty or hold the row index of pandas or R.

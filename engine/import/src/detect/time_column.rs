@@ -457,13 +457,13 @@ impl<'a> Chooser<'a> {
         let mut text = format!(
             "no time column found: file={} columns={}",
             self.input.file(),
-            list(&self.input.names, ",")
+            list((0..self.input.names.len()).map(|column| names::label(self.input, column)), ",")
         );
         let likely =
             self.having(|column| self.rank(column) > TimeName::No || self.is_unreadable_time(column));
         let named = likely.iter().copied().rev().max_by_key(|column| self.rank(column));
         let place = |column: &ColumnProfile| {
-            let (name, first) = (excerpt(self.input.name(column.index)), column.first.as_ref()?);
+            let (name, first) = (self.list(&[column]), column.first.as_ref()?);
             Some(format!(" line={} column={name} value={}", first.line, first.text))
         };
         // A weekday or a month alone is no date in any format.
@@ -472,8 +472,13 @@ impl<'a> Chooser<'a> {
         let is_nested = |column: &ColumnProfile| first_value(column).starts_with(['{', '[']);
         let is_document =
             || self.columns.iter().all(|column| column.values <= 1) && !self.having(is_nested).is_empty();
-        let hint = if matches!(self.input.format, Format::JsonLines)
-            && likely.map_or_else(is_document, is_nested)
+        let hint = if let Some(dates) = self.having(|column| column.times.is_compact()).first() {
+            text.extend(place(dates));
+            let has_header = self.input.csv().is_none_or(|csv| csv.has_header);
+            let names =
+                if has_header { "" } else { "; if a comment has the names, give --header-line first" };
+            format!("if this is a date, give --ts {}{names}", shell_word(&self.list(&[dates])))
+        } else if matches!(self.input.format, Format::JsonLines) && likely.map_or_else(is_document, is_nested)
         {
             RESHAPE_HINT.to_owned()
         } else if self.input.sheet.is_some() && likely.is_none() {

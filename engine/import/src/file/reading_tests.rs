@@ -99,7 +99,7 @@ fn a_column_of_periods_is_the_time_of_day() {
     ] {
         let rows = ["2026-01-25T22:00+01:00|1", "2026-01-25T23:00+01:00|2"];
         loads(&format!("Date;Hours;v\n25-01-2026;{first};1\n25-01-2026;{second};2\n"), "", &rows);
-        let ambiguous = format!("Date;Hours;v\n01-02-2026;{first};1\n01-02-2026;{second};2\n");
+        let ambiguous = format!("DATE;HOURS;v\n01-02-2026;{first};1\n01-02-2026;{second};2\n");
         loads(
             &ambiguous,
             &advised_format(&ambiguous),
@@ -155,18 +155,33 @@ fn an_advised_time_format_reads_the_file() {
 
 #[test]
 fn a_header_that_fits_no_line_is_named() {
-    for header in ["ts,a,b,c", "ts,a"] {
-        let file = format!("{header}\n2026-01-01,1,2\n2026-01-02,3,4\n");
+    let file = |header: &str| format!("{header}\n2026-01-01,1,2\n2026-01-02,3,4\n");
+    for header in ["ts,a,b,c,d", "ts,a"] {
         says(
-            &file,
-            "names, but the lines below it have 3 cells; give the header one name for each cell, or load",
+            &file(header),
+            "but the lines below it have 3 cells; give the header one name for each cell; --header-line 0",
         );
         loads(
-            &file,
+            &file(header),
             "--header-line 0 --on-error skip",
             &["2026-01-01T00:00+01:00|1|2", "2026-01-02T00:00+01:00|3|4"],
         );
     }
+    let file = file("time_utc,a,b,zone|FI");
+    let refused = says(&file, "line=1 has 4 names");
+    let planned = preview(&file, "", refused.said.split('`').nth(1).unwrap());
+    assert_eq!(planned.rows, ["2026-01-01T01:00+01:00|1|2", "2026-01-02T01:00+01:00|3|4"]);
+    assert_eq!(preview(&file, "", &planned.plan).counts, Some([2, 0, 0]));
+}
+
+#[test]
+fn numbers_that_may_be_dates_are_offered() {
+    let file = "# STN,YYYYMMDD,TG\n260,20260101,61\n260,20260102,73\n";
+    says(file, "give --ts column_2; if a comment has the names, give --header-line first");
+    let rows = ["2026-01-01T00:00+01:00|260|61", "2026-01-02T00:00+01:00|260|73"];
+    loads(file, "--ts column_2", &rows);
+    assert!(preview(file, "--header-line 1", "").said.contains("give --ts YYYYMMDD\n"));
+    loads(file, "--header-line 1 --ts YYYYMMDD", &rows);
 }
 
 #[test]

@@ -63,18 +63,25 @@ impl TimeFormat {
             Self::Pattern(pattern, _) => pattern
                 .read(text)
                 .or_else(|| pattern.read(period_start(text)?))
-                .or_else(|| end_of_day(pattern, text))
-                .or_else(|| pattern.read(&with_plain_meridiem(text)?))
-                .or_else(|| {
-                    let ClockRange { start, minutes, .. } = ClockRange::parse(text)?;
-                    pattern.read(start).or_else(|| pattern.read(&[start, minutes].concat()))
-                })
+                .or_else(|| read_respelled(pattern, text))
                 .map(|(time, offset)| WallTime::of(time, offset)),
             Self::Unix(unit) => WallTime::from_unix_ns(unit.to_ns(&number()?)?),
             Self::Excel => by_serial(number()?.parse().ok()?),
             Self::Month => month_start(text),
         }
     }
+}
+
+/// Reads the spellings of a time of day for which `strftime` has no field.
+fn read_respelled(pattern: &TimePattern, text: &str) -> Option<(NaiveDateTime, Option<i32>)> {
+    // Detection tries the pattern on the cells of every column.
+    if text.len() < "1/2/26 1a".len() || !text.as_bytes().contains(&b' ') {
+        return None;
+    }
+    end_of_day(pattern, text).or_else(|| pattern.read(&with_plain_meridiem(text)?)).or_else(|| {
+        let ClockRange { start, minutes, .. } = ClockRange::parse(text)?;
+        pattern.read(start).or_else(|| pattern.read(&[start, minutes].concat()))
+    })
 }
 
 /// Meters write `24:00`, which `%H` does not read.

@@ -7,9 +7,10 @@ const UNIT_CHARS_MAX: usize = 8;
 const CURRENCIES: [char; 4] = ['$', '€', '£', '¥'];
 const SIGNS: [char; 9] = ['°', 'º', '℃', '℉', '%', '‰', 'µ', '²', '³'];
 const PREFIXES: [&str; 7] = ["", "k", "M", "G", "h", "c", "m"];
+/// Durations are left out, because `15 min` is usually a label.
 const SYMBOLS: &[&str] = &[
-    "W", "Wh", "VA", "var", "varh", "V", "A", "Ah", "Hz", "Pa", "bar", "m", "m3", "g", "l", "L", "s", "min",
-    "h", "J", "K", "B", "lx", "dB", "dBm", "ppm", "ppb", "rpm", "mph", "in", "inHg",
+    "W", "Wh", "VA", "var", "varh", "V", "A", "Ah", "Hz", "Pa", "bar", "m", "m3", "g", "l", "L", "J", "K",
+    "B", "lx", "dB", "dBm", "ppm", "ppb", "rpm", "mph", "in", "inHg",
 ];
 
 /// The short text beside a number.

@@ -93,7 +93,7 @@ impl Printer<'_> {
             .unwrap_or_else(|| names::numbered(column))
     }
 
-    /// `None` if there is nothing to say, as of a column without values.
+    /// `None` if `ts` says all about the column.
     fn column(&self, column: usize) -> Option<Value> {
         let Detected { input, tags, values, .. } = self.detected;
         if ![&input.time_parts, tags, values].iter().any(|used| used.contains(&column)) {
@@ -110,7 +110,8 @@ impl Printer<'_> {
             ("unit", input.unit(column).map(str::to_owned)),
         ];
         match entries {
-            [(_, None), (_, data_type), (_, None)] => data_type.map(Value::from),
+            [(_, None), (_, Some(data_type)), (_, None)] => Some(data_type.into()),
+            [(_, None), (_, None), (_, None)] if input.time_parts.contains(&column) => None,
             _ => {
                 let entries =
                     entries.into_iter().filter_map(|(key, text)| Some((key.to_owned(), Value::from(text?))));

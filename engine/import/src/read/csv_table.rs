@@ -56,6 +56,8 @@ pub struct CsvLayout {
     pub width: usize,
     /// The usual number of cells in the first rows.
     pub row_width: usize,
+    /// Whether the rows have no cell for the last name, because the plan skips it.
+    pub omits_last: bool,
     /// A column in which data rows have a time.
     pub time_column: Option<usize>,
     /// Of tables side by side, the columns of the one that is read.
@@ -76,6 +78,7 @@ impl CsvLayout {
             unit_lines,
             width,
             row_width: width,
+            omits_last: false,
             time_column,
             selected: None,
         }
@@ -282,7 +285,8 @@ impl CsvTable {
             && !(self.reader.lines.line_end().is_empty() && self.previous_time.is_empty());
         // Utilities that use Opower end a line before its empty `NOTES`. Elsewhere, a last line may be cut off.
         let lacks_note = record.len() + 1 == width
-            && is_one_of(self.layout.first.cell(record.len()).trimmed(), NOTE_WORDS)
+            && (self.layout.omits_last
+                || is_one_of(self.layout.first.cell(record.len()).trimmed(), NOTE_WORDS))
             && (self.omits_notes || !self.reader.lines.line_end().is_empty());
         self.omits_notes |= lacks_note;
         let fits = is_complete || ends_with_time || lacks_note;

@@ -63,7 +63,7 @@ pub struct ImportArgs {
     pub plan: Option<String>,
     /// How the file is read
     #[command(flatten)]
-    pub options: Options,
+    pub options: Box<Options>,
     /// How InfluxDB is read
     #[command(flatten)]
     pub influx: Box<InfluxArgs>,

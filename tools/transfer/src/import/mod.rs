@@ -59,7 +59,7 @@ async fn import_files(imports: Vec<ImportArgs>) -> Result<ExitCode> {
 async fn import_file(args: ImportArgs) -> Result<ExitCode> {
     let ImportArgs { file, into, print_plan, plan, options, connect, .. } = args;
     let is_dry_run = options.dry_run || print_plan;
-    let options = Options { into: into.name, dry_run: is_dry_run, ..options };
+    let options = Options { into: into.name, dry_run: is_dry_run, ..*options };
     let options = match plan {
         Some(path) => plan::apply(&path, options)?,
         None => options,

@@ -10,7 +10,13 @@ use super::report::Progress;
 /// Completes `options` with the plan at `path`.
 pub(super) fn apply(path: &str, options: Options) -> Result<Options> {
     let text = text_file::read(path, Code::InvalidParameters, "give --plan a file that --print-plan wrote")?;
-    options.with_plan(text_file::name(path), &text)
+    let name = text_file::name(path);
+    // A shell leaves an empty file if `--print-plan` fails.
+    if text.trim().is_empty() {
+        return Err(Error::with(Code::InvalidParameters, format!("plan={name} is empty"))
+            .hint("run --print-plan again, with the flags that its error asks for"));
+    }
+    options.with_plan(name, &text)
 }
 
 /// Reports as usual, and prints the plan on stdout.
