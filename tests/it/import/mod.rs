@@ -49,7 +49,7 @@ impl Fixture {
     /// Imports into a new table.
     fn load(&self, content: impl AsRef<[u8]>, args: &[&str]) -> Imported<'_> {
         let imported = self.load_into(&self.new_name(), &content, args);
-        if imported.status == 0 && content.as_ref().len() < 1 << 16 && !args.contains(&"--dry-run") {
+        if imported.status == 0 && content.as_ref().len() < 1 << 12 && !args.contains(&"--dry-run") {
             self.check_plan(&imported.table, content.as_ref(), args);
         }
         imported

@@ -21,7 +21,13 @@ const NAMED_PERIODS_MIN: usize = 2;
 pub fn is_in(input: &Input, column: &ColumnProfile) -> Result<bool> {
     let name = input.name(column.index);
     let is_named = TimeName::of(name).max(TimeName::of(name.trim_end_matches(['s', 'S']))) > TimeName::No;
-    has_periods(input, column, if is_named { NAMED_PERIODS_MIN } else { UNNAMED_PERIODS_MIN })
+    let is_bare =
+        column.first.as_ref().is_some_and(|first| first.text.starts_with(|c: char| c.is_ascii_digit()));
+    match (is_named, is_bare) {
+        (true, _) => has_periods(input, column, NAMED_PERIODS_MIN),
+        (false, true) => has_periods(input, column, UNNAMED_PERIODS_MIN),
+        (false, false) => Ok(false),
+    }
 }
 
 /// If the time ends in such a period, makes the input remove its end, and returns a note.

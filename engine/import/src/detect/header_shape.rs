@@ -1,15 +1,10 @@
-//! Headers that do not have one name above each cell of the data.
-
-use model::Result;
+//! Rewrites headers that do not have one name above each cell of the data.
 
 use super::header::Sample;
 use super::names::TimeName;
-use super::profile::Profile;
-use crate::message::{bad_line, printable};
 use crate::options::Options;
 use crate::parse::calendar::is_time_of_day;
-use crate::read::Input;
-use crate::read::csv_table::{CsvLayout, has_values};
+use crate::read::csv_table::has_values;
 use crate::read::record::{Kind, Record};
 
 /// Merges the two levels of names that pandas writes above the name of the index. Returns the lines removed.
@@ -56,22 +51,4 @@ pub fn align(rows: &mut [Record], delimiter: u8, args: &Options) {
         // The space inside the time splits it in two.
         header.insert_blank(time + 1);
     }
-}
-
-/// Refuses a header that fits no line. Nothing tells which of its names go with the cells.
-pub fn check_width(input: &Input, profile: &Profile) -> Result<()> {
-    let is_misfit =
-        |csv: &&CsvLayout| csv.has_header && csv.time_column.is_some() && csv.row_width != csv.width;
-    let Some(csv) = input.csv().filter(is_misfit).filter(|_| profile.rows == 0) else { return Ok(()) };
-    let what = format!("has {} names, but the lines below it have {} cells", csv.width, csv.row_width);
-    let remedy = if csv.row_width + 1 == csv.width {
-        let last = printable(toml::Value::from(input.name(csv.row_width)).to_string().chars());
-        format!(
-            "if only the last name has no cells, give --plan a file with the line `columns.{last} = \"skip\"`"
-        )
-    } else {
-        "--header-line 0 --on-error skip loads the cells as column_N, and needs --tz if the header names a zone".to_owned()
-    };
-    Err(bad_line(input.file(), csv.first.line, &what)
-        .hint(format!("give the header one name for each cell; {remedy}")))
 }

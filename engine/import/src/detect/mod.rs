@@ -9,6 +9,7 @@ pub(super) mod encoding;
 pub(super) mod exported;
 mod extent;
 mod format;
+mod format_advice;
 mod header;
 mod header_names;
 mod header_shape;
@@ -155,7 +156,6 @@ fn assign_roles(
     let tags = names::of_flag(&input, &args.origin("tags"), &args.tags)?;
     choices::apply(&mut input, args)?;
     let mut profile = Profile::of(&input, args, &tags)?;
-    header_shape::check_width(&input, &profile)?;
     notes.extend(input.csv().and_then(header_names::repeats_note));
     let mut ignored = side_by_side::select(&mut input, &profile)?;
     if !ignored.is_empty() {

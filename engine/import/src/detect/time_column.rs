@@ -3,19 +3,17 @@
 use model::{Code, Error, Precision, Result, Zone, parse_timestamp};
 use sql::collisions::Identifier;
 
-use super::clock_ranges;
 use super::extent::Extent;
 use super::hour_numbers::{self, HourNumbers};
 use super::json_wrapper::RESHAPE_HINT;
 use super::keys::Keys;
 use super::names::{self, TimeName};
 use super::profile::{ColumnProfile, Profile};
+use super::{clock_ranges, format_advice};
 use crate::message::{excerpt, list, shell_word};
 use crate::parse::calendar::{self, Calendar, DateOrder};
 use crate::parse::number::is_number;
-use crate::parse::time_format::TimeFormat;
 use crate::parse::{SECONDS_PER_DAY, is_one_of};
-use crate::read::block::Block;
 use crate::read::{Format, Input};
 use crate::table::Table;
 
@@ -478,6 +476,11 @@ impl<'a> Chooser<'a> {
             let names =
                 if has_header { "" } else { "; if a comment has the names, give --header-line first" };
             format!("if this is a date, give --ts {}{names}", shell_word(&self.list(&[dates])))
+        } else if let Some((column, hint)) =
+            self.columns.iter().find_map(|column| Some((*column, format_advice::of(self.input, column)?)))
+        {
+            text.extend(place(column));
+            hint
         } else if matches!(self.input.format, Format::JsonLines) && likely.map_or_else(is_document, is_nested)
         {
             RESHAPE_HINT.to_owned()
@@ -498,37 +501,14 @@ impl<'a> Chooser<'a> {
                     shell_word(&name)
                 ),
                 false if is_clock(column) => NO_DATES_HINT.to_owned(),
-                false => self.format_hint(column).unwrap_or_else(|| {
-                    "correct the value, or describe it with --time-format; --ts selects another column"
-                        .to_owned()
-                }),
+                false => "correct the value, or describe it with --time-format; --ts selects another column"
+                    .to_owned(),
             }
         } else {
             text.extend(named.and_then(place));
             NO_DATES_HINT.to_owned()
         };
         Error::text(Code::CsvCell, text).hint(hint)
-    }
-
-    /// Names the patterns that read most of the first cells of `column`.
-    fn format_hint(&self, column: &ColumnProfile) -> Option<String> {
-        let mut block = Block::default();
-        self.input.reader().ok()?.next(&mut block).ok()?;
-        let reads = |pattern: &String| {
-            let cells = (0..block.rows()).map(|row| block.row(row).cell(column.index).trimmed());
-            let Ok(format) = pattern.parse::<TimeFormat>() else { return false };
-            cells.filter(|cell| format.parse(cell).is_some()).count() * 10 > block.rows() * 9
-        };
-        let value = first_value(column);
-        let starts_with_year =
-            value.split(|c: char| !c.is_ascii_digit()).find(|field| !field.is_empty())?.len() == 4;
-        let orders = if starts_with_year { &[DateOrder::Ymd][..] } else { &[DateOrder::Dmy, DateOrder::Mdy] };
-        let patterns = orders.iter().map(|order| calendar::pattern(value, *order)).filter(reads);
-        let patterns: Vec<_> = patterns.map(|pattern| shell_word(&pattern)).collect();
-        // The pattern would take the name of a zone for mere text.
-        let zone =
-            if value.ends_with(char::is_alphabetic) { ", with --tz if the value names a zone" } else { "" };
-        (!patterns.is_empty()).then(|| format!("give --time-format {}{zone}", patterns.join(" or ")))
     }
 
     fn having(&self, test: impl Fn(&ColumnProfile) -> bool) -> Vec<&'a ColumnProfile> {

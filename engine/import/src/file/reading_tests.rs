@@ -94,11 +94,13 @@ fn a_column_of_periods_is_the_time_of_day() {
     for [first, second] in [
         ["22 - 23", "23 - 00"],
         ["22-23", "23-24"],
+        ["Kl. 22-23", "Kl. 23-00"],
         ["22:00-23:00", "23:00-00:00"],
         ["22:00 - 23:00", "23:00 - 00:00"],
     ] {
         let rows = ["2026-01-25T22:00+01:00|1", "2026-01-25T23:00+01:00|2"];
         loads(&format!("Date;Hours;v\n25-01-2026;{first};1\n25-01-2026;{second};2\n"), "", &rows);
+        let [first, second] = [first, second].map(|period| period.trim_start_matches("Kl. "));
         let ambiguous = format!("DATE;HOURS;v\n01-02-2026;{first};1\n01-02-2026;{second};2\n");
         loads(
             &ambiguous,
@@ -142,7 +144,7 @@ fn an_advised_time_format_reads_the_file() {
         ["1/2/26 4:00a", "1/2/26 4:00p"],
         ["01/02/2026 4:00 a.m.", "01/02/2026 4:00 p.m."],
     ] {
-        let file = format!("Time;v\n{first};1\n{second};2\n");
+        let file = format!("Tid;v\n{first};1\n{second};2\n");
         let flags = advised_format(&file).replace("%y/%m/%d", "%d/%m/%y");
         loads(&file, &flags, &["2026-02-01T04:00+01:00|1", "2026-02-01T16:00+01:00|2"]);
     }
@@ -157,10 +159,7 @@ fn an_advised_time_format_reads_the_file() {
 fn a_header_that_fits_no_line_is_named() {
     let file = |header: &str| format!("{header}\n2026-01-01,1,2\n2026-01-02,3,4\n");
     for header in ["ts,a,b,c,d", "ts,a"] {
-        says(
-            &file(header),
-            "but the lines below it have 3 cells; give the header one name for each cell; --header-line 0",
-        );
+        says(&file(header), "if the header on line 1 is wrong, --header-line 0 --on-error skip loads");
         loads(
             &file(header),
             "--header-line 0 --on-error skip",
@@ -168,7 +167,7 @@ fn a_header_that_fits_no_line_is_named() {
         );
     }
     let file = file("time_utc,a,b,zone|FI");
-    let refused = says(&file, "line=1 has 4 names");
+    let refused = says(&file, "line=2 cells=3 expected=4");
     let planned = preview(&file, "", refused.said.split('`').nth(1).unwrap());
     assert_eq!(planned.rows, ["2026-01-01T01:00+01:00|1|2", "2026-01-02T01:00+01:00|3|4"]);
     assert_eq!(preview(&file, "", &planned.plan).counts, Some([2, 0, 0]));

@@ -10,7 +10,7 @@ use super::csv::CsvReader;
 use super::csv_rows;
 use super::lines::{Lines, valid_text};
 use super::record::{Cell, Kind, Next, Record};
-use crate::message::{bad_line, list};
+use crate::message::{bad_line, list, printable};
 use crate::parse::calendar::Calendar;
 use crate::parse::is_one_of;
 use crate::parse::number::is_number;
@@ -98,6 +98,25 @@ impl CsvLayout {
             name => has(name),
         };
         has_names && record.used() > 1 && !has_values(record)
+    }
+
+    /// The remedy for a line with another number of `cells`. If most lines are like it, skipping them is none.
+    fn width_hint(&self, cells: usize) -> String {
+        let remedy = if !self.has_header || cells != self.row_width {
+            "--on-error skip leaves such lines out".to_owned()
+        } else if cells + 1 == self.width {
+            let last = printable(toml::Value::from(self.first.cell(cells).trimmed()).to_string().chars());
+            format!(
+                "if the header's last name has no cells, give --plan a file with the line `columns.{last} = \"skip\"`"
+            )
+        } else {
+            let line = self.first.line;
+            format!(
+                "if the header on line {line} is wrong, --header-line 0 --on-error skip loads the cells as column_N, \
+                 but needs --tz for a zone in the header"
+            )
+        };
+        format!("give one cell per column, and quote cells that contain the delimiter; {remedy}")
     }
 
     /// Whether this is a query result of InfluxDB.
@@ -320,7 +339,7 @@ impl CsvTable {
         } else {
             Ok(Next::Bad(
                 bad_line(file, record.line, &format!("cells={} expected={width}", record.len()))
-                    .hint("give one cell per column, and quote cells that contain the delimiter; --on-error skip leaves such lines out"),
+                    .hint(self.layout.width_hint(record.len())),
             ))
         }
     }

@@ -69,7 +69,11 @@ impl Input {
             block.edit(*column, |cell| unit::remove(cell, text));
         }
         if let Some(column) = self.clock_ranges {
-            block.edit(column, |cell| ClockRange::parse(cell).map(|range| [range.start, range.minutes]));
+            // Beside a column of dates, a word before the period, as in `Kl. 00-01`, says nothing.
+            let is_word = |c: char| self.time_parts.len() > 1 && !c.is_ascii_digit();
+            block.edit(column, |cell| {
+                ClockRange::parse(cell).map(|range| [range.start.trim_start_matches(is_word), range.minutes])
+            });
         }
         block.join(&self.time_parts, self.time_suffix);
         block.pad();
