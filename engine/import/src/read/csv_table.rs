@@ -10,7 +10,7 @@ use super::csv::CsvReader;
 use super::csv_rows;
 use super::lines::{Lines, valid_text};
 use super::record::{Cell, Kind, Next, Record};
-use crate::message::{bad_line, list};
+use crate::message::{bad_line, list, printable};
 use crate::parse::calendar::Calendar;
 use crate::parse::is_one_of;
 use crate::parse::number::is_number;
@@ -48,10 +48,16 @@ pub struct CsvLayout {
     /// The rows of words directly above and below the header; empty if there are none.
     pub above: Box<Record>,
     pub below: Box<Record>,
+    /// In a table that is aligned by spaces, the word above each name; empty if the names take one line.
+    pub upper_words: Vec<String>,
     /// Lines of units or further names below the header.
     pub unit_lines: Vec<u64>,
     /// Number of columns.
     pub width: usize,
+    /// The usual number of cells in the first rows.
+    pub row_width: usize,
+    /// Whether the rows have no cell for the last name, because the plan skips it.
+    pub omits_last: bool,
     /// A column in which data rows have a time.
     pub time_column: Option<usize>,
     /// Of tables side by side, the columns of the one that is read.
@@ -68,8 +74,11 @@ impl CsvLayout {
             has_header: true,
             above,
             below,
+            upper_words: Vec::new(),
             unit_lines,
             width,
+            row_width: width,
+            omits_last: false,
             time_column,
             selected: None,
         }
@@ -89,6 +98,25 @@ impl CsvLayout {
             name => has(name),
         };
         has_names && record.used() > 1 && !has_values(record)
+    }
+
+    /// The remedy for a line with another number of `cells`. If most lines are like it, skipping them is none.
+    fn width_hint(&self, cells: usize) -> String {
+        let remedy = if !self.has_header || cells != self.row_width {
+            "--on-error skip leaves such lines out".to_owned()
+        } else if cells + 1 == self.width {
+            let last = printable(toml::Value::from(self.first.cell(cells).trimmed()).to_string().chars());
+            format!(
+                "if the header's last name has no cells, give --plan a file with the line `columns.{last} = \"skip\"`"
+            )
+        } else {
+            let line = self.first.line;
+            format!(
+                "if the header on line {line} is wrong, --header-line 0 --on-error skip loads the cells as column_N, \
+                 but needs --tz for a zone in the header"
+            )
+        };
+        format!("give one cell per column, and quote cells that contain the delimiter; {remedy}")
     }
 
     /// Whether this is a query result of InfluxDB.
@@ -276,7 +304,8 @@ impl CsvTable {
             && !(self.reader.lines.line_end().is_empty() && self.previous_time.is_empty());
         // Utilities that use Opower end a line before its empty `NOTES`. Elsewhere, a last line may be cut off.
         let lacks_note = record.len() + 1 == width
-            && is_one_of(self.layout.first.cell(record.len()).trimmed(), NOTE_WORDS)
+            && (self.layout.omits_last
+                || is_one_of(self.layout.first.cell(record.len()).trimmed(), NOTE_WORDS))
             && (self.omits_notes || !self.reader.lines.line_end().is_empty());
         self.omits_notes |= lacks_note;
         let fits = is_complete || ends_with_time || lacks_note;
@@ -310,7 +339,7 @@ impl CsvTable {
         } else {
             Ok(Next::Bad(
                 bad_line(file, record.line, &format!("cells={} expected={width}", record.len()))
-                    .hint("give one cell per column, and quote cells that contain the delimiter; --on-error skip leaves such lines out"),
+                    .hint(self.layout.width_hint(record.len())),
             ))
         }
     }
