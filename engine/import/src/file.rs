@@ -1,5 +1,12 @@
 //! The steps of an import: detect, plan, create or widen what the file needs, load.
 
+#[cfg(test)]
+mod plan_tests;
+#[cfg(test)]
+mod reading_tests;
+#[cfg(test)]
+pub(crate) mod testing;
+
 use client::Column;
 use model::Result;
 
@@ -8,14 +15,15 @@ use crate::detect::{self, Detected};
 use crate::load::{self, Destination, Job, StoredChildren};
 use crate::options::Options;
 use crate::other_device;
-use crate::plan::child_name::Naming;
-use crate::plan::{Plan, new_table};
+use crate::plan::{Plan, new_table, print, units};
 use crate::read::Input;
 use crate::read::source::Source;
 use crate::report::{self, Reporter, Summary};
 use crate::sample::Sample;
 use crate::table::{Database, Table};
 use crate::target::{Server, Target};
+
+const LOGGED_AT_ONCE: usize = 1_000;
 
 /// A file whose format is known.
 pub struct DataFile {
@@ -55,9 +63,10 @@ impl DataFile {
         let existing = Target::new(server, &args).table()?;
         args.server_zone = server.zone()?;
         let mut detected = detect::columns(input, &mut args, existing.as_ref(), &mut notes)?;
-        if existing.is_none() && !reporter.offers_tags() {
+        if existing.is_none() && !args.states_tags() && !reporter.offers_tags() {
             notes.extend(load::overwrites::choose_tags(&mut detected, &mut args, now_s)?);
         }
+        notes.extend(units::remove(&mut detected, &args, existing.as_ref())?);
         notes.extend(detect::totals::leave_out(&mut detected, &args, existing.as_ref())?);
         let import = Import { args: &args, target: Target::new(server, &args), reporter, detected, notes };
         let job = match &existing {
@@ -87,6 +96,12 @@ impl Import<'_> {
         Ok(job)
     }
 
+    /// Offers the final plan and its first rows.
+    fn show(&self, job: &Job<'_>) -> Result<()> {
+        self.reporter.planned(&|rows| Sample::of_job(job, rows));
+        self.reporter.plan(&|| print::text(&self.detected, &job.plan, self.args))
+    }
+
     fn prepare_existing(&self, stored: &Table) -> Result<Job<'_>> {
         let Self { args, reporter, detected, .. } = self;
         let mut table = new_table::extended(detected, args, stored)?;
@@ -96,7 +111,8 @@ impl Import<'_> {
             widened.iter().for_each(|column| table.change(column));
             job.plan = Plan::new(detected, &table, args)?;
         }
-        reporter.planned(&|rows| Sample::of_job(&job, rows));
+        new_table::kept_types_note(detected, &job.plan).iter().for_each(|text| reporter.note(text));
+        self.show(&job)?;
         if !table.tags.is_empty() {
             match self.target.children(stored, job.input.source.limits().tables_max)? {
                 Ok(children) => job.children = StoredChildren::new(children),
@@ -143,7 +159,7 @@ impl Import<'_> {
         let table = new_table::table(detected, args, database, now_s)?;
         let mut job = self.plan_and_report(&table)?;
         job.children = StoredChildren::new(hashbrown::HashMap::new());
-        reporter.planned(&|rows| Sample::of_job(&job, rows));
+        self.show(&job)?;
         load::check_first_row(&job)?;
         load::overwrites::check(&job, detected, &|tags| reporter.needs_tags(tags))?;
         if existing.is_none() {
@@ -172,31 +188,20 @@ impl Import<'_> {
         job.may_delay_tables = is_new_table || (may_have_many_tables && !self.target.may_have_stream());
         let mut outcome = load::run(&job, destination, self.reporter);
         // A new table holds only this file's rows, so its size gives the exact number of repeats.
-        if outcome.repeats.is_lower_bound
+        let mut is_complete = outcome.repeats.are_all_marked();
+        if !is_complete
             && is_new_table
             && outcome.written > 0
             && let Ok(Some(stored)) = self.target.count()
         {
             outcome.repeats.count = outcome.written.saturating_sub(stored);
-            outcome.repeats.is_lower_bound = false;
+            is_complete = outcome.repeats.count == outcome.collisions.repeats;
         }
-        if !outcome.spelled.is_empty() && self.let_points_find(&job, &outcome.spelled) {
-            outcome.spelled.clear();
-        }
-        Ok(report::summary(self.args, outcome, is_new_table))
-    }
-
-    /// Makes the server search the super table by tags, and returns whether points then find all of `children`.
-    fn let_points_find(&self, job: &Job<'_>, children: &[String]) -> bool {
-        let mut tags = job.plan.tags.iter().map(|field| field.column.name.as_str());
-        let Some(tag) = tags.find(|name| *name != ingest::RETENTION_POLICY) else { return false };
-        let prefix = ingest::points::imported_table_name(&self.args.into.table, &[]) + "_";
-        // Without the list, a child may be an older one with other tags.
-        job.children.is_listed
-            && job.plan.name.naming != Naming::Points
-            && children.iter().all(|child| child.starts_with(&prefix))
-            && self.target.finds_series_by_tags()
-            && (self.args.dry_run || self.target.mark_retagged(tag).is_ok())
+        let mut values = outcome.collisions.replaced.logged.chunks(LOGGED_AT_ONCE);
+        let logged = writer
+            .map(|mut writer| values.try_for_each(|values| writer.log_replaced(job.input.file(), values)));
+        let repeat_notes = report::repeats(&outcome, is_complete, logged);
+        Ok(report::summary(self.args, outcome, repeat_notes, is_new_table))
     }
 }
 

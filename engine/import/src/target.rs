@@ -1,6 +1,6 @@
 //! The statements that look up, create and change the target of an import.
 
-use client::Column;
+use client::{Column, ReplacedValue};
 use hashbrown::HashMap;
 use model::{Code, DurationLiteral, Error, ErrorKind, Precision, Result, Value, quote_name, quote_text};
 
@@ -27,6 +27,8 @@ pub trait Writer: Destination {
     fn table(&self) -> Table;
     /// Names the columns of all later batches, the primary timestamp first.
     fn select(&mut self, columns: &[&str]) -> Result<()>;
+    /// Adds up to 1,000 values of `file` to the server's log of rejected values.
+    fn log_replaced(&mut self, file: &str, values: &[ReplacedValue]) -> Result<()>;
 }
 
 /// The quoted `DEFAULT_POLICY` in the result of SHOW CREATE DATABASE, which prints no quoted text behind it, and omits
@@ -50,21 +52,6 @@ pub(super) struct Target<'a> {
 impl<'a> Target<'a> {
     pub fn new(server: &'a dyn Server, args: &'a Options) -> Self {
         Self { server, into: &args.into, precision_flag: args.precision }
-    }
-
-    /// Whether points find a child by its tags after SET TAG. A server below level 11 accepts [`Self::mark_retagged`] without
-    /// effect.
-    pub fn finds_series_by_tags(&self) -> bool {
-        let rows =
-            self.server.query("SELECT `level` FROM information_schema.ins_cluster").unwrap_or_default();
-        rows.iter().flatten().next().and_then(|level| level.to_string().parse::<u32>().ok()) >= Some(11)
-    }
-
-    /// Makes the server search the super table by tags. It selects no child, so streams and topics see nothing.
-    pub fn mark_retagged(&self, tag: &str) -> Result<()> {
-        let [database, table, tag] =
-            [self.into.database.as_str(), self.into.table.as_str(), tag].map(quote_name);
-        self.server.execute(&format!("ALTER TABLE USING {database}.{table} SET TAG {tag} = NULL WHERE 1 = 0"))
     }
 
     pub fn writer(&self) -> Result<Box<dyn Writer + 'a>> {

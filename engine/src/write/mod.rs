@@ -9,6 +9,7 @@ mod insert;
 mod key_change;
 mod keyless;
 mod load_keys;
+mod replaced;
 mod schemaless;
 mod select;
 mod standard_values;

@@ -9,10 +9,13 @@ use crate::parse::local_time::{Instant, Resolver, WallTime};
 #[derive(Clone, Copy, Debug)]
 pub struct Extent {
     pub count: u64,
+    /// Whether some time has no offset.
+    pub has_local: bool,
     /// Seconds since 1970, ignoring the zone.
     pub earliest_s: i64,
     pub has_time_of_day: bool,
     pub has_repeated_hour: bool,
+    pub has_skipped_time: bool,
     pub(super) latest_s: i64,
     /// Equal for columns with the same instants on the same lines. It is a sum, so lines can be added in any order.
     pub(super) checksum: u64,
@@ -24,11 +27,13 @@ impl Extent {
     pub(super) fn new(zone: Zone) -> Self {
         Self {
             count: 0,
+            has_local: false,
             earliest_s: i64::MAX,
             latest_s: i64::MIN,
             checksum: 0,
             has_time_of_day: false,
             has_repeated_hour: false,
+            has_skipped_time: false,
             digits: 0,
             resolver: Resolver::new(zone),
         }
@@ -37,6 +42,7 @@ impl Extent {
     #[inline]
     pub(super) fn add(&mut self, time: WallTime, line: u64) {
         self.count += 1;
+        self.has_local |= time.offset.is_none();
         self.latest_s = self.latest_s.max(time.seconds);
         let seconds = time.seconds.wrapping_sub(time.offset.unwrap_or(0).into()).cast_unsigned();
         let parts = [seconds, time.fraction_ns.into(), line];
@@ -47,17 +53,23 @@ impl Extent {
         self.earliest_s = self.earliest_s.min(time.seconds);
         self.digits = self.digits.max(time.digits);
         self.has_time_of_day |= time.seconds % SECONDS_PER_DAY != 0;
-        self.has_repeated_hour |= matches!(self.resolver.resolve(time), Instant::Repeated { .. });
+        match self.resolver.resolve(time) {
+            Instant::Unique(_) => {}
+            Instant::Repeated { .. } => self.has_repeated_hour = true,
+            Instant::Skipped(_) => self.has_skipped_time = true,
+        }
     }
 
     pub(super) fn merge(self, other: &Self) -> Self {
         Self {
             count: self.count + other.count,
+            has_local: self.has_local || other.has_local,
             latest_s: self.latest_s.max(other.latest_s),
             checksum: self.checksum.wrapping_add(other.checksum),
             earliest_s: self.earliest_s.min(other.earliest_s),
             has_time_of_day: self.has_time_of_day || other.has_time_of_day,
             has_repeated_hour: self.has_repeated_hour || other.has_repeated_hour,
+            has_skipped_time: self.has_skipped_time || other.has_skipped_time,
             digits: self.digits.max(other.digits),
             ..self
         }

@@ -9,6 +9,7 @@ use super::json_wrapper::RESHAPE_HINT;
 use super::keys::Keys;
 use super::names::{self, TimeName};
 use super::profile::{ColumnProfile, Profile};
+use super::{clock_ranges, format_advice};
 use crate::message::{excerpt, list, shell_word};
 use crate::parse::calendar::{self, Calendar, DateOrder};
 use crate::parse::number::is_number;
@@ -223,15 +224,7 @@ impl<'a> Chooser<'a> {
 
     /// Columns named `year`, `month`, `day` and so on, if nothing else holds a time.
     fn calendar_fields(&self) -> Option<Vec<&'a ColumnProfile>> {
-        const NAMES: [&[&str]; 6] = [
-            &["year", "yr", "yyyy", "jahr"],
-            &["month", "mo", "monat"],
-            &["day", "dy", "tag"],
-            &["hour", "hr", "hh", "time", "stunde"],
-            &["minute"],
-            &["second", "sec", "sekunde"],
-        ];
-        let fields: Vec<_> = NAMES.iter().map_while(|names| self.named(names)).collect();
+        let fields: Vec<_> = names::CALENDAR_FIELDS.iter().map_while(|names| self.named(names)).collect();
         let rivals = self.having(|column| {
             // `min` may be a minute or a minimum.
             let may_be_minute =
@@ -309,6 +302,12 @@ impl<'a> Chooser<'a> {
             return Ok(None);
         }
         let is_stored = |clock: &&ColumnProfile| self.is_stored(clock);
+        for other in self.having(|other| other.index != date.index && !is_stored(&other)) {
+            let is_only_clock = clocks.iter().all(|clock| clock.index == other.index);
+            if is_only_clock && date.times.formatted.count == 0 && clock_ranges::is_in(self.input, other)? {
+                return Ok(Some(other));
+            }
+        }
         if clocks.is_empty() {
             let numbered =
                 self.having(|column| hour_numbers::may_be(self.input, column) && !is_stored(&column));
@@ -456,13 +455,13 @@ impl<'a> Chooser<'a> {
         let mut text = format!(
             "no time column found: file={} columns={}",
             self.input.file(),
-            list(&self.input.names, ",")
+            list((0..self.input.names.len()).map(|column| names::label(self.input, column)), ",")
         );
         let likely =
             self.having(|column| self.rank(column) > TimeName::No || self.is_unreadable_time(column));
         let named = likely.iter().copied().rev().max_by_key(|column| self.rank(column));
         let place = |column: &ColumnProfile| {
-            let (name, first) = (excerpt(self.input.name(column.index)), column.first.as_ref()?);
+            let (name, first) = (self.list(&[column]), column.first.as_ref()?);
             Some(format!(" line={} column={name} value={}", first.line, first.text))
         };
         // A weekday or a month alone is no date in any format.
@@ -471,13 +470,23 @@ impl<'a> Chooser<'a> {
         let is_nested = |column: &ColumnProfile| first_value(column).starts_with(['{', '[']);
         let is_document =
             || self.columns.iter().all(|column| column.values <= 1) && !self.having(is_nested).is_empty();
-        let hint = if matches!(self.input.format, Format::JsonLines)
-            && likely.map_or_else(is_document, is_nested)
+        let hint = if let Some(dates) = self.having(|column| column.times.is_compact()).first() {
+            text.extend(place(dates));
+            let has_header = self.input.csv().is_none_or(|csv| csv.has_header);
+            let names =
+                if has_header { "" } else { "; if a comment has the names, give --header-line first" };
+            format!("if this is a date, give --ts {}{names}", shell_word(&self.list(&[dates])))
+        } else if let Some((column, hint)) =
+            self.columns.iter().find_map(|column| Some((*column, format_advice::of(self.input, column)?)))
+        {
+            text.extend(place(column));
+            hint
+        } else if matches!(self.input.format, Format::JsonLines) && likely.map_or_else(is_document, is_nested)
         {
             RESHAPE_HINT.to_owned()
-        } else if self.input.is_sheet && likely.is_none() {
+        } else if self.input.sheet.is_some() && likely.is_none() {
             format!("select the sheet with --sheet NAME; {NO_DATES_HINT}")
-        } else if self.input.names.len() == 1 && !self.input.is_sheet && self.input.csv().is_some() {
+        } else if self.input.names.len() == 1 && self.input.sheet.is_none() && self.input.csv().is_some() {
             "the header has one column; name the separator with --delimiter".to_owned()
         } else if self.columns.iter().all(|column| column.bytes_max == 0) {
             "the file needs lines below the header".to_owned()

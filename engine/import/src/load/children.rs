@@ -11,7 +11,7 @@ use model::{Error, Result, Value, quote_text};
 
 use super::job::Job;
 use super::spellings::Spellings;
-use super::stored::{are_same, tags_key};
+use super::stored::{are_same, is_series, tags_key};
 use crate::message::{excerpt, list};
 use crate::plan::Plan;
 use crate::plan::child_name::Naming;
@@ -245,8 +245,8 @@ impl<'a> Children<'a> {
         let mut first_names: HashMap<String, &String> = HashMap::new();
         let mut twins = Vec::new();
         for child in &self.all {
-            if let Some(other) = stored.others(&child.name, &child.tags).first() {
-                twins.push((child.name.clone(), other.clone()));
+            if let Some((other, _)) = stored.others(&self.job.plan, &child.name, &child.tags).first() {
+                twins.push((child.name.clone(), (*other).to_owned()));
             } else if self.job.plan.name.naming != Naming::Given && stored.tags(&child.name).is_none() {
                 let first = *first_names.entry(tags_key(&child.tags)).or_insert(&child.name);
                 if *first != child.name {
@@ -255,25 +255,6 @@ impl<'a> Children<'a> {
             }
         }
         twins
-    }
-
-    /// The new tables that points do not find by name, which keeps a spelling such as `17.0` or `True`.
-    pub fn spelled(&self) -> Vec<String> {
-        let (plan, table) = (&self.job.plan, &self.job.args.into.table);
-        let is_spelled = |child: &&Child| {
-            let named = plan.given_tags(&child.tags).map(|(field, tag)| (field.column.name.as_str(), tag));
-            plan.name.naming != Naming::Given
-                && child.tags.iter().any(|tag| {
-                    matches!(
-                        tag,
-                        Value::Bool(_) | Value::Int(_) | Value::UInt(_) | Value::Float(_) | Value::Double(_)
-                    )
-                })
-                && self.job.children.tags(&child.name).is_none()
-                && child.name != ingest::points::imported_table_name(table, &child.tags)
-                && child.name != ingest::points::series_table_name(table, &named.collect::<Vec<_>>())
-        };
-        self.all.iter().filter(is_spelled).map(|child| child.name.clone()).collect()
     }
 }
 
@@ -287,7 +268,12 @@ fn second_name(job: &Job<'_>, child: &Child, earlier: Option<&Child>) -> Option<
     let taken = earlier.map(|earlier| &earlier.tags).or_else(|| job.children.tags(&child.name))?;
     let table = &job.args.into.table;
     let joined = |tags: &[Value]| ingest::points::imported_table_name(table, tags);
-    if are_same(taken, &child.tags) || joined(taken) != joined(&child.tags) {
+    let is_taken_by_it = if earlier.is_some() {
+        are_same(taken, &child.tags)
+    } else {
+        is_series(&job.plan, taken, &child.tags)
+    };
+    if is_taken_by_it || joined(taken) != joined(&child.tags) {
         return None;
     }
     let given = job.plan.given_tags(&child.tags).map(|(field, tag)| (field.column.name.as_str(), tag));
@@ -306,7 +292,7 @@ fn check_child(job: &Job<'_>, child: &Child, earlier: Option<&Child>, line: u64)
         Some(earlier) => Some((&earlier.tags, "had other tags in an earlier line")),
         None => job.children.tags(&child.name).map(|tags| (tags, "exists with other tags")),
     };
-    if let Some((tags, what)) = expected.filter(|(tags, _)| !are_same(tags, &child.tags)) {
+    if let Some((tags, what)) = expected.filter(|(tags, _)| !is_series(&job.plan, tags, &child.tags)) {
         let literal = |tag: &Value| match tag {
             Value::Text(text) => quote_text(text),
             other => other.to_string(),

@@ -4,6 +4,7 @@
 //! pages, and decoded to a [`TableEntry`] on demand.
 
 mod children;
+mod digests;
 mod entry;
 mod loader;
 mod packed;
@@ -15,6 +16,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashTable;
+use model::series::is_generated_name;
 use model::{
     ColumnId, Error, SchemaVersion, TableInfo, TableKind, TableSchema, TableUid, Value, Version, invariant,
 };
@@ -24,6 +26,7 @@ use self::children::Children;
 use self::raw_tags::{Head, RawTags};
 
 pub(crate) use self::children::{ChildFinder, Matching, Zone};
+pub(crate) use self::digests::{DigestOf, DigestScope};
 pub use self::entry::{OlderTags, TableAt, TableEntry, TagsAt};
 pub(crate) use self::loader::TablesLoader;
 pub(crate) use self::packed::Packed;
@@ -262,6 +265,18 @@ impl Tables {
         Ok(Some(Arc::clone(zone)))
     }
 
+    /// The children that have one of the `wanted` digests. `None` if the index needs a further call to catch up.
+    pub(crate) fn with_digests(
+        &self,
+        stable: TableUid,
+        wanted: &[u64],
+        scope: DigestScope,
+        digest_of: DigestOf<'_>,
+    ) -> Option<BTreeSet<TableUid>> {
+        let Some(children) = self.children.get(&stable) else { return Some(BTreeSet::new()) };
+        children.with_digests(wanted, scope, digest_of)
+    }
+
     /// The zone of a super table's children that has `uid`, if any does.
     pub(crate) fn zone_with(&self, stable: TableUid, uid: TableUid) -> Option<&Arc<Zone>> {
         self.children.get(&stable)?.zone_with(uid)
@@ -388,11 +403,15 @@ impl Tables {
             self.with_history.insert(uid);
         }
         let named = entry.is_live().then(|| self.hasher.hash_one(&entry.info.name));
-        let stable = entry.stable();
+        let (stable, is_generated) = (entry.stable(), is_generated_name(&entry.info.name));
         self.entries.put(entry);
         let hash = named?;
         match stable {
-            Some(stable) => self.children.entry(stable).or_default().insert(uid),
+            Some(stable) => {
+                let children = self.children.entry(stable).or_default();
+                children.insert(uid);
+                children.has_had_other_names |= !is_generated;
+            }
             None => self.normal += 1,
         }
         Some(Named { hash, uid })

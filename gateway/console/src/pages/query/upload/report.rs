@@ -22,6 +22,8 @@ pub(super) struct Report {
     /// Whether the table existed before.
     pub has_table: bool,
     pub sample: Sample,
+    /// As `--print-plan` writes it. Empty if the preview stopped earlier.
+    pub plan: String,
     pub notes: Vec<String>,
     pub rejected: Vec<Error>,
     /// `None` if it stopped before the rows were loaded.
@@ -51,6 +53,12 @@ impl Report {
                 h3 { "Notes" }
                 ul.notes { @for note in notes { li { (note) } } }
             }
+            @if !self.plan.is_empty() {
+                (ui::fold("plan", "Plan", html! {
+                    p.muted { "To change names or types, save and edit this text, and pass it to " code { "tidemark import --plan" } "." }
+                    pre { (self.plan) }
+                }))
+            }
         }
     }
 
@@ -76,7 +84,7 @@ impl Report {
             div.stats {
                 (ui::stat(label, format::count(count), html! { "of " (rows_text(summary.rows)) }))
                 (ui::stat("Rejected", format::count(summary.skipped), "invalid lines"))
-                (ui::stat("Colliding", format::count(summary.repeats), "replaced by a later line"))
+                (ui::stat("Colliding", format::count(summary.repeats), "merged or replaced lines"))
             }
         }
     }
