@@ -38,7 +38,8 @@ fn lines_are_merged_and_replaced_values_are_logged() {
 
     // More values than the log's queue holds.
     let lines = (0..3_001).map(|line| format!("{},{line}\n", 1_769_328_000 + line % 500));
-    f.load(format!("ts,v\n{}", String::from_iter(lines)), &["--allow-repeats"]).says(&["replaced=2501"]);
+    f.load_into("d.many", format!("ts,v\n{}", String::from_iter(lines)), &["--allow-repeats"])
+        .says(&["replaced=2501"]);
     assert_eq!(f.server.sql("SELECT COUNT(*) FROM _ingest.rejected_values").lines().last(), Some("2502"));
 }
 
