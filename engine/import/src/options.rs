@@ -87,7 +87,7 @@ pub struct Options {
     /// By default it is removed, because `-o csv` adds it for spreadsheets
     #[arg(long, verbatim_doc_comment)]
     pub raw_text: bool,
-    /// Import even if most lines would overwrite each other because they have the same timestamp, or would
+    /// Import even if different lines would overwrite each other because they have the same time, or would
     /// replace the stored rows of another device
     #[arg(long, verbatim_doc_comment)]
     pub allow_repeats: bool,

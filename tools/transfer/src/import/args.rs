@@ -18,10 +18,10 @@ Creates the database, the table and child tables if they are missing. Whole numb
 numbers DOUBLE, true and false BOOL, the rest VARCHAR, as do identifiers such as 0017. Create the table
 first to choose other types. Column names keep their case, so SQL may need `Name` in backticks.
 
-If a timestamp repeats within a table, the later line wins and `repeats=N` counts the overwritten lines.
-If most lines of a new table would overwrite each other, the import looks for columns that tell the
-devices apart. If exactly one choice of columns does, they become tags. Otherwise the import stops and
-suggests --tags.
+Lines with the same table and time are merged if they fill different columns. Otherwise the later line
+wins, and SHOW REJECTED VALUES lists the replaced values. `repeats=N` counts such lines. If most lines of
+a new table collide and exactly one choice of columns tells them apart, those become tags. If a text or id
+column still tells colliding lines apart, the import stops and suggests --tags.
 A time with more digits than the database's precision makes its line invalid; it is never truncated.
 
 InfluxDB line protocol goes into a database, and gets the same tables as live writes. The unit of its
