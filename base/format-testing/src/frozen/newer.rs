@@ -12,4 +12,5 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Order::SetOwnerWithStart", Some(Feature::GroupStarts)),
     ("Request::Abandon", Some(Feature::GroupStarts)),
     ("Request::StoredStreams", Some(Feature::StreamHorizons)),
+    ("TableDdl::Replace", Some(Feature::HiddenKeys)),
 ];
