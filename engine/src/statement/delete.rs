@@ -1,10 +1,9 @@
 //! DELETE.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::cold::ColdCollect as _;
 use model::{Code, DatabaseInfo, Error, Result, Retry, TableUid, VgroupId, VgroupOutcomes};
 use query::ast::{Expr, ObjectName};
 use query::plan::{DeletePlan, plan_delete};
@@ -20,9 +19,6 @@ use crate::session::{Session, StatementContext};
 /// An instant at which no row can be stored. As in TDengine, a DELETE from a child gives its consumers an event even if
 /// the condition on tags is false.
 const NO_ROWS: TimeRange = TimeRange { first: i64::MIN, last_inclusive: i64::MIN };
-
-/// Tables that one request lists.
-const LISTED_MAX: usize = 4_096;
 
 impl Engine {
     /// Runs a TRUNCATE, or a DELETE that the server has built as a syntax tree.
@@ -174,18 +170,10 @@ impl Engine {
         relation: &Relation,
         filter: Option<&TableFilter>,
     ) -> Result<Option<Vec<String>>> {
-        let mut names = Vec::new();
-        for part in self.delete_parts(&relation.database, &relation.kind, filter).await? {
-            let DeleteTarget::Children { tables, .. } = part.target else { return Ok(None) };
-            let mut wanted: BTreeSet<TableUid> = tables.into_iter().cold_collect();
-            while let Some(first) = wanted.pop_first() {
-                let limit = (wanted.len() + 1).min(LISTED_MAX);
-                let listed = self.vnode(part.vgroup)?.list_tables(first, limit).await?;
-                let found = listed.iter().filter(|table| table.uid == first || wanted.remove(&table.uid));
-                names.extend(found.map(|table| table.name.clone()));
-            }
-        }
-        Ok(Some(names))
+        let (RelationKind::Stable(stable), Some(filter)) = (&relation.kind, filter) else { return Ok(None) };
+        let request = TableListRequest { stable: stable.uid, filter: Some(filter.clone()) };
+        let children = self.list_children(&relation.database, request).await?;
+        Ok(Some(children.iter().map(|child| child.name.clone()).collect()))
     }
 
     /// False if `kind` is one child, and `filter` does not hold for its tags and name.

@@ -205,7 +205,6 @@ fn like_as_regex(like: &str) -> String {
 /// # Errors
 /// [`Code::DeleteWhere`] unless its scan alone selects them, by one range of time and a condition on tags and names.
 pub(crate) fn delete_of_query(mut optimized: &LogicalPlan, relation: &Relation) -> Result<DeletePlan> {
-    let refused = || Error::of(Code::DeleteWhere);
     loop {
         optimized = match optimized {
             LogicalPlan::Projection(projection) => &projection.input,
@@ -222,13 +221,19 @@ pub(crate) fn delete_of_query(mut optimized: &LogicalPlan, relation: &Relation) 
 }
 
 fn selection(table: &VnodeTable, conditions: &[&DfExpr], relation: &Relation) -> Result<DeletePlan> {
-    let refused = || Error::of(Code::DeleteWhere);
     let definite = table.definite(conditions.iter().copied()).map_err(from_datafusion)?;
     let (range, children) = definite.ok_or_else(refused)?;
     if children.is_some() && matches!(relation.kind, RelationKind::Normal(_)) {
         return Err(refused());
     }
     Ok(DeletePlan { range, children, if_selected: None })
+}
+
+fn refused() -> Error {
+    Error::of(Code::DeleteWhere).hint(
+        "DELETE by a column, even one of the primary key, is not supported: filter only on a primary timestamp range \
+         (ts >= .. AND ts < ..) and on the tags of a super table",
+    )
 }
 
 fn refuse_text_for_numbers(filter: &Expr, relation: &Relation) -> Result<()> {
