@@ -25,6 +25,12 @@ pub(crate) type TableId = (DatabaseId, TableUid);
 pub struct Load(Arc<Mutex<LoadState>>);
 
 impl Load {
+    /// Call this for ROLLBACK TO SAVEPOINT. It undoes nothing, so the client may send stored rows again.
+    pub async fn expect_resends(&self) {
+        let mut load = self.lock().await;
+        (load.identical, load.may_resend) = (IdenticalRows::default(), true);
+    }
+
     pub(crate) async fn lock(&self) -> MutexGuard<'_, LoadState> {
         self.0.lock().await
     }
@@ -38,6 +44,8 @@ pub(crate) struct LoadState {
     /// The keys of the latest write. A load of one statement never needs to index them.
     unindexed: Vec<(TableId, BatchKeys)>,
     pub identical: IdenticalRows,
+    /// Whether a row that is identical to one of an earlier statement is taken for that row.
+    pub may_resend: bool,
 }
 
 #[derive(Debug)]

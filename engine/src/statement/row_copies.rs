@@ -5,6 +5,7 @@
 use model::{ColumnDef, Result, TableSchema, Zone, invariant, quote_name, quote_text};
 use query::parser;
 use query::source::{Relation, RelationKind, TimeRange};
+use vnode::subscribe::COPY_COMMENT;
 
 use super::describe::definitions;
 use crate::engine::Engine;
@@ -32,7 +33,8 @@ impl Engine {
             RelationKind::Stable(_) => with_table_name(schema)?,
             _ => (definitions(&schema.columns), names(&schema.columns)),
         };
-        let create = parser::parse(&format!("CREATE TABLE {copy} ({columns})"))?;
+        let comment = quote_text(&format!("a copy of rows of {name}; {COPY_COMMENT}"));
+        let create = parser::parse(&format!("CREATE TABLE {copy} ({columns}) COMMENT {comment}"))?;
         self.cache.guard(self.define_with_note(session, &cx, create)).await?;
 
         // Without a list, INSERT would not take a hidden key.

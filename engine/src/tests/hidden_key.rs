@@ -144,6 +144,36 @@ async fn a_rollback_restores_identical_rows() {
     }
 }
 
+#[tokio::test]
+async fn a_reload_that_fails_halfway_doubles_nothing() {
+    let db = Fixture::new().await;
+    db.loads(&[CREATE, "INSERT INTO t VALUES ('2024-01-01', 'old', 0)"]).await;
+    // The first reload gives the table its hidden key.
+    for _ in 0..2 {
+        let mut block = BlockDrops::default();
+        super::block::run(&db, &mut block, "DELETE FROM t").await.unwrap();
+        db.loads(&[COLLIDING]).await;
+        db.engine.roll_back_block(&db.root, block).await;
+        assert_eq!(db.sql(STATUSES).await, ["old"]);
+        let undone = db.sql("SHOW TABLES LIKE 't_undone%'").await.concat();
+        assert_eq!(db.sql(&format!("SELECT status FROM {undone} ORDER BY v")).await, ["on", "off"]);
+        db.sql(&format!("DROP TABLE {undone}")).await;
+    }
+}
+
+#[tokio::test]
+async fn rows_that_are_resent_after_a_savepoint_are_stored_once() {
+    let db = Fixture::new().await;
+    db.loads(&[CREATE]).await;
+    let cx = db.load_context();
+    for (sql, expected) in [(EARLIER, &["old"][..]), (COLLIDING, &["old", "on", "off"])] {
+        db.load(&cx, sql).await.unwrap();
+        cx.load.as_ref().unwrap().expect_resends().await;
+        db.load(&cx, sql).await.unwrap();
+        assert_eq!(db.sql(STATUSES).await, expected);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_loads_keep_all_their_rows() {
     let db = Fixture::new().await;

@@ -15,6 +15,7 @@ use query::insert::NormalRows;
 use query::parser::MAY_GET_KEY_COMMENT;
 use query::topic::TopicDefinition;
 use rand::Rng as _;
+use vnode::subscribe::COPY_COMMENT;
 use vnode::{ClaimMode, CreateTable, CreateTableKind, DropTable, ReplaceTable, TableChange, TableDdl};
 
 use super::keyless::{Keyless, changed_meanwhile};
@@ -159,7 +160,10 @@ impl Rekey {
             if_not_exists: false,
             kind: CreateTableKind::Normal(schema.clone()),
             ttl_days: 0,
-            comment: Some(format!("a copy of {}, made while that table got its hidden key", self.name())),
+            comment: Some(format!(
+                "a copy of {}, made while it got its hidden key; {COPY_COMMENT}",
+                self.name()
+            )),
         };
         self.define(copy, TableDdl::Create(vec![table])).await?;
         self.engine.insert(&self.session, &self.cx, insert).await.map(drop)

@@ -136,7 +136,7 @@ impl Engine {
     ) -> Result<Warnings> {
         let repeated = self.repeated_keys(session, table, load).await?;
         let mut warnings = Warnings::default();
-        if repeated.has_different || repeated.identical > 0 || table.rows.merged > 0 {
+        if repeated.has_different || (repeated.identical > 0 && !load.may_resend) || table.rows.merged > 0 {
             match self.rekey_obstacle(session, table) {
                 None => {
                     table.is_rekeying = true;
@@ -150,9 +150,10 @@ impl Engine {
                     return Ok(warnings);
                 }
                 Some(obstacle) if repeated.has_different => return Err(refusal(table, obstacle)),
-                Some(_) => warnings.replaced = repeated.identical,
+                Some(_) => {}
             }
         }
+        warnings.replaced = repeated.identical;
         warnings.has_corrected = repeated.has_correction;
         Ok(warnings)
     }

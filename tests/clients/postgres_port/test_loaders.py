@@ -80,6 +80,13 @@ def test_a_block_is_one_load_and_a_statement_outside_of_it_another(port, databas
         assert [len(row) for row in copy.rows()] == [3, 3]
 
 
+def test_a_row_that_is_resent_after_a_savepoint_is_stored_once(connection):
+    connection.execute("CREATE TABLE t (ts timestamptz, device text, v float8)")
+    insert = "INSERT INTO t VALUES ('2026-01-01', 'a', 1)"
+    connection.execute(f"BEGIN; SAVEPOINT batch; {insert}; ROLLBACK TO batch; {insert}; COMMIT")
+    assert stored(connection) == [("a", 1)]
+
+
 def test_a_drop_waits_for_its_commit(port, database, connection):
     connection.execute("CREATE TABLE t (ts timestamptz PRIMARY KEY, device text, v float8)")
     with port.connect(database, autocommit=False) as other:

@@ -24,6 +24,9 @@ use crate::record::{
 };
 use crate::state::VnodeState;
 
+/// Ends the comment of a table in which the server has saved the rows of another. They are no new writes.
+pub const COPY_COMMENT: &str = "only topics WITH META deliver its rows";
+
 /// A cache that lets blocks with the same columns share one schema.
 pub(super) type BlockSchemas = HashMap<(TableUid, SchemaVersion, Vec<ColumnId>), Arc<BlockSchema>>;
 
@@ -308,8 +311,17 @@ impl Evaluator<'_> {
         match &self.topic.source {
             Source::Query(query) => query.owner() == owner,
             Source::Stable { stable, .. } => *stable == owner,
-            Source::Database => true,
+            // A replica needs the copy, which may outlive the rows of its table.
+            Source::Database => self.topic.meta != TopicMeta::Without || !self.is_copy(owner),
         }
+    }
+
+    fn is_copy(&self, owner: TableUid) -> bool {
+        let state = self.state.read();
+        let table = state.tables.entry(owner);
+        table.is_some_and(|table| {
+            table.info.comment.as_deref().is_some_and(|text| text.ends_with(COPY_COMMENT))
+        })
     }
 
     fn shown_creates(&self, version: Version, creates: Vec<NewTable>) -> Result<Vec<NewTable>> {

@@ -54,6 +54,7 @@ pub(crate) use backlog::has_backlog;
 pub(crate) use compiled::TopicCache;
 pub(crate) use drop_losses::LossSearch;
 pub use drop_losses::{DropLosses, GroupLoss};
+pub use evaluate::COPY_COMMENT;
 pub(crate) use numbered::find_row;
 pub use numbered::{NumberedBlock, NumberedReader, RowBatch, RowBounds, RowPosition, RowRequest, RowSearch};
 pub(crate) use read_tracker::ReadTracker;

@@ -92,3 +92,25 @@ async fn delivered_rows_are_not_lost_and_an_unsettled_group_may_lose_some() {
     assert_eq!(tallies(&search.run(0)), [("g", 0, true)], "the search has no time");
     vnode.close().await.unwrap();
 }
+
+#[tokio::test]
+async fn only_a_topic_with_meta_delivers_or_loses_the_rows_of_a_copy() {
+    for (meta, expected) in [(TopicMeta::Without, 0), (TopicMeta::With, 1)] {
+        let dir = tempfile::tempdir().unwrap();
+        let vnode = open(dir.path(), &clock()).await;
+        with_topic(&vnode, TopicKind::Database, meta).await;
+        let mut schema = (*meter().schema).clone();
+        schema.tags.clear();
+        let (kind, comment) = (CreateTableKind::Normal(schema), Some(crate::subscribe::COPY_COMMENT.into()));
+        let copy = CreateTable { name: "copy".into(), if_not_exists: false, kind, ttl_days: 0, comment };
+        vnode.create_tables(vec![copy]).await.unwrap();
+        commit(&vnode, "g", 1, vnode.positions().end()).await;
+        let mut write = rows(&[("copy", 1, 1)], None);
+        write.blocks[0].stable = None;
+        vnode.write(write).await.unwrap();
+
+        assert_eq!(losses_of(&vnode, "copy").await.groups.len(), expected);
+        assert_eq!(drain(&mut subscribe(&vnode, OffsetReset::Earliest).await).len(), expected);
+        vnode.close().await.unwrap();
+    }
+}

@@ -116,8 +116,14 @@ fn find<'a>(columns: &'a [Column], name: &str) -> Option<&'a Column> {
 
 fn key_position(values: &[Field], key: &str) -> Result<usize> {
     values.iter().position(|field| field.column.name == key).ok_or_else(|| {
-        Error::text(Code::InvalidOperation, "Primary key column should not be none")
-            .hint(format!("the file needs a column {key}"))
+        Error::text(Code::InvalidOperation, "Primary key column should not be none").hint(match key {
+            model::HIDDEN_KEY => {
+                "the table has a hidden key, which an import cannot compute: load the file with COPY on \
+                the PostgreSQL port, or import it into a new table and run INSERT INTO .. SELECT"
+                    .to_owned()
+            }
+            _ => format!("the file needs a column {key}"),
+        })
     })
 }
 

@@ -1,11 +1,12 @@
 //! Restores the rows that a DELETE in a block has saved.
 
-use model::Result;
+use model::{Code, Error, Result};
+use query::plan::DeletePlan;
 
 use super::super::row_copies::name_and_schema;
 use super::{Kind, Object};
 use crate::engine::Engine;
-use crate::saved_rows::SavedRows;
+use crate::saved_rows::{RowSelection, SavedRows};
 use crate::session::Session;
 
 impl Engine {
@@ -30,8 +31,8 @@ impl Engine {
         self.discard_copy(session, &saved.selection.relation.database.name, &saved.copy).await
     }
 
-    /// Rows that were written since stay, unless a restored row replaces them. They may be another client's, so they are
-    /// copied first.
+    /// Rows that were written since stay, unless a restored row replaces them. With a hidden key none would, so the restored
+    /// time range is emptied. They may be another client's, so they are copied first.
     async fn restore_rows(
         &self,
         session: &Session,
@@ -39,14 +40,23 @@ impl Engine {
         warnings: &mut Vec<String>,
     ) -> Result<()> {
         let relation = &saved.selection.relation;
-        let (name, _) = name_and_schema(relation)?;
+        let (database, (name, _)) = (&relation.database.name, name_and_schema(relation)?);
+        // The table may have got a hidden key since.
+        let found = self.find(database, name).await?.ok_or_else(|| Error::with(Code::TableNotExist, name))?;
+        let written = RowSelection { relation: self.relation_of(found)?.0, ..saved.selection.clone() };
         let undone = self.copy_name(name, "undone");
-        match self.copy_rows(session, &saved.selection, &undone).await {
+        match self.copy_rows(session, &written, &undone).await {
+            Ok(1..) if name_and_schema(&written.relation)?.1.hidden_key().is_some() => {
+                let plan = DeletePlan { range: written.range, children: None, if_selected: None };
+                self.apply_delete(session, written.relation, plan).await?;
+                warnings.push(format!(
+                    "the rows that were written to {name} since the DELETE were moved to {undone}"
+                ));
+            }
             Ok(1..) => warnings
                 .push(format!("the rows that were written to {name} since the DELETE are also in {undone}")),
             none => {
-                self.drop_object(session, &Object::new(Kind::Table, &relation.database.name, &undone))
-                    .await?;
+                self.drop_object(session, &Object::new(Kind::Table, database, &undone)).await?;
                 none?;
             }
         }

@@ -5,9 +5,9 @@
 //! table or database cannot be copied: the CREATE of its replacement waits too, and other statements that need the DROP
 //! are refused.
 //!
-//! A rollback removes no row, because other clients may have written since. A `claim` keeps the copy from missing their
-//! changes, and the restore from overwriting them. DELETE never waits, because at COMMIT it would delete their rows too. It
-//! copies its rows first.
+//! A rollback copies the rows that it replaces, because other clients may have written them. A `claim` keeps the copy from
+//! missing their changes, and the restore from overwriting them. DELETE never waits, because at COMMIT it would delete their
+//! rows too. It copies its rows first.
 
 mod claim;
 mod copies;

@@ -208,8 +208,10 @@ impl State {
         match statement {
             Statement::Empty => Ok(Reply::Empty),
             Statement::Command(command) => {
-                if matches!(command, Command::End { .. }) {
-                    self.load = Load::default();
+                match command {
+                    Command::End { .. } => self.load = Load::default(),
+                    Command::RollbackTo(_) => self.load.expect_resends().await,
+                    _ => {}
                 }
                 self.command(command).await
             }
