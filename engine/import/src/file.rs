@@ -161,7 +161,11 @@ impl Import<'_> {
         job.children = StoredChildren::new(hashbrown::HashMap::new());
         self.show(&job)?;
         load::check_first_row(&job)?;
-        load::overwrites::check(&job, detected, &|tags| reporter.needs_tags(tags))?;
+        let statement = match existing {
+            Some(_) => None,
+            None => Some(target.database_statement(&database.options(target.dnodes()?.replicas()))),
+        };
+        load::overwrites::check(&job, detected, statement.as_deref(), &|tags| reporter.needs_tags(tags))?;
         if existing.is_none() {
             create_database(target, args, database, *reporter)?;
         }

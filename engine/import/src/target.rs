@@ -157,8 +157,11 @@ impl<'a> Target<'a> {
     }
 
     pub fn create_database(&self, options: &str) -> Result<()> {
-        let name = quote_name(&self.into.database);
-        self.server.execute(&format!("CREATE DATABASE IF NOT EXISTS {name} {options}"))
+        self.server.execute(&self.database_statement(options))
+    }
+
+    pub fn database_statement(&self, options: &str) -> String {
+        format!("CREATE DATABASE IF NOT EXISTS {} {options}", quote_name(&self.into.database))
     }
 
     pub fn create_table(&self, table: &Table) -> Result<()> {

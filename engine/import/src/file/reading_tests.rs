@@ -73,6 +73,11 @@ fn doubtful_units_stay_text_with_a_note() {
     for cells in ["900 W|1.2 kW", "1.5 kW|900|2.5 kW", "1 Phase|3 Phase", "1,200 kWh", "5 W|6 W|fault"] {
         assert_eq!(values(&says(&column(cells), "not read as numbers")), cells);
     }
+    // Without their suffix, these would be other numbers.
+    for cells in ["104.41K|98.2K", "1.5B", "2.5 Mio", "33.5 S", "73.5°W", "60min|15min"] {
+        assert_eq!(values(&says(&column(cells), "not read as numbers")), cells);
+    }
+    says("ts,Longitude,power\n2026-01-01,73.5 W,73.5 W\n", "without their unit: power (W)\n");
     let planned = preview(column("5 Bq|6 Bq"), "", "columns.v = { type = 'INT', unit = 'Bq' }");
     assert_eq!(values(&planned), "5|6");
     assert_eq!(values(&preview(column("1st|2nd"), "", "")), "1st|2nd");

@@ -187,7 +187,34 @@ fn one_collision_of_two_devices_is_refused_however_long_the_file() {
 fn a_number_of_the_rows_is_advised_as_a_second_key() {
     let file = lines("id,ts,v", (0..200).map(|row| format!("{row},{},{row}.5", START_S + row.max(1))));
     let said = Fake::default().refusal(&file, "");
-    assert!(said.contains("first run CREATE TABLE `d`.`t` (`ts` TIMESTAMP, `id` BIGINT "), "{said}");
+    let statements = "first run CREATE DATABASE IF NOT EXISTS `d` PRECISION 'ms' and then \
+        CREATE TABLE `d`.`t` (`ts` TIMESTAMP, `id` BIGINT ";
+    assert!(said.contains(statements), "{said}");
+}
+
+#[test]
+fn messages_are_advised_as_a_second_key_although_some_recur() {
+    let line = |row: u64| format!("{},step {},{row}.5", START_S + row.max(1), row % 150);
+    let said = Fake::default().refusal(&lines("ts,message,v", (0..200).map(line)), "");
+    assert!(said.contains("`message` VARCHAR(16) COMPOSITE KEY"), "{said}");
+}
+
+#[test]
+fn a_finer_time_is_advised_before_a_text_that_changes_on_every_line() {
+    let line = |row: u64| format!("2026-03-20 08:{:02},N {row},{},{row}.5", row / 4, START_S + row * 15);
+    let file = lines("Date/Time,Lat,epoch_time,v", (0..200).map(line));
+    let said = Fake::default().refusal(&file, "");
+    assert!(said.contains("pass --ts epoch_time; --allow-repeats"), "{said}");
+    assert_eq!(loaded(&file, "--ts epoch_time").0.len(), 200);
+}
+
+#[test]
+fn readings_in_nested_json_tell_no_lines_apart() {
+    let line = |row: u64| {
+        format!(r#"{{"time": {}, "on": true, "power": {{"solar": {row}}}}}"#, START_S + row.max(1))
+    };
+    let (stored, logged) = loaded(&lines(&line(0), (1..200).map(line)), "");
+    assert_eq!((stored.len(), logged.len()), (199, 1));
 }
 
 #[test]

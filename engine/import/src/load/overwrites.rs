@@ -11,6 +11,7 @@ use super::collisions::{Apart, Collisions, resolve};
 use super::stored::tags_key;
 use super::{Job, Observer, Outcome, first_rows, load_lines};
 use crate::detect::keys::{Keys, is_device};
+use crate::detect::names::TimeName;
 use crate::detect::profile::Profile;
 use crate::detect::{Detected, names};
 use crate::message::{fixed_zone_flag, list, printable, shell_word};
@@ -23,8 +24,9 @@ use crate::table::Table;
 
 /// Shorter numbers may be counts or levels.
 const METER_DIGITS_MIN: usize = 6;
-/// If no value recurs in this many first rows, a column numbers the rows, and names no devices.
+/// If few values recur in this many first rows, a column holds row numbers or messages, and names no devices.
 const NUMBERED_ROWS: std::ops::RangeInclusive<usize> = 100..=5_000;
+const ALLOW_REPEATS: &str = "--allow-repeats keeps the last line of each time, and logs the other values";
 
 /// If most rows of a new table would overwrite each other, takes the only choice of tags, and returns a note.
 pub fn choose_tags(detected: &mut Detected, args: &mut Options, now_s: i64) -> Result<Option<String>> {
@@ -68,7 +70,13 @@ pub fn choose_tags(detected: &mut Detected, args: &mut Options, now_s: i64) -> R
 
 /// Fails if most lines lose values, if a text or id column tells colliding lines apart, or if a clock change makes them
 /// collide. It blocks. In the first case, `suggest` gets the tags that would keep the rows apart.
-pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) -> Result<()> {
+/// `create_database` is the statement for a database that does not exist yet.
+pub fn check(
+    job: &Job<'_>,
+    detected: &Detected,
+    create_database: Option<&str>,
+    suggest: &dyn Fn(&[String]),
+) -> Result<()> {
     if job.args.allow_repeats {
         return Ok(());
     }
@@ -87,6 +95,14 @@ pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) ->
     let resolve = |apart: &Apart| resolve(job, &repeats, apart, None);
     let (all, is_much) = (resolve(&Apart::default())?, |found: &Collisions| found.replaced_lines * 5 > rows);
     let sampled = sampled.filter(|_| is_much(&all) || !repeats.are_all_marked());
+    let (file, counts) =
+        (job.input.file(), format!("rows={rows} repeats={}", all.repeats.max(repeats.count)));
+    if sampled.as_ref().is_some_and(|collision| collision.tags.is_empty())
+        && let Some(time) = finer_time(job, detected, &key)
+    {
+        let hint = format!("pass --ts {}; {ALLOW_REPEATS}", shell_word(&printable(time.label.chars())));
+        return Err(Error::with(Code::RowsCollide, format!("file={file} {counts}")).hint(hint));
+    }
     let position = |tag: &usize| job.plan.values.iter().position(|field| field.source == *tag);
     let columns = sampled.iter().flat_map(|collision| &collision.tags).filter_map(position).collect();
     let mut apart = Apart { columns, moved: all.moved.is_some() };
@@ -107,8 +123,6 @@ pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) ->
         apart.columns.clear();
     }
     let advice = Advice::new(job, &apart.columns, second_key, moved);
-    let (file, counts) =
-        (job.input.file(), format!("rows={rows} repeats={}", all.repeats.max(repeats.count)));
     let line = apart.columns.iter().filter_map(|column| all.differences.get(*column)?.1).min();
     let text = match (&sampled, line, moved) {
         (Some(_), ..) => format!("{}: file={file}", Code::RowsCollide.message()),
@@ -126,7 +140,20 @@ pub fn check(job: &Job<'_>, detected: &Detected, suggest: &dyn Fn(&[String])) ->
     if sampled.is_some() && !advice.tags.is_empty() && advice.second_key.is_none() {
         suggest(&advice.tag_names());
     }
-    Err(Error::text(Code::RowsCollide, format!("{text} {counts}")).hint(advice.hint()))
+    Err(Error::text(Code::RowsCollide, format!("{text} {counts}")).hint(advice.hint(create_database)))
+}
+
+/// A column of Unix times that keeps the rows apart if it replaces the time, which is the first column of `key`.
+fn finer_time<'a>(job: &'a Job<'_>, detected: &Detected, key: &[usize]) -> Option<&'a Field> {
+    job.plan.values.iter().find(|field| {
+        let key = Vec::from_iter(key.iter().skip(1).copied().chain([field.source]));
+        TimeName::of(&field.label) > TimeName::No
+            && detected
+                .profile
+                .column(field.source)
+                .is_ok_and(|stats| stats.is_majority(stats.times.epochs()))
+            && Keys::of(job.input, &key).is_ok_and(|keys| keys.sample.is_unique())
+    })
 }
 
 /// The positions of the text and id columns among the plan's values. Other times, such as a period's end, are neither.
@@ -165,16 +192,21 @@ fn best_label(
     let first = first_rows(job, *NUMBERED_ROWS.end())?;
     let bytes =
         |field: &Field| detected.profile.columns.get(field.source).map_or(0, |column| column.bytes_max + 1);
+    let first_cell = |field: &Field| detected.profile.columns.get(field.source)?.first.as_ref();
     let tags = job.plan.tags.iter().chain(apart.columns.iter().filter_map(|at| job.plan.values.get(*at)));
     let name_bytes = job.args.into.table.len() + tags.map(bytes).sum::<usize>();
-    let ranks = differing.into_iter().map(|(at, field, rows)| {
+    let ranks = differing.into_iter().filter_map(|(at, field, rows)| {
         let place = 1 + job.plan.tags.len() + at;
         let values: HashSet<_> =
             first.iter().filter_map(|(_, row)| row.get(place..=place)).map(tags_key).collect();
-        let numbers_rows = values.len() == first.len() && NUMBERED_ROWS.contains(&first.len());
+        let values_max = if names_device(field) { first.len().saturating_sub(1) } else { first.len() / 2 };
+        let numbers_rows = values.len() > values_max && NUMBERED_ROWS.contains(&first.len());
         let is_last_column = apart.columns.len() + 1 == job.plan.values.len();
         let is_unfit = numbers_rows || is_last_column || name_bytes + bytes(field) > NAME_BYTES_MAX;
-        (is_unfit, !names_device(field), Reverse(rows), values.len(), at)
+        // Nested JSON that cannot name a device holds readings.
+        let is_reading = is_unfit
+            && first_cell(field).is_some_and(|cell| cell.text.starts_with('{') && cell.text.contains(':'));
+        (!is_reading).then(|| (is_unfit, !names_device(field), Reverse(rows), values.len(), at))
     });
     Ok(ranks.min().map(|(is_unfit, .., at)| (at, !is_unfit)))
 }
@@ -212,12 +244,15 @@ impl<'a> Advice<'a> {
         self.tags.iter().map(|tag| tag.label.clone()).collect()
     }
 
-    fn hint(&self) -> String {
+    fn hint(&self, create_database: Option<&str>) -> String {
         let Self { job, tags, second_key, zone_flag } = self;
         let is_named = job.plan.name.naming == Naming::Given && !job.plan.tags.is_empty();
         let naming = if is_named { ", and use them in --name" } else { "" };
         let apart = match second_key {
-            Some(key) => Some(format!("first run {}", self.create_statement(key))),
+            Some(key) => {
+                let database = create_database.map(|statement| format!("{statement} and then "));
+                Some(format!("first run {}{}", database.unwrap_or_default(), self.create_statement(key)))
+            }
             None if tags.is_empty() => None,
             None => Some(format!("pass --tags {}{naming}", shell_word(&list(self.tag_names(), ",")))),
         };
@@ -234,9 +269,7 @@ impl<'a> Advice<'a> {
         } else {
             ""
         };
-        format!(
-            "{transpose}{remedy}; --allow-repeats keeps the last line of each time, and logs the other values"
-        )
+        format!("{transpose}{remedy}; {ALLOW_REPEATS}")
     }
 
     /// The import adds the other columns.

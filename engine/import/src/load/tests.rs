@@ -107,7 +107,7 @@ pub(super) fn import_with(
             *column = Column { name: "v".into(), data_type, precision: Precision::Ms };
         }
         let job = Job::new(&detected.input, &args, Plan::new(&detected, &table, &args)?)?;
-        overwrites::check(&job, &detected, &|_| {})?;
+        overwrites::check(&job, &detected, None, &|_| {})?;
         report.messages.get_mut().extend(new_table::notes(&detected, &job.plan));
         let (profile, first) = (&detected.profile, check_first_row(&job).is_ok());
         let found = (table.definition(99), profile.rows, profile.ignored, profile.multiline, first);

@@ -7,11 +7,12 @@ const UNIT_CHARS_MAX: usize = 8;
 const CURRENCIES: [char; 4] = ['$', '€', '£', '¥'];
 const SIGNS: [char; 9] = ['°', 'º', '℃', '℉', '%', '‰', 'µ', '²', '³'];
 const PREFIXES: [&str; 7] = ["", "k", "M", "G", "h", "c", "m"];
-/// Durations are left out, because `15 min` is usually a label.
 const SYMBOLS: &[&str] = &[
     "W", "Wh", "VA", "var", "varh", "V", "A", "Ah", "Hz", "Pa", "bar", "m", "m3", "g", "l", "L", "J", "K",
-    "B", "lx", "dB", "dBm", "ppm", "ppb", "rpm", "mph", "in", "inHg",
+    "C", "F", "B", "lx", "dB", "dBm", "ppm", "ppb", "rpm", "mph", "in", "inHg",
 ];
+/// These may change the number, as in `104.4K` and `33.5°S`. `15min` is usually a label.
+const DOUBTFUL: [&str; 5] = ["K", "B", "°S", "°W", "min"];
 
 /// The short text beside a number.
 pub struct Unit<'a> {
@@ -42,9 +43,10 @@ impl<'a> Unit<'a> {
             .filter_map(|prefix| text.strip_prefix(prefix))
             .any(|rest| SYMBOLS.contains(&rest));
         let is_certain = text.contains(is_sign)
-            || (is_spaced && (is_symbol || has_fraction || text.contains('/')))
+            || (is_spaced && (is_symbol || text.contains('/')))
             || (is_symbol && (has_fraction || text.len() > 1));
-        (is_certain || is_spaced || is_symbol).then_some(Self { text, is_certain })
+        (is_certain || is_spaced || is_symbol)
+            .then_some(Self { text, is_certain: is_certain && !DOUBTFUL.contains(&text) })
     }
 }
 

@@ -7,6 +7,7 @@ use crate::detect::profile::{ColumnProfile, Profile};
 use crate::detect::{Detected, names};
 use crate::message::{excerpt, list};
 use crate::options::Options;
+use crate::parse::is_one_of;
 use crate::parse::unit::Unit;
 use crate::read::block::Block;
 use crate::table::Table;
@@ -78,7 +79,9 @@ fn columns_with_units(detected: &Detected, table: Option<&Table>) -> Result<Vec<
         let first = Unit::of(&stats.first.as_ref()?.text)?;
         // A number without a unit may have another one.
         let is_one = stats.numbers.count(None) == 0 && units.iter().all(|unit| unit.text == first.text);
-        let is_certain = first.is_certain || units.iter().any(|unit| unit.is_certain);
+        let is_west =
+            first.text == "W" && is_one_of(input.name(stats.index), &["lon", "long", "lng", "longitude"]);
+        let is_certain = !is_west && (first.is_certain || units.iter().any(|unit| unit.is_certain));
         (units.len() * 2 >= cells.count())
             .then(|| (stats.index, (is_one && is_certain).then(|| first.text.to_owned())))
     };
