@@ -67,6 +67,7 @@ fn a_plan_turns_guesses_off() {
     let file = "ts,kind,v\n2026-01-01,in,1.5\n2026-01-01,out,2.5\n2026-01-02,in,3.5\n2026-01-02,out,4.5\n";
     assert!(preview(file, "", "").plan.contains(r#"tags = ["kind"]"#));
     assert!(preview(file, "", "tags = []").said.contains("--tags kind"));
+    assert!(preview(file, "", "tags = []\ncolumns.kind.name = 'way'").said.contains("--tags kind"));
 
     let indexed = ",ts,v\n0,2026-01-01,1.5\n";
     assert!(preview(indexed, "", "").plan.contains(r#"column_1 = "skip""#));

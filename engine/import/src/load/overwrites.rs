@@ -100,7 +100,8 @@ pub fn check(
     if sampled.as_ref().is_some_and(|collision| collision.tags.is_empty())
         && let Some(time) = finer_time(job, detected, &key)
     {
-        let hint = format!("pass --ts {}; {ALLOW_REPEATS}", shell_word(&printable(time.label.chars())));
+        let hint =
+            format!("pass --ts {}; {ALLOW_REPEATS}", shell_word(&printable(name_in_file(job, time).chars())));
         return Err(Error::with(Code::RowsCollide, format!("file={file} {counts}")).hint(hint));
     }
     let position = |tag: &usize| job.plan.values.iter().position(|field| field.source == *tag);
@@ -141,6 +142,14 @@ pub fn check(
         suggest(&advice.tag_names());
     }
     Err(Error::text(Code::RowsCollide, format!("{text} {counts}")).hint(advice.hint(create_database)))
+}
+
+/// The name that flags use. A plan may give the column another one in the table.
+fn name_in_file(job: &Job<'_>, field: &Field) -> String {
+    match job.input.name(field.source) {
+        "" => names::numbered(field.source),
+        name => name.to_owned(),
+    }
 }
 
 /// A column of Unix times that keeps the rows apart if it replaces the time, which is the first column of `key`.
@@ -241,7 +250,7 @@ impl<'a> Advice<'a> {
     }
 
     fn tag_names(&self) -> Vec<String> {
-        self.tags.iter().map(|tag| tag.label.clone()).collect()
+        self.tags.iter().map(|tag| name_in_file(self.job, tag)).collect()
     }
 
     fn hint(&self, create_database: Option<&str>) -> String {
