@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
+use model::tag_digest::is_server_tag;
 use model::{
     Code, DatabaseId, DatabaseInfo, Error, Result, Retry, StableInfo, Value, VgroupId, VgroupOutcomes,
 };
@@ -210,7 +211,9 @@ fn child_tags(
             })
             .collect::<Result<_>>()?,
     };
-    if places.len() != literals.len() {
+    let omits_server_tags = names.is_none()
+        && tags.get(literals.len()..).is_some_and(|rest| rest.iter().all(|tag| is_server_tag(&tag.name)));
+    if places.len() != literals.len() && !omits_server_tags {
         let counts = match names {
             Some(names) => format!("{} tags are named", names.len()),
             None => {

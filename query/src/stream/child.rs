@@ -36,8 +36,6 @@ struct PartitionHash {
     extra: u32,
 }
 
-/// The methods that take a batch accept the results of [`Self::query`], [`Self::probe`] and [`Self::children_query`].
-/// They return an internal error for any other batch.
 /// Where the value of a target's tag comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TagOrigin<'a> {
@@ -53,6 +51,8 @@ pub enum TagOrigin<'a> {
     Computed,
 }
 
+/// The methods that take a batch accept the results of [`Self::query`], [`Self::probe`] and [`Self::children_query`].
+/// They return an internal error for any other batch.
 impl FittedPlan {
     /// The runs of adjacent rows that belong to one partition.
     pub fn partitions(&self, batch: &RecordBatch) -> Result<Vec<Range<usize>>> {

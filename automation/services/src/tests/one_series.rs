@@ -305,6 +305,23 @@ async fn a_mapping_fills_null_tags_and_logs_a_changed_value_or_applies_it() {
 }
 
 #[tokio::test]
+async fn sql_may_omit_the_tag_that_a_device_has_added() {
+    let f = Fixture::new().await;
+    f.sql(STABLE).await;
+    f.sql(IMPORTED).await;
+    f.sql("CREATE MQTT DEVICE 'house' INTO d.m TAGS (meter = 'house')").await;
+    f.publish_as(Some("house"), "v2/t", &[r#"{"v":9000}"#]).await;
+    f.sql(IMPORTED).await;
+    f.sql("CREATE TABLE shop USING m TAGS ('shop')").await;
+    f.sql("INSERT INTO shop VALUES (1700000000000, 1)").await;
+    assert_eq!(f.row_counts().await, ["m_house|2", "shop|1"]);
+    f.sql("ALTER STABLE m ADD TAG site VARCHAR(8)").await;
+    assert!(
+        f.try_sql(&f.root, "INSERT INTO barn USING m TAGS ('barn', 'north') VALUES (NOW, 1)").await.is_err()
+    );
+}
+
+#[tokio::test]
 async fn update_tags_needs_a_boolean_and_a_finalized_upgrade() {
     let create =
         |value: &str| format!("CREATE MQTT MAPPING e FOR 'e/+' {BY_METER} WITH ('updateTags' = '{value}')");

@@ -1,5 +1,6 @@
 //! One table block after another: what it is for, then its rows.
 
+use model::tag_digest::is_server_tag;
 use model::{Code, Error, Precision, Result, TableSchema, Value};
 
 use super::gather::Gather;
@@ -129,7 +130,9 @@ impl<'a> BlockReader<'a> {
         precision: Precision,
         mut parameters: Option<&mut Vec<Parameter>>,
     ) -> Result<Vec<Value>> {
-        let order: Vec<usize> = match self.scan.column_list()? {
+        let names = self.scan.column_list()?;
+        let is_positional = names.is_none();
+        let order: Vec<usize> = match names {
             None => (0..schema.tags.len()).collect(),
             Some(names) => {
                 let place = |(name, at): &(String, usize)| {
@@ -148,6 +151,10 @@ impl<'a> BlockReader<'a> {
         let mut values = vec![Value::Null; schema.tags.len()];
         for (position, &index) in order.iter().enumerate() {
             if position > 0 && !self.scan.take(b',') {
+                let mut rest = schema.tags.iter().skip(position);
+                if is_positional && rest.all(|tag| is_server_tag(&tag.name)) {
+                    break;
+                }
                 let error = self.scan.error("invalid data or symbol");
                 return Err(match self.scan.next_byte() {
                     Some(b')') => error.hint(tag_count(schema, &order, &position.to_string())),

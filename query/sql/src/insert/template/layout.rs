@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use model::limits::NAME_TYPE;
+use model::tag_digest::is_server_tag;
 use model::{Code, ColumnDef, DataType, Error, Result, TableSchema};
 
 use super::syntax::{InsertTemplate, Slot, Table};
@@ -125,7 +126,11 @@ impl InsertTemplate {
         check_count(Code::ColumnCount, "columns", columns.len(), self.rows.first().map_or(0, Vec::len))?;
         let mut using_tags = Vec::new();
         if let Some(using) = &self.using {
-            let tags = self.resolve(using.tags.as_ref(), schema, &[Role::Tag])?;
+            let mut tags = self.resolve(using.tags.as_ref(), schema, &[Role::Tag])?;
+            let mut rest = schema.tags.iter().skip(using.values.len());
+            if using.tags.is_none() && rest.all(|tag| is_server_tag(&tag.name)) {
+                tags.truncate(using.values.len());
+            }
             check_count(Code::TagsNotMatched, "tags", tags.len(), using.values.len())?;
             using_tags.extend(tags.into_iter().zip(&using.values));
         }
