@@ -201,9 +201,7 @@ impl Rules<'_> {
         }
         plan.name.fill(row, &mut self.name);
         let stored = &self.job.children;
-        let is_given = plan.name.naming == Naming::Given;
-        let is_taken = || is_given && stored.tags(&self.name).is_some();
-        if !plan.name.tags_hold_name || is_taken() || stored.has(plan, &self.name, &tags) {
+        if plan.name.naming == Naming::Given || stored.has(plan, &self.name, &tags) {
             return Ok(Child { name: self.name.clone(), tags });
         }
         let fraction = |(field, tag): (&Field, &Value)| Fraction::of(tag, row.cell(field.source).trimmed());
@@ -216,7 +214,7 @@ impl Rules<'_> {
         let name = match ingest::identity::choose(&self.job.args.into.table, true, &others, |child| *child) {
             ingest::identity::Choice::Existing((name, _)) => name.to_owned(),
             // Only the template's name keeps the spelling.
-            _ if is_given || !fractions.iter().all(Fraction::is_plain) => self.name.clone(),
+            _ if !fractions.iter().all(Fraction::is_plain) => self.name.clone(),
             _ => self.new_name(&tags),
         };
         Ok(Child { name, tags })

@@ -164,14 +164,9 @@ fn a_series_that_exists_keeps_its_child() {
     for expected in ["INV-1 [", "t_b [", "t_c [", r#"[("t_c", "x")] []"#] {
         has(&said, expected);
     }
-    let said = load(&stored("ts"), &children, file, "--tags site --name n{site}");
-    for expected in ["INV-1 [", "nb [", r#"[("nc", "x")]"#] {
-        has(&said, expected);
-    }
-    // The tags do not hold these names.
     has(
-        &load(&stored("ts"), &children, file, "--tags site --name n{v}"),
-        r#"[("n1", "INV-1"), ("n3", "x")]"#,
+        &load(&stored("ts"), &children, file, "--tags site --name n{site}"),
+        r#"[("na", "INV-1"), ("nc", "x")]"#,
     );
     let hashed = ingest::points::series_table_name("t", &[("site", &Value::Text("b".into()))]);
     has(&load(&stored(ingest::POINT_TIME), &children, file, "--tags site"), &hashed);

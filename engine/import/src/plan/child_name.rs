@@ -17,8 +17,6 @@ pub struct ChildName {
     /// Whether the names are those of an export.
     keeps_dots: bool,
     pub naming: Naming,
-    /// Whether the tags hold every part of the name that varies, so that they can find a table with another name.
-    pub tags_hold_name: bool,
     /// The positions of the server's tags that the file lacks. They are not compared.
     pub omitted_tags: Vec<usize>,
 }
@@ -26,7 +24,7 @@ pub struct ChildName {
 /// What decides the table of a row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Naming {
-    /// The template: the user chose it, or the table is a normal one.
+    /// The template alone: the user chose it, or the table is a normal one.
     Given,
     /// The tags. A new child is named by the template, with the tags in the table's order.
     Tags,
@@ -62,15 +60,12 @@ impl ChildName {
             Some(time) if time.name == ingest::POINT_TIME => Naming::Points,
             _ => Naming::Tags,
         };
-        let mut cells = parts.iter().filter(|part| matches!(part, Part::Column(_))).peekable();
-        let is_tag = |part: &Part| detected.tags.iter().any(|tag| *part == Part::Column(*tag));
-        let tags_hold_name = cells.peek().is_some() && cells.all(is_tag);
         let is_omitted =
             |name: &str| is_server_tag(name) && names::position(input.names.iter(), name).is_none();
         let omitted = table.tags.iter().enumerate().filter(|(_, tag)| is_omitted(&tag.name));
         let omitted_tags = omitted.map(|(at, _)| at).collect();
         let unescapes_formulas = input.escapes_formulas() && !args.raw_text;
-        Ok(Self { parts, unescapes_formulas, keeps_dots, naming, tags_hold_name, omitted_tags })
+        Ok(Self { parts, unescapes_formulas, keeps_dots, naming, omitted_tags })
     }
 
     pub fn uses(&self, column: usize) -> bool {
