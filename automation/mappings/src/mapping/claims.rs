@@ -151,7 +151,8 @@ impl Mapping {
         }
         let mut table = found.pop().flatten();
         if table.is_none() {
-            let wanted = [self.naming().wanted(bound)];
+            let has_rival = self.naming().has_rival(&engine.metadata(), &bound.database.name);
+            let wanted = [self.naming().wanted(bound, has_rival)];
             if let [Choice::Existing(_)] =
                 engine.choose_tables(&bound.database, &bound.stable, &wanted).await?[..]
             {

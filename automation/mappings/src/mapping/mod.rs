@@ -138,7 +138,11 @@ impl Mapping {
     }
 
     fn naming(&self) -> Naming<'_> {
-        Naming::Mapping { name_tags: &self.name_tags, updates_tags: self.updates_tags }
+        Naming::Mapping {
+            definition: &self.definition,
+            name_tags: &self.name_tags,
+            updates_tags: self.updates_tags,
+        }
     }
 
     /// The records of a payload. Each can become a row.

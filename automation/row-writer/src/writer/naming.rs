@@ -3,7 +3,10 @@
 use engine::service::WantedSeries;
 use ingest::identity::tag_text;
 use ingest::{Role, stored_column};
+use mnode::Metadata;
+use model::source::Mapping;
 use model::tag_digest::{is_absent, is_server_tag};
+use model::template::{self, Piece};
 
 use crate::bound::Bound;
 
@@ -14,6 +17,8 @@ pub enum Naming<'a> {
     Device,
     /// A template names the tables.
     Mapping {
+        /// Its templates.
+        definition: &'a Mapping,
         /// For each placeholder of the template, the tags that hold its value.
         name_tags: &'a [Vec<String>],
         /// Whether a changed value replaces a tag.
@@ -21,10 +26,36 @@ pub enum Naming<'a> {
     },
 }
 
+/// The templates of a mapping's table and of its tags.
+type Templates<'a> = (&'a str, &'a [(String, String)]);
+
 impl Naming<'_> {
+    /// Whether another mapping of the same kind gives the same tags to tables with other names, as `berlin_${topic[1]}` and
+    /// `paris_${topic[1]}` may. Only the names then tell their devices apart.
+    #[must_use]
+    pub fn has_rival(self, metadata: &Metadata, database: &str) -> bool {
+        let Self::Mapping { definition, .. } = self else { return false };
+        let is_here =
+            |its_database: &str, stable: &str| its_database == database && stable == definition.stable;
+        let listeners = metadata.mqtt().mappings().filter(|it| is_here(&it.database, &it.stable));
+        let sources = metadata.integrations().filter_map(|it| it.inbound.as_ref());
+        let sources =
+            sources.filter_map(|it| it.mapping.as_ref().filter(|its| is_here(&it.database, &its.stable)));
+        let producers = metadata.kafka().mappings();
+        let producers =
+            producers.filter_map(|it| it.mapping.as_ref().filter(|its| is_here(&it.database, &its.stable)));
+        let kinds: [Vec<Templates<'_>>; 3] = [
+            listeners.map(|it| (it.table.as_str(), it.tags.as_slice())).collect(),
+            sources.map(templates).collect(),
+            producers.map(templates).collect(),
+        ];
+        let own = templates(definition);
+        kinds.iter().any(|all| all.contains(&own) && all.iter().any(|other| are_rivals(own, *other)))
+    }
+
     /// The series of the rows. A name that the user has spelled out is held only by a tag with the same text.
     #[must_use]
-    pub fn wanted(self, bound: &Bound) -> WantedSeries<'_> {
+    pub fn wanted(self, bound: &Bound, has_rival: bool) -> WantedSeries<'_> {
         let (schema, tags) = (&bound.stable.schema, bound.child.tags.as_slice());
         let given = tags.iter().filter_map(|(position, value)| Some((schema.tags.get(*position)?, value)));
         let mut given = given.filter(|(tag, value)| !is_absent(value) && !is_server_tag(&tag.name));
@@ -38,6 +69,29 @@ impl Naming<'_> {
             }
             _ => given.any(|(_, value)| tag_text(value) == bound.child.name),
         };
-        WantedSeries { tags, tags_hold_name }
+        WantedSeries { tags, tags_hold_name: tags_hold_name && !has_rival }
     }
+}
+
+fn templates(mapping: &Mapping) -> Templates<'_> {
+    (&mapping.table, &mapping.tags)
+}
+
+fn are_rivals((table, tags): Templates<'_>, (other_table, other_tags): Templates<'_>) -> bool {
+    let may_equal = |(name, value): &(String, String)| {
+        let varies = |text: &str| literals(text).contains(&None);
+        other_tags.iter().any(|(other, its)| other == name && (its == value || varies(its) || varies(value)))
+    };
+    let (name, other_name) = (literals(table), literals(other_table));
+    name != other_name
+        && name.contains(&None)
+        && other_name.contains(&None)
+        && tags.len() == other_tags.len()
+        && tags.iter().all(may_equal)
+}
+
+/// The pieces of a template that was validated at creation, with `None` for each placeholder.
+fn literals(text: &str) -> Vec<Option<String>> {
+    let literal = |piece| if let Piece::Literal(text) = piece { Some(text) } else { None };
+    template::parse(text).unwrap_or_default().into_iter().map(literal).collect()
 }

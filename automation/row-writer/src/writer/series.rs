@@ -173,7 +173,8 @@ impl RowWriter {
     ) -> Result<()> {
         let Some(first) = new.first() else { return Ok(()) };
         let (database, stable) = (Arc::clone(&first.bound.database), Arc::clone(&first.bound.stable));
-        let wanted = Vec::from_iter(new.iter().map(|rows| naming.wanted(rows.bound)));
+        let has_rival = naming.has_rival(&self.engine.metadata(), &database.name);
+        let wanted = Vec::from_iter(new.iter().map(|rows| naming.wanted(rows.bound, has_rival)));
         let choices = self.engine.choose_tables(&database, &stable, &wanted).await?;
         let catalog = self.engine.cache().catalog();
         for (rows, choice) in new.into_iter().zip(choices) {

@@ -92,8 +92,6 @@ enum Step {
     /// A table that is created as an import or a user would, unless one has the tags.
     History,
     Mapping,
-    /// Its table name has two placeholders, and is ambiguous for some meters.
-    JoinedMapping,
     Device,
     Source,
     Producer,
@@ -102,11 +100,10 @@ enum Step {
     Restart,
 }
 
-const STEPS: [Step; 9] = [
+const STEPS: [Step; 8] = [
     Step::Line,
     Step::History,
     Step::Mapping,
-    Step::JoinedMapping,
     Step::Device,
     Step::Source,
     Step::Producer,
@@ -115,15 +112,15 @@ const STEPS: [Step; 9] = [
 ];
 const METERS: [&str; 8] = ["a", "b", "c", "d", "e_1", "f_2", "g.3", "h-4"];
 
-async fn model_server() -> Fixture {
+/// With `is_joined`, the mapping's table name has two placeholders, and is ambiguous for some meters.
+async fn model_server(is_joined: bool) -> Fixture {
     let f = Fixture::for_sources().await;
     f.sql("CREATE STABLE m (ts TIMESTAMP, v BIGINT) TAGS (meter VARCHAR(16), site VARCHAR(16), ss_retired BOOL)").await;
     let tags = |meter: &str, site: &str| format!("TAGS (meter = '{meter}', site = '{site}') COLUMNS (*)");
     let by_topic = tags("${topic[1]}", "north");
-    f.sql(&format!("CREATE MQTT MAPPING one FOR 'one/+' INTO d.m TABLE 'one_${{topic[1]}}' {by_topic}"))
-        .await;
-    let (joined, table) = (tags("${topic[1]}", "${topic[2]}"), "${topic[1]}_${topic[2]}");
-    f.sql(&format!("CREATE MQTT MAPPING two FOR 'two/+/+' INTO d.m TABLE '{table}' {joined}")).await;
+    let table = if is_joined { "${topic[1]}_${topic[2]}" } else { "e_${topic[1]}" };
+    let both = tags("${topic[1]}", "${topic[2]}");
+    f.sql(&format!("CREATE MQTT MAPPING e FOR 'e/+/+' INTO d.m TABLE '{table}' {both}")).await;
     f.source("s", MQTT, &format!("INTO d.m TABLE 's_${{topic[1]}}' {by_topic}")).await;
     f.sql(&format!(
         "CREATE KAFKA MAPPING k INTO d.m TABLE 'k_${{key}}' {}",
@@ -140,7 +137,7 @@ async fn model_server() -> Fixture {
 #[tokio::test]
 async fn each_device_ends_as_one_series_in_whatever_order_its_writers_send() {
     for seed in seeds("SERIES_SEED").flat_map(|seed| 3 * seed..3 * seed + 3) {
-        let (mut random, mut f) = (Random(seed), model_server().await);
+        let (mut random, mut f) = (Random(seed), model_server(seed % 2 == 0).await);
         let (mut sent, mut reader) = (BTreeMap::<&str, usize>::new(), Reader::of(&f, "s"));
         for value in 0..70 {
             let (step, meter) = (STEPS[random.index(STEPS.len())], METERS[random.index(METERS.len())]);
@@ -155,8 +152,7 @@ async fn each_device_ends_as_one_series_in_whatever_order_its_writers_send() {
                     let create = format!("USING m (meter, site) TAGS ('{meter}', 'north')");
                     f.sql(&format!("INSERT INTO `{table}` {create} VALUES ({time}, {value})")).await;
                 }
-                Step::Mapping => f.publish_as(None, &format!("one/{meter}"), &[&payload]).await,
-                Step::JoinedMapping => f.publish_as(None, &format!("two/{meter}/north"), &[&payload]).await,
+                Step::Mapping => f.publish_as(None, &format!("e/{meter}/north"), &[&payload]).await,
                 Step::Device => f.publish_as(Some(meter), "v2/t", &[&payload]).await,
                 Step::Source => {
                     assert_eq!(marks(&f.send_pack(&reader, &[(&format!("a/{meter}"), &payload)]).await), "+");
@@ -319,6 +315,19 @@ async fn sql_may_omit_the_tag_that_a_device_has_added() {
     assert!(
         f.try_sql(&f.root, "INSERT INTO barn USING m TAGS ('barn', 'north') VALUES (NOW, 1)").await.is_err()
     );
+}
+
+#[tokio::test]
+async fn mappings_that_differ_only_in_their_table_names_keep_their_devices_apart() {
+    let f = Fixture::new().await;
+    for site in ["berlin", "paris"] {
+        let into = BY_METER.replace("TABLE '", &format!("TABLE '{site}_"));
+        f.sql(&format!("CREATE MQTT MAPPING {site} FOR '{site}/+' {into}")).await;
+    }
+    for topic in ["berlin/pump", "paris/pump"] {
+        f.publish_as(None, topic, &[r#"{"ts":1700000000000,"v":1}"#]).await;
+    }
+    assert_eq!(f.row_counts().await, ["berlin_pump|1", "paris_pump|1"]);
 }
 
 #[tokio::test]
