@@ -13,8 +13,8 @@ use datafusion::error::Result as DfResult;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, Literal, in_list};
 use futures::future::{BoxFuture, join_all};
-use ingest::identity::{Choice, choose, has_tags, twins};
-use ingest::points::is_series_name;
+use ingest::identity::{Choice, choose, has_tags, imported_table_name, twins};
+use ingest::points::{is_series_name, series_table_name};
 use model::series::is_generated_name;
 use model::tag_digest::{DigestRequest, digest, is_absent, is_server_tag};
 use model::{
@@ -29,6 +29,8 @@ use crate::session::Session;
 
 /// The most tables that are listed with one request, and the most that one statement has checked for twins.
 const PAGE_TABLES: usize = 256;
+/// Bounds the lookups of imported names that end with empty tags.
+const EMPTY_TAGS_MAX: usize = 4;
 
 /// A series whose own name has no table.
 #[derive(Clone, Copy, Debug)]
@@ -134,9 +136,6 @@ impl Engine {
         wanted: &[WantedSeries<'_>],
         children: Vec<Child>,
     ) -> Result<Vec<Choice<Child>>> {
-        if children.is_empty() {
-            return Ok(vec![Choice::New; wanted.len()]);
-        }
         let mut by_digest = BTreeMap::<u64, Vec<Child>>::new();
         // A stream would delete the rows that another writer puts into its child.
         for child in children.into_iter().filter(|child| !is_stream_child(&stable.name, &child.name)) {
@@ -147,12 +146,48 @@ impl Engine {
             let equal = Vec::from_iter(similar.filter(|child| series.matches(stable, child)).cloned());
             choose(&stable.name, series.tags_hold_name, &equal, |child| (child.name.as_str(), tags_of(child)))
         };
-        let choices = Vec::from_iter(wanted.iter().map(choice));
+        let mut choices = Vec::from_iter(wanted.iter().map(choice));
+        if self.has_digests() && self.is_retagged(layout, stable)? {
+            self.choose_with_later_tags(layout, stable, wanted, &mut choices).await?;
+        }
         if choices.iter().any(|choice| matches!(choice, Choice::Existing(_))) {
             // The mark only guards against an outage, so a write does not fail for it. The next search tries again.
             _ = self.mark_retagged(&self.executor_session(), &layout.name, stable, None).await;
         }
         Ok(choices)
+    }
+
+    /// Gives new series the table that was created for their tags, and has since got further ones by SQL or as attributes.
+    async fn choose_with_later_tags(
+        &self,
+        layout: &DatabaseInfo,
+        stable: &StableInfo,
+        wanted: &[WantedSeries<'_>],
+        choices: &mut [Choice<Child>],
+    ) -> Result<()> {
+        let mut new = Vec::new();
+        for (series, choice) in wanted.iter().zip(choices) {
+            if series.tags_hold_name && matches!(choice, Choice::New) {
+                new.push((series, series.first_names(stable), choice));
+            }
+        }
+        let names =
+            Vec::from_iter(new.iter().flat_map(|(_, names, _)| names).map(|name| (layout.id, name.as_str())));
+        if names.is_empty() {
+            return Ok(());
+        }
+        let mut found = self.lookup_tables(&names).await?.into_iter();
+        for (series, names, choice) in new {
+            let tables = Vec::from_iter(found.by_ref().take(names.len()).flatten());
+            let has_given_tags = |table: &Child| {
+                table.stable() == Some(stable.uid)
+                    && has_tags(tags_of(table), |position| series.tag(position), |_| true)
+            };
+            if let Some(table) = tables.into_iter().find(has_given_tags) {
+                *choice = Choice::Existing(table);
+            }
+        }
+        Ok(())
     }
 
     fn has_digests(&self) -> bool {
@@ -252,6 +287,20 @@ impl<'a> WantedSeries<'a> {
                 .iter()
                 .filter_map(|(position, value)| Some((stable.schema.tags.get(*position)?, value))),
         )
+    }
+
+    /// The names with which points or an import would have created its table.
+    fn first_names(&self, stable: &StableInfo) -> Vec<String> {
+        let all = &stable.schema.tags;
+        let Some(last) = self.tags.iter().map(|(position, _)| *position).max() else { return Vec::new() };
+        let named =
+            self.tags.iter().filter_map(|(position, value)| Some((all.get(*position)?.name.as_str(), value)));
+        let values =
+            Vec::from_iter((0..=last).map(|position| self.tag(position).cloned().unwrap_or(Value::Null)));
+        let imported = imported_table_name(&stable.name, &values);
+        let empty_tags = all.len().saturating_sub(values.len()).min(EMPTY_TAGS_MAX);
+        let imported = (0..=empty_tags).map(|count| imported.clone() + &"_".repeat(count));
+        [series_table_name(&stable.name, &Vec::from_iter(named))].into_iter().chain(imported).collect()
     }
 
     fn matches(&self, stable: &StableInfo, child: &TableInfo) -> bool {

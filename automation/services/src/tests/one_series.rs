@@ -331,6 +331,22 @@ async fn mappings_that_differ_only_in_their_table_names_keep_their_devices_apart
 }
 
 #[tokio::test]
+async fn writers_keep_a_table_that_was_named_after_their_tags_when_it_gets_further_ones() {
+    let f = Fixture::for_sources().await;
+    f.sql(STABLE).await;
+    f.sql(IMPORTED).await;
+    f.write_line(format!("m,meter=barn v=1i {FIRST_MS}")).await;
+    f.sql(&format!("CREATE MQTT MAPPING e FOR 'e/+' {BY_METER}")).await;
+    f.sql("ALTER STABLE m ADD TAG site VARCHAR(8)").await;
+    f.sql("ALTER TABLE USING m SET TAG site = 'north' WHERE site IS NULL").await;
+    for meter in ["house", "barn"] {
+        f.publish_as(None, &format!("e/{meter}"), &[r#"{"v":2}"#]).await;
+        f.write_line(format!("m,meter={meter} v=3i {}", FIRST_MS + 1)).await;
+    }
+    assert_eq!(f.joined_rows("SELECT site, COUNT(*) FROM m GROUP BY tbname, site").await, ["north|3"; 2]);
+}
+
+#[tokio::test]
 async fn update_tags_needs_a_boolean_and_a_finalized_upgrade() {
     let create =
         |value: &str| format!("CREATE MQTT MAPPING e FOR 'e/+' {BY_METER} WITH ('updateTags' = '{value}')");
