@@ -4,6 +4,7 @@ use engine::service::WantedSeries;
 use ingest::identity::tag_text;
 use ingest::{Role, stored_column};
 use mnode::Metadata;
+use model::Value;
 use model::source::Mapping;
 use model::tag_digest::{is_absent, is_server_tag};
 use model::template::{self, Piece};
@@ -51,6 +52,22 @@ impl Naming<'_> {
         ];
         let own = templates(definition);
         kinds.iter().any(|all| all.contains(&own) && all.iter().any(|other| are_rivals(own, *other)))
+    }
+
+    /// The tags of the rows that hold the placeholders of their name. Empty unless they hold all of them.
+    pub(super) fn name_tags(self, bound: &Bound) -> Vec<(usize, Value)> {
+        let Self::Mapping { name_tags, .. } = self else { return Vec::new() };
+        if !self.wanted(bound, false).tags_hold_name {
+            return Vec::new();
+        }
+        let schema = &bound.stable.schema;
+        let ids = Vec::from_iter(
+            name_tags.iter().flatten().filter_map(|name| Some(stored_column(schema, Role::Tag, name)?.id)),
+        );
+        let holds = |(position, _): &&(usize, Value)| {
+            schema.tags.get(*position).is_some_and(|tag| ids.contains(&tag.id))
+        };
+        bound.child.tags.iter().filter(holds).cloned().collect()
     }
 
     /// The series of the rows. A name that the user has spelled out is held only by a tag with the same text.

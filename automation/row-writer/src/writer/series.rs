@@ -6,13 +6,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use engine::service::WantedSeries;
 use futures::future::BoxFuture;
 use ingest::RejectedValue;
 use ingest::identity::{Choice, twins};
 use ingest::messages::Rejections;
 use model::invariant::Invariant as _;
 use model::tag_digest::is_server_tag;
-use model::{Result, TableInfo};
+use model::{Code, Error, Result, TableInfo, Value};
 
 use super::RowWriter;
 use super::bind::Destination;
@@ -111,7 +112,8 @@ impl RowWriter {
                 {
                     adopt(rows, &table, now);
                 } else {
-                    new.push(rows);
+                    let earlier = self.follow_adopted(naming, &rows).await?;
+                    new.push((rows, earlier));
                 }
             }
             self.settle_new(naming, new, now, notes).await
@@ -163,21 +165,41 @@ impl RowWriter {
         Ok(())
     }
 
-    /// For rows whose own name has no table.
+    /// Fills or updates the tags of the table that a mapping has chosen for the rows' name so far, so that the search by
+    /// tags finds it again. Returns its name.
+    async fn follow_adopted(&self, naming: Naming<'_>, rows: &Unsettled<'_>) -> Result<Option<String>> {
+        let bound = &*rows.bound;
+        let name = rows.entry.settled.lock().as_ref().and_then(|settled| settled.adopted.clone());
+        let (Naming::Mapping { updates_tags, .. }, Some(name)) = (naming, name) else { return Ok(None) };
+        let found = self.engine.lookup_tables(&[(bound.database.id, &name)]).await?.pop().flatten();
+        let Some(table) = found.filter(|table| is_child_of(table, bound.stable.uid)) else { return Ok(None) };
+        // A value that is not stored starts a second table, which is reported instead.
+        self.follow_tags(bound, &table, updates_tags).await?;
+        Ok(Some(name))
+    }
+
+    /// For rows whose own name has no table, each with the table that such rows have had so far.
     async fn settle_new(
         &self,
         naming: Naming<'_>,
-        new: Vec<Unsettled<'_>>,
+        new: Vec<(Unsettled<'_>, Option<String>)>,
         now: Moment,
         notes: &mut Notes,
     ) -> Result<()> {
-        let Some(first) = new.first() else { return Ok(()) };
+        let Some((first, _)) = new.first() else { return Ok(()) };
         let (database, stable) = (Arc::clone(&first.bound.database), Arc::clone(&first.bound.stable));
         let has_rival = naming.has_rival(&self.engine.metadata(), &database.name);
-        let wanted = Vec::from_iter(new.iter().map(|rows| naming.wanted(rows.bound, has_rival)));
-        let choices = self.engine.choose_tables(&database, &stable, &wanted).await?;
+        let mut wanted = Vec::from_iter(new.iter().map(|(rows, _)| naming.wanted(rows.bound, has_rival)));
+        // An imported history often has only the tags that name the device.
+        let fewer: Vec<Vec<(usize, Value)>> =
+            new.iter().map(|(rows, _)| naming.name_tags(rows.bound)).collect();
+        wanted.extend(fewer.iter().map(|tags| WantedSeries { tags, tags_hold_name: false }));
+        let mut choices = self.engine.choose_tables(&database, &stable, &wanted).await?;
+        let similar = choices.split_off(new.len());
         let catalog = self.engine.cache().catalog();
-        for (rows, choice) in new.into_iter().zip(choices) {
+        for (((rows, earlier), choice), (similar, tags)) in
+            new.into_iter().zip(choices).zip(similar.into_iter().zip(&fewer))
+        {
             let name = &rows.bound.child.name;
             match choice {
                 Choice::Existing(table)
@@ -193,7 +215,20 @@ impl RowWriter {
                         RejectedValue::new("", &[], twins(&database.name, name, &other.name)),
                     ));
                 }
-                Choice::New | Choice::Existing(_) => {}
+                Choice::New | Choice::Existing(_) => {
+                    let similar = match similar {
+                        Choice::Twin(table) if !tags.is_empty() => Some(table.name.clone()),
+                        _ => None,
+                    };
+                    if let Some(other) = earlier.or(similar) {
+                        let text = format!(
+                            "the new table {name} may continue the series of {other}, which has other tags"
+                        );
+                        let report = Error::text(Code::TableExists, text)
+                            .hint(twins(&database.name, name, &other).help());
+                        notes.push((rows.index, RejectedValue::new("", &[], report)));
+                    }
+                }
             }
             *rows.entry.settled.lock() = Some(Settled::new(rows.bound, None, now));
             // This saves `Self::table` the same lookup.

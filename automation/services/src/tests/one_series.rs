@@ -347,6 +347,31 @@ async fn writers_keep_a_table_that_was_named_after_their_tags_when_it_gets_furth
 }
 
 #[tokio::test]
+async fn a_mapping_updates_the_tags_of_an_imported_table_or_reports_that_it_leaves_it() {
+    let payloads = [r#"{"v":1}"#, r#"{"v":2,"store":"north"}"#, r#"{"v":3}"#, r#"{"v":4,"store":"south"}"#];
+    for (options, payloads, counts) in [
+        ("WITH ('updateTags' = 'true')", &payloads[..], &["m_house|5"][..]),
+        ("", &payloads[..], &["house|1", "m_house|4"][..]),
+        ("", &payloads[3..], &["house|1", "m_house|1"][..]),
+    ] {
+        let f = Fixture::new().await;
+        f.sql(STABLE).await;
+        f.sql(IMPORTED).await;
+        f.sql(&format!("CREATE MQTT MAPPING e FOR 'e/+' {WITH_STORE} {options}")).await;
+        for payload in payloads {
+            f.publish_as(None, "e/house", &[payload]).await;
+        }
+        assert_eq!(f.row_counts().await, counts);
+        let logged = f.logged().await;
+        assert_eq!(logged.len(), counts.len() - 1, "{logged:?}");
+        for report in logged {
+            f.join_twins(&report).await;
+            assert_eq!(f.row_counts().await, [format!("house|{}", payloads.len() + 1)]);
+        }
+    }
+}
+
+#[tokio::test]
 async fn update_tags_needs_a_boolean_and_a_finalized_upgrade() {
     let create =
         |value: &str| format!("CREATE MQTT MAPPING e FOR 'e/+' {BY_METER} WITH ('updateTags' = '{value}')");
