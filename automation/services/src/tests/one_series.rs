@@ -311,7 +311,11 @@ async fn sql_may_omit_the_tag_that_a_device_has_added() {
     f.sql("CREATE TABLE shop USING m TAGS ('shop')").await;
     f.sql("INSERT INTO shop VALUES (1700000000000, 1)").await;
     assert_eq!(f.row_counts().await, ["m_house|2", "shop|1"]);
+    let (cx, insert) =
+        (f.engine.context(Some("d".into()), Zone::UTC), "INSERT INTO ? USING m TAGS (?) VALUES (?, ?)");
+    f.engine.prepare_statement(&f.root, &cx, insert).await.unwrap();
     f.sql("ALTER STABLE m ADD TAG site VARCHAR(8)").await;
+    assert!(f.engine.prepare_statement(&f.root, &cx, insert).await.is_err());
     assert!(
         f.try_sql(&f.root, "INSERT INTO barn USING m TAGS ('barn', 'north') VALUES (NOW, 1)").await.is_err()
     );

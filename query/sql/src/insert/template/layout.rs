@@ -45,7 +45,8 @@ impl InsertTemplate {
         let schema = schema_of(&target);
         self.columns.get_or_insert_with(|| names_of(schema.visible_columns().map(|(_, column)| column)));
         if let Some(using) = &mut self.using {
-            using.tags.get_or_insert_with(|| names_of(schema.tags.iter()));
+            let count = positional_tags(schema, using.values.len());
+            using.tags.get_or_insert_with(|| names_of(schema.tags.iter().take(count)));
         }
         Ok(self)
     }
@@ -127,9 +128,8 @@ impl InsertTemplate {
         let mut using_tags = Vec::new();
         if let Some(using) = &self.using {
             let mut tags = self.resolve(using.tags.as_ref(), schema, &[Role::Tag])?;
-            let mut rest = schema.tags.iter().skip(using.values.len());
-            if using.tags.is_none() && rest.all(|tag| is_server_tag(&tag.name)) {
-                tags.truncate(using.values.len());
+            if using.tags.is_none() {
+                tags.truncate(positional_tags(schema, using.values.len()));
             }
             check_count(Code::TagsNotMatched, "tags", tags.len(), using.values.len())?;
             using_tags.extend(tags.into_iter().zip(&using.values));
@@ -200,6 +200,11 @@ pub(super) fn bound_target(name: &ObjectName, catalog: &mut dyn InsertCatalog) -
             .hint("bind the name of a child table"));
     }
     Ok(target)
+}
+
+/// How many tags a list of `given` values without names is for. It may omit the server's tags at its end.
+fn positional_tags(schema: &TableSchema, given: usize) -> usize {
+    if schema.tags.iter().skip(given).all(|tag| is_server_tag(&tag.name)) { given } else { schema.tags.len() }
 }
 
 fn names_of<'c>(columns: impl Iterator<Item = &'c ColumnDef>) -> Names {
