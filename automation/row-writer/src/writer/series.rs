@@ -41,10 +41,7 @@ impl RowWriter {
     /// A table cannot be looked up or changed now.
     pub async fn choose_tables(&self, to: &Destination<'_>, all: &mut [Bound]) -> Result<Notes> {
         let Some(naming) = to.naming else { return Ok(Notes::new()) };
-        let now = Moment {
-            drops: self.drops.load(Ordering::Relaxed),
-            updates_tags: matches!(naming, Naming::Mapping { updates_tags: true, .. }),
-        };
+        let now = self.moment(naming);
         let (mut notes, mut pending, mut names) = (Notes::new(), Vec::new(), BTreeSet::new());
         for (index, bound) in all.iter_mut().enumerate().filter(|(_, bound)| has_own_tags(bound)) {
             if names.contains(&bound.child.name) {
@@ -74,7 +71,19 @@ impl RowWriter {
         all: &mut [Bound],
         rejected: &mut Rejections,
     ) -> Result<()> {
-        for (index, note) in self.choose_tables(to, all).await? {
+        let Some(naming) = to.naming else { return Ok(()) };
+        // Nearly every message has rows for one table, which is already chosen.
+        if let [bound] = all
+            && (!has_own_tags(bound)
+                || apply_settled(
+                    &*self.cached_table(&bound.database, &bound.child.name)?,
+                    bound,
+                    self.moment(naming),
+                ))
+        {
+            return Ok(());
+        }
+        for (index, note) in Box::pin(self.choose_tables(to, all)).await? {
             rejected.push(&all.get(index).invariant("a note has its rows")?.child.name, note);
         }
         Ok(())
@@ -83,6 +92,11 @@ impl RowWriter {
     /// Makes the writer choose again, because a dropped table may have been the one that it has chosen.
     pub fn note_dropped_tables(&self) {
         self.drops.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn moment(&self, naming: Naming<'_>) -> Moment {
+        let updates_tags = matches!(naming, Naming::Mapping { updates_tags: true, .. });
+        Moment { drops: self.drops.load(Ordering::Relaxed), updates_tags }
     }
 
     /// No two of `pending` have the same name.
