@@ -6,6 +6,7 @@ use query::plan::DeletePlan;
 use super::super::row_copies::name_and_schema;
 use super::{Kind, Object};
 use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
 use crate::saved_rows::{RowSelection, SavedRows};
 use crate::session::Session;
 
@@ -46,9 +47,18 @@ impl Engine {
         let written = RowSelection { relation: self.relation_of(found)?.0, ..saved.selection.clone() };
         let undone = self.copy_name(name, "undone");
         match self.copy_rows(session, &written, &undone).await {
-            Ok(1..) if name_and_schema(&written.relation)?.1.hidden_key().is_some() => {
+            Ok(copied @ 1..) if name_and_schema(&written.relation)?.1.hidden_key().is_some() => {
                 let plan = DeletePlan { range: written.range, children: None, if_selected: None };
-                self.apply_delete(session, written.relation, plan).await?;
+                if let Outcome::Affected(deleted) | Outcome::Warned { affected: deleted, .. } =
+                    self.apply_delete(session, written.relation, plan).await?
+                    && deleted > copied
+                {
+                    let rows = deleted - copied;
+                    // The client that wrote them gets no warning.
+                    tracing::warn!(%database, table = name, rows, "a rollback deleted rows that had just arrived");
+                    warnings
+                        .push(format!("rows that arrived during this rollback were deleted: rows={rows}"));
+                }
                 warnings.push(format!(
                     "the rows that were written to {name} since the DELETE were moved to {undone}"
                 ));
