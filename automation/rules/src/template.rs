@@ -7,7 +7,7 @@ use std::fmt::Display;
 use model::fields::Fields;
 use model::rules::Message;
 use model::template::{Piece, parse};
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, path};
 use serde_json::Value;
 
 /// The longest result. It bounds a template that repeats a large message.
@@ -175,8 +175,7 @@ fn variable<'a>(message: &'a Message, key: &str) -> Option<Cow<'a, str>> {
 }
 
 fn field<'a>(data: &'a Value, path: &str) -> Option<Cow<'a, str>> {
-    // A column's name may contain dots.
-    match data.get(path).or_else(|| path.split('.').try_fold(data, |value, key| value.get(key)))? {
+    match path::find(data, path)? {
         Value::String(text) => Some(text.into()),
         scalar @ (Value::Number(_) | Value::Bool(_)) => Some(scalar.to_string().into()),
         Value::Null | Value::Array(_) | Value::Object(_) => None,
@@ -189,7 +188,7 @@ mod tests {
     use crate::testing::message;
 
     fn input() -> Message {
-        let data = r#"{"a":{"b":1.50},"x.y":true,"s":"${site}","none":null}"#;
+        let data = r#"{"a":{"b":1.50},"x.y":true,"l":[{"o.t":7}],"s":"${site}","none":null}"#;
         Message { metadata: [("site", "north")].into_iter().collect(), ..message(data) }
     }
 
@@ -197,6 +196,7 @@ mod tests {
     fn free_text_keeps_what_it_cannot_resolve() {
         for (text, expected) in [
             ("${site}/$[a.b]/$[x.y]", "north/1.50/true"),
+            (r"$[l.0.o.t] $[l.0.o\.t] $[l.1]", "7 7 $[l.1]"),
             ("$[s]", "${site}"),
             ("${*}", r#"{"site":"north"}"#),
             ("$[*]", &input().data),

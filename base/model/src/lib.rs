@@ -16,8 +16,8 @@
 //! 4. `value`, `decimal`, `types`: values and their types.
 //! 5. `invariant`, `reason`, `error`: errors and their codes.
 //! 6. `log_limit`, `clock`, `backoff`, `duration`, `time`, `time_pattern`, `tzdb`, `precision`: time.
-//! 7. `ids`, `quoting`, `reading_text`, `secret_text`, `series`, `template`, `truncate`, `varint`, `cold`: ids, text,
-//!    integer encoding and sorting.
+//! 7. `ids`, `quoting`, `reading_text`, `secret_text`, `series`, `template`, `path`, `truncate`, `varint`, `cold`: ids,
+//!    text, integer encoding and sorting.
 //! -->
 
 mod accepted_times;
@@ -50,6 +50,7 @@ mod number_text;
 mod options;
 mod origin;
 mod partial;
+pub mod path;
 mod placement;
 mod precision;
 mod quoting;

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use model::fields::Fields;
 use model::template::topic_level;
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, path};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
@@ -169,9 +169,7 @@ impl Scope<'_> {
 
     fn member(&self, item: &Item, path: &str) -> Option<&Value> {
         let parse = || payload_text(item).and_then(|text| text.parse().ok()).unwrap_or_default();
-        let payload = self.payload.get_or_init(parse);
-        // A column's name may contain dots.
-        payload.get(path).or_else(|| path.split('.').try_fold(payload, |value, key| value.get(key)))
+        path::find(self.payload.get_or_init(parse), path)
     }
 }
 

@@ -62,6 +62,14 @@ fn an_mqtt_message_supplies_its_topic_client_and_json_fields() {
 }
 
 #[test]
+fn paths_are_those_of_mappings() {
+    let item = message(br#"{"reading": {"object.TempC_SHT": 4.5}, "rxInfo": [{"rssi": -57}]}"#);
+    let text = r"$[reading.object.TempC_SHT] $[reading.object\.TempC_SHT] $[rxInfo.0.rssi]";
+    assert_eq!(render(text, &item, false).unwrap(), "4.5 4.5 -57");
+    assert_eq!(body("application/json", "[$[rxInfo.0]]", &item, false).unwrap(), r#"[{"rssi":-57}]"#);
+}
+
+#[test]
 fn absent_null_and_compound_values_are_missing() {
     let item = event(&json!({"null": null, "object": {}, "array": [1]}));
     for text in ["$[absent]", "$[null]", "$[object]", "$[array]", "$[object.a]", "${table}", "${other}"] {

@@ -7,8 +7,7 @@ use ingest::Datum;
 use ingest::messages::{Field, JsonTree, MESSAGE_BYTES_MAX};
 use model::limits::NAME_BYTES_MAX;
 use model::mqtt::Filter;
-
-use super::path::{ESCAPE, SEPARATOR};
+use model::path::{ESCAPE, SEPARATOR};
 
 /// A longer array, such as a waveform, stays JSON text. It would use up the columns of the super table.
 const ARRAY_ITEMS_MAX: usize = 16;

@@ -3,7 +3,6 @@
 mod claims;
 mod envelope;
 mod flatten;
-mod path;
 mod payload;
 mod template;
 #[cfg(test)]
@@ -227,7 +226,7 @@ impl Mapping {
         match scope.record {
             Record::Json(document) => {
                 let named = self.columns.iter().chain(&self.tags);
-                let taken = named.filter_map(|(_, template)| template.only_field()?.find(document));
+                let taken = named.filter_map(|(_, template)| payload::find(document, template.only_field()?));
                 flatten::add_keys(document, taken, fields);
             }
             Record::Text(bytes) => {

@@ -4,10 +4,9 @@ use std::borrow::Cow;
 
 use ingest::Datum;
 use ingest::messages::{JsonTree, MESSAGE_ROWS_MAX, Rejections, bad_payload, check_size};
+use model::path::{self, WHOLE};
 use model::source::PayloadFormat;
 use text::csv::{self, Dialect, Quoting, Splitter, Stop};
-
-use super::path::Path;
 
 /// The part of a payload that becomes one row.
 pub enum Record<'a> {
@@ -26,13 +25,13 @@ pub enum Record<'a> {
 
 impl Record<'_> {
     /// `None` if it is missing, null or an empty cell.
-    pub(super) fn field(&self, path: &Path) -> Option<Datum<'_>> {
+    pub(super) fn field(&self, path: &str) -> Option<Datum<'_>> {
         match self {
-            Self::Json(document) => path.find(document)?.datum(),
-            Self::Text(whole) | Self::Csv { line: whole, .. } if path.is_whole() => Some(untyped(whole)),
+            Self::Json(document) => find(document, path)?.datum(),
+            Self::Text(whole) | Self::Csv { line: whole, .. } if path == WHOLE => Some(untyped(whole)),
             Self::Text(_) => None,
             Self::Csv { cells, .. } => {
-                cells.get(path.text.parse().ok()?).filter(|cell| !cell.is_empty()).map(untyped)
+                cells.get(path.parse().ok()?).filter(|cell| !cell.is_empty()).map(untyped)
             }
         }
     }
@@ -44,6 +43,10 @@ impl Record<'_> {
             Self::Text(whole) | Self::Csv { line: whole, .. } => Cow::Borrowed(whole),
         }
     }
+}
+
+pub(super) fn find<'a>(document: &'a JsonTree<'a>, path: &str) -> Option<&'a JsonTree<'a>> {
+    if path == WHOLE { Some(document) } else { path::find(document, path) }
 }
 
 pub(super) fn untyped(bytes: &[u8]) -> Datum<'_> {

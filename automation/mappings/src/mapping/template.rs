@@ -4,10 +4,10 @@ use std::borrow::Cow;
 
 use ingest::Datum;
 use ingest::messages::MESSAGE_BYTES_MAX;
+use model::path::{SEPARATOR, WHOLE};
 use model::template;
 
 use super::envelope::{Envelope, Variable};
-use super::path::Path;
 use super::payload::Record;
 
 /// Most joined values fit this, and so take one allocation.
@@ -20,7 +20,8 @@ pub(super) enum Piece {
     Literal(String),
     /// `${name}`
     Variable(String, Variable),
-    Field(Path),
+    /// `$[path]`
+    Field(String),
 }
 
 /// The placeholder that has no value.
@@ -43,7 +44,7 @@ impl Template {
                 let variable = Variable::new(&name);
                 Piece::Variable(name, variable)
             }
-            template::Piece::Field(path) => Piece::Field(Path::new(path)),
+            template::Piece::Field(path) => Piece::Field(path),
         });
         Self(pieces.collect())
     }
@@ -82,7 +83,7 @@ impl Template {
     }
 
     /// The path, if the template is nothing else.
-    pub fn only_field(&self) -> Option<&Path> {
+    pub fn only_field(&self) -> Option<&str> {
         match self.0.as_slice() {
             [Piece::Field(path)] => Some(path),
             _ => None,
@@ -103,8 +104,11 @@ impl Template {
         }
     }
 
+    /// Whether it can name something in a document that is an array.
     pub fn reads_an_array(&self) -> bool {
-        self.0.iter().any(|piece| matches!(piece, Piece::Field(path) if path.reads_an_array()))
+        let has_index =
+            |path: &str| path.split(SEPARATOR).next().is_some_and(|key| key.parse::<usize>().is_ok());
+        self.0.iter().any(|piece| matches!(piece, Piece::Field(path) if path == WHOLE || has_index(path)))
     }
 
     /// Whether it joins several pieces, and `record` has a value for one of them.
@@ -118,7 +122,7 @@ impl Piece {
     /// A literal, or what is between the brackets of a placeholder.
     pub fn text(&self) -> &str {
         match self {
-            Self::Literal(text) | Self::Variable(text, _) | Self::Field(Path { text, .. }) => text,
+            Self::Literal(text) | Self::Variable(text, _) | Self::Field(text) => text,
         }
     }
 

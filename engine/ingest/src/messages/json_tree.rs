@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use model::Result;
+use model::path::Tree;
 use serde_json::Value as Json;
 
 use super::json;
@@ -86,6 +87,16 @@ impl<'a> JsonTree<'a> {
             rejected.payload(self.to_string().as_bytes(), json::not_an_object());
         }
         self.is_object()
+    }
+}
+
+impl Tree for JsonTree<'_> {
+    #[inline]
+    fn child(&self, key: &str) -> Option<&Self> {
+        match self {
+            Self::Array(items) => items.get(key.parse::<usize>().ok()?),
+            _ => self.get(key),
+        }
     }
 }
 
