@@ -50,6 +50,16 @@ fn device(server: &Server, name: &str, into: &str) -> Client {
 }
 
 #[test]
+fn an_attribute_that_is_sent_as_a_string_stays_text() {
+    let server = start();
+    for (name, model) in [("a", "300"), ("b", "EM300-TH")] {
+        let message = Publish::new("v1/devices/me/attributes", json!({"model": model}).to_string());
+        assert_eq!(publish_all(&mut device(&server, name, "d.s"), [message]), [0]);
+    }
+    assert_eq!(rows(&server, "SELECT TAGS model FROM d.s ORDER BY model"), ["300", "EM300-TH"]);
+}
+
+#[test]
 fn an_integer_that_a_double_would_round_gets_a_bigint_column() {
     let server = start();
     let mut client = device(&server, "pump", "d.s");

@@ -61,6 +61,8 @@ impl NeededSchema {
             Place::Missing(_) if role == Role::Field && !self.changes_columns() => {
                 return Ok(Admitted::Dropped);
             }
+            // A tag's type cannot change, and the model "300" may be followed by "EM300-TH".
+            Place::Missing(_) if role == Role::Tag && matches!(datum, Datum::Text(_)) => DataType::NChar(0),
             Place::Missing(_) if needs_zeros => DataType::NChar(0),
             Place::Missing(_) => loose::column_type(datum, rules),
         };

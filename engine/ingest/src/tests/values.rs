@@ -139,6 +139,23 @@ fn a_typed_missing_marker_waits_for_its_column_but_a_tag_does_not() {
 }
 
 #[test]
+fn a_string_gives_a_text_tag_even_if_it_spells_a_number() {
+    let mut table = Table::with_column(Style::Messages, Int);
+    let reading = table.reading;
+    for (name, sent, stored) in [
+        ("model", r#""300""#, r#""300""#),
+        ("model", r#""EM300-TH""#, r#""EM300-TH""#),
+        ("board", r#""1.5""#, r#""1.5""#),
+        ("board", "2", r#""2""#),
+        ("floor", "3", "3"),
+        ("floor", r#""4""#, "4"),
+    ] {
+        let admitted = table.request(|needed| needed.admit(Role::Tag, name, &datum(sent), 0, &reading));
+        assert_eq!(outcome(&admitted), stored, "{name} = {sent}");
+    }
+}
+
+#[test]
 fn settings_restrict_conversions() {
     let mut table = Table::with_column(Style::Messages, Int);
     table.reading.type_cast = false;
