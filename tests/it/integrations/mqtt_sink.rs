@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::ops::Range;
 
 use model::Code;
-use mqtt_protocol_core::mqtt::packet::{ContentType, UserProperty};
+use mqtt_protocol_core::mqtt::packet::{ContentType, MessageExpiryInterval, UserProperty};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ use super::dead_letters::await_letters;
 use super::{Fixture, RETRY_FOR_EVER, TABLES};
 use crate::mqtt::{Client, LISTEN, Login, Publish, Version};
 use crate::support::mosquitto::Mosquitto;
-use crate::support::{PATIENCE, ReservedPort, wait_for};
+use crate::support::{PATIENCE, ReservedPort, number, wait_for};
 
 /// Puts each row's value into the topic, so that the broker's log shows what it received.
 const VALUE_IN_TOPIC: &str = "'topicName' = 'v/$[v]', 'reconnectPeriodSec' = 1";
@@ -289,6 +289,30 @@ async fn mqtt_messages_keep_their_topic_flags_and_properties() {
     let expected = json!({"payload": "AP8=", "topicName": "in/a", "clientId": "dev", "eventType": "PUBLISH_MSG",
         "qos": 1, "retain": true, "props": {"k": "v"}, "metadata": {"integrationName": "wrap"}});
     assert_eq!(envelope, expected);
+}
+
+#[tokio::test]
+#[ignore = "real clients: needs Mosquitto; run tests/clients/run"]
+async fn a_message_that_has_waited_expires_or_has_a_lower_interval() {
+    let (fixture, broker) = (Fixture::start_process("", &LISTEN, None).await, Mosquitto::start());
+    let mut subscriber = subscriber(&broker);
+    create(&fixture, "out", "MQTT ('#')", broker.port(), "'mqttVersion' = 5, 'sendOnlyMsgPayload' = true")
+        .await;
+    fixture.run("DISABLE INTEGRATION out").await;
+    fixture.await_event("out", "LC_EVENT", "event", "STOPPED").await;
+    let expiry = |seconds| vec![MessageExpiryInterval::new(seconds).unwrap().into()];
+    let mut device = Client::connect(&fixture.server, Version::V5, &Login::root());
+    for seconds in [1, 1_000] {
+        let publish = Publish { properties: expiry(seconds), ..Publish::new("command", seconds.to_string()) };
+        assert_eq!(device.publish_with(&publish), Some(0));
+    }
+    let old = "SELECT COUNT(*) FROM _mqtt.messages WHERE ts < NOW - 1s";
+    wait_for("both have waited", || async { number(&fixture.0, old).await == 2 }).await;
+    fixture.run("ENABLE INTEGRATION out").await;
+    let message = subscriber.receive();
+    assert_eq!(message.text(), "1000");
+    assert!((1..1_000).any(|left| message.properties == expiry(left)), "{:?}", message.properties);
+    fixture.await_count("out", "processed", 2).await;
 }
 
 #[tokio::test]

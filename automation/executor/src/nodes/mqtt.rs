@@ -10,7 +10,7 @@ use rules::{Context, Node, Output, Setup, Template};
 
 use super::{Lazy, for_messages, payload};
 use crate::sink::credentials::Credentials;
-use crate::sink::mqtt::{Publisher, is_topic, push_level};
+use crate::sink::mqtt::{Publisher, check_topic, is_topic, push_level};
 use crate::sink::mqtt_client::{Broker, Version, client_id};
 use crate::{Settings, template};
 
@@ -25,6 +25,8 @@ struct Mqtt {
     topic: Template,
     /// Whether the topic is one placeholder. Its value may then have several levels.
     is_whole_topic: bool,
+    /// See [`check_topic`].
+    is_reserved_topic: bool,
     retain: bool,
     is_plain_text: bool,
     publisher: Lazy<Publisher>,
@@ -44,11 +46,8 @@ pub(super) fn build(setup: &mut Setup<'_>, settings: &Arc<Settings>) -> Result<B
     }
     let topic = fields.text(TOPIC_KEY)?.unwrap_or_else(|| "my-topic".to_owned());
     let topic = template::Template::parse(&topic).map_err(|problem| fields.invalid(TOPIC_KEY, problem))?;
-    if !is_topic(&topic.sample()) {
-        let problem = "must be a topic name: without +, # and control characters, and not starting with $";
-        return Err(fields.invalid(TOPIC_KEY, problem));
-    }
     Ok(Box::new(Mqtt {
+        is_reserved_topic: check_topic(fields, TOPIC_KEY, &topic)?,
         broker: Broker::parse(fields, Credentials::parse_for_node, version)?,
         settings: Arc::clone(settings),
         client_id: client_id(fields)?,
@@ -80,7 +79,11 @@ impl Mqtt {
             }
             Ok(())
         })?;
-        if is_topic(&topic) { Ok(topic) } else { Err(self.topic.unusable("is not a valid MQTT topic")) }
+        if is_topic(&topic, self.is_reserved_topic) {
+            Ok(topic)
+        } else {
+            Err(self.topic.unusable("is not a valid MQTT topic"))
+        }
     }
 
     fn client_id(&self, cx: &Context<'_>) -> String {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use model::Result;
 use model::fields::Fields;
-use model::mqtt::{Filter, check_topic};
+use model::mqtt::{Filter, is_system_topic};
 use mqtt_protocol_core::mqtt::packet::Qos;
 
 use super::loop_guard;
@@ -23,6 +23,8 @@ pub(crate) struct MqttConfig {
     /// `None` never reconnects.
     pub(super) reconnect_period: Option<Duration>,
     pub(super) topic: Template,
+    /// See [`check_topic`].
+    pub(super) is_reserved_topic: bool,
     pub(super) qos: Qos,
     pub(super) uses_message_qos: bool,
     pub(super) retain: bool,
@@ -38,8 +40,10 @@ pub(crate) struct MqttConfig {
 impl MqttConfig {
     pub(in crate::sink) fn parse(fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
         let broker = Broker::of_integration(fields)?;
+        let (topic, is_reserved_topic) = topic(fields, context, &broker.host.to_str(), broker.port)?;
         Ok(Self {
-            topic: topic(fields, context, &broker.host.to_str(), broker.port)?,
+            topic,
+            is_reserved_topic,
             broker,
             client_id: client_id(fields)?.ok_or_else(|| fields.invalid("clientId", "is required"))?,
             reconnect_period: reconnect_period(fields)?,
@@ -65,7 +69,8 @@ pub(super) const fn qos(level: u32) -> Qos {
     }
 }
 
-fn topic(fields: &mut Fields, context: &Context<'_>, host: &str, port: u16) -> Result<Template> {
+/// Also returns the result of [`check_topic`].
+fn topic(fields: &mut Fields, context: &Context<'_>, host: &str, port: u16) -> Result<(Template, bool)> {
     let name = fields.text(TOPIC_KEY)?;
     let uses_message_topic = fields.boolean("useMsgTopicName")?;
     if uses_message_topic == Some(true) && !context.is_mqtt_source() {
@@ -82,12 +87,7 @@ fn topic(fields: &mut Fields, context: &Context<'_>, host: &str, port: u16) -> R
         (TOPIC_KEY, name.as_deref().unwrap_or("tbmq/messages"))
     };
     let template = Template::of_field(fields, TOPIC_KEY, text, context)?;
-    if !is_topic(&template.sample()) {
-        return Err(fields.invalid(
-            TOPIC_KEY,
-            "must be a topic name: without +, # and control characters, and not starting with $",
-        ));
-    }
+    let is_reserved = check_topic(fields, TOPIC_KEY, &template)?;
     if context.mqtt_listeners.iter().any(|listener| loop_guard::is_listener(host, port, listener))
         && loop_guard::can_match(template.pieces(), context.filters)
     {
@@ -95,9 +95,20 @@ fn topic(fields: &mut Fields, context: &Context<'_>, host: &str, port: u16) -> R
             .invalid(key, "makes a loop: the broker is this cluster's listener, and the topic can match the source's filters")
             .hint("set useMsgTopicName to false, and topicName to a topic that the filters do not match"));
     }
-    Ok(template)
+    Ok((template, is_reserved))
 }
 
-pub(crate) fn is_topic(text: &str) -> bool {
-    check_topic(text).is_ok() && !text.contains(is_forbidden)
+/// Checks the text around the placeholders of the member `key`. Returns whether it starts with `$`, as `$aws/..` does.
+pub(crate) fn check_topic(fields: &Fields, key: &str, topic: &Template) -> Result<bool> {
+    let sample = topic.sample();
+    if is_topic(&sample, true) {
+        return Ok(sample.starts_with('$'));
+    }
+    Err(fields.invalid(key, "must be a topic name: without +, # and control characters, and not under $SYS"))
+}
+
+/// Topics that start with `$` control a broker, so only a template's own text may allow them, and never a message's value.
+pub(crate) fn is_topic(text: &str, allows_reserved: bool) -> bool {
+    let plain = text.strip_prefix('$').filter(|_| allows_reserved).unwrap_or(text);
+    model::mqtt::check_topic(plain).is_ok() && !is_system_topic(text) && !text.contains(is_forbidden)
 }

@@ -78,7 +78,7 @@ impl Driver {
                 bytes = input.read() => self.session.receive(bytes?, Instant::now())?,
                 has_flushed = output.write(), if is_writing => {
                     if has_flushed? {
-                        self.session.flushed(Instant::now());
+                        self.session.flushed();
                     }
                 }
             }

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 pub(super) use self::config::MqttConfig;
 use self::config::TOPIC_KEY;
-pub(crate) use self::config::is_topic;
+pub(crate) use self::config::{check_topic, is_topic};
 use self::driver::{Driver, Running};
 pub(crate) use self::publisher::Publisher;
 use self::session::{Report, Request, Session};
@@ -36,7 +36,7 @@ use crate::template::{Piece, Renderer, Scope};
 
 /// The attempts that can wait for the connection's task. Further ones wait in `send`.
 const ATTEMPTS_QUEUED_MAX: usize = 64;
-/// A broker that acknowledges nothing for the pack timeout, but at least this long, is reconnected.
+/// The shortest time for which a broker may acknowledge nothing before it is reconnected.
 const STALL_TIMEOUT_MIN: Duration = Duration::from_secs(10);
 
 pub(super) struct MqttSink {
@@ -110,7 +110,7 @@ impl MqttSink {
             }
             Ok(())
         })?;
-        if is_topic(&topic) {
+        if is_topic(&topic, self.config.is_reserved_topic) {
             Ok(topic)
         } else {
             Err(scope.unusable(&TOPIC_KEY, "is not a valid MQTT topic"))
@@ -127,10 +127,19 @@ impl Sink for MqttSink {
     async fn send(&self, items: &[Item], results: &Results) {
         let (sender, mut receiver) = mpsc::channel::<Report>(items.len().max(1));
         let (mut requests, mut buffer) = (Vec::with_capacity(items.len()), Vec::new());
+        #[expect(clippy::disallowed_methods, reason = "a message's age counts from its time of arrival")]
+        let (now, now_ms) = (Instant::now(), chrono::Utc::now().timestamp_millis());
         for (index, item) in items.iter().enumerate() {
             match self.message(item, &mut buffer) {
                 Ok(message) => {
-                    requests.push(Request { message, key: key(item), index, reports: sender.clone() })
+                    let expires_at = lifetime_left(item, now_ms).and_then(|left| now.checked_add(left));
+                    requests.push(Request {
+                        message,
+                        expires_at,
+                        key: key(item),
+                        index,
+                        reports: sender.clone(),
+                    });
                 }
                 Err(error) => results.set(index, Err(error)),
             }
@@ -158,12 +167,15 @@ impl Sink for MqttSink {
     }
 
     async fn start(&self) -> Result<()> {
-        let stall_timeout = self.config.pack_timeout.max(STALL_TIMEOUT_MIN);
         let driver = Driver {
             connector: self.connector.clone(),
             client_id: self.client_id.clone(),
             reconnect_period: self.config.reconnect_period,
-            session: Session::new(self.config.broker.version, stall_timeout, Instant::now()),
+            session: Session::new(
+                self.config.broker.version,
+                stall_timeout(self.config.pack_timeout),
+                Instant::now(),
+            ),
             disconnected: self.disconnected.clone(),
         };
         let running = driver.start(ATTEMPTS_QUEUED_MAX).await?;
@@ -180,6 +192,18 @@ impl Sink for MqttSink {
         drop(requests);
         task.join_next().await;
     }
+}
+
+/// The disconnect must precede the pack timeout, which would otherwise give up the messages in flight.
+fn stall_timeout(pack_timeout: Duration) -> Duration {
+    pack_timeout.mul_f64(0.9).max(STALL_TIMEOUT_MIN)
+}
+
+/// What is left of an MQTT message's expiry interval. As in the listener, an interval of 0 lasts a second.
+fn lifetime_left(item: &Item, now_ms: i64) -> Option<Duration> {
+    let lifetime = Duration::from_secs(item.mqtt()?.properties().expiry_sec?.max(1).into());
+    let age_ms = u64::try_from(now_ms.saturating_sub(item.timestamp_ms())).unwrap_or(0);
+    Some(lifetime.saturating_sub(Duration::from_millis(age_ms)))
 }
 
 /// Identifies an item across attempts.

@@ -52,7 +52,8 @@ impl Publisher {
             Publish { topic, payload: payload.into(), qos: Qos::AtLeastOnce, retain, properties: Vec::new() };
         let (sender, mut reports) = mpsc::channel(1);
         let key = self.next_key.fetch_add(1, Ordering::Relaxed);
-        let mut disconnected = self.submit(Request { message, key, index: 0, reports: sender }).await?;
+        let request = Request { message, expires_at: None, key, index: 0, reports: sender };
+        let mut disconnected = self.submit(request).await?;
         tokio::select! {
             biased;
             Some((_, result)) = reports.recv() => result.map_err(|cause| self.connector.failed(&cause)),

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use mqtt_protocol_core::mqtt::packet::{PacketType, Qos};
+use mqtt_protocol_core::mqtt::packet::{MessageExpiryInterval, PacketType, Property, Qos};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -15,6 +15,8 @@ use crate::sink::mqtt_client::{Decoder, KeepAlive, Limits, Reply, Version};
 const IN_FLIGHT_MAX: u16 = 2048;
 /// No further message is added to an output of this size.
 const OUTPUT_BYTES: usize = 256 << 10;
+/// More than the answers to all packet ids of both sides.
+const CONTROL_BYTES_MAX: usize = 1 << 20;
 /// How long the broker has to answer PINGREQ, in keep-alive periods.
 const SILENT_PERIODS_MAX: f64 = 1.0;
 
@@ -24,6 +26,8 @@ pub(super) type Report = (usize, Result<(), String>);
 /// A message and the attempt that waits for it.
 pub(super) struct Request {
     pub message: Publish,
+    /// From then on it is not sent, and is reported as delivered.
+    pub expires_at: Option<Instant>,
     /// The same in every attempt.
     pub key: u64,
     pub index: usize,
@@ -61,7 +65,7 @@ struct Link {
     decoder: Decoder,
     free_ids: VecDeque<u16>,
     qos_2_in_flight: u16,
-    /// PUBREL and PINGREQ packets for the next output.
+    /// Acknowledgements and PINGREQ for the next output.
     control: Vec<u8>,
     unanswered_ping_at: Option<Instant>,
     /// The last acknowledgement, or when `in_flight` was last empty.
@@ -126,10 +130,17 @@ impl Session {
         }
         while output.len() < OUTPUT_BYTES
             && self.queue.front().is_some_and(|next| self.has_room_for(next))
-            && let Some(queued) = self.queue.pop_front()
+            && let Some(mut queued) = self.queue.pop_front()
         {
             if queued.request.reports.is_closed() {
                 continue;
+            }
+            if let Some(expires_at) = queued.request.expires_at {
+                if expires_at <= now {
+                    queued.report(Ok(()));
+                    continue;
+                }
+                lower_expiry(&mut queued.request.message, expires_at - now);
             }
             let start = output.len();
             match self.encode(&queued, output) {
@@ -142,13 +153,13 @@ impl Session {
         }
     }
 
-    /// The socket has taken the whole output, which delivers its QoS 0 messages.
-    pub(super) fn flushed(&mut self, now: Instant) {
+    /// The socket has taken the whole output, which delivers its QoS 0 messages. That is no progress, because the socket of
+    /// a frozen broker takes them too.
+    pub(super) fn flushed(&mut self) {
         self.in_flight.retain(|sent| {
             if sent.awaited.is_none() {
                 sent.queued.report(Ok(()));
                 self.suspects.delivered(sent.queued.request.key);
-                self.link.progress_at = now;
             }
             sent.awaited.is_some()
         });
@@ -164,7 +175,13 @@ impl Session {
                     self.acknowledge(kind, id, refusal)?;
                     self.link.progress_at = now;
                 }
-                Reply::Pingresp => {}
+                Reply::Unsolicited(Some(_)) if self.link.control.len() > CONTROL_BYTES_MAX => {
+                    return Err(
+                        "the broker sends messages, and does not read their acknowledgements".to_owned()
+                    );
+                }
+                Reply::Unsolicited(Some((kind, id))) => self.link.control.extend(encode::ack(kind, id)),
+                Reply::Unsolicited(None) | Reply::Pingresp => {}
                 Reply::Connack { .. } => return Err("the broker sent a second CONNACK".to_owned()),
                 Reply::Disconnect(reason) => {
                     return Err(format!(
@@ -276,6 +293,18 @@ impl Session {
         self.link.free_ids.push_back(id);
         self.link.qos_2_in_flight -= u16::from(kind != PacketType::Puback);
         Ok(())
+    }
+}
+
+/// Takes the whole seconds that a message has waited off its Message Expiry Interval.
+fn lower_expiry(message: &mut Publish, left: Duration) {
+    let left_sec = u32::try_from(left.as_nanos().div_ceil(1_000_000_000)).unwrap_or(u32::MAX);
+    for property in &mut message.properties {
+        if let Property::MessageExpiryInterval(interval) = property
+            && let Ok(lower) = MessageExpiryInterval::new(left_sec.min(interval.val()))
+        {
+            *interval = lower;
+        }
     }
 }
 

@@ -17,7 +17,7 @@ use super::encode::PACKET_BYTES_MAX;
 
 /// What is read of a message that is too large. It covers the longest topic.
 pub(crate) const CUT_BYTES: usize = 128 << 10;
-/// The largest packet that is a [`Reply`].
+/// The largest packet that is a [`Reply`], other than a PUBLISH.
 const REPLY_BYTES_MAX: usize = 256 << 10;
 /// The lowest reason code that is a failure.
 const FAILURE: u8 = 0x80;
@@ -51,6 +51,8 @@ pub(crate) enum Reply {
         id: u16,
         refusal: Option<String>,
     },
+    /// A PUBLISH or PUBREL of a subscription that the broker has made itself, with the answer that it needs, if any.
+    Unsolicited(Option<(PacketType, u16)>),
     Pingresp,
     Disconnect(Option<String>),
 }
@@ -113,10 +115,12 @@ impl Decoder {
     /// `None` if the packet is incomplete.
     pub(crate) fn next_reply(&mut self, version: Version) -> Result<Option<Reply>, MqttError> {
         let Some(header) = self.header()? else { return Ok(None) };
-        if header.bytes + header.body_bytes > REPLY_BYTES_MAX {
-            return Err(PacketTooLarge);
-        }
-        self.body(header, header.body_bytes).map(|body| header.reply(version, body)).transpose()
+        let bytes = match header.kind() {
+            Ok(PacketType::Publish) => header.body_bytes.min(CUT_BYTES),
+            _ if header.bytes + header.body_bytes > REPLY_BYTES_MAX => return Err(PacketTooLarge),
+            _ => header.body_bytes,
+        };
+        self.body(header, bytes).map(|body| header.reply(version, body)).transpose()
     }
 
     /// `None` if the packet is incomplete. One above `body_bytes_max`, which must exceed [`CUT_BYTES`], is cut.
@@ -167,6 +171,8 @@ impl Header {
             PacketType::Puback => ack!(Puback),
             PacketType::Pubrec => ack!(Pubrec),
             PacketType::Pubcomp => ack!(Pubcomp),
+            PacketType::Publish => Reply::Unsolicited(self.publish(version, body)?.ack),
+            PacketType::Pubrel => Reply::Unsolicited(Some((PacketType::Pubcomp, number(body)?.0))),
             PacketType::Pingresp => Reply::Pingresp,
             PacketType::Disconnect if version == Version::V5 => {
                 let code = parse_exact(body, v5_0::Disconnect::parse)?.reason_code();
