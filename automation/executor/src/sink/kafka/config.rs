@@ -177,8 +177,8 @@ fn basic_properties(fields: &mut Fields) -> Result<Properties> {
         ("queue.buffering.max.kbytes", kibibytes(buffer_bytes.into())),
         ("compression.codec", fields.choice("compression", &codecs)?.unwrap_or("none").to_owned()),
         ("linger.ms", fields.integer("linger", 0..=900_000)?.unwrap_or(0).to_string()),
-        ("retries", fields.integer("retries", 0..=INT_MAX)?.unwrap_or(0).to_string()),
     ]);
+    properties.extend(fields.integer("retries", 0..=INT_MAX)?.map(|count| ("retries", count.to_string())));
     // TBMQ's files have these. Both classes leave the bytes as they are.
     let serializers =
         ["String", "ByteArray"].map(|name| format!("org.apache.kafka.common.serialization.{name}Serializer"));
@@ -232,6 +232,9 @@ fn apply_delivery(fields: &Fields, delivery: Delivery, properties: &mut Properti
         // 0 is unlimited for both.
         lifetime = (timeout + retry.pause_max)
             .saturating_mul(retry.retries.saturating_add(u32::from(retry.retries > 0)));
+    } else if !properties.contains_key("retries") {
+        // Only the timeout ends the wait for missing replicas, as in Kafka's own client.
+        properties.insert("retries", if is_acked_by_all || is_idempotent { INT_MAX } else { 0 }.to_string());
     } else if is_idempotent && !has_retries {
         properties.insert("retries", "1".to_owned());
     }

@@ -93,6 +93,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("ssl.truststore.certificates", "ssl.ca.pem"),
 ];
 
+const DNS_LOOKUPS: [&str; 3] = ["use_all_dns_ips", "resolve_canonical_bootstrap_servers_only", "default"];
 const MECHANISMS: [&str; 3] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
 const PEM_HINT: &str =
     "give PEM texts in ssl.truststore.certificates, ssl.keystore.certificate.chain and ssl.keystore.key";
@@ -132,6 +133,14 @@ fn translate(
             "ssl.keystore.type" | "ssl.truststore.type" if value.eq_ignore_ascii_case("PEM") => {
                 Ok(Vec::new())
             }
+            // All addresses of a host are tried anyway, and canonical names matter only to Kerberos.
+            "client.dns.lookup" if DNS_LOOKUPS.contains(&value) => Ok(Vec::new()),
+            "client.dns.lookup" => {
+                Err(fields.invalid(key, format_args!("must be one of {}", DNS_LOOKUPS.join(", "))))
+            }
+            // The wait for metadata and for buffer space is a part of delivery.timeout.ms.
+            "max.block.ms" if value.parse::<u64>().is_ok() => Ok(Vec::new()),
+            "max.block.ms" => Err(fields.invalid(key, "must be a number")),
             _ if key.starts_with("ssl.") && (key.contains("store.") || key.ends_with(".location")) => {
                 Err(fields
                     .invalid(key, "is not supported, because key stores and files are not read")

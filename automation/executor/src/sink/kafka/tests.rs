@@ -56,6 +56,7 @@ async fn a_payload_template_gives_the_value_of_a_record() {
 fn java_properties_get_librdkafkas_names() {
     let other = json!({"buffer.memory": 2049, "max.request.size": "2000", "delivery.timeout.ms": 99_000,
         "security.protocol": "SASL_SSL", "sasl.mechanism": "scram-sha-512", "ssl.truststore.type": "PEM",
+        "client.dns.lookup": "use_all_dns_ips", "max.block.ms": 60_000,
         "sasl.jaas.config": r#"a.ScramLoginModule required username = ann password="a=\"; b";"#});
     let config = parse(json!({"otherProperties": other}), &json!({})).unwrap();
     let names = [
@@ -79,7 +80,8 @@ fn the_producer_does_not_reorder_or_give_up_before_the_executor() {
         let names = ["enable.idempotence", "retries", "max.in.flight", "message.timeout.ms"];
         names.map(|name| properties.get(name).map_or("-", String::as_str)).join(" ")
     };
-    assert_eq!(applied(json!({}), json!({})), "true 1 - 27000");
+    assert_eq!(applied(json!({}), json!({})), "true 2147483647 - 27000");
+    assert_eq!(applied(json!({"retries": 0}), json!({})), "true 1 - 27000");
     assert_eq!(applied(json!({"acks": 1, "retries": 3}), json!({})), "false 3 1 27000");
     assert_eq!(applied(json!({"acks": "0"}), json!({"ordering": "none"})), "false 0 - 27000");
     assert_eq!(
@@ -109,6 +111,8 @@ fn properties_that_reach_the_host_or_would_be_ignored_are_refused() {
         }
     });
     for (other, text) in [
+        (json!({"client.dns.lookup": "x"}), "must be one of use_all_dns_ips"),
+        (json!({"max.block.ms": "1s"}), "must be a number"),
         (json!({"sasl.password": "x"}), "needs security.protocol"),
         (json!({"security.protocol": "sasl_plaintext"}), "sasl.mechanism must be"),
         (json!({"security.protocol": "sasl_ssl", "sasl.mechanism": "PLAIN"}), "sasl.jaas.config is required"),
@@ -221,6 +225,17 @@ async fn one_refused_record_does_not_fail_its_batch() {
     let record = Outgoing { topic: "t", key: None, value: b"v", headers: &[], timestamp_ms: 1 };
     let stored = sink.client.produce(&record, Error::internal).await.unwrap();
     assert_eq!(stored.offset, 4 + 3 * 3, "no record was stored twice");
+}
+
+#[tokio::test]
+async fn missing_replicas_are_waited_for_by_default() {
+    let cluster = MockCluster::new(1).unwrap();
+    cluster.create_topic("t", 1, 1).unwrap();
+    let sink = batching_sink(cluster.bootstrap_servers(), &json!({}));
+    sink.start().await.unwrap();
+    cluster
+        .request_errors(RDKafkaApiKey::Produce, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS; 4]);
+    sent(&sink, &[reading(None)]).await.remove(0).unwrap();
 }
 
 #[tokio::test]

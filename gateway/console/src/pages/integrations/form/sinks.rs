@@ -171,7 +171,7 @@ const KAFKA: Sink = Sink {
             Field::new("batchSize", "Batch size (bytes)", Integer).or("16384"),
             Field::new("bufferMemory", "Buffer size (bytes)", Integer).or("33554432"),
             Field::new("linger", "Linger (ms)", Integer).or("0").help("The wait for a fuller batch."),
-            Field::new("retries", "Producer retries", Integer).or("0").help("At least 1 with idempotence."),
+            Field::new("retries", "Producer retries", Integer).help("By default unlimited if acks is all, and otherwise 0."),
             Field::new("clientIdPrefix", "Client id prefix", Text).or("tidemark"),
             Field::new("kafkaHeadersCharset", "Header encoding", Choice(&[
                 ("UTF-8", "UTF-8"), ("US-ASCII", "US-ASCII"), ("ISO-8859-1", "ISO-8859-1"), ("UTF-16", "UTF-16"),
