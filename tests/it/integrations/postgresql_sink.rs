@@ -55,6 +55,33 @@ async fn await_reason(session: &Session, name: &str, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real clients: needs PostgreSQL; run tests/clients/run"]
+async fn names_of_over_63_bytes_get_columns_of_their_own() {
+    let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
+    let (port, start) = (postgres.port(), "x".repeat(63));
+    fixture.run(&format!("CREATE TABLE d.w (ts TIMESTAMP, {start}a INT, {start}b INT, {start} INT)")).await;
+    fixture.run(&format!("CREATE TOPIC three AS SELECT {start}a, {start}b, {start} FROM d.w")).await;
+    fixture.run(&format!("CREATE TOPIC one AS SELECT {start}b FROM d.w")).await;
+    postgres.run(&format!("CREATE TABLE own ({start}b int)")).await;
+    create(&fixture, "made", "TOPIC three", port, "'table' = 'made', 'createTable' = true").await;
+    create(&fixture, "own", "TOPIC one", port, "'table' = 'own'").await;
+    create(&fixture, "ambiguous", "TOPIC three", port, "'table' = 'own'").await;
+    fixture.run("INSERT INTO d.w VALUES (1700000000000, 1, 2, 3)").await;
+    postgres.await_rows("SELECT * FROM made", &["1|2|3"]).await;
+    await_reason(
+        &fixture,
+        "ambiguous",
+        &format!("{start}a because PostgreSQL's names have at most 63 bytes"),
+    )
+    .await;
+    postgres.await_rows("SELECT * FROM own", &["2"]).await;
+
+    fixture.run(&format!("ALTER TABLE d.w MODIFY COLUMN {start}a DOUBLE")).await;
+    fixture.run("INSERT INTO d.w VALUES (1700000000001, 1.5, 2, 3)").await;
+    postgres.await_rows("SELECT * FROM made ORDER BY 1", &["1|2|3", "1.5|2|3"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "real clients: needs PostgreSQL and Mosquitto; run tests/clients/run"]
 async fn values_keep_their_types_and_text_stays_text() {
     let (fixture, postgres) =

@@ -1,19 +1,20 @@
 //! Turns items into the data of COPY statements.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use model::{Error, Result};
 
 use super::connection::failure;
 use super::copy::Run;
-use super::identifier::quote;
+use super::identifier::{BYTES_MAX, quote, shortened, truncated};
 use super::mapping::{Cell, Mapping};
 use super::table::{ColumnType, Columns, MissingColumns, NarrowColumns};
 use super::{copy_binary, copy_text};
 use crate::item::Item;
 
-const MISSING_COLUMN_HINT: &str = "add the column, or choose the columns with columns.NAME; createTable adds it unless its \
-                                   name is longer than 63 bytes or that of a system column";
+const MISSING_COLUMN_HINT: &str = "add the column, or choose the columns with columns.NAME; createTable adds it unless it \
+                                   has the name of a system column, or the table has 1600 columns";
 
 /// The rows of one transaction.
 #[derive(Default)]
@@ -27,12 +28,22 @@ pub(super) struct Encoded {
 
 /// A run in the making.
 struct OpenRun<'a> {
-    /// The column of each cell, and its type if the table has it.
-    shape: Vec<(&'a str, Option<ColumnType>)>,
+    /// One for each cell.
+    shape: Vec<Place<'a>>,
     /// A run starts in the binary format. A row that needs text starts a text run, which lasts until the shape changes.
     is_binary: bool,
     data: Vec<u8>,
     rows: Vec<(usize, Range<usize>)>,
+}
+
+/// Where a cell goes.
+#[derive(Clone)]
+struct Place<'a> {
+    /// The cell's own name.
+    source: &'a str,
+    column: Cow<'a, str>,
+    /// `None` if the table lacks the column.
+    column_type: Option<ColumnType>,
 }
 
 /// Encodes items, each given with its index, for `table`, which is quoted and has `columns`.
@@ -43,18 +54,20 @@ pub(super) fn encode<'a>(
     columns: &Columns,
 ) -> Encoded {
     let (mut encoded, mut cells, mut line) = (Encoded::default(), Vec::new(), String::new());
-    let mut run = OpenRun::new(&[], columns);
+    let mut run = OpenRun::new(Vec::new());
     for (index, item) in items {
         let pushed = mapping.cells(item, &mut cells).and_then(|()| {
-            if !run.shape.iter().map(|(column, _)| *column).eq(cells.iter().map(|cell| cell.column)) {
-                encoded.runs.extend(std::mem::replace(&mut run, OpenRun::new(&cells, columns)).close(table));
-                encoded.note_missing(&cells, columns);
+            if !run.shape.iter().map(|place| place.source).eq(cells.iter().map(|cell| cell.column)) {
+                let shape =
+                    cells.iter().map(|cell| Place::of(cell.column, &cells, mapping, columns)).collect();
+                encoded.runs.extend(std::mem::replace(&mut run, OpenRun::new(shape)).close(table));
+                encoded.note_missing(&cells, &run.shape);
             }
             if run.is_binary {
                 if run.push_binary(index, &cells).is_some() {
                     return Ok(());
                 }
-                let text = OpenRun { is_binary: false, ..OpenRun::new(&cells, columns) };
+                let text = OpenRun { is_binary: false, ..OpenRun::new(run.shape.clone()) };
                 encoded.runs.extend(std::mem::replace(&mut run, text).close(table));
             }
             encoded.note_narrow(&cells, &run.shape);
@@ -77,41 +90,63 @@ impl Encoded {
         self.missing.is_empty() && self.narrow.is_empty()
     }
 
-    fn note_narrow(&mut self, cells: &[Cell<'_>], shape: &[(&str, Option<ColumnType>)]) {
-        for (cell, (_, column)) in cells.iter().zip(shape) {
-            if let Some(wider) = column.and_then(|column| column.wider_for(&cell.value, cell.column_type)) {
-                self.narrow.insert(cell.column.to_owned(), wider);
+    fn note_narrow(&mut self, cells: &[Cell<'_>], shape: &[Place<'_>]) {
+        for (cell, place) in cells.iter().zip(shape) {
+            if let Some(wider) = place.column_type.and_then(|it| it.wider_for(&cell.value, cell.column_type))
+            {
+                self.narrow.insert(place.column.to_string(), wider);
             }
         }
     }
 
-    fn note_missing(&mut self, cells: &[Cell<'_>], columns: &Columns) {
-        for cell in cells.iter().filter(|cell| !columns.contains_key(cell.column)) {
-            if self.missing.iter().all(|(name, _)| name != cell.column) {
-                self.missing.push((cell.column.to_owned(), cell.column_type));
+    fn note_missing(&mut self, cells: &[Cell<'_>], shape: &[Place<'_>]) {
+        for (cell, place) in cells.iter().zip(shape).filter(|(_, place)| place.column_type.is_none()) {
+            if self.missing.iter().all(|(name, _)| *name != place.column) {
+                self.missing.push((place.column.to_string(), cell.column_type));
             }
         }
     }
 }
 
+impl<'a> Place<'a> {
+    /// A user who wrote a long name in CREATE TABLE has the truncated column. It serves if no other cell can mean it.
+    fn of(source: &'a str, cells: &[Cell<'_>], mapping: &Mapping, columns: &Columns) -> Self {
+        let (short, cut) = (shortened(source), truncated(source));
+        let takes_cut = !mapping.adds_columns
+            && !columns.contains_key(&*short)
+            && columns.contains_key(cut)
+            && cells.iter().all(|cell| cell.column == source || truncated(cell.column) != cut);
+        let column = if takes_cut { cut.into() } else { short };
+        Self { source, column_type: columns.get(&*column).copied(), column }
+    }
+
+    fn missing(&self, table: &str) -> Error {
+        let Self { source, column, .. } = self;
+        let why = if source.len() > BYTES_MAX {
+            format!(", which stands for {source} because PostgreSQL's names have at most {BYTES_MAX} bytes")
+        } else {
+            String::new()
+        };
+        failure(format_args!("table {table} has no column {column}{why}")).hint(MISSING_COLUMN_HINT)
+    }
+}
+
 impl<'a> OpenRun<'a> {
-    fn new(cells: &[Cell<'a>], columns: &Columns) -> Self {
-        let shape = cells.iter().map(|cell| (cell.column, columns.get(cell.column).copied())).collect();
+    const fn new(shape: Vec<Place<'a>>) -> Self {
         Self { shape, is_binary: true, data: Vec::new(), rows: Vec::new() }
     }
 
     /// Returns `None` if the row needs the text format, which also reports what is wrong with a row.
     fn push_binary(&mut self, index: usize, cells: &[Cell<'_>]) -> Option<()> {
         let start = self.data.len();
-        let fields = self.shape.iter().filter(|(_, column_type)| column_type.is_some()).count();
+        let fields = self.shape.iter().filter(|place| place.column_type.is_some()).count();
         self.data.extend(i16::try_from(fields).ok().filter(|fields| *fields > 0)?.to_be_bytes());
-        let pushed =
-            cells.iter().zip(&self.shape).try_for_each(|(cell, (_, column_type))| match column_type {
-                Some(column) => {
-                    copy_binary::push_value(&mut self.data, &cell.value, cell.precision, column.binary)
-                }
-                None => cell.is_optional.then_some(()),
-            });
+        let pushed = cells.iter().zip(&self.shape).try_for_each(|(cell, place)| match place.column_type {
+            Some(column) => {
+                copy_binary::push_value(&mut self.data, &cell.value, cell.precision, column.binary)
+            }
+            None => cell.is_optional.then_some(()),
+        });
         match pushed {
             Some(()) => self.rows.push((index, start..self.data.len())),
             None => self.data.truncate(start),
@@ -122,19 +157,16 @@ impl<'a> OpenRun<'a> {
     /// `line` is scratch space.
     fn push_text(&mut self, index: usize, cells: &[Cell<'_>], table: &str, line: &mut String) -> Result<()> {
         line.clear();
-        for (cell, &(column, column_type)) in cells.iter().zip(&self.shape) {
-            match column_type {
+        for (cell, place) in cells.iter().zip(&self.shape) {
+            match place.column_type {
                 Some(ColumnType { text, .. }) => {
                     copy_text::push_value(line, &cell.value, cell.precision, text).map_err(|problem| {
-                        failure(format_args!("the value for column {column} {problem}"))
+                        failure(format_args!("the value for column {} {problem}", place.column))
                             .hint("use a column of type bytea")
                     })?
                 }
                 None if cell.is_optional => continue,
-                None => {
-                    return Err(failure(format_args!("table {table} has no column {column}"))
-                        .hint(MISSING_COLUMN_HINT));
-                }
+                None => return Err(place.missing(table)),
             }
             line.push('\t');
         }
@@ -152,7 +184,7 @@ impl<'a> OpenRun<'a> {
         let Self { shape, is_binary, data, rows } = self;
         // The table has these columns, so their names are valid.
         let names =
-            shape.iter().filter_map(|(column, column_type)| column_type.and_then(|_| quote(column).ok()));
+            shape.iter().filter_map(|place| place.column_type.and_then(|_| quote(&place.column).ok()));
         let format = if is_binary { " BINARY" } else { "" };
         let sql = format!("COPY {table} ({}) FROM STDIN{format}", names.collect::<Vec<_>>().join(", "));
         (!rows.is_empty()).then(|| Run { sql, is_binary, data: data.into(), rows })

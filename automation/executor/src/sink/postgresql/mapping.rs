@@ -32,6 +32,8 @@ pub(super) struct Mapping {
     /// Empty for the default mapping.
     pub(super) columns: Vec<MappedColumn>,
     pub(super) renderer: Renderer,
+    /// `createTable`
+    pub(super) adds_columns: bool,
 }
 
 impl Mapping {

@@ -81,8 +81,11 @@ impl PostgresqlSink {
         let writer = Writer {
             table: config.table.clone(),
             offset_table: config.offset_table.clone(),
-            creates_table: config.creates_table,
-            mapping: Mapping { columns: config.columns.clone(), renderer },
+            mapping: Mapping {
+                columns: config.columns.clone(),
+                renderer,
+                adds_columns: config.creates_table,
+            },
             offsets,
             losses: Mutex::default(),
         };

@@ -31,7 +31,6 @@ const LETTERS: Partition<'static> = Partition { topic: "dead letters", vgroup: 0
 pub(super) struct Writer {
     pub(super) table: String,
     pub(super) offset_table: String,
-    pub(super) creates_table: bool,
     pub(super) mapping: Mapping,
     pub(super) offsets: Offsets,
     /// What [`crate::sink::Sink::take_loss`] has yet to return.
@@ -51,7 +50,7 @@ pub(super) type Remaining<'a> = Vec<(usize, &'a Item)>;
 impl Writer {
     /// Creates the tables that are missing, and verifies that they can be written.
     pub(super) async fn prepare(&self, connection: Connection) -> Result<Session> {
-        if self.creates_table {
+        if self.mapping.adds_columns {
             // The rows bring the columns.
             table::create(&connection, &self.table, "").await?;
         }
@@ -74,7 +73,7 @@ impl Writer {
         let missing =
             self.mapping.columns.iter().filter(|column| !session.columns.contains_key(&column.name));
         let missing = missing.map(|column| format!("table {} has no column {}", self.table, column.name));
-        warnings.extend(missing.filter(|_| !self.creates_table));
+        warnings.extend(missing.filter(|_| !self.mapping.adds_columns));
         Ok(warnings)
     }
 
@@ -100,7 +99,9 @@ impl Writer {
         let Session { connection, columns, .. } = session;
         let mut runs = rows.chunks(STREAM_CHUNK_ROWS).map(|chunk| {
             let encoded = encode(chunk.iter().copied(), &self.mapping, &self.table, columns);
-            Some(encoded).filter(|encoded| encoded.is_complete() || !self.creates_table)?.into_only_run()
+            Some(encoded)
+                .filter(|encoded| encoded.is_complete() || !self.mapping.adds_columns)?
+                .into_only_run()
         });
         let Some(run) = runs.next().flatten() else { return Ok(false) };
         let mut position = self.offsets.begin(connection, partition).await?;
@@ -236,10 +237,10 @@ impl Writer {
         let encode = |columns: &Columns| encode(items.iter().copied(), &self.mapping, &self.table, columns);
         self.refresh_columns(session).await?;
         let encoded = encode(&session.columns);
-        if encoded.is_complete() || (!self.creates_table && encoded.failed.is_empty()) {
+        if encoded.is_complete() || (!self.mapping.adds_columns && encoded.failed.is_empty()) {
             return Ok(encoded);
         }
-        if self.creates_table {
+        if self.mapping.adds_columns {
             table::add_columns(&session.connection, &self.table, &encoded.missing).await?;
             table::widen_columns(&session.connection, &self.table, &encoded.narrow).await?;
         }
