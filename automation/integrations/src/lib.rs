@@ -6,7 +6,7 @@
 //!
 //! 1. `statement`, `source_statement`, `named`, `show`, `tables`, `entity`, `events`, `executors`: SQL, REST and executors' calls.
 //! 2. `cleanup`, `retry`, `skip`, `save`, `broker_session`, `lag`, `expiry`: changes of integrations, and their backlog.
-//! 3. `status`, `settings`, `definition`, `target`: pure functions on an integration.
+//! 3. `status`, `settings`, `template_paths`, `definition`, `target`: pure functions on an integration.
 //! 4. `service`: the shared state.
 
 mod broker_session;
@@ -29,6 +29,7 @@ mod statement;
 mod status;
 mod tables;
 mod target;
+mod template_paths;
 
 pub use lag::IntegrationStatistics;
 pub use service::Integrations;

@@ -16,7 +16,7 @@ use routing::MetadataChange;
 use crate::broker_session::retired_filters;
 use crate::definition::{CLIENT, Definition, Flow, configuration_of, invalid};
 use crate::service::Integrations;
-use crate::target;
+use crate::{target, template_paths};
 
 /// The members of [`CLIENT`] that decide who can read what the sink sends.
 const DESTINATION: [&str; 8] = [
@@ -171,6 +171,8 @@ impl Integrations {
         if connect || configuration != stored.configuration || definition.filters() != stored.filters {
             let options = SaveOptions::connecting(connect);
             warnings = self.ask_executor(session, stored.id, &definition, &configuration, options).await?;
+        } else if definition.topics() != stored.topics {
+            warnings = template_paths::notes(&definition, &self.engine.metadata(), &session.user);
         }
         if stored.filters.is_empty() && !definition.filters().is_empty() {
             self.logs.ensure_mqtt_database().await?;
@@ -404,6 +406,7 @@ impl Integrations {
                 .take(1)
                 .map(|filter| format!("filter {filter:.64} matches nothing: no topic starts with $")),
         );
+        warnings.extend(template_paths::notes(definition, &self.engine.metadata(), &session.user));
         Ok(warnings)
     }
 }

@@ -16,6 +16,23 @@ use crate::series;
 pub const TOPIC_PREFIX: &str = "_alert.";
 /// The topic of raised and cleared alarms that an integration `FROM ALERTS` reads.
 pub const EVENTS_TOPIC: &str = "_alert_events";
+/// The members of a notification that hold one value.
+pub const NOTIFICATION_VALUES: [&str; 12] = [
+    "ts",
+    "text",
+    "alert",
+    "status",
+    "severity",
+    "db",
+    "table",
+    "condition",
+    "start_time",
+    "clear_time",
+    "alarm_id",
+    "series",
+];
+/// The members of a notification that hold a JSON object.
+pub const NOTIFICATION_OBJECTS: [&str; 3] = ["reading", "tags", "summary"];
 /// The most alerts in a cluster. For a user with WRITE on the database, those of users without it do not count.
 pub const ALERTS_MAX: usize = 1_000;
 /// A member of the JSON definition with which an alert's topic is reloaded: the definition version that its sender read.

@@ -77,6 +77,28 @@ async fn a_failed_connection_check_says_why_and_saves_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_path_that_no_message_has_gets_a_note() {
+    let (fixture, receiver) = (Fixture::start().await, Receiver::closed());
+    fixture.run("CREATE STABLE d.j (ts TIMESTAMP, v INT) TAGS (info JSON)").await;
+    fixture.run("CREATE TOPIC tagged AS SELECT v AS `a.b`, info FROM d.j").await;
+    fixture.run("CREATE TOPIC everything AS DATABASE d").await;
+    let body = "'requestBodyTemplate' = '[$[v], $[g], $[a.b], $[info.x.0], $[reading.a.b]]'";
+    let create = create_statement("hook", &receiver.url(), body).replace(" WITH", " DISABLED WITH");
+    for (sql, expected) in [
+        (&*create, &["a.b", "g", "info.x.0", "reading.a.b"][..]),
+        ("ALTER INTEGRATION hook FROM TOPIC tagged", &["g", "reading.a.b", "v"]),
+        ("ALTER INTEGRATION hook FROM TOPIC tagged, readings", &["g", "reading.a.b"]),
+        ("ALTER INTEGRATION hook FROM TOPIC everything", &[]),
+        ("ALTER INTEGRATION hook FROM ALERTS", &["a.b", "g", "info.x.0", "v"]),
+    ] {
+        let note = fixture.0.sql(sql).await.unwrap().summary().unwrap().note.clone();
+        let paths =
+            note.lines().filter_map(|line| line.split_once("requestBodyTemplate uses $[")?.1.split_once(']'));
+        assert_eq!(Vec::from_iter(paths.map(|(path, _)| path)), expected, "{sql}: {note}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_address_guard_refuses_a_loopback_receiver() {
     let fixture = Fixture::start_with("integrations.allow_local_network_hosts = false").await;
     let receiver = Receiver::start();

@@ -192,6 +192,17 @@ mod tests {
     }
 
     #[test]
+    fn the_members_are_those_that_templates_are_checked_against() {
+        let (id, database, table, alert, severity) = Default::default();
+        let row = AlarmRow { id, database, table, alert, severity, start_ms: None, clear_ms: None };
+        let cells =
+            row.content(Details { notify: Some("hook".to_owned()), ..details() }, "hook").unwrap().cells;
+        let names = |data_type| cells.iter().filter(move |cell| cell.1 == data_type).map(|cell| cell.0);
+        assert_eq!(Vec::from_iter(["ts"].into_iter().chain(names(TEXT))), model::alert::NOTIFICATION_VALUES);
+        assert_eq!(Vec::from_iter(names(DataType::Json)), model::alert::NOTIFICATION_OBJECTS);
+    }
+
+    #[test]
     fn the_text_names_the_series_and_rounds_the_reading() {
         assert_eq!(text(&details(), None), None);
         let details = Details { notify: Some("hook".to_owned()), ..details() };
