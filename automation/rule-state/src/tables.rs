@@ -144,6 +144,7 @@ impl RuleState {
             ("error", Kind::Text),
             ("owner", Kind::Text),
             ("created", Kind::Time),
+            ("level", Kind::Int),
         ]);
         let (catalog, executors) = (self.own_catalog(session), self.engine.mnode().executors().await?);
         for chain in &catalog.chains {
@@ -158,6 +159,7 @@ impl RuleState {
                 error.into(),
                 chain.owner.as_str().into(),
                 (chain.created_ms != 0).then_some(Cell::TimeMs(chain.created_ms)).into(),
+                self.level_of(chain).number().into(),
             ]);
         }
         table.relation(RULES)

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::Result;
 use model::rules::{Call, MAIN, Message, NodeId, Queue, Queued, Reply, Request, Route, Uuid};
+use model::{ClusterLevel, Result};
 
 use crate::output::Output;
 use crate::script::{Script, ScriptResult};
@@ -62,6 +62,8 @@ pub struct NodeInfo {
     pub name: String,
     /// The chain's name.
     pub chain_name: String,
+    /// The chain's [level](model::rules::Chain::level).
+    pub level: ClusterLevel,
     /// Its `queueName`, also from an old configuration.
     pub queue_name: Option<String>,
 }

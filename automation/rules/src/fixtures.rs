@@ -72,6 +72,7 @@ pub(crate) fn import_of(catalog: &RuleCatalog) -> Import<'_> {
         overwrites: true,
         stubs_unsupported: false,
         links: &NO_LINKS,
+        level: model::ClusterLevel::NEWEST,
         now_ns: 0,
         seed,
     }

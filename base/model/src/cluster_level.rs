@@ -45,6 +45,10 @@ pub enum Feature {
     /// A table is replaced by one with a hidden key, which the previous release would neither compute nor hide.
     HiddenKeys,
 
+    /// A chain is marked with its [level](crate::rules::Chain::level). With this level, its TBEL scripts divide as in
+    /// ThingsBoard, response headers keep their case, and it gets nested values of rows as objects and arrays.
+    ChainLevels,
+
     /// The stored text of a stream, view or alert has `CLOSED RIGHT`.
     ClosedRight,
 
@@ -73,6 +77,8 @@ impl Feature {
             Self::StreamHorizons => (12, "storing a stream's horizons"),
 
             Self::HiddenKeys => (12, "a hidden key"),
+
+            Self::ChainLevels => (12, "marking a rule chain with its level"),
 
             Self::ClosedRight => (12, "storing a query with CLOSED RIGHT"),
 

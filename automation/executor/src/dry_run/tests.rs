@@ -40,6 +40,7 @@ async fn run_file(file: &Value, readings: &[(&str, i64, &str)]) -> Report {
         overwrites: false,
         stubs_unsupported: false,
         links: &std::collections::BTreeMap::new(),
+        level: model::ClusterLevel::NEWEST,
         now_ns: 0,
         seed: 0,
     };

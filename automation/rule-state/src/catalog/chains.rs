@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use mnode::{CHAINS_BYTES_MAX, RootChain, RuleChange};
 use model::fields::Fields;
 use model::rules::{Chain, ChainCompiler, Import, MAIN, RuleCatalog, Uuid};
-use model::{Clock as _, Code, Error, Result};
+use model::{Clock as _, ClusterLevel, Code, Error, Result};
 use query::ast::IntegrationSetting;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
@@ -90,7 +90,10 @@ impl RuleState {
         file: String,
         options: ImportOptions,
     ) -> BoxFuture<'a, Result<Vec<ImportedChain>>> {
-        Box::pin(async move { self.import_into(session, self.own_catalog(session), file, options).await })
+        Box::pin(async move {
+            let level = self.engine.metadata().level();
+            self.import_into(session, self.own_catalog(session), file, options, level).await
+        })
     }
 
     /// The file may refer to and replace the chains of `catalog`.
@@ -100,6 +103,7 @@ impl RuleState {
         catalog: RuleCatalog,
         file: String,
         options: ImportOptions,
+        level: ClusterLevel,
     ) -> Result<Vec<ImportedChain>> {
         session.check_open()?;
         self.engine.require_create_integration(session)?;
@@ -113,7 +117,8 @@ impl RuleState {
             let ImportOptions { name, overwrites, is_strict, links, .. } = options;
             let (stubs_unsupported, links) = (!is_strict, &links);
             let (catalog, user, name) = (&catalog, user.as_str(), name.as_deref());
-            let import = Import { catalog, user, name, overwrites, stubs_unsupported, links, now_ns, seed };
+            let import =
+                Import { catalog, user, name, overwrites, stubs_unsupported, links, level, now_ns, seed };
             let mut imported = compiler.import(&file, &import).map_err(join_problems)?;
             refuse_hidden_targets(&imported.chains, catalog, &all)?;
             let root = |queue| imported.root.map(|chain| RootChain { queue, chain }).ok_or_else(no_root);
@@ -185,8 +190,14 @@ impl RuleState {
         Box::pin(async move {
             session.check_open()?;
             self.engine.require_create_integration(session)?;
-            self.with_compiler(move |compiler| compiler.test_script(&request)).await
+            let level = self.engine.metadata().level();
+            self.with_compiler(move |compiler| compiler.test_script(&request, level)).await
         })
+    }
+
+    /// The level of a stored chain. An edit keeps it, because it must not change what the other nodes do.
+    pub(crate) fn level_of(&self, chain: &Chain) -> ClusterLevel {
+        chain.level().min(self.engine.metadata().level())
     }
 
     /// The file of a chain, with its secrets masked.

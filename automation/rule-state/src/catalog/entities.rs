@@ -120,6 +120,7 @@ impl RuleState {
             entity.retain(|key, _| !["createdTime", "root"].contains(&key.as_str()));
             let (mut catalog, mut options) = (self.own_catalog(session), ImportOptions::default());
             let mut metadata = json!({"nodes": []});
+            let mut level = self.engine.metadata().level();
             if let Some(id) = id {
                 let stored = self.own_chain_by_id(session, id)?;
                 metadata = self.exported_parts(&stored).await?.1.into();
@@ -129,9 +130,10 @@ impl RuleState {
                 catalog.chains.insert(0, Arc::new(Chain { name: name.to_owned(), ..Chain::clone(&stored) }));
                 // The nodes stay as they are, including any stubs.
                 options.overwrites = true;
+                level = self.level_of(&stored);
             }
             let file = json!({"ruleChain": entity, "metadata": metadata}).to_string();
-            let saved = self.import_into(session, catalog, file, options).await?;
+            let saved = self.import_into(session, catalog, file, options, level).await?;
             saved.first().map(|chain| chain.id).ok_or_else(|| Error::internal("the import saved no chain"))
         })
     }

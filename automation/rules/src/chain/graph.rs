@@ -58,9 +58,9 @@ impl Graph {
     pub(crate) fn compile(chain: &Chain, previous: Option<&Self>, types: &NodeTypes) -> Result<Self> {
         let definition = Definition::of_stored(chain)?;
         let ids = definition.node_ids(chain.id, types);
-        let mut vertices = Vec::new();
+        let (mut vertices, level) = (Vec::new(), chain.level());
         for ((node, &id), links) in definition.nodes.iter().zip(&ids).zip(links(&definition)) {
-            let info = node.info(id, &chain.name);
+            let info = node.info(id, &chain.name, level);
             let built: Box<dyn Node> = match build_node(node, &info, types) {
                 Ok((built, _)) => built,
                 Err(error) if error.code() == Code::NodeUnsupported => Box::new(Stub(error)),

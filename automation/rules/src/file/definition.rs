@@ -4,7 +4,7 @@ use std::fmt;
 
 use model::fields::Fields;
 use model::rules::{Chain, NodeId};
-use model::{Code, Error, Result};
+use model::{ClusterLevel, Code, Error, Result};
 use serde_json::Value;
 
 use super::Object;
@@ -155,9 +155,9 @@ impl NodeDefinition {
         })
     }
 
-    pub(crate) fn info(&self, id: NodeId, chain_name: &str) -> NodeInfo {
+    pub(crate) fn info(&self, id: NodeId, chain_name: &str, level: ClusterLevel) -> NodeInfo {
         let (name, queue_name) = (self.name.clone(), self.queue_name.clone());
-        NodeInfo { id, name, chain_name: chain_name.to_owned(), queue_name }
+        NodeInfo { id, name, chain_name: chain_name.to_owned(), level, queue_name }
     }
 }
 

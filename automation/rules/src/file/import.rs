@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::cold::ColdCollect as _;
 use model::fields::Fields;
 use model::integration::SecretJson;
-use model::rules::{Chain, Import, Imported, MAIN, NodeId, Uuid};
-use model::{Code, Error, Result, secrets};
+use model::rules::{CHAIN_LEVEL_KEY, Chain, Import, Imported, MAIN, NodeId, Uuid};
+use model::{Code, Error, Feature, Result, secrets};
 use serde_json::Value;
 
 use super::build::build_node;
@@ -161,6 +161,9 @@ impl<'a> Importer<'a> {
         document.header.extend(external_id.map(|id| (EXTERNAL_ID.to_owned(), id.into())));
         document.header.insert("name".to_owned(), name.as_str().into());
         document.header.insert("type".to_owned(), "CORE".into());
+        if self.import.level.has(Feature::ChainLevels) {
+            document.header.insert(CHAIN_LEVEL_KEY.to_owned(), self.import.level.number().into());
+        }
         document.upgrade_chain_connections(&mut findings.problems);
         let definition = Definition::parse(&document, &mut findings);
         Entry { document, definition, findings, id, name, is_root, has_foreign_id, replaced }
@@ -275,7 +278,13 @@ impl<'a> Importer<'a> {
             let mut relations = BTreeSet::from_iter(own.map(|connection| connection.relation.as_str()));
             relations.retain(|relation| !relation.eq_ignore_ascii_case(FAILURE));
             let is_first = definition.first == Some(node.index);
-            self.check_node(node, &node.info(id, &name), &relations, is_first, &mut findings);
+            self.check_node(
+                node,
+                &node.info(id, &name, self.import.level),
+                &relations,
+                is_first,
+                &mut findings,
+            );
         }
         for (stored, node) in document.nodes_mut().zip(definition.nodes) {
             stored.insert("configuration".to_owned(), Value::Object(node.config));

@@ -17,8 +17,8 @@ mod shapes;
 #[cfg(test)]
 mod tests;
 
-use model::rules::{Chain, ChainCompiler, Import, Imported, MAIN, NodeId, RuleCatalog};
-use model::{Error, Result, secrets};
+use model::rules::{CHAIN_LEVEL_KEY, Chain, ChainCompiler, Import, Imported, MAIN, NodeId, RuleCatalog};
+use model::{ClusterLevel, Error, Result, secrets};
 use serde_json::{Map, Value, json};
 
 pub(crate) use self::build::build_node;
@@ -70,6 +70,7 @@ impl ChainCompiler for Compiler {
         let is_root = catalog.queue(MAIN).is_some_and(|main| main.root == Some(chain.id));
         let header = &mut document.header;
         header.remove(shapes::EXTERNAL_ID);
+        header.remove(CHAIN_LEVEL_KEY);
         header.insert("id".to_owned(), json!({"entityType": "RULE_CHAIN", "id": chain.id.to_string()}));
         header.insert("name".to_owned(), chain.name.as_str().into());
         header.insert("root".to_owned(), is_root.into());
@@ -80,7 +81,7 @@ impl ChainCompiler for Compiler {
         Ok(Definition::of_stored(chain)?.node_ids(chain.id, &self.types))
     }
 
-    fn test_script(&self, request: &str) -> Result<String> {
-        crate::script::test_script(request, self.types.scripts())
+    fn test_script(&self, request: &str, level: ClusterLevel) -> Result<String> {
+        crate::script::test_script(request, level, self.types.scripts())
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use model::rules::Chain;
+use model::rules::{CHAIN_LEVEL_KEY, Chain};
 use model::{Code, Error, Result};
 use serde_json::{Value, json};
 
@@ -18,8 +18,17 @@ const UPGRADED_NAME: &str = "Rule chain ";
 /// The members of a header, for a file that has them beside its nodes.
 const HEADER_KEYS: [&str; 7] = ["id", "name", "type", "root", "debugMode", "configuration", "additionalInfo"];
 /// The members that belong to the server that has exported a chain or a node.
-const FOREIGN_KEYS: [&str; 8] =
-    ["id", EXTERNAL_ID, "tenantId", "createdTime", "version", "firstRuleNodeId", "ruleChainId", "root"];
+const FOREIGN_KEYS: [&str; 9] = [
+    "id",
+    EXTERNAL_ID,
+    "tenantId",
+    "createdTime",
+    "version",
+    "firstRuleNodeId",
+    "ruleChainId",
+    "root",
+    CHAIN_LEVEL_KEY,
+];
 
 /// One chain of a file.
 pub(super) struct Document {

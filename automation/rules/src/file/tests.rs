@@ -44,6 +44,25 @@ fn the_default_chain_imports_without_warnings() {
 }
 
 #[test]
+fn an_import_gives_the_level_and_no_file_carries_it() {
+    use model::ClusterLevel;
+
+    let catalog = catalog();
+    let import = |file: &str, level| {
+        compiler().import(file, &Import { level, ..import_of(&catalog) }).unwrap().chains.remove(0)
+    };
+    let marked = import(&acknowledging("a").to_string(), ClusterLevel::NEWEST);
+    assert!(marked.document.0.contains(r#""tidemarkLevel":12"#), "the mark is stored, so it must not change");
+    let unmarked = import(&marked.document.0, ClusterLevel::PREVIOUS);
+    assert!(!unmarked.document.0.contains("tidemarkLevel"), "the previous release would ignore it");
+    assert_eq!([marked.level(), unmarked.level()], [ClusterLevel::NEWEST, ClusterLevel::PREVIOUS]);
+
+    let exported = compiler().export(&unmarked, &catalog).unwrap();
+    assert_eq!(compiler().export(&marked, &catalog).unwrap(), exported);
+    assert_eq!(import(&exported, ClusterLevel::NEWEST).level(), ClusterLevel::NEWEST);
+}
+
+#[test]
 fn the_three_shapes_give_the_same_chain() {
     let single = acknowledging("a");
     let (header, metadata) = (&single["ruleChain"], &single["metadata"]);

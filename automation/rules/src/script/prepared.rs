@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::rules::Message;
-use model::{Code, Error, Result};
+use model::{ClusterLevel, Code, Error, Feature, Result};
 use tokio::time::Instant;
 
 use super::program::{Program, failed};
@@ -35,10 +35,20 @@ impl Signature {
 pub(crate) enum Language {
     JavaScript,
     Tbel,
+    /// TBEL in a chain without [`Feature::ChainLevels`], which keeps the results of release 0.4.0.
+    LegacyTbel,
 }
 
 impl Language {
     pub(crate) const CHOICES: &[(&str, Self)] = &[("JS", Self::JavaScript), ("TBEL", Self::Tbel)];
+
+    /// The language as a chain of `level` has it.
+    pub(crate) const fn at(self, level: ClusterLevel) -> Self {
+        match self {
+            Self::Tbel if !level.has(Feature::ChainLevels) => Self::LegacyTbel,
+            language => language,
+        }
+    }
 }
 
 /// A script. Any thread can call it.
@@ -71,7 +81,9 @@ impl Script {
         let parameters = signature.parameters();
         let (function, library) = match language {
             Language::JavaScript => (format!("(function({}) {{\n{source}\n}})", parameters.join(", ")), None),
-            Language::Tbel => tbel::translate(source, parameters).map(|(js, library)| (js, Some(library)))?,
+            Language::Tbel | Language::LegacyTbel => {
+                tbel::translate(source, parameters).map(|(js, library)| (js, Some(library)))?
+            }
         };
         let reads = parameters.map(|name| may_read(source, name));
         let has_intl = library.is_none() && (source.contains("toLocale") || source.contains("Intl"));

@@ -182,7 +182,7 @@ impl ChainCompiler for NoFiles {
         Ok(vec![NodeId { chain: chain.id, node: 1 }])
     }
 
-    fn test_script(&self, _: &str) -> Result<String> {
+    fn test_script(&self, _: &str, _: ClusterLevel) -> Result<String> {
         unreachable!()
     }
 }

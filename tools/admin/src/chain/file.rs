@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 use executor::Settings;
 use model::rules::{Import, Imported, RuleCatalog};
-use model::{Code, Error, Result};
+use model::{ClusterLevel, Code, Error, Result};
 use tool_common::print::print_line;
 use tool_common::{note, print_error, text_file};
 
@@ -47,7 +47,7 @@ impl FileArgs {
     }
 
     pub(super) fn check(&self, text: &str, catalog: &RuleCatalog) -> Result<Imported, Vec<Error>> {
-        check(text, catalog, self.unsupported == "stub", &self.links())
+        check(text, catalog, self.unsupported == "stub", &self.links(), ClusterLevel::NEWEST)
     }
 
     /// Prints the problems or the warnings of a check.
@@ -73,6 +73,7 @@ pub(super) fn check(
     catalog: &RuleCatalog,
     stubs_unsupported: bool,
     links: &BTreeMap<String, String>,
+    level: ClusterLevel,
 ) -> Result<Imported, Vec<Error>> {
     let import = Import {
         catalog,
@@ -81,6 +82,7 @@ pub(super) fn check(
         overwrites: true,
         stubs_unsupported,
         links,
+        level,
         now_ns: 0,
         seed: 0,
     };

@@ -10,7 +10,7 @@ use client::{AutoOffsetReset, Connection, Consumer, ConsumerSettings};
 use executor::Settings;
 use executor::dry_run::DryRun;
 use model::integration::SecretJson;
-use model::rules::{Chain, Imported, POST_TELEMETRY, RuleCatalog, Uuid};
+use model::rules::{CHAIN_LEVEL_KEY, Chain, Imported, POST_TELEMETRY, RuleCatalog, Uuid};
 use model::{Code, Error, Result, quote_name};
 use rand::Rng as _;
 use tool_common::connect::ConnectArgs;
@@ -76,20 +76,22 @@ fn missing_chain(chains: &[Chain]) -> Option<Uuid> {
         .copied()
 }
 
-/// The names and ids of the server's chains, without their documents.
+/// The names and ids of the server's chains. Their documents have only the level.
 async fn stored_chains(connection: &Connection) -> Result<Vec<Arc<Chain>>> {
     let rows = match connection.sql("SHOW RULE CHAINS").await {
         Err(error) if error.code() == Code::NoPrivilege => return Ok(Vec::new()),
         result => result?.rows().await?,
     };
     let chain = |row: client::Row<'_>| {
+        // An older server has no such column.
+        let level = row.by_name::<i32>("level").ok();
         Ok(Arc::new(Chain {
             id: row.by_name::<String>("id")?.parse()?,
             name: row.by_name("name")?,
             owner: String::new(),
             created_ms: 0,
             revision: 0,
-            document: SecretJson(String::new()),
+            document: SecretJson(serde_json::json!({"ruleChain": {CHAIN_LEVEL_KEY: level}}).to_string()),
             calls: Vec::new(),
         }))
     };
@@ -103,11 +105,11 @@ async fn load(connection: &Connection, catalog: &RuleCatalog, id: Uuid) -> Resul
             "a rule chain node enters a chain that is not in the file or on the server",
         )
     })?;
-    let loaded =
-        match file::check(&super::export(connection, &stored.name).await?, catalog, true, &BTreeMap::new()) {
-            Ok(imported) => imported.chains.into_iter().find(|chain| chain.id == id).map(Ok),
-            Err(problems) => problems.into_iter().next().map(Err),
-        };
+    let export = super::export(connection, &stored.name).await?;
+    let loaded = match file::check(&export, catalog, true, &BTreeMap::new(), stored.level()) {
+        Ok(imported) => imported.chains.into_iter().find(|chain| chain.id == id).map(Ok),
+        Err(problems) => problems.into_iter().next().map(Err),
+    };
     let loaded = loaded.unwrap_or_else(|| Err(Error::of(Code::RuleNotExist)));
     loaded.map_err(|error| error.about(format_args!("in chain \"{}\"", stored.name)))
 }

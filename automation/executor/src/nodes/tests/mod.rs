@@ -48,7 +48,13 @@ impl Services for Subject {
 impl Subject {
     fn build(alias: &str, configuration: &Value, settings: Settings) -> Result<Self> {
         let id = NodeId { chain: Uuid([1; 16]), node: 1 };
-        let info = NodeInfo { id, name: "n".into(), chain_name: "c".into(), queue_name: None };
+        let info = NodeInfo {
+            id,
+            name: "n".into(),
+            chain_name: "c".into(),
+            level: model::ClusterLevel::NEWEST,
+            queue_name: None,
+        };
         let mut config = Fields::parse(Code::NodeConfig, "configuration", &configuration.to_string())?;
         let settings = Arc::new(settings);
         let mut setup = Setup {

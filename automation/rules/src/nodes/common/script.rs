@@ -33,7 +33,7 @@ impl Script {
         signature: Signature,
         default_js: Option<&str>,
     ) -> Result<Self> {
-        let (limits, checks) = (setup.scripts, setup.checks_scripts);
+        let (limits, checks, level) = (setup.scripts, setup.checks_scripts, setup.info.level);
         let build = |source: &str, language| {
             if checks {
                 Self::compile(source, language, signature, limits)
@@ -52,6 +52,6 @@ impl Script {
         // The other language's key often holds a stale script, so it is never a fallback.
         let (key, source) = if language == Language::Tbel { (tbel_key, tbel) } else { (js_key, js) };
         let source = source.ok_or_else(|| config.invalid(key, "is required"))?;
-        build(&source, language)
+        build(&source, language.at(level))
     }
 }
