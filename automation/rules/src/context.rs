@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use model::rules::{Call, MAIN, Message, NodeId, Queue, Queued, Reply, Request, Route, Uuid};
 use model::{ClusterLevel, Result};
 
+use crate::journal::Attempt;
 use crate::output::Output;
 use crate::script::{Script, ScriptResult};
 use crate::script_lane::ScriptLane;
@@ -81,6 +82,8 @@ pub struct Context<'a> {
     pub callers: &'a [NodeId],
     /// The nodes that the message has passed.
     pub executions: u32,
+    /// The message's place in the journal of its pack. `None` outside a queue.
+    pub attempt: Option<&'a Attempt>,
 }
 
 impl Context<'_> {

@@ -12,14 +12,16 @@
 //! 4. `node_types`, `nodes`: the registry of node types, and the built-in ones.
 //! 5. `node`, `context`, `output`: what a node implements, can reach and returns.
 //! 6. `script_lane`, `script`: run JavaScript and TBEL in child processes, in batches and in order.
-//! 7. `script_settings`, `template`, `perimeter`, `json_number`: what nodes and scripts share.
+//! 7. `script_settings`, `template`, `perimeter`, `journal`, `nested`, `json_number`: what nodes and scripts share.
 
 mod chain;
 mod context;
 mod file;
 #[cfg(test)]
 mod fixtures;
+mod journal;
 mod json_number;
+mod nested;
 mod node;
 mod node_types;
 mod nodes;
@@ -36,6 +38,7 @@ mod testing;
 pub use chain::{BackgroundNode, Chains, NodeTiming};
 pub use context::{Context, NodeInfo, Services};
 pub use file::{Compiler, join_files};
+pub use journal::{Attempt, Journal};
 pub use node::{Background, Node, NodeType, Setup};
 pub use node_types::NodeTypes;
 pub use output::{FAILURE, Output, SUCCESS};

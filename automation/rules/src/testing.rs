@@ -126,7 +126,7 @@ impl TestNode {
 
     /// The context of background work, and of [`Self::process`].
     pub(crate) fn context<'a>(&'a self, services: &'a dyn Services) -> Context<'a> {
-        Context { services, node: &self.info, queue: None, callers: &[], executions: 1 }
+        Context { services, node: &self.info, queue: None, callers: &[], executions: 1, attempt: None }
     }
 
     pub(crate) async fn process(&self, message: Message, services: &dyn Services) -> Result<Output> {

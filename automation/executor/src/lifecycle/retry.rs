@@ -191,7 +191,8 @@ mod tests {
     fn an_interrupted_pack_settles_all_letters_but_the_open_ones() {
         let (letters, error) = ([10, 11, 12, 13, 14, 15].map(letter), Error::of(Code::DeliveryFailed));
         let pack = Vec::from_iter(letters.iter().map(|letter| (letter, reading(None))));
-        let given_up = [1, 3].map(|index| GivenUp { index, attempts: 2, error: error.clone() }).into();
+        let given_up =
+            [1, 3].map(|index| GivenUp { index, attempts: 2, error: error.clone(), results: None }).into();
         let settled = Settled { given_up, first_unsettled: Some(2), delivered_later: vec![5], problem: None };
         let failed = || Verdict::Failed { attempts: 5, retries: 2, error: error.to_string() };
         assert_eq!(

@@ -80,6 +80,8 @@ pub(crate) struct GivenUp {
     /// How often it was sent.
     pub(crate) attempts: u32,
     pub(crate) error: Error,
+    /// In a queue, its [results](rules::Journal::results).
+    pub(crate) results: Option<String>,
 }
 
 #[derive(Debug)]
@@ -285,7 +287,7 @@ impl Pack {
     pub(crate) fn given_up(&self) -> impl Iterator<Item = GivenUp> {
         self.slots.iter().enumerate().filter_map(|(index, slot)| match &slot.state {
             State::GivenUp(error) => {
-                Some(GivenUp { index, attempts: slot.attempts, error: (**error).clone() })
+                Some(GivenUp { index, attempts: slot.attempts, error: (**error).clone(), results: None })
             }
             _ => None,
         })

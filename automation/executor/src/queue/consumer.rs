@@ -142,7 +142,7 @@ impl Handler for Processor {
 
     async fn dead_letters(&self, partition: &PartitionId, letters: &[(Entry, GivenUp)]) -> Result<()> {
         let event = |(entry, given_up): &(Entry, GivenUp)| {
-            let body = entry.queued().and_then(|queued| queued.encode_up_to(usize::MAX)).ok();
+            let body = entry.for_retry(given_up).and_then(|queued| queued.encode_up_to(usize::MAX)).ok();
             dead_letter(partition, entry.version(), given_up, entry.describe(), body)
         };
         let Runner { shared, monitor, .. } = &*self.runner;

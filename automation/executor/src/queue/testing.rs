@@ -8,8 +8,8 @@ use model::dead_letter::{RetryCall, RetryPage};
 use model::executor::{Event, Orders, Report};
 use model::integration::IntegrationId;
 use model::rules::{
-    Call, CallId, EntityType, Message, Metadata, Originator, ProcessingStrategy, QueueSettings, Reply,
-    Request, SubmitStrategy, Uuid,
+    Alarm, AlarmAction, AlarmCall, Call, CallId, EntityType, Message, Metadata, Originator,
+    ProcessingStrategy, QueueSettings, Reply, Request, SubmitStrategy, Uuid,
 };
 use model::source_pack::{Outcome, Pack, WalEpoch};
 use model::{Code, Error, Result};
@@ -70,6 +70,8 @@ pub(super) struct Server {
     pub(super) batches: Mutex<Vec<Vec<String>>>,
     pub(super) ids: Mutex<Vec<Vec<CallId>>>,
     pub(super) events: Mutex<Vec<Event>>,
+    /// Every alarm, oldest first. Calls about alarms are answered at once.
+    pub(super) alarms: Mutex<Vec<Alarm>>,
 }
 
 impl Server {
@@ -80,6 +82,7 @@ impl Server {
             batches: Mutex::default(),
             ids: Mutex::default(),
             events: Mutex::default(),
+            alarms: Mutex::default(),
         });
         let (host, settings) = (Arc::clone(&server) as Arc<dyn Host>, Settings::default());
         let (events, write_events) = Events::new(Arc::clone(&host), &settings).unwrap();
@@ -87,6 +90,22 @@ impl Server {
         let context =
             Context { host, settings, events, phase_changed: Notify::new(), mqtt_sessions: Mutex::default() };
         (server, Arc::new(Shared::new(Arc::new(context), Handle::current())))
+    }
+
+    fn alarm(&self, call: &AlarmCall) -> Result<Reply> {
+        let mut alarms = self.alarms.lock();
+        let found = alarms.iter().rfind(|alarm| match call.action {
+            AlarmAction::Get(id) => alarm.id == id,
+            _ => alarm.originator == call.originator,
+        });
+        let state = call.apply(found.cloned(), 1, || Uuid((alarms.len() as u128).to_be_bytes()))?;
+        if let Some(state) = &state {
+            match alarms.iter_mut().find(|alarm| alarm.id == state.alarm.id) {
+                Some(alarm) => alarm.clone_from(&state.alarm),
+                None => alarms.push(state.alarm.clone()),
+            }
+        }
+        Ok(Reply::Alarm(state.map(Box::new)))
     }
 }
 
@@ -113,12 +132,16 @@ impl Host for Server {
 
     async fn call(&self, requests: Vec<Request>, ids: Vec<CallId>) -> Result<Vec<Result<Reply>>> {
         self.ids.lock().push(ids);
-        let mut batch = Vec::new();
+        let (mut batch, mut alarms) = (Vec::new(), Vec::new());
         for request in requests {
             match request.call {
+                Call::Alarm(call) => alarms.push(self.alarm(&call)),
                 Call::SaveTelemetry { data, .. } => batch.push(data.to_string()),
                 _ => std::future::pending().await,
             }
+        }
+        if !alarms.is_empty() {
+            return Ok(alarms);
         }
         self.batches.lock().push(batch.clone());
         sleep(Duration::from_millis(if batch == ["slow"] { 900_000 } else { 10 })).await;

@@ -4,14 +4,14 @@ mod debug;
 mod graph;
 mod stats;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::Error;
 use model::cold::ColdCollect as _;
 use model::executor::NodeCounters;
 use model::rules::{Chain, NodeId, Queue, RuleCatalog, Uuid};
+use model::{ClusterLevel, Error, Feature};
 
 pub(crate) use self::debug::DebugLimit;
 pub(crate) use self::graph::{Graph, Link, Vertex};
@@ -25,7 +25,7 @@ use crate::node_types::NodeTypes;
 pub struct Chains {
     chains: BTreeMap<Uuid, Compiled>,
     /// The root chain of each queue that has one.
-    roots: BTreeMap<Uuid, Uuid>,
+    roots: BTreeMap<Uuid, Root>,
     /// 0 means no limit.
     pub(crate) executions_max: u32,
     pub(crate) timings: Timings,
@@ -35,6 +35,28 @@ pub struct Chains {
 pub(crate) struct Compiled {
     pub source: Arc<Chain>,
     pub graph: Result<Arc<Graph>, Error>,
+    level: ClusterLevel,
+}
+
+/// The chain that the messages of a queue enter.
+#[derive(Clone, Copy)]
+pub(crate) struct Root {
+    pub id: Uuid,
+    /// Whether it and all chains that it calls expect objects and arrays. An older chain may parse their text.
+    pub takes_nested_values: bool,
+}
+
+impl Root {
+    fn new(id: Uuid, chains: &BTreeMap<Uuid, Compiled>) -> Self {
+        let (mut open, mut seen, mut takes_nested_values) = (vec![id], BTreeSet::new(), true);
+        while let Some(next) = open.pop() {
+            if let Some(chain) = chains.get(&next).filter(|_| seen.insert(next)) {
+                takes_nested_values &= chain.level.has(Feature::ChainLevels);
+                open.extend_from_slice(&chain.source.calls);
+            }
+        }
+        Self { id, takes_nested_values }
+    }
 }
 
 impl Chains {
@@ -56,15 +78,14 @@ impl Chains {
                 old.filter(|old| old.source.name == chain.name && old.source.document == chain.document);
             let kept = old.and_then(|old| old.graph.as_ref().ok()).cloned();
             let graph = kept.map_or_else(|| Graph::compile(chain, old_graph, types).map(Arc::new), Ok);
-            (chain.id, Compiled { source: Arc::clone(chain), graph })
+            let level = old.map_or_else(|| chain.level(), |old| old.level);
+            (chain.id, Compiled { source: Arc::clone(chain), graph, level })
         };
+        let chains = catalog.chains.iter().map(compile).cold_collect();
+        let root = |queue: &Arc<Queue>| Some((queue.id, Root::new(catalog.root_of(queue)?, &chains)));
         Self {
-            chains: catalog.chains.iter().map(compile).cold_collect(),
-            roots: catalog
-                .queues
-                .iter()
-                .filter_map(|queue| Some((queue.id, catalog.root_of(queue)?)))
-                .cold_collect(),
+            roots: catalog.queues.iter().filter_map(root).cold_collect(),
+            chains,
             executions_max,
             timings: Timings::default(),
             debug_limit: previous.map(|previous| Arc::clone(&previous.debug_limit)).unwrap_or_default(),
@@ -125,7 +146,7 @@ impl Chains {
         self.chain(id.chain)?.graph.as_ref().ok()?.find(id)
     }
 
-    pub(crate) fn root_of(&self, queue: &Queue) -> Option<Uuid> {
+    pub(crate) fn root_of(&self, queue: &Queue) -> Option<Root> {
         self.roots.get(&queue.id).copied()
     }
 
@@ -159,7 +180,14 @@ impl BackgroundNode {
     #[inline(never)]
     pub fn run<'a>(&'a self, services: &'a dyn Services) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let cx = Context { services, node: self.info(), queue: None, callers: &[], executions: 0 };
+            let cx = Context {
+                services,
+                node: self.info(),
+                queue: None,
+                callers: &[],
+                executions: 0,
+                attempt: None,
+            };
             self.vertex.node.run(&cx).await;
         })
     }

@@ -9,6 +9,7 @@ use model::{Code, Error, Result};
 use super::definition::{Definition, NodeDefinition};
 use super::foreign::is_foreign;
 use crate::context::NodeInfo;
+use crate::journal::stable_hash;
 use crate::node::Node;
 use crate::node_types::NodeTypes;
 
@@ -45,10 +46,10 @@ impl Definition {
     }
 }
 
-/// 64-bit FNV-1a. It is stored with queued messages, so it must not change.
+/// It is stored with queued messages, so it must not change.
 fn node_hash(class: &str, name: &str, rank: u64) -> u64 {
     let bytes = class.bytes().chain([0xff]).chain(name.bytes()).chain([0xff]).chain(rank.to_le_bytes());
-    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+    stable_hash(bytes)
 }
 
 impl NodeDefinition {

@@ -286,6 +286,7 @@ impl<'a> Importer<'a> {
                 &mut findings,
             );
         }
+        findings.warnings.extend(calls.iter().filter_map(|id| self.older_callee(*id)));
         for (stored, node) in document.nodes_mut().zip(definition.nodes) {
             stored.insert("configuration".to_owned(), Value::Object(node.config));
         }
@@ -303,6 +304,15 @@ impl<'a> Importer<'a> {
             calls: calls.into_iter().collect(),
         };
         (chain, findings)
+    }
+
+    /// A warning if the called chain `id` keeps the older behaviour, because its callers share a part of that.
+    fn older_callee(&self, id: Uuid) -> Option<String> {
+        let stored = self.import.catalog.chain(id).filter(|stored| !self.names.contains_key(&stored.name))?;
+        let (name, level) = (&stored.name, stored.level());
+        (level < self.import.level).then(|| {
+            format!("it calls the chain \"{name}\" of level {level}, so both get the objects and arrays of a topic's rows as text; import that chain again")
+        })
     }
 
     /// `relations` are the types of the node's connections, without Failure.

@@ -124,6 +124,7 @@ impl<'a> Driver<'a> {
             queue: Some(self.queue),
             callers: &at.callers,
             executions: at.executions,
+            attempt: self.progress.attempt.as_ref(),
         };
         self.progress.enter(vertex.info.id);
         let is_ordered = at.executions <= ORDERED_NODES_MAX;

@@ -6,6 +6,8 @@ use model::Error;
 use model::rules::NodeId;
 use parking_lot::Mutex;
 
+use crate::journal::Attempt;
+
 /// How a message has ended.
 #[derive(Clone, Debug)]
 pub enum Outcome {
@@ -33,9 +35,16 @@ pub struct Failure {
 pub struct Progress {
     last_node: Mutex<Option<NodeId>>,
     is_acknowledged: AtomicBool,
+    pub(super) attempt: Option<Attempt>,
 }
 
 impl Progress {
+    /// For a message that may be retried.
+    #[must_use]
+    pub fn of(attempt: Attempt) -> Self {
+        Self { attempt: Some(attempt), ..Self::default() }
+    }
+
     /// The node that the message has entered last, or with branches one that is still running.
     /// [`Chains::node`](crate::Chains::node) has its name.
     #[must_use]

@@ -7,6 +7,7 @@ use model::{Code, Error, Result};
 
 use super::{Failure, Outcome};
 use crate::chain::{Chains, Graph, Link, Vertex};
+use crate::nested;
 use crate::output::{FAILURE, Output, SUCCESS};
 
 /// The copies that connections and splits may make of one message.
@@ -77,7 +78,7 @@ impl<'a> Router<'a> {
             outcome: Outcome::Success,
             is_failure_detached: false,
         };
-        let Queued { message, route: Route { after, before, callers, executions } } = queued;
+        let Queued { mut message, route: Route { after, before, callers, executions } } = queued;
         let trail = Trail { callers, executions, is_detached: false };
         if let Some(target) = before {
             if let Some(at) = router.resume(target.node, trail) {
@@ -88,7 +89,10 @@ impl<'a> Router<'a> {
                 router.leave(at, message, &[relation]);
             }
         } else if let Some(root) = chains.root_of(queue) {
-            router.enter(root, message, trail);
+            if root.takes_nested_values {
+                nested::restore(&mut message);
+            }
+            router.enter(root.id, message, trail);
         } else {
             router.outcome = Outcome::Unrouted;
         }

@@ -411,3 +411,28 @@ async fn messages_keep_their_order_however_many_scripts_they_pass() {
     });
     assert_eq!(Vec::from_iter(visited), paths);
 }
+
+#[tokio::test]
+async fn a_row_has_nested_values_unless_it_can_reach_an_older_chain() {
+    let store = node_json("store", "checkpoint", json!({}));
+    let files =
+        [chain_file("a", [call("b")], &[]), chain_file("b", [with(store, "queueName", "Main".into())], &[])];
+    let mut row = fresh();
+    row.message.data = r#"{"gps":"{\"speed\":120}"}"#.into();
+    row.message.metadata.set("tm_topic", "readings");
+    for (older, expected) in
+        [(None, r#"{"gps":{"speed":120}}"#), (Some(0), &row.message.data), (Some(1), &row.message.data)]
+    {
+        let mut world = World::new(&files);
+        if let Some(index) = older {
+            let import = Import { level: model::ClusterLevel::PREVIOUS, ..import_of(&world.catalog) };
+            let chain =
+                Compiler::new(types()).import(&files[index].to_string(), &import).unwrap().chains.remove(0);
+            world.change(|catalog| catalog.chains[index] = Arc::new(chain));
+        }
+        let trace = world.resume(row.clone(), &Progress::default()).await;
+        assert_eq!(&*trace.enqueued[0].message.data, expected, "{older:?}");
+        let again = Compiler::new(types()).import(&files[0].to_string(), &import_of(&world.catalog)).unwrap();
+        assert_eq!(again.warnings.iter().any(|text| text.contains("of level 11")), older == Some(1));
+    }
+}

@@ -73,7 +73,14 @@ impl Subject {
     }
 
     async fn process(&self, message: Message) -> Result<Output> {
-        let cx = Context { services: self, node: &self.info, queue: None, callers: &[], executions: 0 };
+        let cx = Context {
+            services: self,
+            node: &self.info,
+            queue: None,
+            callers: &[],
+            executions: 0,
+            attempt: None,
+        };
         self.node.process(message, &cx).await
     }
 

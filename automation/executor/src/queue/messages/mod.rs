@@ -9,9 +9,11 @@ use std::sync::Arc;
 
 use model::rules::{EntityType, Message, Originator, Queued, Route, Uuid};
 use model::{DataType, Error, Result, Value};
+use rules::Journal;
 
 use crate::envelope::{write_columns, write_payload};
 use crate::item::{Content, Item, Row, Splitter, TABLE_COLUMN};
+use crate::pack::GivenUp;
 use crate::work::{Items, Work};
 
 /// About what the metadata of a converted message takes.
@@ -99,6 +101,15 @@ impl Entry {
             _ => return Err(Error::internal("a queue entry is not a row")),
         };
         Ok(Queued { message, route: Route::default() })
+    }
+
+    /// The message as its dead letter stores it.
+    pub(super) fn for_retry(&self, given_up: &GivenUp) -> Result<Queued> {
+        let mut queued = self.queued()?;
+        if let Some(results) = &given_up.results {
+            queued.message.metadata.set(Journal::KEY, results);
+        }
+        Ok(queued)
     }
 
     /// A hash of its originator, or only of the originator's database.

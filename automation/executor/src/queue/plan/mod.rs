@@ -176,7 +176,7 @@ impl<'a> Plan<'a> {
     pub(super) fn given_up(&self) -> impl Iterator<Item = GivenUp> {
         self.slots.iter().enumerate().filter_map(|(index, slot)| match &slot.state {
             State::GivenUp(error) => {
-                Some(GivenUp { index, attempts: slot.attempts, error: (**error).clone() })
+                Some(GivenUp { index, attempts: slot.attempts, error: (**error).clone(), results: None })
             }
             _ => None,
         })

@@ -10,7 +10,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use model::rules::{Queue, Queued};
 use model::{Code, Error, Result};
-use rules::{Outcome, Progress};
+use rules::{Journal, Outcome, Progress};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, timeout};
@@ -30,6 +30,10 @@ pub(super) struct Environment {
     pub(super) queue: Arc<Queue>,
     pub(super) calls: Calls,
     pub(super) monitor: Arc<Monitor>,
+    /// It outlasts the attempt.
+    pub(super) journal: Arc<Journal>,
+    /// Counts the pack's attempts from 1.
+    pub(super) number: u32,
 }
 
 /// A running message. Its future ends when the message has ended for its pack. Dropping it cancels the message.
@@ -53,12 +57,14 @@ pub(super) struct End {
 impl<'a> Job<'a> {
     pub(super) fn new(
         index: usize,
-        queued: Result<Queued>,
+        mut queued: Result<Queued>,
         environment: &Arc<Environment>,
         detached: &'a Detached,
         now: Instant,
     ) -> Self {
-        let progress = Arc::new(Progress::default());
+        let begin =
+            |queued: &mut Queued| environment.journal.begin(index, environment.number, &mut queued.message);
+        let progress = Arc::new(queued.as_mut().map(begin).map(Progress::of).unwrap_or_default());
         let run = run(queued, Arc::clone(environment), Arc::clone(&progress));
         Self { index, submitted: now, progress, future: Some(Box::pin(run)), detached }
     }
@@ -92,7 +98,7 @@ impl Future for Job<'_> {
 }
 
 async fn run(queued: Result<Queued>, environment: Arc<Environment>, progress: Arc<Progress>) -> Result<()> {
-    let (queued, Environment { version, queue, calls, monitor }) = (queued?, &*environment);
+    let (queued, Environment { version, queue, calls, monitor, .. }) = (queued?, &*environment);
     let newer = match version.unknown_node(&queued.route) {
         Some(node) => Box::pin(version.newer_with(node)).await,
         None => None,

@@ -3,6 +3,8 @@
 mod deadline;
 mod job;
 #[cfg(test)]
+mod retry_model;
+#[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
@@ -13,6 +15,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use model::rules::{Originator, ProcessingStrategy, Queue, Queued, Route, SubmitStrategy};
 use model::{Code, Error};
+use rules::Journal;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -97,7 +100,9 @@ impl Runner {
             let found = plan.first_unsettled(start).map(|(index, attempts)| (index - start, attempts));
             found.filter(|(index, _)| *index < part.entries.len())
         };
+        let (journal, mut number) = (Arc::new(Journal::default()), 0_u32);
         loop {
+            number = number.wrapping_add(1);
             // Each attempt takes the newest chains, so that a corrected chain frees a stuck partition.
             let version = tokio::select! {
                 biased;
@@ -105,7 +110,8 @@ impl Runner {
                 () = stop.requested() => break,
             };
             let (queue, monitor) = (Arc::clone(&self.queue), Arc::clone(&self.monitor));
-            let environment = Arc::new(Environment { version, queue, calls: calls.clone(), monitor });
+            let (calls, journal) = (calls.clone(), Arc::clone(&journal));
+            let environment = Arc::new(Environment { version, queue, calls, monitor, journal, number });
             let is_complete = self.attempt(&pack, &mut plan, &environment, stop).await;
             let decision = plan.end_attempt();
             self.monitor.count(&decision.counters);
@@ -121,8 +127,13 @@ impl Runner {
         let mut given_up = plan.given_up().peekable();
         let settled = |&(start, part): &(usize, &Part)| {
             let own = std::iter::from_fn(|| given_up.next_if(|next| next.index < start + part.entries.len()));
+            let in_part = |given_up: GivenUp| GivenUp {
+                index: given_up.index - start,
+                results: journal.results(given_up.index),
+                ..given_up
+            };
             Settled {
-                given_up: own.map(|given_up| GivenUp { index: given_up.index - start, ..given_up }).collect(),
+                given_up: own.map(in_part).collect(),
                 first_unsettled: first_unsettled(&plan, start, part).map(|(index, _)| index),
                 delivered_later: Vec::new(),
                 problem: None,

@@ -324,8 +324,14 @@ async fn a_stored_message_waits_for_the_catalog_that_has_its_node() {
     test.loader.loaded().await;
     let version = test.runner.shared.active.current().await;
     let (queue, monitor) = (Arc::clone(&test.runner.queue), Arc::clone(&test.runner.monitor));
-    let environment =
-        Arc::new(Environment { version, queue, calls: Calls::new(Arc::clone(&test.runner.shared)), monitor });
+    let environment = Arc::new(Environment {
+        version,
+        queue,
+        calls: Calls::new(Arc::clone(&test.runner.shared)),
+        monitor,
+        journal: Arc::default(),
+        number: 1,
+    });
     let route = Route { after: Some((node, "Success".into())), ..Route::default() };
     let queued = Queued { message: message("d", "t", "stored"), route };
     let job = Job::new(0, Ok(queued), &environment, &test.runner.detached, Instant::now());

@@ -1,12 +1,15 @@
 //! `gps geofencing events`: reports when an originator enters, leaves or stays.
 //!
-//! The state is the originator's last events with their times, so a repeated message gives the same event again. It is
-//! stored in a server attribute, which the next executor reads after a restart or a rebalance.
+//! A retry gets its relation from the journal. The state is the originator's last events with their times. It is stored in
+//! a server attribute, so that the next executor gives the same events again after a restart or a rebalance.
+
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use model::Result;
 use model::rules::{Message, Originator, Scope};
 
+use crate::journal::{Recorded, Subject};
 use crate::nodes::common::config::{duration_ns, flag};
 use crate::nodes::common::geofence::Geofence;
 use crate::nodes::common::states::States;
@@ -30,6 +33,11 @@ struct State {
     events: Vec<Event>,
     /// The assignment epoch in which they were equal to the stored ones.
     epoch: Option<u64>,
+    /// Whether all positions since the events were loaded are older than those. A restart is then delivering a pack again
+    /// that has more events than are stored, so they are worked out anew.
+    may_replay: bool,
+    /// The last event of that replay.
+    replayed: Option<Event>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,22 +75,54 @@ fn attribute_name(setup: &Setup<'_>) -> String {
 impl Node for GeofencingEvents {
     async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output> {
         let (is_inside, ts_ns) = (self.geofence.contains(&message)?, message.event_ns());
-        let (originator, epoch) = (&message.originator, cx.services.assignment_epoch());
+        let mut state = self.states.lock(&message.originator).await;
+        let subject = || Subject::new(&message.originator, if is_inside { "inside" } else { "outside" });
+        let visit = cx.attempt.map(|attempt| attempt.visit(cx.node.id, subject()));
+        if let Some(earlier) = visit.as_ref().and_then(|visit| visit.earlier.clone()) {
+            return Ok(Output::Next(message, earlier.relation));
+        }
+        let relation = match self.event(&mut state, &message.originator, ts_ns, is_inside, cx).await? {
+            Some(event) => event.relation(),
+            None if self.reports_each_message => Event { ts_ns, is_inside, is_crossing: false }.relation(),
+            None => SUCCESS,
+        };
+        if let Some(visit) = visit {
+            visit.record(Recorded { relation: relation.into(), alarm: None });
+        }
+        Ok(Output::Next(message, relation.into()))
+    }
+}
+
+impl GeofencingEvents {
+    /// The event at a position, if there is one. A new one is stored.
+    async fn event(
+        &self,
+        state: &mut State,
+        originator: &Arc<Originator>,
+        ts_ns: i64,
+        is_inside: bool,
+        cx: &Context<'_>,
+    ) -> Result<Option<Event>> {
+        let (epoch, now_ns) = (cx.services.assignment_epoch(), cx.services.now_ns());
         let has_tags = !originator.stable.is_empty();
-        let mut state = self.states.lock(originator).await;
         if has_tags && state.epoch != Some(epoch) {
-            *state = State { events: self.load(originator, cx).await?, epoch: Some(epoch) };
+            let events = self.load(originator, cx).await?;
+            *state =
+                State { may_replay: events.len() >= EVENTS_MAX, events, replayed: None, epoch: Some(epoch) };
+        }
+        state.may_replay &=
+            state.events.first().is_some_and(|oldest| ts_ns < oldest.ts_ns && oldest.ts_ns <= now_ns);
+        if state.may_replay {
+            let event = self.next_event(state.replayed.as_ref(), ts_ns, is_inside, now_ns);
+            state.replayed = event.or(state.replayed);
+            return Ok(event);
         }
         let repeated = state.events.iter().find(|event| (event.ts_ns, event.is_inside) == (ts_ns, is_inside));
-        if let Some(event) = repeated {
-            return Ok(Output::Next(message, event.relation().into()));
+        if repeated.is_some() {
+            return Ok(repeated.copied());
         }
-        let Some(event) = self.next_event(state.events.last(), ts_ns, is_inside, cx.services.now_ns()) else {
-            let presence = Event { ts_ns, is_inside, is_crossing: false }.relation();
-            return Ok(Output::Next(
-                message,
-                if self.reports_each_message { presence } else { SUCCESS }.into(),
-            ));
+        let Some(event) = self.next_event(state.events.last(), ts_ns, is_inside, now_ns) else {
+            return Ok(None);
         };
         if state.events.len() >= EVENTS_MAX {
             state.events.remove(0);
@@ -95,11 +135,9 @@ impl Node for GeofencingEvents {
             storage::save_attribute(cx, originator, Scope::Server, &self.attribute, text.into()).await?;
             state.epoch = Some(epoch);
         }
-        Ok(Output::Next(message, event.relation().into()))
+        Ok(Some(event))
     }
-}
 
-impl GeofencingEvents {
     fn next_event(&self, last: Option<&Event>, ts_ns: i64, is_inside: bool, now_ns: i64) -> Option<Event> {
         let crossing = Event { ts_ns, is_inside, is_crossing: true };
         let Some(last) = last else { return Some(crossing) };

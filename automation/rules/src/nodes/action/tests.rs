@@ -254,6 +254,33 @@ async fn geofencing_events_survive_repeats_and_restarts() {
     }
 }
 
+#[tokio::test]
+async fn a_restart_loses_no_crossing_of_a_long_pack() {
+    let config =
+        json!({"fetchPerimeterInfoFromMessageMetadata": false, "polygonsDefinition": "[[0,0],[2,2]]"});
+    let position = |second: i64| {
+        at(
+            second * 1_000,
+            &json!({"latitude": if second / 5 % 2 == 0 { 1 } else { 5 }, "longitude": 1}).to_string(),
+        )
+    };
+    let services = OneTag::default();
+    for first in [0, 0, 15, 42, 75] {
+        let events = node("gps geofencing events", config.clone());
+        for second in first..100 {
+            // The side before the first position is unknown, so that counts as a crossing.
+            let crossing = (second % 5 == 0 || second == first)
+                .then_some(["Entered", "Left"][usize::from(second % 10 > 4)]);
+            assert_eq!(
+                events.next(position(second), &services).await.0,
+                crossing.unwrap_or("Success"),
+                "{second}"
+            );
+        }
+        assert_eq!(events.next(position(6), &services).await.0, "Success", "a late position is no crossing");
+    }
+}
+
 fn math(operation: &str, arguments: &[&str], result: Value) -> Value {
     let arguments = Vec::from_iter(arguments.iter().map(|key| json!({"type": "CONSTANT", "key": key})));
     json!({"operation": operation, "arguments": arguments, "result": result})

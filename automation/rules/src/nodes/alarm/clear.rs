@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use model::Result;
 use model::rules::{AlarmAction, Message};
 
-use super::{FLAGS, Subject, details, details_script, output, type_template};
+use super::{Goal, Subject, details, details_script, output, type_template};
 use crate::context::Context;
 use crate::node::{Node, Setup};
 use crate::output::Output;
@@ -30,16 +30,14 @@ impl Node for ClearAlarm {
         if subject.is_own_event() {
             return Ok(Output::verdict(message, false));
         }
-        let _lock = subject.lock().await;
-        let Some(current) = subject.call(AlarmAction::Current).await? else {
-            return Ok(Output::verdict(message, false));
+        let clear = async {
+            let Some(current) = subject.call(AlarmAction::Current).await? else { return Ok(None) };
+            let details = Some(details(cx, &self.details, &message, Some(&current.alarm)).await?);
+            let state = subject.call(AlarmAction::Clear { details }).await?;
+            Ok(state.map(|state| ("Cleared".into(), state.alarm)))
         };
-        let details = Some(details(cx, &self.details, &message, Some(&current.alarm)).await?);
-        let [.., cleared] = FLAGS;
-        Ok(match subject.call(AlarmAction::Clear { details }).await? {
-            Some(state) => output(message, &state.alarm, cleared, "Cleared"),
-            None => Output::verdict(message, false),
-        })
+        let changed = subject.change_once(Goal::Cleared, clear).await?;
+        Ok(output(message, changed))
     }
 
     fn relations(&self) -> Option<&'static [&'static str]> {

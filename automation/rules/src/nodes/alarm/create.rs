@@ -7,7 +7,7 @@ use model::rules::{AlarmAction, Message, Severity};
 use model::{Code, Error, Result};
 use serde_json::Value;
 
-use super::{FLAGS, Subject, TYPE_KEY, alarm_in, details, details_script, output, type_template};
+use super::{Goal, Subject, TYPE_KEY, alarm_in, details, details_script, output, type_template};
 use crate::context::Context;
 use crate::node::{Node, Setup};
 use crate::output::Output;
@@ -78,20 +78,22 @@ impl Node for CreateAlarm {
         let start_ms = given.get("startTs").and_then(Value::as_i64).filter(|ms| *ms > 0);
         let start_ms = start_ms.unwrap_or_else(|| message.event_ns().div_euclid(1_000_000));
 
-        let _lock = subject.lock().await;
-        let details = match &self.details {
-            Some(script) => {
-                let active = subject.call(AlarmAction::Current).await?.map(|state| state.alarm);
-                let active = active.filter(|alarm| alarm.clear_ms.is_none());
-                details(cx, script, &message, active.as_ref()).await?
-            }
-            None => given.get("details").unwrap_or(&Value::Null).to_string(),
+        let raise = async {
+            let details = match &self.details {
+                Some(script) => {
+                    let active = subject.call(AlarmAction::Current).await?.map(|state| state.alarm);
+                    let active = active.filter(|alarm| alarm.clear_ms.is_none());
+                    details(cx, script, &message, active.as_ref()).await?
+                }
+                None => given.get("details").unwrap_or(&Value::Null).to_string(),
+            };
+            let state = subject.call(AlarmAction::Raise { severity, start_ms, details }).await?;
+            let state =
+                state.ok_or_else(|| Error::with(Code::Conflict, "the table of alarms was dropped"))?;
+            Ok(Some((if state.is_new { "Created" } else { "Updated" }.into(), state.alarm)))
         };
-        let state = subject.call(AlarmAction::Raise { severity, start_ms, details }).await?;
-        let state = state.ok_or_else(|| Error::with(Code::Conflict, "the table of alarms was dropped"))?;
-        let [new, existing, _] = FLAGS;
-        let (flag, relation) = if state.is_new { (new, "Created") } else { (existing, "Updated") };
-        Ok(output(message, &state.alarm, flag, relation))
+        let changed = subject.change_once(Goal::Active, raise).await?;
+        Ok(output(message, changed))
     }
 
     fn relations(&self) -> Option<&'static [&'static str]> {

@@ -6,6 +6,7 @@ mod status_filter;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, LazyLock};
 
@@ -18,6 +19,7 @@ use serde_json::Value;
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::context::Context;
+use crate::journal::{self, Recorded, stable_hash};
 use crate::node::{NodeType, Setup};
 use crate::output::Output;
 use crate::script::{Script, Signature};
@@ -36,8 +38,9 @@ pub(crate) const TYPES: &[NodeType] = &[
 const TYPE_KEY: &str = "alarmType";
 const DEFAULT_DETAILS: &str =
     "return metadata.prevAlarmDetails ? JSON.parse(metadata.prevAlarmDetails) : {};";
-/// The metadata that tells what has happened to the alarm in a message.
-const FLAGS: [&str; 3] = ["isNewAlarm", "isExistingAlarm", "isClearedAlarm"];
+/// The relation for each change of an alarm, and the metadata that tells it.
+const FLAGS: [(&str, &str); 3] =
+    [("Created", "isNewAlarm"), ("Updated", "isExistingAlarm"), ("Cleared", "isClearedAlarm")];
 
 /// A node reads an alarm and then changes it. Without these locks, a later message could overtake it in between, and a
 /// reading that clears the alarm would find none. All nodes share them, and they are granted in order.
@@ -51,7 +54,51 @@ struct Subject<'a> {
     kind: String,
 }
 
+/// The relation by which a message leaves, and its alarm. `None` if it has changed no alarm.
+type Changed = Option<(Cow<'static, str>, Alarm)>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Goal {
+    Active,
+    Cleared,
+}
+
 impl Subject<'_> {
+    /// Runs `change` in the message's turn. A retry gets its earlier result instead, with the alarm as it is now.
+    async fn change_once(
+        &self,
+        goal: Goal,
+        change: impl Future<Output = Result<Changed>>,
+    ) -> Result<Changed> {
+        let _lock = self.lock().await;
+        let Some(attempt) = self.cx.attempt else { return change.await };
+        let (subject, ts_ns) = (journal::Subject::new(&self.originator, &self.kind), self.message.ts_ns);
+        let visit = attempt.visit(self.cx.node.id, subject);
+        let opposite = attempt.last_change(subject).filter(|last| last.is_active != (goal == Goal::Active));
+        let is_due = match &visit.earlier {
+            Some(Recorded { relation, alarm: Some(id) }) => {
+                let state = self.call(AlarmAction::Get(*id)).await?;
+                return Ok(state.map(|state| (relation.clone(), state.alarm)));
+            }
+            // It has found no alarm to clear. Since then, the retry of an earlier message may have raised one.
+            Some(_) => {
+                goal == Goal::Cleared
+                    && opposite.is_some_and(|last| last.index < attempt.index && last.ts_ns <= ts_ns)
+            }
+            // It has failed before this node, and must not undo the change of a later message.
+            None => !(attempt.is_retry() && opposite.is_some_and(|last| last.index > attempt.index)),
+        };
+        let changed = if is_due { change.await? } else { None };
+        visit.record(match &changed {
+            Some((relation, alarm)) => {
+                attempt.note_change(subject, ts_ns, goal == Goal::Active);
+                Recorded { relation: relation.clone(), alarm: Some(alarm.id) }
+            }
+            None => Recorded { relation: "False".into(), alarm: None },
+        });
+        Ok(changed)
+    }
+
     async fn lock(&self) -> MutexGuard<'static, ()> {
         let mut hasher = DefaultHasher::new();
         (&self.originator.database, &self.originator.name, &self.kind).hash(&mut hasher);
@@ -75,13 +122,11 @@ impl Subject<'_> {
         }
     }
 
-    /// FNV-1a of the message, the node and the queue. It is stored, so it must not depend on the build.
+    /// A hash of the message, the node and the queue. It is stored, so it must not depend on the build.
     fn cause(&self) -> u64 {
         let Message { id, ts_ns, .. } = self.message;
         let bytes = id.0.into_iter().chain(ts_ns.to_le_bytes()).chain(self.cx.node.id.node.to_le_bytes());
-        bytes
-            .chain(self.cx.queue.map_or(0, |queue| queue.mark).to_le_bytes())
-            .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+        stable_hash(bytes.chain(self.cx.queue.map_or(0, |queue| queue.mark).to_le_bytes()))
     }
 
     /// Whether the message is the event about a change of this very alarm. A chain without a message type switch would
@@ -128,12 +173,18 @@ async fn details(
     cx.run_script::<Value>(script, &message).await.map(|details| details.to_string())
 }
 
-/// The message with `alarm` as its data, and `flag` as the only one of [`FLAGS`].
-fn output(message: Message, alarm: &Alarm, flag: &str, relation: &'static str) -> Output {
+/// The message with the alarm as its data, and only the one of [`FLAGS`] that belongs to its relation.
+fn output(message: Message, changed: Changed) -> Output {
+    let Some((relation, alarm)) = changed else { return Output::verdict(message, false) };
     let mut message = Message { kind: "ALARM".into(), ..message.with_data(alarm.to_json()) };
-    FLAGS.iter().for_each(|flag| drop(message.metadata.remove(flag)));
-    message.metadata.set(flag, "true");
-    Output::Next(message, relation.into())
+    for (own, flag) in FLAGS {
+        if own == relation {
+            message.metadata.set(flag, "true");
+        } else {
+            message.metadata.remove(flag);
+        }
+    }
+    Output::Next(message, relation)
 }
 
 /// The data of a message that is an alarm, its originator and its type.
