@@ -34,6 +34,7 @@ impl Integrations {
     ) -> BoxFuture<'a, Result<Orders>> {
         Box::pin(async move {
             require_executor(session)?;
+            let report = report.for_level(self.engine.metadata().level());
             tokio::select! {
                 biased;
                 orders = self.engine.mnode().executor_sync(report) => orders,

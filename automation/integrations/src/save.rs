@@ -19,11 +19,12 @@ use crate::service::Integrations;
 use crate::target;
 
 /// The members of [`CLIENT`] that decide who can read what the sink sends.
-const DESTINATION: [&str; 8] = [
+const DESTINATION: [&str; 9] = [
     "restEndpointUrl",
     "host",
     "port",
     "ssl",
+    "security",
     "virtualHost",
     "bootstrapServers",
     "otherProperties",
@@ -250,6 +251,7 @@ impl Integrations {
         if stored.is_none() {
             self.engine.require_create_integration(session)?;
         }
+        definition.check_level(self.engine.metadata().level())?;
         let old = stored.map(configuration_of).transpose()?.unwrap_or_default();
         let kept_secrets = secrets::unmask(Code::IntegrationConfig, &mut definition.configuration, &old)?;
         if let Some(stored) = stored.filter(|stored| *stored.owner != *session.user)

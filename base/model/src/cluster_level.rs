@@ -32,6 +32,12 @@ pub enum Feature {
     /// A node asks a vgroup's leader which messages retention has deleted, and which a DROP TABLE would.
     LossCalls,
 
+    /// An integration, a check or an executor's report has the type `EMAIL`.
+    MailSink,
+
+    /// An HTTP integration has the key `successStatuses`, which the previous release would ignore.
+    SuccessStatuses,
+
     /// A node asks a vgroup's leader for the children with some tags, so that writers share the table of a series.
     TagDigests,
 
@@ -65,6 +71,10 @@ impl Feature {
             Self::AllTails => (12, "storing the tails of events and change feeds"),
 
             Self::LossCalls => (12, "asking which messages a reader loses"),
+
+            Self::MailSink => (12, "an integration of type EMAIL"),
+
+            Self::SuccessStatuses => (12, "the key successStatuses"),
 
             Self::TagDigests => (12, "finding a series by its tags"),
 

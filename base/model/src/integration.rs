@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster_level::{ClusterLevel, Feature};
 use crate::error::{Code, Error, Result};
 use crate::ids::VgroupId;
 use crate::mqtt::Filter;
@@ -12,6 +13,9 @@ use crate::source::Inbound;
 
 /// The key of the template that replaces the envelope in the sinks that write to brokers.
 pub const PAYLOAD_TEMPLATE: &str = "payloadTemplate";
+
+/// The key of the statuses besides 2xx that an HTTP sink takes for a delivery.
+pub const SUCCESS_STATUSES: &str = "successStatuses";
 
 /// The prefix of an integration's consumer group.
 const GROUP_PREFIX: &str = "_ie.";
@@ -176,12 +180,14 @@ pub enum SinkType {
     Redis,
     /// A RabbitMQ exchange.
     Rabbitmq,
+    /// A mail server.
+    Email,
 }
 
 impl SinkType {
     /// Every type.
-    pub const ALL: [Self; 6] =
-        [Self::Http, Self::Mqtt, Self::Kafka, Self::Postgresql, Self::Redis, Self::Rabbitmq];
+    pub const ALL: [Self; 7] =
+        [Self::Http, Self::Mqtt, Self::Kafka, Self::Postgresql, Self::Redis, Self::Rabbitmq, Self::Email];
 
     /// The types that a source can have.
     pub const SOURCES: [Self; 2] = [Self::Mqtt, Self::Kafka];
@@ -197,6 +203,12 @@ impl SinkType {
         })
     }
 
+    /// # Errors
+    /// [`Code::UpgradeNotFinalized`] if a node at `level` may be unable to decode this type.
+    pub fn check_level(self, level: ClusterLevel) -> Result<()> {
+        if self == Self::Email { level.require(Feature::MailSink) } else { Ok(()) }
+    }
+
     /// As SQL and JSON spell it.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -207,6 +219,7 @@ impl SinkType {
             Self::Postgresql => "POSTGRESQL",
             Self::Redis => "REDIS",
             Self::Rabbitmq => "RABBITMQ",
+            Self::Email => "EMAIL",
         }
     }
 }

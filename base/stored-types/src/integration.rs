@@ -27,7 +27,7 @@ message!(
     }
 );
 message!(StartOffset = pb::StartOffset { topic, vgroup, version });
-enumeration!(SinkType = pb::SinkType { Http, Mqtt, Kafka, Postgresql, Redis, Rabbitmq });
+enumeration!(SinkType = pb::SinkType { Http, Mqtt, Kafka, Postgresql, Redis, Rabbitmq, Email });
 message!(Inbound = pb::Inbound { database, mapping, options, origin_ns, retired_filters, sessions });
 message!(Mapping = pb::SourceMapping { stable, table, tags, columns, takes_all_keys, format });
 enumeration!(PayloadFormat = pb::MqttFormat { Json, Text, Csv });

@@ -201,6 +201,7 @@ impl Lifecycle {
                 pack_bytes_max: settings.integration_msg.pack_max_bytes,
                 is_whole_records: sink.is_transactional(),
             },
+            burst_gap: sink.burst_gap(),
             excluded_mark: 0,
         };
         let attempts = Attempts {

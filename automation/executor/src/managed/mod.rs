@@ -6,6 +6,7 @@
 //!   committed offset.
 //! - A vgroup without a committed offset is read from its first retained version, never from the end.
 
+mod burst;
 mod delivery;
 mod partition;
 mod session;
@@ -84,6 +85,8 @@ pub(crate) struct Options {
     /// Earlier versions are skipped.
     pub(crate) start: BTreeMap<PartitionId, u64>,
     pub(crate) limits: Limits,
+    /// A pack that is not full waits until no message has come for this long. Zero starts it at once.
+    pub(crate) burst_gap: Duration,
     /// Rows that were written with this mark are skipped. 0 skips none.
     pub(crate) excluded_mark: u32,
 }

@@ -129,6 +129,15 @@ impl<I: Work> Partition<I> {
         !self.is_running && self.messages.is_empty()
     }
 
+    /// Whether it has items, and the next pack could take more.
+    pub(super) const fn has_partial_pack(&self) -> bool {
+        self.items > 0 && self.items < self.limits.pack_items_max && !self.is_full()
+    }
+
+    pub(super) const fn has_items(&self) -> bool {
+        self.items > 0
+    }
+
     /// Whether reading must pause.
     pub(super) const fn is_full(&self) -> bool {
         self.exceeds(1)

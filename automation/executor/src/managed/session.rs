@@ -13,18 +13,21 @@ use std::time::Duration;
 use client::{Consumer, ConsumerState, Message};
 use model::{Code, Error, Result};
 use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
+use super::burst::Burst;
 use super::delivery::{self, PackEnd};
 use super::partition::Partition;
 use super::{Handler, Managed};
 use crate::work::PartitionId;
 
-/// How often the assignment is checked and idle positions are committed.
+/// How often the assignment is checked, idle positions are committed, and the end of a burst is noticed.
 const TICK: Duration = Duration::from_secs(1);
 
 struct Assigned<I> {
     queue: Partition<I>,
+    /// Set while the queue has items, if the sink waits for the end of a burst.
+    burst: Option<Burst>,
     /// The epoch of its messages, once there has been one.
     epoch: Option<u64>,
     /// Its last message, while it has unsettled items. The client knows by it whether the vgroup is still this member's.
@@ -109,7 +112,11 @@ impl<H: Handler> Session<H> {
             if let Some(error) = backlog_loss(&id, &message, start.or_else(|| is_child().then_some(0))) {
                 managed.handler.backlog_lost(error);
             }
-            assigned.queue.push(managed.handler.items(&message), next);
+            let items = managed.handler.items(&message);
+            if !managed.options.burst_gap.is_zero() && !items.runs.is_empty() {
+                assigned.burst = Some(Burst::extended(assigned.burst, Instant::now()));
+            }
+            assigned.queue.push(items, next);
             assigned.message = Some(message);
         }
         if assigned.queue.is_full() {
@@ -128,7 +135,11 @@ impl<H: Handler> Session<H> {
             if is_revoked && !message.is_some_and(|message| self.consumer.owns(message)) {
                 continue;
             }
-            if let Some(cut) = assigned.queue.cut(is_stopping || is_revoked) {
+            let (is_ending, gap) = (is_stopping || is_revoked, self.managed.options.burst_gap);
+            let is_in_burst = assigned.burst.is_some_and(|burst| !burst.has_ended(gap, Instant::now()));
+            let waits = is_in_burst && !is_ending && assigned.queue.has_partial_pack();
+            if !waits && let Some(cut) = assigned.queue.cut(is_ending) {
+                assigned.burst = assigned.burst.filter(|_| assigned.queue.has_items());
                 let (managed, consumer) = (Arc::clone(&self.managed), Arc::clone(&self.consumer));
                 let pack =
                     delivery::run(managed, consumer, id.clone(), cut, Arc::clone(&assigned.is_past_refused));
@@ -195,6 +206,7 @@ impl<H: Handler> Session<H> {
         let queue = Partition::new(self.managed.options.limits);
         self.partitions.entry(id.clone()).or_insert(Assigned {
             queue,
+            burst: None,
             epoch: None,
             message: None,
             is_held: false,

@@ -212,6 +212,7 @@ async fn run_with(
     };
     let (handler, began) = (FakeSink { sent: Mutex::default(), outage, attempts }, Instant::now());
     let options = Options {
+        burst_gap: Duration::ZERO,
         group: "g".to_owned(),
         client_id: String::new(),
         session_timeout_ms: 0,

@@ -64,6 +64,7 @@ async fn consume(runner: &Arc<Runner>, stop: &Stop) -> Result<()> {
         topics: queue.topics(),
         start: start_versions(&queue.start),
         limits: LIMITS,
+        burst_gap: Duration::ZERO,
         excluded_mark: if queue.settings.excludes_own { queue.mark } else { 0 },
     };
     let (parts, waiting) = mpsc::channel(PARTS_MAX);

@@ -6,6 +6,7 @@ use model::fields::Fields;
 use super::tls::TlsOptions;
 
 const KEY_PASSWORD: &str = "privateKeyPassword";
+const LOGIN_BYTES_MAX: usize = 2048;
 
 /// How a sink authenticates itself and the server. It has no `Debug`, because it holds secrets.
 #[derive(Clone)]
@@ -81,4 +82,21 @@ impl Credentials {
         };
         Ok(Self { login, tls })
     }
+}
+
+/// For a protocol without tokens. `fields` is the object that holds `credentials`.
+pub(super) fn user_and_password(fields: &Fields, login: Login) -> Result<(String, String)> {
+    let Login::Basic { username, password } = login else {
+        return Err(fields
+            .invalid("credentials.type", "cannot be bearer for this sink")
+            .hint("use basic, with the token as the password"));
+    };
+    for (key, text) in [("credentials.username", &username), ("credentials.password", &password)] {
+        if text.len() > LOGIN_BYTES_MAX || text.contains('\0') {
+            return Err(
+                fields.invalid(key, format_args!("must have at most {LOGIN_BYTES_MAX} bytes and no NUL"))
+            );
+        }
+    }
+    Ok((username, password))
 }

@@ -1,6 +1,7 @@
 //! The trait that every sink implements.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use model::{Error, Result};
@@ -24,6 +25,11 @@ pub(crate) trait Sink: Send + Sync {
     /// The least default for `packMaxMessages`, if it is [`Batching::Pipelined`].
     fn pack_messages_min(&self) -> usize {
         1
+    }
+
+    /// A pack starts only when no message has come for this long, so that it holds a whole burst.
+    fn burst_gap(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// Delivers items of one partition, and sets the result of each. Calls run concurrently.

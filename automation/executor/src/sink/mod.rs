@@ -3,6 +3,7 @@
 
 pub(crate) mod address_guard;
 pub(crate) mod credentials;
+pub(crate) mod email;
 pub(crate) mod http;
 mod interface;
 pub(crate) mod kafka;
@@ -22,6 +23,7 @@ use model::Result;
 use model::fields::Fields;
 use model::integration::SinkType;
 
+use self::email::{EmailConfig, EmailSink};
 use self::http::{HttpConfig, HttpSink};
 pub(crate) use self::interface::Sink;
 use self::kafka::{KafkaConfig, KafkaSink};
@@ -39,6 +41,7 @@ pub(crate) enum SinkConfig {
     Postgresql(Box<PostgresqlConfig>),
     Redis(Box<RedisConfig>),
     Rabbitmq(Box<RabbitmqConfig>),
+    Email(Box<EmailConfig>),
 }
 
 impl SinkConfig {
@@ -50,6 +53,7 @@ impl SinkConfig {
             SinkType::Postgresql => Self::Postgresql(PostgresqlConfig::parse(fields, context)?.into()),
             SinkType::Redis => Self::Redis(RedisConfig::parse(fields, context)?.into()),
             SinkType::Rabbitmq => Self::Rabbitmq(RabbitmqConfig::parse(fields, context)?.into()),
+            SinkType::Email => Self::Email(EmailConfig::parse(fields, context)?.into()),
         })
     }
 
@@ -63,6 +67,7 @@ impl SinkConfig {
             Self::Postgresql(config) => Arc::new(PostgresqlSink::open(config, context)?),
             Self::Redis(config) => Arc::new(redis::open(config, context)?),
             Self::Rabbitmq(config) => Arc::new(rabbitmq::open(config, context)?),
+            Self::Email(config) => Arc::new(EmailSink::open(config, context)?),
         })
     }
 }

@@ -51,6 +51,15 @@ impl TlsOptions {
         self.verifier.is_some() || self.identity.is_some()
     }
 
+    /// `None` unless `caCert` is set.
+    pub(super) fn verifier(&self) -> Option<Arc<Verifier>> {
+        self.verifier.clone()
+    }
+
+    pub(super) const fn has_client_certificate(&self) -> bool {
+        self.identity.is_some()
+    }
+
     /// Reads the system's CAs from disk unless `caCert` is set.
     pub(super) fn client_config(&self) -> Result<ClientConfig> {
         let verifier = self.verifier.clone().map_or_else(system_verifier, Ok)?;

@@ -13,5 +13,6 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Order::SetOwnerWithStart", Some(Feature::GroupStarts)),
     ("Request::Abandon", Some(Feature::GroupStarts)),
     ("Request::StoredStreams", Some(Feature::StreamHorizons)),
+    ("SinkType::Email", Some(Feature::MailSink)),
     ("TableDdl::Replace", Some(Feature::HiddenKeys)),
 ];

@@ -1,7 +1,6 @@
 //! `send email`: sends the e-mail that a `to email` node has made.
 
 mod compose;
-mod smtp;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +13,8 @@ use model::rules::Message;
 use model::{Code, Error, Result};
 use rules::{Context, Node, Output, Setup};
 
-use self::smtp::{Mailer, Server};
 use super::Lazy;
+use crate::sink::email::smtp::{self, Mailer, Server};
 use crate::{Settings, SmtpSecurity};
 
 const SEND_EMAIL: &str = "SEND_EMAIL";
@@ -69,12 +68,12 @@ fn server(fields: &mut Fields) -> Result<Server> {
     // It is the lowest version to accept, and none below 1.2 is supported.
     let versions = [("TLSv1", false), ("TLSv1.1", false), ("TLSv1.2", false), ("TLSv1.3", true)];
     let needs_1_3 = fields.choice("tlsVersion", &versions)?.unwrap_or(false);
-    let ca = fields.text("caCert")?;
-    if ca.as_deref().is_some_and(|pem| smtp::verifier(pem).is_none()) {
-        return Err(fields
-            .invalid("caCert", "is not valid PEM")
-            .hint("give the content of the file, not its path"));
-    }
+    let verifier = fields.text("caCert")?.map(|pem| {
+        smtp::verifier(&pem).ok_or_else(|| {
+            fields.invalid("caCert", "is not valid PEM").hint("give the content of the file, not its path")
+        })
+    });
+    let verifier = verifier.transpose()?;
     let hello_name = fields.text("helloName")?.map(|text| {
         crate::address::host_name(&text)
             .ok_or_else(|| fields.invalid("helloName", "must be a host name or an IP address"))
@@ -87,7 +86,7 @@ fn server(fields: &mut Fields) -> Result<Server> {
         port: fields.integer("smtpPort", 1..=65_535)?.and_then(|port| port.try_into().ok()).unwrap_or(25),
         security,
         tls_version_min: if needs_1_3 { TlsVersion::Tlsv13 } else { TlsVersion::Tlsv12 },
-        ca,
+        verifier,
         hello_name,
         login: fields.text("username")?.map(|username| Credentials::new(username, password)),
         timeout: Duration::from_millis(timeout_ms.into()),
@@ -109,7 +108,7 @@ impl Node for SendEmail {
             let (server, settings) = (self.server.clone(), Arc::clone(&self.settings));
             move || Mailer::open(server.map_or_else(|| Server::of_settings(&settings.smtp), Ok)?, &settings)
         };
-        let rejected = self.mailer.get(opener).await?.send(email).await?;
+        let rejected = self.mailer.get(opener).await?.send(email).await.map_err(|failure| failure.error)?;
         // A failure would be retried, and the other recipients would get the e-mail again.
         if !rejected.is_empty() {
             let (chain, node) = (&*cx.node.chain_name, &*cx.node.name);

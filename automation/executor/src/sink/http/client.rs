@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, USER_AGENT};
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, LOCATION, USER_AGENT};
 use http::{Extensions, HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
@@ -33,8 +33,12 @@ pub(crate) const HEADER_VALUE: &AsciiSet = &CONTROLS.add(b'%');
 const QUOTED_BYTES_MAX: usize = 4096;
 /// A secret of this length is in a response only if the server has echoed it.
 const LONG_SECRET_BYTES: usize = 24;
+/// A segment of a webhook's path with this length may be its token.
+const SECRET_SEGMENT_BYTES: usize = 16;
 /// Below the common keep-alive timeout of 5 s, because a request is repeated if the server closes the connection under it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long a sink waits for a body, which it needs only to quote it or to keep the connection.
+const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) type Request = http::Request<Full<Bytes>>;
 
@@ -114,10 +118,36 @@ impl HttpClient {
         request.body(Full::from(body.bytes)).map_err(|error| self.failed(Code::DeliveryFailed, error))
     }
 
-    /// Sends `request` and reads the response. The read timeout starts once there is a connection.
-    pub(crate) async fn exchange(&self, mut request: Request, code: Code) -> Result<Response> {
+    /// Sends `request` and reads the response.
+    pub(crate) async fn exchange(&self, request: Request, code: Code) -> Result<Response> {
+        self.within_read_timeout(request, code, |request| async move {
+            let (head, frames) = self.send(request).await?.into_parts();
+            Ok(Response { status: head.status, headers: head.headers, body: self.read(frames).await? })
+        })
+        .await
+    }
+
+    /// Sends `request` and waits only for the status and the headers.
+    pub(super) async fn head(&self, request: Request, code: Code) -> Result<http::Response<Incoming>> {
+        self.within_read_timeout(request, code, |request| async move { Ok(self.send(request).await?) }).await
+    }
+
+    /// The body is empty if it breaks off or is late, because a part could end inside a secret.
+    pub(super) async fn with_prompt_body(&self, response: http::Response<Incoming>) -> Response {
+        let (head, frames) = response.into_parts();
+        let body = tokio::time::timeout(BODY_TIMEOUT, self.read(frames)).await.ok().and_then(Result::ok);
+        Response { status: head.status, headers: head.headers, body: body.unwrap_or_default() }
+    }
+
+    /// The timeout starts once there is a connection.
+    async fn within_read_timeout<T, F: Future<Output = Result<T, BoxError>>>(
+        &self,
+        mut request: Request,
+        code: Code,
+        exchange: impl FnOnce(Request) -> F,
+    ) -> Result<T> {
         let Some(timeout) = self.config.read_timeout else {
-            return self.read(request).await.map_err(|error| self.unanswered(code, &*error));
+            return exchange(request).await.map_err(|error| self.unanswered(code, &*error));
         };
         let mut connection = capture_connection(&mut request);
         let expired = async {
@@ -126,7 +156,7 @@ impl HttpClient {
         };
         tokio::select! {
             biased;
-            response = self.read(request) => response.map_err(|error| self.unanswered(code, &*error)),
+            response = exchange(request) => response.map_err(|error| self.unanswered(code, &*error)),
             () = expired => {
                 let cause = format!("timed out: no response within {} ms", timeout.as_millis());
                 Err(self.failed(code, cause).hint("check the sink, or raise readTimeoutMs"))
@@ -134,8 +164,7 @@ impl HttpClient {
         }
     }
 
-    async fn read(&self, request: Request) -> Result<Response, BoxError> {
-        let (head, mut frames) = self.send(request).await?.into_parts();
+    async fn read(&self, mut frames: Incoming) -> hyper::Result<Vec<u8>> {
         let mut body = Vec::new();
         while body.len() <= self.config.response_bytes_max
             && let Some(frame) = frames.frame().await
@@ -144,7 +173,7 @@ impl HttpClient {
                 body.extend_from_slice(data);
             }
         }
-        Ok(Response { status: head.status, headers: head.headers, body })
+        Ok(body)
     }
 
     /// A server may close an idle connection just as it is reused. The request is then sent once more, on a new one
@@ -193,13 +222,13 @@ impl HttpClient {
     /// The body as text for a rule chain, without the request's secrets. Chains parse it, so it is masked as a whole only
     /// if a short secret is part of a word.
     pub(crate) fn redacted(&self, response: &Response) -> String {
-        self.masked(response, is_inside_word)
+        self.masked(&response.body, is_inside_word)
     }
 
     /// A short secret can be among the server's own words, where a gap would spell it. So it masks the whole body if
     /// `is_guessable` holds for the body and the secret.
-    fn masked(&self, response: &Response, is_guessable: fn(&str, &str) -> bool) -> String {
-        let body = String::from_utf8_lossy(&response.body).into_owned();
+    fn masked(&self, body: &[u8], is_guessable: fn(&str, &str) -> bool) -> String {
+        let body = String::from_utf8_lossy(body).into_owned();
         self.config.secrets.iter().fold(body, |body, secret| {
             let masks_all = secret.len() < LONG_SECRET_BYTES && is_guessable(&body, secret);
             if masks_all { "***".to_owned() } else { body.replace(secret, "***") }
@@ -210,14 +239,27 @@ impl HttpClient {
         Error::with(code, format_args!("address={} cause={cause}", self.config.endpoint.address))
     }
 
+    /// Where a redirect leads. It often repeats the request's URL, so its query and the long parts of the configured path
+    /// are left out.
+    fn location(&self, response: &Response) -> Option<String> {
+        let header = response.headers.get(LOCATION).filter(|_| response.status.is_redirection())?;
+        let location = String::from_utf8_lossy(header.as_bytes()).split(['?', '#']).next()?.to_owned();
+        let target = self.config.endpoint.target.sample();
+        let secrets = target.split(['/', '?']).filter(|segment| segment.len() >= SECRET_SEGMENT_BYTES);
+        Some(secrets.fold(location, |location, secret| location.replace(secret, "***")))
+    }
+
     pub(super) fn rejected(&self, code: Code, response: &Response) -> Error {
         let address = &self.config.endpoint.address;
         let mut text = format!("{}: address={address} status={}", code.message(), response.status.as_u16());
-        let body = self.masked(response, |body, secret| body.contains(secret));
-        let quoted = body.get(..body.floor_char_boundary(QUOTED_BYTES_MAX)).unwrap_or_default().trim();
-        if !quoted.is_empty() {
-            text.push_str(" body=");
-            text.push_str(&quoted.replace(char::is_control, " "));
+        let location = self.location(response).unwrap_or_default();
+        for (label, value) in [(" location=", location.as_bytes()), (" body=", response.body.as_slice())] {
+            let value = self.masked(value, |value, secret| value.contains(secret));
+            let quoted = value.get(..value.floor_char_boundary(QUOTED_BYTES_MAX)).unwrap_or_default().trim();
+            if !quoted.is_empty() {
+                text.push_str(label);
+                text.push_str(&quoted.replace(char::is_control, " "));
+            }
         }
         let error = Error::relayed(code, &text);
         if response.status.is_redirection() {

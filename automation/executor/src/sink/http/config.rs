@@ -5,10 +5,11 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING, UPGRADE};
-use http::{HeaderName, HeaderValue, Method};
+use http::{HeaderName, HeaderValue, Method, StatusCode};
 use model::Result;
 use model::cold::ColdSort as _;
 use model::fields::Fields;
+use model::integration::SUCCESS_STATUSES;
 
 use super::client::JSON;
 use super::connector::Proxy;
@@ -17,7 +18,7 @@ use crate::envelope::Format;
 use crate::sink::credentials::{Credentials, Login};
 use crate::sink::tls::TlsOptions;
 use crate::sink_context::Context;
-use crate::template::{BodyTemplate, Template, parse_missing};
+use crate::template::{BodyTemplate, Piece, Template, parse_missing};
 
 pub(super) const URL_KEY: &str = "restEndpointUrl";
 pub(super) const BODY_KEY: &str = "requestBodyTemplate";
@@ -35,6 +36,11 @@ pub(crate) struct HttpConfig {
     /// Replaces the envelope.
     pub(super) body: Option<BodyTemplate>,
     pub(super) batch_size: usize,
+    /// Whether the messages of a pack can differ in their URL, or in any header.
+    pub(super) has_varying_url: bool,
+    pub(super) has_varying_headers: bool,
+    /// Besides 2xx.
+    pub(super) success_statuses: Vec<StatusCode>,
     pub(super) format: Format,
     pub(super) is_missing_empty: bool,
     /// Set for notifications without a limit on retries. One that is refused for good would hold up those of all alerts.
@@ -137,6 +143,9 @@ impl HttpConfig {
         let client = ClientConfig::parse(fields, URL_KEY, Credentials::parse)?;
         let config = Self {
             body: body_template(fields, &client, context)?,
+            has_varying_url: varies(&client.endpoint.target, context),
+            has_varying_headers: client.headers.iter().any(|(_, template)| varies(template, context)),
+            success_statuses: success_statuses(fields)?,
             client,
             batch_size: fields.integer("batchSize", 1..=BATCH_SIZE_MAX)?.unwrap_or(1) as usize,
             format: Format::parse_with_content_type(fields)?,
@@ -180,6 +189,25 @@ impl HttpConfig {
         }
         Ok(())
     }
+}
+
+/// A pack of notifications can be about several databases.
+fn varies(template: &Template, context: &Context<'_>) -> bool {
+    let is_database = |piece: &Piece| matches!(piece, Piece::Variable(name) if name == "db");
+    template.varies_in_pack(context) || (context.reads_alerts && template.pieces().iter().any(is_database))
+}
+
+/// Reads one status, an array, or a text with commas.
+fn success_statuses(fields: &mut Fields) -> Result<Vec<StatusCode>> {
+    let Some(value) = fields.value(SUCCESS_STATUSES) else { return Ok(Vec::new()) };
+    let text = value.to_string();
+    let statuses = text
+        .split([',', ' ', '"', '[', ']'])
+        .filter(|word| !word.is_empty())
+        .map(|word| word.parse::<StatusCode>().ok().filter(|status| (200..600).contains(&status.as_u16())));
+    statuses.collect::<Option<_>>().ok_or_else(|| {
+        fields.invalid(SUCCESS_STATUSES, "must be statuses from 200 to 599, separated by commas")
+    })
 }
 
 fn body_template(

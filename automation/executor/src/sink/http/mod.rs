@@ -1,4 +1,4 @@
-//! Sends messages to a webhook over HTTP/1.1. A 2xx status means delivered; redirects are not followed.
+//! Sends messages to a webhook over HTTP/1.1. Only the status of the answer counts, and redirects are not followed.
 
 mod client;
 mod config;
@@ -30,6 +30,9 @@ use crate::pack::{Batching, Results};
 use crate::sink_context::OpenContext;
 use crate::template::{Renderer, Scope, Template};
 
+const REDIRECT_HINT: &str = "redirects are not followed; correct the URL or the credentials, or list the status in \
+    successStatuses if the receiver has taken the message";
+
 pub(super) struct HttpSink {
     config: HttpConfig,
     encoder: Encoder,
@@ -57,7 +60,7 @@ impl HttpSink {
 
     /// Sends one request for the items that can be encoded, and returns their result.
     async fn deliver(&self, items: &[Item], results: &Results) -> Result<()> {
-        // The configuration allows batches only if the templates give the same result for all their messages.
+        // There are batches only if the templates give the same result for all their messages.
         let scope = self.renderer.scope(items.first());
         let body = match &self.config.body {
             Some(template) => {
@@ -67,13 +70,28 @@ impl HttpSink {
         };
         let Some(body) = body else { return Ok(()) };
         let request = self.request(self.config.client.method.clone(), &scope, body)?;
-        let response = self.client.exchange(request, Code::DeliveryFailed).await?;
+        let head = self.client.head(request, Code::DeliveryFailed).await?;
+        if self.is_success(head.status()) {
+            // The result comes first, because the body may never end. It is read only to keep the connection.
+            results.set_rest(&Ok(()));
+            self.client.with_prompt_body(head).await;
+            return Ok(());
+        }
+        let response = self.client.with_prompt_body(head).await;
+        let error = self.client.rejected(Code::DeliveryFailed, &response);
+        // The receiver may have carried out the request, so a retry could repeat it for ever. It may also be a login page.
+        if matches!(response.status, StatusCode::FOUND | StatusCode::SEE_OTHER) {
+            results.refuse();
+            return Err(error.hint(REDIRECT_HINT));
+        }
         if self.config.gives_up_refused && self.is_refusal(response.status) {
             results.refuse();
         }
-        self.client
-            .check_delivered(&response)
-            .map_err(|error| self.obey_retry_after(&response, results, error))
+        Err(self.obey_retry_after(&response, results, error))
+    }
+
+    fn is_success(&self, status: StatusCode) -> bool {
+        status.is_success() || self.config.success_statuses.contains(&status)
     }
 
     /// Whether the status refuses this message for good, while others may be taken.
@@ -81,7 +99,7 @@ impl HttpSink {
         match status.as_u16() {
             407 | 408 | 421 | 423 | 425 | 429 => false,
             // With one URL, these refuse every message until an operator repairs the URL or the credentials.
-            401 | 403 | 404 | 405 | 410 => self.config.client.endpoint.target.has_placeholders(),
+            401 | 403 | 404 | 405 | 410 => self.config.has_varying_url,
             _ => status.is_client_error(),
         }
     }
@@ -142,7 +160,8 @@ impl HttpSink {
 #[async_trait]
 impl Sink for HttpSink {
     fn batching(&self) -> Batching {
-        Batching::Requests(self.config.batch_size)
+        let varies = self.config.has_varying_url || self.config.has_varying_headers;
+        Batching::Requests(if varies { 1 } else { self.config.batch_size })
     }
 
     async fn send(&self, items: &[Item], results: &Results) {
@@ -170,14 +189,16 @@ impl Sink for HttpSink {
     async fn check(&self) -> Result<Vec<String>> {
         let request = self.request(Method::HEAD, &self.renderer.scope(None), Body::default());
         let request = request.map_err(|error| self.client.failed(Code::ConnectionCheck, error.message()))?;
-        let response = self.client.exchange(request, Code::ConnectionCheck).await?;
+        let head = self.client.head(request, Code::ConnectionCheck).await?;
+        let response = self.client.with_prompt_body(head).await;
         let endpoint = &self.config.client.endpoint;
         let reason = match response.status {
-            status if status.is_success() => return Ok(Vec::new()),
+            status if self.is_success(status) => return Ok(Vec::new()),
             StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_IMPLEMENTED => "does not support HEAD",
-            StatusCode::NOT_FOUND if endpoint.target.has_placeholders() => {
+            StatusCode::NOT_FOUND if self.config.has_varying_url => {
                 "does not know the URL without a message's values"
             }
+            StatusCode::NOT_FOUND => "either does not know the URL or does not support HEAD for it",
             _ => return Err(self.client.rejected(Code::ConnectionCheck, &response)),
         };
         let status = response.status.as_u16();

@@ -2,7 +2,7 @@ use http::Request;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use model::integration::{SecretJson, SinkType};
 use serde_json::{Value, json};
-use tokio::io::AsyncReadExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use super::*;
@@ -10,7 +10,7 @@ use crate::Settings;
 use crate::config::{Config, Input};
 use crate::item::testing::{published, reading};
 use crate::sink::SinkConfig;
-use crate::sink::testing::{Authority, Receiver, closed_address, encrypted_pem};
+use crate::sink::testing::{Authority, Receiver, closed_address, encrypted_pem, open_sink};
 
 fn sink_with(url: &str, mut client: Value, settings: &Settings) -> HttpSink {
     client["restEndpointUrl"] = url.into();
@@ -86,6 +86,10 @@ async fn only_a_status_about_the_message_refuses_it_for_good() {
         ("/", true, 401, false),
         ("/", true, 404, false),
         ("/$[site]", true, 404, true),
+        ("/${line}", true, 404, false),
+        ("/", false, 302, true),
+        ("/", false, 303, true),
+        ("/", true, 307, false),
         ("/", true, 429, false),
         ("/", true, 500, false),
         ("/", false, 400, false),
@@ -191,21 +195,83 @@ async fn only_a_long_secret_is_masked_in_place() {
 }
 
 #[tokio::test]
-async fn only_a_complete_2xx_response_within_the_limit_is_a_delivery() {
+async fn a_2xx_response_of_any_size_is_a_delivery() {
     let (mut receiver, sink) = start("/", json!({"maxInMemoryBufferSizeInKb": 8})).await;
-    let (longest, long) = ("ö".repeat(4096), "ö".repeat(4097));
-    answered(&mut receiver, send(&sink, None), (200, &longest)).await.0.unwrap();
+    let long = "ö".repeat(4097);
+    answered(&mut receiver, send(&sink, None), (200, &long)).await.0.unwrap();
     let quoted = format!("status=500 body={};", "ö".repeat(2048));
-    for (answer, expected) in [
-        ((200, long.as_str()), "longer than 8192 bytes"),
-        ((500, long.as_str()), quoted.as_str()),
-        ((307, ""), "redirects are not followed"),
-    ] {
+    for (answer, expected) in
+        [((500, long.as_str()), quoted.as_str()), ((307, ""), "redirects are not followed")]
+    {
         assert_fails(
             answered(&mut receiver, send(&sink, None), answer).await.0,
             Code::DeliveryFailed,
             expected,
         );
+    }
+}
+
+/// Answers one request with the bytes `response`, and keeps the connection open if `stalls`.
+async fn answered_raw(target: &str, response: &str, stalls: bool) -> Result<()> {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let sink =
+        sink(&format!("http://{}{target}", listener.local_addr().unwrap()), json!({"requestMethod": "GET"}));
+    let answer = async {
+        let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+        while !request.ends_with(b"\r\n\r\n") {
+            request.push(stream.read_u8().await.unwrap());
+        }
+        stream.write_all(response.as_bytes()).await.unwrap();
+        stalls.then_some(stream)
+    };
+    tokio::join!(send(&sink, None), answer).0
+}
+
+#[tokio::test]
+async fn a_2xx_response_whose_body_breaks_off_or_stalls_is_a_delivery() {
+    for stalls in [false, true] {
+        answered_raw("/", "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nok", stalls).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_redirect_names_its_location_without_the_secrets_of_the_url() {
+    let target = "/hooks/0123456789abcdef?key=hush";
+    let response =
+        format!("HTTP/1.1 302 Found\r\nLocation: https://a.example{target}\r\nContent-Length: 0\r\n\r\n");
+    let error = answered_raw(target, &response, false).await.unwrap_err();
+    assert!(error.message().ends_with("status=302 location=https://a.example/hooks/***"), "{error}");
+}
+
+#[tokio::test]
+async fn a_listed_status_is_a_delivery() {
+    for listed in [json!(302), json!("409, 302"), json!([302, 409]), json!("[302]")] {
+        let (mut receiver, sink) = start("/", json!({"successStatuses": listed})).await;
+        answered(&mut receiver, send(&sink, None), (302, "")).await.0.unwrap();
+        answered(&mut receiver, sink.check(), (302, "")).await.0.unwrap();
+        let unlisted = answered(&mut receiver, send(&sink, None), (303, "")).await.0;
+        assert_fails(unlisted, Code::DeliveryFailed, "status=303 location=/moved");
+    }
+    for listed in [json!("3xx"), json!(100), json!(true)] {
+        let client = json!({"restEndpointUrl": "http://127.0.0.1/", "successStatuses": listed});
+        let opened = open_sink(SinkType::Http, &client, &Settings::default());
+        assert_fails(opened.map(drop), Code::IntegrationConfig, "successStatuses must be");
+    }
+}
+
+#[test]
+fn notifications_share_a_request_only_if_it_does_not_name_their_database() {
+    let settings = Settings::default();
+    for (path, header, reads_alerts, expected) in
+        [("${db}", "a", true, 1), ("a", "${db}", true, 1), ("a", "a", true, 10), ("${db}", "a", false, 10)]
+    {
+        let url = format!("http://127.0.0.1/{path}");
+        let client = json!({"restEndpointUrl": url, "headers": {"X-Db": header}, "batchSize": 10});
+        let text = SecretJson(json!({"clientConfiguration": client}).to_string());
+        let input = Input { reads_alerts, ..Input::default() };
+        let config = Config::parse(SinkType::Http, &text, input, &settings).unwrap();
+        let sink = config.sink.open(&OpenContext::for_test("hook", &settings, &config.metadata)).unwrap();
+        assert_eq!(sink.batching(), Batching::Requests(expected), "{path} {header}");
     }
 }
 
@@ -311,10 +377,10 @@ async fn the_check_sends_head() {
     let (warnings, request) = answered(&mut receiver, plain.check(), (200, "")).await;
     assert_eq!((warnings.unwrap().len(), request.method()), (0, &Method::HEAD));
     assert_eq!(request.headers()[AUTHORIZATION], "Bearer t");
-    for status in [405, 501] {
+    for status in [404, 405, 501] {
         assert_eq!(answered(&mut receiver, plain.check(), (status, "")).await.0.unwrap().len(), 1);
     }
-    for status in [401, 404, 500] {
+    for status in [302, 401, 500] {
         let result = answered(&mut receiver, plain.check(), (status, "")).await.0;
         assert_fails(result, Code::ConnectionCheck, &format!("status={status}"));
     }

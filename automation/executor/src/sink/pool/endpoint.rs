@@ -15,12 +15,11 @@ use super::failure::Failure;
 use crate::Settings;
 use crate::address::{address, host};
 use crate::sink::address_guard::{AddressGuard, LocalAddress};
-use crate::sink::credentials::{Credentials, Login};
+use crate::sink::credentials::{Credentials, user_and_password};
 use crate::sink::tls::{Refusal, TlsOptions};
 use crate::sink_context::Context;
 
 const DAY_SEC: u32 = 86_400;
-const LOGIN_BYTES_MAX: usize = 2048;
 const STALL_TIMEOUT_MIN: Duration = Duration::from_secs(10);
 /// The most of a server's text that an error quotes.
 const CAUSE_CHARS_MAX: usize = 500;
@@ -138,20 +137,4 @@ impl Connector {
         }
         Err(Failure::Lost(last))
     }
-}
-
-fn user_and_password(fields: &Fields, login: Login) -> Result<(String, String)> {
-    let Login::Basic { username, password } = login else {
-        return Err(fields
-            .invalid("credentials.type", "cannot be bearer for this sink")
-            .hint("use basic, with the token as the password"));
-    };
-    for (key, text) in [("credentials.username", &username), ("credentials.password", &password)] {
-        if text.len() > LOGIN_BYTES_MAX || text.contains('\0') {
-            return Err(
-                fields.invalid(key, format_args!("must have at most {LOGIN_BYTES_MAX} bytes and no NUL"))
-            );
-        }
-    }
-    Ok((username, password))
 }

@@ -1,10 +1,11 @@
 //! The form of each type of integration and source, as pure functions over the JSON of the REST API.
 //!
-//! `sinks`, `brokers`, `inbound` and `shared` are the tables of fields. `controls` renders them, and `submission` reads them back. A field is
-//! written only if its text differs from what was shown, so every other value keeps its exact JSON.
+//! `sinks`, `brokers`, `email`, `inbound` and `shared` are the tables of fields. `controls` renders them, and `submission` reads
+//! them back. A field is written only if its text differs from what was shown, so every other value keeps its exact JSON.
 
 mod brokers;
 mod controls;
+mod email;
 mod field;
 mod inbound;
 mod shared;

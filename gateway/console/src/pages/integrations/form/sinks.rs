@@ -12,7 +12,7 @@ use super::shared::{
     TEMPLATES, TLS, USER, authentication,
 };
 use super::source::{FILTERS, SOURCE};
-use super::{brokers, inbound};
+use super::{brokers, email, inbound};
 
 impl Sink {
     pub const fn of(direction: Direction, kind: SinkType) -> &'static Self {
@@ -25,6 +25,7 @@ impl Sink {
             (_, SinkType::Postgresql) => &POSTGRESQL,
             (_, SinkType::Redis) => &brokers::REDIS,
             (_, SinkType::Rabbitmq) => &brokers::RABBITMQ,
+            (_, SinkType::Email) => &email::EMAIL,
         }
     }
 }
@@ -67,7 +68,8 @@ const HTTP: Sink = Sink {
             Field::new("connectTimeoutMs", "Connect timeout (ms)", Integer).or("10000"),
             Field::new("readTimeoutMs", "Response timeout (ms)", Integer).or("0")
                 .help("With 0, only the pack timeout applies."),
-            Field::new("maxInMemoryBufferSizeInKb", "Largest response (KiB)", Integer).or("256"),
+            Field::new("successStatuses", "Other successful statuses", Text)
+                .help("Besides 2xx, separated by commas. Google Apps Script answers 302."),
         ]]),
         Group::advanced("Messages", &[ENVELOPE, TEMPLATES]),
     ],
