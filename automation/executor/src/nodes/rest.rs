@@ -1,12 +1,13 @@
 //! `rest api call`: sends a message in an HTTP request, and passes the response on.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use http::Method;
-use model::Result;
 use model::fields::Fields;
 use model::rules::{Message, Metadata};
+use model::{Feature, Result};
 use rules::{Context, Node, Output, Setup, Template};
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -41,6 +42,7 @@ pub(super) fn build(setup: &mut Setup<'_>, settings: &Arc<Settings>) -> Result<B
     let fields = &mut *setup.config;
     let mut config = ClientConfig::parse(fields, URL_KEY, Credentials::parse_for_node)?;
     read_proxy(fields, &mut config)?;
+    config.keeps_header_case = setup.info.level.has(Feature::ChainLevels);
     // Earlier versions have these.
     fields.ignore(&[
         "useSimpleClientHttpFactory",
@@ -139,7 +141,9 @@ impl Node for RestApiCall {
         let request = client.request(self.config.method.clone(), uri, headers, body)?;
         let _slot = client.slot().await?;
         let response = client.exchange(request, model::Code::DeliveryFailed).await?;
-        describe(&response, &mut message.metadata);
+        let spellings =
+            if self.config.keeps_header_case { response.spellings().await? } else { BTreeMap::new() };
+        describe(&response, &spellings, &mut message.metadata);
         if let Err(error) = client.check_delivered(&response) {
             if !response.status.is_success() {
                 message.metadata.set("error_body", client.redacted(&response));
@@ -153,13 +157,14 @@ impl Node for RestApiCall {
 }
 
 /// Adds the headers and the status. Several values of one header become a JSON array.
-fn describe(response: &Response, metadata: &mut Metadata) {
+fn describe(response: &Response, spellings: &BTreeMap<String, String>, metadata: &mut Metadata) {
     for name in response.headers.keys() {
         let values = response.headers.get_all(name).iter();
         let values = Vec::from_iter(values.map(|value| String::from_utf8_lossy(value.as_bytes())));
+        let key = spellings.get(name.as_str()).map_or(name.as_str(), String::as_str);
         match values.as_slice() {
-            [value] => metadata.set(name.as_str(), value.as_ref()),
-            _ => metadata.set(name.as_str(), Value::from(values).to_string()),
+            [value] => metadata.set(key, value.as_ref()),
+            _ => metadata.set(key, Value::from(values).to_string()),
         }
     }
     let reason = response.status.canonical_reason().unwrap_or_default();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use model::fields::Fields;
 use model::rules::{EntityType, Message, NodeId, Originator, Reply, Request, Uuid};
-use model::{Code, Error, Result};
+use model::{ClusterLevel, Code, Error, Result};
 use rules::{Context, Node, NodeInfo, Output, Services, Setup};
 use serde_json::{Value, json};
 
@@ -47,14 +47,12 @@ impl Services for Subject {
 
 impl Subject {
     fn build(alias: &str, configuration: &Value, settings: Settings) -> Result<Self> {
+        Self::build_at(ClusterLevel::NEWEST, alias, configuration, settings)
+    }
+
+    fn build_at(level: ClusterLevel, alias: &str, configuration: &Value, settings: Settings) -> Result<Self> {
         let id = NodeId { chain: Uuid([1; 16]), node: 1 };
-        let info = NodeInfo {
-            id,
-            name: "n".into(),
-            chain_name: "c".into(),
-            level: model::ClusterLevel::NEWEST,
-            queue_name: None,
-        };
+        let info = NodeInfo { id, name: "n".into(), chain_name: "c".into(), level, queue_name: None };
         let mut config = Fields::parse(Code::NodeConfig, "configuration", &configuration.to_string())?;
         let settings = Arc::new(settings);
         let mut setup = Setup {

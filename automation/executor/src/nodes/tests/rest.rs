@@ -1,4 +1,4 @@
-use model::Code;
+use model::{ClusterLevel, Code};
 use rules::Output;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
@@ -60,6 +60,41 @@ async fn an_empty_body_has_a_length_if_the_method_expects_one() {
         let request =
             request("/", json!({"ignoreRequestBody": true, "requestMethod": method}), json!(1)).await;
         assert_eq!(request.headers().get("content-length").map(|value| value.to_str().unwrap()), expected);
+    }
+}
+
+#[tokio::test]
+async fn response_headers_keep_their_case_except_in_an_older_chain() {
+    let long = "X-Long".repeat(2_000);
+    let headers = format!("X-Auth-Token: t\r\nETag: a\r\netag: b\r\n{long}: 1\r\nConnection: close");
+    for (framing, value, body) in [
+        ("Content-Length", "2", "{}"),
+        ("Content-Length", "0", ""),
+        ("Transfer-Encoding", "chunked", "2\r\n{}\r\n0\r\n\r\n"),
+    ] {
+        for level in [ClusterLevel::NEWEST, ClusterLevel::PREVIOUS] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let url = format!("http://{}/", listener.local_addr().unwrap());
+            let configuration = json!({"restEndpointUrlPattern": url, "requestMethod": "GET"});
+            let node = Subject::build_at(level, "rest api call", &configuration, crate::Settings::default())
+                .unwrap();
+            let answer = async {
+                let mut client = BufReader::new(listener.accept().await.unwrap().0);
+                while client.read_line(&mut String::new()).await.unwrap() > 2 {}
+                let response = format!("HTTP/1.1 200 OK\r\n{headers}\r\n{framing}: {value}\r\n\r\n{body}");
+                client.write_all(response.as_bytes()).await.unwrap();
+            };
+            let (passed, ()) = tokio::join!(node.succeed(message(&json!({}))), answer);
+            for (name, value) in
+                [("X-Auth-Token", "t"), ("ETag", r#"["a","b"]"#), (&long, "1"), (framing, value)]
+            {
+                let found = [name, &name.to_lowercase()].map(|key| passed.metadata.get(key));
+                assert_eq!(
+                    found,
+                    if level == ClusterLevel::NEWEST { [Some(value), None] } else { [None, Some(value)] }
+                );
+            }
+        }
     }
 }
 

@@ -60,6 +60,7 @@ pub(crate) struct Body {
 pub(crate) struct Response {
     pub status: StatusCode,
     pub headers: HeaderMap,
+    pub(super) extensions: Extensions,
     /// Reading stops once it is over the limit.
     pub body: Vec<u8>,
 }
@@ -72,9 +73,10 @@ impl HttpClient {
         let guard = AddressGuard { allows_local: limits.allow_local_network_hosts };
         let timeout = config.connect_timeout.min(Duration::from_secs(limits.connection_timeout_sec));
         let connector = connector(tls, config.proxy.clone(), guard, timeout);
-        let unpooled =
-            Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector.clone());
-        let client = Client::builder(TokioExecutor::new())
+        let mut builder = Client::builder(TokioExecutor::new());
+        builder.http1_preserve_header_case(config.keeps_header_case);
+        let unpooled = builder.clone().pool_max_idle_per_host(0).build(connector.clone());
+        let client = builder
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(config.parallel_requests)
@@ -122,7 +124,12 @@ impl HttpClient {
     pub(crate) async fn exchange(&self, request: Request, code: Code) -> Result<Response> {
         self.within_read_timeout(request, code, |request| async move {
             let (head, frames) = self.send(request).await?.into_parts();
-            Ok(Response { status: head.status, headers: head.headers, body: self.read(frames).await? })
+            Ok(Response {
+                status: head.status,
+                headers: head.headers,
+                extensions: head.extensions,
+                body: self.read(frames).await?,
+            })
         })
         .await
     }
@@ -136,7 +143,12 @@ impl HttpClient {
     pub(super) async fn with_prompt_body(&self, response: http::Response<Incoming>) -> Response {
         let (head, frames) = response.into_parts();
         let body = tokio::time::timeout(BODY_TIMEOUT, self.read(frames)).await.ok().and_then(Result::ok);
-        Response { status: head.status, headers: head.headers, body: body.unwrap_or_default() }
+        Response {
+            status: head.status,
+            headers: head.headers,
+            extensions: head.extensions,
+            body: body.unwrap_or_default(),
+        }
     }
 
     /// The timeout starts once there is a connection.

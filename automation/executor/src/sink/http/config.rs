@@ -62,6 +62,8 @@ pub(crate) struct ClientConfig {
     pub(super) parallel_requests: usize,
     pub(super) response_bytes_max: usize,
     pub(super) proxy: Option<Proxy>,
+    /// Whether responses have [their spellings](super::Response::spellings).
+    pub(crate) keeps_header_case: bool,
 }
 
 impl ClientConfig {
@@ -122,6 +124,7 @@ impl ClientConfig {
                 as usize,
             response_bytes_max: response_kib as usize * 1024,
             proxy: None,
+            keeps_header_case: false,
         })
     }
 

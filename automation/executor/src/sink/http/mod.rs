@@ -4,6 +4,7 @@ mod client;
 mod config;
 mod connector;
 mod endpoint;
+mod header_case;
 mod retry_after;
 mod stream;
 #[cfg(test)]
