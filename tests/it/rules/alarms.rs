@@ -173,3 +173,22 @@ async fn databases_created_while_a_node_is_down_are_replicated_when_it_returns()
     wait_for("both are replicated", || async { session.column::<i64>(sql, "n").await == [6] }).await;
     session.await_alarms("SHOW ALARMS", "status", &["ACTIVE_UNACK"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retried_dead_letter_does_not_raise_its_cleared_alarm_again() {
+    let (f, receiver) = (Fixture::start().await, Receiver::closed());
+    let chain = thermostat()
+        .post("hook", &receiver.url())
+        .link("raise", "Created", "hook")
+        .link("raise", "Updated", "hook");
+    f.create_queue("q", "", &chain).await;
+    f.read_out(0..1, 0, &[60, 70, 40]).await;
+    f.await_queue("q", "failed", 2).await;
+    f.drain("q").await;
+
+    receiver.open();
+    f.run("RETRY DEAD LETTERS FROM QUEUE q").await;
+    wait_for("both notifications", || async { receiver.accepted().len() == 2 }).await;
+    assert!(receiver.accepted().iter().all(|request| request.body["status"] == "CLEARED_UNACK"));
+    assert_eq!(f.column::<String>("SHOW ALARMS", "status").await, ["CLEARED_UNACK"]);
+}

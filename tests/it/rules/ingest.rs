@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Chain, Fixture, Session};
+use crate::integrations::receiver::Receiver;
 use crate::mqtt::{Client, LISTEN, Login, Version};
 use crate::support::{connect, wait_for};
 
@@ -129,4 +130,31 @@ async fn a_chain_saves_only_while_its_owner_may_write() {
     assert_eq!(pump.publish(TELEMETRY, r#"{"n": 2}"#), Some(0));
     await_count(session, "SELECT COUNT(*) FROM d.pump", 1).await;
     assert_eq!(session.column::<f64>("SELECT n FROM d.pump", "n").await, [2.0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nested_values_are_the_same_from_a_topic_and_from_the_queue() {
+    let sent = r#"{"gps": {"speed": 120, "at": [1.50, 2e3]}, "probes": [20, 95], "text": "{\"b\": 1}", "note": "[ok]"}"#;
+    let mut bodies = Vec::new();
+    for settings in ["mqtt.ingest = 'queue'", ""] {
+        let (fixture, receiver) = (Fixture::start_process(settings, &LISTEN, None).await, Receiver::start());
+        for sql in SETUP {
+            fixture.run(sql).await;
+        }
+        if settings.is_empty() {
+            fixture.run("CREATE TOPIC everything AS DATABASE d").await;
+            fixture.run("ALTER QUEUE Main BIND TOPIC everything").await;
+        }
+        let fast = "return msgType == 'POST_TELEMETRY_REQUEST' && msg.gps.speed > 90 && msg.probes[1] > 90;";
+        let chain =
+            Chain::new("c").script("fast", "filter.TbJsFilterNode", fast).post("hook", &receiver.url());
+        fixture.set_root("Main", &chain.link("fast", "True", "hook")).await;
+        assert_eq!(fixture.column::<i32>("SHOW RULE CHAINS", "level").await, [12, 12]);
+
+        assert_eq!(pump(&fixture).publish(TELEMETRY, sent), Some(0));
+        wait_for("the reading passes the filter", || async { !receiver.accepted().is_empty() }).await;
+        bodies.push(receiver.accepted().remove(0).body);
+    }
+    let sent = sent.parse::<Value>().unwrap();
+    assert_eq!(bodies, [sent.clone(), sent]);
 }

@@ -9,8 +9,10 @@ use serde_json::{Value, json};
 
 use super::fixture::{Fixture, ROUNDS, WITHOUT_EXECUTOR, await_rows, rows, verify};
 use crate::integrations::receiver::Receiver;
+use crate::integrations::rest::{ROOT, http};
 use crate::mqtt::{Client, LISTEN, Login, Publish, Version};
-use crate::support::{Server, wait_for};
+use crate::rules::{Session, literal};
+use crate::support::{Server, connect, wait_for};
 
 const FORMAT_9: &str = "format-9-services";
 /// The fixtures that hold the state of services.
@@ -86,6 +88,23 @@ fn change_alarms(fixture: &str) {
     for round in ROUNDS {
         assert_eq!(rows(&server, round, alarms), expected);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stored_chain_keeps_its_level_until_it_is_imported_again() {
+    let server = start("format-11");
+    let session = Session(connect(&server).await);
+    let chain = format!("plant_{}", ROUNDS[0]);
+    let id = session.column::<String>(&format!("SHOW RULE CHAINS LIKE '{chain}'"), "id").await.remove(0);
+    let rename = json!({"id": id, "name": "renamed"}).to_string();
+    assert_eq!(http(server.http_address(), ROOT, "POST /api/ruleChain", &rename).0, 200);
+    let listed = "SHOW RULE CHAINS LIKE 'renamed'";
+    assert_eq!(session.column::<i32>(listed, "level").await, [11]);
+
+    let file = session.column::<String>("SHOW CREATE RULE CHAIN renamed", "json").await.remove(0);
+    session.run(&format!("CREATE OR REPLACE RULE CHAIN FROM JSON {}", literal(&file))).await;
+    assert_eq!(session.column::<i32>(listed, "level").await, [12]);
+    assert_eq!(session.column::<String>(listed, "id").await, [id]);
 }
 
 #[test]

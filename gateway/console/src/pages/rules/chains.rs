@@ -14,6 +14,8 @@ use crate::ui::{self, Pager};
 use crate::web::{Form, Operator, Reply, navigate};
 
 pub(super) const CREATE: &str = "/console/rules/new";
+const OLDER_LEVEL: &str =
+    "It behaves as in the previous release until you import it again. See Upgrading in the manual.";
 
 pub(super) async fn page(operator: Operator) -> Response {
     let states = ChainStates::read(&operator).await;
@@ -72,7 +74,12 @@ fn list(operator: &Operator, catalog: &Catalog, states: &ChainStates) -> Markup 
         @for chain in pager.select(&chains) {
             @let (tone, state) = states.state(&chain.name);
             tr data-key=(chain.id.to_string()) {
-                td { a href=(chain_href(&chain.name)) { (chain.name) } }
+                td {
+                    a href=(chain_href(&chain.name)) { (chain.name) }
+                    @if let Some(level) = states.older_level(&chain.name) {
+                        " " span title=(OLDER_LEVEL) { "(level " (level) ")" }
+                    }
+                }
                 td { (ui::badge(tone, state)) " " (layout::expandable(states.error(&chain.name))) }
                 td { (links(catalog.queues_into(chain.id).map(|queue| queue.name.as_str()), queue_href)) }
                 td { (links(catalog.callers(chain.id), chain_href)) }
