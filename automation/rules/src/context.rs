@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::Result;
 use model::rules::{Call, MAIN, Message, NodeId, Queue, Queued, Reply, Request, Route, Uuid};
+use model::{ClusterLevel, Result};
 
+use crate::journal::Attempt;
 use crate::output::Output;
 use crate::script::{Script, ScriptResult};
 use crate::script_lane::ScriptLane;
@@ -62,6 +63,8 @@ pub struct NodeInfo {
     pub name: String,
     /// The chain's name.
     pub chain_name: String,
+    /// The chain's [level](model::rules::Chain::level).
+    pub level: ClusterLevel,
     /// Its `queueName`, also from an old configuration.
     pub queue_name: Option<String>,
 }
@@ -79,6 +82,8 @@ pub struct Context<'a> {
     pub callers: &'a [NodeId],
     /// The nodes that the message has passed.
     pub executions: u32,
+    /// The message's place in the journal of its pack. `None` outside a queue.
+    pub attempt: Option<&'a Attempt>,
 }
 
 impl Context<'_> {

@@ -32,6 +32,12 @@ pub enum Feature {
     /// A node asks a vgroup's leader which messages retention has deleted, and which a DROP TABLE would.
     LossCalls,
 
+    /// An integration, a check or an executor's report has the type `EMAIL`.
+    MailSink,
+
+    /// An HTTP integration has the key `successStatuses`, which the previous release would ignore.
+    SuccessStatuses,
+
     /// A node asks a vgroup's leader for the children with some tags, so that writers share the table of a series.
     TagDigests,
 
@@ -44,6 +50,10 @@ pub enum Feature {
 
     /// A table is replaced by one with a hidden key, which the previous release would neither compute nor hide.
     HiddenKeys,
+
+    /// A chain is marked with its [level](crate::rules::Chain::level). With this level, its TBEL scripts divide as in
+    /// ThingsBoard, response headers keep their case, and it gets nested values of rows as objects and arrays.
+    ChainLevels,
 
     /// The stored text of a stream, view or alert has `CLOSED RIGHT`.
     ClosedRight,
@@ -66,6 +76,10 @@ impl Feature {
 
             Self::LossCalls => (12, "asking which messages a reader loses"),
 
+            Self::MailSink => (12, "an integration of type EMAIL"),
+
+            Self::SuccessStatuses => (12, "the key successStatuses"),
+
             Self::TagDigests => (12, "finding a series by its tags"),
 
             Self::UpdateTags => (12, "the option updateTags"),
@@ -73,6 +87,8 @@ impl Feature {
             Self::StreamHorizons => (12, "storing a stream's horizons"),
 
             Self::HiddenKeys => (12, "a hidden key"),
+
+            Self::ChainLevels => (12, "marking a rule chain with its level"),
 
             Self::ClosedRight => (12, "storing a query with CLOSED RIGHT"),
 
