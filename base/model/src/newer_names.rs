@@ -12,7 +12,19 @@ pub const NEWER_NAMES: NewerNames = NewerNames {
     tdengine_functions: &["consumption", "counter_event"],
     standard_functions: &["consumption", "counter_event"],
     plan_functions: &["window_shift"],
-    script_functions: &[],
+    script_functions: &[
+        "Arrays.copyOfRange",
+        "Integer.toBinaryString",
+        "Integer.toHexString",
+        "Integer.toString",
+        "Long.toBinaryString",
+        "Long.toHexString",
+        "Long.toString",
+        "String.format",
+        "String.join",
+        "parseBinaryArrayToInt",
+        "parseByteToBinaryArray",
+    ],
     node_types: &[],
 };
 

@@ -16,8 +16,8 @@ pub(super) enum Numbers {
     Rounded,
     /// The same, but large integers get their digits back in the result.
     Restored,
-    /// TBEL's ints, longs and doubles. Only a division tells a small whole double from an int.
-    Typed { has_division: bool },
+    /// TBEL's ints, longs and doubles. Few scripts can tell a small whole double from an int.
+    Typed { tells_types: bool },
 }
 
 /// Parses data for one script.
@@ -25,7 +25,7 @@ pub(super) enum Numbers {
 pub(super) struct Parser<'a, 'js> {
     pub(super) ctx: &'a Ctx<'js>,
     pub(super) numbers: Numbers,
-    /// The function of `integers.js`, or TBEL's `$literal`.
+    /// The function of `integers.js`, or TBEL's `$fromMessage`.
     pub(super) support: &'a Persistent<Function<'static>>,
 }
 
@@ -41,8 +41,8 @@ impl<'js> Parser<'_, 'js> {
         let value = self.value_or_text(data)?;
         match self.numbers {
             Numbers::Restored if !value.is_string() && has_long_digit_run(data) => self.restored(value, data),
-            Numbers::Typed { has_division } if !value.is_string() => {
-                let wanted = |text: &str| needs_type(text, has_division);
+            Numbers::Typed { tells_types } if !value.is_string() => {
+                let wanted = |text: &str| needs_type(text, tells_types);
                 let value = numbers::visit(value, data, wanted, &mut |found| self.give_type(found))?;
                 Ok((value, Writer::default()))
             }
@@ -142,9 +142,9 @@ fn is_integer(text: &str) -> bool {
 }
 
 /// Whether TBEL would take the parsed number for one of another type.
-fn needs_type(text: &str, has_division: bool) -> bool {
+fn needs_type(text: &str, tells_types: bool) -> bool {
     if is_integer(text) {
         return text.parse::<i32>().is_err() && text.len() <= NUMBER_CHARS_MAX;
     }
-    text.parse().is_ok_and(|x: f64| x.fract() == 0.0 && (has_division || x.abs() > f64::from(i32::MAX)))
+    text.parse().is_ok_and(|x: f64| x.fract() == 0.0 && (tells_types || x.abs() > f64::from(i32::MAX)))
 }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::program::{Program, failed};
 use super::result::{Answer, Failure, Returned, Shape};
-use super::tbel;
+use super::tbel::{self, Dialect};
 use super::throttle::Throttle;
 use crate::script_settings::ScriptSettings;
 
@@ -79,11 +79,12 @@ impl Script {
             return Err(error.hint("shorten it, or raise executor.script.max_body_chars"));
         }
         let parameters = signature.parameters();
+        let translate =
+            |dialect| tbel::translate(source, parameters, dialect).map(|(js, library)| (js, Some(library)));
         let (function, library) = match language {
             Language::JavaScript => (format!("(function({}) {{\n{source}\n}})", parameters.join(", ")), None),
-            Language::Tbel | Language::LegacyTbel => {
-                tbel::translate(source, parameters).map(|(js, library)| (js, Some(library)))?
-            }
+            Language::Tbel => translate(Dialect::Current)?,
+            Language::LegacyTbel => translate(Dialect::Legacy)?,
         };
         let reads = parameters.map(|name| may_read(source, name));
         let has_intl = library.is_none() && (source.contains("toLocale") || source.contains("Intl"));

@@ -84,7 +84,7 @@ impl Sandbox {
         message: &Input<'_>,
     ) -> Result<Returned, Failure> {
         let numbers = match program.library {
-            Some(library) => Numbers::Typed { has_division: library.has_division },
+            Some(library) => Numbers::Typed { tells_types: library.tells_types },
             None if shape.has_numbers() => Numbers::Restored,
             None => Numbers::Rounded,
         };

@@ -22,6 +22,10 @@ pub(super) struct Names<'a> {
     /// The variables that the enclosing blocks have declared so far, with the depth of the block.
     pub(super) visible: Vec<(&'a str, usize)>,
     pub(super) block_depth: usize,
+    /// The variables that are declared so far, outside `for` loops. A function that declares one again shares it.
+    pub(super) shared: BTreeSet<&'a str>,
+    /// Which of the enclosing function's `shared` variables it declares or assigns.
+    pub(super) inherited: BTreeSet<&'a str>,
 }
 
 pub(super) type Block<'a> = Vec<(Statement<'a>, Position)>;
@@ -58,6 +62,7 @@ pub(super) struct Expression<'a> {
     pub(super) at: Position,
     /// The levels of expressions inside it.
     pub(super) height: usize,
+    pub(super) is_parenthesized: bool,
 }
 
 pub(super) enum Kind<'a> {
@@ -78,6 +83,8 @@ pub(super) enum Kind<'a> {
         is_null_safe: bool,
     },
     Cast(&'static str, Expression<'a>),
+    /// With the name of the library's test for the class.
+    InstanceOf(Expression<'a>, &'static str),
     Unary(&'static str, Expression<'a>),
     Binary(&'static Operator, Expression<'a>, Expression<'a>),
     Conditional([Expression<'a>; 3]),
@@ -147,13 +154,40 @@ pub(super) fn type_of(name: &str) -> Option<&'static str> {
     Some(match name {
         "byte" | "Byte" => "byte",
         "short" | "Short" => "short",
-        "int" | "Integer" => "int",
-        "long" | "Long" => "long",
+        "int" => "int",
+        "Integer" => "Integer",
+        "long" => "long",
+        "Long" => "Long",
         "float" | "Float" => "float",
         "double" | "Double" => "double",
         "boolean" | "Boolean" => "boolean",
+        "char" => "char",
         "String" => "string",
         "Object" => "object",
         _ => return None,
     })
+}
+
+/// The library's test for a class after `instanceof`.
+pub(super) fn class_of(name: &str) -> Option<&'static str> {
+    Some(match without_package(name) {
+        "Byte" => "byte",
+        "Short" => "short",
+        "Integer" => "int",
+        "Long" => "long",
+        "Double" => "double",
+        "Number" => "number",
+        "Boolean" => "boolean",
+        "String" | "CharSequence" => "string",
+        "Collection" | "List" | "ArrayList" => "list",
+        "Map" | "HashMap" | "LinkedHashMap" => "map",
+        // TBEL's dates are not those of `java.util`.
+        "Date" if name == "Date" => "date",
+        "Object" => "object",
+        _ => return None,
+    })
+}
+
+fn without_package(name: &str) -> &str {
+    name.strip_prefix("java.lang.").or_else(|| name.strip_prefix("java.util.")).unwrap_or(name)
 }

@@ -5,18 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::Result;
 use model::cold::ColdCollect as _;
 
-use super::Position;
 use super::ast::{Access, Block, Expression, Function, Kind, Operator, Statement, Variable};
 use super::library::Library;
 use super::types::{Inference, Type};
+use super::{Dialect, Position};
 
-pub(super) fn emit(script: &Function<'_>) -> Result<(String, Library)> {
-    let mut emitter = Emitter::default();
+pub(super) fn emit(script: &Function<'_>, dialect: Dialect) -> Result<(String, Library)> {
+    let mut emitter = Emitter { dialect, ..Emitter::default() };
     let data = script.parameters.first().unwrap_or(&"");
     let parameters = parameters(script);
     emitter.write(format!("(function({parameters}, $hasNull) {{ if ($hasNull) $dropNulls(v_{data}); "));
-    emitter.body(script)?;
+    emitter.body(script, Inference::of_script(script, dialect))?;
     emitter.write("})");
+    emitter.library.is_legacy = dialect == Dialect::Legacy;
     Ok((format!("'use strict'; {}{}", emitter.checks, emitter.out), emitter.library))
 }
 
@@ -41,6 +42,7 @@ struct Scope<'a> {
 
 #[derive(Default)]
 struct Emitter<'a> {
+    dialect: Dialect,
     out: String,
     /// Statements that run when the script is compiled.
     checks: String,
@@ -67,7 +69,7 @@ impl<'a> Emitter<'a> {
         self.scopes.iter().rev().find_map(|scope| scope.variables.get(name).copied())
     }
 
-    fn body(&mut self, function: &Function<'a>) -> Result<()> {
+    fn body(&mut self, function: &Function<'a>, types: Inference<'a>) -> Result<()> {
         let names = &function.names;
         let implicit = names.assigned.iter().filter(|name| self.variable(name).is_none());
         let locals: BTreeSet<_> = names.declared.iter().chain(implicit).copied().cold_collect();
@@ -76,7 +78,7 @@ impl<'a> Emitter<'a> {
         }
         let variables = locals.iter().chain(&function.parameters).map(|name| (*name, None)).cold_collect();
         self.scopes.push(Scope { variables, functions: names.functions.clone() });
-        let outer = std::mem::replace(&mut self.types, Inference::new(&function.parameters));
+        let outer = std::mem::replace(&mut self.types, types);
         self.statements(&function.body, true)?;
         self.types = outer;
         self.write(" return null; ");
@@ -115,7 +117,7 @@ impl<'a> Emitter<'a> {
             Statement::Jump(word) => format!("{word};"),
             Statement::Function(name, function) => {
                 self.write(format!("function f_{name}({}) {{ ", parameters(function)));
-                self.body(function)?;
+                self.body(function, self.types.of_inner(function))?;
                 "}".to_owned()
             }
             Statement::If { branches, otherwise } => {
@@ -150,7 +152,7 @@ impl<'a> Emitter<'a> {
             None => ("null".to_owned(), Type::Unknown),
         };
         match kind {
-            Some(kind) => self.types.declare(name, Type::named(kind)),
+            Some(kind) => self.types.declare(name, self.types.named(kind)),
             None => self.types.assign(name, inferred),
         }
         if let Some(slot) = self.scopes.iter_mut().rev().find_map(|scope| scope.variables.get_mut(name)) {
@@ -223,7 +225,16 @@ impl<'a> Emitter<'a> {
                     guards.iter().map(|guard| format!("$unlessNull({guard}, ($v) => ")).collect();
                 format!("{opened}{value}{}", ")".repeat(guards.len()))
             }
+            Kind::Cast(kind @ ("byte" | "short" | "int" | "long"), operand)
+                if self.types.of(operand) == Type::Char =>
+            {
+                converted(Some(kind), format!("$string({}).charCodeAt(0)", self.value(operand)?))
+            }
             Kind::Cast(kind, operand) => converted(Some(kind), self.value(operand)?),
+            Kind::InstanceOf(operand, class) => {
+                self.library.require_instanceof();
+                format!("$isInstance({}, \"{class}\")", self.value(operand)?)
+            }
             Kind::Unary("!", operand) => format!("(!{})", self.condition(operand)?),
             Kind::Unary("~", operand) => format!("$xor({}, -1)", self.value(operand)?),
             Kind::Unary("-", operand) => format!("$negate({})", self.value(operand)?),
@@ -233,8 +244,9 @@ impl<'a> Emitter<'a> {
             }
             Kind::Binary(operator, left, right) => {
                 let text = self.value(left)?;
-                let is_whole = operator.symbol == "/" && self.types.is_whole_division(left, right);
-                self.operation(if is_whole { "$quotient" } else { operator.function }, &text, right)?
+                let function =
+                    if operator.symbol == "/" { self.types.division(left, right) } else { operator.function };
+                self.operation(function, &text, right)?
             }
             Kind::Conditional([condition, then, otherwise]) => {
                 format!(
@@ -260,28 +272,36 @@ impl<'a> Emitter<'a> {
                 }
                 "$sub" => return Ok(format!("$double($number({left}) - {text})")),
                 "$mul" => return Ok(format!("$double($number({left}) * {text})")),
-                "$div" | "$quotient" => return Ok(format!("$double($number({left}) / {text})")),
+                "$div" | "$quotient" | "$ratio" => return Ok(format!("$double($number({left}) / {text})")),
                 _ => {}
             }
         }
-        self.library.has_division |= matches!(function, "$div" | "$quotient");
+        self.library.tells_types |= matches!(function, "$div" | "$quotient");
         if function == "$matches" {
             self.pattern(right);
         }
         Ok(format!("{function}({left}, {})", self.value(right)?))
     }
 
-    /// Notes a regular expression. A literal one is checked now, so that it does not fail each message.
+    /// Notes a regular expression.
     fn pattern(&mut self, pattern: &Expression<'a>) {
         self.library.has_patterns = true;
-        if let Kind::Literal { text, kind: Type::Text } = &*pattern.kind {
-            let Position { line, column } = pattern.at;
-            self.checks += &format!("$checkPattern({text}, {line}, {column}); ");
+        self.check_literal("$checkPattern", pattern);
+    }
+
+    /// A literal text is checked when the script is compiled, so that it does not fail each message.
+    fn check_literal(&mut self, check: &str, argument: &Expression<'a>) {
+        if let Kind::Literal { text, kind: Type::Text } = &*argument.kind {
+            let Position { line, column } = argument.at;
+            self.checks += &format!("{check}({text}, {line}, {column}); ");
         }
     }
 
     fn helper(&mut self, name: &str, arguments: &[Expression<'a>], at: Position) -> Result<String> {
-        self.library.require_helper(name, arguments.len(), at)?;
+        self.library.require_helper(name, arguments.len(), self.dialect, at)?;
+        if let ("String.format", Some(format)) = (name, arguments.first()) {
+            self.check_literal("$checkFormat", format);
+        }
         Ok(format!("$helpers[\"{name}\"]({})", self.values(arguments)?))
     }
 

@@ -3,13 +3,15 @@
 use model::Result;
 
 use super::Position;
-use super::ast::{Access, Expression, Kind, Operator, type_of};
+use super::ast::{Access, Expression, Kind, Operator, class_of};
 use super::lexer::Token;
 use super::parser::Parser;
 use super::types::Type;
 
 /// The most levels of an expression. Each operator of a chain such as `a + b + c` is one.
 const HEIGHT_MAX: usize = 150;
+/// That of `<`.
+const INSTANCEOF_PRECEDENCE: u8 = 8;
 
 impl<'a> Expression<'a> {
     pub(super) fn new(kind: Kind<'a>, at: Position) -> Result<Self> {
@@ -19,7 +21,7 @@ impl<'a> Expression<'a> {
             Kind::List(items) | Kind::Call(_, items) => highest(items),
             Kind::Conditional(items) => highest(items),
             Kind::Map(entries) => entries.iter().map(|(_, value)| value.height).max().unwrap_or(0),
-            Kind::Cast(_, operand) | Kind::Unary(_, operand) => operand.height,
+            Kind::Cast(_, operand) | Kind::InstanceOf(operand, _) | Kind::Unary(_, operand) => operand.height,
             Kind::Binary(_, left, right) | Kind::Assign { target: left, value: right, .. } => {
                 left.height.max(right.height)
             }
@@ -34,7 +36,7 @@ impl<'a> Expression<'a> {
                 at.error(format_args!("the expression has more than {HEIGHT_MAX} levels of operators"))
             );
         }
-        Ok(Self { kind: Box::new(kind), at, height })
+        Ok(Self { kind: Box::new(kind), at, height, is_parenthesized: false })
     }
 }
 
@@ -90,18 +92,46 @@ impl<'a> Parser<'a> {
     /// Reads operators with a precedence above `floor`.
     fn binary(&mut self, floor: u8) -> Result<Expression<'a>> {
         let mut left = self.unary()?;
-        while let Some(operator) = Operator::of(self.text(0)).filter(|operator| operator.precedence > floor) {
+        loop {
             let at = self.at();
-            self.skip(1);
-            let right = self.nested(|parser| parser.binary(operator.precedence))?;
-            left = Expression::new(Kind::Binary(operator, left, right), at)?;
+            let kind = if let Some(operator) =
+                Operator::of(self.text(0)).filter(|operator| operator.precedence > floor)
+            {
+                self.skip(1);
+                Kind::Binary(operator, left, self.nested(|parser| parser.binary(operator.precedence))?)
+            } else if INSTANCEOF_PRECEDENCE > floor && self.eat("instanceof") {
+                at.require_current(self.dialect, "`instanceof`")?;
+                Kind::InstanceOf(left, self.class()?)
+            } else {
+                return Ok(left);
+            };
+            left = Expression::new(kind, at)?;
         }
-        Ok(left)
+    }
+
+    fn class(&mut self) -> Result<&'static str> {
+        let (at, mut parts) = (self.at(), vec![self.name("a class name")?]);
+        while self.eat(".") {
+            parts.push(self.name("a class name")?);
+        }
+        let name = parts.join(".");
+        class_of(&name).ok_or_else(|| at.unsupported(format_args!("`instanceof {name}`")))
+    }
+
+    /// Skips the package before a class, as in `java.util.Arrays`.
+    fn package(&mut self) -> Result<()> {
+        let is_package =
+            matches!([0, 1, 2, 3].map(|ahead| self.text(ahead)), ["java", ".", "lang" | "util", "."]);
+        if is_package && self.text(4).starts_with(char::is_uppercase) {
+            self.at().require_current(self.dialect, "a package name")?;
+            self.skip(4);
+        }
+        Ok(())
     }
 
     fn unary(&mut self) -> Result<Expression<'a>> {
         let at = self.at();
-        let cast = type_of(self.text(1)).filter(|_| self.text(0) == "(" && self.text(2) == ")");
+        let cast = self.type_at(1).filter(|_| self.text(0) == "(" && self.text(2) == ")");
         if let Some(kind) = cast {
             self.skip(3);
             return Expression::new(Kind::Cast(kind, self.nested(Self::unary)?), at);
@@ -150,7 +180,7 @@ impl<'a> Parser<'a> {
         } else if self.eat("(") {
             let inner = self.expression()?;
             self.require(")")?;
-            return Ok(inner);
+            return Ok(Expression { is_parenthesized: true, ..inner });
         } else if self.eat("{") {
             Kind::Map(self.list("}", Self::entry)?)
         } else if self.eat("[") {
@@ -165,6 +195,7 @@ impl<'a> Parser<'a> {
             }
             Kind::Call("Date", self.list(")", Self::expression)?)
         } else {
+            self.package()?;
             let name = self.name("a value")?;
             if self.eat("(") { Kind::Call(name, self.list(")", Self::expression)?) } else { Kind::Name(name) }
         };

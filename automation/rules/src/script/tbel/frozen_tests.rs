@@ -8,7 +8,12 @@ use super::library::definitions;
 
 #[test]
 fn a_script_function_is_frozen_or_listed_as_newer() {
-    let sources = [include_str!("helpers.js"), include_str!("methods.js"), include_str!("dates.js")];
+    let sources = [
+        include_str!("helpers.js"),
+        include_str!("java.js"),
+        include_str!("methods.js"),
+        include_str!("dates.js"),
+    ];
     let names = sources.into_iter().flat_map(definitions).map(|(name, _)| name);
     assert_names("script-functions", names, &[NEWER_NAMES.script_functions]);
 }

@@ -2,12 +2,13 @@
 // library.rs reads each name and its parameters from the lines of the form `  name: (parameters) =>`.
 
 function $byte(x) {
+  if (x instanceof $Narrow && x.bits === 8) return x[$VALUE];
   const value = typeof x === 'string' ? $parseInteger(x, 0, 32) : $isInt(x) ? x : $isWhole(x) && Number(x);
   return $isInt(value) && value >= -128 && value <= 255 ? value : $fail('expected a byte, from -128 to 255');
 }
 
 const $bytes = (list) => Uint8Array.from($list(list), $byte);
-const $signed = (bytes) => Array.from(new Int8Array(bytes));
+const $signed = (bytes) => Array.from(new Int8Array(bytes), $hasNarrowIntegers ? $asByte : undefined);
 const $latin1 = (bytes) => Array.from(bytes, (byte) => String.fromCharCode(byte)).join('');
 const $fromBase64 = (text) => Uint8Array.fromBase64($string(text));
 const $toHex = (bytes) => bytes.toHex().toUpperCase();

@@ -4,7 +4,7 @@ use model::Result;
 use rquickjs::{Ctx, Exception, Function};
 use serde::{Deserialize, Serialize};
 
-use super::Position;
+use super::{Dialect, Position};
 use crate::perimeter::is_inside;
 use crate::script::calendar;
 
@@ -12,6 +12,7 @@ const NUMBERS: &str = include_str!("numbers.js");
 const OPERATORS: &str = include_str!("operators.js");
 const METHODS: &str = include_str!("methods.js");
 const HELPERS: &str = include_str!("helpers.js");
+const JAVA: &str = include_str!("java.js");
 const PATTERNS: &str = include_str!("patterns.js");
 const DATES: &str = include_str!("dates.js");
 
@@ -20,12 +21,14 @@ const DATES: &str = include_str!("dates.js");
 pub(crate) struct Library {
     has_methods: bool,
     has_helpers: bool,
+    has_java: bool,
     has_geofencing: bool,
     /// Whether it reads or writes local time in a zone.
     has_calendar: bool,
     pub(super) has_patterns: bool,
-    /// Whether the script divides.
-    pub(crate) has_division: bool,
+    /// Whether the script can tell equal numbers of different types apart, as a division does.
+    pub(crate) tells_types: bool,
+    pub(super) is_legacy: bool,
 }
 
 impl Library {
@@ -42,8 +45,26 @@ impl Library {
         self.has_methods |= definitions(METHODS).any(|definition| definition == (name, "self"));
     }
 
-    pub(super) fn require_helper(&mut self, name: &str, arguments: usize, at: Position) -> Result<()> {
+    pub(super) const fn require_instanceof(&mut self) {
         self.has_helpers = true;
+        self.has_java = true;
+        self.tells_types = true;
+    }
+
+    pub(super) fn require_helper(
+        &mut self,
+        name: &str,
+        arguments: usize,
+        dialect: Dialect,
+        at: Position,
+    ) -> Result<()> {
+        self.has_helpers = true;
+        if definitions(JAVA).any(|(defined, _)| defined == name) {
+            at.require_current(dialect, format_args!("the function `{name}`"))?;
+            self.has_java = true;
+            self.tells_types |= name == "String.format";
+            return check(JAVA, "function", name, arguments, at);
+        }
         self.has_geofencing |= name.starts_with("isInside");
         // For members such as `date.time`.
         self.has_methods |= name == "Date";
@@ -63,11 +84,15 @@ impl Library {
         if self.has_calendar {
             ctx.globals().set("$calendar", calendar::load(ctx)?)?;
         }
+        ctx.globals().set("$isLegacy", self.is_legacy)?;
+        // Bytes are faster as ints.
+        ctx.globals().set("$hasNarrowIntegers", self.tells_types && !self.is_legacy)?;
         for (source, is_needed) in [
             (NUMBERS, true),
             (OPERATORS, true),
             (METHODS, self.has_methods),
             (HELPERS, self.has_helpers),
+            (JAVA, self.has_java),
             (PATTERNS, self.has_patterns),
             (DATES, self.has_calendar),
         ] {
@@ -75,7 +100,7 @@ impl Library {
                 ctx.eval::<(), _>(source)?;
             }
         }
-        ctx.globals().get("$literal")
+        ctx.globals().get("$fromMessage")
     }
 }
 

@@ -4,6 +4,8 @@
 //! the script gets a prefix, so the translation can reach nothing but that library.
 
 mod ast;
+#[cfg(test)]
+mod decoder_tests;
 mod emitter;
 mod expression;
 #[cfg(test)]
@@ -23,9 +25,17 @@ pub(super) use self::library::Library;
 
 /// JavaScript whose value is the function for `source`, and the library that it needs. A statement on line n of `source`
 /// is on line n + 1. The function's fourth argument tells whether its first may contain a null.
-pub(super) fn translate(source: &str, parameters: [&str; 3]) -> Result<(String, Library)> {
-    let script = parser::Parser::new(lexer::tokenize(source)?).script(parameters)?;
-    emitter::emit(&script)
+pub(super) fn translate(source: &str, parameters: [&str; 3], dialect: Dialect) -> Result<(String, Library)> {
+    let script = parser::Parser::new(lexer::tokenize(source)?, dialect).script(parameters)?;
+    emitter::emit(&script, dialect)
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Dialect {
+    #[default]
+    Current,
+    /// What release 0.4.0 accepts, with its results. Its executors may still have to run the script.
+    Legacy,
 }
 
 /// A place in the script. Both numbers start at 1.
@@ -44,5 +54,14 @@ impl Position {
 
     fn unsupported(self, construct: impl Display) -> Error {
         self.error(format_args!("{construct} is not supported"))
+    }
+
+    /// Refuses a construct that only [`Dialect::Current`] has.
+    fn require_current(self, dialect: Dialect, construct: impl Display) -> Result<()> {
+        if dialect == Dialect::Current {
+            return Ok(());
+        }
+        let error = self.error(format_args!("{construct} is not supported in a chain of release 0.4.0"));
+        Err(error.hint("finalize the upgrade, and import the chain again; see docs/rule-scripts.md"))
     }
 }

@@ -2,6 +2,7 @@
 //
 // An int is a number that fits 32 bits, and a long is a BigInt. A double is any other number, unless it is whole: then
 // it is a $Whole, so that `ts / 1000.0` differs from `ts / 1000`. A float is the double with the same decimal digits.
+// A byte or a short is a $Narrow if the script can tell it from an int, and otherwise an int.
 
 // A key that no map has.
 const $VALUE = Symbol();
@@ -22,6 +23,22 @@ class $Whole {
     return (x | 0) === x || Math.abs(x) >= 1e21 ? x : JSON.rawJSON(`${x}.0`);
   }
 }
+
+// A whole double of the message. The device may have sent an integer, which a table has stored as a double.
+class $Stored extends $Whole {}
+
+class $Narrow extends $Whole {
+  constructor(value, bits) {
+    super(value);
+    this.bits = bits;
+  }
+}
+
+// One object for each byte, made at its first use.
+const $BYTES = [];
+const $asByte = (x) => ($hasNarrowIntegers ? ($BYTES[x & 255] ??= new $Narrow((x << 24) >> 24, 8)) : (x << 24) >> 24);
+const $asShort = (x) => ($hasNarrowIntegers ? new $Narrow((x << 16) >> 16, 16) : (x << 16) >> 16);
+const $widened = (x) => (x instanceof $Narrow ? x[$VALUE] : x);
 
 BigInt.prototype.toJSON = function () {
   const x = Number(this);
@@ -48,7 +65,17 @@ function $literal(text) {
   return (x | 0) === x ? x | 0 : BigInt(text);
 }
 
-const $typed = (x) => (typeof x === 'number' || $isNumber(x) ? x : $isNumeric(x) ? $literal(x) : $wrongType(x, 'a number'));
+function $fromMessage(text) {
+  const x = $literal(text);
+  return x instanceof $Whole ? new $Stored(x[$VALUE]) : x;
+}
+
+// An int, a long or a double.
+function $typed(x) {
+  if (typeof x === 'number' || typeof x === 'bigint') return x;
+  if (x instanceof $Whole) return x.bits === undefined ? x : x[$VALUE];
+  return $isNumeric(x) ? $literal(x) : $wrongType(x, 'a number');
+}
 
 // The shortest decimal that identifies the 32-bit float, as Java prints it.
 function $float(x) {
@@ -82,11 +109,16 @@ const $divisor = (x) => (x == 0 ? $fail('division by zero') : x);
 // A replacer for JSON.stringify, which would write null. ThingsBoard writes "NaN", "Infinity" and "-Infinity".
 var $spellNonFinite = (key, x) => (typeof x === 'number' && !Number.isFinite(x) ? String(x) : x);
 
+const $mayBeInteger = (x) => x instanceof $Stored || $isIntegral(x);
+
 // `operate` takes two numbers or two BigInts. Integers are exact, and two ints give a long if they must.
 function $arithmetic(left, right, operate) {
   const a = typeof left === 'number' || typeof left === 'bigint' ? left : $typed(left);
   const b = typeof right === 'number' || typeof right === 'bigint' ? right : $typed(right);
-  if (typeof a === 'object' || typeof b === 'object') return $double(operate($number(a), $number(b)));
+  if (typeof a === 'object' || typeof b === 'object') {
+    const x = operate($number(a), $number(b));
+    return !$isInteger(x) ? x : $mayBeInteger(a) && $mayBeInteger(b) ? new $Stored(x) : new $Whole(x);
+  }
   if ((typeof a === 'number' && (a | 0) !== a) || (typeof b === 'number' && (b | 0) !== b)) {
     return $double(operate(Number(a), Number(b)));
   }
@@ -128,19 +160,24 @@ function $mod(a, b) {
 
 // Drops the fraction if both values are integers.
 function $quotient(a, b) {
-  if (!$isIntegral(a) || !$isIntegral(b)) return $div(a, b);
+  if (!$isIntegral(a) || !$isIntegral(b)) {
+    return a instanceof $Narrow || b instanceof $Narrow ? $quotient($widened(a), $widened(b)) : $div(a, b);
+  }
   // Only -1 can take a quotient out of its type.
   if ($divisor(b) == -1) return $mul(a, b);
   return typeof a === 'number' && typeof b === 'number' ? (a / b) | 0 : BigInt(a) / BigInt(b);
 }
 
-// Two ints or two longs keep the fraction. An int and a long drop it, and so do an integer and a text.
+const $ratio = (a, b) => $double($number(a) / $number(b));
+
+// Two integers of one type keep the fraction. Those of different types drop it, and so do an integer and a text.
 function $div(a, b) {
   if (typeof a === 'number' && typeof b === 'number') {
     const x = a / b;
     return $isInteger(x) ? new $Whole(x) : x;
   }
   if (typeof a === 'bigint' && typeof b === 'number' && (b | 0) === b && b > 0) return a / BigInt(b);
+  if (a instanceof $Narrow || b instanceof $Narrow) return a?.bits === b?.bits ? $ratio(a, b) : $quotient(a, b);
   if (typeof a !== typeof b && typeof a !== 'object' && typeof b !== 'object') {
     if ($isIntegral(a) && $isIntegral(b)) return $quotient(a, b);
     if ($isIntegral(a) || $isIntegral(b)) {
@@ -152,7 +189,7 @@ function $div(a, b) {
       }
     }
   }
-  return $double($number(a) / $number(b));
+  return $ratio(a, b);
 }
 
 function $pow(left, right) {
@@ -166,15 +203,21 @@ function $pow(left, right) {
 const $negate = (x) => (typeof x === 'number' && x !== 0 && x > -(2 ** 31) ? -x : $mul(x, -1));
 
 // Bit operations use 32 bits, unless an operand is a long. A whole double counts as the integer with its value.
-const $bits = (x) => (typeof x === 'bigint' ? x : $isIntegral($typed(x)) ? $typed(x) : $literal(String($integer(x))));
+function $bits(value) {
+  const x = $typed(value);
+  return $isIntegral(x) ? x : $literal(String($integer(x)));
+}
+
 const $big = (x) => BigInt($bits(x));
 
 function $bitwise(left, right, operate) {
-  const [a, b] = [$bits(left), $bits(right)];
+  const a = $bits(left);
+  const b = $bits(right);
   return typeof a === 'number' && typeof b === 'number' ? operate(a, b) : operate(BigInt(a), BigInt(b));
 }
 
 function $shift(left, right, ofInt, ofLong) {
+  if (left instanceof $Narrow && $isInt(right)) return ofInt(left[$VALUE], right);
   const [a, count] = [$bits(left), $big(right) & 63n];
   return typeof a === 'number' ? ofInt(a, Number(count)) : BigInt.asIntN(64, ofLong(a, count));
 }

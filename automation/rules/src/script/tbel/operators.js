@@ -42,9 +42,12 @@ function $text(x) {
     case 'map': return `{${$entries(x).map($text).join(', ')}}`;
     case 'entry': return `${x.key}=${$text(x.value)}`;
     case 'date': return $fail('convert a date with toISOString() or getTime()');
-    default: return String(x);
+    default: return String(x) + (x.constructor === $Whole && !$isLegacy && Math.abs(x) < 1e21 ? '.0' : '');
   }
 }
+
+// Equal numbers are the same key.
+const $key = (x) => (typeof x === 'string' ? x : x instanceof $Whole ? String(x) : $text(x));
 
 function $truth(x) {
   if (typeof x === 'string') return !['false', 'no', 'off', '0', ''].includes(x.toLowerCase());
@@ -54,13 +57,16 @@ function $truth(x) {
 function $convert(type, x) {
   if (x == null) return null;
   switch (type) {
-    case 'byte': return ($toInt(x) << 24) >> 24;
-    case 'short': return ($toInt(x) << 16) >> 16;
+    case 'byte': return $asByte($toInt(x));
+    case 'short': return $asShort($toInt(x));
+    case 'Integer':
     case 'int': return $toInt(x);
+    case 'Long':
     case 'long': return $toLong(x);
     case 'float': return $float($number(x));
     case 'double': return $double($number(x));
     case 'boolean': return $truth(x);
+    case 'char': return typeof x === 'string' && x.length === 1 ? x : String.fromCharCode($toInt(x));
     case 'string': return $text(x);
     default: return x;
   }
@@ -157,16 +163,16 @@ function $member(x, name) {
 
 function $index(x, key) {
   if ($isList(x) || typeof x === 'string') return x[$position(key, x.length)];
-  return $isMap(x) ? $get(x, $text(key)) : $wrongType(x, 'a list or a map');
+  return $isMap(x) ? $get(x, $key(key)) : $wrongType(x, 'a list or a map');
 }
 
 // A map holds no null: storing one removes the key.
 function $assign(x, key, value) {
   if ($isList(x)) return (x[$position(key, x.length)] = value);
   if (!$isMap(x)) $wrongType(x, 'a list or a map');
-  if (value == null) delete x[$text(key)];
+  if (value == null) delete x[$key(key)];
   else if (typeof key === 'string' && key !== '__proto__') x[key] = value;
-  else Object.defineProperty(x, $text(key), { value, writable: true, enumerable: true, configurable: true });
+  else Object.defineProperty(x, $key(key), { value, writable: true, enumerable: true, configurable: true });
   return value;
 }
 

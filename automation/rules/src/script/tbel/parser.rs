@@ -4,9 +4,9 @@ use std::mem;
 
 use model::{Error, Result};
 
-use super::Position;
 use super::ast::{Block, Expression, Function, Kind, Names, Statement, Variable, type_of};
 use super::lexer::Token;
+use super::{Dialect, Position};
 
 /// The deepest nesting of blocks and brackets.
 const DEPTH_MAX: usize = 64;
@@ -20,7 +20,6 @@ const UNSUPPORTED_WORDS: &[&str] = &[
     "import",
     "import_static",
     "in",
-    "instanceof",
     "is",
     "isdef",
     "let",
@@ -35,8 +34,30 @@ const UNSUPPORTED_WORDS: &[&str] = &[
     "with",
 ];
 const KEYWORDS: &[&str] = &[
-    "and", "break", "case", "contains", "continue", "def", "default", "do", "else", "false", "for",
-    "foreach", "function", "if", "new", "nil", "null", "or", "return", "switch", "true", "until", "var",
+    "and",
+    "break",
+    "case",
+    "contains",
+    "continue",
+    "def",
+    "default",
+    "do",
+    "else",
+    "false",
+    "for",
+    "foreach",
+    "function",
+    "if",
+    "instanceof",
+    "new",
+    "nil",
+    "null",
+    "or",
+    "return",
+    "switch",
+    "true",
+    "until",
+    "var",
     "while",
 ];
 
@@ -44,13 +65,14 @@ pub(super) struct Parser<'a> {
     tokens: Vec<(Token<'a>, Position)>,
     next: usize,
     depth: usize,
+    pub(super) dialect: Dialect,
     /// Of the function that is being parsed.
     pub(super) names: Names<'a>,
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(tokens: Vec<(Token<'a>, Position)>) -> Self {
-        Self { tokens, next: 0, depth: 0, names: Names::default() }
+    pub(super) fn new(tokens: Vec<(Token<'a>, Position)>, dialect: Dialect) -> Self {
+        Self { tokens, next: 0, depth: 0, dialect, names: Names::default() }
     }
 
     pub(super) fn script(mut self, parameters: [&'a str; 3]) -> Result<Function<'a>> {
@@ -170,14 +192,15 @@ impl<'a> Parser<'a> {
         Ok(parsed)
     }
 
-    /// Variables belong to their function in the translation, so one cannot hide another.
+    /// A repeated declaration means the same variable, even in an inner block.
     fn declare(&mut self, name: &'a str, at: Position) -> Result<()> {
-        let Names { declared, visible, block_depth, .. } = &mut self.names;
+        let Names { declared, visible, block_depth, shared, .. } = &mut self.names;
         if visible.iter().any(|(outer, depth)| *outer == name && depth < block_depth) {
-            return Err(at.unsupported(format_args!("declaring `{name}` again in an inner block")));
+            at.require_current(self.dialect, format_args!("declaring `{name}` again in an inner block"))?;
         }
         visible.push((name, *block_depth));
         declared.insert(name);
+        shared.insert(name);
         Ok(())
     }
 
@@ -199,6 +222,18 @@ impl<'a> Parser<'a> {
         *self.peek(0) == Token::End || matches!(self.text(0), ";" | "}")
     }
 
+    /// Whether the next token is a word that starts a line. The `;` before it may be missing.
+    fn is_at_line_with_word(&self) -> bool {
+        let previous = self.next.checked_sub(1).and_then(|index| self.tokens.get(index));
+        matches!(self.peek(0), Token::Word(_)) && previous.is_some_and(|(_, at)| at.line < self.at().line)
+    }
+
+    /// The type that a token names.
+    pub(super) fn type_at(&self, ahead: usize) -> Option<&'static str> {
+        // Release 0.4.0 takes `char` for a variable.
+        type_of(self.text(ahead)).filter(|name| *name != "char" || self.dialect == Dialect::Current)
+    }
+
     fn terminated(&mut self) -> Result<Statement<'a>> {
         let word = self.text(0);
         let statement = if self.eat("return") {
@@ -208,7 +243,7 @@ impl<'a> Parser<'a> {
         } else {
             self.declaration_or_expression()?
         };
-        if !self.is_at_terminator() {
+        if !(self.is_at_terminator() || self.dialect == Dialect::Current && self.is_at_line_with_word()) {
             return Err(self.unexpected("`;`"));
         }
         self.eat(";");
@@ -216,7 +251,7 @@ impl<'a> Parser<'a> {
     }
 
     fn is_at_declaration(&self) -> bool {
-        self.text(0) == "var" || type_of(self.text(0)).is_some() && matches!(self.peek(1), Token::Word(_))
+        self.text(0) == "var" || self.type_at(0).is_some() && matches!(self.peek(1), Token::Word(_))
     }
 
     fn declaration_or_expression(&mut self) -> Result<Statement<'a>> {
@@ -226,7 +261,7 @@ impl<'a> Parser<'a> {
         if !self.is_at_declaration() {
             return self.expression().map(Statement::Expression);
         }
-        let kind = type_of(self.text(0));
+        let kind = self.type_at(0);
         self.skip(1);
         let mut variables = Vec::new();
         loop {
@@ -242,7 +277,7 @@ impl<'a> Parser<'a> {
     /// Reads a name that may follow `var` or a type.
     fn variable(&mut self) -> Result<Variable<'a>> {
         let is_declared = self.is_at_declaration();
-        let kind = type_of(self.text(0)).filter(|_| is_declared);
+        let kind = self.type_at(0).filter(|_| is_declared);
         self.skip(is_declared.into());
         Ok((self.name("a variable name")?, kind))
     }
@@ -275,12 +310,14 @@ impl<'a> Parser<'a> {
             self.require(")")?;
             return Ok(Statement::ForEach(variable, items, self.block()?));
         }
-        let at = self.at();
+        let (at, shared) = (self.at(), self.names.shared.clone());
         let start = self.list(";", |parser| Ok((parser.declaration_or_expression()?, at)))?;
         let condition = if self.text(0) == ";" { None } else { Some(self.expression()?) };
         self.require(";")?;
         let steps = self.list(")", Self::expression)?;
-        Ok(Statement::Loop { start, condition, steps, body: self.block()? })
+        let body = self.block()?;
+        self.names.shared = shared;
+        Ok(Statement::Loop { start, condition, steps, body })
     }
 
     /// Reads `while (c)`, or `until (c)` as `while (!c)`.
@@ -332,9 +369,11 @@ impl<'a> Parser<'a> {
         let visible = parameters.iter().map(|name| (*name, 1)).collect();
         let outer = mem::replace(&mut self.names, Names { visible, ..Names::default() });
         let body = self.block()?;
-        Ok(Statement::Function(
-            name,
-            Function { parameters, names: mem::replace(&mut self.names, outer), body },
-        ))
+        let mut names = mem::replace(&mut self.names, outer);
+        if self.dialect == Dialect::Current {
+            names.inherited = &(&names.declared | &names.assigned) & &self.names.shared;
+            names.declared = &names.declared - &names.inherited;
+        }
+        Ok(Statement::Function(name, Function { parameters, names, body }))
     }
 }

@@ -16,7 +16,7 @@ fn run(source: &str, language: Language) -> Result<Value> {
     run_on(r#"{"t":25,"list":[3,1,2],"map":{"b":2,"a":1},"keys":"k","nothing":null}"#, source, language)
 }
 
-fn run_on(data: &str, source: &str, language: Language) -> Result<Value> {
+pub(super) fn run_on(data: &str, source: &str, language: Language) -> Result<Value> {
     let mut input = message(data);
     input.metadata.set("limit", "20");
     input.metadata.set("ts", "1711846800123");
@@ -35,12 +35,12 @@ fn assert_twins(rows: &[(&str, &str)]) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-const NUMBERS: &str = r#"{"ts":1711846800123,"t":25,"d":2.5,"w":21.0,"e":3e9,"big":8944500102198304826,
+pub(super) const NUMBERS: &str = r#"{"ts":1711846800123,"t":25,"d":2.5,"w":21.0,"e":3e9,"big":8944500102198304826,
     "huge":12345678901234567891,"in":{"a\"b":[0,[-1711846800123]]},"twice":{"x":1e10},"twice":7}"#;
 
 /// Each row is a TBEL script that gets [`NUMBERS`], and the JSON of its result.
 #[track_caller]
-fn assert_values(rows: &[(&str, &str)]) {
+pub(super) fn assert_values(rows: &[(&str, &str)]) {
     let wrong = Vec::from_iter(rows.iter().filter_map(|(tbel, expected)| {
         let found = run_on(NUMBERS, tbel, Language::Tbel).map(|value| value.to_string());
         (found.as_deref().ok() != Some(*expected))
@@ -50,7 +50,7 @@ fn assert_values(rows: &[(&str, &str)]) {
 }
 
 #[track_caller]
-fn assert_errors(code: Code, rows: &[(&str, &str)]) {
+pub(super) fn assert_errors(code: Code, rows: &[(&str, &str)]) {
     let wrong = Vec::from_iter(rows.iter().filter_map(|(tbel, expected)| match run(tbel, Language::Tbel) {
         Err(error) if error.code() == code && error.message().contains(expected) => None,
         other => Some(format!("{tbel:.80}\n  gave {other:?}\n  not {expected}")),
@@ -248,7 +248,7 @@ fn longs_keep_all_their_digits() {
         ),
         (
             "[msg.e, msg.w, '' + msg.w / 3, msg.ts.intValue(), msg.e.intValue()]",
-            r#"[3000000000.0,21,"7",-1845150981,2147483647]"#,
+            r#"[3000000000.0,21,"7.0",-1845150981,2147483647]"#,
         ),
     ]);
 }
@@ -477,15 +477,15 @@ fn untranslatable_scripts_are_refused_with_line_and_column() {
             ("import java.util.*;", "line 1, column 1: `import` is not supported"),
             ("if (isdef a) { 1 }", "column 5: `isdef` is not supported"),
             ("int[] a = [1];", "a typed array is not supported"),
-            ("msg instanceof Map", "column 5: `instanceof` is not supported"),
+            ("msg instanceof java.util.Set", "column 16: `instanceof java.util.Set` is not supported"),
             ("msg.getClass()", "column 5: the method `getClass` is not supported"),
             ("System.exit(0)", "the function `System.exit` is not supported"),
             ("eval('1')", "the function `eval` is not supported"),
             ("toFixed(1)", "number of arguments"),
             ("msg.get(1, 2)", "number of arguments"),
             ("globalThis", "unknown variable `globalThis`"),
-            ("var a = 1; if (true) { var a = 2; } a", "column 28: declaring `a` again"),
-            ("a = 1\nb = 2", "line 2, column 1: expected `;`"),
+            ("a = 1\n 2", "line 2, column 2: expected `;`"),
+            ("a = 1 b = 2", "line 1, column 7: expected `;`"),
             ("'abc", "not closed"),
             ("1B", "this form of number"),
             ("1 & 0xFFFFFFFFFFFFFFFFL", "column 5: this form of number"),
@@ -507,16 +507,61 @@ fn untranslatable_scripts_are_refused_with_line_and_column() {
 fn the_manual_lists_every_function_and_method() {
     let manual = include_str!("../../../../../docs/rule-scripts.md");
     let words = Vec::from_iter(manual.split(|c: char| !c.is_alphanumeric() && c != '_'));
-    let sources = [include_str!("helpers.js"), include_str!("methods.js"), include_str!("dates.js")];
+    let sources = [
+        include_str!("helpers.js"),
+        include_str!("java.js"),
+        include_str!("methods.js"),
+        include_str!("dates.js"),
+    ];
     let names = sources.into_iter().flat_map(definitions);
     let missing = names.flat_map(|(name, _)| name.split('.')).filter(|name| !words.contains(name));
     assert_eq!(Vec::from_iter(missing), [""; 0]);
 }
 
 const PIECES: &[&str] = &[
-    "msg", "a", "1", "0x", "1e", "'é'", "'", "\\", "(", ")", "[", "]", "{", "}", ".", ".?", ",", ";", ":",
-    "?", "=", "+=", "++", "-", "&&", "if", "else", "for", "var", "int", "def", "switch", "case", "size",
-    "new", "/*", "é", " ", " ", "\n",
+    "msg",
+    "a",
+    "1",
+    "0x",
+    "1e",
+    "'é'",
+    "'",
+    "\\",
+    "(",
+    ")",
+    "[",
+    "]",
+    "{",
+    "}",
+    ".",
+    ".?",
+    ",",
+    ";",
+    ":",
+    "?",
+    "=",
+    "+=",
+    "++",
+    "-",
+    "&&",
+    "if",
+    "else",
+    "for",
+    "var",
+    "int",
+    "def",
+    "switch",
+    "case",
+    "size",
+    "new",
+    "instanceof",
+    "java.util.",
+    "Map",
+    "/*",
+    "é",
+    " ",
+    " ",
+    "\n",
 ];
 
 proptest! {
@@ -524,7 +569,7 @@ proptest! {
 
     #[test]
     fn any_text_is_translated_or_refused(pieces in prop::collection::vec(prop::sample::select(PIECES), 0..12)) {
-        if let Err(error) = super::translate(&pieces.concat(), Signature::Message.parameters()) {
+        if let Err(error) = super::translate(&pieces.concat(), Signature::Message.parameters(), super::Dialect::Current) {
             prop_assert!(error.message().contains("column"));
         }
     }
