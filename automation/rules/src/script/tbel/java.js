@@ -12,7 +12,10 @@ function $isInstance(x, type) {
 }
 
 // The flags that each conversion of java.util.Formatter takes.
-const $FLAGS = { __proto__: null, s: '-', b: '-', c: '-', d: '-+ 0,(', o: '-#0', x: '-#0', e: '-#+ 0(', f: '-#+ 0,(', '%': '-', n: '' };
+const $FLAGS = {
+  __proto__: null,
+  s: '-', b: '-', c: '-', d: '-+ 0,(', o: '-#0', x: '-#0', e: '-#+ 0(', f: '-#+ 0,(', '%': '-', n: '',
+};
 const $SPECIFIER = /%(?:(\d+)\$)?([-#+ 0,(<]*)(\d+)?(?:\.(\d+))?([a-zA-Z%]?)/g;
 
 // Replaces each specifier of `format` with what `write` makes of its parts.
