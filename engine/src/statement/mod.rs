@@ -81,6 +81,10 @@ fn zone_outcome(zone: Zone) -> Outcome {
     Outcome::Zone { zone, note }
 }
 
+const fn is_query(statement: &Statement) -> bool {
+    matches!(statement, Statement::Query(_) | Statement::Explain { .. })
+}
+
 impl Engine {
     /// Runs one statement.
     ///
@@ -93,6 +97,21 @@ impl Engine {
         cx: &'a StatementContext,
         sql: &'a str,
     ) -> BoxFuture<'a, Result<Outcome>> {
+        self.execute_noting_query(session, cx, sql, &|| ())
+    }
+
+    /// As [`Self::execute`], but calls `on_query` first if the statement is a query, which is safe to cancel.
+    ///
+    /// # Errors
+    /// As [`Self::execute`].
+    #[inline(never)]
+    pub fn execute_noting_query<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        sql: &'a str,
+        on_query: &'a (dyn Fn() + Sync),
+    ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
             session.check_open()?;
             if parser::is_insert(sql) {
@@ -103,6 +122,9 @@ impl Engine {
             }
             let parser::Parsed { statement, notes, .. } =
                 parser::parse_with_notes(sql, &self.parse_options(cx))?;
+            if is_query(&statement) {
+                on_query();
+            }
             let outcome = self.execute_listed(session, cx, sql, statement).await?;
             Ok(notes.iter().fold(outcome, |outcome, line| outcome.with_note(line)))
         })
@@ -122,7 +144,7 @@ impl Engine {
         statement: Statement,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
-            let is_query = matches!(statement, Statement::Query(_) | Statement::Explain { .. });
+            let is_query = is_query(&statement);
             let execution = self.execute_parsed(session, cx, statement);
             if !is_query {
                 return execution.await;

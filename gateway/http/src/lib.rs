@@ -7,8 +7,8 @@
 //!
 //! 1. [`agent`]: the login and the errors of InfluxDB's clients and other metric agents.
 //! 2. `server`, `origin`, `body`: serve connections, check requests and read their bodies.
-//! 3. `socket`, `unread`, `bad_head`, `auth`, `params`, `response`, `batch`, `fragmenter`: the parts of a connection,
-//!    a request, a result and a WebSocket.
+//! 3. `socket`, `unread`, `departure`, `bad_head`, `auth`, `params`, `response`, `batch`, `fragmenter`: the parts of a
+//!    connection, a request, a result and a WebSocket.
 //! 4. `state`: the settings and services that handlers get.
 
 pub mod agent;
@@ -16,6 +16,7 @@ mod auth;
 mod bad_head;
 mod batch;
 mod body;
+mod departure;
 mod fragmenter;
 mod origin;
 mod params;
@@ -28,6 +29,7 @@ mod unread;
 pub use auth::{Authorization, AuthorizationError};
 pub use batch::plain_arrays;
 pub use body::{BodyLimit, is_broken_off, read_body, read_body_within};
+pub use departure::Departure;
 pub use fragmenter::{FRAGMENT_BYTES, Fragmenter};
 pub use origin::{check_origins, foreign_origin};
 pub use params::{Params, parse_zone};

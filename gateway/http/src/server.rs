@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
-use hyper::service::{Service as _, service_fn};
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use model::{Code, Error};
@@ -27,6 +27,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use crate::bad_head::{Explained, HEAD_BYTES_MAX};
+use crate::departure::{Departure, HideDeparture};
 use crate::response::refusal;
 use crate::socket::Socket;
 use crate::state::Settings;
@@ -125,10 +126,11 @@ impl Connection {
         if let Some(engine) = &self.engine {
             socket = Box::new(CountUnread::new(socket, engine.client_memory().account("http")));
         }
-        let router = TowerToHyperService::new(self.router);
+        let (router, departure) = (TowerToHyperService::new(self.router), Departure::default());
+        let socket = HideDeparture::new(socket, &departure);
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(self.peer);
-            router.call(request)
+            departure.serve(&router, request)
         });
         let mut builder = http1::Builder::new();
         // This timeout also covers the idle time between requests.

@@ -1,6 +1,7 @@
 //! Runs the statements of a request in order, and stops at the first that fails.
 
 use futures::future::BoxFuture;
+use gateway_http::Departure;
 use model::{Code, Error, ErrorKind, Result};
 
 use crate::context::Context;
@@ -19,10 +20,19 @@ pub(crate) struct Batch {
 
 /// Writes one result for each statement that runs. An error is returned only if the body cannot report it. It then decides
 /// the status, or aborts a response that has begun.
-pub(crate) fn run_all(mut cx: Context, batch: Batch, mut output: Output) -> BoxFuture<'static, Result<()>> {
+pub(crate) fn run_all(
+    mut cx: Context,
+    batch: Batch,
+    mut output: Output,
+    departure: Departure,
+) -> BoxFuture<'static, Result<()>> {
     Box::pin(async move {
         let mut has_changed = false;
+        let first_cancellable = batch.statements.iter().rposition(is_change).map_or(0, |last| last + 1);
         for (id, statement) in batch.statements.iter().enumerate() {
+            if id == first_cancellable {
+                departure.allow_cancel();
+            }
             if id > 0 {
                 tokio::task::yield_now().await;
             }

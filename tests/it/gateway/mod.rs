@@ -1,5 +1,6 @@
 //! The protocols of existing clients. Most of these tests run real clients from `tests/clients`.
 
+mod departure;
 mod flight;
 #[cfg(target_os = "linux")]
 mod influxql;

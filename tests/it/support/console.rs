@@ -15,15 +15,24 @@ pub fn console_page(server: &Server, path: &str) -> String {
 pub fn console_query(server: &Server, sql: &str) -> String {
     let cookie = log_in(server);
     let get = |path: &str| send(server, &format!("GET {path} HTTP/1.1\r\nCookie: {cookie}"), "none", "");
-    let page = get("/console/query");
-    let token = page.split_once("csrf-token\" content=\"").unwrap().1.split('"').next().unwrap();
     let run = format!("POST /console/query/run HTTP/1.1\r\nCookie: {cookie}");
-    let report = send(server, &run, token, &format!("sql={sql}"));
+    let report = send(server, &run, &csrf_token(server, &cookie), &format!("sql={sql}"));
     // The link is in a JSON string.
     match report.find("/console/query/table") {
         Some(start) => get(report[start..].split('\\').next().unwrap()),
         None => report,
     }
+}
+
+/// The headers that a POST of root needs.
+pub fn console_headers(server: &Server) -> String {
+    let cookie = log_in(server);
+    format!("Cookie: {cookie}\r\nx-csrf-token: {}", csrf_token(server, &cookie))
+}
+
+fn csrf_token(server: &Server, cookie: &str) -> String {
+    let page = send(server, &format!("GET /console/query HTTP/1.1\r\nCookie: {cookie}"), "none", "");
+    page.split_once("csrf-token\" content=\"").unwrap().1.split('"').next().unwrap().to_owned()
 }
 
 /// Returns the cookie.

@@ -50,7 +50,7 @@ pub use clients::{
 #[cfg(target_os = "linux")]
 pub use cluster::{Cluster, SECRET, Turn};
 pub use cluster_options::ClusterOptions;
-pub use console::{console_page, console_query};
+pub use console::{console_headers, console_page, console_query};
 pub use data::{Csv, Dataset};
 #[cfg(target_os = "linux")]
 pub use fake_clock::FakeClock;

@@ -13,8 +13,8 @@ use axum::extract::{Path, Request, State};
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use gateway_http::Gateway;
 use gateway_http::agent::Failure;
+use gateway_http::{Departure, Gateway};
 
 use crate::agents::AgentRequest;
 
@@ -27,8 +27,10 @@ pub(crate) fn routes() -> Router<Gateway> {
 async fn remote_read(
     State(gateway): State<Gateway>,
     Path(database): Path<String>,
+    departure: Departure,
     request: Request,
 ) -> Result<Response, TextFailure> {
+    departure.allow_cancel();
     let mut request = AgentRequest::authenticate(gateway, request).await?;
     let body = request.read_snappy().await?;
     let body = read::answer(&request.gateway.engine, &request.session, &database, body).await?;

@@ -10,8 +10,8 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
-use engine::Session;
-use gateway_http::{Authorization, Gateway, Params, Peer, parse_zone};
+use engine::{Outcome, Session};
+use gateway_http::{Authorization, Departure, Gateway, Params, Peer, parse_zone};
 use model::{Code, Error, Origin, Place, SqlDialect, Zone};
 use tokio::time::Instant;
 
@@ -55,7 +55,12 @@ async fn execute(
         Options::parse(&params, gateway.engine.time_zone(), started).map_err(Failure::parameter)?;
     let body = gateway_http::read_body(gateway, &head.headers, body).await.map_err(Failure::transport)?;
     let cx = gateway.engine.context(database, session_zone).with_dialect(dialect);
-    let outcome = gateway.engine.execute(&session, &cx, statement(&body)?).await;
+    let departure = Departure::of(&head);
+    let allow_cancel = || departure.allow_cancel();
+    let outcome = gateway.engine.execute_noting_query(&session, &cx, statement(&body)?, &allow_cancel).await;
+    if matches!(outcome, Ok(Outcome::Rows(_))) {
+        allow_cancel();
+    }
     let code = outcome.as_ref().err().map_or(0, |error| error.code().number());
     tracing::debug!(req_id = request_id, user = &*session.user, code, "REST statement");
     Ok(result::respond(gateway, session, outcome?, format, &head.headers).await?)

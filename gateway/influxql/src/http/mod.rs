@@ -18,7 +18,7 @@ use bytes::Bytes;
 use engine::ResultSender;
 use futures::future::BoxFuture;
 use gateway_http::agent::{self, Failure, INFLUXDB_PREFIXES, InfluxFailure, add_influxdb_version};
-use gateway_http::{Gateway, Params};
+use gateway_http::{Departure, Gateway, Params};
 use model::{Error, Result};
 use tokio::sync::oneshot;
 
@@ -42,9 +42,12 @@ async fn refuse_flux() -> InfluxFailure {
     Error::not_supported("Flux").hint("send InfluxQL to /query, or SQL to /rest/sql").into()
 }
 
-/// Until the response begins, this future owns the execution. It is dropped if the client leaves.
+/// Until the response begins, this future owns the execution. It is dropped if the client leaves once no change is left
+/// to make.
 async fn answer(State(gateway): State<Gateway>, request: Request) -> Result<Response, InfluxFailure> {
     let (head, body) = request.into_parts();
+    // A GET can make changes too.
+    Departure::of(&head).forbid_cancel();
     let url = Params::of(&head.uri);
     let session = agent::authenticate(&gateway.engine, &head, &url).await?;
     let body = gateway_http::read_body(&gateway, &head.headers, body).await?;
@@ -98,7 +101,7 @@ fn execute(
         (cx.database, cx.policy) = (fields.get("db").map(str::to_owned), fields.get("rp").map(str::to_owned));
         let batch = fields.batch(&head, format, &mut tree_memory)?;
         let output = Output::new(&cx, format, start).await?;
-        statement::run_all(cx, batch, output).await
+        statement::run_all(cx, batch, output, Departure::of(&head)).await
     })
 }
 

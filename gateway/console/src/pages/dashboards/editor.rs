@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::response::Response;
-use gateway_http::Params;
+use gateway_http::{Departure, Params};
 use maud::{Markup, html};
 use model::cold::ColdSort as _;
 use model::document::NAME_BYTES_MAX;
@@ -235,8 +235,10 @@ fn read(fields: &Params) -> Result<Panel> {
 pub(super) async fn preview(
     operator: Operator,
     Extension(slots): Extension<Arc<Slots>>,
+    departure: Departure,
     form: Form,
 ) -> Reply {
+    departure.allow_cancel();
     // A new dashboard has no zone, and saving reports one that cannot be read.
     let time_zone = Stored::find(&operator, &form).await.ok().and_then(|stored| stored.definition.time_zone);
     let defaults = Definition { time_zone, ..Definition::default() };

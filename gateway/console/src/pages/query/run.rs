@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::http::StatusCode;
 use engine::{Outcome, ResultStream, StatementContext};
+use gateway_http::Departure;
 use model::{Code, Error, Place, Result, SqlDialect};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -22,6 +23,7 @@ pub(super) async fn run(
     operator: Operator,
     Extension(results): Extension<Arc<Results>>,
     Extension(scripts): Extension<Arc<RunningScripts>>,
+    departure: Departure,
     form: Form,
 ) -> Reply {
     let registration = scripts.register(Tab::of(&operator, &form)?)?;
@@ -32,7 +34,7 @@ pub(super) async fn run(
     let answer = if script.consequences.is_empty() || form.flag("confirmed")? {
         let runner = Runner { operator, results, registration, dialect, database };
         // The task outlives the request, so that a statement that writes is never abandoned halfway.
-        tokio::spawn(Box::pin(runner.run(script))).await.map_err(Error::internal)?
+        tokio::spawn(Box::pin(runner.run(script, departure))).await.map_err(Error::internal)?
     } else {
         let text = question(&operator, &script).await;
         json!({ "question": text })
@@ -82,10 +84,14 @@ struct Runner {
 }
 
 impl Runner {
-    async fn run(mut self, script: Script) -> Value {
+    async fn run(mut self, script: Script, departure: Departure) -> Value {
         self.results.release(&self.registration.tab);
         let (mut finished, mut ending, mut has_written) = (Vec::new(), Ending::Complete, false);
-        for step in &script.steps {
+        let last_write = script.steps.iter().rposition(|step| matches!(step.effect, Effect::Writes));
+        for (index, step) in script.steps.iter().enumerate() {
+            if Some(index) > last_write {
+                departure.allow_cancel();
+            }
             let (started, is_writing) = (Instant::now(), matches!(step.effect, Effect::Writes));
             if !self.registration.control.begin_statement(is_writing) {
                 ending = Ending::Cancelled;

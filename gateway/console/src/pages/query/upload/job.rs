@@ -48,7 +48,7 @@ pub(super) struct Job {
 }
 
 impl Jobs {
-    /// Dropping the future stops the job, unless it has begun to write: a closed page must not leave half of a file.
+    /// Dropping the future stops a preview. An import goes on, so that it does not leave half of a file.
     pub async fn run(&self, job: Job) -> Result<Report> {
         let (own, all) = (self.of_user(&job.operator.session.user), Arc::clone(&self.all));
         let permits = timeout(WAIT_MAX, async { (own.acquire_owned().await, all.acquire_owned().await) });
@@ -57,10 +57,9 @@ impl Jobs {
             Error::text(Code::Overloaded, text).hint("nothing was imported: try again when one has finished")
         })?;
         let is_stopped = Arc::new(AtomicBool::new(false));
-        let stop_on_leave = StopOnDrop::new(&is_stopped);
-        let is_writing = Arc::clone(&stop_on_leave.is_exempt);
+        let _stop_on_leave = job.options.dry_run.then(|| StopOnDrop(Arc::clone(&is_stopped)));
         let (engine, session) = (Arc::clone(&job.operator.engine), job.operator.session.clone());
-        let stop = StopOnDrop::new(&is_stopped);
+        let stop = StopOnDrop(Arc::clone(&is_stopped));
         let (done, is_done) = tokio::sync::oneshot::channel::<()>();
         tokio::spawn(async move {
             tokio::select! {
@@ -79,7 +78,7 @@ impl Jobs {
         };
         let work = tokio::task::spawn_blocking(move || {
             let _held = (permits, done);
-            job.run(&limits, &is_writing)
+            job.run(&limits)
         });
         work.await.map_err(Error::internal)
     }
@@ -93,46 +92,35 @@ impl Jobs {
     }
 }
 
-struct StopOnDrop {
-    is_stopped: Arc<AtomicBool>,
-    /// Once this is set, dropping does nothing. The lock keeps a stop from arriving after that.
-    is_exempt: Arc<Mutex<bool>>,
-}
-
-impl StopOnDrop {
-    fn new(is_stopped: &Arc<AtomicBool>) -> Self {
-        Self { is_stopped: Arc::clone(is_stopped), is_exempt: Arc::default() }
-    }
-}
+struct StopOnDrop(Arc<AtomicBool>);
 
 impl Drop for StopOnDrop {
     fn drop(&mut self) {
-        let is_exempt = self.is_exempt.lock();
-        self.is_stopped.fetch_or(!*is_exempt, Ordering::Relaxed);
+        self.0.store(true, Ordering::Relaxed);
     }
 }
 
 impl Job {
-    fn run(mut self, limits: &Limits, is_writing: &Mutex<bool>) -> Report {
+    fn run(mut self, limits: &Limits) -> Report {
         let existing = Local(&self.operator).writer(&self.options.into).map(|writer| writer.table());
         if let Ok(table) = &existing
             && self.options.tags.is_empty()
         {
             self.options.tags = table.tags.iter().map(|tag| tag.name.clone()).collect();
         }
-        let (mut report, suggested) = self.attempt(limits, is_writing);
+        let (mut report, suggested) = self.attempt(limits);
         if self.guesses_tags && self.options.dry_run && !suggested.is_empty() {
             self.options.tags = suggested;
-            (report, _) = self.attempt(limits, is_writing);
+            (report, _) = self.attempt(limits);
         }
         Report { has_table: existing.is_ok(), ..report }
     }
 
     /// Also returns the tags that the importer asks for.
-    fn attempt(&self, limits: &Limits, is_writing: &Mutex<bool>) -> (Report, Vec<String>) {
+    fn attempt(&self, limits: &Limits) -> (Report, Vec<String>) {
         let Options { into, tags, dry_run, .. } = self.options.clone();
         let report = Report { into, tags, is_preview: dry_run, ..Report::default() };
-        let recorder = Recorder { report: RefCell::new(report), suggested: RefCell::default(), is_writing };
+        let recorder = Recorder { report: RefCell::new(report), suggested: RefCell::default() };
         let imported = self.import(limits, &recorder);
         let mut report = recorder.report.into_inner();
         match imported {
@@ -142,7 +130,7 @@ impl Job {
         (report, recorder.suggested.into_inner())
     }
 
-    fn import(&self, limits: &Limits, recorder: &Recorder<'_>) -> Result<Summary> {
+    fn import(&self, limits: &Limits, recorder: &Recorder) -> Result<Summary> {
         let content = self.file.file.lock();
         let source = Source::from_file(&self.file.name, &content, limits.clone())?;
         let name = self.options.name.clone().filter(|_| !self.options.tags.is_empty());
@@ -153,13 +141,12 @@ impl Job {
     }
 }
 
-struct Recorder<'a> {
+struct Recorder {
     report: RefCell<Report>,
     suggested: RefCell<Vec<String>>,
-    is_writing: &'a Mutex<bool>,
 }
 
-impl Observer for Recorder<'_> {
+impl Observer for Recorder {
     fn progress(&self, _: u64) {}
 
     fn skipped(&self, error: &Error) {
@@ -170,7 +157,7 @@ impl Observer for Recorder<'_> {
     }
 }
 
-impl Reporter for Recorder<'_> {
+impl Reporter for Recorder {
     fn note(&self, text: &str) {
         self.report.borrow_mut().notes.push(text.to_owned());
     }
@@ -191,43 +178,11 @@ impl Reporter for Recorder<'_> {
         Ok(())
     }
 
-    fn loading(&self, _: u64) {
-        *self.is_writing.lock() = !self.report.borrow().is_preview;
-    }
-
     fn offers_tags(&self) -> bool {
         true
     }
 
     fn needs_tags(&self, tags: &[String]) {
         self.suggested.replace(tags.to_vec());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn leaving_stops_all_but_an_import_that_writes() {
-        for (is_preview, is_loading, stops) in
-            [(true, true, true), (false, false, true), (false, true, false)]
-        {
-            let is_stopped = Arc::default();
-            let stop_on_leave = StopOnDrop::new(&is_stopped);
-            let report = RefCell::new(Report { is_preview, ..Report::default() });
-            let recorder =
-                Recorder { report, suggested: RefCell::default(), is_writing: &stop_on_leave.is_exempt };
-            if is_loading {
-                recorder.loading(1);
-            }
-            drop(recorder);
-            drop(stop_on_leave);
-            assert_eq!(
-                is_stopped.load(Ordering::Relaxed),
-                stops,
-                "preview={is_preview} loading={is_loading}"
-            );
-        }
     }
 }

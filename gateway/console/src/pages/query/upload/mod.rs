@@ -15,7 +15,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::routing::{get, post};
 use axum::{Extension, Router};
-use gateway_http::Gateway;
+use gateway_http::{Departure, Gateway};
 use import::{Options, TableName};
 use model::Result;
 use serde_json::json;
@@ -68,10 +68,14 @@ async fn run(
     operator: Operator,
     Extension(files): Extension<Arc<Files>>,
     Extension(jobs): Extension<Arc<Jobs>>,
+    departure: Departure,
     form: Form,
 ) -> Reply {
     let file = files.find(form.required("file")?, operator.session_key())?;
     let job = Job { operator, file, options: options(&form)?, guesses_tags: form.flag("guess")? };
+    if job.options.dry_run {
+        departure.allow_cancel();
+    }
     let report = Box::pin(jobs.run(job)).await?;
     let answer = json!({
         "markup": report.render().into_string(),
