@@ -165,6 +165,10 @@ impl Definition {
             None => Ok(true),
             Some(Value::String(from)) if from.eq_ignore_ascii_case("latest") => Ok(true),
             Some(Value::String(from)) if from.eq_ignore_ascii_case("earliest") => Ok(false),
+            Some(_) if self.sink == SinkType::Email => {
+                Err(invalid("delivery.from", "expected latest or earliest")
+                    .hint("the keys for an e-mail's addresses are sender and recipients"))
+            }
             Some(_) => Err(invalid("delivery.from", "expected latest or earliest")),
         }
     }

@@ -279,6 +279,7 @@ def test_the_other_forms_and_a_list_with_the_failed_first(open_console, sql, api
         "MQTT": server | {"Client id": "bridge"},
         "Redis": server | {"Stream": "alerts", "Entries to keep": "1000"},
         "RabbitMQ": server | {"Routing key": "alerts"},
+        "E-mail": server | {"Sender": "db@plant.example", "Recipients": "ann@plant.example"},
     }
     sql(f"CREATE INTEGRATION alerts TYPE HTTP FROM TOPIC {topic} WITH ('restEndpointUrl' = '{receiver.url}')")
     for sink, values in forms.items():
@@ -304,10 +305,10 @@ def test_the_other_forms_and_a_list_with_the_failed_first(open_console, sql, api
     }
 
     page.goto("/console/integrations")
-    expect(page.locator("tbody .badge")).to_have_text(["Failed", "Active", *["Disabled"] * 4])
+    expect(page.locator("tbody .badge")).to_have_text(["Failed", "Active", *["Disabled"] * 5])
     expect(page.locator("tbody tr").first).to_contain_text("refused")
     screenshot(page, "integrations")
-    page.get_by_role("link", name="Disabled 4").click()
+    page.get_by_role("link", name="Disabled 5").click()
     page.get_by_role("searchbox").fill("KAF")
     page.keyboard.press("Enter")
     expect(page.locator("tbody a")).to_have_text(["to Kafka"])

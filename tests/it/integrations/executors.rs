@@ -219,7 +219,7 @@ async fn each_type_runs_on_the_executors_that_accept_it() {
         fixture.await_shown(&name, "executors", executor).await;
     }
     let shown = async |column| fixture.column::<String>("SHOW EXECUTORS", column).await;
-    assert_eq!(shown("types").await, ["KAFKA", "HTTP,MQTT,POSTGRESQL,REDIS,RABBITMQ"]);
+    assert_eq!(shown("types").await, ["KAFKA", "HTTP,MQTT,POSTGRESQL,REDIS,RABBITMQ,EMAIL"]);
     assert_eq!([shown("address").await, shown("roles").await], [["127.0.0.1"; 2], ["executor"; 2]]);
     assert_eq!(shown("release").await, [env!("CARGO_PKG_VERSION"); 2]);
     assert_eq!(fixture.column::<i64>("SHOW EXECUTORS", "integrations").await, [1, 3]);

@@ -1,12 +1,16 @@
 //! Integrations that forward topics and MQTT messages to sinks on loopback.
 
+mod answers;
 mod cli;
 mod dead_letters;
 mod definition;
 mod delivery;
+#[cfg(target_os = "linux")]
+mod email_sink;
 pub(crate) mod executors;
 #[cfg(target_os = "linux")]
 pub(crate) mod kafka_sink;
+mod level;
 mod lifecycle;
 #[cfg(target_os = "linux")]
 mod mqtt_sink;
@@ -177,6 +181,9 @@ fn sink_keys(sink: &str, port: u16) -> String {
         "MQTT" => format!("{address}, 'clientId' = 'c', 'useMsgTopicName' = false, 'topicName' = 'out'"),
         "KAFKA" => format!("'bootstrapServers' = '127.0.0.1:{port}', 'topic' = 'out'"),
         "REDIS" => format!("{address}, 'stream' = 'out', {login}"),
+        "EMAIL" => {
+            format!("{address}, 'sender' = 'a@plant.example', 'recipients' = 'b@plant.example', {login}")
+        }
         "RABBITMQ" => format!("{address}, 'routingKey' = 'out', {login}"),
         _ => format!("{address}, 'database' = 'd', 'table' = 'out', {login}"),
     }

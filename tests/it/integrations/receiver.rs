@@ -159,7 +159,8 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) -> Option<()> {
         };
         match answer {
             Answer::Status(status) => {
-                let response = format!("HTTP/1.1 {status} Status\r\nContent-Length: 0\r\n\r\n");
+                let response =
+                    format!("HTTP/1.1 {status} Status\r\nLocation: /login\r\nContent-Length: 0\r\n\r\n");
                 reader.get_mut().write_all(response.as_bytes()).ok()?;
             }
             Answer::Hang => return io::copy(&mut reader, &mut io::sink()).ok().map(drop),

@@ -53,6 +53,7 @@ async fn the_secrets_of_every_sink_are_masked_and_survive_an_update() {
         ("MQTT", format!("{}, {basic}, 'credentials.username' = 'u'", sink_keys("MQTT", port))),
         ("KAFKA", format!("{}, {sasl}, 'kafkaHeaders.Api-Key' = 'hush'", sink_keys("KAFKA", port))),
         ("POSTGRESQL", sink_keys("POSTGRESQL", port)),
+        ("EMAIL", sink_keys("EMAIL", port)),
         ("REDIS", sink_keys("REDIS", port)),
         ("RABBITMQ", format!("{}, 'headers.Api-Key' = 'hush'", sink_keys("RABBITMQ", port))),
     ] {

@@ -1,4 +1,4 @@
-//! Debian's Redis and RabbitMQ, on loopback.
+//! Debian's Redis and RabbitMQ, and aiosmtpd, on loopback.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -46,6 +46,15 @@ impl Broker {
             Self::new(Command::new(repository().join("tests/clients/rabbitmq")), "Server startup complete");
         let port = broker.port().to_string();
         broker.command.arg(fetch(&["debian", "rabbitmq-server"])).arg(broker.dir.path()).arg(port);
+        broker
+    }
+
+    /// A stopped mail server. `tests/clients/smtp_server.py` describes its files.
+    pub fn smtp(security: &str) -> Self {
+        let mut broker =
+            Self::new(Command::new(fetch(&["python", "requirements-smtp.txt"])), "accepting mail");
+        let port = broker.port().to_string();
+        broker.command.arg(repository().join("tests/clients/smtp_server.py")).args([&port, security]);
         broker
     }
 

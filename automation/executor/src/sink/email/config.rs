@@ -24,8 +24,8 @@ const IMPLICIT_TLS_PORT: u16 = 465;
 #[derive(Clone)]
 pub(crate) struct EmailConfig {
     pub(super) server: Server,
-    pub(super) from: Mailbox,
-    pub(super) to: Vec<Mailbox>,
+    pub(super) sender: Mailbox,
+    pub(super) recipients: Vec<Mailbox>,
     pub(super) subject: Template,
     /// The text of one message.
     pub(super) body: Template,
@@ -37,15 +37,15 @@ pub(crate) struct EmailConfig {
 impl EmailConfig {
     pub(in crate::sink) fn parse(fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
         let server = server(fields)?;
-        let [from]: [Mailbox; 1] = addresses(fields, "from")?
+        let [sender]: [Mailbox; 1] = addresses(fields, "sender")?
             .try_into()
-            .map_err(|_| fields.invalid("from", "must be one address"))?;
+            .map_err(|_| fields.invalid("sender", "must be one address"))?;
         let (subject, body) =
             if context.reads_alerts { ("$[text]", "$[ts] $[text]") } else { ("${topic}", "$[*]") };
         Ok(Self {
             server,
-            from,
-            to: addresses(fields, "to")?,
+            sender,
+            recipients: addresses(fields, "recipients")?,
             subject: template(fields, SUBJECT_KEY, subject, context)?,
             body: template(fields, BODY_KEY, body, context)?,
             is_missing_empty: parse_missing(fields)?,

@@ -60,7 +60,8 @@ impl EmailSink {
         let Some(digest) = digest(&Vec::from_iter(entries)) else { return Ok(()) };
         let rejected = Arc::clone(&self.mailer).send(self.email(&digest.subject, digest.text)?).await?;
         if let Some(problem) = refused_recipients(&rejected) {
-            *self.loss.lock() = Some(self.config.server.failed(problem).hint("correct the addresses in to"));
+            *self.loss.lock() =
+                Some(self.config.server.failed(problem).hint("correct the addresses in recipients"));
         }
         Ok(())
     }
@@ -77,8 +78,9 @@ impl EmailSink {
         #[expect(clippy::disallowed_methods, reason = "an e-mail has the time of its sending")]
         let now = chrono::Utc::now();
         let id = format!("{:032x}", rand::random_range(0..=u128::MAX));
-        let builder = message::builder(id, now.into(), self.config.from.clone(), subject);
-        let builder = self.config.to.iter().fold(builder, |builder, mailbox| builder.to(mailbox.clone()));
+        let builder = message::builder(id, now.into(), self.config.sender.clone(), subject);
+        let builder =
+            self.config.recipients.iter().fold(builder, |builder, mailbox| builder.to(mailbox.clone()));
         builder.singlepart(SinglePart::plain(text)).map(|built| Email::of(&built)).map_err(Error::internal)
     }
 }

@@ -11,7 +11,7 @@ use crate::sink::testing::{closed_address, open_sink};
 /// `keys` replace those of a valid configuration.
 fn open(port: u16, keys: &Value, settings: &Settings) -> Result<Arc<dyn Sink>> {
     let mut client = json!({
-        "host": "127.0.0.1", "port": port, "security": "none", "from": "a@example.com", "to": "b@example.com",
+        "host": "127.0.0.1", "port": port, "security": "none", "sender": "a@example.com", "recipients": "b@example.com",
     });
     client.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
     open_sink(SinkType::Email, &client, settings)
@@ -66,11 +66,11 @@ async fn a_value_adds_no_header_and_no_recipient() {
 async fn only_a_permanent_refusal_of_the_email_gives_it_up() {
     let login = json!({"credentials": {"type": "basic", "username": "ann", "password": "hush"}});
     for (keys, refused, status, is_given_up) in [
-        (json!({"to": "unknown@example.com"}), "none", "550", true),
+        (json!({"recipients": "unknown@example.com"}), "none", "550", true),
         (json!({}), "MAIL", "550", true),
         (json!({}), "DATA", "550", true),
-        (json!({"to": "later@example.com"}), "none", "450", false),
-        (json!({"from": "stranger@example.com"}), "none", "530", false),
+        (json!({"recipients": "later@example.com"}), "none", "450", false),
+        (json!({"sender": "stranger@example.com"}), "none", "530", false),
         (json!({}), "EHLO", "550", false),
         (login, "AUTH", "550", false),
     ] {
@@ -83,7 +83,7 @@ async fn only_a_permanent_refusal_of_the_email_gives_it_up() {
 
 #[tokio::test]
 async fn a_recipient_who_misses_an_email_is_reported_once() {
-    let (listener, sink) = start(&json!({"to": "unknown@example.com, b@example.com"})).await;
+    let (listener, sink) = start(&json!({"recipients": "unknown@example.com, b@example.com"})).await;
     let (warnings, transcript) = tokio::join!(sink.check(), serve_plain(&listener, "none"));
     assert_eq!(warnings.unwrap(), ["the mail server refuses the recipients unknown@example.com"]);
     assert!(!transcript.contains("DATA"), "{transcript}");
@@ -118,11 +118,14 @@ fn ca() -> String {
 #[test]
 fn an_invalid_key_is_named() {
     for (keys, expected) in [
-        (json!({"to": null}), "to is required"),
-        (json!({"to": "${table}@example.com"}), "to cannot have placeholders"),
-        (json!({"to": "b@example.com\r\nBcc: c@example.com"}), "to must be 1 to 100 valid addresses"),
-        (json!({"to": ","}), "to must be 1 to 100"),
-        (json!({"from": "a@example.com, b@example.com"}), "from must be one address"),
+        (json!({"recipients": null}), "recipients is required"),
+        (json!({"recipients": "${table}@example.com"}), "recipients cannot have placeholders"),
+        (
+            json!({"recipients": "b@example.com\r\nBcc: c@example.com"}),
+            "recipients must be 1 to 100 valid addresses",
+        ),
+        (json!({"recipients": ","}), "recipients must be 1 to 100"),
+        (json!({"sender": "a@example.com, b@example.com"}), "sender must be one address"),
         (json!({"credentials": {"type": "bearer", "token": "t"}}), "cannot be bearer"),
         (json!({"credentials": {"caCert": ca()}}), "security cannot be none"),
         (json!({"subjectTemplate": "${table"}), "subjectTemplate"),

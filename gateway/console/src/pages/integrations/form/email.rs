@@ -17,8 +17,8 @@ pub(super) const EMAIL: Sink = Sink {
             Field::new("port", "Port", Integer).or("587").help("The default is 465 with TLS, and 25 without encryption."),
         ]]),
         Group::basic("E-mail", &[&[
-            Field::new("from", "From", LongText).required("Tidemark <alerts@plant.example>"),
-            Field::new("to", "To", LongText).required("ann@plant.example, bob@plant.example"),
+            Field::new("sender", "Sender", LongText).required("Tidemark <alerts@plant.example>"),
+            Field::new("recipients", "Recipients", LongText).required("ann@plant.example, bob@plant.example"),
             Field::new("subjectTemplate", "Subject", LongText)
                 .help("It can have placeholders, as in ${table} is at $[voltage] V. The default is an alert's text, or the topic."),
             Field::new("bodyTemplate", "Text of a message", TextArea)
