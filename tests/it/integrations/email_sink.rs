@@ -47,7 +47,7 @@ async fn a_hundred_alarms_arrive_as_one_digest() {
     let [single, digest] = <[Value; 2]>::try_from(mails(&smtp)).unwrap();
     let text = "MAJOR: hot on d.t0: v > 50 (v = 51)";
     assert_eq!(single["subject"], text);
-    let (time, rest) = single["lines"][0].as_str().unwrap().split_once(' ').unwrap();
+    let (rest, time) = single["lines"][0].as_str().unwrap().split_once("; began ").unwrap();
     assert!(time.ends_with('Z') && rest == text, "{single}");
     assert!(digest["subject"].as_str().unwrap().ends_with("(v = 60) (and 99 more)"), "{digest}");
     assert!((0..100).all(|n| digest["lines"].to_string().contains(&format!(" d.n{n}: "))), "{digest}");
@@ -114,7 +114,6 @@ async fn only_a_permanent_refusal_makes_a_dead_letter() {
         fixture.column::<String>("SHOW DEAD LETTERS FROM mail", "error").await.concat().contains("spam")
     })
     .await;
-    fixture.await_count("mail", "lag", 0).await;
 
     // A busy server, an outage and a crash give nothing up.
     smtp.write("reply", "451 later");

@@ -40,8 +40,11 @@ impl EmailConfig {
         let [sender]: [Mailbox; 1] = addresses(fields, "sender")?
             .try_into()
             .map_err(|_| fields.invalid("sender", "must be one address"))?;
-        let (subject, body) =
-            if context.reads_alerts { ("$[text]", "$[ts] $[text]") } else { ("${topic}", "$[*]") };
+        let (subject, body) = if context.reads_alerts {
+            ("$[text]", "$[text]; began $[start_time]")
+        } else {
+            ("${topic}", "$[*]")
+        };
         Ok(Self {
             server,
             sender,

@@ -22,7 +22,7 @@ pub(super) const EMAIL: Sink = Sink {
             Field::new("subjectTemplate", "Subject", LongText)
                 .help("It can have placeholders, as in ${table} is at $[voltage] V. The default is an alert's text, or the topic."),
             Field::new("bodyTemplate", "Text of a message", TextArea)
-                .help("It can have placeholders. The default is an alert's time and text, or the row as JSON."),
+                .help("It can have placeholders. The default is an alert's text and start, or the row as JSON."),
             Field::new("digestSec", "Digest pause (s)", Integer).or("5")
                 .help("Messages that follow each other within this time share an e-mail. With 0, each has its own."),
         ]]),
