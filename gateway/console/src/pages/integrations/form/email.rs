@@ -17,12 +17,12 @@ pub(super) const EMAIL: Sink = Sink {
             Field::new("port", "Port", Integer).or("587").help("The default is 465 with TLS, and 25 without encryption."),
         ]]),
         Group::basic("E-mail", &[&[
-            Field::new("from", "From", LongText).required("Tidemark <alerts@plant.example>"),
-            Field::new("to", "To", LongText).required("ann@plant.example, bob@plant.example"),
+            Field::new("sender", "Sender", LongText).required("Tidemark <alerts@plant.example>"),
+            Field::new("recipients", "Recipients", LongText).required("ann@plant.example, bob@plant.example"),
             Field::new("subjectTemplate", "Subject", LongText)
                 .help("It can have placeholders, as in ${table} is at $[voltage] V. The default is an alert's text, or the topic."),
             Field::new("bodyTemplate", "Text of a message", TextArea)
-                .help("It can have placeholders. The default is an alert's time and text, or the row as JSON."),
+                .help("It can have placeholders. The default is an alert's text and start, or the row as JSON."),
             Field::new("digestSec", "Digest pause (s)", Integer).or("5")
                 .help("Messages that follow each other within this time share an e-mail. With 0, each has its own."),
         ]]),
