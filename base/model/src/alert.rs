@@ -30,8 +30,14 @@ pub struct Alert {
     pub owner: String,
     /// The super, child or normal table.
     pub table: String,
-    /// As it was written. `None` for NO DATA and for an alert on a query.
+    /// As it was written. `None` for NO DATA. An alert on a query has one exactly if it has a `clear_condition`.
     pub condition: Option<String>,
+    /// The condition after CLEAR WHEN, as it was written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clear_condition: Option<String>,
+    /// The column after NO DATA IN.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub column: Option<String>,
     /// The period after FOR, or 0.
     pub duration_ms: u64,
     /// That of its alarms.
@@ -133,9 +139,12 @@ impl Alert {
     #[must_use]
     pub fn when(&self) -> String {
         let otherwise = if self.query.is_some() { "the query returns a row" } else { "NO DATA" };
-        let condition = self.condition.as_deref().unwrap_or(otherwise);
+        let condition = match &self.column {
+            Some(column) => format!("NO DATA IN {column}"),
+            None => self.condition.as_deref().unwrap_or(otherwise).to_owned(),
+        };
         match self.duration_ms {
-            0 => condition.to_owned(),
+            0 => condition,
             ms => format!("{condition} FOR {}", duration_text(ms)),
         }
     }
@@ -173,6 +182,9 @@ pub struct Details {
     /// Why its changes send no notification and no event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unannounced: Option<Unannounced>,
+    /// Whether late rows have raised it. It is stored as cleared, and may precede older alarms of its table.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub late: bool,
     /// The alert's owner, who lacked WRITE when it was raised. Rule chains do not see such an alarm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private_to: Option<String>,

@@ -26,6 +26,12 @@ pub enum Feature {
     /// The mnode tells a vgroup where a new group starts, and whether the start outlives the group's last member.
     GroupStarts,
 
+    /// An alert has `CLEAR WHEN` or `NO DATA IN`, which the previous release would ignore.
+    AlertClauses,
+
+    /// An alert stores the alarms of late rows. The previous release would take one for its table's last alarm.
+    LateAlarms,
+
     /// A vnode's checkpoint has tails for events and change feeds, so the leader no longer logs passes for them.
     AllTails,
 
@@ -61,6 +67,10 @@ impl Feature {
             Self::NewerNames => (12, "a new function or rule node"),
 
             Self::GroupStarts => (12, "storing a group's start at its assignment"),
+
+            Self::AlertClauses => (12, "an alert with CLEAR WHEN or NO DATA IN"),
+
+            Self::LateAlarms => (12, "storing the alarms of late rows"),
 
             Self::AllTails => (12, "storing the tails of events and change feeds"),
 

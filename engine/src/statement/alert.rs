@@ -4,10 +4,10 @@ use futures::future::BoxFuture;
 use mnode::{TopicKind, TopicMeta, TopicSpec};
 use model::alert::{Alert, TOPIC_PREFIX, is_internal_topic};
 use model::{Code, Error, Place, Result};
-use query::ast::{CreateAlert, ObjectName, Statement};
+use query::ast::{At, CreateAlert, ObjectName, Statement};
 use query::parser::{ParseOptions, parse_with};
 use query::source::{RelationKind, ScanColumn};
-use query::topic::CompiledTopic;
+use query::topic::{CompiledTopic, alert_filter};
 
 use crate::engine::Engine;
 use crate::select::Purpose;
@@ -18,7 +18,7 @@ use crate::topic_status::schema_json;
 const WHERE: &str = " WHERE (";
 
 impl Engine {
-    /// The topic that is the alert of `create` on a table. It sets [`Alert::table`]. The topic's filter is the condition, or
+    /// The topic that is the alert of `create` on a table. It sets [`Alert::table`]. The topic's filter has the conditions, or
     /// the tag filter of NO DATA.
     ///
     /// # Errors
@@ -46,25 +46,24 @@ impl Engine {
             }
             relation.name().clone_into(&mut alert.table);
             let quote = |name: &str| cx.dialect.quote_name(name);
-            let filter = alert
-                .condition
-                .as_ref()
-                .or(alert.tag_filter.as_ref())
-                .map(|text| format!("{WHERE}{text})"))
-                .unwrap_or_default();
-            let sql = format!("SELECT 1 FROM {}.{}{filter}", quote(&database), quote(&alert.table));
-            let start = sql.len() - filter.len().saturating_sub(WHERE.len());
-            let compiled = self.compile_condition(session, cx, &sql, start).await;
-            if alert.tag_filter.is_some()
-                && let Ok(topic) = &compiled
+            let select = format!("SELECT 1 FROM {}.{}", quote(&database), quote(&alert.table));
+            // Each part is compiled alone first, so that an error has its place.
+            let plain = Alert { clear_condition: None, column: None, ..alert.clone() };
+            let filter = alert.condition.as_ref().or(alert.tag_filter.as_ref());
+            let filter = filter.map(|text| alert_filter(text, None)).unwrap_or_default();
+            let mut compiled =
+                self.compile_part(session, cx, (&select, &filter), *condition_at, &plain).await?;
+            if let Some((condition, (clear, at))) =
+                create.condition.as_ref().zip(create.clear_condition.as_ref())
             {
-                check_tags_only(topic).map_err(|error| error.with_place(condition_at.0))?;
+                self.compile_part(session, cx, (&select, &alert_filter(clear, None)), *at, &plain).await?;
+                let both = alert_filter(condition, Some(clear));
+                compiled = self.compile_part(session, cx, (&select, &both), At(None), &alert).await?;
             }
-            let compiled = compiled.and_then(|topic| topic.for_alert(alert)).map_err(|error| {
-                let within = error.place().and_then(|at| relative_to(Place::of(&sql, start), at));
-                let place = condition_at.0.map(|whole| within.map_or(whole, |at| at.in_whole(whole)));
-                condition_error(error).with_place(place)
-            })?;
+            if let Some((_, at)) = create.column {
+                compiled = compiled.for_alert(alert).map_err(|error| error.with_place(at.0))?;
+            }
+            let sql = compiled.definition().sql.clone();
             let columns = compiled.columns().iter().map(|column| (column.name.as_str(), column.data_type));
             Ok(TopicSpec {
                 name: format!("{TOPIC_PREFIX}{name}"),
@@ -76,6 +75,30 @@ impl Engine {
                 schema_json: Some(schema_json(columns)),
                 definition: serde_json::to_string(compiled.definition()).map_err(Error::internal)?,
             })
+        })
+    }
+
+    /// The topic of `alert` with this statement, whose `filter` is empty or has the text that the user has written `at`.
+    async fn compile_part(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        (select, filter): (&str, &str),
+        at: At,
+        alert: &Alert,
+    ) -> Result<CompiledTopic> {
+        let sql = format!("{select}{filter}");
+        let start = sql.len() - filter.len().saturating_sub(WHERE.len());
+        let compiled = self.compile_condition(session, cx, &sql, start).await;
+        if alert.tag_filter.is_some()
+            && let Ok(topic) = &compiled
+        {
+            check_tags_only(topic).map_err(|error| error.with_place(at.0))?;
+        }
+        compiled.and_then(|topic| topic.for_alert(alert.clone())).map_err(|error| {
+            let within = error.place().and_then(|place| relative_to(Place::of(&sql, start), place));
+            let place = at.0.map(|whole| within.map_or(whole, |place| place.in_whole(whole)));
+            condition_error(error).with_place(place)
         })
     }
 
@@ -130,7 +153,7 @@ fn check_tags_only(topic: &CompiledTopic) -> Result<()> {
             Code::InvalidTopicQuery,
             format!("the filter of NO DATA cannot read the column {}", column.name),
         )
-        .hint("use tags and tbname after WHERE")),
+        .hint("use tags and tbname after WHERE; to wait for values of a column, write NO DATA IN column")),
     }
 }
 

@@ -28,6 +28,8 @@ pub(super) struct Context<'a> {
     pub(super) enclosing: RefCell<Vec<Scope>>,
     /// Whether a part of the statement is in standard SQL.
     pub(super) has_standard: Cell<bool>,
+    /// See [`Plan::counts_zero`](super::Plan::counts_zero).
+    pub(super) counts_zero: Cell<bool>,
     /// The super tables whose scans will be bound to one child, and so give their rows in time order.
     pub(super) ordered_stables: &'a [TableUid],
     /// Those of the result columns, once a query in standard SQL is planned.
@@ -47,6 +49,7 @@ impl<'a> Context<'a> {
             conjuncts_left: Cell::new(CONJUNCTS_MAX),
             enclosing: RefCell::default(),
             has_standard: Cell::new(false),
+            counts_zero: Cell::new(false),
             ordered_stables: &[],
             logical_types: RefCell::default(),
             sums: RefCell::default(),

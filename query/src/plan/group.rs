@@ -79,6 +79,9 @@ pub(super) fn plan_groups(
 
     // A condition of HAVING may have to be pushed down, or must not be.
     let is_final = cx.depth.get() == 1 && select.having.is_none();
+    if is_final && window.is_none() && filters.is_empty() && has_count(calls) {
+        cx.counts_zero.set(groups.live.is_some() || keys.is_empty());
+    }
     let mut plan = aggregate(input.plan, groups, is_final)?;
     for condition in window.iter().flat_map(|window| &window.filter).chain(&filters) {
         let filtered = if is_final { wide::filter(&plan, condition)? } else { None };

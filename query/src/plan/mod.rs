@@ -100,6 +100,7 @@ pub struct Plan {
     pub(crate) single_use: bool,
     /// Whether the query or one of its views is in standard SQL.
     pub(crate) has_standard: bool,
+    pub(crate) counts_zero: bool,
 }
 
 impl Plan {
@@ -107,6 +108,12 @@ impl Plan {
     #[must_use]
     pub fn columns(&self) -> &[OutputColumn] {
         &self.columns
+    }
+
+    /// Whether the outermost SELECT has no HAVING, and returns a COUNT of 0 rather than no row if no row matches.
+    #[must_use]
+    pub const fn counts_zero(&self) -> bool {
+        self.counts_zero
     }
 
     /// Whether the result column `index` is a copy of a tag, of `tbname` or of a grouping key.
@@ -178,5 +185,13 @@ fn plan_in(cx: &Context<'_>, query: &Query) -> Result<Plan> {
     expansion::check(&logical)?;
     let has_standard = cx.has_standard.get();
     let single_use = has_standard || cx.bind.is_single_use();
-    Ok(Plan { logical: Opaque::new(logical), columns, vnodes: cx.vnodes.get(), single_use, has_standard })
+    let counts_zero = query.standard().map_or(cx.counts_zero.get(), notes::is_ungrouped_count);
+    Ok(Plan {
+        logical: Opaque::new(logical),
+        columns,
+        vnodes: cx.vnodes.get(),
+        single_use,
+        has_standard,
+        counts_zero,
+    })
 }

@@ -1,6 +1,6 @@
 //! Notes on queries that are valid, but probably do not mean what their author expects.
 
-use sql::ast::{Query, SetExpr};
+use sql::ast::{Query, SetExpr, StandardQuery};
 
 /// A note to show beside the result of `query`.
 #[must_use]
@@ -13,6 +13,20 @@ pub fn note_on(query: &Query) -> Option<&'static str> {
     limits_each_group.then_some(
         "with GROUP BY, LIMIT and OFFSET apply to each group; to limit the whole result, add ORDER BY or use SLIMIT",
     )
+}
+
+/// Whether it selects a COUNT without GROUP BY and HAVING, and so always returns a row.
+pub(super) fn is_ungrouped_count(query: &StandardQuery) -> bool {
+    use sqlparser::ast::{Expr, GroupByExpr, SelectItem};
+    let is_count = |item: &SelectItem| {
+        matches!(item, SelectItem::UnnamedExpr(Expr::Function(call)) | SelectItem::ExprWithAlias { expr: Expr::Function(call), .. }
+            if call.over.is_none() && call.name.to_string().eq_ignore_ascii_case("count"))
+    };
+    query.query.body.as_select().is_some_and(|select| {
+        select.having.is_none()
+            && matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty())
+            && select.projection.iter().any(is_count)
+    })
 }
 
 #[cfg(test)]

@@ -27,12 +27,13 @@ pub(super) fn verdict(binder: &mut Binder<'_, '_>, condition: &Expr) -> Result<D
     })
 }
 
-/// The table's name, the verdict, the timestamp, and the other columns and tags that the condition reads. `sources` are
-/// the definition's columns and then the table name.
+/// The table's name, the verdict, the timestamp, and the other columns and tags that the condition reads or that are
+/// `needed`. `sources` are the definition's columns and then the table name.
 pub(super) fn projection(
     definition: &TopicDefinition,
     sources: &[(ScanColumn, Field)],
     condition: Option<DfExpr>,
+    needed: &[ScanColumn],
 ) -> Projection {
     let condition = condition.unwrap_or_else(|| lit(true));
     let mut projection = Projection { output: Vec::new(), types: Vec::new(), values: Vec::new() };
@@ -48,8 +49,8 @@ pub(super) fn projection(
     }
     add("verdict", DataType::Bool, Arrow::Boolean, condition.clone());
     let read = condition.column_refs();
-    for (index, (column, (_, field))) in definition.columns.iter().zip(sources).enumerate() {
-        if index == 0 || read.iter().any(|read| read.name == *field.name()) {
+    for (index, (column, (scan, field))) in definition.columns.iter().zip(sources).enumerate() {
+        if index == 0 || needed.contains(scan) || read.iter().any(|read| read.name == *field.name()) {
             add(&column.name, column.data_type, field.data_type().clone(), value_of(field));
         }
     }

@@ -12,6 +12,7 @@ use compute::source::ScanColumn;
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::{Expr as DfExpr, lit};
 use datafusion::physical_expr::PhysicalExpr;
+use model::invariant::Invariant as _;
 use model::{Code, ColumnId, DataType, DurationLiteral, Error, Result, TimeUnit};
 use sql::ast::{Expr, Query};
 
@@ -27,13 +28,33 @@ const NOW: &str = "\u{1}now";
 /// Precedes a column's name in that of the added column that has the row's own value.
 const OWN: &str = "\u{1}own ";
 
-/// The filter of an alert's topic, ready to evaluate: its condition, or the tag filter of NO DATA. Without one it is true.
+/// The conditions of an alert, or the tag filter of NO DATA, ready to evaluate. Without any, each row raises.
 #[derive(Clone, Debug)]
 pub struct AlertCondition {
     inputs: Vec<AlertInput>,
     schema: SchemaRef,
-    verdict: Arc<dyn PhysicalExpr>,
+    raise: Test,
+    clear: Option<Test>,
+}
+
+/// One condition.
+#[derive(Clone, Debug)]
+struct Test {
+    holds: Arc<dyn PhysicalExpr>,
     has_bad_text: Option<Arc<dyn PhysicalExpr>>,
+    /// The places of its [`AlertInput::Latest`] among the inputs.
+    latest: Vec<usize>,
+}
+
+/// What a row means for an alarm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The condition is true, whatever that of CLEAR WHEN is.
+    Raise,
+    /// The condition is false, and that of CLEAR WHEN is not true.
+    Keep,
+    /// The condition is false, and that of CLEAR WHEN is true or missing.
+    Clear,
 }
 
 /// What an [`AlertCondition`] reads.
@@ -47,18 +68,47 @@ pub enum AlertInput {
     Now,
 }
 
+impl AlertInput {
+    /// The column or tag that has its value.
+    #[must_use]
+    pub const fn scanned(self) -> Option<ScanColumn> {
+        match self {
+            Self::Latest(id) => Some(ScanColumn::Column(id)),
+            Self::Row(column) => Some(column),
+            Self::Now => None,
+        }
+    }
+}
+
 impl AlertCondition {
-    /// Compiles the filter of `definition`.
+    /// Compiles those of an alert on a table. The statement of its topic ends in their [`alert_filter`].
     pub fn compile(definition: &TopicDefinition) -> Result<Self> {
-        let Parsed::Query(query) = parse(definition)? else {
-            return Err(Error::of(Code::InvalidTopicQuery));
-        };
+        let alert = definition.alert.as_ref();
+        let texts = alert.and_then(|it| it.condition.as_deref().zip(it.clear_condition.as_deref()));
+        let Some((raise, clear)) = texts else { return Self::of(definition, &definition.sql, None) };
+        let select = definition.sql.strip_suffix(&alert_filter(raise, Some(clear)));
+        let select = select.invariant("the statement of an alert ends in its conditions")?;
+        let [raise, clear] = [raise, clear].map(|text| format!("{select}{}", alert_filter(text, None)));
+        Self::of(definition, &raise, Some(&clear))
+    }
+
+    /// Compiles the filters of the statements `raise` and `clear` over the columns of `definition`.
+    pub(super) fn of(definition: &TopicDefinition, raise: &str, clear: Option<&str>) -> Result<Self> {
         let (extended, inputs) = with_inputs(definition);
-        let filter = bind(&extended, &query)?.unwrap_or_else(|| lit(true));
-        let (read, (_, sources)) = (filter.column_refs(), extended.scope(""));
+        let filter = |sql: &str| {
+            let extended = TopicDefinition { sql: sql.to_owned(), ..extended.clone() };
+            let Parsed::Query(query) = parse(&extended)? else {
+                return Err(Error::of(Code::InvalidTopicQuery));
+            };
+            Ok(bind(&extended, &query)?.unwrap_or_else(|| lit(true)))
+        };
+        let (raise, clear) = (filter(raise)?, clear.map(filter).transpose()?);
+        let reads =
+            |filter: &DfExpr, field: &Field| filter.column_refs().iter().any(|it| it.name == *field.name());
+        let watched = watched_column(definition)?.map(AlertInput::Latest);
         let (mut used, mut fields) = (Vec::new(), Vec::new());
-        for (input, (scan, field)) in inputs.into_iter().zip(sources) {
-            if read.iter().any(|column| column.name == *field.name()) {
+        for (input, (scan, field)) in inputs.into_iter().zip(extended.scope("").1) {
+            if watched == Some(input) || clear.iter().chain([&raise]).any(|filter| reads(filter, &field)) {
                 used.push(input);
                 fields.push(match scan {
                     ScanColumn::Tbname => Field::new(field.name(), Arrow::Utf8, true),
@@ -68,11 +118,22 @@ impl AlertCondition {
         }
         let schema = Arc::new(Schema::new(fields));
         let df_schema = DFSchema::try_from(Arc::clone(&schema)).map_err(from_datafusion)?;
-        let Strict { condition, has_bad_text } =
-            strict(filter.clone(), &df_schema).map_err(from_datafusion)?;
-        let physical = |expr: DfExpr| physical_expr(&expr, &df_schema).map_err(from_datafusion);
-        let (verdict, has_bad_text) = (physical(condition)?, has_bad_text.map(physical).transpose()?);
-        Ok(Self { inputs: used, schema, verdict, has_bad_text })
+        let test = |filter: DfExpr| -> Result<Test> {
+            let places = used.iter().zip(schema.fields()).enumerate();
+            let places = places.filter(|(_, (input, field))| {
+                matches!(input, AlertInput::Latest(_)) && reads(&filter, field)
+            });
+            let latest = places.map(|(place, _)| place).collect();
+            let Strict { condition, has_bad_text } = strict(filter, &df_schema).map_err(from_datafusion)?;
+            let physical = |expr: DfExpr| physical_expr(&expr, &df_schema).map_err(from_datafusion);
+            Ok(Test {
+                holds: physical(condition)?,
+                has_bad_text: has_bad_text.map(physical).transpose()?,
+                latest,
+            })
+        };
+        let (raise, clear) = (test(raise)?, clear.map(test).transpose()?);
+        Ok(Self { inputs: used, schema, raise, clear })
     }
 
     /// What it reads, in the order of [`Self::batch`].
@@ -100,21 +161,55 @@ impl AlertCondition {
         RecordBatch::try_new_with_options(Arc::clone(&self.schema), arrays, &options).map_err(Error::internal)
     }
 
-    /// The verdict on each row. It is NULL where the evaluation fails, and false where only a missing value makes it NULL.
-    pub fn verdicts(&self, batch: &RecordBatch) -> Result<BooleanArray> {
-        let verdicts = booleans(&self.verdict, batch)?;
-        if verdicts.null_count() == 0 {
-            return Ok(verdicts);
+    /// The verdict on each row. There is none where the condition fails or is NULL, unless only a missing value makes it so.
+    pub fn verdicts(&self, batch: &RecordBatch) -> Result<Vec<Option<Verdict>>> {
+        let clears = self.clear.as_ref().map(|test| test.evaluate(batch)).transpose()?;
+        let keeps = |row: usize| clears.as_ref().is_some_and(|it| it.is_null(row) || !it.value(row));
+        let verdict = |(row, holds): (usize, Option<bool>)| {
+            Some(match holds? {
+                true => Verdict::Raise,
+                false if keeps(row) => Verdict::Keep,
+                false => Verdict::Clear,
+            })
+        };
+        Ok(self.raise.evaluate(batch)?.iter().enumerate().map(verdict).collect())
+    }
+}
+
+impl Test {
+    /// It is NULL where the evaluation fails, and false where only a missing value makes it NULL.
+    fn evaluate(&self, batch: &RecordBatch) -> Result<BooleanArray> {
+        let results = booleans(&self.holds, batch)?;
+        if results.null_count() == 0 {
+            return Ok(results);
         }
         let has_bad_text = self.has_bad_text.as_ref().map(|expr| booleans(expr, batch)).transpose()?;
         let lacks_only_values = |row: usize| {
-            let mut columns = self.inputs.iter().zip(batch.columns());
-            columns.any(|(input, array)| matches!(input, AlertInput::Latest(_)) && array.is_null(row))
+            self.latest.iter().filter_map(|place| batch.columns().get(*place)).any(|array| array.is_null(row))
                 && has_bad_text.as_ref().is_none_or(|is_bad| is_bad.is_valid(row) && !is_bad.value(row))
         };
-        let rows = verdicts.iter().enumerate();
-        Ok(rows.map(|(row, verdict)| verdict.or_else(|| lacks_only_values(row).then_some(false))).collect())
+        let rows = results.iter().enumerate();
+        Ok(rows.map(|(row, holds)| holds.or_else(|| lacks_only_values(row).then_some(false))).collect())
     }
+}
+
+/// The end of the statement of an alert's topic. It has both conditions, so that every check of a topic covers them.
+#[must_use]
+pub fn alert_filter(condition: &str, clear: Option<&str>) -> String {
+    format!(" WHERE ({condition}){}", clear.map(|clear| format!(" OR ({clear})")).unwrap_or_default())
+}
+
+/// The column after NO DATA IN.
+fn watched_column(definition: &TopicDefinition) -> Result<Option<ColumnId>> {
+    let Some(name) = definition.alert.as_ref().and_then(|alert| alert.column.as_ref()) else {
+        return Ok(None);
+    };
+    let columns = || definition.columns.iter().filter(|column| !column.is_tag);
+    columns().find(|column| column.name == *name).map(|column| Some(column.id)).ok_or_else(|| {
+        Error::with(Code::InvalidColumn, name)
+            .hint("after NO DATA IN, name a column of the table that is not a tag")
+            .hint_case(name, columns().map(|column| column.name.as_str()))
+    })
 }
 
 fn booleans(expr: &Arc<dyn PhysicalExpr>, batch: &RecordBatch) -> Result<BooleanArray> {

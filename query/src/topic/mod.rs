@@ -11,12 +11,14 @@ mod condition;
 mod failures;
 mod numbers;
 mod query;
+mod result_condition;
 mod standard;
 
 pub use children::ChildFilter;
-pub use condition::{AlertCondition, AlertInput};
+pub use condition::{AlertCondition, AlertInput, Verdict, alert_filter};
 pub use failures::Failures;
 pub use query::CompiledTopic;
+pub use result_condition::ResultCondition;
 
 use std::sync::Arc;
 

@@ -152,8 +152,16 @@ impl CompiledTopic {
         filter: Option<DfExpr>,
         projection: Projection,
     ) -> Result<Self> {
-        let (filter, Projection { output, types, values }) = match definition.alert {
-            Some(_) => (None, alert::projection(&definition, &sources, filter)),
+        let (filter, Projection { output, types, values }) = match &definition.alert {
+            Some(alert) => {
+                let mut needed = Vec::new();
+                // The filter lacks the column of NO DATA, and of two conditions it may be simplified to one.
+                if alert.column.is_some() || alert.clear_condition.is_some() {
+                    let condition = AlertCondition::compile(&definition)?;
+                    needed.extend(condition.inputs().iter().filter_map(|input| input.scanned()));
+                }
+                (None, alert::projection(&definition, &sources, filter, &needed))
+            }
             None => (filter, projection),
         };
         let (columns, input) = required(sources, filter.iter().chain(&values));

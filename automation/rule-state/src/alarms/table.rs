@@ -216,6 +216,7 @@ impl Alarms {
         let now_ns = rules.engine.clock().now_ns();
         let owner = step.raise().and_then(|raise| privacy(&raise.details)).map(|(_, owner)| owner);
         let key = match &step.action {
+            StepAction::Change { raise: Some(raise), .. } if raise.is_late() => None,
             StepAction::Change { .. } => subjects(&step).iter().find_map(|it| self.active.get(it)).copied(),
             StepAction::Announce { id, .. } | StepAction::Summarize { id, .. } => Some(key_of(*id)),
         };

@@ -23,12 +23,15 @@ pub(super) fn visible(metadata: &Metadata, session: &Session, name: &str) -> Res
     })
 }
 
-/// The alert that CREATE OR REPLACE names. To a user who does not see its topic, the name is taken.
+/// The alert that CREATE OR REPLACE names. To a user who does not see it, the name is taken.
 pub(super) fn replaceable(metadata: &Metadata, session: &Session, name: &str) -> Result<Definition> {
-    let privileges = metadata.privileges(&session.user);
-    let topic = privileges.topic(&format!("{TOPIC_PREFIX}{name}")).map_err(|_| exists(name))?;
-    privileges.require_owner(&topic.creator)?;
-    Definition::of(topic).ok_or_else(|| exists(name))
+    let hint = "choose another name; only its owner or root can replace an alert";
+    let found = visible(metadata, session, name).map_err(|_| exists(name).hint(hint))?;
+    metadata
+        .privileges(&session.user)
+        .require_owner(&found.topic.creator)
+        .map_err(|error| error.hint(hint))?;
+    Ok(found)
 }
 
 /// The integration after NOTIFY. READ on the database does not reveal it.

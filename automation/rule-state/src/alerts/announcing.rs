@@ -36,7 +36,7 @@ struct Rest {
     summary: Summary,
     tables: HashSet<String>,
     last: Row,
-    /// Whether the table of `last` has a later alarm that was announced. RAISED and CLEARED must not follow that.
+    /// Whether the table of `last` may have a later alarm that was announced. RAISED and CLEARED must not follow that.
     is_overtaken: bool,
 }
 
@@ -73,7 +73,7 @@ impl Survey {
             Some(Unannounced::History) => {
                 self.has_stale |= is_active;
                 if details.summary.is_none() && alarm.created_ms() > now_ms - SUMMARY_AGE_MAX_MS {
-                    self.rest = Some(Rest::with(self.rest.take(), row));
+                    self.rest = Some(Rest::with(self.rest.take(), row, details.late));
                 }
             }
             _ => {}
@@ -82,7 +82,7 @@ impl Survey {
 }
 
 impl Rest {
-    fn with(rest: Option<Self>, last: Row) -> Self {
+    fn with(rest: Option<Self>, last: Row, is_overtaken: bool) -> Self {
         let alarm = &last.alarm;
         let (mut summary, mut tables) = match rest {
             Some(rest) => (rest.summary, rest.tables),
@@ -94,7 +94,7 @@ impl Rest {
         summary.active += u64::from(alarm.clear_ms.is_none());
         summary.start_ms = summary.start_ms.min(alarm.start_ms);
         summary.end_ms = summary.end_ms.max(alarm.end_ms);
-        Self { summary, tables, last, is_overtaken: false }
+        Self { summary, tables, last, is_overtaken }
     }
 
     /// Whether it is sent as an ordinary alarm.

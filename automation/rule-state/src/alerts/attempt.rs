@@ -14,6 +14,7 @@ use super::cover::Need;
 use super::cursors::{Cursor, Cursors};
 use super::evaluator::Evaluator;
 use super::feed::{Chunk, log_ends};
+use super::late::LateRanges;
 use super::machine::LastAlarm;
 use super::outages::Outages;
 use super::output::{Output, Snapshot};
@@ -138,6 +139,11 @@ impl Attempt {
 
     pub const fn has_table(&self) -> bool {
         self.dropped_columns.is_some()
+    }
+
+    /// See [`Evaluator::take_late`].
+    pub fn take_late(&mut self) -> LateRanges {
+        self.evaluator.take_late()
     }
 
     pub const fn is_paused(&self) -> bool {

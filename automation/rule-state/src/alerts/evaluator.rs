@@ -14,16 +14,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray, UInt64Array, new_null_array};
+use arrow::array::{Array as _, ArrayRef, Int64Array, RecordBatch, StringArray, UInt64Array, new_null_array};
 use arrow::compute::take;
+use arrow::datatypes::DataType as Arrow;
 use model::alert::{Alert, HoldKind};
 use model::{ColumnId, Error, Precision, Result, TableSchema, Value, Version, VgroupId, Zone};
 use query::source::ScanColumn;
-use query::topic::{AlertCondition, AlertInput, TopicDefinition, TopicTable};
+use query::topic::{AlertCondition, AlertInput, TopicDefinition, TopicTable, Verdict};
 use text::json::{Encoder, Object, Time};
 
 use super::checkpoint::{Checkpoint, Extension};
-use super::latest::{Latest, array_of};
+use super::late::{LateRange, LateRanges};
+use super::latest::{Latest, Reading, array_of};
 use super::machine::{AHEAD_MAX_NS, LastAlarm, Machine, Row, Rule, Uptime, forget_verdicts};
 use super::rows::Rows;
 use super::transition::{Position, Transition};
@@ -44,6 +46,7 @@ pub(super) struct Evaluator {
     condition: AlertCondition,
     latest: Latest,
     machine: Machine,
+    late: LateRanges,
     outages: Vec<Range<i64>>,
     /// Set if values are missing that stored rows up to this time may have.
     seed_until_ns: Option<i64>,
@@ -113,6 +116,7 @@ impl Evaluator {
             definition: definition.clone(),
             time: time.id,
             condition,
+            late: LateRanges::default(),
             latest,
             outages: Vec::new(),
             seed_until_ns,
@@ -135,7 +139,7 @@ impl Evaluator {
     /// The data columns and tags that [`Rows`] must have, besides names and timestamps.
     pub fn required(&self) -> Vec<ScanColumn> {
         let mut required = Vec::new();
-        for column in self.condition.inputs().iter().filter_map(|input| scanned(*input)) {
+        for column in self.condition.inputs().iter().filter_map(|input| input.scanned()) {
             if ![ScanColumn::Tbname, ScanColumn::Column(self.time)].contains(&column)
                 && !required.contains(&column)
             {
@@ -152,45 +156,75 @@ impl Evaluator {
             move |column: ScanColumn| if column == time { Some(&rows.time) } else { rows.column(column) };
         let (definition, alert) = (&self.definition, &self.alert);
         let mut runs = rows.runs(&versions)?.iter().filter(|run| reads(definition, alert, &run.table));
+        let (all_runs, ignored_rows) = (runs.clone(), self.latest.ignored_rows);
         let (readings, columns) =
             self.latest.take(rows, &mut runs, &|id| written(ScanColumn::Column(id)), precision)?;
+        let mut late = Vec::new();
+        if self.latest.ignored_rows > ignored_rows && !alert.is_no_data() && !self.is_paused() {
+            let taken = BTreeSet::from_iter(readings.iter().map(|it| it.row));
+            for run in all_runs {
+                let rows = rows.of(run)?.filter(|(row, _)| !taken.contains(row));
+                late.extend(rows.map(|(row, ticks)| Reading { run, index: 0, row, ticks }));
+            }
+        }
         if readings.is_empty() {
-            return Ok(());
+            return self.note_late(late, &written);
         }
         let batch = self.condition.batch(readings.len(), &mut |input, to| match input {
             AlertInput::Latest(id) => {
                 let column = columns.iter().find(|column| column.id == id);
                 column.ok_or_else(|| Error::internal("an alert keeps no value of a column"))?.array(to)
             }
-            AlertInput::Row(column) => match written(column) {
-                Some(array) => {
-                    let indices = UInt64Array::from_iter_values(readings.iter().map(|it| it.row as u64));
-                    take(array.as_ref(), &indices, None).map_err(Error::internal)
-                }
-                None => Ok(new_null_array(to, readings.len())),
-            },
-            AlertInput::Now => {
-                let times = readings.iter().map(|it| precision.ticks_from_ns(it.run.received_ns));
-                Ok(Arc::new(Int64Array::from_iter_values(times)) as ArrayRef)
-            }
+            AlertInput::Row(_) | AlertInput::Now => own_values(input, to, &readings, &written, precision),
         })?;
         let (verdicts, condition) = (self.condition.verdicts(&batch)?, &self.condition);
-        for (place, (reading, verdict)) in readings.iter().zip(verdicts.iter()).enumerate() {
+        for (place, (reading, verdict)) in readings.iter().zip(verdicts).enumerate() {
             let (run, ticks) = (reading.run, reading.ticks);
             let position = Position::new(run.version, if alert.is_no_data() { 0 } else { reading.index });
             let row = Row { table: &run.table, ticks, position, received_ns: run.received_ns };
             if alert.is_no_data() {
                 let is_last = readings.get(place + 1).is_none_or(|next| !std::ptr::eq(next.run, run));
-                if is_last && verdict == Some(true) {
+                if is_last && verdict == Some(Verdict::Raise) {
                     self.machine.hear(row);
                 }
-            } else if let Some(holds) = verdict {
-                self.machine.read(row, holds, &|| encode(definition, condition, &batch, place));
+            } else if let Some(verdict) = verdict {
+                self.machine.read(row, verdict, &|| encode(definition, condition, &batch, place));
             } else {
                 self.latest.ignored_rows += 1;
             }
         }
+        self.note_late(late, &written)
+    }
+
+    /// Notes those of `rows` that are late, which is all that have a value. Only one that lacks another value, or whose own
+    /// values make the condition true, can belong to an alarm.
+    fn note_late(&mut self, mut rows: Vec<Reading<'_>>, written: &Columns<'_, '_>) -> Result<()> {
+        let values = |row: usize| {
+            let arrays = self.latest.columns().iter().filter_map(|id| written(ScanColumn::Column(*id)));
+            arrays.filter(|array| array.is_valid(row)).count()
+        };
+        rows.retain(|it| values(it.row) > 0);
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let precision = self.definition.precision;
+        let batch = self
+            .condition
+            .batch(rows.len(), &mut |input, to| own_values(input, to, &rows, written, precision))?;
+        for (Reading { run, row, ticks, .. }, verdict) in
+            rows.into_iter().zip(self.condition.verdicts(&batch)?)
+        {
+            let may_raise = verdict == Some(Verdict::Raise) || values(row) < self.latest.columns().len();
+            let newest = self.machine.newest_ticks(&run.table).map_or(ticks, |newest| newest.max(ticks));
+            self.late
+                .add(&run.table, LateRange { first: ticks, last: ticks, newest, may_raise, failures: 0 });
+        }
         Ok(())
+    }
+
+    /// The late rows since the last call. They must be checked before the next checkpoint.
+    pub fn take_late(&mut self) -> LateRanges {
+        std::mem::take(&mut self.late)
     }
 
     /// Whether [`Self::set_table`] and [`Self::set_tables`] need tags.
@@ -473,7 +507,7 @@ impl Evaluator {
             }
         })?;
         let verdicts = self.condition.verdicts(&batch)?;
-        let passed = names.zip(verdicts.iter()).filter(|(_, verdict)| *verdict == Some(true));
+        let passed = names.zip(verdicts).filter(|(_, verdict)| *verdict == Some(Verdict::Raise));
         Ok(passed.map(|(name, _)| name).filter(is_read).collect())
     }
 }
@@ -481,17 +515,29 @@ impl Evaluator {
 /// The name and the tags of a table.
 type Tagged<'a> = (&'a str, &'a [(ColumnId, Value)]);
 
+/// Gives the values that were written to a column or tag.
+type Columns<'a, 'b> = dyn Fn(ScanColumn) -> Option<&'a ArrayRef> + 'b;
+
+/// The values of `input` that `rows` have themselves.
+fn own_values(
+    input: AlertInput,
+    to: &Arrow,
+    rows: &[Reading<'_>],
+    written: &Columns<'_, '_>,
+    precision: Precision,
+) -> Result<ArrayRef> {
+    let Some(column) = input.scanned() else {
+        let times = rows.iter().map(|it| precision.ticks_from_ns(it.run.received_ns));
+        return Ok(Arc::new(Int64Array::from_iter_values(times)));
+    };
+    let Some(array) = written(column) else { return Ok(new_null_array(to, rows.len())) };
+    let indices = UInt64Array::from_iter_values(rows.iter().map(|it| it.row as u64));
+    take(array.as_ref(), &indices, None).map_err(Error::internal)
+}
+
 /// Whether the alert is on `table`, which belongs to its relation.
 fn reads(definition: &TopicDefinition, alert: &Alert, table: &str) -> bool {
     definition.kind == TopicTable::Stable || alert.table == table
-}
-
-const fn scanned(input: AlertInput) -> Option<ScanColumn> {
-    match input {
-        AlertInput::Latest(id) => Some(ScanColumn::Column(id)),
-        AlertInput::Row(column) => Some(column),
-        AlertInput::Now => None,
-    }
 }
 
 /// The columns whose new values make a row a reading. With the timestamp among them, every row that is not late is one.
@@ -520,7 +566,7 @@ fn encode(
         let place = condition
             .inputs()
             .iter()
-            .position(|input| scanned(*input) == Some(ScanColumn::Column(column.id)));
+            .position(|input| input.scanned() == Some(ScanColumn::Column(column.id)));
         if let Some(array) = place.and_then(|place| batch.columns().get(place))
             && let Ok(write) = ENCODER.column(array, column.data_type, definition.precision)
         {

@@ -31,8 +31,12 @@ pub struct ListedAlert {
     pub database: String,
     /// The super, child or normal table.
     pub table: String,
-    /// `None` for NO DATA and for an alert on a query.
+    /// `None` for NO DATA, and for an alert on a query without WHEN.
     pub condition: Option<String>,
+    /// The condition after CLEAR WHEN.
+    pub clear_condition: Option<String>,
+    /// The column after NO DATA IN.
+    pub column: Option<String>,
     /// The condition after WHERE of NO DATA.
     pub tag_filter: Option<String>,
     /// The hours of NO DATA.
@@ -138,6 +142,8 @@ impl RuleState {
                     database: topic.database_name.clone(),
                     table: alert.table,
                     condition: alert.condition,
+                    clear_condition: alert.clear_condition,
+                    column: alert.column,
                     tag_filter: alert.tag_filter,
                     hours: alert.hours,
                     query: alert.query,
@@ -186,13 +192,22 @@ impl RuleState {
             ("future_rows", Kind::Big),
             ("resumes", Kind::Time),
             ("every", Kind::Text),
+            ("clear_condition", Kind::Text),
         ]);
         for alert in self.list_alerts(session).await? {
             let every = alert.query.as_ref().map(|query| duration_text(query.every_ms));
             let watched = alert.query.is_none().then_some(alert.table);
-            let condition = alert.condition.or(alert.query.map(|query| query.sql)).unwrap_or_else(|| {
-                format!("NO DATA{}", no_data_scope(alert.tag_filter.as_deref(), alert.hours.as_ref()))
-            });
+            let condition = match (alert.condition, alert.query.map(|query| query.sql)) {
+                (Some(condition), Some(sql)) => format!("{condition} AS {sql}"),
+                (Some(text), None) | (None, Some(text)) => text,
+                (None, None) => {
+                    let column = alert.column.map(|column| format!(" IN {column}")).unwrap_or_default();
+                    format!(
+                        "NO DATA{column}{}",
+                        no_data_scope(alert.tag_filter.as_deref(), alert.hours.as_ref())
+                    )
+                }
+            };
             table.push([
                 alert.name.into(),
                 alert.database.into(),
@@ -214,6 +229,7 @@ impl RuleState {
                 alert.future_rows.into(),
                 alert.hold.and_then(|hold| hold.until_ms).map(Cell::TimeMs).into(),
                 every.into(),
+                alert.clear_condition.into(),
             ]);
         }
         table.relation("rules")

@@ -252,6 +252,7 @@ impl Member {
             output.hasten_checkpoint();
         }
         output.set_paused(attempt.is_paused());
+        output.push_late(attempt.take_late());
         let is_last = self.phase == Phase::Stopping;
         let may_save = attempt.has_table() && !attempt.needs_refresh() && (is_last || output.is_settled());
         let due = if may_save { output.checkpoint_due(&attempt.cursors, turn.now) } else { None };

@@ -13,6 +13,7 @@
 //! - `checkpoint` stores an alert's state, and `raising` reads and changes its alarms.
 //! - `publisher` stores each `transition`. History waits in its `backlog`, and `announcing` reports it after `settling`.
 //!   `recency` tells which of it is a table's present state.
+//! - `recheck` finds the alarms that `late` rows have hidden, with a `replay` of the stored rows.
 //! - `activity_events` tells the queue Main when a table falls silent or is back.
 //! - `evaluator` turns `rows` into transitions, and `seed` gives it the stored values that are not `unread`. `latest` has
 //!   each column's latest value, and `recall` finds one in the WAL if storage no longer has it.
@@ -32,6 +33,7 @@ mod definition;
 mod evaluator;
 mod feed;
 mod lanes;
+mod late;
 mod latest;
 mod listing;
 mod machine;
@@ -44,7 +46,9 @@ mod query;
 mod raising;
 mod recall;
 mod recency;
+mod recheck;
 mod reload;
+mod replay;
 mod rows;
 mod run;
 mod seed;

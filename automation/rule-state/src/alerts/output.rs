@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::activity_events::ActivitySender;
 use super::cursors::Cursors;
+use super::late::LateRanges;
 use super::publisher::Publisher;
 use super::task::Task;
 use super::transition::Transition;
@@ -82,6 +83,11 @@ impl Output {
         self.publisher.set_paused(is_paused);
     }
 
+    /// See [`Publisher::push_late`].
+    pub fn push_late(&mut self, ranges: LateRanges) {
+        self.publisher.push_late(ranges);
+    }
+
     pub fn is_settled(&self) -> bool {
         self.publisher.is_settled()
     }
@@ -120,6 +126,9 @@ impl Output {
         is_last: bool,
     ) -> Result<()> {
         self.publisher.push(transitions);
+        if snapshot.is_some() {
+            self.publisher.hasten_rechecks();
+        }
         while self.next_timer_ns().is_some_and(|ns| ns <= self.task.rules.engine.clock().now_ns()) {
             self.task.confirm(self.term).await?;
             self.publisher.step(self.activity.as_mut()).await?;

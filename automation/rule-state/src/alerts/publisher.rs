@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use model::alert::HoldKind;
-use model::{Clock as _, Error, Precision, Result};
+use model::{Clock as _, Error, Feature, Precision, Result};
 
 use super::activity_events::ActivitySender;
 use super::backlog::{Backlog, waves};
 use super::definition::Definition;
+use super::late::LateRanges;
 use super::raising::lacks_write;
+use super::recheck::Rechecks;
 use super::settling::Settling;
 use super::transition::Transition;
 use crate::alarms::NS_PER_MS;
@@ -29,6 +31,7 @@ pub(super) struct Publisher {
     definition: Arc<Definition>,
     live: Vec<Transition>,
     backlog: Backlog,
+    rechecks: Rechecks,
     settling: Settling,
     /// Whether an alarm may wait for the end of a silence.
     has_silenced: bool,
@@ -54,6 +57,7 @@ impl Publisher {
             definition,
             live: Vec::new(),
             backlog: Backlog::default(),
+            rechecks: Rechecks::default(),
             settling,
             has_silenced,
             recheck_ms,
@@ -79,9 +83,21 @@ impl Publisher {
         }
     }
 
+    /// Takes late rows, whose alarms it stores once no more of them come.
+    pub fn push_late(&mut self, ranges: LateRanges) {
+        if !ranges.0.is_empty() && self.rules.engine.metadata().level().has(Feature::LateAlarms) {
+            self.rechecks.add(ranges, now_ms(&self.rules));
+        }
+    }
+
+    /// Ends the wait for more late rows. A checkpoint does not store them.
+    pub fn hasten_rechecks(&mut self) {
+        self.rechecks.release(i64::MAX);
+    }
+
     /// Whether every transition is stored. Only then may the alert store a checkpoint.
     pub fn is_settled(&self) -> bool {
-        self.live.is_empty() && self.backlog.len() == 0
+        self.live.is_empty() && self.backlog.len() == 0 && !self.rechecks.has_due()
     }
 
     /// When [`Self::step`] next has work. It is in the past while transitions wait.
@@ -89,13 +105,18 @@ impl Publisher {
         if !self.is_settled() {
             return Some(0);
         }
+        let due_ms = self.rechecks.next_ms().into_iter().chain(self.next_announcement_ms()).min()?;
+        Some(due_ms.saturating_mul(NS_PER_MS))
+    }
+
+    fn next_announcement_ms(&self) -> Option<i64> {
         if self.is_paused {
             return None;
         }
         let timers = [self.has_silenced.then_some(0), self.settling.next_ms(), self.recheck_ms];
         let due_ms = timers.into_iter().flatten().min()?;
         let held_ms = self.definition.alert.hold.map_or(Some(0), |hold| hold.until_ms)?;
-        Some(due_ms.max(held_ms).saturating_mul(NS_PER_MS))
+        Some(due_ms.max(held_ms))
     }
 
     /// Stores the live transitions and a bounded part of history, and announces what is due. It does no I/O before
@@ -107,15 +128,23 @@ impl Publisher {
         // After a crash, only the event of a table's last change can be recovered.
         for wave in if activity.is_some() { waves(live) } else { vec![live] } {
             for chunk in wave.chunks(LIVE_MAX) {
-                self.store(chunk).await?;
+                self.store(chunk, false).await?;
                 if let Some(activity) = &mut activity {
                     activity.follow(chunk).await;
                 }
             }
         }
         self.store_history().await?;
+        self.rechecks.release(now_ms(&self.rules));
+        if self.rechecks.has_due() && self.backlog.len() == 0 {
+            let missed = Box::pin(self.rechecks.step(&self.rules, &self.definition)).await?;
+            // The size is even, so each raise is stored with its clear.
+            for chunk in missed.chunks(LIVE_MAX) {
+                self.store(chunk, true).await?;
+            }
+        }
         let now_ms = now_ms(&self.rules);
-        if self.is_settled() && self.next_timer_ns().is_some_and(|ns| ns / NS_PER_MS <= now_ms) {
+        if self.is_settled() && self.next_announcement_ms().is_some_and(|due_ms| due_ms <= now_ms) {
             self.announce(now_ms).await?;
         }
         Ok(())
@@ -129,7 +158,7 @@ impl Publisher {
             let permits = rules.history_permits.acquire_many(u32::try_from(count).map_err(Error::internal)?);
             let _permits = permits.await.map_err(Error::internal)?;
             let transitions = self.backlog.take(count);
-            self.store(&transitions).await?;
+            self.store(&transitions, false).await?;
             if self.backlog.len() <= BACKLOG_MAX {
                 break;
             }
@@ -137,12 +166,12 @@ impl Publisher {
         Ok(())
     }
 
-    async fn store(&mut self, transitions: &[Transition]) -> Result<()> {
+    async fn store(&mut self, transitions: &[Transition], are_late: bool) -> Result<()> {
         let hold = self.definition.alert.hold_at(now_ms(&self.rules));
         let is_silenced = hold.is_some_and(|hold| hold.kind == HoldKind::Silenced);
-        self.rules.store_transitions(&self.definition, transitions, is_silenced).await?;
+        self.rules.store_transitions(&self.definition, transitions, is_silenced, are_late).await?;
         self.has_silenced |= is_silenced;
-        if transitions.iter().any(Transition::is_history) {
+        if are_late || transitions.iter().any(Transition::is_history) {
             self.settling.note_change(now_ms(&self.rules));
         }
         Ok(())

@@ -22,12 +22,13 @@ const TEXT_CHARS_MAX: usize = 1_000;
 const CONDITION_CHARS_MAX: usize = 2_100;
 
 impl RuleState {
-    /// Stores transitions in order. The alarms of a silence and of history are unannounced.
+    /// Stores transitions in order. The alarms of a silence, of history and of late rows are unannounced.
     pub(super) async fn store_transitions(
         &self,
         definition: &Definition,
         transitions: &[Transition],
         is_silenced: bool,
+        are_late: bool,
     ) -> Result<()> {
         let (database, alert) = (definition.topic.database, &definition.alert);
         let catalog = self.engine.cache().catalog();
@@ -47,7 +48,7 @@ impl RuleState {
                 // The end of a silence must not announce a backfill.
                 let unannounced = match is_silenced && transition.age_ms <= DAY_MS {
                     true => Some(Unannounced::Silenced),
-                    false => transition.is_history().then_some(Unannounced::History),
+                    false => (are_late || transition.is_history()).then_some(Unannounced::History),
                 };
                 let tags = transition.tags.as_ref().or(tags.get(&*transition.table));
                 let details = Details {
@@ -58,6 +59,7 @@ impl RuleState {
                     alert_id: alert.id,
                     notify: alert.notify.filter(|_| unannounced.is_none()).map(|id| id.to_string()),
                     unannounced,
+                    late: are_late,
                     private_to: is_private.then(|| alert.owner.clone()),
                     ..Details::default()
                 };
@@ -84,7 +86,7 @@ impl RuleState {
         self.apply_alert_steps(steps, is_private).await
     }
 
-    /// The last alarm of each table, if it is active or was cleared at or after the server's time `since_ns`.
+    /// The last alarm of each table other than those of late rows, if it is active or was cleared at or after the server's time `since_ns`.
     pub(super) async fn last_alarms(
         &self,
         definition: &Definition,
@@ -102,7 +104,8 @@ impl RuleState {
         let mut last = BTreeMap::new();
         self.read_alarms(condition, values, &mut |row| {
             let (alarm, alert) = (row.alarm, definition.alert.id);
-            let Some(details) = Details::parse(&alarm.details).filter(|it| it.alert_id == alert) else {
+            let Some(details) = Details::parse(&alarm.details).filter(|it| it.alert_id == alert && !it.late)
+            else {
                 return;
             };
             let state = match details.clear_stored_ms.or(alarm.clear_ms) {

@@ -48,6 +48,9 @@ impl RuleState {
             if old.topic.database_name != new.database || !is_same_source(&before, &after) {
                 return Ok(Replaced::NeedsDrop { cause: "it now reads another table or database" });
             }
+            if strands_alarms(&before, &after) {
+                return Ok(Replaced::NeedsDrop { cause: "its key has changed" });
+            }
             if old.pause(&metadata).is_none() && is_same(&before, after) {
                 return Ok(Replaced::Same);
             }
@@ -183,6 +186,12 @@ fn is_same_source(old: &TopicDefinition, new: &TopicDefinition) -> bool {
         topic.alert.as_ref().filter(|alert| alert.query.is_none()).map(|_| (topic.relation, topic.child))
     };
     table(old) == table(new)
+}
+
+/// Whether `new` holds the alarms of keys that it does not return, and can never return those of `old`.
+fn strands_alarms(old: &TopicDefinition, new: &TopicDefinition) -> bool {
+    let key = |topic: &TopicDefinition| Some(topic.alert.as_ref()?.query.as_ref()?.key.clone());
+    new.alert.as_ref().is_some_and(|alert| alert.clear_condition.is_some()) && key(old) != key(new)
 }
 
 fn is_same(old: &TopicDefinition, new: TopicDefinition) -> bool {

@@ -14,12 +14,16 @@ pub(super) fn create_sql(definition: &Definition, notified: Option<&Integration>
         let key = Vec::from_iter(query.key.iter().map(|name| quote(name)));
         clauses.push(format!("EVERY {}", duration_text(query.every_ms)));
         clauses.extend((!key.is_empty()).then(|| format!("KEY ({})", key.join(", "))));
-        clauses.extend((alert.duration_ms > 0).then(|| format!("FOR {}", duration_text(alert.duration_ms))));
     } else {
-        let (database, table) = (quote(&definition.topic.database_name), quote(&alert.table));
-        let scope = no_data_scope(alert.tag_filter.as_deref(), alert.hours.as_ref());
-        clauses.push(format!("ON {database}.{table} WHEN {}{scope}", alert.when()));
+        clauses.push(format!("ON {}.{}", quote(&definition.topic.database_name), quote(&alert.table)));
     }
+    clauses.extend(alert.condition.as_ref().map(|condition| format!("WHEN {condition}")));
+    clauses.extend(alert.is_no_data().then(|| "WHEN NO DATA".to_owned()));
+    clauses.extend(alert.column.as_ref().map(|column| format!("IN {}", quote(column))));
+    let scope = no_data_scope(alert.tag_filter.as_deref(), alert.hours.as_ref());
+    clauses
+        .extend((alert.duration_ms > 0).then(|| format!("FOR {}{scope}", duration_text(alert.duration_ms))));
+    clauses.extend(alert.clear_condition.as_ref().map(|condition| format!("CLEAR WHEN {condition}")));
     clauses.push(format!("SEVERITY {}", alert.severity.name()));
     clauses.extend(notified.map(|integration| format!("NOTIFY {}", quote(&integration.name))));
     clauses.extend(alert.sends_activity.then(|| "WITH ACTIVITY EVENTS".to_owned()));

@@ -6,7 +6,7 @@ use mnode::{DropTopicSpec, Executors, Metadata, TopicSpec};
 use model::alert::{ALERTS_MAX, Alert, Hours, TOPIC_PREFIX, name_of_topic};
 use model::integration::{Integration, IntegrationId};
 use model::rules::Severity;
-use model::{Code, Error, Result, Zone};
+use model::{Code, Error, Feature, Result, Zone};
 use query::ast::{AlertHours, CreateAlert};
 use routing::MetadataChange;
 use system_logs::ALARMS;
@@ -42,7 +42,7 @@ impl RuleState {
             return Err(exists(name));
         }
         let alert = new_alert(&metadata, session, cx, create)?;
-        let (mut spec, exposure) = match create.query {
+        let (mut spec, advice) = match create.query {
             Some(_) => self.compile_query_alert(session, cx, create, alert).await?,
             None => (self.engine.compile_alert(session, cx, create, alert).await?, None),
         };
@@ -70,7 +70,7 @@ impl RuleState {
                         "alert {name} has this definition already, nothing was changed"
                     )));
                 }
-                Replaced::InPlace => return Ok(lines([exposure, self.delivery_note(create).await])),
+                Replaced::InPlace => return Ok(lines([advice, self.delivery_note(create).await])),
                 Replaced::NeedsDrop { cause } => {
                     check_room(&metadata, session, &spec)?;
                     cleared = Some(format!("the alarms of alert {name} were cleared, because {cause}"));
@@ -91,7 +91,7 @@ impl RuleState {
             Err(error) if error.code() == Code::TopicExists => Err(exists(name)),
             Err(error) if replaces => Err(error.about("(the old alert is dropped: repeat the statement)")),
             Err(error) => Err(error),
-            Ok(()) => Ok(lines([cleared, exposure, self.delivery_note(create).await])),
+            Ok(()) => Ok(lines([cleared, advice, self.delivery_note(create).await])),
         }
     }
 
@@ -186,7 +186,13 @@ fn new_alert(
     cx: &StatementContext,
     create: &CreateAlert,
 ) -> Result<Alert> {
-    if create.condition.iter().chain(&create.tag_filter).any(|text| text.len() > CONDITION_BYTES_MAX) {
+    let [clear_condition, column] =
+        [&create.clear_condition, &create.column].map(|it| it.clone().map(|(text, _)| text));
+    if clear_condition.is_some() || column.is_some() {
+        metadata.level().require(Feature::AlertClauses)?;
+    }
+    let texts = [&create.condition, &clear_condition, &create.tag_filter];
+    if texts.into_iter().flatten().any(|text| text.len() > CONDITION_BYTES_MAX) {
         let text = format!("the condition of an alert has at most {CONDITION_BYTES_MAX} bytes");
         return Err(Error::text(Code::RuleLimit, text).hint("divide it among several alerts"));
     }
@@ -195,6 +201,8 @@ fn new_alert(
         owner: session.user.to_string(),
         table: String::new(),
         condition: create.condition.clone(),
+        clear_condition,
+        column,
         duration_ms: create.duration_ms,
         severity: create.severity.unwrap_or(Severity::Major),
         notify: create.notify.as_deref().map(|name| notified(metadata, session, name)).transpose()?,

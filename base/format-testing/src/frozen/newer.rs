@@ -5,6 +5,8 @@ use model::Feature;
 /// The variants that were appended to a postcard enum, and the optional fields that were added to a JSON object, as
 /// `Type::Name`. Each has the feature that its sender asks for.
 pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
+    ("Alert::clear_condition", Some(Feature::AlertClauses)),
+    ("Alert::column", Some(Feature::AlertClauses)),
     ("Call::ChildrenByDigest", Some(Feature::TagDigests)),
     ("Call::IntactFrom", Some(Feature::LossCalls)),
     ("Call::DropLosses", Some(Feature::LossCalls)),

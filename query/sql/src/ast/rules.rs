@@ -52,13 +52,17 @@ pub struct CreateAlert {
     /// EVERY .. AS
     pub query: Option<AlertSelect>,
     /// The text after WHEN, in the session's SQL mode. Its parentheses are balanced, but it is not parsed yet. `None` for NO
-    /// DATA and for an alert on a query.
+    /// DATA. An alert on a query has one exactly if it has a `clear_condition`.
     pub condition: Option<String>,
+    /// The text after CLEAR WHEN, kept like a condition, and where it begins.
+    pub clear_condition: Option<(String, At)>,
+    /// The name after NO DATA IN, and where it is.
+    pub column: Option<(String, At)>,
     /// The text after WHERE, kept like a condition. Only NO DATA has it.
     pub tag_filter: Option<String>,
     /// BETWEEN. Only NO DATA has it.
     pub hours: Option<AlertHours>,
-    /// Where the condition, the tag filter or the query begins.
+    /// Where the condition or the tag filter begins.
     pub condition_at: At,
     /// FOR, or 0. NO DATA always has one.
     pub duration_ms: u64,
@@ -75,6 +79,8 @@ pub struct CreateAlert {
 pub struct AlertSelect {
     /// The text after AS, in the session's SQL mode. It is not parsed yet.
     pub sql: String,
+    /// Where it begins.
+    pub sql_at: At,
     /// EVERY. At least a second.
     pub every_ms: u64,
     /// The distinct names after KEY.

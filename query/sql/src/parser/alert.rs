@@ -10,11 +10,11 @@ use super::{NameKind, Parser};
 use crate::ast::{AlertHours, AlertSelect, At, CreateAlert, HoldEnd, RuleStatement};
 use crate::lexer::{Token, TokenKind};
 
-const USAGE: &str =
-    "write CREATE ALERT name ON table WHEN condition [FOR 5m] [SEVERITY MAJOR] [NOTIFY integration]";
-const QUERY_USAGE: &str = "write CREATE ALERT name EVERY 1m [KEY (column, ..)] [FOR 5m] [SEVERITY MAJOR] [NOTIFY integration] AS SELECT ..";
+const USAGE: &str = "write CREATE ALERT name ON table WHEN condition [FOR 5m] [CLEAR WHEN condition] [SEVERITY MAJOR] [NOTIFY integration]";
+const QUERY_USAGE: &str = "write CREATE ALERT name EVERY 1m [KEY (column, ..)] [WHEN condition CLEAR WHEN condition] [FOR 5m] [SEVERITY MAJOR] [NOTIFY integration] AS SELECT ..";
 const HOURS_USAGE: &str = "write BETWEEN '08:00' AND '18:00' [TIME ZONE 'Europe/Madrid']";
 const ACTIVITY_EVENTS: &[&str] = &["WITH", "ACTIVITY", "EVENTS"];
+const CLEAR_WHEN: &[&str] = &["CLEAR", "WHEN"];
 const DURATION_MS_MAX: u64 = 366 * 86_400_000;
 const EVERY_MS_MIN: u64 = 1_000;
 const DAY_MINUTES: u16 = 1_440;
@@ -98,6 +98,8 @@ impl Parser<'_> {
             table: None,
             query: None,
             condition: None,
+            clear_condition: None,
+            column: None,
             tag_filter: None,
             hours: None,
             condition_at: At(None),
@@ -128,6 +130,12 @@ impl Parser<'_> {
                 if !self.take_words(&["NO", "DATA"]) {
                     let usage = "write a condition, as in WHEN temperature > 30, or WHEN NO DATA";
                     alert.condition = Some(self.alert_condition(usage, |_| false)?);
+                } else if self.take_word("IN") {
+                    let (at, usage) = (self.spot(self.peek()), "write NO DATA IN temperature FOR 10m");
+                    if self.at_word("FOR") {
+                        return Err(self.unexpected().hint(usage));
+                    }
+                    alert.column = Some((self.alert_column().map_err(|error| error.hint(usage))?, at));
                 }
             } else if is_no_data && alert.tag_filter.is_none() && self.take_word("WHERE") {
                 alert.condition_at = self.spot(self.peek());
@@ -138,7 +146,11 @@ impl Parser<'_> {
             } else if activity.is_none() && self.at_words(ACTIVITY_EVENTS) {
                 activity = Some(self.peek());
                 alert.sends_activity = self.take_words(ACTIVITY_EVENTS);
-            } else if !self.take_alert_option(alert)? {
+            } else if is_no_data && self.at_words(CLEAR_WHEN) {
+                return Err(self
+                    .unexpected()
+                    .hint("NO DATA takes no CLEAR WHEN; the next row clears its alarm"));
+            } else if !self.take_alert_option(alert, |_| false)? {
                 break;
             }
         }
@@ -171,57 +183,76 @@ impl Parser<'_> {
             return Err(self.placed_at(error, token));
         }
         let (mut key, mut key_at) = (Vec::new(), At(None));
+        let ends: fn(&Self) -> bool = |parser| parser.at_word("KEY") || parser.at_word("AS");
+        let usage = "write both conditions on the result's columns, as in WHEN mean > 8 CLEAR WHEN mean < 6";
         loop {
             if key.is_empty() && self.take_word("KEY") {
                 key_at = self.spot(self.peek());
                 key = self.alert_key()?;
-            } else if !self.take_alert_option(alert)? {
+            } else if alert.condition.is_none() && self.take_word("WHEN") {
+                alert.condition_at = self.spot(self.peek());
+                alert.condition = Some(self.alert_condition(usage, ends)?);
+            } else if !self.take_alert_option(alert, ends)? {
                 break;
             }
+        }
+        if alert.clear_condition.is_none() && (alert.condition.is_some() || self.at_words(CLEAR_WHEN)) {
+            return Err(self.unexpected().hint(usage));
         }
         self.expect_words(&["AS"], QUERY_USAGE)?;
         if !self.at_query() {
             return Err(self.unexpected().hint("write a SELECT that returns a row for each alarm"));
         }
         let start = self.peek();
-        alert.condition_at = self.spot(start);
+        let sql_at = self.spot(start);
         while !self.at_alert_end() {
             if self.at(TokenKind::Placeholder) {
                 return Err(self.unexpected());
             }
             self.bump();
         }
-        alert.query =
-            Some(AlertSelect { sql: self.source_from(start.start).to_owned(), every_ms, key, key_at });
+        alert.query = Some(AlertSelect {
+            sql: self.source_from(start.start).to_owned(),
+            sql_at,
+            every_ms,
+            key,
+            key_at,
+        });
         Ok(())
     }
 
-    /// Takes a clause that every kind of alert has, unless `alert` has it already.
-    fn take_alert_option(&mut self, alert: &mut CreateAlert) -> Result<bool> {
+    /// Takes a clause that alerts on tables and on queries have, unless `alert` has it already. `ends` ends a condition.
+    fn take_alert_option(&mut self, alert: &mut CreateAlert, ends: fn(&Self) -> bool) -> Result<bool> {
         if alert.duration_ms == 0 && self.take_word("FOR") {
             alert.duration_ms = self.alert_duration_ms("FOR")?;
         } else if alert.severity.is_none() && self.take_word("SEVERITY") {
             alert.severity = Some(self.alert_severity()?);
         } else if alert.notify.is_none() && self.take_word("NOTIFY") {
             alert.notify = Some(self.integration_name()?);
+        } else if alert.condition.is_some() && alert.clear_condition.is_none() && self.take_words(CLEAR_WHEN)
+        {
+            let (at, usage) =
+                (self.spot(self.peek()), "write a condition, as in CLEAR WHEN temperature < 28");
+            alert.clear_condition = Some((self.alert_condition(usage, ends)?, at));
         } else {
             return Ok(false);
         }
         Ok(true)
     }
 
-    /// A result column can be named by a reserved word, such as `tbname`.
+    /// A column can be named by a reserved word, such as `tbname`.
+    fn alert_column(&mut self) -> Result<String> {
+        if self.at(TokenKind::Word) {
+            let token = self.bump();
+            return Ok(self.name_of(token));
+        }
+        self.name(NameKind::Column)
+    }
+
     fn alert_key(&mut self) -> Result<Vec<String>> {
         let start = self.peek();
-        let column = |parser: &mut Self| {
-            if parser.at(TokenKind::Word) {
-                let token = parser.bump();
-                return Ok(parser.name_of(token));
-            }
-            parser.name(NameKind::Column)
-        };
         let key = self
-            .in_parentheses(|parser| parser.comma_separated(column))
+            .in_parentheses(|parser| parser.comma_separated(Self::alert_column))
             .map_err(|error| error.hint("name result columns of the query, as in KEY (site, tbname)"))?;
         let mut seen = BTreeSet::new();
         if let Some(name) = key.iter().find(|name| !seen.insert(name.as_str())) {
@@ -278,6 +309,7 @@ impl Parser<'_> {
             let token = self.peek();
             let is_clause = self.at_word("FOR")
                 || self.at_words(ACTIVITY_EVENTS)
+                || (is_after_operand && self.at_words(CLEAR_WHEN))
                 || (is_after_operand && (self.at_word("SEVERITY") || self.at_word("NOTIFY") || ends(self)));
             if depth == 0 && (is_clause || self.at_alert_end()) {
                 break;

@@ -44,6 +44,13 @@ pub(crate) struct Raise {
     pub details: String,
 }
 
+impl Raise {
+    /// Whether it creates an alarm of late rows, beside the active one. Its step also clears that.
+    pub(super) fn is_late(&self) -> bool {
+        self.details.contains("\"late\":true") && Details::parse(&self.details).is_some_and(|it| it.late)
+    }
+}
+
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Clear {
     pub cause: u64,

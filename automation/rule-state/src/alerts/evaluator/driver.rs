@@ -84,6 +84,8 @@ pub fn definition(condition: &str, duration: u64) -> TopicDefinition {
             owner: "root".into(),
             table: "m".into(),
             condition,
+            clear_condition: None,
+            column: None,
             duration_ms: duration * 1_000,
             severity: Severity::Major,
             notify: None,

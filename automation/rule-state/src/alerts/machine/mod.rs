@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use model::Precision;
 use model::cold::ColdSort as _;
+use query::topic::Verdict;
 
 pub(super) use self::phases::Rule;
 use self::phases::{Phases, to_ms};
@@ -110,7 +111,8 @@ impl Machine {
     }
 
     /// Takes a reading on which the condition has a verdict. `values` encodes it.
-    pub fn read(&mut self, row: Row<'_>, holds: bool, values: &dyn Fn() -> String) {
+    pub fn read(&mut self, row: Row<'_>, verdict: Verdict, values: &dyn Fn() -> String) {
+        let holds = verdict == Verdict::Raise;
         let Self { tables, removed, phases, .. } = self;
         let table = match tables.get_mut(row.table) {
             Some(table) => table,
@@ -133,7 +135,11 @@ impl Machine {
             time_ms,
             age_ms,
         };
-        if !holds {
+        if verdict == Verdict::Keep {
+            if matches!(table.phase, Phase::Waiting { .. }) {
+                phases.enter(table, Phase::Normal);
+            }
+        } else if !holds {
             let end_ms = table.detail.start_ms.map_or(time_ms, |start_ms| start_ms.max(time_ms));
             phases.enter(table, Phase::Normal);
             if is_new && table.alarm.is_some() {

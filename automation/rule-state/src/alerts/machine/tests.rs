@@ -8,6 +8,10 @@ use super::*;
 
 const SECOND: i64 = 1_000_000_000;
 
+const fn verdict(holds: bool) -> Verdict {
+    if holds { Verdict::Raise } else { Verdict::Clear }
+}
+
 /// A machine whose timestamps are in milliseconds, with the table `t`. Times are given in seconds.
 struct Driver {
     machine: Machine,
@@ -37,7 +41,7 @@ impl Driver {
 
     fn read(&mut self, ts: i64, received: i64, holds: bool) -> String {
         let row = self.row(ts, received);
-        self.machine.read(row, holds, &String::new);
+        self.machine.read(row, verdict(holds), &String::new);
         self.changes()
     }
 
@@ -170,7 +174,7 @@ fn run(rule: Rule, log: &[Record], crashes: f64, rng: &mut StdRng) -> BTreeMap<S
                 (Position::new(Version(index as u64 + 1), 0), index as i64 * SECOND);
             match *row {
                 Some((ticks, holds)) => {
-                    machine.read(Row { table, ticks, position, received_ns }, holds, &String::new)
+                    machine.read(Row { table, ticks, position, received_ns }, verdict(holds), &String::new)
                 }
                 None => {
                     machine.fire_timers(received_ns);

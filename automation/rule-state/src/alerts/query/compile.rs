@@ -9,12 +9,15 @@ use query::ast::CreateAlert;
 use query::parser::parse_query_in;
 use query::plan::{OutputColumn, Plan, plan};
 use query::source::RelationKind;
-use query::topic::{TopicDefinition, TopicTable};
+use query::topic::{ResultCondition, TopicDefinition, TopicTable};
 use query::zone_text;
 
 use super::rows::position;
 use super::sources::other_databases;
 use crate::service::RuleState;
+
+const ZERO_COUNT: &str = "the query also returns a row where COUNT is 0, so its alarms would be raised at once and never \
+                          clear; add HAVING COUNT(*) > 0";
 
 /// What planning a query has shown.
 struct Planned {
@@ -26,6 +29,7 @@ struct Planned {
     default_key: Vec<String>,
     /// The other databases that it reads.
     others: Vec<String>,
+    counts_zero: bool,
 }
 
 impl RuleState {
@@ -42,14 +46,16 @@ impl RuleState {
         let select = create.query.as_ref().ok_or_else(|| Error::internal("the alert has no query"))?;
         let planned = self.plan_alert_query(session, cx, &select.sql).await.map_err(|error| {
             let within = error.place();
-            error.with_place(create.condition_at.0.map(|whole| within.map_or(whole, |at| at.in_whole(whole))))
+            error.with_place(select.sql_at.0.map(|whole| within.map_or(whole, |at| at.in_whole(whole))))
         })?;
-        let note = (!planned.others.is_empty()).then(|| {
+        let exposure = (!planned.others.is_empty()).then(|| {
             let (database, others) = (&planned.database, planned.others.join(", "));
             format!(
                 "the readers of {database} see the alarms, with any values of {others} that the query returns"
             )
         });
+        let count = (planned.counts_zero && create.condition.is_none()).then(|| ZERO_COUNT.to_owned());
+        let note = count.into_iter().chain(exposure).reduce(|first, second| format!("{first}\n{second}"));
         let key = if select.key.is_empty() { planned.default_key } else { select.key.clone() };
         for name in &key {
             position(&planned.columns, name).map_err(|error| error.or_at(select.key_at.0))?;
@@ -71,6 +77,11 @@ impl RuleState {
             database: cx.database.clone().filter(|_| cx.is_postgres),
             alert: Some(Alert { table: planned.table, query, ..alert }),
         };
+        let raise = create.condition.clone().map(|text| (text, create.condition_at));
+        for (text, at) in raise.iter().chain(&create.clear_condition) {
+            ResultCondition::compile(&definition, &planned.columns, text, None)
+                .map_err(|error| error.about("in the alert's condition").with_place(at.0))?;
+        }
         let spec = TopicSpec {
             name: format!("{TOPIC_PREFIX}{}", create.name),
             if_not_exists: false,
@@ -102,7 +113,15 @@ impl RuleState {
         let planning = async move {
             let plan = plan(&query, &relations, &session)?;
             let (columns, default_key) = (plan.columns().to_vec(), default_key(&plan));
-            Ok(Planned { database, table, precision, columns, default_key, others })
+            Ok(Planned {
+                database,
+                table,
+                precision,
+                columns,
+                default_key,
+                others,
+                counts_zero: plan.counts_zero(),
+            })
         };
         self.engine.on_query_thread(planning).await
     }

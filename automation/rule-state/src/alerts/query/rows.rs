@@ -1,18 +1,19 @@
 //! Reads the result of an alert's query as one row for each key.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::array::ArrayRef;
 use arrow::compute::cast;
 use arrow::record_batch::RecordBatch;
 use model::{Code, Error, Result, Zone};
 use query::plan::OutputColumn;
+use query::topic::{ResultCondition, Verdict};
 use text::json::{ColumnWriter, Encoder, Object};
 
 use super::originator::originator;
 
-/// The most keys in a result.
+/// The most keys that a run raises.
 const KEYS_MAX: usize = 10_000;
 /// A longer reading or longer tags are left out.
 const JSON_BYTES_MAX: usize = 4_096;
@@ -28,20 +29,44 @@ pub(super) struct Row {
     pub reading: String,
 }
 
+/// The keys of a complete run, by originator.
+#[derive(Default)]
+pub(super) struct Returned {
+    /// Those whose alarms should be active.
+    pub raising: BTreeMap<String, Row>,
+    /// Those with an active alarm and a row that meets CLEAR WHEN.
+    pub clearing: BTreeMap<String, Row>,
+}
+
+/// WHEN and CLEAR WHEN in one run.
+pub(super) struct Conditions<'a> {
+    pub compiled: ResultCondition,
+    pub now_ns: i64,
+    /// The keys whose alarms are active.
+    pub active: &'a BTreeSet<String>,
+}
+
 pub(super) struct Rows<'a> {
     columns: Vec<OutputColumn>,
     key: Vec<usize>,
     others: Vec<usize>,
     /// The originator if the key has no columns.
     table: &'a str,
-    by_originator: BTreeMap<String, Row>,
+    /// Without them, each row raises.
+    conditions: Option<Conditions<'a>>,
+    returned: Returned,
 }
 
 impl<'a> Rows<'a> {
-    pub fn new(columns: Vec<OutputColumn>, key: &[String], table: &'a str) -> Result<Self> {
+    pub fn new(
+        columns: Vec<OutputColumn>,
+        key: &[String],
+        table: &'a str,
+        conditions: Option<Conditions<'a>>,
+    ) -> Result<Self> {
         let key = key.iter().map(|name| position(&columns, name)).collect::<Result<Vec<_>>>()?;
         let others = Vec::from_iter((0..columns.len()).filter(|index| !key.contains(index)));
-        Ok(Self { columns, key, others, table, by_originator: BTreeMap::new() })
+        Ok(Self { columns, key, others, table, conditions, returned: Returned::default() })
     }
 
     pub fn add(&mut self, batch: &RecordBatch) -> Result<()> {
@@ -51,17 +76,27 @@ impl<'a> Rows<'a> {
         let key = writers(&KEY_ENCODER, &self.columns, &self.key, &arrays)?;
         let tags = writers(&DETAILS_ENCODER, &self.columns, &self.key, &arrays)?;
         let reading = writers(&DETAILS_ENCODER, &self.columns, &self.others, &arrays)?;
-        for row in 0..batch.num_rows() {
+        let verdicts = match &self.conditions {
+            Some(it) => it.compiled.verdicts(&arrays, batch.num_rows(), it.now_ns)?,
+            None => vec![Some(Verdict::Raise); batch.num_rows()],
+        };
+        for (row, verdict) in verdicts.into_iter().enumerate() {
             let values = Vec::from_iter(key.iter().map(|(_, write)| {
                 let mut json = Vec::new();
                 write(row, &mut json);
                 String::from_utf8_lossy(&json).into_owned()
             }));
             let name = if values.is_empty() { self.table.to_owned() } else { originator(&values) };
-            if let Entry::Vacant(entry) = self.by_originator.entry(name) {
+            let is_active = || self.conditions.as_ref().is_some_and(|it| it.active.contains(&name));
+            let keys = match verdict {
+                Some(Verdict::Raise) => &mut self.returned.raising,
+                Some(Verdict::Clear) if is_active() => &mut self.returned.clearing,
+                _ => continue,
+            };
+            if let Entry::Vacant(entry) = keys.entry(name) {
                 entry.insert(Row { tags: object(&tags, row), reading: object(&reading, row) });
             }
-            if self.by_originator.len() > KEYS_MAX {
+            if self.returned.raising.len() > KEYS_MAX {
                 let text = format!("the result has more than {KEYS_MAX} keys");
                 return Err(Error::text(Code::RuleLimit, text).hint("return fewer rows, or shorten KEY"));
             }
@@ -69,8 +104,8 @@ impl<'a> Rows<'a> {
         Ok(())
     }
 
-    pub fn finish(self) -> BTreeMap<String, Row> {
-        self.by_originator
+    pub fn finish(self) -> Returned {
+        self.returned
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::checkpoint;
 use super::keys::{Change, Keys, Run, Waiting};
-use super::rows::Row;
+use super::rows::Returned;
 use super::schedule::Schedule;
 use super::select::select;
 use crate::alarms::NS_PER_MS;
@@ -102,9 +102,13 @@ impl<'a> Attempt<'a> {
             let due_ns = due_ms.saturating_mul(NS_PER_MS);
             let wake_ns = self.publisher.next_timer_ns().map_or(due_ns, |timer_ns| timer_ns.min(due_ns));
             let is_due = due_ms <= now_ms;
+            if is_due {
+                self.follow_alarms().await?;
+            }
+            let (query, active) = (self.query, self.keys.active());
             let work = async {
                 if is_due {
-                    return Some(fetch(task, self.query).await);
+                    return Some(fetch(task, query, active).await);
                 }
                 let _ = timeout(WAIT_MAX, engine.clock().sleep_until(wake_ns)).await;
                 None
@@ -136,7 +140,9 @@ impl<'a> Attempt<'a> {
         self.follow_alarms().await?;
         let took_ms = i64::try_from(took.as_millis()).unwrap_or(i64::MAX);
         let passed_ms = self.schedule.note_run(time_ms, Some(took_ms));
-        let changes = self.keys.step(Run { time_ms, passed_ms }, &rows);
+        let holds_alarms = self.task.definition.alert.clear_condition.is_some();
+        let clears = |key: &str| !holds_alarms || rows.clearing.contains_key(key);
+        let changes = self.keys.step(Run { time_ms, passed_ms }, &rows.raising, &clears);
         self.publisher.push(changes.into_iter().map(|change| transition(change, &rows, time_ms)).collect());
         self.publish().await?;
         // After a restart, a key that has stopped waiting must not go on where it was.
@@ -203,7 +209,7 @@ async fn active_keys(task: &Task) -> Result<BTreeSet<String>> {
 
 /// A complete run.
 struct Fetched {
-    rows: BTreeMap<String, Row>,
+    rows: Returned,
     /// When the query began.
     time_ms: i64,
     /// The wait for a slot.
@@ -212,11 +218,11 @@ struct Fetched {
     took: Duration,
 }
 
-async fn fetch(task: &Task, query: &AlertQuery) -> Result<Fetched> {
+async fn fetch(task: &Task, query: &AlertQuery, active: &BTreeSet<String>) -> Result<Fetched> {
     let (rules, started) = (&task.rules, Instant::now());
     let _slot = rules.query_slots.acquire(&task.definition.alert.owner).await?;
     let (time_ms, queued) = (rules.engine.now_ms(), started.elapsed());
-    let rows = Box::pin(select(&rules.engine, &task.definition, query)).await?;
+    let rows = Box::pin(select(&rules.engine, &task.definition, query, active)).await?;
     Ok(Fetched { rows, time_ms, queued, took: started.elapsed() })
 }
 
@@ -228,8 +234,8 @@ fn overrun(every_ms: u64, queued: Duration, took: Duration) -> Option<String> {
     })
 }
 
-fn transition(Change { key, start_ms }: Change, rows: &BTreeMap<String, Row>, time_ms: i64) -> Transition {
-    let row = rows.get(&key);
+fn transition(Change { key, start_ms }: Change, rows: &Returned, time_ms: i64) -> Transition {
+    let row = rows.raising.get(&key).or(rows.clearing.get(&key));
     let tags = row.and_then(|row| serde_json::from_str(&row.tags).ok()).unwrap_or_default();
     // Only its own tags say what a table with a generated name is.
     let tags = (!is_generated_name(&key)).then_some(tags);

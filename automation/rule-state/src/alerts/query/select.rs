@@ -1,6 +1,6 @@
 //! Runs the query of an alert once, as its owner.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use engine::service::Purpose;
@@ -10,28 +10,34 @@ use model::{Code, Error, Result, Zone};
 use query::ast::Statement;
 use query::parser::parse_query_in;
 use query::plan::note_on;
-use query::topic::TopicDefinition;
+use query::topic::{ResultCondition, TopicDefinition};
 use tokio::time::timeout;
 
-use super::rows::{Row, Rows};
+use super::rows::{Conditions, Returned, Rows};
 use super::sources::other_databases;
 use crate::alerts::definition::Definition;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The complete result, by originator. Dropping the future cancels the query.
+/// The complete result. `active` are the keys that have an alarm. Dropping the future cancels the query.
 pub(super) async fn select(
     engine: &Engine,
     definition: &Definition,
     query: &AlertQuery,
-) -> Result<BTreeMap<String, Row>> {
-    timeout(TIMEOUT, read(engine, definition, query)).await.unwrap_or_else(|_| {
+    active: &BTreeSet<String>,
+) -> Result<Returned> {
+    timeout(TIMEOUT, read(engine, definition, query, active)).await.unwrap_or_else(|_| {
         let text = format!("the query was cancelled after {} s", TIMEOUT.as_secs());
         Err(Error::text(Code::RuleLimit, text).hint("let it read a shorter time range"))
     })
 }
 
-async fn read(engine: &Engine, definition: &Definition, query: &AlertQuery) -> Result<BTreeMap<String, Row>> {
+async fn read(
+    engine: &Engine,
+    definition: &Definition,
+    query: &AlertQuery,
+    active: &BTreeSet<String>,
+) -> Result<Returned> {
     let owner = &definition.alert.owner;
     let version = engine.metadata().user(owner).map(|user| user.credential_version);
     let session = engine.owner_session(owner, version.ok_or_else(|| Error::with(Code::UserNotExist, owner))?);
@@ -51,7 +57,13 @@ async fn read(engine: &Engine, definition: &Definition, query: &AlertQuery) -> R
     if result.note != advice {
         return Err(Error::text(Code::DnodeOffline, format!("the result is incomplete: {}", result.note)));
     }
-    let mut rows = Rows::new(result.query.columns.clone(), &query.key, &definition.alert.table)?;
+    let (alert, columns) = (&definition.alert, result.query.columns.clone());
+    let compile = |raise: &str| {
+        ResultCondition::compile(&definition.source, &columns, raise, alert.clear_condition.as_deref())
+    };
+    let compiled = alert.condition.as_deref().map(compile).transpose()?;
+    let conditions = compiled.map(|compiled| Conditions { compiled, now_ns: cx.now_ns, active });
+    let mut rows = Rows::new(columns, &query.key, &alert.table, conditions)?;
     while let Some(batch) = result.query.next().await {
         rows.add(&batch?)?;
         tokio::task::yield_now().await;

@@ -50,6 +50,7 @@ pub(super) struct Draft {
     severity: Severity,
     notify: Option<String>,
     has_hours: bool,
+    has_clear: bool,
 }
 
 impl Draft {
@@ -72,22 +73,38 @@ impl Draft {
         let options = format!("\nSEVERITY {}{notified}", severity.name());
         let table = format!("ON {}.{}", quoted(form.get("database")), quoted(form.get("table")));
         let hours = hours(form, zone).filter(|_| kind == Kind::NoData);
+        let clear = match kind {
+            Kind::Condition => text("clear"),
+            Kind::NoData => None,
+            Kind::Query => text("query_clear"),
+        };
+        let clearing = clear.map(|clear| format!("\nCLEAR WHEN {clear}")).unwrap_or_default();
         let (before, typed, after) = match kind {
-            Kind::Condition => {
-                (format!("{table}\nWHEN "), text("condition").unwrap_or(GAP), format!("{lasting}{options}"))
-            }
+            Kind::Condition => (
+                format!("{table}\nWHEN "),
+                text("condition").unwrap_or(GAP),
+                format!("{lasting}{clearing}{options}"),
+            ),
             Kind::NoData => {
                 let filter = text("tag_filter");
                 let keyword = if filter.is_some() { "\nWHERE " } else { "" };
                 let events = if form.flag("activity")? { "\nWITH ACTIVITY EVENTS" } else { "" };
                 let after = format!("{}{options}{events}", hours.as_deref().unwrap_or_default());
-                (format!("{table}\nWHEN NO DATA{lasting}{keyword}"), filter.unwrap_or_default(), after)
+                let column = text("column")
+                    .map(|name| format!(" IN {}", quoted(Some(name.trim()))))
+                    .unwrap_or_default();
+                (
+                    format!("{table}\nWHEN NO DATA{column}{lasting}{keyword}"),
+                    filter.unwrap_or_default(),
+                    after,
+                )
             }
             Kind::Query => {
                 let every = period("every").unwrap_or_else(|| GAP.to_owned());
                 let key = key(form.get("key").unwrap_or_default(), dialect);
+                let when = text("query_when").map(|when| format!("\nWHEN {when}")).unwrap_or_default();
                 (
-                    format!("EVERY {every}{key}{lasting}{options}\nAS "),
+                    format!("EVERY {every}{key}{when}{lasting}{clearing}{options}\nAS "),
                     text("query").unwrap_or(GAP),
                     String::new(),
                 )
@@ -106,6 +123,7 @@ impl Draft {
             severity,
             notify: notify.map(str::to_owned),
             has_hours: hours.is_some(),
+            has_clear: clear.is_some(),
         })
     }
 
@@ -114,7 +132,8 @@ impl Draft {
         let statement =
             parse_with(&self.sql, &ParseOptions { dialect: self.dialect, ..ParseOptions::default() })?;
         let is_faithful = matches!(&statement, Statement::Rules(RuleStatement::CreateAlert(alert))
-            if alert.severity == Some(self.severity) && alert.notify == self.notify && alert.hours.is_some() == self.has_hours);
+            if alert.severity == Some(self.severity) && alert.notify == self.notify && alert.hours.is_some() == self.has_hours
+                && alert.clear_condition.is_some() == self.has_clear);
         is_faithful.then_some(statement).ok_or_else(|| {
             Error::with(Code::InvalidParameters, "the condition contains other parts of CREATE ALERT")
                 .hint("write only the condition, such as temperature > 30")
@@ -242,6 +261,30 @@ mod tests {
             "CREATE ALERT hot EVERY 1m\nKEY (site, `f(a, b)`, `x) AS`)\nSEVERITY MAJOR\nAS SELECT 1"
         );
         assert!(draft.statement().is_ok());
+    }
+
+    #[test]
+    fn each_kind_takes_only_its_own_clear_condition_or_column() {
+        for (kind, clauses) in [
+            ("condition", "WHEN v > 1\nFOR 5m\nCLEAR WHEN v < 0 -- why\nSEVERITY"),
+            ("silence", "WHEN NO DATA IN `a.B`\nFOR 5m\nSEVERITY"),
+            ("query", "EVERY 1m\nWHEN n > 1\nFOR 5m\nCLEAR WHEN n < 0\nSEVERITY"),
+        ] {
+            let draft = draft(&[
+                ("kind", kind),
+                ("duration", "5m"),
+                ("clear", "v < 0 -- why"),
+                ("column", " a.B"),
+                ("every", "1m"),
+                ("query", "SELECT 1"),
+                ("query_when", "n > 1"),
+                ("query_clear", "n < 0"),
+            ]);
+            assert!(draft.sql.contains(clauses) && draft.statement().is_ok(), "{}", draft.sql);
+        }
+        for field in [("condition", "v > 1 CLEAR WHEN v < 0"), ("clear", "v < 0 NOTIFY other")] {
+            assert_eq!(refusal(&[field]).code(), Code::InvalidParameters);
+        }
     }
 
     #[test]

@@ -122,9 +122,14 @@ fn form(operator: &Operator, databases: &[String], stored: Option<&ListedAlert>)
                         textarea name="condition" rows="2" required spellcheck="false" placeholder="temperature > 30" {
                             @if let Some(condition) = stored.and_then(|alert| alert.condition.as_ref()) { (condition) }
                         }
-                        small { "As after WHERE, on columns and tags. The alarm is cleared when the latest values no longer meet it." }
+                        small { "As after WHERE, on columns and tags." }
                     }
                     div #alert-columns role="group" aria-label="Insert a column" {}
+                    label {
+                        "Clear when"
+                        (sql_field("clear", "temperature < 28", stored.and_then(|alert| alert.clear_condition.as_deref())))
+                        small { "Keeps a value near its limit from raising many alarms. Empty means when the alarm's cause ends." }
+                    }
                 }
                 div.stack data-when="query" hidden[kind != Kind::Query] { (query_fields(stored)) }
                 div.alert-fields {
@@ -174,14 +179,23 @@ fn form(operator: &Operator, databases: &[String], stored: Option<&ListedAlert>)
     }
 }
 
+/// An optional condition.
+fn sql_field(name: &str, example: &str, stored: Option<&str>) -> Markup {
+    html! { textarea name=(name) rows="1" spellcheck="false" placeholder=(example) { (stored.unwrap_or_default()) } }
+}
+
 fn no_data_fields(stored: Option<&ListedAlert>) -> Markup {
     let hours = stored.and_then(|alert| alert.hours.as_ref());
     html! {
         label {
+            "Only values in the column"
+            input name="column" value=[stored.and_then(|alert| alert.column.as_ref())] autocomplete="off" autocapitalize="off"
+                spellcheck="false" placeholder="temperature";
+            small { "Empty means that any row counts as data." }
+        }
+        label {
             "Only tables whose tags match"
-            textarea name="tag_filter" rows="1" spellcheck="false" placeholder="site = 'north'" {
-                @if let Some(filter) = stored.and_then(|alert| alert.tag_filter.as_ref()) { (filter) }
-            }
+            (sql_field("tag_filter", "site = 'north'", stored.and_then(|alert| alert.tag_filter.as_deref())))
             small { "As after WHERE. Empty means all tables." }
         }
         div.alert-fields {
@@ -213,6 +227,18 @@ fn query_fields(stored: Option<&ListedAlert>) -> Markup {
                 @if let Some(query) = query { (query.sql) }
             }
             small { "Each row is an alarm, which is cleared when the row is gone." }
+        }
+        div.alert-fields {
+            label {
+                "Only rows where"
+                (sql_field("query_when", "mean > 8", stored.and_then(|alert| alert.condition.as_deref())))
+                small { "On the result's columns. Fill in both fields, or neither." }
+            }
+            label {
+                "Keep the alarm until a row has"
+                (sql_field("query_clear", "mean < 6", stored.and_then(|alert| alert.clear_condition.as_deref())))
+                small { "The alarm then stays while its row is gone." }
+            }
         }
         div.alert-fields {
             label { "Run every" input name="every" value=(every) required autocomplete="off" autocapitalize="off"; }

@@ -146,15 +146,17 @@ fn when(alert: &ListedAlert) -> Markup {
         @match (&alert.query, &alert.condition) {
             (Some(query), _) => {
                 code.alerts-query { (query.sql) }
+                @if let Some(condition) = &alert.condition { span.muted { "when " } code { (condition) } " " }
                 span.muted.nowrap { "every " (duration_text(query.every_ms)) }
             }
             (None, Some(condition)) => { code { (condition) } }
-            (None, None) => { "No data" }
+            (None, None) => { "No data" @if let Some(column) = &alert.column { " in " code { (column) } } }
         }
         @if alert.duration_ms > 0 { " " span.muted.nowrap { "for " (duration_text(alert.duration_ms)) } }
         @if let Some(query) = alert.query.as_ref().filter(|query| !query.key.is_empty()) {
             div.muted { "one alarm for each " (query.key.join(", ")) }
         }
+        @if let Some(clear) = &alert.clear_condition { div { span.muted { "clears when " } code { (clear) } } }
         @if let Some(filter) = &alert.tag_filter { div { span.muted { "where " } code { (filter) } } }
         @if let Some(hours) = &alert.hours {
             div.muted { (time_of_day(hours.start_minute)) " to " (time_of_day(hours.end_minute)) ", " (hours.zone) }

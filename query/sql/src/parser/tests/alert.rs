@@ -98,10 +98,31 @@ fn the_query_of_an_alert_is_kept_as_text() {
             format!("CREATE ALERT a EVERY 1m FOR 5m KEY (TBNAME, site) NOTIFY hook AS\n {sql}; -- why");
         let alert = alert_in(dialect, &text);
         assert_eq!((alert.table, alert.duration_ms, alert.notify.as_deref()), (None, 300_000, Some("hook")));
-        assert_eq!(alert.condition_at.0, Some(Place { line: 2, column: 2 }));
         let query = alert.query.unwrap();
+        assert_eq!(query.sql_at.0, Some(Place { line: 2, column: 2 }));
         assert_eq!((query.sql.as_str(), query.every_ms), (sql, 60_000));
         assert_eq!(query.key, ["tbname", "site"]);
+    }
+}
+
+#[test]
+fn clear_when_ends_a_condition_and_no_data_names_a_column() {
+    let (raise, clear) = ("CASE clear WHEN 1 THEN clear WHEN 2 THEN true END", "CAST(key AS INT) < clear");
+    for dialect in [SqlDialect::Tdengine, SqlDialect::Standard] {
+        for rest in [
+            format!("ON s WHEN {raise} CLEAR WHEN {clear} FOR 1s"),
+            format!("ON s WHEN {raise} FOR 1s clear when {clear} NOTIFY hook"),
+            format!("EVERY 1m WHEN {raise} FOR 1s CLEAR WHEN {clear} AS SELECT 1"),
+            format!("EVERY 1m FOR 1s WHEN {raise} CLEAR WHEN {clear} KEY (k) AS SELECT 1"),
+        ] {
+            let alert = alert_in(dialect, &format!("CREATE ALERT a {rest}"));
+            assert_eq!((alert.condition.as_deref(), alert.duration_ms), (Some(raise), 1_000), "{rest}");
+            assert_eq!(alert.clear_condition.unwrap().0, clear, "{rest}");
+        }
+        for (written, name) in [("Value".to_owned(), "value"), (dialect.quote_name("a.B"), "a.B")] {
+            let sql = format!("CREATE ALERT a ON s WHEN NO DATA IN {written} FOR 1m WHERE k = 1");
+            assert_eq!(alert_in(dialect, &sql).column.unwrap().0, name);
+        }
     }
 }
 
@@ -134,6 +155,12 @@ fn mistakes_get_a_remedy() {
         ("ON s WHEN v > 1 FOR 1s FOR 2s", "WHEN condition"),
         ("ON s WHEN FOR 1s", "write a condition"),
         ("ON s WHEN v > 1 WITH ACTIVITY EVENTS", "WHEN NO DATA"),
+        ("ON s WHEN v > 1 CLEAR WHEN", "CLEAR WHEN temperature"),
+        ("ON s CLEAR WHEN v < 1", "WHEN condition"),
+        ("ON s WHEN NO DATA FOR 1s CLEAR WHEN v < 1", "the next row"),
+        ("ON s WHEN NO DATA IN FOR 1s", "IN temperature"),
+        ("EVERY 1m CLEAR WHEN v < 1 AS SELECT 1", "both conditions"),
+        ("EVERY 1m WHEN v > 1 AS SELECT 1", "both conditions"),
         ("ON s WHEN NO DATA", "NO DATA FOR 10m"),
         ("ON s WHEN v > 1 SEVERITY high", "CRITICAL, MAJOR"),
         ("ON s WHEN v > 1 FOR 1s WHERE site = 1", "only NO DATA"),

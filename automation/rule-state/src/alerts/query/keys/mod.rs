@@ -52,6 +52,10 @@ impl Keys {
         &self.waiting
     }
 
+    pub const fn active(&self) -> &BTreeSet<String> {
+        &self.active
+    }
+
     /// Takes the active alarms as they are stored.
     pub fn set_active(&mut self, active: BTreeSet<String>) {
         self.waiting.retain(|key, _| !active.contains(key));
@@ -59,11 +63,15 @@ impl Keys {
         self.active = active;
     }
 
-    /// The changes after which exactly those keys of `returned` have an alarm that have waited long enough.
-    pub fn step<T>(&mut self, run: Run, returned: &BTreeMap<String, T>) -> Vec<Change> {
-        let gone = self.active.iter().filter(|key| !returned.contains_key(*key));
-        let mut changes = Vec::from_iter(gone.map(|key| Change { key: key.clone(), start_ms: None }));
-        self.active.retain(|key| returned.contains_key(key));
+    /// Raises the alarms of the keys of `returned` that have waited long enough, and clears those of the others that `clears`.
+    pub fn step<T>(
+        &mut self,
+        run: Run,
+        returned: &BTreeMap<String, T>,
+        clears: &dyn Fn(&str) -> bool,
+    ) -> Vec<Change> {
+        let gone = self.active.extract_if(.., |key| !returned.contains_key(key) && clears(key));
+        let mut changes = Vec::from_iter(gone.map(|key| Change { key, start_ms: None }));
         let (before, cleared) = (std::mem::take(&mut self.waiting), std::mem::take(&mut self.cleared));
         for key in returned.keys() {
             if self.active.contains(key) {

@@ -55,7 +55,15 @@ fn check(seed: u64) {
         let names = NAMES.into_iter().filter(|_| rng.random_bool(0.8));
         let returned = BTreeMap::from_iter(names.map(|name| (name.to_owned(), ())));
         let run = Run { time_ms, passed_ms: schedule.note_run(time_ms, Some(1)) };
-        let changes = keys.step(run, &returned);
+        // With CLEAR WHEN, only some of the other keys clear.
+        let clearing = Vec::from_iter(NAMES.into_iter().filter(|_| seed < 200 || rng.random_bool(0.3)));
+        let held = Vec::from_iter(NAMES.into_iter().filter(|key| {
+            alarms.contains_key(*key) && (returned.contains_key(*key) || !clearing.contains(key))
+        }));
+        let again = Vec::from_iter(
+            NAMES.into_iter().filter(|key| cleared.contains(*key) && returned.contains_key(*key)),
+        );
+        let changes = keys.step(run, &returned, &|key| clearing.contains(&key));
         runs.push(Past { time_ms, follows, returned });
         follows = true;
         for Change { key, start_ms } in changes {
@@ -70,7 +78,8 @@ fn check(seed: u64) {
         }
         cleared.clear();
         for key in NAMES {
-            let is_due = due_since(&runs, key, duration_ms).is_some();
+            let stays = seed >= 200 && (held.contains(&key) || again.contains(&key));
+            let is_due = stays || due_since(&runs, key, duration_ms).is_some();
             assert_eq!(alarms.contains_key(key), is_due, "seed {seed}: {key} at {time_ms}");
         }
     }
@@ -78,5 +87,5 @@ fn check(seed: u64) {
 
 #[test]
 fn alarms_follow_the_runs_through_failures_restarts_and_clears() {
-    (0..200).for_each(check);
+    (0..400).for_each(check);
 }
