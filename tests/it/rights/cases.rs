@@ -34,8 +34,6 @@ const FOREIGN_CHAIN: [u16; 7] = [0x7127, 0x7127, 0x7127, 0x7127, 0x7127, 0x7127,
 const fn foreign_alert(reader: u16) -> [u16; 7] {
     [0x7127, reader, 0x7127, 0x7127, reader, 0x7127, OK]
 }
-/// The name of another user's alert is in use.
-const TAKEN: u16 = 0x7128;
 
 const fn case(sql: &'static str, codes: [u16; 7]) -> Case {
     Case { sql, codes }
@@ -222,7 +220,7 @@ pub const CASES: &[Case] = &[
     case("CREATE ALERT a_{role} ON {db}.t WHEN v > 5", READS),
     case(
         "CREATE OR REPLACE ALERT a_root ON {db}.s WHEN NO DATA FOR 1d",
-        seen(TAKEN, DENIED, TAKEN, DENIED, OK),
+        seen(PRIVILEGE, DENIED, PRIVILEGE, DENIED, OK),
     ),
     case("SHOW ALERTS", ALL),
     case("SHOW CREATE ALERT a_root", foreign_alert(OK)),

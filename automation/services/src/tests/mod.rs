@@ -2,6 +2,7 @@
 
 mod alarm_history;
 mod alarms;
+mod alert_clauses;
 mod alert_model;
 mod alert_runs;
 mod alert_statements;
