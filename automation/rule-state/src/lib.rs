@@ -43,5 +43,6 @@ mod tests {
     #[test]
     fn no_module_imports_a_higher_layer() {
         assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+        assert_eq!(layers::module_violations(env!("CARGO_MANIFEST_DIR"), "alerts").unwrap(), [""; 0]);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::rules::{EntityType, MAIN, Message, Metadata, Originator, Queued, Route, Uuid};
+use model::rules::{MAIN, Message, Metadata, Queued, Route, Uuid};
 use model::{Clock as _, Error, Result};
 use serde_json::json;
 use system_logs::read_queued;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::activity::{Activity, ActivityChange};
 use super::definition::Definition;
-use super::raising::lacks_write;
+use super::raising::{device, lacks_write};
 use super::transition::Transition;
 use crate::service::RuleState;
 
@@ -189,12 +189,6 @@ impl RuleState {
         }
         Ok(())
     }
-}
-
-/// A table as the originator of an alarm or a message.
-pub(super) fn device(database: &str, table: &str, stable: &str) -> Arc<Originator> {
-    let (database, name, stable) = (database.to_owned(), table.to_owned(), stable.to_owned());
-    Arc::new(Originator { entity: EntityType::Device, database, name, stable })
 }
 
 fn event(definition: &Definition, stable: &str, change: &ActivityChange, now_ns: i64) -> Queued {

@@ -17,7 +17,7 @@ use super::feed::{Chunk, log_ends};
 use super::machine::LastAlarm;
 use super::outages::Outages;
 use super::output::{Output, Snapshot};
-use super::seed::{Uncertainty, seed};
+use super::seed::seed;
 use super::tables::{Tables, follow_schema, list_tables};
 use super::task::Task;
 use super::transition::{Position, Transition};
@@ -47,11 +47,10 @@ pub(super) struct Attempt {
     is_altered: bool,
     /// Tables may have been created or dropped unseen.
     is_unlisted: bool,
-    /// See [`dropped_columns`].
+    /// The columns of its condition that were dropped. `None` if its table was.
     dropped_columns: Option<Vec<String>>,
     /// Why it has skipped rows.
     warning: Option<String>,
-    uncertainty: Option<Uncertainty>,
 }
 
 impl Attempt {
@@ -93,7 +92,6 @@ impl Attempt {
             dropped_columns: Some(Vec::new()),
             warning: is_missing
                 .then(|| "its stored state was missing, so it started with new rows".to_owned()),
-            uncertainty: None,
         };
         attempt.follow_splits();
         attempt.refresh(&mut output).await?;
@@ -120,13 +118,7 @@ impl Attempt {
         if self.dropped_columns.is_none() {
             self.evaluator.set_tables(&Tables::new(), engine.clock().now_ns())?;
         } else {
-            let (database, need) = (definition.topic.database, self.need());
-            let seeded = seed(engine, database, self.cursors.offsets(), Some(&need), &mut self.evaluator);
-            if let Some(uncertainty) = seeded.await? {
-                let reason = uncertainty.warning();
-                tracing::warn!(alert = definition.name, reason, "an alert may have used a wrong value");
-                self.uncertainty = Some(uncertainty);
-            }
+            seed(engine, definition.topic.database, &mut self.evaluator).await?;
             if std::mem::take(&mut self.is_unlisted) {
                 let tables = list_tables(engine, definition, self.evaluator.needs_tags()).await?;
                 self.evaluator.set_tables(&tables, engine.clock().now_ns())?;
@@ -248,11 +240,9 @@ impl Attempt {
             let lag_ns = if self.cursors.is_caught_up() { 0 } else { now_ns.saturating_sub(until_ns) };
             u64::try_from(lag_ns / NS_PER_MS).unwrap_or(0)
         };
-        let warnings =
-            self.warning.clone().into_iter().chain(self.uncertainty.as_ref().map(Uncertainty::warning));
         AlertStatus {
             failure,
-            warning: warnings.reduce(|first, second| format!("{first}; {second}")),
+            warning: self.warning.clone(),
             pending: Some(self.evaluator.pending() as u64),
             lag_ms: self.cursors.read_until_ns().map(lag_ms),
             ignored_rows: self.evaluator.ignored_rows(),
@@ -331,7 +321,6 @@ impl Attempt {
                 .to_string(),
         );
         (self.is_altered, self.is_unlisted) = (true, true);
-        self.evaluator.note_loss();
     }
 }
 

@@ -47,8 +47,8 @@ pub(super) struct Checkpoint {
     pub is_first: bool,
 }
 
-/// The second message has [`EXTENSION_FORMAT`], this, the [`Detail`] of each table, and optionally [`Reached`] and
-/// [`Latest::rows_after_values`].
+/// The second message has [`EXTENSION_FORMAT`], this, the [`Detail`] of each table, and optionally [`Reached`] and a
+/// list of tables and timestamps that only release 0.4.0 uses.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Extension {
     /// The one that gave the verdicts of the tables.
@@ -72,7 +72,7 @@ impl Checkpoint {
         extension: &Extension,
     ) -> Result<Vec<u8>> {
         let details = Vec::from_iter(tables.iter().map(|table| &table.detail));
-        let bounds = (extension.latest.reached, extension.latest.rows_after_values());
+        let bounds = (extension.latest.reached, Vec::<(&str, i64)>::new());
         let messages = ((offsets, settled_ns, tables), (EXTENSION_FORMAT, extension, details, bounds));
         postcard::to_extend(&messages, vec![FORMAT]).map_err(Error::internal)
     }
@@ -83,10 +83,8 @@ impl Checkpoint {
         let second =
             rest.strip_prefix(&[EXTENSION_FORMAT]).map(postcard::take_from_bytes::<(Extension, Vec<Detail>)>);
         if let Some(Ok(((mut extension, details), rest))) = second {
-            let (reached, rows) =
-                postcard::from_bytes::<(Reached, Vec<(&str, i64)>)>(rest).unwrap_or_default();
+            let (reached, _) = postcard::from_bytes::<(Reached, Vec<(&str, i64)>)>(rest).unwrap_or_default();
             extension.latest.reached = reached;
-            extension.latest.restore_newest_rows(&rows);
             checkpoint.tables.iter_mut().zip(details).for_each(|(table, detail)| table.detail = detail);
             checkpoint.extension = Some(extension);
         }

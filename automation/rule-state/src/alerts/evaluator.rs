@@ -31,8 +31,10 @@ use super::transition::{Position, Transition};
 const ENCODER: Encoder = Encoder { time: Time::Rfc3339(Zone::UTC), ..Encoder::SINK };
 /// A longer reading is left out of its alarm's details.
 const READING_BYTES_MAX: usize = 4_096;
-/// If more tables have lost a value, one query reads all.
-const SEED_TABLES_MAX: usize = 64;
+
+/// The values to look up in the stored rows: by column and by the last timestamp to look at, the tables that lack one.
+/// `None` stands for all tables.
+pub(super) type Seeds = BTreeMap<(ColumnId, i64), Option<BTreeSet<String>>>;
 
 /// When the definition changes, also its hold, store a checkpoint and start another one from that.
 pub(super) struct Evaluator {
@@ -45,18 +47,10 @@ pub(super) struct Evaluator {
     latest: Latest,
     machine: Machine,
     outages: Vec<Range<i64>>,
-    /// Set if values are missing that stored rows up to this time may have.
-    seed_until_ns: Option<i64>,
-    /// Set if only these tables miss values. Checkpoints omit it, so all tables are read after a restart.
-    seed_tables: Option<BTreeSet<String>>,
-    /// The columns and tables whose value a DELETE may have removed since the last seeding.
-    deleted: Vec<(ColumnId, String)>,
-    /// The columns that a new condition has added since the last seeding.
-    added: Vec<ColumnId>,
+    seeds: Seeds,
     /// Set until the first seeding of an alert that has no rows to catch up on: when it starts.
     first_ns: Option<i64>,
     needs_tables: bool,
-    needs_newest_rows: bool,
     is_unsaved: bool,
 }
 
@@ -91,10 +85,11 @@ impl Evaluator {
         }
         latest.reached.extend(settled_ns.saturating_add(if is_first { AHEAD_MAX_NS } else { 0 }), settled_ns);
         latest.reached = latest.reached.until(now_ns);
-        // The checkpoint does not say why values are missing.
-        let deleted = if seed_until_ns.is_some() { latest.missing() } else { Vec::new() };
         let added = latest.set_columns(tracked(&condition, time.id));
-        let seed_until_ns = seed_until_ns.max((!added.is_empty()).then_some(latest.reached.newest_ns));
+        let missing = seed_until_ns.iter().flat_map(|ns| latest.columns().iter().map(|id| (*id, *ns)));
+        let missing = missing.chain(added.into_iter().map(|id| (id, latest.reached.newest_ns)));
+        let mut seeds = Seeds::new();
+        seeds.extend(missing.map(|(id, ns)| ((id, definition.precision.ticks_from_ns(ns)), None)));
 
         let duration_ns =
             Precision::Ms.convert(i64::try_from(alert.duration_ms).unwrap_or(i64::MAX), Precision::Ns);
@@ -115,13 +110,9 @@ impl Evaluator {
             condition,
             latest,
             outages: Vec::new(),
-            seed_until_ns,
-            seed_tables: None,
-            deleted,
-            added,
+            seeds,
             first_ns,
             needs_tables: rule.is_no_data || is_first,
-            needs_newest_rows: !is_extended,
             is_unsaved: is_replaced || machine.paused_until_ns() != paused_until_ns,
             alert,
             machine,
@@ -242,20 +233,16 @@ impl Evaluator {
         self.machine.drop_table(name, Position::new(version, 0), received_ns);
     }
 
-    /// The rows of one table or of all were deleted.
+    /// The rows of one table or of all were deleted. The newest stored value before them replaces each one that it remembers.
     pub fn delete(&mut self, name: Option<&str>, ticks: &RangeInclusive<i64>, received_ns: i64) {
-        let forgotten = self.latest.delete(name, ticks);
-        if !forgotten.is_empty() {
-            self.deleted.extend(forgotten);
-            let earlier = if self.needs_seed() { self.seed_tables.take() } else { Some(BTreeSet::new()) };
-            self.seed_tables = earlier.zip(name).and_then(|(mut tables, name)| {
-                tables.insert(name.to_owned());
-                (tables.len() <= SEED_TABLES_MAX).then_some(tables)
-            });
-            // A row that is stored within the range by the time of the seeding is a new one, and is yet to be read.
-            let before_ns = self.definition.precision.convert(ticks.start().saturating_sub(1), Precision::Ns);
-            let read_ns = self.latest.reached.until(received_ns).newest_ns.max(received_ns);
-            self.seed_until_ns = self.seed_until_ns.max(Some(before_ns.max(0).min(read_ns)));
+        // Rows within the range, and live rows before a deleted future row, are written after the DELETE.
+        let read_ns = self.latest.reached.until(received_ns).newest_ns.max(received_ns);
+        let before = ticks.start().saturating_sub(1).max(0);
+        let until = before.min(self.definition.precision.ticks_from_ns(read_ns));
+        for (column, table) in self.latest.delete(name, ticks) {
+            if let Some(tables) = self.seeds.entry((column, until)).or_insert(Some(BTreeSet::new())) {
+                tables.insert(table);
+            }
         }
         self.machine.delete(name, ticks, received_ns);
     }
@@ -275,9 +262,7 @@ impl Evaluator {
             if column.data_type.is_numeric()
                 && let Some(ticks) = self.latest.forget_unparsed(column.id)
             {
-                let until_ns = self.definition.precision.convert(ticks, Precision::Ns);
-                self.seed_until_ns = self.seed_until_ns.max(Some(until_ns));
-                self.seed_tables = None;
+                self.seeds.insert((column.id, ticks), None);
             }
         }
         if is_retyped {
@@ -354,11 +339,12 @@ impl Evaluator {
 
     /// Call [`Self::note_checkpoint`] once it is stored.
     pub fn checkpoint(&self, offsets: &BTreeMap<VgroupId, Version>, settled_ns: i64) -> Result<Vec<u8>> {
+        let seed_until = self.seeds.keys().map(|(_, until)| *until).max();
         let extension = Extension {
             condition: self.alert.condition.clone(),
             latest: self.latest.clone(),
             paused_until_ns: self.machine.paused_until_ns(),
-            seed_until_ns: self.seed_until_ns,
+            seed_until_ns: seed_until.map(|ticks| self.definition.precision.convert(ticks, Precision::Ns)),
         };
         Checkpoint::encode(offsets, settled_ns, &Vec::from_iter(self.machine.tables()), &extension)
     }
@@ -368,83 +354,28 @@ impl Evaluator {
     }
 
     /// Whether it lacks values that stored rows may have. It should get them before the next rows.
-    pub const fn needs_seed(&self) -> bool {
-        self.seed_until_ns.is_some()
+    pub fn needs_seed(&self) -> bool {
+        !self.seeds.is_empty()
     }
 
-    /// The columns to [seed](Self::seed), and the last timestamp to look at.
-    pub fn wanted_seeds(&self) -> (Vec<ColumnId>, i64) {
-        let until_ns = self.seed_until_ns.unwrap_or(i64::MIN);
-        (self.latest.columns().to_vec(), self.definition.precision.ticks_from_ns(until_ns))
-    }
-
-    /// The tables to [seed](Self::seed), unless those are all. The last values of others may be in the cold store.
-    pub const fn wanted_tables(&self) -> Option<&BTreeSet<String>> {
-        self.seed_tables.as_ref()
-    }
-
-    /// The tables to [seed](Self::seed) because a DELETE has removed their value of `column`.
-    pub fn tables_with_deleted(&self, column: ColumnId) -> Vec<String> {
-        self.deleted.iter().filter(|(id, _)| *id == column).map(|(_, table)| table.clone()).collect()
-    }
-
-    /// The known tables that have no value of `column`, if a new condition has added it.
-    pub fn tables_with_added(&self, column: ColumnId) -> Option<Vec<String>> {
-        let missing = self.added.contains(&column).then(|| self.latest.missing())?;
-        Some(missing.into_iter().filter(|(id, _)| *id == column).map(|(_, table)| table).collect())
-    }
-
-    /// An unread row with a later timestamp overwrites none that precedes the alert's offset.
-    pub fn newest_row(&self, table: &str) -> Option<i64> {
-        // A checkpoint of 0.3.0 has only the last reading.
-        self.latest.newest_row(table).max(self.machine.newest_ticks(table))
-    }
-
-    /// Whether rows that it has not seen precede its offset, so that it needs [`Self::seed_newest_rows`].
-    pub const fn needs_newest_rows(&self) -> bool {
-        self.needs_newest_rows
-    }
-
-    /// Takes the timestamp of each table's last stored row.
-    pub fn seed_newest_rows<'t>(&mut self, rows: impl IntoIterator<Item = (&'t str, i64)>) {
-        rows.into_iter().for_each(|(table, ticks)| self.latest.note_row(table, ticks));
-        self.needs_newest_rows = false;
-    }
-
-    /// Rows have left the WAL before it read them.
-    pub const fn note_loss(&mut self) {
-        self.needs_newest_rows = true;
-    }
-
-    pub fn has_several_columns(&self) -> bool {
-        self.latest.columns().len() > 1
+    /// What to pass to [`Self::seed`] before [`Self::note_seeded`].
+    pub const fn wanted_seeds(&self) -> &Seeds {
+        &self.seeds
     }
 
     /// Takes the last stored value of a column, with its timestamp.
     pub fn seed(&mut self, table: &str, column: ColumnId, (ticks, value): (i64, Value)) {
-        // A stored row that the alert has yet to read must not make those before it late.
+        // As for any row that is ahead of the clock, only the values from before its arrival are late.
         let received_ns = self.first_ns.unwrap_or(self.latest.reached.received_ns);
         let late_before = ticks.min(self.definition.precision.ticks_from_ns(received_ns));
-        if self.is_first() {
+        if self.first_ns.is_some() {
             self.machine.seed(table, late_before);
         }
-        self.latest.seed(table, column, (ticks, value), Some(late_before));
-    }
-
-    /// As [`Self::seed`], if the row may be one that it has yet to read. It makes no row late. Returns whether the
-    /// value was missing.
-    pub fn seed_unproven(&mut self, table: &str, column: ColumnId, stored: (i64, Value)) -> bool {
-        self.latest.seed(table, column, stored, None)
-    }
-
-    /// Whether it is new and has not been seeded yet.
-    pub const fn is_first(&self) -> bool {
-        self.first_ns.is_some()
+        self.latest.seed(table, column, (ticks, value), late_before);
     }
 
     pub fn note_seeded(&mut self) {
-        (self.seed_until_ns, self.first_ns, self.is_unsaved) = (None, None, true);
-        (self.seed_tables, self.deleted, self.added) = (None, Vec::new(), Vec::new());
+        (self.seeds, self.first_ns, self.is_unsaved) = (Seeds::new(), None, true);
     }
 
     /// Those of `tables` that pass the tag filter.

@@ -25,7 +25,8 @@ const KEPT: usize = 1;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Latest {
     columns: Vec<ColumnId>,
-    tables: HashMap<Arc<str>, TableValues>,
+    /// A cell for each column.
+    tables: HashMap<Arc<str>, Vec<Cell>>,
     pub ignored_rows: u64,
     pub future_rows: u64,
     /// Checkpoints store it separately.
@@ -51,22 +52,6 @@ impl Reached {
     pub fn until(self, now_ns: i64) -> Self {
         let newest_ns = self.newest_ns.min(now_ns.saturating_add(AHEAD_MAX_NS));
         Self { newest_ns, received_ns: self.received_ns.min(now_ns) }
-    }
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct TableValues {
-    /// One for each column.
-    cells: Vec<Cell>,
-    /// An upper bound for the timestamps of the rows that the alert has read, with any columns, or that were stored before it.
-    /// Checkpoints store it separately.
-    #[serde(skip)]
-    newest_row: Option<i64>,
-}
-
-impl TableValues {
-    fn newest_value(&self) -> Option<i64> {
-        self.cells.iter().filter_map(|cell| cell.ticks).max()
     }
 }
 
@@ -113,7 +98,7 @@ impl Latest {
         }
         let added = Vec::from_iter(columns.iter().copied().filter(|id| self.place(*id).is_none()));
         let places = Vec::from_iter(columns.iter().map(|id| self.place(*id)));
-        for TableValues { cells, .. } in self.tables.values_mut() {
+        for cells in self.tables.values_mut() {
             let kept =
                 |place: &Option<usize>| place.and_then(|place| cells.get(place)).cloned().unwrap_or_default();
             *cells = places.iter().map(kept).collect();
@@ -139,7 +124,7 @@ impl Latest {
         };
         let (mut readings, mut columns) = (Vec::new(), Vec::from_iter(self.columns.iter().map(filled)));
         for run in runs {
-            let TableValues { cells, newest_row } = self.tables.entry(Arc::clone(&run.table)).or_default();
+            let cells = self.tables.entry(Arc::clone(&run.table)).or_default();
             cells.resize_with(columns.len(), Cell::default);
             let received = precision.ticks_from_ns(run.received_ns);
             let ahead_max = precision.ticks_from_ns(run.received_ns.saturating_add(AHEAD_MAX_NS));
@@ -150,7 +135,6 @@ impl Latest {
             let mut newest = 0;
             for (index, (row, ticks)) in rows.of(run)?.enumerate() {
                 let (is_future, mut has_value, mut is_new) = (ticks > ahead_max, false, false);
-                *newest_row = Some(ticks).max(*newest_row);
                 if !is_future {
                     newest = ticks;
                 }
@@ -183,52 +167,21 @@ impl Latest {
         Ok((readings, columns))
     }
 
-    /// Gives a column that has no value that of a stored row. Returns `false` if it has a value.
-    pub fn seed(
-        &mut self,
-        table: &str,
-        id: ColumnId,
-        (ticks, value): (i64, Value),
-        late_before: Option<i64>,
-    ) -> bool {
+    /// Gives a column that has no value that of a stored row.
+    pub fn seed(&mut self, table: &str, id: ColumnId, (ticks, value): (i64, Value), late_before: i64) {
         let place = self.place(id);
-        let cells = &mut self.table(table).cells;
-        let empty = place.and_then(|place| cells.get_mut(place)).filter(|cell| cell.ticks.is_none());
-        let Some(cell) = empty else { return false };
-        *cell = Cell { value, ticks: Some(ticks), late_before };
-        true
-    }
-
-    /// No row of `table` that precedes the alert's offset is newer.
-    pub fn newest_row(&self, table: &str) -> Option<i64> {
-        self.tables.get(table)?.newest_row
-    }
-
-    pub fn note_row(&mut self, table: &str, ticks: i64) {
-        let newest_row = &mut self.table(table).newest_row;
-        *newest_row = Some(ticks).max(*newest_row);
-    }
-
-    /// The newest rows that have none of the latest values. A checkpoint needs only these.
-    pub fn rows_after_values(&self) -> Vec<(&str, i64)> {
-        let tables = self.tables.iter().filter(|(_, table)| table.newest_row > table.newest_value());
-        tables.filter_map(|(name, table)| Some((&**name, table.newest_row?))).collect()
-    }
-
-    /// Restores the newest rows from the values and the result of [`Self::rows_after_values`].
-    pub fn restore_newest_rows(&mut self, after_values: &[(&str, i64)]) {
-        self.tables.values_mut().for_each(|table| table.newest_row = table.newest_value());
-        after_values.iter().for_each(|(table, ticks)| self.note_row(table, *ticks));
+        let cells = self.tables.entry(Arc::from(table)).or_default();
+        cells.resize_with(self.columns.len(), Cell::default);
+        if let Some(cell) = place.and_then(|place| cells.get_mut(place)).filter(|cell| cell.ticks.is_none()) {
+            *cell = Cell { value, ticks: Some(ticks), late_before: Some(late_before) };
+        }
     }
 
     /// Forgets the values of deleted rows, of one table or of all. Returns their columns and tables.
     pub fn delete(&mut self, name: Option<&str>, deleted: &RangeInclusive<i64>) -> Vec<(ColumnId, String)> {
         let (columns, mut forgotten) = (&self.columns, Vec::new());
-        let mut forget = |table: &str, values: &mut TableValues| {
-            if values.newest_row.is_some_and(|ticks| deleted.contains(&ticks)) {
-                values.newest_row = deleted.start().checked_sub(1);
-            }
-            for (id, cell) in columns.iter().zip(&mut values.cells) {
+        let mut forget = |table: &str, cells: &mut Vec<Cell>| {
+            for (id, cell) in columns.iter().zip(cells) {
                 if cell.ticks.is_some_and(|ticks| deleted.contains(&ticks)) {
                     *cell = Cell::default();
                     forgotten.push((*id, table.to_owned()));
@@ -236,26 +189,16 @@ impl Latest {
             }
         };
         match name {
-            Some(name) => self.tables.get_mut(name).into_iter().for_each(|values| forget(name, values)),
-            None => self.tables.iter_mut().for_each(|(table, values)| forget(table, values)),
+            Some(name) => self.tables.get_mut(name).into_iter().for_each(|cells| forget(name, cells)),
+            None => self.tables.iter_mut().for_each(|(table, cells)| forget(table, cells)),
         }
         forgotten
-    }
-
-    /// The columns and tables that have no value.
-    pub fn missing(&self) -> Vec<(ColumnId, String)> {
-        let mut missing = Vec::new();
-        for (table, TableValues { cells, .. }) in &self.tables {
-            let empty = self.columns.iter().zip(cells).filter(|(_, cell)| cell.ticks.is_none());
-            missing.extend(empty.map(|(id, _)| (*id, table.to_string())));
-        }
-        missing
     }
 
     /// Forgets the text that is NULL now that its column is a number. Returns the last timestamp of such a value.
     pub fn forget_unparsed(&mut self, id: ColumnId) -> Option<i64> {
         let (place, mut last) = (self.place(id)?, None::<i64>);
-        for cell in self.tables.values_mut().filter_map(|table| table.cells.get_mut(place)) {
+        for cell in self.tables.values_mut().filter_map(|cells| cells.get_mut(place)) {
             if matches!(cell.value, Value::Text(_)) && double(&cell.value).is_none() {
                 last = last.max(std::mem::take(cell).ticks);
             }
@@ -267,7 +210,7 @@ impl Latest {
         if let Some(place) = self.place(id) {
             self.tables
                 .values_mut()
-                .filter_map(|table| table.cells.get_mut(place))
+                .filter_map(|cells| cells.get_mut(place))
                 .for_each(|cell| *cell = Cell::default());
         }
     }
@@ -278,12 +221,6 @@ impl Latest {
 
     pub fn retain(&mut self, exists: &dyn Fn(&str) -> bool) {
         self.tables.retain(|name, _| exists(name));
-    }
-
-    fn table(&mut self, name: &str) -> &mut TableValues {
-        let table = self.tables.entry(Arc::from(name)).or_default();
-        table.cells.resize_with(self.columns.len(), Cell::default);
-        table
     }
 
     fn place(&self, id: ColumnId) -> Option<usize> {

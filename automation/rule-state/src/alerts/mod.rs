@@ -1,23 +1,20 @@
 //! Alerts. Each is stored as a topic. One task reads the rows of a table, and turns them into the alarms of all its alerts.
 //! The tasks run on the node that writes the alarms.
 //!
-//! The layers, from the top:
-//! - `statement` and `listing` are the SQL statements. `reload` changes an alert in place, `spelling` prints it, and
-//!   `access` decides who sees it.
-//! - `supervisor` starts and stops the alerts, and gives each a `task`.
-//! - `run` is the task of one table. Each alert is a `member` of it, whose `attempt` takes rows and whose `output` writes.
-//! - `query` compiles and runs an alert on a query.
-//! - `lanes` decides where to read a vgroup from the alerts' `cursors`, and `feed` reads it. `cover` chooses the topics,
-//!   `topic_rows` joins their rows, and `tables` looks up what the WAL does not show.
-//! - `uptime` notices and stores the `outages`.
-//! - `checkpoint` stores an alert's state, and `raising` reads and changes its alarms.
-//! - `publisher` stores each `transition`. History waits in its `backlog`, and `announcing` reports it after `settling`.
-//!   `recency` tells which of it is a table's present state.
-//! - `activity_events` tells the queue Main when a table falls silent or is back.
-//! - `evaluator` turns `rows` into transitions, and `seed` gives it the stored values that are not `unread`. `latest` has
-//!   each column's latest value, and `recall` finds one in the WAL if storage no longer has it.
-//! - `machine` decides what to raise and clear, and `activity` which of those events are due. Both are synchronous.
-//! - `definition` reads an alert from the catalog, `waits` waits for writes, and `offsets` tells WAL retention where it resumes.
+//! A module imports only those that are listed after it:
+//!
+//! 1. `listing`, `statement`, `reload`, `spelling`, `access`: the SQL statements, and who may run them.
+//! 2. `supervisor`: decides which alerts run.
+//! 3. `query`: compiles and runs an alert on a query.
+//! 4. `run`, `member`, `attempt`, `output`: the task of one table, and the state and the writes of each of its alerts.
+//! 5. `seed`: looks up the stored values that an alert lacks.
+//! 6. `lanes`, `feed`, `topic_rows`, `cover`, `cursors`: where a vgroup is read for all those alerts, and through which topics.
+//! 7. `task`, `uptime`, `waits`, `offsets`: what all alerts of a node share.
+//! 8. `publisher`, `activity_events`, `announcing`, `raising`, `recency`: store alarms, send activity events and report history.
+//! 9. `tables`: looks up the tables, tags and columns that the WAL does not show.
+//! 10. `evaluator`, `checkpoint`, `latest`: turn rows into transitions, and store the state that this needs.
+//! 11. `activity`, `backlog`, `settling`, `machine`: decide what to raise, clear and report, and when. They do no I/O.
+//! 12. `definition`, `outages`, `rows`, `transition`: the types that the others share.
 
 mod access;
 mod activity;
@@ -42,7 +39,6 @@ mod output;
 mod publisher;
 mod query;
 mod raising;
-mod recall;
 mod recency;
 mod reload;
 mod rows;
@@ -56,7 +52,6 @@ mod tables;
 mod task;
 mod topic_rows;
 mod transition;
-mod unread;
 mod uptime;
 mod waits;
 

@@ -1,14 +1,15 @@
 //! Reads and changes the alarms of alerts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::alert::{Details, Unannounced, with_values};
 use model::invariant::Invariant as _;
+use model::rules::{EntityType, Originator};
 use model::{Precision, Result, Value, Zone, format_timestamp, parse_timestamp};
 use serde_json::{Map, Value as Json};
 
 use super::activity::StoredAlarm;
-use super::activity_events::device;
 use super::definition::Definition;
 use super::machine::LastAlarm;
 use super::recency::DAY_MS;
@@ -141,6 +142,12 @@ pub(super) fn lacks_write(rules: &RuleState, definition: &Definition) -> bool {
     let metadata = rules.engine.metadata();
     let database = metadata.catalog().database_by_id(definition.topic.database);
     !database.is_some_and(|database| metadata.privileges(&definition.alert.owner).access(database).write)
+}
+
+/// A table as the originator of an alarm or a message.
+pub(super) fn device(database: &str, table: &str, stable: &str) -> Arc<Originator> {
+    let (database, name, stable) = (database.to_owned(), table.to_owned(), stable.to_owned());
+    Arc::new(Originator { entity: EntityType::Device, database, name, stable })
 }
 
 /// See [`StoredAlarm::row_ms`].

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::definition::Definition;
 use super::evaluator::tracked;
-use super::seed::find_table;
+use super::tables::find_table;
 use crate::alarms::NS_PER_MS;
 use crate::service::RuleState;
 

@@ -5,12 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
-use model::{ColumnId, DataType, Result, StableInfo, TableInfo, TableKind, TableSchema, TableUid, Value};
-use query::topic::TopicColumn;
+use model::invariant::Invariant as _;
+use model::{
+    ColumnId, DataType, DatabaseId, Result, StableInfo, TableInfo, TableKind, TableSchema, TableUid, Value,
+};
+use query::ast::ObjectName;
+use query::topic::{TopicColumn, TopicDefinition, TopicTable};
 
 use super::definition::Definition;
 use super::evaluator::Evaluator;
-use super::seed::find_table;
 
 const LIST_PAGE: usize = 10_000;
 /// The catalog stays behind for long only while a vgroup is offline.
@@ -20,8 +23,29 @@ const CATALOG_POLL: Duration = Duration::from_millis(20);
 /// Tables by name, with their tags.
 pub(super) type Tables = BTreeMap<String, Vec<(ColumnId, Value)>>;
 
+/// The name and the schema of the alert's table. `None` if it was dropped.
+pub(super) async fn find_table(
+    engine: &Engine,
+    database: DatabaseId,
+    definition: &TopicDefinition,
+) -> Result<Option<(ObjectName, Arc<TableSchema>)>> {
+    let table = definition.alert.as_ref().invariant("the topic of an alert has an alert")?.table.as_str();
+    let found = engine.cache().catalog().database_by_id(database).cloned();
+    let Some(found) = found else { return Ok(None) };
+    let mut schema = found.stable_by_uid(definition.relation).map(|stable| Arc::clone(&stable.schema));
+    if definition.kind != TopicTable::Stable {
+        let (names, uid) = ([(database, table)], definition.child.unwrap_or(definition.relation));
+        let info = engine.lookup_tables(&names).await?.pop().flatten().filter(|info| info.uid == uid);
+        schema = info.and_then(|info| match &info.kind {
+            TableKind::Normal { schema } => Some(Arc::clone(schema)),
+            TableKind::Child { .. } => schema,
+        });
+    }
+    Ok(schema.map(|schema| (ObjectName::new(Some(&found.info.name), table), schema)))
+}
+
 /// The super table of an alert on that or on a child.
-pub(super) fn stable_of(engine: &Engine, definition: &Definition) -> Option<Arc<StableInfo>> {
+fn stable_of(engine: &Engine, definition: &Definition) -> Option<Arc<StableInfo>> {
     let catalog = engine.cache().catalog();
     catalog.database_by_id(definition.topic.database)?.stable_by_uid(definition.relation).cloned()
 }

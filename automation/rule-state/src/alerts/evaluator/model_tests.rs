@@ -1,5 +1,7 @@
 //! Compares the evaluator with the rule, applied to one table's whole history.
 
+use std::ops::RangeInclusive;
+
 use model::Value;
 use model::alert::{Hold, HoldKind};
 use rand::rngs::StdRng;
@@ -236,6 +238,138 @@ fn a_condition_that_is_replaced_in_a_pause_raises_only_after_a_reading_and_loses
     }
 }
 
+enum Statement {
+    Insert(Written),
+    /// Of one table or of both. The alert reads it when `lag` more statements have run.
+    Delete {
+        table: Option<&'static str>,
+        seconds: RangeInclusive<i64>,
+        lag: usize,
+    },
+}
+
+/// Statement `n` is received `n` seconds after this, which is after every timestamp.
+const FIRST_RECEIVED: i64 = 1_000;
+
+/// The second and the value of the newest row of `table` up to `until` that has `column`, once `log` has run.
+fn stored(log: &[Statement], table: &str, column: usize, until: i64) -> Option<(i64, i32)> {
+    let mut values = std::collections::BTreeMap::new();
+    for statement in log {
+        match statement {
+            Statement::Insert(row) if row.table == table => {
+                values.extend([row.a, row.b][column].map(|value| (row.ts, value)));
+            }
+            Statement::Delete { table: name, seconds, .. } if name.is_none_or(|name| name == table) => {
+                values.retain(|second, _| !seconds.contains(second));
+            }
+            _ => {}
+        }
+    }
+    values.into_iter().rfind(|(second, _)| *second <= until)
+}
+
+/// The rule: a fold over the log, in which the newest stored value before a deleted range replaces a remembered one in it.
+fn fold(log: &[Statement], table: &str) -> Vec<Reading> {
+    let (mut latest, mut readings) = ([None::<(i64, i32)>; 2], Vec::new());
+    for (index, statement) in log.iter().enumerate() {
+        match statement {
+            Statement::Insert(row) if row.table == table => {
+                let mut is_new = false;
+                for (latest, value) in latest.iter_mut().zip([row.a, row.b]) {
+                    if let Some(value) = value.filter(|_| latest.is_none_or(|(second, _)| second <= row.ts)) {
+                        (*latest, is_new) = (Some((row.ts, value)), true);
+                    }
+                }
+                readings.extend(is_new.then(|| Reading {
+                    time: latest.iter().flatten().map(|(second, _)| *second).max().unwrap(),
+                    received: FIRST_RECEIVED + i64::try_from(index).unwrap(),
+                    high: latest.iter().flatten().filter(|(_, value)| *value > 5).count(),
+                }));
+            }
+            Statement::Delete { table: name, seconds, lag } if name.is_none_or(|name| name == table) => {
+                for (column, latest) in latest.iter_mut().enumerate() {
+                    if latest.is_some_and(|(second, _)| seconds.contains(&second)) {
+                        *latest = stored(
+                            &log[..log.len().min(index + 1 + lag)],
+                            table,
+                            column,
+                            seconds.start() - 1,
+                        );
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    readings
+}
+
+#[test]
+fn a_deleted_value_gives_way_to_the_newest_stored_one_before_the_range_with_any_lag_and_through_restarts() {
+    for seed in 0..60 {
+        let (case, rows, mut rng) = random_case(seed, 0.0);
+        let (case, lag_max) = (Case { duration: 0, ..case }, [0, 5, 1_000][rng.random_range(0..3_usize)]);
+        let (mut log, mut second) = (Vec::new(), 100_i64);
+        for row in rows {
+            second += rng.random_range(-2..6_i64);
+            log.push(Statement::Insert(Written { ts: second, ..row }));
+            if rng.random_bool(0.2) {
+                let first = second - rng.random_range(0..12_i64);
+                let (table, lag) = (rng.random_bool(0.7).then_some(row.table), rng.random_range(0..=lag_max));
+                log.push(Statement::Delete {
+                    table,
+                    seconds: first..=first + rng.random_range(0..20_i64),
+                    lag,
+                });
+                second = first - rng.random_range(0..4_i64);
+            }
+        }
+
+        let (mut driver, mut saved, mut now) = (case.driver(), 0, FIRST_RECEIVED);
+        driver.evaluator.note_seeded();
+        driver.save(now);
+        while let Some(index) = usize::try_from(driver.version).ok().filter(|index| *index < log.len()) {
+            let received = FIRST_RECEIVED + driver.version.cast_signed();
+            now = received.max(now);
+            match &log[index] {
+                Statement::Insert(row) => drop(driver.write(received, &[*row])),
+                Statement::Delete { table, seconds, lag } => {
+                    driver.version += 1;
+                    let ticks = seconds.start() * 1_000..=seconds.end() * 1_000;
+                    driver.evaluator.delete(*table, &ticks, received * SECOND);
+                    let has_run = &log[..log.len().min(index + 1 + lag)];
+                    for ((id, until), tables) in driver.evaluator.wanted_seeds().clone() {
+                        for table in tables.unwrap() {
+                            if let Some((second, value)) =
+                                stored(has_run, &table, usize::from(id == B), until / 1_000)
+                            {
+                                driver.evaluator.seed(&table, id, (second * 1_000, Value::Int(value.into())));
+                            }
+                        }
+                    }
+                    driver.evaluator.note_seeded();
+                }
+            }
+            // A clean restart, or a crash.
+            if rng.random_bool(0.15) {
+                driver.restart(now, now);
+                saved = driver.version;
+            } else if rng.random_bool(0.05) {
+                driver.open(now);
+                driver.version = saved;
+            }
+        }
+
+        let readings = TABLES.map(|table| fold(&log, table));
+        let alarms = TABLES.iter().zip(&readings).map(|(table, it)| (table.to_string(), case.alarms(it)));
+        let expected = History::from_iter(alarms.filter(|(_, alarms)| !alarms.is_empty()));
+        assert!(!expected.is_empty(), "seed={seed}");
+        assert_eq!(driver.history, expected, "seed={seed}");
+        let late = END.unsigned_abs() - readings.iter().map(|it| it.len() as u64).sum::<u64>();
+        assert_eq!(driver.evaluator.ignored_rows(), late, "seed={seed}");
+    }
+}
+
 #[test]
 fn rows_that_are_written_again_after_a_delete_are_all_readings() {
     for seed in 0..20 {
@@ -250,7 +384,7 @@ fn rows_that_are_written_again_after_a_delete_are_all_readings() {
         driver.evaluator.delete(Some("t"), &(first * 1_000..=19_000), 21 * SECOND);
 
         // The storage already has the new rows.
-        let (_, until) = driver.evaluator.wanted_seeds();
+        let (_, until) = *driver.evaluator.wanted_seeds().keys().next().unwrap();
         let stored = old.iter().filter(|row| row.ts < first).chain(&new);
         let found = stored.filter(|row| row.ts * 1_000 <= until).max_by_key(|row| row.ts).unwrap();
         driver.evaluator.seed("t", A, (found.ts * 1_000, Value::Int(i64::from(found.a.unwrap()))));
@@ -289,7 +423,7 @@ fn a_missing_value_is_the_last_one_read_also_with_a_backlog_and_a_clock_that_run
             driver.evaluator.delete(Some("t"), &(deleted.ts * 1_000..=i64::MAX), end * SECOND);
         }
 
-        let (_, until) = driver.evaluator.wanted_seeds();
+        let (_, until) = *driver.evaluator.wanted_seeds().keys().next().unwrap();
         let (received, last) = stored.pop().unwrap();
         assert!(last.ts * 1_000 <= until, "seed={seed}");
         driver.evaluator.seed("t", B, (last.ts * 1_000, Value::Int(i64::from(last.b.unwrap()))));

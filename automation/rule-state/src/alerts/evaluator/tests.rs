@@ -307,7 +307,11 @@ fn the_next_verdict_of_a_replaced_condition_decides() {
     );
     d.definition = definition("a > 5 AND b > 5", 10);
     d.restart(12, 12);
-    assert_eq!(d.evaluator.wanted_seeds(), (vec![A, B], 60_000), "rows from before the alert can be ahead");
+    assert_eq!(
+        *d.evaluator.wanted_seeds(),
+        [((B, 60_000), None)].into(),
+        "rows from before the alert can be ahead"
+    );
     d.evaluator.seed("t", B, (0, Value::Int(9)));
     assert_eq!([d.fire_timers(99), d.live(a(100, 8)), d.live(b(101, 1))], ["", "", "-101"]);
 }
@@ -318,29 +322,25 @@ fn a_deleted_value_gives_way_to_the_stored_one_before_it() {
     d.evaluator.note_seeded();
     assert_eq!([b(1, 9), b(10, 1), a(2, 1)].map(|row| d.write(10, &[row])), ["", "", ""]);
     d.evaluator.delete(None, &(5_000..=i64::MAX), 11 * SECOND);
-    assert_eq!(d.evaluator.wanted_seeds(), (vec![A, B], 4_999), "a later row was written after the DELETE");
+    assert_eq!(*d.evaluator.wanted_seeds(), [((B, 4_999), Some(["t".into()].into()))].into());
     d.evaluator.seed("t", B, (1_000, Value::Int(9)));
     assert_eq!([d.write(12, &[b(0, 1)]), d.write(12, &[a(3, 9)])], ["", "+3"]);
 }
 
 #[test]
-fn a_delete_in_one_table_asks_only_for_its_values() {
-    let wanted = |names: &[Option<&str>], is_seeded: bool| {
-        let mut d = driver("a > 5 AND b > 5", 0);
-        if is_seeded {
-            d.evaluator.note_seeded();
-        }
-        assert_eq!([b(1, 1), a(2, 1)].map(|row| d.write(10, &[row])), ["", ""]);
-        for (name, ticks) in names.iter().zip([1_000, 2_000]) {
-            d.evaluator.delete(*name, &(ticks..=ticks), 11 * SECOND);
-        }
-        assert!(d.evaluator.needs_seed());
-        d.evaluator.wanted_tables().map(|tables| Vec::from_iter(tables.iter().cloned()))
-    };
-    assert_eq!(wanted(&[Some("t"), Some("other")], true), Some(vec!["t".to_owned()]));
-    assert_eq!(wanted(&[Some("t"), None], true), None);
-    assert_eq!(wanted(&[None, Some("t")], true), None);
-    assert_eq!(wanted(&[Some("t")], false), None);
+fn a_delete_asks_only_for_the_values_that_it_has_removed() {
+    let mut d = driver("a > 5 AND b > 5", 0);
+    d.evaluator.note_seeded();
+    let other = |table: &'static str, ts: i64| Written { table, ..a(ts, 1) };
+    d.write(10, &[b(1, 1), a(2, 1), other("u", 2), other("v", 3), other("w", DAY)]);
+    d.evaluator.delete(Some("v"), &(1_000..=2_000), 11 * SECOND);
+    assert!(!d.evaluator.needs_seed());
+    d.evaluator.delete(None, &(2_000..=2_000), 11 * SECOND);
+    // The live rows that follow this DELETE precede its range.
+    d.evaluator.delete(Some("w"), &(DAY * 1_000..=DAY * 1_000), 11 * SECOND);
+    let tables = |names: &[&str]| Some(names.iter().copied().map(str::to_owned).collect());
+    let expected = [((A, 1_999), tables(&["t", "u"])), ((A, 11_000), tables(&["w"]))];
+    assert_eq!(*d.evaluator.wanted_seeds(), expected.into());
 }
 
 #[test]
@@ -355,7 +355,7 @@ fn text_that_becomes_a_number_keeps_its_value_and_a_missing_marker_gives_way() {
         d.evaluator.set_schema(&schema).unwrap();
         assert_eq!(d.evaluator.needs_seed(), is_forgotten);
         if is_forgotten {
-            assert_eq!(d.evaluator.wanted_seeds(), (vec![B, S], 2_000));
+            assert_eq!(*d.evaluator.wanted_seeds(), [((S, 2_000), None)].into());
             d.evaluator.seed("t", S, (1_000, Value::Int(35)));
         }
         assert_eq!([b(3, 1), s(4, "20")].map(|row| d.live(row)), ["", "-4"]);
@@ -370,7 +370,7 @@ fn checkpoints_pass_between_this_release_and_0_3_0() {
     let mut d = driver("a > 5", 10);
     d.saved = old;
     d.open(1);
-    assert!(d.evaluator.needs_seed() && d.evaluator.needs_newest_rows());
+    assert!(d.evaluator.needs_seed());
     assert_eq!([d.live(a(2, 9)), d.fire_timers(10)], ["", "+0"]);
 
     d.save(0);
@@ -387,35 +387,18 @@ fn checkpoints_pass_between_this_release_and_0_3_0() {
 }
 
 #[test]
-fn the_newest_row_counts_with_any_columns_after_a_restart_and_a_replacement() {
+fn a_checkpoint_of_0_4_0_keeps_its_values() {
+    // `t` has a = 1 at second 2, and a row without `a` at second 3.
+    let (first, condition) = ([1, 0, 0, 0], [1, 1, 5, b'a', b' ', b'>', b' ', b'5']);
+    let latest = [1, 2, 1, 1, b't', 1, 2, 2, 1, 0xa0, 0x1f, 1, 0xa0, 0x1f, 7, 0];
+    let (pause_seed_and_details, reached) = ([0, 0, 0], [0x80, 0xd0, 0xac, 0xf3, 0x0e]);
+    let newest_rows = [1, 1, b't', 0xf0, 0x2e];
     let mut d = driver("a > 5", 0);
-    d.evaluator.seed_newest_rows([("stored", 3_000)]);
-    d.evaluator.note_seeded();
-    d.write(10, &[Written { table: "dense", ..a(4, 1) }, a(5, 1), b(7, 1)]);
-    d.write(11, &[b(6, 1)]);
-    for condition in ["a > 5", "b > 5", "b > 5"] {
-        d.save(12);
-        d.definition = definition(condition, 0);
-        d.open(12);
-        let newest = ["stored", "dense", "t", "other"].map(|table| d.evaluator.newest_row(table));
-        assert_eq!(newest, [Some(3_000), Some(4_000), Some(7_000), None], "{condition}");
-    }
-    assert!(!d.evaluator.needs_newest_rows());
-    d.evaluator.delete(Some("t"), &(7_000..=9_000), 13 * SECOND);
-    assert_eq!(d.evaluator.newest_row("t"), Some(6_999));
-    d.evaluator.drop_table("t", Version(3), 13 * SECOND);
-    assert_eq!(d.evaluator.newest_row("t"), None);
-}
-
-#[test]
-fn a_value_that_may_be_unread_makes_no_row_late() {
-    let mut d = driver("a > 5", 0);
-    d.evaluator.note_seeded();
-    assert_eq!(d.write(10, &[a(9, 1)]), "");
-    d.evaluator.delete(Some("t"), &(9_000..=9_000), 11 * SECOND);
-    assert!(d.evaluator.seed_unproven("t", A, (3_000, Value::Int(1))));
-    assert!(!d.evaluator.seed_unproven("t", A, (4_000, Value::Int(9))));
-    d.evaluator.note_seeded();
-    d.write(12, &[a(2, 9), a(3, 1)]);
-    assert_eq!((d.history.get("t").map(Vec::len), d.evaluator.ignored_rows()), (Some(1), 0));
+    d.saved =
+        [&first[..], &condition, &latest, &pause_seed_and_details, &reached, &reached, &newest_rows].concat();
+    assert_eq!(Checkpoint::decode(&d.saved).unwrap().extension.unwrap().latest.reached.newest_ns, 2 * SECOND);
+    d.open(4);
+    assert!(!d.evaluator.needs_seed());
+    assert_eq!([d.write(4, &[a(1, 9)]), d.live(a(5, 9))], ["", "+5"]);
+    assert_eq!(d.evaluator.ignored_rows(), 8);
 }

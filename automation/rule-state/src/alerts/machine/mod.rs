@@ -190,11 +190,6 @@ impl Machine {
         table.newest_ticks = table.newest_ticks.max(Some(ticks));
     }
 
-    /// The time of a table's last reading.
-    pub fn newest_ticks(&self, name: &str) -> Option<i64> {
-        self.tables.get(name)?.newest_ticks
-    }
-
     /// Forgets a table that is no longer watched from `position` on, and clears its alarm.
     pub fn drop_table(&mut self, name: &str, position: Position, received_ns: i64) {
         let table = entry(&mut self.tables, &mut self.removed, name);
