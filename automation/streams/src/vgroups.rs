@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use engine::Engine;
 use futures::future::try_join_all;
-use model::cold::ColdCollect as _;
 use model::stream::Stream;
 use model::{Code, Error, Result, Version, VgroupId};
 use vnode::Fence;
@@ -77,8 +76,6 @@ pub(crate) async fn stream_lag(engine: &Engine, stream: &Stream) -> Result<u64> 
 
 /// The offsets from which a stream reads only what is written to `database` after this call.
 pub(crate) async fn source_log_ends(engine: &Engine, database: &str) -> Result<BTreeMap<VgroupId, Version>> {
-    let layout = Arc::clone(&engine.cache().catalog().database(database)?.info);
-    let end = |vgroup| async move { Ok::<_, Error>((vgroup, engine.vnode(vgroup)?.log_end().await?)) };
-    let ends = Vec::from_iter(layout.vgroups.iter().copied().map(end));
-    Ok(try_join_all(ends).await?.into_iter().cold_collect())
+    let vgroups = engine.cache().catalog().database(database)?.info.vgroups.clone();
+    change_tasks::log_ends(engine, vgroups).await
 }

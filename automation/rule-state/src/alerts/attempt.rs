@@ -5,15 +5,15 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use change_tasks::{Cursor, Cursors, log_ends};
 use engine::Engine;
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, Version, VgroupId};
 use vnode::changes::{Change, ChangeRecord};
 
 use super::checkpoint::Checkpoint;
 use super::cover::Need;
-use super::cursors::{Cursor, Cursors};
 use super::evaluator::Evaluator;
-use super::feed::{Chunk, log_ends};
+use super::feed::Chunk;
 use super::machine::LastAlarm;
 use super::outages::Outages;
 use super::output::{Output, Snapshot};

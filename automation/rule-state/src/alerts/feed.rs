@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use change_tasks::Cursor;
 use engine::Engine;
-use futures::future::try_join_all;
 use model::invariant::Invariant as _;
 use model::{Error, Result, Version, VgroupId};
 use tokio::sync::Semaphore;
@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use vnode::changes::{Change, ChangeBatch, ChangeRecord, ChangesRequest};
 
 use super::cover::Cover;
-use super::cursors::Cursor;
 use super::definition::Definition;
 use super::rows::Rows;
 use super::tables::{Tables, look_up_tags};
@@ -86,11 +85,11 @@ impl Request {
     }
 
     fn end_of(&self, batch: &ChangeBatch) -> Cursor {
-        let (is_caught_up, is_sealed) = (batch.is_caught_up(), batch.sealed);
-        // The rows of a split vgroup continue in its children.
-        let until_ns = if is_caught_up && !is_sealed { self.started_ns } else { batch.read_until_ns };
-        let read_until_ns = Some(until_ns).filter(|ns| *ns > i64::MIN);
-        Cursor { next: batch.next, read_until_ns, is_caught_up, is_sealed }
+        let mut end = Cursor::after(batch);
+        if end.is_caught_up && !end.is_sealed {
+            end.read_until_ns = Some(self.started_ns);
+        }
+        end
     }
 }
 
@@ -108,13 +107,6 @@ impl Chunk {
             false => self.all.as_ref(),
         }
     }
-}
-
-/// The next version of each vgroup.
-pub(super) async fn log_ends(engine: &Engine, vgroups: Vec<VgroupId>) -> Result<BTreeMap<VgroupId, Version>> {
-    let end =
-        |vgroup: VgroupId| async move { Ok::<_, Error>((vgroup, engine.vnode(vgroup)?.log_end().await?)) };
-    Ok(try_join_all(Vec::from_iter(vgroups.into_iter().map(end))).await?.into_iter().collect())
 }
 
 fn shorten(batch: &mut ChangeBatch, rows_max: u64) {

@@ -6,9 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use change_tasks::Cursor;
 use model::Version;
-
-use super::cursors::Cursor;
 
 /// The three reads, in that order.
 const LANES: usize = 3;

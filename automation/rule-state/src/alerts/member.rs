@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use change_tasks::Restart;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use mnode::Catalog;
@@ -70,9 +71,7 @@ pub(super) struct Member {
     /// It is new whenever the columns that the alert needs may have changed.
     serial: u64,
     phase: Phase,
-    /// When the present attempt began, or the next may begin.
-    start: Instant,
-    backoff: Backoff,
+    restart: Restart,
     logged: Option<String>,
     /// Why its topic cannot be read, and when it tries again.
     fault: Option<String>,
@@ -93,15 +92,15 @@ enum Phase {
 
 impl Member {
     pub fn new(task: Task) -> Self {
+        let backoff = Backoff::new(BACKOFF_MIN..=BACKOFF_MAX, task.definition.alert.id.cast_unsigned());
         Self {
-            backoff: Backoff::new(BACKOFF_MIN..=BACKOFF_MAX, task.definition.alert.id.cast_unsigned()),
             task,
             attempt: None,
             output: None,
             job: None,
             serial: 0,
             phase: Phase::Running,
-            start: Instant::now(),
+            restart: Restart::new(backoff, BACKOFF_MAX),
             logged: None,
             fault: None,
             suspended_until: None,
@@ -132,11 +131,12 @@ impl Member {
         }
     }
 
-    /// Makes it store its alarms and a checkpoint, and end.
-    pub fn stop(&mut self) {
-        if self.phase != Phase::Stopped {
+    /// Once it is stopped, it stores its alarms and a checkpoint, and ends. Returns `false` if it must be dropped at once.
+    pub fn follow_signal(&mut self) -> bool {
+        if self.task.signal.is_stopped() && self.phase != Phase::Stopped {
             self.phase = Phase::Stopping;
         }
+        !self.task.signal.is_cancelled()
     }
 
     pub fn has_ended(&self) -> bool {
@@ -160,7 +160,7 @@ impl Member {
     }
 
     /// Fires its timers, and returns its next job. The caller spawns that, and passes the handle to [`Self::begin`].
-    pub fn tend(&mut self, turn: &mut Turn) -> Option<Job> {
+    pub fn next_job(&mut self, turn: &mut Turn) -> Option<Job> {
         self.suspended_until = self.suspended_until.filter(|until| !turn.has_reached(*until));
         if let (Some(attempt), Some(layout)) = (&mut self.attempt, &turn.layout) {
             attempt.follow_layout(layout);
@@ -174,14 +174,15 @@ impl Member {
             return None;
         }
         if self.attempt.is_none() {
-            return (self.phase == Phase::Running && turn.has_reached(self.start)).then(|| self.open());
+            return (self.phase == Phase::Running && turn.has_reached(self.restart.due()))
+                .then(|| self.open());
         }
         if self.phase == Phase::Running && self.needs_refresh(turn) {
             return self.refresh();
         }
         self.write(turn).unwrap_or_else(|error| {
             self.fail(&error);
-            turn.wake = turn.wake.min(self.start);
+            turn.wake = turn.wake.min(self.restart.due());
             None
         })
     }
@@ -224,7 +225,7 @@ impl Member {
 
     fn open(&mut self) -> Job {
         let task = self.task.clone();
-        self.start = Instant::now();
+        self.restart.note_start();
         Box::pin(async move {
             let (attempt, output) = Attempt::open(&task).await?;
             Ok(Done { attempt: Some(Box::new(attempt)), output: Box::new(output) })
@@ -282,10 +283,7 @@ impl Member {
             self.logged.clone_from(&failure);
         }
         self.task.report(AlertStatus { failure, ..AlertStatus::default() });
-        if self.start.elapsed() >= BACKOFF_MAX {
-            self.backoff.reset();
-        }
-        self.start = Instant::now() + self.backoff.next_pause();
+        self.restart.note_failure();
         (self.attempt, self.output) = (None, None);
         self.cancel_job();
     }

@@ -8,7 +8,7 @@
 //! 3. `query`: compiles and runs an alert on a query.
 //! 4. `run`, `member`, `attempt`, `output`: the task of one table, and the state and the writes of each of its alerts.
 //! 5. `seed`: looks up the stored values that an alert lacks.
-//! 6. `lanes`, `feed`, `topic_rows`, `cover`, `cursors`: where a vgroup is read for all those alerts, and through which topics.
+//! 6. `lanes`, `feed`, `topic_rows`, `cover`: where a vgroup is read for all those alerts, and through which topics.
 //! 7. `task`, `uptime`, `waits`, `offsets`: what all alerts of a node share.
 //! 8. `publisher`, `activity_events`, `announcing`, `raising`, `recency`: store alarms, send activity events and report history.
 //! 9. `tables`: looks up the tables, tags and columns that the WAL does not show.
@@ -24,7 +24,6 @@ mod attempt;
 mod backlog;
 pub(crate) mod checkpoint;
 mod cover;
-mod cursors;
 mod definition;
 mod evaluator;
 mod feed;

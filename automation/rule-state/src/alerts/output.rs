@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use change_tasks::Cursors;
 use model::{Clock as _, Result, Version, VgroupId};
 use tokio::time::Instant;
 
 use super::activity_events::ActivitySender;
-use super::cursors::Cursors;
 use super::publisher::Publisher;
 use super::task::Task;
 use super::transition::Transition;

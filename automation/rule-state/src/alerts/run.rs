@@ -9,7 +9,7 @@ use std::time::Duration;
 use engine::Engine;
 use mnode::Catalog;
 use model::{Clock as _, Result, TopicId, Version, VgroupId};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::{Id, JoinError, JoinSet, yield_now};
 use tokio::time::{Instant, timeout_at};
 
@@ -40,15 +40,6 @@ const SLICE: Duration = Duration::from_millis(5);
 /// The rows of a read times the alerts that take them. It bounds how long a backlog delays the next read.
 const EVALUATIONS_MAX: u64 = 1 << 20;
 const ROWS_MAX: u64 = 1 << 16;
-
-/// What the supervisor wants of an alert.
-pub(super) enum Order {
-    Start(Task),
-    /// It ends after a checkpoint.
-    Stop(TopicId),
-    /// It ends at once.
-    Cancel(TopicId),
-}
 
 pub(super) struct TableRun {
     engine: Arc<Engine>,
@@ -124,8 +115,8 @@ impl TableRun {
         }
     }
 
-    /// Returns once `orders` is closed, or after a panic.
-    pub async fn run(mut self, mut orders: mpsc::Receiver<Order>) {
+    /// Runs the alerts from `starts`. Returns once that is closed, or after a panic.
+    pub async fn run(mut self, mut starts: mpsc::Receiver<Task>, mut signalled: watch::Receiver<()>) {
         let clock = Arc::clone(self.engine.clock());
         loop {
             let (wake, wake_ns) = self.turn();
@@ -133,9 +124,13 @@ impl TableRun {
             let rest_end = Instant::now() + rest;
             let mut joined = tokio::select! {
                 biased;
-                order = orders.recv() => {
-                    let Some(order) = order else { return };
-                    self.obey(order);
+                task = starts.recv() => {
+                    let Some(task) = task else { return };
+                    self.start(task);
+                    None
+                }
+                Ok(()) = signalled.changed() => {
+                    self.members.retain(|_, member| member.follow_signal());
                     None
                 }
                 Some(joined) = self.events.join_next_with_id() => Some(joined),
@@ -143,7 +138,7 @@ impl TableRun {
             };
             while !matches!(joined, Some(Ok((_, Event::Read(_))))) && Instant::now() < rest_end {
                 if let Some(event) = joined.take()
-                    && !self.handle(event).await
+                    && !self.handle_event(event).await
                 {
                     return;
                 }
@@ -152,30 +147,25 @@ impl TableRun {
                     () = tokio::time::sleep_until(rest_end) => {}
                 }
             }
-            while let Ok(order) = orders.try_recv() {
-                self.obey(order);
+            while let Ok(task) = starts.try_recv() {
+                self.start(task);
             }
             while let Some(event) = joined.take().or_else(|| self.events.try_join_next_with_id()) {
-                if !self.handle(event).await {
+                if !self.handle_event(event).await {
                     return;
                 }
             }
         }
     }
 
-    fn obey(&mut self, order: Order) {
-        match order {
-            Order::Start(task) => {
-                self.members.insert(task.definition.topic.id, Member::new(task));
-                self.catalog = None;
-            }
-            Order::Stop(topic) => self.members.get_mut(&topic).into_iter().for_each(Member::stop),
-            Order::Cancel(topic) => drop(self.members.remove(&topic)),
-        }
+    fn start(&mut self, task: Task) {
+        let (topic, mut member) = (task.definition.topic.id, Member::new(task));
+        self.members.extend(member.follow_signal().then_some((topic, member)));
+        self.catalog = None;
     }
 
     /// Returns `false` after a panic.
-    async fn handle(&mut self, joined: Result<(Id, Event), JoinError>) -> bool {
+    async fn handle_event(&mut self, joined: Result<(Id, Event), JoinError>) -> bool {
         match joined {
             Ok((id, Event::Job(topic, result))) => {
                 self.last_serial += 1;
@@ -199,7 +189,7 @@ impl TableRun {
         let mut turn = Turn { now, now_ns, outages, layout, wake: now + WAIT_MAX, wake_ns: i64::MAX };
         let mut demands = BTreeMap::<VgroupId, Demand>::new();
         for (&topic, member) in &mut self.members {
-            if let Some(job) = member.tend(&mut turn) {
+            if let Some(job) = member.next_job(&mut turn) {
                 member.begin(self.events.spawn(async move { Event::Job(topic, job.await) }));
             }
             let Some((_, attempt)) = member.reader() else { continue };

@@ -1,6 +1,7 @@
 //! Gives an alert the values that it lacks from the stored rows. It takes the rows as they are now, also those that the
 //! alert has yet to read.
 
+use change_tasks::log_ends;
 use engine::Engine;
 use mnode::TopicSpec;
 use model::invariant::Invariant as _;
@@ -10,7 +11,6 @@ use query::topic::{TopicDefinition, TopicTable};
 
 use super::checkpoint::Checkpoint;
 use super::evaluator::Evaluator;
-use super::feed::log_ends;
 use super::tables::find_table;
 use crate::service::RuleState;
 

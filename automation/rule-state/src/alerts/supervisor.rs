@@ -1,4 +1,4 @@
-//! Starts and stops the alerts as the catalog and the leader of the alarms change.
+//! Decides which alerts run: those whose owner may read their table, on the leader of the alarms.
 //!
 //! An alert whose topic is reloaded stops with a checkpoint, and starts from that with its new definition.
 
@@ -7,94 +7,68 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use change_tasks::{Supervisor, Tasks};
 use futures::future::BoxFuture;
 use mnode::Metadata;
 use model::alert::name_of_topic;
 use model::{Clock as _, Result, TableUid, TopicId, VgroupId};
 use routing::MNODE_GROUP;
-use tokio::sync::{mpsc, watch};
-use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::Instant;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 
 use super::checkpoint::STATE;
 use super::definition::{Definition, alarms_vgroup};
-use super::run::{Order, TableRun};
+use super::run::TableRun;
 use super::task::{Shared, Task};
 use super::uptime::Uptime;
 use crate::service::{AlertStatus, RuleState};
 
 /// How often a node with alerts checks whether it leads the alarms.
 const LEADER_CHECK_PERIOD: Duration = Duration::from_secs(1);
-/// How long shutdown waits for the last checkpoints. An alert without one reads some rows again.
-const STOP_MAX: Duration = Duration::from_secs(2);
-/// The same for an alert whose definition has changed.
-const RELOAD_MAX: Duration = Duration::from_secs(30);
-/// The orders that wait for the task of one table.
-const ORDERS_MAX: usize = 256;
+/// The alerts that wait to be started in the task of one table.
+const STARTS_MAX: usize = 256;
 /// CREATE ALERT stores the first checkpoint before the alert, so a younger one without an alert is kept.
 const ORPHAN_AGE_NS: i64 = 600_000_000_000;
 
 /// Runs the alerts while this node leads the vgroup of the alarms. Dropping it cancels them.
 #[derive(Debug)]
-pub struct AlertSupervisor {
-    stop: watch::Sender<bool>,
-    task: JoinSet<()>,
-}
+pub struct AlertSupervisor(Supervisor);
 
 impl AlertSupervisor {
     /// Starts the supervisor's task.
     #[must_use]
     pub fn start(rules: &Arc<RuleState>) -> Self {
-        let (stop, stopping) = watch::channel(false);
-        let supervisor = Supervisor {
+        let alerts = |tasks| Alerts {
             rules: Arc::clone(rules),
             shared: Arc::default(),
             alerts: BTreeMap::new(),
-            running: BTreeMap::new(),
+            tasks,
             tables: BTreeMap::new(),
-            tasks: JoinSet::new(),
-            stops: JoinSet::new(),
+            background: JoinSet::new(),
             uptime: None,
             led: None,
             dropped: Vec::new(),
             needs_cleanup: true,
         };
-        let mut task = JoinSet::new();
-        let (rules, shared) = (Arc::clone(rules), Arc::clone(&supervisor.shared));
-        task.spawn(async move {
-            tokio::select! {
-                () = supervisor.run(stopping) => {}
-                () = shared.offsets.publish(&rules.engine) => {}
-            }
-        });
-        Self { stop, task }
+        Self(Supervisor::start(rules.engine.cache(), |tasks| Box::pin(alerts(tasks).supervise())))
     }
 
     /// Stops the alerts and stores their state. Call it before the node gives up its leaderships.
-    #[inline(never)]
     pub fn stop(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            self.stop.send_replace(true);
-            if tokio::time::timeout(STOP_MAX, self.task.join_next()).await.is_err() {
-                tracing::warn!("stopping alerts without a last checkpoint");
-                self.task.shutdown().await;
-            }
-        })
+        self.0.stop("alerts")
     }
 }
 
-struct Supervisor {
+struct Alerts {
     rules: Arc<RuleState>,
     shared: Arc<Shared>,
     /// Those in the catalog.
     alerts: BTreeMap<TopicId, Arc<Definition>>,
-    running: BTreeMap<TopicId, Running>,
+    tasks: Tasks<TopicId>,
     /// The task of each super or normal table. It ends with its last alert.
-    tables: BTreeMap<TableUid, mpsc::WeakSender<Order>>,
-    /// Those of the tables and of the alerts on a query.
-    tasks: JoinSet<()>,
-    /// Each ends when an alert has stopped for a reload.
-    stops: JoinSet<()>,
+    tables: BTreeMap<TableUid, mpsc::Sender<Task>>,
+    /// Those tasks, and the one that publishes the offsets.
+    background: JoinSet<()>,
     /// With the task that keeps it, while this node leads and there are alerts.
     uptime: Option<(Arc<Uptime>, JoinSet<()>)>,
     /// The vgroup of the alarms, while this node leads it.
@@ -105,40 +79,24 @@ struct Supervisor {
     needs_cleanup: bool,
 }
 
-/// An alert that has been started.
-struct Running {
-    definition: Arc<Definition>,
-    /// It is closed once the alert has ended.
-    stop: watch::Sender<bool>,
-    runner: Runner,
-    /// When it was told to stop.
-    stopping_since: Option<Instant>,
-}
-
-enum Runner {
-    Table(mpsc::Sender<Order>),
-    Query(AbortHandle),
-}
-
-impl Supervisor {
-    async fn run(mut self, mut stopping: watch::Receiver<bool>) {
-        let mut cache = self.rules.engine.cache().clone();
+impl Alerts {
+    async fn supervise(mut self) {
+        let (engine, shared) = (Arc::clone(&self.rules.engine), Arc::clone(&self.shared));
+        self.background.spawn(async move { shared.offsets.publish(&engine).await });
         loop {
-            cache.take_change();
-            let metadata = cache.metadata();
+            let metadata = self.tasks.metadata();
             if let Err(error) = Box::pin(self.reconcile(&metadata)).await {
                 tracing::debug!(%error, "cannot start the alerts");
                 let status = AlertStatus { failure: Some(error.to_string()), ..AlertStatus::default() };
-                let waiting = self.alerts.iter().filter(|(id, _)| !self.running.contains_key(*id));
-                self.rules.alert_statuses.lock().extend(waiting.map(|(_, it)| (it.alert.id, status.clone())));
+                self.rules
+                    .alert_statuses
+                    .lock()
+                    .extend(self.unstarted().map(|it| (it.alert.id, status.clone())));
             }
+            while self.background.try_join_next().is_some() {}
             let has_work = !self.alerts.is_empty() || (self.needs_cleanup && has_state(&metadata));
-            tokio::select! {
-                biased;
-                _ = stopping.changed() => break,
-                Ok(()) = cache.changed() => {}
-                Some(_) = self.stops.join_next() => {}
-                () = tokio::time::sleep(LEADER_CHECK_PERIOD), if has_work => {}
+            if !self.tasks.wait(has_work.then_some(LEADER_CHECK_PERIOD)).await {
+                break;
             }
         }
         // First, because the checkpoints of many alerts may take all the time that is left.
@@ -147,12 +105,11 @@ impl Supervisor {
         {
             tracing::debug!(%error, "cannot store the uptime of alerts");
         }
-        for running in self.running.values_mut() {
-            running.stop().await;
-        }
-        for running in self.running.values() {
-            running.stop.closed().await;
-        }
+        self.tasks.stop_all().await;
+    }
+
+    fn unstarted(&self) -> impl Iterator<Item = &Arc<Definition>> {
+        self.alerts.values().filter(|definition| !self.tasks.contains(definition.topic.id))
     }
 
     async fn reconcile(&mut self, metadata: &Metadata) -> Result<()> {
@@ -162,9 +119,7 @@ impl Supervisor {
         let led =
             alarms_vgroup(metadata).ok().flatten().filter(|vgroup| leads(vgroup.0) && has_state(metadata));
         let has_moved = std::mem::replace(&mut self.led, led) != led;
-        self.follow_catalog(metadata);
-        self.end_alerts(metadata, has_moved).await;
-        self.forget_dropped(metadata);
+        self.follow_catalog(metadata, has_moved).await;
         self.needs_cleanup |= has_moved;
         if has_moved {
             self.shared.offsets.clear();
@@ -182,65 +137,48 @@ impl Supervisor {
             self.clean_up().await?;
             self.needs_cleanup = false;
         }
-        let waiting = self.alerts.iter().filter(|(id, _)| !self.running.contains_key(*id));
-        let waiting = Vec::from_iter(waiting.map(|(_, definition)| Arc::clone(definition)));
-        for definition in waiting {
+        for definition in Vec::from_iter(self.unstarted().cloned()) {
             // The uptime is kept also for alerts that must not run.
             let uptime = self.ensure_uptime(vgroup);
             if definition.pause(metadata).is_none() {
                 self.start_alert(definition, vgroup, uptime).await;
             }
         }
-        self.tables.retain(|_, orders| orders.strong_count() > 0);
         self.shared.tables.store(self.tables.len(), Ordering::Relaxed);
         Ok(())
     }
 
-    fn follow_catalog(&mut self, metadata: &Metadata) {
-        for topic in metadata.catalog().topics().filter(|topic| name_of_topic(&topic.name).is_some()) {
+    /// Cancels the alerts that must not run, and stops those that have a new definition.
+    async fn follow_catalog(&mut self, metadata: &Metadata, has_moved: bool) {
+        let (catalog, mut changed, mut ended) = (metadata.catalog(), Vec::new(), BTreeMap::new());
+        for topic in catalog.topics().filter(|topic| name_of_topic(&topic.name).is_some()) {
             // DROP USER changes its creator.
             let is_known = self.alerts.get(&topic.id).is_some_and(|known| {
                 known.topic.creator == topic.creator
                     && known.topic.definition_version == topic.definition_version
             });
-            if !is_known {
-                self.alerts.extend(Definition::of(topic).map(|it| (topic.id, Arc::new(it))));
+            if !is_known && let Some(definition) = Definition::of(topic) {
+                self.alerts.insert(topic.id, Arc::new(definition));
+                changed.push(topic.id);
             }
         }
-    }
-
-    fn forget_dropped(&mut self, metadata: &Metadata) {
         self.alerts.retain(|id, definition| {
-            let is_dropped = metadata.catalog().topic_by_id(*id).is_none();
-            if is_dropped {
-                self.dropped.extend(self.led.map(|_| definition.alert.id));
-                self.needs_cleanup = true;
+            let is_dropped = catalog.topic_by_id(*id).is_none();
+            if is_dropped || has_moved || definition.pause(metadata).is_some() {
+                ended.insert(*id, definition.alert.id);
             }
+            self.dropped.extend((is_dropped && self.led.is_some()).then_some(definition.alert.id));
+            self.needs_cleanup |= is_dropped;
             !is_dropped
         });
-    }
-
-    /// Ends the alerts that must not run, and stops those that have a new definition.
-    async fn end_alerts(&mut self, metadata: &Metadata, has_moved: bool) {
-        while self.tasks.try_join_next().or_else(|| self.stops.try_join_next()).is_some() {}
-        for (id, definition) in &self.alerts {
-            let is_dropped = metadata.catalog().topic_by_id(*id).is_none();
-            let must_end = is_dropped || has_moved || definition.pause(metadata).is_some();
-            if let Some(running) = self.running.get_mut(id) {
-                if must_end || running.stopping_since.is_some_and(|since| since.elapsed() > RELOAD_MAX) {
-                    running.cancel().await;
-                } else if running.stopping_since.is_none() && !Arc::ptr_eq(&running.definition, definition) {
-                    running.stop().await;
-                    let stop = running.stop.clone();
-                    self.stops.spawn(async move { stop.closed().await });
-                }
-            }
-            if must_end {
-                self.rules.alert_statuses.lock().remove(&definition.alert.id);
-            }
+        self.tasks.cancel(|id| ended.contains_key(&id)).await;
+        for alert in ended.values() {
+            self.rules.alert_statuses.lock().remove(alert);
         }
-        // Unless it was told to, only a panic ends an alert.
-        self.running.retain(|_, running| !running.stop.is_closed());
+        changed.into_iter().for_each(|id| self.tasks.stop(id));
+        let running = self.alerts.values().filter(|definition| self.tasks.contains(definition.topic.id));
+        let watched = BTreeSet::from_iter(running.map(|definition| definition.relation));
+        self.tables.retain(|relation, starts| watched.contains(relation) && !starts.is_closed());
     }
 
     fn ensure_uptime(&mut self, vgroup: VgroupId) -> Arc<Uptime> {
@@ -254,29 +192,20 @@ impl Supervisor {
     }
 
     async fn start_alert(&mut self, definition: Arc<Definition>, vgroup: VgroupId, uptime: Arc<Uptime>) {
+        let (id, is_on_query) = (definition.topic.id, definition.alert.query.is_some());
         let (rules, shared) = (Arc::clone(&self.rules), Arc::clone(&self.shared));
-        let (stop, stopping) = watch::channel(false);
-        let task = Task { rules, definition: Arc::clone(&definition), vgroup, uptime, shared, stopping };
-        let runner = if definition.alert.query.is_some() {
-            Runner::Query(self.tasks.spawn(super::query::run(task)))
-        } else {
-            let orders = self.ensure_table_run(&task);
-            // If that task has ended, so has the alert, and it is started again.
-            let _ = orders.send(Order::Start(task)).await;
-            Runner::Table(orders)
-        };
-        self.running.insert(definition.topic.id, Running { definition, stop, runner, stopping_since: None });
-    }
-
-    fn ensure_table_run(&mut self, task: &Task) -> mpsc::Sender<Order> {
-        let relation = task.definition.relation;
-        let known = self.tables.get(&relation).and_then(mpsc::WeakSender::upgrade);
-        known.filter(|orders| !orders.is_closed()).unwrap_or_else(|| {
-            let (orders, receiver) = mpsc::channel(ORDERS_MAX);
-            self.tasks.spawn(TableRun::new(task).run(receiver));
-            self.tables.insert(relation, orders.downgrade());
-            orders
-        })
+        let task = |signal| Task { rules, definition, vgroup, uptime, shared, signal };
+        if is_on_query {
+            return self.tasks.spawn(id, |signal| Box::pin(super::query::run(task(signal))));
+        }
+        let task = task(self.tasks.add(id));
+        let starts = self.tables.entry(task.definition.relation).or_insert_with(|| {
+            let (starts, receiver) = mpsc::channel(STARTS_MAX);
+            self.background.spawn(TableRun::new(&task).run(receiver, self.tasks.signalled()));
+            starts
+        });
+        // If the task of the table has ended, so has the alert, and it is started again.
+        let _ = starts.send(task).await;
     }
 
     async fn clean_up(&mut self) -> Result<()> {
@@ -290,27 +219,6 @@ impl Supervisor {
             rules.drop_checkpoint(id).await?;
         }
         Ok(())
-    }
-}
-
-impl Running {
-    /// Tells it to store its state and end.
-    async fn stop(&mut self) {
-        self.stopping_since = Some(Instant::now());
-        self.stop.send_replace(true);
-        if let Runner::Table(orders) = &self.runner {
-            // If the task of its table has ended, so has the alert.
-            let _ = orders.send(Order::Stop(self.definition.topic.id)).await;
-        }
-    }
-
-    /// Returns once it has ended.
-    async fn cancel(&self) {
-        match &self.runner {
-            Runner::Table(orders) => drop(orders.send(Order::Cancel(self.definition.topic.id)).await),
-            Runner::Query(task) => task.abort(),
-        }
-        self.stop.closed().await;
     }
 }
 

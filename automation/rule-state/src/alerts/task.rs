@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
+use change_tasks::Signal;
 use model::{Error, Result, VgroupId};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 
 use super::definition::Definition;
 use super::offsets::PendingOffsets;
@@ -24,8 +25,8 @@ pub(super) struct Task {
     pub vgroup: VgroupId,
     pub uptime: Arc<Uptime>,
     pub shared: Arc<Shared>,
-    /// Set when the node stops, and before the alert starts with a reloaded definition.
-    pub stopping: watch::Receiver<bool>,
+    /// It stops the alert when the node stops, and before the alert starts with a reloaded definition.
+    pub signal: Signal,
 }
 
 /// What all alerts of a node share.
@@ -55,11 +56,6 @@ impl Default for Shared {
 impl Task {
     pub fn report(&self, status: AlertStatus) {
         self.rules.alert_statuses.lock().insert(self.definition.alert.id, status);
-    }
-
-    pub async fn stopped(&self) {
-        // Fails if the supervisor is gone, which stops the alert too.
-        let _ = self.stopping.clone().wait_for(|is_stopping| *is_stopping).await;
     }
 
     /// Fails if another node may have run the alert since this one led in `term`.

@@ -1,7 +1,8 @@
 //! Reads the changes of a stream's source from all its vgroups.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use change_tasks::Cursor;
 use engine::Engine;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::FuturesUnordered;
@@ -9,7 +10,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use model::stream::Stream;
 use model::{Error, Result, Version, VgroupId};
 use routing::CatalogCache;
-use vnode::changes::{ChangeRecord, ChangesRequest};
+use vnode::changes::ChangesRequest;
 
 use super::merge::Merge;
 
@@ -19,7 +20,7 @@ pub(super) struct Feed<'a> {
     database: &'a str,
     /// Its `from` is replaced for each read.
     request: ChangesRequest,
-    merge: Merge,
+    pub merge: Merge,
     /// Waits outlive [`Self::ready`], because cancelling a call to another node resets its HTTP/2 stream.
     waits: FuturesUnordered<BoxFuture<'a, (VgroupId, Result<()>)>>,
     awaited: BTreeSet<VgroupId>,
@@ -54,8 +55,7 @@ impl<'a> Feed<'a> {
         self.follow_layout()
     }
 
-    /// Moves on from the parents of splits whose records have all been returned.
-    pub(super) fn follow_layout(&mut self) -> Result<()> {
+    fn follow_layout(&mut self) -> Result<()> {
         let catalog = self.cache.catalog();
         self.merge.follow_layout(&catalog.database(self.database)?.info);
         Ok(())
@@ -67,9 +67,9 @@ impl<'a> Feed<'a> {
             return Ok(());
         }
         let engine = self.engine;
-        for (vgroup, from) in self.merge.unsealed() {
-            if self.awaited.insert(vgroup) {
-                let wait = async move { engine.vnode(vgroup)?.await_changes(from).await };
+        for (vgroup, &Cursor { next, is_sealed, .. }) in self.merge.cursors.iter() {
+            if !is_sealed && self.awaited.insert(vgroup) {
+                let wait = async move { engine.vnode(vgroup)?.await_changes(next).await };
                 self.waits.push(wait.map(move |result| (vgroup, result)).boxed());
             }
         }
@@ -86,36 +86,11 @@ impl<'a> Feed<'a> {
         while let Some((vgroup, result)) = ended {
             self.awaited.remove(&vgroup);
             // The parent of a split is deleted once the stream has left it.
-            if self.merge.has_vgroup(vgroup) {
+            if self.merge.cursors.get(vgroup).is_some() {
                 result?;
             }
             ended = self.waits.next().now_or_never().flatten();
         }
         Ok(())
-    }
-
-    /// The next record in order of receive time, unless another read is needed to tell.
-    pub(super) fn pop(&mut self) -> Option<(VgroupId, ChangeRecord)> {
-        self.merge.pop()
-    }
-
-    /// Whether records have been lost since the last call.
-    pub(super) fn take_loss(&mut self) -> bool {
-        self.merge.take_loss()
-    }
-
-    /// Whether the last read of each vgroup reached its end.
-    pub(super) fn is_caught_up(&self) -> bool {
-        self.merge.is_caught_up()
-    }
-
-    /// Whether records have been read and not returned.
-    pub(super) fn has_records(&self) -> bool {
-        self.merge.has_records()
-    }
-
-    /// Where to resume so that no record is missed that [`Self::pop`] has not returned.
-    pub(super) fn offsets(&self) -> BTreeMap<VgroupId, Version> {
-        self.merge.offsets()
     }
 }

@@ -1,4 +1,4 @@
-//! The read positions in a source's vgroups, and the merge of their records by receive time. Does no I/O.
+//! Merges the records of a source's vgroups by receive time. Does no I/O.
 //!
 //! The order decides which rows count as late. If a client writes to one vgroup and then to another, the stream must
 //! not see the second write first. So a record is held back until every other vgroup has shown a later one, or has been
@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use model::cold::ColdCollect as _;
+use change_tasks::{Cursor, Cursors};
 use model::{DatabaseInfo, Version, VgroupId};
 use vnode::changes::{ChangeBatch, ChangeRecord};
 
@@ -14,134 +14,91 @@ use vnode::changes::{ChangeBatch, ChangeRecord};
 const BUFFERED_CHANGES_MAX: usize = 32_768;
 
 pub(super) struct Merge {
-    cursors: BTreeMap<VgroupId, Cursor>,
+    pub cursors: Cursors,
+    /// That of a split's parent outlives its cursor.
+    buffers: BTreeMap<VgroupId, Buffer>,
     round: u64,
     has_loss: bool,
 }
 
-struct Cursor {
-    next: Version,
+/// The records of one vgroup that have been read and not returned.
+#[derive(Default)]
+struct Buffer {
     /// Each with the round that read it.
     records: VecDeque<(u64, ChangeRecord)>,
-    buffered_changes: usize,
-    /// The round of the last read, if that reached the end.
-    caught_up_in: Option<u64>,
-    read_until_ns: i64,
-    is_sealed: bool,
-}
-
-impl Cursor {
-    const fn new(next: Version) -> Self {
-        Self {
-            next,
-            records: VecDeque::new(),
-            buffered_changes: 0,
-            caught_up_in: None,
-            read_until_ns: i64::MIN,
-            is_sealed: false,
-        }
-    }
-
-    /// Whether no unread record can precede one that `round` read and that was received at `received_ns`.
-    fn has_passed(&self, round: u64, received_ns: i64) -> bool {
-        !self.records.is_empty() || self.read_until_ns >= received_ns || self.caught_up_in > Some(round)
-    }
+    changes: usize,
+    last_round: u64,
 }
 
 impl Merge {
     pub(super) fn new(offsets: &BTreeMap<VgroupId, Version>) -> Self {
-        let cursors = offsets.iter().map(|(vgroup, next)| (*vgroup, Cursor::new(*next))).cold_collect();
-        Self { cursors, round: 0, has_loss: false }
+        Self { cursors: Cursors::new(offsets), buffers: BTreeMap::new(), round: 0, has_loss: false }
     }
 
-    /// Moves from the parents of splits that have been read to their children. A vgroup that has vanished or appeared
-    /// in any other way counts as a loss.
     pub(super) fn follow_layout(&mut self, layout: &DatabaseInfo) {
-        let known = self.cursors.len();
-        self.cursors.retain(|vgroup, _| layout.vgroups.contains(vgroup) || layout.is_retired(*vgroup));
-        self.has_loss |= self.cursors.len() < known;
-        for retired in &layout.splits.retired {
-            let Some(parent) = self.cursors.get(&retired.vgroup) else { continue };
-            if !parent.is_sealed || parent.caught_up_in.is_none() {
-                continue;
-            }
-            if parent.records.is_empty() {
-                self.cursors.remove(&retired.vgroup);
-            }
-            for child in retired.children {
-                self.cursors.entry(child).or_insert(Cursor::new(Version::ZERO));
-            }
-        }
-        for &vgroup in &layout.vgroups {
-            let mut lineage = layout.lineage(vgroup);
-            if !lineage.any(|vgroup| self.cursors.contains_key(&vgroup)) {
-                self.cursors.insert(vgroup, Cursor::new(Version::ZERO));
-                self.has_loss = true;
-            }
-        }
+        self.has_loss |= self.cursors.follow_layout(layout, &layout.vgroups);
     }
 
     /// Returns the vgroups to read and their positions. The reads must start after this call.
     pub(super) fn begin_round(&mut self) -> Vec<(VgroupId, Version)> {
         self.round += 1;
-        self.positions(|cursor| cursor.buffered_changes < BUFFERED_CHANGES_MAX)
+        let has_room = |vgroup| self.buffers.get(&vgroup).is_none_or(|it| it.changes < BUFFERED_CHANGES_MAX);
+        self.cursors.offsets().into_iter().filter(|(vgroup, _)| has_room(*vgroup)).collect()
     }
 
     /// Takes the result of a read of the current round.
     pub(super) fn add(&mut self, vgroup: VgroupId, batch: ChangeBatch) {
-        let Some(cursor) = self.cursors.get_mut(&vgroup) else { return };
         self.has_loss |= batch.lost;
-        cursor.caught_up_in = batch.is_caught_up().then_some(self.round);
-        (cursor.next, cursor.is_sealed) = (batch.next, batch.sealed);
-        cursor.read_until_ns = cursor.read_until_ns.max(batch.read_until_ns);
-        cursor.buffered_changes += batch.records.iter().map(ChangeRecord::weight).sum::<usize>();
-        cursor.records.extend(batch.records.into_iter().map(|record| (self.round, record)));
+        self.cursors.advance(vgroup, Cursor::after(&batch));
+        let buffer = self.buffers.entry(vgroup).or_default();
+        buffer.last_round = self.round;
+        buffer.changes += batch.records.iter().map(ChangeRecord::weight).sum::<usize>();
+        buffer.records.extend(batch.records.into_iter().map(|record| (self.round, record)));
     }
 
+    /// The next record in order of receive time, unless another read is needed to tell.
     pub(super) fn pop(&mut self) -> Option<(VgroupId, ChangeRecord)> {
-        let heads = self.cursors.iter().filter_map(|(vgroup, cursor)| {
-            cursor.records.front().map(|(round, record)| (record.received_ns, *vgroup, *round))
-        });
+        let heads = self.heads().map(|(vgroup, (round, record))| (record.received_ns, vgroup, *round));
         let (received_ns, vgroup, round) = heads.min()?;
-        if !self.cursors.values().all(|cursor| cursor.has_passed(round, received_ns)) {
+        // Whether none of a vgroup's unread records can precede that one.
+        let has_passed = |(vgroup, cursor): (VgroupId, &Cursor)| {
+            let is_later =
+                |it: &Buffer| !it.records.is_empty() || (cursor.is_caught_up && it.last_round > round);
+            cursor.read_until_ns >= Some(received_ns) || self.buffers.get(&vgroup).is_some_and(is_later)
+        };
+        if !self.cursors.iter().all(has_passed) {
             return None;
         }
-        let cursor = self.cursors.get_mut(&vgroup)?;
-        let (_, record) = cursor.records.pop_front()?;
-        cursor.buffered_changes -= record.weight();
+        let buffer = self.buffers.get_mut(&vgroup)?;
+        let (_, record) = buffer.records.pop_front()?;
+        buffer.changes -= record.weight();
         Some((vgroup, record))
     }
 
+    /// Whether records have been lost since the last call.
     pub(super) fn take_loss(&mut self) -> bool {
         std::mem::take(&mut self.has_loss)
     }
 
+    /// Whether the last read of each vgroup reached its end.
     pub(super) fn is_caught_up(&self) -> bool {
-        self.cursors.values().all(|cursor| cursor.caught_up_in.is_some())
+        self.cursors.iter().all(|(_, cursor)| cursor.is_caught_up)
     }
 
+    /// Whether records have been read and not returned.
     pub(super) fn has_records(&self) -> bool {
-        self.cursors.values().any(|cursor| !cursor.records.is_empty())
+        self.heads().next().is_some()
     }
 
-    pub(super) fn has_vgroup(&self, vgroup: VgroupId) -> bool {
-        self.cursors.contains_key(&vgroup)
-    }
-
-    /// The vgroups that can get more records, and their positions.
-    pub(super) fn unsealed(&self) -> Vec<(VgroupId, Version)> {
-        self.positions(|cursor| !cursor.is_sealed)
-    }
-
+    /// Where to resume so that no record is missed that [`Self::pop`] has not returned.
     pub(super) fn offsets(&self) -> BTreeMap<VgroupId, Version> {
-        let offset =
-            |cursor: &Cursor| cursor.records.front().map_or(cursor.next, |(_, record)| record.version);
-        self.cursors.iter().map(|(vgroup, cursor)| (*vgroup, offset(cursor))).cold_collect()
+        let mut offsets = self.cursors.offsets();
+        offsets.extend(self.heads().map(|(vgroup, (_, record))| (vgroup, record.version)));
+        offsets
     }
 
-    fn positions(&self, wanted: impl Fn(&Cursor) -> bool) -> Vec<(VgroupId, Version)> {
-        let cursors = self.cursors.iter().filter(|(_, cursor)| wanted(cursor));
-        cursors.map(|(vgroup, cursor)| (*vgroup, cursor.next)).collect()
+    fn heads(&self) -> impl Iterator<Item = (VgroupId, &(u64, ChangeRecord))> {
+        self.buffers.iter().filter_map(|(vgroup, buffer)| Some((*vgroup, buffer.records.front()?)))
     }
 }
 

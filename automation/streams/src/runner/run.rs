@@ -1,17 +1,15 @@
 //! The task of one stream: claims it, runs it, and starts again from its checkpoint after an error.
 
 use std::convert::Infallible;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use change_tasks::{Restart, Signal};
 use engine::Engine;
-use futures::FutureExt as _;
 use model::stream::{Stream, StreamId};
 use model::{Backoff, Clock as _, Code, Error, Result};
 use rand::Rng as _;
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
 
 use super::checkpoint::{Checkpointer, Request, Settled};
 use super::target_nodes::TargetNodes;
@@ -23,28 +21,17 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// An attempt that lasts this long resets the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(15);
 
-/// Returns only after `stopping` is set.
-pub(super) async fn run(engine: Arc<Engine>, id: StreamId, mut stopping: watch::Receiver<bool>) {
+/// Returns only after `signal` has told it to.
+pub(super) async fn run(engine: Arc<Engine>, id: StreamId, signal: Signal) {
     let mut runner = Runner { engine, id, claimed: None, logged: None };
-    let mut backoff = Backoff::new(BACKOFF_MIN..=BACKOFF_MAX, rand::rng().random());
-    loop {
-        let started = Instant::now();
-        let attempt = AssertUnwindSafe(Box::pin(runner.attempt(&mut stopping))).catch_unwind().await;
-        let Err(error) = attempt.unwrap_or_else(|_| Err(Error::internal("the stream's task panicked")))
-        else {
-            return;
-        };
-        if *stopping.borrow() {
+    let mut restart =
+        Restart::new(Backoff::new(BACKOFF_MIN..=BACKOFF_MAX, rand::rng().random()), STABLE_AFTER);
+    while let Some(error) = restart.attempt(&signal, Box::pin(runner.attempt(&signal))).await {
+        if signal.is_stopped() {
             tracing::debug!(stream = %id, %error, "stream stopped without a last checkpoint");
             return;
         }
         runner.report(&error).await;
-        if started.elapsed() >= STABLE_AFTER {
-            backoff.reset();
-        }
-        if tokio::time::timeout(backoff.next_pause(), stopped(&mut stopping)).await.is_ok() {
-            return;
-        }
     }
 }
 
@@ -59,7 +46,7 @@ struct Runner {
 
 impl Runner {
     /// Runs the stream from its checkpoint until it fails or the server stops.
-    async fn attempt(&mut self, stopping: &mut watch::Receiver<bool>) -> Result<()> {
+    async fn attempt(&mut self, signal: &Signal) -> Result<()> {
         let engine = &self.engine;
         let stream = match &mut self.claimed {
             Some(stream) => stream,
@@ -76,7 +63,7 @@ impl Runner {
         let mut checkpointer = Checkpointer::new(engine, stream, updates, requests, target_nodes);
         tokio::select! {
             biased;
-            () = stopped(stopping) => {}
+            () = signal.stopped() => {}
             Err(error) = checkpointer.follow() => return Err(error),
             Err(error) = work => return Err(error),
         }
@@ -136,9 +123,4 @@ async fn superseded(engine: &Engine, stream: &Stream) -> Error {
             return error;
         }
     }
-}
-
-async fn stopped(stopping: &mut watch::Receiver<bool>) {
-    // Fails if the supervisor is gone, which stops the stream too.
-    let _ = stopping.wait_for(|is_stopping| *is_stopping).await;
 }

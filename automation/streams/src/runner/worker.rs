@@ -83,7 +83,7 @@ impl<'a> Worker<'a> {
             Box::pin(self.store_horizons(settled)).await?;
             let rest = (started.elapsed() * REST_FACTOR).min(REST_MAX);
             match (has_noted, self.steps > steps_before) {
-                _ if !self.feed.is_caught_up() => {}
+                _ if !self.feed.merge.is_caught_up() => {}
                 // A backfill has the node to itself while nobody writes.
                 (false, true) => {}
                 (true, false) => sleep(rest.max(REST_WITHOUT_RESULTS)).await,
@@ -106,7 +106,7 @@ impl<'a> Worker<'a> {
             self.computation.note_clock(now_ns);
             self.computation.note_keep(now_ns)?;
             let mut unyielded = 0;
-            while let Some((vgroup, record)) = self.feed.pop() {
+            while let Some((vgroup, record)) = self.feed.merge.pop() {
                 self.computation.note(&record, vgroup, &target.options, now_ns);
                 has_noted = true;
                 unyielded += record.changes.len();
@@ -115,8 +115,7 @@ impl<'a> Worker<'a> {
                     yield_now().await;
                 }
             }
-            self.feed.follow_layout()?;
-            if self.feed.take_loss() {
+            if self.feed.merge.take_loss() {
                 tracing::warn!(
                     stream = self.stream.name,
                     "source records were lost, recomputing the stream from storage"
@@ -125,14 +124,14 @@ impl<'a> Worker<'a> {
                 self.computation.recompute();
             }
             // The newest records are held back until the other vgroups have been read once more.
-            let is_done = self.feed.is_caught_up() && (was_caught_up || !self.feed.has_records());
+            let is_done = self.feed.merge.is_caught_up() && (was_caught_up || !self.feed.merge.has_records());
             if is_done {
                 self.computation.note_caught_up(now_ns);
             }
             if is_done || started.elapsed() >= READ_MAX {
                 return Ok(has_noted);
             }
-            was_caught_up = self.feed.is_caught_up();
+            was_caught_up = self.feed.merge.is_caught_up();
             yield_now().await;
         }
     }
@@ -203,7 +202,7 @@ impl<'a> Worker<'a> {
 
     fn publish(&self, settled: &watch::Sender<Settled>) {
         let mut progress = StreamProgress {
-            offsets: self.feed.offsets(),
+            offsets: self.feed.merge.offsets(),
             last_error: self.unsaved.clone().or_else(|| self.skipped.clone()),
             untreated: self.untreated.clone(),
             ..settled.borrow().progress.clone()

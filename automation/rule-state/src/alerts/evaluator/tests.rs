@@ -337,9 +337,9 @@ fn a_delete_asks_only_for_the_values_that_it_has_removed() {
     assert!(!d.evaluator.needs_seed());
     d.evaluator.delete(None, &(2_000..=2_000), 11 * SECOND);
     // The live rows that follow this DELETE precede its range.
-    d.evaluator.delete(Some("w"), &(DAY * 1_000..=DAY * 1_000), 11 * SECOND);
+    d.evaluator.delete(Some("w"), &(DAY * 1_000..=DAY * 1_000), 70 * SECOND);
     let tables = |names: &[&str]| Some(names.iter().copied().map(str::to_owned).collect());
-    let expected = [((A, 1_999), tables(&["t", "u"])), ((A, 11_000), tables(&["w"]))];
+    let expected = [((A, 1_999), tables(&["t", "u"])), ((A, 70_000), tables(&["w"]))];
     assert_eq!(*d.evaluator.wanted_seeds(), expected.into());
 }
 

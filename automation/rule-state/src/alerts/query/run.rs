@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use change_tasks::Restart;
 use model::alert::{AlertQuery, Details, HoldKind};
 use model::series::is_generated_name;
 use model::{Backoff, Clock as _, Error, Result, Value};
@@ -27,20 +28,13 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 /// A crash loses at most this much of the time that keys have waited.
 const CHECKPOINT_PERIOD_MS: u64 = 10_000;
 
-/// Returns only after `stopping` is set.
+/// Returns only after its signal has told it to.
 pub(in crate::alerts) async fn run(task: Task) {
-    let mut backoff = Backoff::new(BACKOFF_MIN..=BACKOFF_MAX, task.definition.alert.id.cast_unsigned());
-    loop {
-        let started = Instant::now();
-        let attempt = async { Attempt::open(&task).await?.run().await };
-        let Err(error) = Box::pin(attempt).await else { return };
+    let backoff = Backoff::new(BACKOFF_MIN..=BACKOFF_MAX, task.definition.alert.id.cast_unsigned());
+    let mut restart = Restart::new(backoff, BACKOFF_MAX);
+    let attempt = || async { Attempt::open(&task).await?.run().await };
+    while let Some(error) = restart.attempt(&task.signal, Box::pin(attempt())).await {
         report_failure(&task, &error);
-        if started.elapsed() >= BACKOFF_MAX {
-            backoff.reset();
-        }
-        if timeout(backoff.next_pause(), task.stopped()).await.is_ok() {
-            return;
-        }
     }
 }
 
@@ -111,7 +105,7 @@ impl<'a> Attempt<'a> {
             };
             let fetched = tokio::select! {
                 biased;
-                () = task.stopped() => break,
+                () = task.signal.stopped() => break,
                 fetched = work => fetched,
             };
             match fetched {
