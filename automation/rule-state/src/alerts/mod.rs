@@ -11,10 +11,11 @@
 //! 6. `lanes`, `feed`, `topic_rows`, `cover`: where a vgroup is read for all those alerts, and through which topics.
 //! 7. `task`, `uptime`, `waits`, `offsets`: what all alerts of a node share.
 //! 8. `publisher`, `activity_events`, `announcing`, `raising`, `recency`: store alarms, send activity events and report history.
-//! 9. `tables`: looks up the tables, tags and columns that the WAL does not show.
-//! 10. `evaluator`, `checkpoint`, `latest`: turn rows into transitions, and store the state that this needs.
-//! 11. `activity`, `backlog`, `settling`, `machine`: decide what to raise, clear and report, and when. They do no I/O.
-//! 12. `definition`, `outages`, `rows`, `transition`: the types that the others share.
+//! 9. `recheck`, `replay`: find the alarms that late rows have hidden.
+//! 10. `tables`: looks up the tables, tags and columns that the WAL does not show.
+//! 11. `evaluator`, `checkpoint`, `latest`: turn rows into transitions, and store the state that this needs.
+//! 12. `activity`, `backlog`, `settling`, `machine`: decide what to raise, clear and report, and when. They do no I/O.
+//! 13. `definition`, `late`, `outages`, `rows`, `transition`: the types that the others share.
 
 mod access;
 mod activity;
@@ -28,6 +29,7 @@ mod definition;
 mod evaluator;
 mod feed;
 mod lanes;
+mod late;
 mod latest;
 mod listing;
 mod machine;
@@ -39,7 +41,9 @@ mod publisher;
 mod query;
 mod raising;
 mod recency;
+mod recheck;
 mod reload;
+mod replay;
 mod rows;
 mod run;
 mod seed;
