@@ -179,3 +179,53 @@ impl Signal {
         let _ = self.0.clone().wait_for(|now| *now >= state).await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    /// Starts a task that needs `saving` to stop. The result gets a value only if it is given that long.
+    fn spawn(tasks: &mut Tasks<u8>, id: u8, saving: Duration) -> oneshot::Receiver<()> {
+        let (result, saved) = oneshot::channel();
+        tasks.spawn(id, |signal| {
+            Box::pin(async move {
+                signal.stopped().await;
+                sleep(saving).await;
+                result.send(()).unwrap();
+            })
+        });
+        saved
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stopped_task_saves_unless_it_is_cancelled_or_takes_too_long() {
+        let metadata = watch::Sender::new(Arc::new(Metadata::of(&mnode::MnodeState::default())));
+        let cache = CatalogCache::new(metadata.subscribe(), watch::channel(Arc::default()).1);
+        let mut given = None;
+        let _supervisor = Supervisor::start(&cache, |tasks| {
+            given = Some(tasks);
+            Box::pin(async {})
+        });
+        let (mut tasks, second) = (given.unwrap(), Duration::from_secs(1));
+        let [cancelled, stopped, slow, last] = [(0, second), (1, second), (2, STOP_MAX * 2), (3, second)]
+            .map(|(id, it)| spawn(&mut tasks, id, it));
+        (0..3).for_each(|id| tasks.stop(id));
+        tasks.cancel(|id| id == 0).await;
+        assert!(cancelled.await.is_err());
+
+        for running in [[false, true, true], [false, false, true]] {
+            while [1, 2, 3].map(|id| tasks.contains(id)) != running {
+                assert!(tasks.wait(None).await);
+            }
+        }
+        assert_eq!([stopped.await.is_ok(), slow.await.is_ok()], [true, false]);
+
+        // A task within another ends when that one drops its signal.
+        let (signal, mut signalled) = (tasks.add(4), tasks.signalled());
+        let outer = tokio::spawn(async move { signalled.changed().await.is_ok() && signal.is_stopped() });
+        tasks.stop_all().await;
+        assert!(last.await.is_ok() && outer.await.unwrap());
+    }
+}
