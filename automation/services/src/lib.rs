@@ -1,8 +1,8 @@
 //! Builds an engine together with the services that run on it: MQTT, rule chains, integrations and streams.
 //!
 //! Each service is a crate of its own that holds the engine, and none depends on another. They share `row_writer`, which
-//! writes their rows, `mappings` and `system_logs`. This crate connects them, runs the statements for Kafka
-//! mappings, and re-exports what a protocol adapter needs.
+//! writes their rows, `change_tasks`, `mappings` and `system_logs`. This crate connects them, runs the statements for
+//! Kafka mappings, and re-exports what a protocol adapter needs.
 
 mod hooks;
 mod kafka_mappings;
