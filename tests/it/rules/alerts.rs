@@ -60,7 +60,7 @@ async fn a_condition_raises_clears_and_notifies() {
     assert_eq!(f.column::<String>("SHOW TOPICS", "topic_name").await, ["readings"]);
 
     // A late row and a NULL change nothing. The table t10 is new.
-    f.report_since(live_ms, 1, &[(4, "99"), (6, "NULL")]).await;
+    f.report_since(live_ms, 1, &[(4, "30"), (6, "NULL")]).await;
     f.report_since(live_ms, 10, &[(1, "60"), (2, "40"), (3, "70"), (4, "NULL"), (5, "80")]).await;
     f.await_history("hot", "t10- t10+").await;
 

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::definition::Definition;
 use super::late::{LateRange, LateRanges};
 use super::replay::{Excursion, Replay};
-use super::seed::find_table;
+use super::tables::find_table;
 use super::transition::Transition;
 use crate::alarms::NS_PER_MS;
 use crate::service::RuleState;
@@ -110,7 +110,7 @@ impl Scan {
         &mut self,
         engine: &Engine,
         definition: &Definition,
-        table: &Arc<str>,
+        table: &str,
         range: &LateRange,
     ) -> Result<(Vec<Excursion>, Option<i64>)> {
         self.work += TABLE_ROWS;

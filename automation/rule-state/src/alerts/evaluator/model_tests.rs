@@ -1,7 +1,10 @@
 //! Compares the evaluator with the rule, applied to one table's whole history.
 
+use std::ops::RangeInclusive;
+
 use model::Value;
 use model::alert::{Hold, HoldKind};
+use query::topic::alert_filter;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
@@ -15,12 +18,20 @@ const END: i64 = 150;
 struct Case {
     needs_both: bool,
     duration: i64,
+    /// With `needs_both`, the alarm then stays until neither is. Otherwise CLEAR WHEN is always true.
+    has_clear: bool,
 }
 
 impl Case {
     fn driver(self) -> Driver {
         let condition = if self.needs_both { "a > 5 AND b > 5" } else { "a > 5 OR b > 5" };
-        Driver::new(definition(condition, self.duration.unsigned_abs()))
+        let mut definition = definition(condition, self.duration.unsigned_abs());
+        if self.has_clear {
+            let clear = if self.needs_both { "a < 5 AND b < 5" } else { "true" };
+            definition.sql = format!("SELECT 1 FROM d.m{}", alert_filter(condition, Some(clear)));
+            definition.alert.as_mut().unwrap().clear_condition = Some(clear.to_owned());
+        }
+        Driver::new(definition)
     }
 
     /// Row `n` is received at second `n`.
@@ -36,9 +47,9 @@ impl Case {
 
     fn alarms(self, readings: &[Reading]) -> Vec<(i64, Option<i64>)> {
         let holds = |it: &Reading| if self.needs_both { it.high == 2 } else { it.high > 0 };
-        let mut alarms = Vec::new();
+        let mut alarms = Vec::<(i64, Option<i64>)>::new();
         // Each episode is a series of true readings, and the false one that ends it.
-        for episode in readings.split_inclusive(|it| !holds(it)).filter(|episode| holds(&episode[0])) {
+        for episode in readings.split_inclusive(|it| !holds(it)) {
             let end = episode.last().filter(|last| !holds(last));
             let (mut start, mut is_raised) = (episode[0].time, false);
             for reading in episode {
@@ -48,8 +59,14 @@ impl Case {
                     start = start.min(reading.time);
                 }
             }
-            if is_raised || end.is_none() {
-                alarms.push((start, end.map(|end| end.time.max(start))));
+            if holds(&episode[0])
+                && (is_raised || end.is_none())
+                && alarms.last().is_none_or(|(_, end)| end.is_some())
+            {
+                alarms.push((start, None));
+            }
+            if let Some((start, cleared @ None)) = alarms.last_mut() {
+                *cleared = end.filter(|end| !self.has_clear || end.high == 0).map(|end| end.time.max(*start));
             }
         }
         alarms
@@ -93,8 +110,9 @@ fn readings(rows: &[(i64, Written)]) -> Vec<Reading> {
 /// Partial rows, each of which is late or in the future with the probability `disorder`.
 fn random_case(seed: u64, disorder: f64) -> (Case, Vec<Written>, StdRng) {
     let mut rng = StdRng::seed_from_u64(seed);
-    let case = Case { needs_both: seed.is_multiple_of(2), duration: rng.random_range(0..3_i64) * 3 };
-    let high = if case.needs_both { 0.8 } else { 0.4 };
+    let duration = rng.random_range(0..3_i64) * 3;
+    let case = Case { needs_both: seed.is_multiple_of(2), duration, has_clear: seed % 4 > 1 };
+    let high = if case.needs_both { 0.7 } else { 0.4 };
     let log = Vec::from_iter((0..END).map(|second| {
         let [a, b] = [(); 2].map(|()| Some(if rng.random_bool(high) { 9 } else { 1 }));
         let (a, b) = [(a, None), (None, b), (a, b)][rng.random_range(0..3_usize)];
@@ -167,6 +185,49 @@ fn late_and_future_rows_follow_the_rule_through_crashes() {
     }
 }
 
+#[test]
+fn exactly_the_late_rows_are_noted_for_a_recheck() {
+    for seed in 0..20 {
+        let (_, log, _) = random_case(seed, 0.25);
+        let mut driver = Driver::new(definition("a > 5", 0));
+        for (received, row) in (0..).zip(&log) {
+            let ignored = driver.evaluator.ignored_rows();
+            driver.write(received, &[*row]);
+            let late = driver.evaluator.take_late().0;
+            let noted = late.get(row.table).map(|it| (it.first, it.last, it.may_raise));
+            let expected = (row.ts * 1_000, row.ts * 1_000, row.a > Some(5));
+            assert_eq!(noted, (driver.evaluator.ignored_rows() > ignored).then_some(expected), "seed={seed}");
+        }
+    }
+}
+
+#[test]
+fn no_data_in_a_column_alarms_in_the_gaps_between_its_values_through_restarts() {
+    const DURATION: i64 = 4;
+    for seed in 0..20 {
+        let (_, log, mut rng) = random_case(seed, 0.0);
+        let mut driver = Driver::new(definition("", DURATION.unsigned_abs()));
+        driver.alert().column = Some("b".into());
+        driver.open(0);
+        for row in &log {
+            driver.fire_timers(row.ts);
+            driver.live(*row);
+            if rng.random_bool(0.05) {
+                driver.restart(row.ts, row.ts);
+            }
+        }
+        driver.fire_timers(100_000);
+        for table in TABLES {
+            let times =
+                Vec::from_iter(log.iter().filter(|it| it.table == table && it.b.is_some()).map(|it| it.ts));
+            let gaps =
+                times.iter().enumerate().map(|(index, ts)| (ts + DURATION, times.get(index + 1).copied()));
+            let expected = Vec::from_iter(gaps.filter(|(start, end)| end.is_none_or(|end| end >= *start)));
+            assert_eq!(driver.history[table], expected, "seed={seed}");
+        }
+    }
+}
+
 /// Reads the rows of a log without disorder from second `from` to before `until`, each at its own time.
 fn play(driver: &mut Driver, log: &[Written], from: i64, until: i64) {
     driver.version = from.unsigned_abs();
@@ -187,7 +248,9 @@ fn a_pause_leaves_the_alarms_of_its_last_duration_that_outlast_it_also_through_a
         let change = rng.random_range(10..100_i64);
         let end = change + rng.random_range(1..6_i64);
         let crash = change + rng.random_range(0..20_i64);
-        let mut driver = Case { duration: rng.random_range(0..3_i64) * 3, ..case }.driver();
+        // With CLEAR WHEN, an alarm that the first duration has raised would outlast its readings.
+        let duration = if case.has_clear { case.duration } else { rng.random_range(0..3_i64) * 3 };
+        let mut driver = Case { duration, ..case }.driver();
         driver.alert().hold = Some(pause_until(end));
         driver.open(0);
         play(&mut driver, &log, 0, change);
@@ -213,7 +276,7 @@ fn a_condition_that_is_replaced_in_a_pause_raises_only_after_a_reading_and_loses
     for seed in 0..30 {
         let (_, log, mut rng) = random_case(seed, 0.0);
         let change = rng.random_range(start..=end);
-        let mut driver = Case { needs_both: false, duration: 0 }.driver();
+        let mut driver = Case { needs_both: false, duration: 0, has_clear: false }.driver();
         play(&mut driver, &log, 0, start);
         driver.alert().hold = Some(pause_until(end));
         driver.restart(start, start);
@@ -236,6 +299,139 @@ fn a_condition_that_is_replaced_in_a_pause_raises_only_after_a_reading_and_loses
     }
 }
 
+enum Statement {
+    Insert(Written),
+    /// Of one table or of both. The alert reads it when `lag` more statements have run.
+    Delete {
+        table: Option<&'static str>,
+        seconds: RangeInclusive<i64>,
+        lag: usize,
+    },
+}
+
+/// Statement `n` is received `n` seconds after this, which is after every timestamp.
+const FIRST_RECEIVED: i64 = 1_000;
+
+/// The second and the value of the newest row of `table` up to `until` that has `column`, once `log` has run.
+fn stored(log: &[Statement], table: &str, column: usize, until: i64) -> Option<(i64, i32)> {
+    let mut values = std::collections::BTreeMap::new();
+    for statement in log {
+        match statement {
+            Statement::Insert(row) if row.table == table => {
+                values.extend([row.a, row.b][column].map(|value| (row.ts, value)));
+            }
+            Statement::Delete { table: name, seconds, .. } if name.is_none_or(|name| name == table) => {
+                values.retain(|second, _| !seconds.contains(second));
+            }
+            _ => {}
+        }
+    }
+    values.into_iter().rfind(|(second, _)| *second <= until)
+}
+
+/// The rule: a fold over the log, in which the newest stored value before a deleted range replaces a remembered one in it.
+fn fold(log: &[Statement], table: &str) -> Vec<Reading> {
+    let (mut latest, mut readings) = ([None::<(i64, i32)>; 2], Vec::new());
+    for (index, statement) in log.iter().enumerate() {
+        match statement {
+            Statement::Insert(row) if row.table == table => {
+                let mut is_new = false;
+                for (latest, value) in latest.iter_mut().zip([row.a, row.b]) {
+                    if let Some(value) = value.filter(|_| latest.is_none_or(|(second, _)| second <= row.ts)) {
+                        (*latest, is_new) = (Some((row.ts, value)), true);
+                    }
+                }
+                readings.extend(is_new.then(|| Reading {
+                    time: latest.iter().flatten().map(|(second, _)| *second).max().unwrap(),
+                    received: FIRST_RECEIVED + i64::try_from(index).unwrap(),
+                    high: latest.iter().flatten().filter(|(_, value)| *value > 5).count(),
+                }));
+            }
+            Statement::Delete { table: name, seconds, lag } if name.is_none_or(|name| name == table) => {
+                for (column, latest) in latest.iter_mut().enumerate() {
+                    if latest.is_some_and(|(second, _)| seconds.contains(&second)) {
+                        *latest = stored(
+                            &log[..log.len().min(index + 1 + lag)],
+                            table,
+                            column,
+                            seconds.start() - 1,
+                        );
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    readings
+}
+
+#[test]
+fn a_deleted_value_gives_way_to_the_newest_stored_one_before_the_range_with_any_lag_and_through_restarts() {
+    for seed in 0..60 {
+        let (case, rows, mut rng) = random_case(seed, 0.0);
+        let (case, lag_max) =
+            (Case { duration: 0, has_clear: false, ..case }, [0, 5, 1_000][rng.random_range(0..3_usize)]);
+        let (mut log, mut second) = (Vec::new(), 100_i64);
+        for row in rows {
+            second += rng.random_range(-2..6_i64);
+            log.push(Statement::Insert(Written { ts: second, ..row }));
+            if rng.random_bool(0.2) {
+                let first = second - rng.random_range(0..12_i64);
+                let (table, lag) = (rng.random_bool(0.7).then_some(row.table), rng.random_range(0..=lag_max));
+                log.push(Statement::Delete {
+                    table,
+                    seconds: first..=first + rng.random_range(0..20_i64),
+                    lag,
+                });
+                second = first - rng.random_range(0..4_i64);
+            }
+        }
+
+        let (mut driver, mut saved, mut now) = (case.driver(), 0, FIRST_RECEIVED);
+        driver.evaluator.note_seeded();
+        driver.save(now);
+        while let Some(index) = usize::try_from(driver.version).ok().filter(|index| *index < log.len()) {
+            let received = FIRST_RECEIVED + driver.version.cast_signed();
+            now = received.max(now);
+            match &log[index] {
+                Statement::Insert(row) => drop(driver.write(received, &[*row])),
+                Statement::Delete { table, seconds, lag } => {
+                    driver.version += 1;
+                    let ticks = seconds.start() * 1_000..=seconds.end() * 1_000;
+                    driver.evaluator.delete(*table, &ticks, received * SECOND);
+                    let has_run = &log[..log.len().min(index + 1 + lag)];
+                    for ((id, until), tables) in driver.evaluator.wanted_seeds().clone() {
+                        for table in tables.unwrap() {
+                            if let Some((second, value)) =
+                                stored(has_run, &table, usize::from(id == B), until / 1_000)
+                            {
+                                driver.evaluator.seed(&table, id, (second * 1_000, Value::Int(value.into())));
+                            }
+                        }
+                    }
+                    driver.evaluator.note_seeded();
+                }
+            }
+            // A clean restart, or a crash.
+            if rng.random_bool(0.15) {
+                driver.restart(now, now);
+                saved = driver.version;
+            } else if rng.random_bool(0.05) {
+                driver.open(now);
+                driver.version = saved;
+            }
+        }
+
+        let readings = TABLES.map(|table| fold(&log, table));
+        let alarms = TABLES.iter().zip(&readings).map(|(table, it)| (table.to_string(), case.alarms(it)));
+        let expected = History::from_iter(alarms.filter(|(_, alarms)| !alarms.is_empty()));
+        assert!(!expected.is_empty(), "seed={seed}");
+        assert_eq!(driver.history, expected, "seed={seed}");
+        let late = END.unsigned_abs() - readings.iter().map(|it| it.len() as u64).sum::<u64>();
+        assert_eq!(driver.evaluator.ignored_rows(), late, "seed={seed}");
+    }
+}
+
 #[test]
 fn rows_that_are_written_again_after_a_delete_are_all_readings() {
     for seed in 0..20 {
@@ -250,7 +446,7 @@ fn rows_that_are_written_again_after_a_delete_are_all_readings() {
         driver.evaluator.delete(Some("t"), &(first * 1_000..=19_000), 21 * SECOND);
 
         // The storage already has the new rows.
-        let (_, until) = driver.evaluator.wanted_seeds();
+        let (_, until) = *driver.evaluator.wanted_seeds().keys().next().unwrap();
         let stored = old.iter().filter(|row| row.ts < first).chain(&new);
         let found = stored.filter(|row| row.ts * 1_000 <= until).max_by_key(|row| row.ts).unwrap();
         driver.evaluator.seed("t", A, (found.ts * 1_000, Value::Int(i64::from(found.a.unwrap()))));
@@ -289,7 +485,7 @@ fn a_missing_value_is_the_last_one_read_also_with_a_backlog_and_a_clock_that_run
             driver.evaluator.delete(Some("t"), &(deleted.ts * 1_000..=i64::MAX), end * SECOND);
         }
 
-        let (_, until) = driver.evaluator.wanted_seeds();
+        let (_, until) = *driver.evaluator.wanted_seeds().keys().next().unwrap();
         let (received, last) = stored.pop().unwrap();
         assert!(last.ts * 1_000 <= until, "seed={seed}");
         driver.evaluator.seed("t", B, (last.ts * 1_000, Value::Int(i64::from(last.b.unwrap()))));
