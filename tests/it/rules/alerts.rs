@@ -101,6 +101,24 @@ async fn a_condition_raises_clears_and_notifies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_hovering_value_notifies_once_and_a_late_excursion_sends_a_summary() {
+    let (f, receiver) = (Fixture::start().await, Receiver::start());
+    let (url, now_ms) = (receiver.url(), number(&f.session.0, "SELECT CAST(NOW AS BIGINT)").await);
+    f.run(&format!("CREATE INTEGRATION hook TYPE HTTP FROM ALERTS WITH ('restEndpointUrl' = '{url}')")).await;
+    f.run("CREATE ALERT warm ON d.m WHEN v > 8 FOR 1m CLEAR WHEN v < 6 NOTIFY hook").await;
+    f.report_since(now_ms, 1, &[(-300, "9"), (-200, "7"), (-100, "9"), (-50, "7")]).await;
+    f.report_since(now_ms, 1, &[(-9_000, "14"), (-5_000, "14"), (-1_800, "4")]).await;
+    wait_for("the summary is delivered", || async { receiver.accepted().len() >= 2 }).await;
+    f.report_since(now_ms, 1, &[(0, "5")]).await;
+    wait_for("the clear is delivered", || async { receiver.accepted().len() >= 3 }).await;
+
+    let rows = Vec::from_iter(receiver.accepted().into_iter().map(|request| request.body["row"].clone()));
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["status"])), ["RAISED", "SUMMARY", "CLEARED"]);
+    assert_eq!((&rows[1]["table"], &rows[1]["summary"]["alarms"]), (&json!("t1"), &json!(1)));
+    assert_eq!((&rows[2]["alarm_id"], &rows[2]["reading"]["v"]), (&rows[0]["alarm_id"], &json!(5)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_refused_notification_holds_up_no_other_and_can_be_retried() {
     let (f, receiver) = (Fixture::start().await, Receiver::start());
     receiver

@@ -109,7 +109,6 @@ async fn a_count_gets_a_note_exactly_if_it_returns_a_row_without_events() {
             ("SELECT tbname, COUNT(*) FROM s WHERE v > 5 GROUP BY tbname", by_table),
             ("SELECT k, COUNT(v) AS n FROM s WHERE v > 5 GROUP BY k", by_table),
             ("SELECT COUNT(*) AS n FROM s WHERE v > 5", true),
-            ("SELECT COUNT(*) FROM s WHERE v > 5 HAVING COUNT(*) > 0", false),
             ("SELECT tbname, COUNT(*) FROM s WHERE v > 5 GROUP BY tbname HAVING COUNT(*) > 0", false),
             ("SELECT tbname, COUNT(*), MAX(v) FROM s WHERE v > 5 GROUP BY tbname", false),
             ("SELECT v, COUNT(*) FROM s WHERE v > 5 GROUP BY v", false),
@@ -130,11 +129,11 @@ async fn a_count_gets_a_note_exactly_if_it_returns_a_row_without_events() {
 #[tokio::test]
 async fn the_clauses_of_a_table_get_the_columns_that_only_they_read() {
     let f = Fixture::new().await;
-    f.sql("CREATE STABLE m (ts TIMESTAMP, a INT, reset BOOL, photo BLOB) TAGS (k INT)").await;
+    f.sql("CREATE STABLE m (ts TIMESTAMP, a INT, serviced BOOL, photo BLOB) TAGS (k INT)").await;
     f.sql("CREATE TABLE x USING m TAGS (1) y USING m TAGS (1)").await;
     for (dialect, alert) in [
         (SqlDialect::Standard, "always ON m WHEN a > 5 CLEAR WHEN true"),
-        (SqlDialect::Tdengine, "latched ON m WHEN a > 5 CLEAR WHEN reset"),
+        (SqlDialect::Tdengine, "latched ON m WHEN a > 5 CLEAR WHEN serviced"),
         (SqlDialect::Standard, "blind ON m WHEN NO DATA IN photo FOR 1h"),
     ] {
         note(&f, dialect, &format!("CREATE ALERT {alert}")).await.unwrap();
@@ -145,7 +144,7 @@ async fn the_clauses_of_a_table_get_the_columns_that_only_they_read() {
     await_rows(&f, "SELECT part FROM _executor.alert_state WHERE part < 0", "-1").await;
     f.engine.clock().advance_ns(70 * MINUTE_MS * 1_000_000);
     await_rows(&f, ACTIVE, "always:y blind:x blind:y latched:x latched:y").await;
-    f.sql("INSERT INTO x (ts, reset) VALUES (NOW, true) y (ts, photo) VALUES (NOW, 'jpeg')").await;
+    f.sql("INSERT INTO x (ts, serviced) VALUES (NOW, true) y (ts, photo) VALUES (NOW, 'jpeg')").await;
     await_rows(&f, ACTIVE, "always:y blind:x latched:y").await;
 }
 

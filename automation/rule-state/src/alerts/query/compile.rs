@@ -17,7 +17,7 @@ use super::sources::other_databases;
 use crate::service::RuleState;
 
 const ZERO_COUNT: &str = "the query also returns a row where COUNT is 0, so its alarms would be raised at once and never \
-                          clear; add HAVING COUNT(*) > 0";
+                          clear; filter its groups, as in GROUP BY tbname HAVING COUNT(*) > 0";
 
 /// What planning a query has shown.
 struct Planned {
