@@ -117,7 +117,7 @@ impl Scan {
         let found = find_table(engine, definition.topic.database, &definition.source).await?;
         let (_, schema) = found.ok_or_else(|| Error::of(Code::TableNotExist))?;
         self.replay.evaluator.set_schema(&schema)?;
-        let name = ObjectName::new(Some(&definition.topic.database_name), &**table);
+        let name = ObjectName::new(Some(&definition.topic.database_name), table);
         let (mut changes, mut reached, mut rest) = (Vec::<Transition>::new(), i64::MIN, None);
         let waiting = self.replay.evaluator.pending();
         for (columns, sql, values) in self.queries(&schema, range) {
