@@ -110,7 +110,7 @@ async fn a_count_gets_a_note_exactly_if_it_returns_a_row_without_events() {
             ("SELECT k, COUNT(v) AS n FROM s WHERE v > 5 GROUP BY k", by_table),
             ("SELECT COUNT(*) AS n FROM s WHERE v > 5", true),
             ("SELECT tbname, COUNT(*) FROM s WHERE v > 5 GROUP BY tbname HAVING COUNT(*) > 0", false),
-            ("SELECT tbname, COUNT(*), MAX(v) FROM s WHERE v > 5 GROUP BY tbname", false),
+            ("SELECT tbname, COUNT(*), MAX(v) FROM s WHERE v > 5 GROUP BY tbname", by_table),
             ("SELECT v, COUNT(*) FROM s WHERE v > 5 GROUP BY v", false),
             ("SELECT * FROM (SELECT k, COUNT(*) AS n FROM s WHERE v > 5 GROUP BY k) AS c WHERE n > 0", false),
         ] {
