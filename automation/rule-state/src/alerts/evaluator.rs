@@ -14,16 +14,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray, UInt64Array, new_null_array};
+use arrow::array::{Array as _, ArrayRef, Int64Array, RecordBatch, StringArray, UInt64Array, new_null_array};
 use arrow::compute::take;
+use arrow::datatypes::DataType as Arrow;
 use model::alert::{Alert, HoldKind};
 use model::{ColumnId, Error, Precision, Result, TableSchema, Value, Version, VgroupId, Zone};
 use query::source::ScanColumn;
-use query::topic::{AlertCondition, AlertInput, TopicDefinition, TopicTable};
+use query::topic::{AlertCondition, AlertInput, TopicDefinition, TopicTable, Verdict};
 use text::json::{Encoder, Object, Time};
 
 use super::checkpoint::{Checkpoint, Extension};
-use super::latest::{Latest, array_of};
+use super::late::{LateRange, LateRanges};
+use super::latest::{Latest, Reading, array_of};
 use super::machine::{AHEAD_MAX_NS, LastAlarm, Machine, Row, Rule, Uptime, forget_verdicts};
 use super::rows::Rows;
 use super::transition::{Position, Transition};
@@ -31,8 +33,10 @@ use super::transition::{Position, Transition};
 const ENCODER: Encoder = Encoder { time: Time::Rfc3339(Zone::UTC), ..Encoder::SINK };
 /// A longer reading is left out of its alarm's details.
 const READING_BYTES_MAX: usize = 4_096;
-/// If more tables have lost a value, one query reads all.
-const SEED_TABLES_MAX: usize = 64;
+
+/// The values to look up in the stored rows: by column and by the last timestamp to look at, the tables that lack one.
+/// `None` stands for all tables.
+pub(super) type Seeds = BTreeMap<(ColumnId, i64), Option<BTreeSet<String>>>;
 
 /// When the definition changes, also its hold, store a checkpoint and start another one from that.
 pub(super) struct Evaluator {
@@ -44,19 +48,12 @@ pub(super) struct Evaluator {
     condition: AlertCondition,
     latest: Latest,
     machine: Machine,
+    late: LateRanges,
     outages: Vec<Range<i64>>,
-    /// Set if values are missing that stored rows up to this time may have.
-    seed_until_ns: Option<i64>,
-    /// Set if only these tables miss values. Checkpoints omit it, so all tables are read after a restart.
-    seed_tables: Option<BTreeSet<String>>,
-    /// The columns and tables whose value a DELETE may have removed since the last seeding.
-    deleted: Vec<(ColumnId, String)>,
-    /// The columns that a new condition has added since the last seeding.
-    added: Vec<ColumnId>,
+    seeds: Seeds,
     /// Set until the first seeding of an alert that has no rows to catch up on: when it starts.
     first_ns: Option<i64>,
     needs_tables: bool,
-    needs_newest_rows: bool,
     is_unsaved: bool,
 }
 
@@ -91,10 +88,11 @@ impl Evaluator {
         }
         latest.reached.extend(settled_ns.saturating_add(if is_first { AHEAD_MAX_NS } else { 0 }), settled_ns);
         latest.reached = latest.reached.until(now_ns);
-        // The checkpoint does not say why values are missing.
-        let deleted = if seed_until_ns.is_some() { latest.missing() } else { Vec::new() };
         let added = latest.set_columns(tracked(&condition, time.id));
-        let seed_until_ns = seed_until_ns.max((!added.is_empty()).then_some(latest.reached.newest_ns));
+        let missing = seed_until_ns.iter().flat_map(|ns| latest.columns().iter().map(|id| (*id, *ns)));
+        let missing = missing.chain(added.into_iter().map(|id| (id, latest.reached.newest_ns)));
+        let mut seeds = Seeds::new();
+        seeds.extend(missing.map(|(id, ns)| ((id, definition.precision.ticks_from_ns(ns)), None)));
 
         let duration_ns =
             Precision::Ms.convert(i64::try_from(alert.duration_ms).unwrap_or(i64::MAX), Precision::Ns);
@@ -113,15 +111,12 @@ impl Evaluator {
             definition: definition.clone(),
             time: time.id,
             condition,
+            late: LateRanges::default(),
             latest,
             outages: Vec::new(),
-            seed_until_ns,
-            seed_tables: None,
-            deleted,
-            added,
+            seeds,
             first_ns,
             needs_tables: rule.is_no_data || is_first,
-            needs_newest_rows: !is_extended,
             is_unsaved: is_replaced || machine.paused_until_ns() != paused_until_ns,
             alert,
             machine,
@@ -135,7 +130,7 @@ impl Evaluator {
     /// The data columns and tags that [`Rows`] must have, besides names and timestamps.
     pub fn required(&self) -> Vec<ScanColumn> {
         let mut required = Vec::new();
-        for column in self.condition.inputs().iter().filter_map(|input| scanned(*input)) {
+        for column in self.condition.inputs().iter().filter_map(|input| input.scanned()) {
             if ![ScanColumn::Tbname, ScanColumn::Column(self.time)].contains(&column)
                 && !required.contains(&column)
             {
@@ -152,45 +147,75 @@ impl Evaluator {
             move |column: ScanColumn| if column == time { Some(&rows.time) } else { rows.column(column) };
         let (definition, alert) = (&self.definition, &self.alert);
         let mut runs = rows.runs(&versions)?.iter().filter(|run| reads(definition, alert, &run.table));
+        let (all_runs, ignored_rows) = (runs.clone(), self.latest.ignored_rows);
         let (readings, columns) =
             self.latest.take(rows, &mut runs, &|id| written(ScanColumn::Column(id)), precision)?;
+        let mut late = Vec::new();
+        if self.latest.ignored_rows > ignored_rows && !alert.is_no_data() && !self.is_paused() {
+            let taken = BTreeSet::from_iter(readings.iter().map(|it| it.row));
+            for run in all_runs {
+                let rows = rows.of(run)?.filter(|(row, _)| !taken.contains(row));
+                late.extend(rows.map(|(row, ticks)| Reading { run, index: 0, row, ticks }));
+            }
+        }
         if readings.is_empty() {
-            return Ok(());
+            return self.note_late(late, &written);
         }
         let batch = self.condition.batch(readings.len(), &mut |input, to| match input {
             AlertInput::Latest(id) => {
                 let column = columns.iter().find(|column| column.id == id);
                 column.ok_or_else(|| Error::internal("an alert keeps no value of a column"))?.array(to)
             }
-            AlertInput::Row(column) => match written(column) {
-                Some(array) => {
-                    let indices = UInt64Array::from_iter_values(readings.iter().map(|it| it.row as u64));
-                    take(array.as_ref(), &indices, None).map_err(Error::internal)
-                }
-                None => Ok(new_null_array(to, readings.len())),
-            },
-            AlertInput::Now => {
-                let times = readings.iter().map(|it| precision.ticks_from_ns(it.run.received_ns));
-                Ok(Arc::new(Int64Array::from_iter_values(times)) as ArrayRef)
-            }
+            AlertInput::Row(_) | AlertInput::Now => own_values(input, to, &readings, &written, precision),
         })?;
         let (verdicts, condition) = (self.condition.verdicts(&batch)?, &self.condition);
-        for (place, (reading, verdict)) in readings.iter().zip(verdicts.iter()).enumerate() {
+        for (place, (reading, verdict)) in readings.iter().zip(verdicts).enumerate() {
             let (run, ticks) = (reading.run, reading.ticks);
             let position = Position::new(run.version, if alert.is_no_data() { 0 } else { reading.index });
             let row = Row { table: &run.table, ticks, position, received_ns: run.received_ns };
             if alert.is_no_data() {
                 let is_last = readings.get(place + 1).is_none_or(|next| !std::ptr::eq(next.run, run));
-                if is_last && verdict == Some(true) {
+                if is_last && verdict == Some(Verdict::Raise) {
                     self.machine.hear(row);
                 }
-            } else if let Some(holds) = verdict {
-                self.machine.read(row, holds, &|| encode(definition, condition, &batch, place));
+            } else if let Some(verdict) = verdict {
+                self.machine.read(row, verdict, &|| encode(definition, condition, &batch, place));
             } else {
                 self.latest.ignored_rows += 1;
             }
         }
+        self.note_late(late, &written)
+    }
+
+    /// Notes those of `rows` that are late, which is all that have a value. Only one that lacks another value, or whose own
+    /// values make the condition true, can belong to an alarm.
+    fn note_late(&mut self, mut rows: Vec<Reading<'_>>, written: &Columns<'_, '_>) -> Result<()> {
+        let values = |row: usize| {
+            let arrays = self.latest.columns().iter().filter_map(|id| written(ScanColumn::Column(*id)));
+            arrays.filter(|array| array.is_valid(row)).count()
+        };
+        rows.retain(|it| values(it.row) > 0);
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let precision = self.definition.precision;
+        let batch = self
+            .condition
+            .batch(rows.len(), &mut |input, to| own_values(input, to, &rows, written, precision))?;
+        for (Reading { run, row, ticks, .. }, verdict) in
+            rows.into_iter().zip(self.condition.verdicts(&batch)?)
+        {
+            let may_raise = verdict == Some(Verdict::Raise) || values(row) < self.latest.columns().len();
+            let newest = self.machine.newest_ticks(&run.table).map_or(ticks, |newest| newest.max(ticks));
+            self.late
+                .add(&run.table, LateRange { first: ticks, last: ticks, newest, may_raise, failures: 0 });
+        }
         Ok(())
+    }
+
+    /// The late rows since the last call. They must be checked before the next checkpoint.
+    pub fn take_late(&mut self) -> LateRanges {
+        std::mem::take(&mut self.late)
     }
 
     /// Whether [`Self::set_table`] and [`Self::set_tables`] need tags.
@@ -242,20 +267,16 @@ impl Evaluator {
         self.machine.drop_table(name, Position::new(version, 0), received_ns);
     }
 
-    /// The rows of one table or of all were deleted.
+    /// The rows of one table or of all were deleted. The newest stored value before them replaces each one that it remembers.
     pub fn delete(&mut self, name: Option<&str>, ticks: &RangeInclusive<i64>, received_ns: i64) {
-        let forgotten = self.latest.delete(name, ticks);
-        if !forgotten.is_empty() {
-            self.deleted.extend(forgotten);
-            let earlier = if self.needs_seed() { self.seed_tables.take() } else { Some(BTreeSet::new()) };
-            self.seed_tables = earlier.zip(name).and_then(|(mut tables, name)| {
-                tables.insert(name.to_owned());
-                (tables.len() <= SEED_TABLES_MAX).then_some(tables)
-            });
-            // A row that is stored within the range by the time of the seeding is a new one, and is yet to be read.
-            let before_ns = self.definition.precision.convert(ticks.start().saturating_sub(1), Precision::Ns);
-            let read_ns = self.latest.reached.until(received_ns).newest_ns.max(received_ns);
-            self.seed_until_ns = self.seed_until_ns.max(Some(before_ns.max(0).min(read_ns)));
+        // Rows within the range, and live rows before a deleted future row, are written after the DELETE.
+        let read_ns = self.latest.reached.until(received_ns).newest_ns.max(received_ns);
+        let before = ticks.start().saturating_sub(1).max(0);
+        let until = before.min(self.definition.precision.ticks_from_ns(read_ns));
+        for (column, table) in self.latest.delete(name, ticks) {
+            if let Some(tables) = self.seeds.entry((column, until)).or_insert(Some(BTreeSet::new())) {
+                tables.insert(table);
+            }
         }
         self.machine.delete(name, ticks, received_ns);
     }
@@ -275,9 +296,7 @@ impl Evaluator {
             if column.data_type.is_numeric()
                 && let Some(ticks) = self.latest.forget_unparsed(column.id)
             {
-                let until_ns = self.definition.precision.convert(ticks, Precision::Ns);
-                self.seed_until_ns = self.seed_until_ns.max(Some(until_ns));
-                self.seed_tables = None;
+                self.seeds.insert((column.id, ticks), None);
             }
         }
         if is_retyped {
@@ -354,11 +373,12 @@ impl Evaluator {
 
     /// Call [`Self::note_checkpoint`] once it is stored.
     pub fn checkpoint(&self, offsets: &BTreeMap<VgroupId, Version>, settled_ns: i64) -> Result<Vec<u8>> {
+        let seed_until = self.seeds.keys().map(|(_, until)| *until).max();
         let extension = Extension {
             condition: self.alert.condition.clone(),
             latest: self.latest.clone(),
             paused_until_ns: self.machine.paused_until_ns(),
-            seed_until_ns: self.seed_until_ns,
+            seed_until_ns: seed_until.map(|ticks| self.definition.precision.convert(ticks, Precision::Ns)),
         };
         Checkpoint::encode(offsets, settled_ns, &Vec::from_iter(self.machine.tables()), &extension)
     }
@@ -368,83 +388,28 @@ impl Evaluator {
     }
 
     /// Whether it lacks values that stored rows may have. It should get them before the next rows.
-    pub const fn needs_seed(&self) -> bool {
-        self.seed_until_ns.is_some()
+    pub fn needs_seed(&self) -> bool {
+        !self.seeds.is_empty()
     }
 
-    /// The columns to [seed](Self::seed), and the last timestamp to look at.
-    pub fn wanted_seeds(&self) -> (Vec<ColumnId>, i64) {
-        let until_ns = self.seed_until_ns.unwrap_or(i64::MIN);
-        (self.latest.columns().to_vec(), self.definition.precision.ticks_from_ns(until_ns))
-    }
-
-    /// The tables to [seed](Self::seed), unless those are all. The last values of others may be in the cold store.
-    pub const fn wanted_tables(&self) -> Option<&BTreeSet<String>> {
-        self.seed_tables.as_ref()
-    }
-
-    /// The tables to [seed](Self::seed) because a DELETE has removed their value of `column`.
-    pub fn tables_with_deleted(&self, column: ColumnId) -> Vec<String> {
-        self.deleted.iter().filter(|(id, _)| *id == column).map(|(_, table)| table.clone()).collect()
-    }
-
-    /// The known tables that have no value of `column`, if a new condition has added it.
-    pub fn tables_with_added(&self, column: ColumnId) -> Option<Vec<String>> {
-        let missing = self.added.contains(&column).then(|| self.latest.missing())?;
-        Some(missing.into_iter().filter(|(id, _)| *id == column).map(|(_, table)| table).collect())
-    }
-
-    /// An unread row with a later timestamp overwrites none that precedes the alert's offset.
-    pub fn newest_row(&self, table: &str) -> Option<i64> {
-        // A checkpoint of 0.3.0 has only the last reading.
-        self.latest.newest_row(table).max(self.machine.newest_ticks(table))
-    }
-
-    /// Whether rows that it has not seen precede its offset, so that it needs [`Self::seed_newest_rows`].
-    pub const fn needs_newest_rows(&self) -> bool {
-        self.needs_newest_rows
-    }
-
-    /// Takes the timestamp of each table's last stored row.
-    pub fn seed_newest_rows<'t>(&mut self, rows: impl IntoIterator<Item = (&'t str, i64)>) {
-        rows.into_iter().for_each(|(table, ticks)| self.latest.note_row(table, ticks));
-        self.needs_newest_rows = false;
-    }
-
-    /// Rows have left the WAL before it read them.
-    pub const fn note_loss(&mut self) {
-        self.needs_newest_rows = true;
-    }
-
-    pub fn has_several_columns(&self) -> bool {
-        self.latest.columns().len() > 1
+    /// What to pass to [`Self::seed`] before [`Self::note_seeded`].
+    pub const fn wanted_seeds(&self) -> &Seeds {
+        &self.seeds
     }
 
     /// Takes the last stored value of a column, with its timestamp.
     pub fn seed(&mut self, table: &str, column: ColumnId, (ticks, value): (i64, Value)) {
-        // A stored row that the alert has yet to read must not make those before it late.
+        // As for any row that is ahead of the clock, only the values from before its arrival are late.
         let received_ns = self.first_ns.unwrap_or(self.latest.reached.received_ns);
         let late_before = ticks.min(self.definition.precision.ticks_from_ns(received_ns));
-        if self.is_first() {
+        if self.first_ns.is_some() {
             self.machine.seed(table, late_before);
         }
-        self.latest.seed(table, column, (ticks, value), Some(late_before));
-    }
-
-    /// As [`Self::seed`], if the row may be one that it has yet to read. It makes no row late. Returns whether the
-    /// value was missing.
-    pub fn seed_unproven(&mut self, table: &str, column: ColumnId, stored: (i64, Value)) -> bool {
-        self.latest.seed(table, column, stored, None)
-    }
-
-    /// Whether it is new and has not been seeded yet.
-    pub const fn is_first(&self) -> bool {
-        self.first_ns.is_some()
+        self.latest.seed(table, column, (ticks, value), late_before);
     }
 
     pub fn note_seeded(&mut self) {
-        (self.seed_until_ns, self.first_ns, self.is_unsaved) = (None, None, true);
-        (self.seed_tables, self.deleted, self.added) = (None, Vec::new(), Vec::new());
+        (self.seeds, self.first_ns, self.is_unsaved) = (Seeds::new(), None, true);
     }
 
     /// Those of `tables` that pass the tag filter.
@@ -473,7 +438,7 @@ impl Evaluator {
             }
         })?;
         let verdicts = self.condition.verdicts(&batch)?;
-        let passed = names.zip(verdicts.iter()).filter(|(_, verdict)| *verdict == Some(true));
+        let passed = names.zip(verdicts).filter(|(_, verdict)| *verdict == Some(Verdict::Raise));
         Ok(passed.map(|(name, _)| name).filter(is_read).collect())
     }
 }
@@ -481,17 +446,29 @@ impl Evaluator {
 /// The name and the tags of a table.
 type Tagged<'a> = (&'a str, &'a [(ColumnId, Value)]);
 
+/// Gives the values that were written to a column or tag.
+type Columns<'a, 'b> = dyn Fn(ScanColumn) -> Option<&'a ArrayRef> + 'b;
+
+/// The values of `input` that `rows` have themselves.
+fn own_values(
+    input: AlertInput,
+    to: &Arrow,
+    rows: &[Reading<'_>],
+    written: &Columns<'_, '_>,
+    precision: Precision,
+) -> Result<ArrayRef> {
+    let Some(column) = input.scanned() else {
+        let times = rows.iter().map(|it| precision.ticks_from_ns(it.run.received_ns));
+        return Ok(Arc::new(Int64Array::from_iter_values(times)));
+    };
+    let Some(array) = written(column) else { return Ok(new_null_array(to, rows.len())) };
+    let indices = UInt64Array::from_iter_values(rows.iter().map(|it| it.row as u64));
+    take(array.as_ref(), &indices, None).map_err(Error::internal)
+}
+
 /// Whether the alert is on `table`, which belongs to its relation.
 fn reads(definition: &TopicDefinition, alert: &Alert, table: &str) -> bool {
     definition.kind == TopicTable::Stable || alert.table == table
-}
-
-const fn scanned(input: AlertInput) -> Option<ScanColumn> {
-    match input {
-        AlertInput::Latest(id) => Some(ScanColumn::Column(id)),
-        AlertInput::Row(column) => Some(column),
-        AlertInput::Now => None,
-    }
 }
 
 /// The columns whose new values make a row a reading. With the timestamp among them, every row that is not late is one.
@@ -520,7 +497,7 @@ fn encode(
         let place = condition
             .inputs()
             .iter()
-            .position(|input| scanned(*input) == Some(ScanColumn::Column(column.id)));
+            .position(|input| input.scanned() == Some(ScanColumn::Column(column.id)));
         if let Some(array) = place.and_then(|place| batch.columns().get(place))
             && let Ok(write) = ENCODER.column(array, column.data_type, definition.precision)
         {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use change_tasks::Restart;
 use model::alert::{AlertQuery, Details, HoldKind};
 use model::series::is_generated_name;
 use model::{Backoff, Clock as _, Error, Result, Value};
@@ -11,7 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use super::checkpoint;
 use super::keys::{Change, Keys, Run, Waiting};
-use super::rows::Row;
+use super::rows::Returned;
 use super::schedule::Schedule;
 use super::select::select;
 use crate::alarms::NS_PER_MS;
@@ -27,20 +28,13 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 /// A crash loses at most this much of the time that keys have waited.
 const CHECKPOINT_PERIOD_MS: u64 = 10_000;
 
-/// Returns only after `stopping` is set.
+/// Returns only after its signal has told it to.
 pub(in crate::alerts) async fn run(task: Task) {
-    let mut backoff = Backoff::new(BACKOFF_MIN..=BACKOFF_MAX, task.definition.alert.id.cast_unsigned());
-    loop {
-        let started = Instant::now();
-        let attempt = async { Attempt::open(&task).await?.run().await };
-        let Err(error) = Box::pin(attempt).await else { return };
+    let backoff = Backoff::new(BACKOFF_MIN..=BACKOFF_MAX, task.definition.alert.id.cast_unsigned());
+    let mut restart = Restart::new(backoff, BACKOFF_MAX);
+    let attempt = || async { Attempt::open(&task).await?.run().await };
+    while let Some(error) = restart.attempt(&task.signal, Box::pin(attempt())).await {
         report_failure(&task, &error);
-        if started.elapsed() >= BACKOFF_MAX {
-            backoff.reset();
-        }
-        if timeout(backoff.next_pause(), task.stopped()).await.is_ok() {
-            return;
-        }
     }
 }
 
@@ -102,16 +96,20 @@ impl<'a> Attempt<'a> {
             let due_ns = due_ms.saturating_mul(NS_PER_MS);
             let wake_ns = self.publisher.next_timer_ns().map_or(due_ns, |timer_ns| timer_ns.min(due_ns));
             let is_due = due_ms <= now_ms;
+            if is_due {
+                self.follow_alarms().await?;
+            }
+            let (query, active) = (self.query, self.keys.active());
             let work = async {
                 if is_due {
-                    return Some(fetch(task, self.query).await);
+                    return Some(fetch(task, query, active).await);
                 }
                 let _ = timeout(WAIT_MAX, engine.clock().sleep_until(wake_ns)).await;
                 None
             };
             let fetched = tokio::select! {
                 biased;
-                () = task.stopped() => break,
+                () = task.signal.stopped() => break,
                 fetched = work => fetched,
             };
             match fetched {
@@ -136,7 +134,9 @@ impl<'a> Attempt<'a> {
         self.follow_alarms().await?;
         let took_ms = i64::try_from(took.as_millis()).unwrap_or(i64::MAX);
         let passed_ms = self.schedule.note_run(time_ms, Some(took_ms));
-        let changes = self.keys.step(Run { time_ms, passed_ms }, &rows);
+        let holds_alarms = self.task.definition.alert.clear_condition.is_some();
+        let clears = |key: &str| !holds_alarms || rows.clearing.contains_key(key);
+        let changes = self.keys.step(Run { time_ms, passed_ms }, &rows.raising, &clears);
         self.publisher.push(changes.into_iter().map(|change| transition(change, &rows, time_ms)).collect());
         self.publish().await?;
         // After a restart, a key that has stopped waiting must not go on where it was.
@@ -203,7 +203,7 @@ async fn active_keys(task: &Task) -> Result<BTreeSet<String>> {
 
 /// A complete run.
 struct Fetched {
-    rows: BTreeMap<String, Row>,
+    rows: Returned,
     /// When the query began.
     time_ms: i64,
     /// The wait for a slot.
@@ -212,11 +212,11 @@ struct Fetched {
     took: Duration,
 }
 
-async fn fetch(task: &Task, query: &AlertQuery) -> Result<Fetched> {
+async fn fetch(task: &Task, query: &AlertQuery, active: &BTreeSet<String>) -> Result<Fetched> {
     let (rules, started) = (&task.rules, Instant::now());
     let _slot = rules.query_slots.acquire(&task.definition.alert.owner).await?;
     let (time_ms, queued) = (rules.engine.now_ms(), started.elapsed());
-    let rows = Box::pin(select(&rules.engine, &task.definition, query)).await?;
+    let rows = Box::pin(select(&rules.engine, &task.definition, query, active)).await?;
     Ok(Fetched { rows, time_ms, queued, took: started.elapsed() })
 }
 
@@ -228,8 +228,8 @@ fn overrun(every_ms: u64, queued: Duration, took: Duration) -> Option<String> {
     })
 }
 
-fn transition(Change { key, start_ms }: Change, rows: &BTreeMap<String, Row>, time_ms: i64) -> Transition {
-    let row = rows.get(&key);
+fn transition(Change { key, start_ms }: Change, rows: &Returned, time_ms: i64) -> Transition {
+    let row = rows.raising.get(&key).or(rows.clearing.get(&key));
     let tags = row.and_then(|row| serde_json::from_str(&row.tags).ok()).unwrap_or_default();
     // Only its own tags say what a table with a generated name is.
     let tags = (!is_generated_name(&key)).then_some(tags);
