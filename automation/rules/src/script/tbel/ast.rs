@@ -22,9 +22,7 @@ pub(super) struct Names<'a> {
     /// The variables that the enclosing blocks have declared so far, with the depth of the block.
     pub(super) visible: Vec<(&'a str, usize)>,
     pub(super) block_depth: usize,
-    /// The variables that are declared so far, outside `for` loops. A function that declares one again shares it.
-    pub(super) shared: BTreeSet<&'a str>,
-    /// Which of the enclosing function's `shared` variables it declares or assigns.
+    /// The variables that it declares or assigns, and that are declared and visible where it is defined. It shares them.
     pub(super) inherited: BTreeSet<&'a str>,
 }
 

@@ -98,6 +98,15 @@ fn a_whole_double_of_the_message_is_written_as_an_integer() {
     ]);
 }
 
+/// ThingsBoard writes `1.7118468E12`.
+#[test]
+fn a_large_whole_double_is_written_as_an_integer() {
+    assert_values(&[(
+        "['' + Math.floor(msg.ts / 60000) * 60000, '' + 9999999.0]",
+        r#"["1711846800000","9999999.0"]"#,
+    )]);
+}
+
 #[test]
 fn a_repeated_var_is_the_same_variable() {
     assert_values(&[
@@ -107,6 +116,11 @@ fn a_repeated_var_is_the_same_variable() {
         ("function f(p) { var a = 2; } var a = 1; f(0); a", "1"),
         ("var a = 1; function f(a) { var a = 2; } f(0); a", "1"),
         ("var n = 0; for (var i = 0; i < 3; i++) { f(0); n++; } return n; function f(p) { var i = 9; }", "3"),
+        // ThingsBoard fails on this one.
+        (
+            "if (true) { var t = 1; } function g(p) { var t = 2; } function f(p) { var t = 7; g(0); t } f(0)",
+            "7",
+        ),
     ]);
 }
 

@@ -42,7 +42,8 @@ function $text(x) {
     case 'map': return `{${$entries(x).map($text).join(', ')}}`;
     case 'entry': return `${x.key}=${$text(x.value)}`;
     case 'date': return $fail('convert a date with toISOString() or getTime()');
-    default: return String(x) + (x.constructor === $Whole && !$isLegacy && Math.abs(x) < 1e21 ? '.0' : '');
+    // From 10^7 on, Java writes an exponent. Plain digits can still be read as a time.
+    default: return String(x) + (x.constructor === $Whole && !$isLegacy && Math.abs(x) < 1e7 ? '.0' : '');
   }
 }
 

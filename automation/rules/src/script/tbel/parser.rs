@@ -194,13 +194,12 @@ impl<'a> Parser<'a> {
 
     /// A repeated declaration means the same variable, even in an inner block.
     fn declare(&mut self, name: &'a str, at: Position) -> Result<()> {
-        let Names { declared, visible, block_depth, shared, .. } = &mut self.names;
+        let Names { declared, visible, block_depth, .. } = &mut self.names;
         if visible.iter().any(|(outer, depth)| *outer == name && depth < block_depth) {
             at.require_current(self.dialect, format_args!("declaring `{name}` again in an inner block"))?;
         }
         visible.push((name, *block_depth));
         declared.insert(name);
-        shared.insert(name);
         Ok(())
     }
 
@@ -310,14 +309,12 @@ impl<'a> Parser<'a> {
             self.require(")")?;
             return Ok(Statement::ForEach(variable, items, self.block()?));
         }
-        let (at, shared) = (self.at(), self.names.shared.clone());
+        let at = self.at();
         let start = self.list(";", |parser| Ok((parser.declaration_or_expression()?, at)))?;
         let condition = if self.text(0) == ";" { None } else { Some(self.expression()?) };
         self.require(";")?;
         let steps = self.list(")", Self::expression)?;
-        let body = self.block()?;
-        self.names.shared = shared;
-        Ok(Statement::Loop { start, condition, steps, body })
+        Ok(Statement::Loop { start, condition, steps, body: self.block()? })
     }
 
     /// Reads `while (c)`, or `until (c)` as `while (!c)`.
@@ -371,7 +368,8 @@ impl<'a> Parser<'a> {
         let body = self.block()?;
         let mut names = mem::replace(&mut self.names, outer);
         if self.dialect == Dialect::Current {
-            names.inherited = &(&names.declared | &names.assigned) & &self.names.shared;
+            names.inherited = &(&names.declared | &names.assigned) & &self.names.declared;
+            names.inherited.retain(|name| self.names.visible.iter().any(|(outer, _)| outer == name));
             names.declared = &names.declared - &names.inherited;
         }
         Ok(Statement::Function(name, Function { parameters, names, body }))
