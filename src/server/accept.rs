@@ -35,13 +35,20 @@ impl Listener {
 pub(super) fn incoming<'a>(
     listener: impl Borrow<TcpListener> + Send + Sync + 'a,
 ) -> BoxStream<'a, TcpStream> {
+    incoming_with_peers(listener).map(|(socket, _)| socket).boxed()
+}
+
+/// As [`incoming`], with the address of each peer. A socket that its peer has reset no longer tells it, but can still be read.
+pub(super) fn incoming_with_peers<'a>(
+    listener: impl Borrow<TcpListener> + Send + Sync + 'a,
+) -> BoxStream<'a, (TcpStream, SocketAddr)> {
     futures::stream::unfold(listener, |listener| async {
-        let (socket, _) = with_backoff(|| listener.borrow().accept(), tokio::time::sleep).await;
+        let (socket, peer) = with_backoff(|| listener.borrow().accept(), tokio::time::sleep).await;
         // Without this, small answers wait for acknowledgements.
         if let Err(error) = socket.set_nodelay(true) {
             tracing::debug!(%error, "cannot set TCP_NODELAY");
         }
-        Some((socket, listener))
+        Some(((socket, peer), listener))
     })
     .boxed()
 }

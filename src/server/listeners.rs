@@ -116,7 +116,7 @@ impl Listeners {
                     self.settings,
                     mount,
                     http_tls,
-                    accept::incoming(listener.socket),
+                    accept::incoming_with_peers(listener.socket),
                 )
                 .await;
             }
@@ -157,7 +157,12 @@ impl MetricsListener {
 
     /// Serves until the future is dropped.
     pub async fn serve(self) {
-        gateway_api::serve_metrics(self.settings, self.tls, accept::incoming(self.listener.socket)).await;
+        gateway_api::serve_metrics(
+            self.settings,
+            self.tls,
+            accept::incoming_with_peers(self.listener.socket),
+        )
+        .await;
     }
 }
 

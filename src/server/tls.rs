@@ -76,6 +76,10 @@ impl TlsFiles {
                 .with_client_cert_verifier(Arc::clone(clients))
                 .with_cert_resolver(Arc::<SingleCertAndKey>::clone(&identity));
             config.alpn_protocols = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
+            if alpn.contains(&"http/1.1") {
+                // A device that never reads would close with tickets unread. Its system then discards what it has not sent yet.
+                config.send_tls13_tickets = 0;
+            }
             Ok(Arc::new(config).into())
         };
         Ok(Acceptors([

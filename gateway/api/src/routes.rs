@@ -1,5 +1,6 @@
 //! The route table of the HTTP port.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
@@ -26,7 +27,7 @@ pub fn serve(
     settings: Settings,
     mount: Mount,
     tls: Option<watch::Receiver<TlsAcceptor>>,
-    connections: BoxStream<'static, TcpStream>,
+    connections: BoxStream<'static, (TcpStream, SocketAddr)>,
 ) -> BoxFuture<'static, ()> {
     let (engine, settings) = (Arc::clone(&services.engine), Arc::new(settings));
     let Mount { routes, background } = mount;
@@ -65,7 +66,7 @@ pub fn serve(
 pub fn serve_metrics(
     settings: Settings,
     tls: Option<watch::Receiver<TlsAcceptor>>,
-    connections: BoxStream<'static, TcpStream>,
+    connections: BoxStream<'static, (TcpStream, SocketAddr)>,
 ) -> BoxFuture<'static, ()> {
     let settings = Arc::new(settings);
     let router = Router::new()

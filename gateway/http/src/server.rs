@@ -50,7 +50,7 @@ pub fn serve<'a>(
     engine: Option<Arc<Engine>>,
     router: Router,
     tls: Option<watch::Receiver<TlsAcceptor>>,
-    connections: BoxStream<'static, TcpStream>,
+    connections: BoxStream<'static, (TcpStream, SocketAddr)>,
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
         let connections_max = settings.connections_max;
@@ -64,9 +64,8 @@ pub fn serve<'a>(
         let full = refusing(StatusCode::SERVICE_UNAVAILABLE, full);
         let mut tasks = JoinSet::new();
         let mut connections = Box::pin(connections.take_until(shutting_down(engine.as_deref())));
-        while let Some(stream) = connections.next().await {
+        while let Some((stream, peer)) = connections.next().await {
             while tasks.try_join_next().is_some() {}
-            let Ok(peer) = stream.peer_addr() else { continue };
             let (slot, router, timeout) = if let Ok(slot) = Arc::clone(&slots).try_acquire_owned() {
                 (slot, router.clone(), settings.timeout)
             } else {

@@ -6,6 +6,7 @@ use std::net::{Shutdown, TcpStream};
 use client::Connection;
 
 use crate::integrations::{config_file, rest};
+use crate::mqtt::secured::{Secured, dial_tls};
 use crate::support::{Server, connect, console_headers, number, query, wait_for};
 
 const ROOT: &str = "Authorization: Basic cm9vdDp0YW9zZGF0YQ==";
@@ -107,6 +108,29 @@ async fn every_route_carries_out_a_complete_write() {
     })
     .await;
     assert_eq!(number(&connection, "SELECT COUNT(*) FROM d.many").await, REQUESTS);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_counts_if_its_connection_is_reset_at_once() {
+    let server = Server::start();
+    server.sql("CREATE DATABASE d VGROUPS 1 KEEP 36500; CREATE TABLE d.t (ts TIMESTAMP, v INT)");
+    for ms in START_MS..START_MS + 100 {
+        let sql = format!("INSERT INTO d.t VALUES ({ms}, 1)");
+        let socket = send(&server, &request(&server, "POST /rest/sql", ROOT, sql));
+        socket.set_nonblocking(true).unwrap();
+        tokio::net::TcpStream::from_std(socket).unwrap().set_zero_linger().unwrap();
+    }
+    await_count(&connect(&server).await, "d.t", 100).await;
+}
+
+/// A client that closes with unread input discards the rest of its request.
+#[test]
+fn a_tls_client_gets_nothing_to_read_but_its_answer() {
+    let Secured { server, ca, .. } = &Secured::start("", "https://example.com");
+    let (mut socket, mut status) = (dial_tls(server.http_address(), ca, None), [0; 12]);
+    socket.write_all(&request(server, "GET /-/ping", ROOT, "")).unwrap();
+    socket.read_exact(&mut status).unwrap();
+    assert_eq!((&status, socket.conn.tls13_tickets_received()), (b"HTTP/1.1 200", 0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
