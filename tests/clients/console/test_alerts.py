@@ -88,6 +88,9 @@ def test_editing_keeps_every_option_and_an_alert_is_silenced_and_resumed(blank_p
     definitions = {
         "by_day": f"ON {db}.rooms WHEN NO DATA FOR 1h WHERE floor>0 BETWEEN '08:00' AND '24:00' TIME ZONE 'Asia/Tokyo'",
         "by_floor": f"EVERY 5m KEY (floor) FOR 10m AS SELECT floor, MAX(`<b>`) FROM {db}.rooms GROUP BY floor",
+        "band": f"ON {db}.rooms WHEN temperature>8 FOR 30m CLEAR WHEN temperature<6",
+        "blind": f"ON {db}.rooms WHEN NO DATA IN `<b>` FOR 1h",
+        "held": f"EVERY 5m WHEN n>8 CLEAR WHEN n<6 AS SELECT tbname, COUNT(*) AS n FROM {db}.rooms GROUP BY tbname",
     }
     for name, definition in definitions.items():
         sql(f"CREATE ALERT {name} {definition}")

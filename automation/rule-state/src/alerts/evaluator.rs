@@ -96,7 +96,12 @@ impl Evaluator {
 
         let duration_ns =
             Precision::Ms.convert(i64::try_from(alert.duration_ms).unwrap_or(i64::MAX), Precision::Ns);
-        let rule = Rule { is_no_data: alert.is_no_data(), duration_ns, precision: definition.precision };
+        let rule = Rule {
+            is_no_data: alert.is_no_data(),
+            has_clear: alert.clear_condition.is_some(),
+            duration_ns,
+            precision: definition.precision,
+        };
         let mut machine = Machine::new(rule, tables, alarms, now_ns);
         machine.set_uptime(Uptime::new(&[], alert.hours.as_ref())?);
         // A pause that has ended since the checkpoint still applies to the rows that are read again.
@@ -151,9 +156,9 @@ impl Evaluator {
         let (readings, columns) =
             self.latest.take(rows, &mut runs, &|id| written(ScanColumn::Column(id)), precision)?;
         let mut late = Vec::new();
-        if self.latest.ignored_rows > ignored_rows && !alert.is_no_data() && !self.is_paused() {
+        if self.latest.ignored_rows > ignored_rows && !alert.is_no_data() {
             let taken = BTreeSet::from_iter(readings.iter().map(|it| it.row));
-            for run in all_runs {
+            for run in all_runs.filter(|run| Some(run.received_ns) >= self.machine.paused_until_ns()) {
                 let rows = rows.of(run)?.filter(|(row, _)| !taken.contains(row));
                 late.extend(rows.map(|(row, ticks)| Reading { run, index: 0, row, ticks }));
             }

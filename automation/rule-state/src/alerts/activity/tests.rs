@@ -7,7 +7,8 @@ use crate::alerts::machine::{Machine, Row, Rule};
 use crate::alerts::transition::Position;
 
 const SECOND: i64 = 1_000_000_000;
-const RULE: Rule = Rule { is_no_data: true, duration_ns: 5 * SECOND, precision: Precision::Ms };
+const RULE: Rule =
+    Rule { is_no_data: true, has_clear: false, duration_ns: 5 * SECOND, precision: Precision::Ms };
 const TABLES: [&str; 3] = ["a", "b", "c"];
 
 /// What survives a crash.

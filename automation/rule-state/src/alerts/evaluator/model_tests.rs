@@ -186,17 +186,20 @@ fn late_and_future_rows_follow_the_rule_through_crashes() {
 }
 
 #[test]
-fn exactly_the_late_rows_are_noted_for_a_recheck() {
+fn exactly_the_late_rows_outside_a_pause_are_noted_for_a_recheck() {
     for seed in 0..20 {
         let (_, log, _) = random_case(seed, 0.25);
-        let mut driver = Driver::new(definition("a > 5", 0));
+        let (mut driver, resumed) = (Driver::new(definition("a > 5", 0)), 50);
+        driver.alert().hold = Some(pause_until(resumed));
+        driver.open(0);
         for (received, row) in (0..).zip(&log) {
             let ignored = driver.evaluator.ignored_rows();
             driver.write(received, &[*row]);
             let late = driver.evaluator.take_late().0;
             let noted = late.get(row.table).map(|it| (it.first, it.last, it.may_raise));
             let expected = (row.ts * 1_000, row.ts * 1_000, row.a > Some(5));
-            assert_eq!(noted, (driver.evaluator.ignored_rows() > ignored).then_some(expected), "seed={seed}");
+            let is_due = driver.evaluator.ignored_rows() > ignored && received >= resumed;
+            assert_eq!(noted, is_due.then_some(expected), "seed={seed}");
         }
     }
 }

@@ -135,8 +135,12 @@ impl Machine {
             time_ms,
             age_ms,
         };
+        // If a user may have cleared an alarm that has outlasted its condition, the next one must wait again.
+        let has_alarm =
+            table.alarm.is_some_and(|count| !phases.rule.has_clear || count == phases.foreign_clears);
         if verdict == Verdict::Keep {
-            if matches!(table.phase, Phase::Waiting { .. }) {
+            // An alarm that a pause holds back keeps its start.
+            if table.phase != Phase::Firing || table.detail.held.is_none() {
                 phases.enter(table, Phase::Normal);
             }
         } else if !holds {
@@ -145,7 +149,7 @@ impl Machine {
             if is_new && table.alarm.is_some() {
                 phases.change(table, change(None, end_ms), row.received_ns);
             }
-        } else if has_held || table.phase == Phase::Firing || (is_new && table.alarm.is_some()) {
+        } else if has_held || table.phase == Phase::Firing || (is_new && has_alarm) {
             let start_ms =
                 if let Phase::Waiting { ticks, .. } = table.phase { phases.ms(ticks) } else { time_ms };
             if table.phase != Phase::Firing {

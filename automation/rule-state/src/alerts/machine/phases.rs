@@ -12,6 +12,8 @@ use crate::alerts::transition::{HISTORY_AGE_MS, Transition};
 #[derive(Clone, Copy, Debug)]
 pub(in crate::alerts) struct Rule {
     pub is_no_data: bool,
+    /// Whether it has CLEAR WHEN, so that an alarm can outlast its condition.
+    pub has_clear: bool,
     pub duration_ns: i64,
     pub precision: Precision,
 }

@@ -20,7 +20,8 @@ struct Driver {
 
 impl Driver {
     fn new(is_no_data: bool, duration: i64) -> Self {
-        let rule = Rule { is_no_data, duration_ns: duration * SECOND, precision: Precision::Ms };
+        let rule =
+            Rule { is_no_data, has_clear: false, duration_ns: duration * SECOND, precision: Precision::Ms };
         Self { machine: Machine::new(rule, Vec::new(), Vec::new(), 0), version: 0 }
     }
 
@@ -64,6 +65,22 @@ fn only_a_change_of_the_verdict_changes_the_alarm() {
     assert_eq!(rows.map(|(ts, holds)| d.read(ts, 9, holds)), ["", "+", "", "-", "+"]);
     d.machine.set_foreign_clears(1);
     assert_eq!([d.read(5, 9, true), d.read(6, 9, true)], ["+", ""], "it may have been cleared by hand");
+}
+
+#[test]
+fn a_new_excursion_waits_again_once_a_user_has_cleared_the_alarm_that_was_kept() {
+    let mut d = Driver::new(false, 10);
+    d.machine.phases.rule.has_clear = true;
+    let keep = |d: &mut Driver, second| {
+        let row = d.row(second, second);
+        d.machine.read(row, Verdict::Keep, &String::new);
+        d.changes()
+    };
+    assert_eq!([d.read(0, 0, true), d.read(10, 10, true), keep(&mut d, 11)], ["", "+", ""]);
+    assert_eq!([d.read(12, 12, true), d.read(22, 22, true), keep(&mut d, 23)], ["", "", ""]);
+    d.machine.set_foreign_clears(1);
+    assert_eq!([d.read(30, 30, true), keep(&mut d, 31), d.fire_timers(49)], ["", "", ""]);
+    assert_eq!([d.read(50, 50, true), d.read(60, 60, true), d.read(61, 61, false)], ["", "+", "-"]);
 }
 
 #[test]
@@ -206,7 +223,7 @@ fn crashes_neither_repeat_nor_lose_an_alarm() {
     for seed in 0..200 {
         let mut rng = StdRng::seed_from_u64(seed);
         let duration_ns = rng.random_range(0..3_i64) * 4 * SECOND;
-        let rule = Rule { is_no_data: false, duration_ns, precision: Precision::Ms };
+        let rule = Rule { is_no_data: false, has_clear: false, duration_ns, precision: Precision::Ms };
         let log = Vec::from_iter((0..300).map(|second: i64| {
             let row = (second * 1_000 - rng.random_range(0..5_000_i64), rng.random_bool(0.6));
             (["a", "b", "c"][rng.random_range(0..3)], rng.random_bool(0.97).then_some(row))
