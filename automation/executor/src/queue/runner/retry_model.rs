@@ -108,6 +108,9 @@ fn chain(stateful: &[Value], [high, low]: [usize; 2], webhooks: &[(usize, &str)]
 /// Runs the readings as one pack, and retries the dead letters until none is left.
 async fn run(document: &Value, settings: QueueSettings, readings: &[Reading]) -> Arc<World> {
     rules::serve_if_script_process(Some("queue::runner::tests::waiting_for_a_script_is_no_timeout"));
+    // The alarm nodes of a process share their locks. While another test held one, the paused clock would run to the timeout.
+    static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let _turn = TURN.lock().await;
     let (server, shared) = Server::start();
     let world =
         Arc::new(World { server, readings: Mutex::new(readings.to_vec()), notified: Mutex::default() });
