@@ -52,8 +52,8 @@ pub use state::{
     MqttGrants, MqttMapping, MqttOwner, MqttSession, MqttSessionBatch, MqttSessionChange, MqttSessionId,
     MqttSessionKey, MqttSessionOutcome, MqttSessions, MqttSubscribe, MqttSubscription, Owner, Pending, Place,
     Placement, Privileges, QueueChange, ROOT, Rebalance, RemovalReason, ReportedOffset, RestoreChanges,
-    RootChain, RuleChange, Settled, Stables, StreamChange, SweepToken, Token, TokenOptions, TokenSpec, User,
-    View, ViewDefinition, ViewSource, ViewSpec, settings,
+    RootChain, RuleChange, Settled, Stables, StreamChange, SweepToken, TableGrantAction, TableGrantChange,
+    Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
 pub use vnode_control::{
     FinalState, GroupStart, IdleGroup, OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl,

@@ -66,6 +66,9 @@ pub enum Feature {
 
     /// A stream stands for a materialized view, which the previous release could neither refresh nor drop.
     MaterializedViews,
+
+    /// The mnode stores read grants on tables, and nodes send their conditions and the matching tables to each other.
+    TableGrants,
 }
 
 impl Feature {
@@ -103,6 +106,8 @@ impl Feature {
             Self::ClosedRight => (12, "storing a query with CLOSED RIGHT"),
 
             Self::MaterializedViews => (12, "a materialized view"),
+
+            Self::TableGrants => (12, "a grant on tables"),
         }
     }
 }

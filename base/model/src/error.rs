@@ -116,6 +116,9 @@ codes! {
     InvalidCompression = 0x0233, Invalid, false, "Invalid compress", "";
     // users
     NoPrivilege = 0x0303, Denied, false, "Insufficient privilege for operation", "ask root to grant the privilege";
+    InvalidGrant = 0x6F90, Invalid, false, "invalid grant", "docs/security.md describes grants on tables";
+    GrantConflict = 0x6F91, State, false, "a grant on tables cannot be combined with a privilege on their database", "revoke one of them first";
+    GrantLimit = 0x6F92, Limit, false, "limit of grants on tables reached", "docs/security.md lists the limits";
     UserDisabled = 0x0315, Denied, false, "User is disabled", "ask root for ALTER USER .. ENABLE 1";
     VgroupNotExist = 0x0332, NotFound, false, "Vgroup does not exist", "";
     UserExists = 0x0350, Exists, false, "User already exists", "";

@@ -8,7 +8,7 @@
 //! <!-- For maintainers. Each module imports only those after it:
 //!
 //! 1. `tag_digest`, `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
-//!    `stream`, `backup`, `unread`, `horizon`: the objects that users create, and what executors exchange with the server.
+//!    `stream`, `backup`, `unread`, `horizon`, `grant`: the objects that users create, and what executors exchange with the server.
 //! 2. `extension`, `number_text`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`, `table_keep`,
 //!    `accepted_times`: databases and tables.
 //! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`:
@@ -37,6 +37,7 @@ mod error;
 pub mod executor;
 mod extension;
 pub mod fields;
+pub mod grant;
 pub mod horizon;
 mod ids;
 pub mod integration;

@@ -8,6 +8,7 @@
 
 mod convert;
 mod document;
+mod grant;
 mod horizon;
 mod integration;
 mod macros;

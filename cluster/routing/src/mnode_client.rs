@@ -273,9 +273,20 @@ pub enum MetadataChange {
         topic: TopicId,
         definition_version: u32,
     },
+    /// Needs [`model::Feature::TableGrants`].
+    TableGrant(stored_types::Protobuf<mnode::TableGrantChange>),
 }
 
 impl MetadataChange {
+    /// A change of the grants on the tables of `database`.
+    #[must_use]
+    pub fn table_grant(database: &str, action: mnode::TableGrantAction) -> Self {
+        Self::TableGrant(stored_types::Protobuf(mnode::TableGrantChange {
+            database: database.to_owned(),
+            action,
+        }))
+    }
+
     /// The form in which another node gets all of the change.
     #[must_use]
     pub fn for_peer(self) -> Self {

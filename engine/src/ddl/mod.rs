@@ -2,6 +2,7 @@
 
 mod alter;
 mod extend;
+mod grants;
 mod kafka;
 mod keep;
 mod keep_local;
@@ -15,9 +16,9 @@ pub(crate) use alter::{find_tag, no_tags};
 pub use extend::find_stable;
 
 use futures::future::BoxFuture;
-use mnode::{Access, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant};
+use mnode::{DatabaseSpec, DropGroupSpec, DropTopicSpec};
 use model::{Error, Result};
-use query::ast::{Right, Statement};
+use query::ast::Statement;
 use routing::MetadataChange;
 
 use self::keep_local::KeepLocal;
@@ -51,7 +52,7 @@ impl Engine {
     }
 
     /// As [`Self::define`], with a note if a KEEP was not set because its table exists, if SS_KEEPLOCAL moves nothing,
-    /// or if SET TAG gives two tables the same series.
+    /// if SET TAG gives two tables the same series, or on grants.
     pub(crate) fn define_with_note<'a>(
         &'a self,
         session: &'a Session,
@@ -62,8 +63,11 @@ impl Engine {
             if let Some(option) = KeepLocal::of(&statement) {
                 return Box::pin(self.define_keep_local(session, cx, statement, option)).await;
             }
+            if let Statement::Grant { give, right, user } = statement {
+                return self.change_privilege(session, give, right, user).await;
+            }
             let keeps = self.plan_keeps(session, cx, &statement).await?;
-            let note = keeps.note();
+            let note = keeps.note().or_else(|| self.lost_tag_note(cx, &statement));
             let retagged = match &statement {
                 Statement::AlterTable { name, change: query::ast::AlterTable::SetTags(_), .. } => {
                     Some(name.clone())
@@ -168,17 +172,7 @@ fn metadata_change(statement: Statement) -> Result<MetadataChange> {
         }
         Statement::DropToken { if_exists, name } => Change::DropToken { name, if_exists },
         Statement::DropUser { if_exists, name } => Change::DropUser { name, if_exists },
-        Statement::Grant { give: true, right, user } => Change::Grant { user, grant: grant(right) },
-        Statement::Grant { give: false, right, user } => Change::Revoke { user, grant: grant(right) },
         Statement::AlterConfig { name, value } => Change::AlterConfig { name, value },
         _ => return Err(Error::internal("the statement has no handler")),
     })
-}
-
-fn grant(right: Right) -> Grant {
-    match right {
-        Right::Subscribe(topic) => Grant::Subscribe(topic),
-        Right::Database { name, read, write } => Grant::Database { name, access: Access { read, write } },
-        Right::CreateIntegration => Grant::CreateIntegration,
-    }
 }

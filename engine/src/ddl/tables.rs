@@ -184,9 +184,13 @@ impl Engine {
             let outcome = self
                 .define_parts(session, drops, |table| &table.name, TableDdl::Drop, Retry::DropTables)
                 .await;
+            let found = Vec::from_iter(found.into_iter().flatten());
+            if outcome.is_ok() {
+                Box::pin(self.forget_table_grants(session, &found)).await;
+            }
             // Also after an error, because some vgroups may have dropped their tables.
             if let Ok(hooks) = self.hooks.get() {
-                hooks.tables_dropped(&Vec::from_iter(found.into_iter().flatten())).await;
+                hooks.tables_dropped(&found).await;
             }
             outcome
         })

@@ -91,6 +91,17 @@ impl Engine {
                 row("create integration", "all");
             }
         }
+        let metadata = self.cache.metadata();
+        let privileges = metadata.privileges(&session.user);
+        for grant in metadata.table_grants() {
+            let Some(database) = metadata.catalog().database_by_id(grant.database) else { continue };
+            if privileges.sees_table_grant(database, grant) {
+                let grantee = grant.grantee.as_deref().unwrap_or("PUBLIC");
+                let condition = grant.condition.as_ref().map_or_else(String::new, ToString::to_string);
+                let object = grant.object.name().unwrap_or("*");
+                table.push([grantee, "read", &database.info.name, object, &condition, ""].map(Cell::from));
+            }
+        }
         table
     }
 

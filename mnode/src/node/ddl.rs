@@ -339,6 +339,19 @@ impl Mnode {
         })
     }
 
+    /// GRANT or REVOKE on tables.
+    ///
+    /// # Errors
+    /// As [`grant`](Self::grant); 0x6F90 to 0x6F92 for a grant that is not allowed; 0x6F35 before cluster level 12.
+    #[inline(never)]
+    pub fn change_table_grants<'a>(
+        &'a self,
+        by: &'a str,
+        change: crate::state::TableGrantChange,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.submit(Command::TableGrant { by: by.into(), change }).await.map(|_| ()) })
+    }
+
     /// REVOKE.
     ///
     /// # Errors

@@ -22,6 +22,7 @@ use super::mqtt_sessions::MqttSessionBatch;
 use super::rules::RuleChange;
 use super::streams::StreamChange;
 use super::sweep_token::SweepToken;
+use super::table_grants::TableGrantChange;
 use super::tokens::{TokenOptions, TokenSpec};
 use super::views::ViewSpec;
 use crate::rebalance::Assignment;
@@ -63,6 +64,8 @@ pub enum Command {
     Grant { by: String, user: String, grant: Grant },
     /// REVOKE
     Revoke { by: String, user: String, grant: Grant },
+    /// A change of the grants on tables.
+    TableGrant { by: String, change: TableGrantChange },
     /// CREATE DATABASE, with the dnodes of each vgroup. If `replicas` is empty, all are on dnode 1.
     CreateDatabase { by: String, spec: DatabaseSpec, replicas: Vec<Vec<DnodeId>> },
     /// ALTER DATABASE: the changes in the order given.

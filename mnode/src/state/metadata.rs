@@ -4,15 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::cold::ColdCollect as _;
+use model::grant::TableGrant;
 use model::integration::{Integration, IntegrationId};
 use model::mqtt::Filter;
 use model::rules::{Queue, RuleCatalog};
 use model::stream::{Stream, StreamId};
 use model::{ClusterLevel, DnodeId, Result, Version, VgroupId};
 
+use super::grant_list::TableGrants;
 use super::privileges::Privileges;
 use super::rules::Rules;
 use super::streams::Streams;
+use super::user_map::SharedUsers;
 use super::{
     Catalog, Dnode, Documents, KafkaCatalog, MnodeState, MqttCatalog, Placement, Token, User, settings,
 };
@@ -22,7 +25,8 @@ use super::{
 #[derive(Debug)]
 pub struct Metadata {
     catalog: Arc<Catalog>,
-    users: BTreeMap<String, User>,
+    users: SharedUsers,
+    table_grants: TableGrants,
     tokens_by_hash: BTreeMap<String, Token>,
     settings: BTreeMap<String, i64>,
     version: Version,
@@ -46,14 +50,12 @@ impl Metadata {
     /// The snapshot of `state`.
     #[must_use]
     pub fn of(state: &MnodeState) -> Self {
-        let mut users = state.users.clone();
-        // Only the mnode verifies passwords.
-        users.values_mut().for_each(|user| user.hash.clear());
         let tokens_by_hash =
             state.tokens.values().map(|token| (token.hash.clone(), token.clone())).cold_collect();
         Self {
             catalog: Arc::clone(&state.catalog),
-            users,
+            users: state.users.shared(),
+            table_grants: state.table_grants.clone(),
             tokens_by_hash,
             settings: state.settings.clone(),
             version: state.metadata_version,
@@ -240,13 +242,18 @@ impl Metadata {
 
     /// All users in name order, without their password hashes.
     pub fn users(&self) -> impl Iterator<Item = &User> {
-        self.users.values()
+        self.users.values().map(|user| &**user)
     }
 
     /// The user called `name`, without the password hash.
     #[must_use]
     pub fn user(&self, name: &str) -> Option<&User> {
-        self.users.get(name)
+        self.users.get(name).map(|user| &**user)
+    }
+
+    /// All grants on tables as they are stored, by grantee. [`Privileges::table_grants`] gives those that apply to a user.
+    pub fn table_grants(&self) -> impl Iterator<Item = &TableGrant> {
+        self.table_grants.iter()
     }
 
     /// All API tokens, in no useful order.
@@ -263,7 +270,7 @@ impl Metadata {
     /// What `user` may see and do.
     #[must_use]
     pub fn privileges(&self, user: &str) -> Privileges<'_> {
-        Privileges { catalog: &self.catalog, user: self.users.get(user) }
+        Privileges { catalog: &self.catalog, user: self.user(user), table_grants: &self.table_grants }
     }
 
     /// The current value of one of the [`settings`].

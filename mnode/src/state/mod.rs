@@ -12,6 +12,7 @@ mod databases;
 mod documents;
 mod extend;
 mod format;
+mod grant_list;
 mod group;
 mod idle_groups;
 mod integrations;
@@ -35,12 +36,14 @@ mod streams;
 mod subscribe;
 mod sweep_token;
 mod switch;
+mod table_grants;
 mod table_keeps;
 #[cfg(test)]
 mod tests;
 mod tokens;
 mod topics;
 mod user;
+mod user_map;
 mod users;
 mod views;
 
@@ -85,6 +88,7 @@ pub use rules::{CHAINS_BYTES_MAX, QueueChange, RootChain, RuleChange};
 pub use stable_map::Stables;
 pub use streams::StreamChange;
 pub use sweep_token::SweepToken;
+pub use table_grants::{TableGrantAction, TableGrantChange};
 pub use tokens::{Token, TokenOptions, TokenSpec};
 pub use user::{ROOT, User};
 pub use views::{View, ViewDefinition, ViewSource, ViewSpec};
@@ -158,7 +162,7 @@ pub struct MnodeState {
     applied: Version,
     counters: Counters,
     settings: BTreeMap<String, i64>,
-    users: BTreeMap<String, User>,
+    users: user_map::Users,
     tokens: BTreeMap<String, Token>,
     catalog: Arc<Catalog>,
     intents: BTreeMap<u64, Intent>,
@@ -186,6 +190,7 @@ pub struct MnodeState {
     /// By the name of the group.
     kafka_generations: BTreeMap<String, Arc<KafkaGeneration>>,
     sweep_token: SweepToken,
+    table_grants: grant_list::TableGrants,
 }
 
 impl Default for MnodeState {
@@ -195,7 +200,7 @@ impl Default for MnodeState {
             // Vgroup 1 is the metadata group itself.
             counters: Counters { database: 1, vgroup: 2, stable: 1, topic: 1, intent: 1 },
             settings: BTreeMap::new(),
-            users: BTreeMap::new(),
+            users: user_map::Users::default(),
             tokens: BTreeMap::new(),
             catalog: Arc::default(),
             intents: BTreeMap::new(),
@@ -216,6 +221,7 @@ impl Default for MnodeState {
             removed_groups: Vec::new(),
             kafka_generations: BTreeMap::new(),
             sweep_token: SweepToken::default(),
+            table_grants: grant_list::TableGrants::default(),
         }
     }
 }
@@ -270,6 +276,7 @@ impl MnodeState {
             | Command::DropUser { .. }
             | Command::Grant { .. }
             | Command::Revoke { .. } => self.check_user(command),
+            Command::TableGrant { by, change } => self.check_table_grant(by, change),
             Command::CreateToken { by, spec } => self.check_create_token(by, spec),
             Command::AlterToken { by, name, options } => {
                 self.visible_token(by, name).and_then(|_| options.check())
@@ -358,6 +365,7 @@ impl MnodeState {
             | Command::DropUser { .. }
             | Command::Grant { .. }
             | Command::Revoke { .. } => self.apply_user(command, time_ns),
+            Command::TableGrant { change, .. } => self.apply_table_grant(change),
             Command::CreateToken { spec, .. } => self.apply_create_token(spec, time_ns),
             Command::AlterToken { name, options, .. } => self.apply_alter_token(name, options, time_ns),
             Command::DropToken { by, name, .. } => self.apply_drop_token(by, name),

@@ -5,10 +5,12 @@
 
 use std::sync::Arc;
 
+use model::grant::TableGrant;
 use model::mqtt::Filter;
 use model::stream::Stream;
 use model::{Code, Error, Result, TopicId, VgroupId};
 
+use super::grant_list::TableGrants;
 use super::{Catalog, Database, MqttCatalog, Token, User};
 use crate::spec::Access;
 use crate::vnode_control::TopicInfo;
@@ -18,6 +20,7 @@ use crate::vnode_control::TopicInfo;
 pub struct Privileges<'a> {
     pub(super) catalog: &'a Catalog,
     pub(super) user: Option<&'a User>,
+    pub(super) table_grants: &'a TableGrants,
 }
 
 impl<'a> Privileges<'a> {
@@ -64,6 +67,41 @@ impl<'a> Privileges<'a> {
         }
         let granted = user.databases.get(&database.info.id).copied().unwrap_or_default();
         Access { read: granted.read || user.everywhere.read, write: granted.write || user.everywhere.write }
+    }
+
+    /// Whether grants on tables, her own or PUBLIC's, are the user's only access to the database. They never count for
+    /// [`Self::access`] and [`Self::sees_database`], so a check that does not know them refuses her.
+    #[must_use]
+    pub fn is_restricted(self, database: &Database) -> bool {
+        self.stored_table_grants(database).next().is_some()
+    }
+
+    /// The user's and PUBLIC's grants on the database's tables, with her name for CURRENT_USER. Empty unless she
+    /// [is restricted](Self::is_restricted).
+    #[must_use]
+    pub fn table_grants(self, database: &Database) -> Vec<TableGrant> {
+        let Some(user) = self.user else { return Vec::new() };
+        let bind = |grant: &TableGrant| TableGrant {
+            grantee: grant.grantee.clone(),
+            database: grant.database,
+            object: grant.object.clone(),
+            condition: grant.condition.as_ref().map(|condition| condition.for_user(&user.name)),
+        };
+        self.stored_table_grants(database).map(bind).collect()
+    }
+
+    /// A grant on tables is visible to the users that it applies to, and to the owner of its database.
+    #[must_use]
+    pub fn sees_table_grant(self, database: &Database, grant: &TableGrant) -> bool {
+        self.owns(&database.creator)
+            || grant.grantee.as_deref().map_or_else(|| self.is_restricted(database), |user| self.owns(user))
+    }
+
+    fn stored_table_grants(self, database: &Database) -> impl Iterator<Item = &'a TableGrant> {
+        let (grants, id) = (self.table_grants, database.info.id);
+        let user = self.user.filter(|_| !self.access(database).any());
+        let held = user.into_iter().flat_map(move |user| grants.of(Some(&user.name)).chain(grants.of(None)));
+        held.filter(move |grant| grant.database == id)
     }
 
     /// Whether the user owns the topic or has SUBSCRIBE on it. Database privileges matter only when a topic is created.

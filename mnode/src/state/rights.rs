@@ -13,7 +13,7 @@ impl MnodeState {
     /// What `user` may see and do.
     #[must_use]
     pub fn privileges(&self, user: &str) -> Privileges<'_> {
-        Privileges { catalog: &self.catalog, user: self.users.get(user) }
+        Privileges { catalog: &self.catalog, user: self.users.get(user), table_grants: &self.table_grants }
     }
 
     /// The topic called `name`, if `by` may subscribe to it.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::grant::GrantObject;
 use model::{Code, DatabaseId, Error, Origin, Result, StableInfo, TableUid, limits};
 
 use super::alter::{altered, check_comment, new_schema};
@@ -156,6 +157,8 @@ impl MnodeState {
             d.retagged.remove(&stable.uid);
             d.stables.remove(name)
         });
+        self.table_grants
+            .remove(&|grant| matches!(grant.object, GrantObject::Stable { uid, .. } if uid == stable.uid));
         self.forget_table_keeps(&database.info, stable.uid);
         if database.info.name == model::mqtt::DATABASE && name == model::mqtt::SESSIONS_STABLE {
             self.end_all_mqtt_sessions();

@@ -13,7 +13,7 @@ const NAME_BYTES_MAX: usize = 23;
 impl MnodeState {
     /// Every user, by name.
     pub fn users(&self) -> impl Iterator<Item = &User> {
-        self.users.values()
+        self.users.by_name().values()
     }
 
     /// The user called `name`.
@@ -73,9 +73,14 @@ impl MnodeState {
                 self.check_user_has_no_stream(by, name)?;
                 if *if_exists { Ok(()) } else { self.user(name).map(|_| ()) }
             }
-            Command::Grant { by, user, grant } | Command::Revoke { by, user, grant } => {
-                self.check_grant(by, user, grant)
+            Command::Grant { by, user, grant } => {
+                self.check_grant(by, user, grant)?;
+                match grant {
+                    Grant::Database { name, .. } => self.check_no_table_grant(user, name.as_deref()),
+                    Grant::Subscribe(_) | Grant::CreateIntegration => Ok(()),
+                }
             }
+            Command::Revoke { by, user, grant } => self.check_grant(by, user, grant),
             _ => Ok(()),
         }
     }
@@ -95,20 +100,20 @@ impl MnodeState {
 
     pub(super) fn apply_user(&mut self, command: &Command, time_ns: i64) -> Vec<Event> {
         match command {
-            Command::Bootstrap { root_hash } if self.users.is_empty() => {
+            Command::Bootstrap { root_hash } if self.users.by_name().is_empty() => {
                 let mut root = User::new(ROOT, root_hash, time_ns, self.applied);
                 root.super_user = true;
                 root.createdb = true;
-                self.users.insert(ROOT.to_owned(), root);
+                self.users.put(root);
             }
             Command::CreateUser { name, hash, sysinfo, createdb, .. } => {
                 let mut user = User::new(name, hash, time_ns, self.applied);
                 user.sysinfo = *sysinfo;
                 user.createdb = *createdb;
-                self.users.insert(name.clone(), user);
+                self.users.put(user);
             }
             Command::AlterUser { name, hash, enable, sysinfo, createdb, .. } => {
-                let Some(user) = self.users.get_mut(name) else { return Vec::new() };
+                let Some(mut user) = self.users.get(name).cloned() else { return Vec::new() };
                 if let Some(hash) = hash {
                     user.hash.clone_from(hash);
                     user.credential_version = self.applied;
@@ -122,12 +127,14 @@ impl MnodeState {
                 user.enable = enable.unwrap_or(user.enable);
                 user.sysinfo = sysinfo.unwrap_or(user.sysinfo);
                 user.createdb = createdb.unwrap_or(user.createdb);
+                self.users.put(user);
             }
             Command::DropUser { name, .. } => {
                 if self.users.remove(name).is_none() {
                     return vec![Event::Unchanged];
                 }
                 self.tokens.retain(|_, token| token.user != *name);
+                self.table_grants.remove(&|grant| grant.grantee.as_ref() == Some(name));
                 self.drop_mqtt_grants_of_user(name);
                 self.end_mqtt_sessions_of(super::MqttOwner::User(name.as_str().into()));
                 self.release_documents_of(name);
@@ -143,7 +150,7 @@ impl MnodeState {
 
     fn edit_grant(&mut self, user: &str, grant: &Grant, give: bool) {
         let catalog = self.catalog.clone();
-        let Some(user) = self.users.get_mut(user) else { return };
+        let Some(mut user) = self.users.get(user).cloned() else { return };
         match grant {
             Grant::Subscribe(topic) => {
                 let Ok(topic) = catalog.topic(topic) else { return };
@@ -158,6 +165,10 @@ impl MnodeState {
                     None => &mut user.everywhere,
                     Some(name) => {
                         let Ok(database) = catalog.database(name) else { return };
+                        if access.read && !give {
+                            // REVOKE ignores a condition, so it also ends `db.* WITH ..`.
+                            self.revoke_table_grant(Some(&user.name), database.info.id, None);
+                        }
                         user.databases.entry(database.info.id).or_default()
                     }
                 };
@@ -167,17 +178,20 @@ impl MnodeState {
             }
             Grant::CreateIntegration => user.create_integration = give,
         }
+        self.users.put(user);
     }
 
     /// Rights on what is gone are forgotten; ids are not used again, so this only keeps the state small.
     pub(super) fn forget_rights(&mut self, topic: Option<TopicId>, database: Option<DatabaseId>) {
-        for user in self.users.values_mut() {
-            if let Some(topic) = topic {
-                user.topics.remove(&topic);
-            }
-            if let Some(database) = database {
-                user.databases.remove(&database);
-            }
+        let is_holder = |user: &&User| {
+            topic.is_some_and(|topic| user.topics.contains(&topic))
+                || database.is_some_and(|database| user.databases.contains_key(&database))
+        };
+        for mut user in Vec::from_iter(self.users().filter(is_holder).cloned()) {
+            user.topics.retain(|id| Some(*id) != topic);
+            user.databases.retain(|id, _| Some(*id) != database);
+            self.users.put(user);
         }
+        self.table_grants.remove(&|grant| Some(grant.database) == database);
     }
 }

@@ -110,6 +110,7 @@ impl MnodeState {
         self.catalog_mut().edit_database(id, |database| {
             database.views.remove(name);
         });
+        self.table_grants.remove(&|grant| grant.database == id && grant.covers_view(name));
         vec![Event::Catalog]
     }
 }

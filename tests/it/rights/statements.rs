@@ -32,7 +32,7 @@ kinds!(SHOWS, show(Show):
     SystemTable, Functions, Streams, Indexes, Views, Tsmas, Vnodes, DnodeVariables, Transaction, ClusterAlive, Alive, DiskInfo,
     TableDistributed, Integration, Mqtt, KafkaMappings, Rules, Rejected, Dashboards, CreateDashboard, CreateStream,
     CreateMaterializedView);
-kinds!(RIGHTS, right(Right): Subscribe, Database, CreateIntegration);
+kinds!(RIGHTS, right(Right): Subscribe, Database, Tables, CreateIntegration);
 
 fn filled(case: &Case, role: &str, database: &str, topic: &str) -> String {
     case.sql.replace("{db}", database).replace("{topic}", topic).replace("{role}", role)

@@ -12,6 +12,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Call::DropLosses", Some(Feature::LossCalls)),
     ("Call::ConfirmDrop", Some(Feature::LossCalls)),
     ("OffsetRecord::OwnerLost", Some(Feature::GroupStarts)),
+    ("MetadataChange::TableGrant", Some(Feature::TableGrants)),
     ("Order::SetOwnerWithStart", Some(Feature::GroupStarts)),
     ("Request::Abandon", Some(Feature::GroupStarts)),
     ("Request::StoredStreams", Some(Feature::StreamHorizons)),

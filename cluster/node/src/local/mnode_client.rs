@@ -93,6 +93,7 @@ impl MnodeClient for LocalMnode {
                 Change::DropToken { name, if_exists } => mnode.drop_token(by, &name, if_exists).await,
                 Change::Grant { user, grant } => mnode.grant(by, &user, grant).await,
                 Change::Revoke { user, grant } => mnode.revoke(by, &user, grant).await,
+                Change::TableGrant(change) => mnode.change_table_grants(by, change.0).await,
                 Change::AlterConfig { name, value } => mnode.set(by, &name, &value).await,
                 Change::Cluster(change) => mnode.change_cluster(by, change).await,
                 Change::Integration(change) => mnode.change_integration(by, change).await,

@@ -11,6 +11,7 @@ mod snapshot;
 mod stables;
 #[cfg(test)]
 mod tests;
+mod users;
 mod v1;
 mod v2;
 

@@ -48,6 +48,7 @@ frozen!(struct MnodeState => state::MnodeState {
     removed_groups: Vec::new(),
     kafka_generations: BTreeMap::new(),
     sweep_token: state::SweepToken::default(),
+    table_grants: state::grant_list::TableGrants::default(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

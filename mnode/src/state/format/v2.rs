@@ -32,7 +32,8 @@ message!(
         alert_offsets,
         removed_groups,
         kafka_generations,
-        sweep_token
+        sweep_token,
+        table_grants
     }
 );
 message!(state::SweepToken = pb::SweepToken { current, previous } or default);
@@ -55,6 +56,7 @@ oneof!(state::Command = pb::Command in command {
     DropUser { by, name, if_exists },
     Grant { by, user, grant },
     Revoke { by, user, grant },
+    TableGrant { by, change },
     CreateDatabase { by, spec, replicas },
     AlterDatabase { by, name, changes },
     DropDatabase { by, name, if_exists },

@@ -334,6 +334,17 @@ pub enum Right {
         /// WRITE
         write: bool,
     },
+    /// READ on one table or view, or on `db.*` with a condition.
+    Tables {
+        /// Database.
+        database: String,
+        /// The super table, table or view; `None` for `db.*`.
+        table: Option<String>,
+        /// WITH. REVOKE has none.
+        condition: Option<model::grant::TagCondition>,
+        /// The grantee is the keyword PUBLIC, and no user.
+        is_public: bool,
+    },
     /// CREATE INTEGRATION
     CreateIntegration,
 }

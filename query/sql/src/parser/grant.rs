@@ -10,7 +10,6 @@ use crate::lexer::TokenKind;
 const UNSUPPORTED: &[&[&str]] = &[
     &["ALTER"],
     &["ROLE"],
-    &["SELECT"],
     &["INSERT"],
     &["DELETE"],
     &["CREATE"],
@@ -35,8 +34,7 @@ const UNSUPPORTED: &[&[&str]] = &[
     &["REVOKE"],
 ];
 
-const PRIVILEGES: &str =
-    "grant READ or WRITE on db.*, or SUBSCRIBE on a topic; ALTER USER .. CREATEDB 1 allows CREATE DATABASE";
+const PRIVILEGES: &str = "grant READ or WRITE on db.*, READ on db.table, or SUBSCRIBE on a topic; ALTER USER .. CREATEDB 1 allows CREATE DATABASE";
 
 /// A name as it has to be written.
 fn shown(name: &str) -> String {
@@ -55,12 +53,12 @@ impl Parser<'_> {
             self.bump();
             Right::CreateIntegration
         } else {
-            self.database_right()?
+            self.data_right(toward)?
         };
         if self.at_word("WITH") {
             return Err(self
-                .unsupported("GRANT .. WITH a condition on tags")
-                .hint("grant SUBSCRIBE on a topic with that condition"));
+                .unsupported("a condition on this privilege")
+                .hint("only READ has a condition; to filter a topic, put the condition into its query"));
         }
         self.expect_word(toward)?;
         Ok(Statement::Grant { give: toward == "TO", right, user: self.name(NameKind::User)? })
@@ -75,8 +73,33 @@ impl Parser<'_> {
         Ok(Right::Subscribe(topic))
     }
 
-    /// `{ALL [PRIVILEGES] | READ [, WRITE] ..} ON {*.* | db.*}`.
-    fn database_right(&mut self) -> Result<Right> {
+    /// `privileges ON [TABLE] {*.* | db.* | db.table} [WITH condition]`.
+    fn data_right(&mut self, toward: &str) -> Result<Right> {
+        let (first, give) = (self.peek(), toward == "TO");
+        let (read, write) = self.accesses()?;
+        let (database, table) = self.grant_object(toward)?;
+        let with = self.peek();
+        let condition = self.clause("WITH", |parser| parser.grant_condition(toward))?;
+        if table.is_none() && condition.is_none() {
+            return Ok(Right::Database { name: database, read, write });
+        }
+        let is_public = self.is_word(self.peek_at(1), "PUBLIC");
+        if !give && table.is_none() && !is_public {
+            return Ok(Right::Database { name: database, read, write });
+        }
+        let Some(database) = database else {
+            return Err(self.unsupported_at("a condition on *.*", with).hint("name one database: db.*"));
+        };
+        if write && (give || !read) {
+            return Err(self
+                .unsupported_at("WRITE on a single table or with a condition", first)
+                .hint(format!("grant READ, or grant WRITE on {}.* without a condition", shown(&database))));
+        }
+        Ok(Right::Tables { database, table, condition: condition.filter(|_| give), is_public })
+    }
+
+    /// `{ALL [PRIVILEGES] | READ | SELECT | WRITE}, ..`: whether it has READ, and whether WRITE.
+    fn accesses(&mut self) -> Result<(bool, bool)> {
         let (mut read, mut write) = (false, false);
         loop {
             if let Some(words) = UNSUPPORTED.iter().find(|words| self.at_words(words)) {
@@ -88,36 +111,46 @@ impl Parser<'_> {
             } else if self.take_word("WRITE") {
                 write = true;
             } else {
-                self.expect_word("READ")?;
+                if !self.take_word("SELECT") {
+                    self.expect_word("READ")?;
+                }
                 read = true;
             }
+            if self.at(TokenKind::LeftParen) {
+                let hint = "grant the whole table, or a materialized view of those columns";
+                return Err(self.unsupported("GRANT on columns").hint(hint));
+            }
             if !self.take(TokenKind::Comma) {
-                break;
+                return Ok((read, write));
             }
         }
+    }
+
+    /// `ON [DATABASE | TABLE] {*.* | db.* | db.table}`: the database and the table, each `None` for `*`.
+    fn grant_object(&mut self, toward: &str) -> Result<(Option<String>, Option<String>)> {
         if !self.take_word("ON") {
             return Err(self.unexpected().hint("add ON db.*, or ON *.* for all databases"));
         }
-        let is_kind = self.peek_at(1).kind != TokenKind::Dot && !self.is_word(self.peek_at(1), "TO");
-        if let Some(kind) = ["TABLE", "VIEW", "STREAM", "INDEX", "TSMA", "RSMA"]
-            .iter()
-            .find(|kind| is_kind && self.at_word(kind))
+        let is_kind = self.peek_at(1).kind != TokenKind::Dot && !self.is_word(self.peek_at(1), toward);
+        if let Some(kind) =
+            ["VIEW", "STREAM", "INDEX", "TSMA", "RSMA"].iter().find(|kind| is_kind && self.at_word(kind))
         {
             return Err(self.unsupported(format_args!("GRANT .. ON {kind}")).hint(PRIVILEGES));
         }
-        self.take_word("DATABASE");
-        let name = if self.take(TokenKind::Star) { None } else { Some(self.name(NameKind::Database)?) };
-        let whole = name.as_ref().map_or_else(|| "*.*".to_owned(), |name| format!("{}.*", shown(name)));
-        if !self.take(TokenKind::Dot) {
-            return Err(self
-                .unexpected()
-                .hint(format!("privileges apply to a whole database: write {whole}")));
+        if !(is_kind && self.take_word("TABLE")) {
+            self.take_word("DATABASE");
         }
-        if name.is_some() && self.at_name() {
-            let hint = format!("privileges apply to a whole database: write {whole}");
-            return Err(self.unsupported("GRANT on a single table").hint(hint));
+        let database = if self.take(TokenKind::Star) { None } else { Some(self.name(NameKind::Database)?) };
+        if !self.take(TokenKind::Dot) {
+            return Err(self.unexpected().hint(match database.as_deref().map(shown) {
+                Some(name) => format!("write {name}.* for a database, or db.{name} for a table"),
+                None => "write *.* for all databases".to_owned(),
+            }));
+        }
+        if database.is_some() && !self.at(TokenKind::Star) {
+            return Ok((database, Some(self.name(NameKind::Table)?)));
         }
         self.expect(TokenKind::Star)?;
-        Ok(Right::Database { name, read, write })
+        Ok((database, None))
     }
 }

@@ -15,6 +15,7 @@ mod expr;
 mod fill;
 mod from;
 mod grant;
+mod grant_condition;
 mod integration;
 mod kafka;
 pub mod keywords;

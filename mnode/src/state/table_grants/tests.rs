@@ -1,0 +1,1 @@
+//! Grants on tables against a model.
