@@ -67,7 +67,7 @@ async fn rights_on_databases_are_given_and_taken() {
     assert_eq!(sql_refusal(&root, "GRANT READ ON d.* TO nobody").await, Some(Code::UserNotExist));
     assert_eq!(sql_refusal(&root, "GRANT READ ON nodb.* TO ann").await, Some(Code::DatabaseNotExist));
     for sql in
-        ["GRANT ALTER ON d.* TO ann", "GRANT READ ON d.t TO ann", "GRANT READ ON d.* WITH a = 1 TO ann"]
+        ["GRANT ALTER ON d.* TO ann", "GRANT WRITE ON d.t TO ann", "GRANT ALL ON d.* WITH a = 1 TO ann"]
     {
         assert_eq!(sql_refusal(&root, sql).await, Some(Code::NotSupported), "{sql}");
     }

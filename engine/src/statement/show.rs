@@ -101,9 +101,12 @@ impl Engine {
                     .order_by(&["topic_name", "consumer_group", "vgroup_id"]),
                 Show::Users => Listing::of("ins_users").order_by(&["name"]),
                 Show::Tokens => Listing::of("ins_tokens").order_by(&["name"]),
-                Show::UserPrivileges => {
-                    Listing::of("ins_user_privileges").order_by(&["user_name", "db_name", "privilege"])
-                }
+                Show::UserPrivileges => Listing::of("ins_user_privileges").order_by(&[
+                    "user_name",
+                    "db_name",
+                    "privilege",
+                    "table_name",
+                ]),
                 Show::Variables { like } => {
                     Listing::of("ins_variables").like("name", like).order_by(&["name"])
                 }

@@ -6,6 +6,7 @@ mod block_deletes;
 mod consumer;
 mod documents;
 mod extend;
+mod grant_statements;
 mod guessed_key_model;
 mod health;
 mod hidden_key;

@@ -95,7 +95,26 @@ impl Rekey {
             // An abandoned claim soon stops refusing others.
             tracing::debug!(table = self.name(), %error, "a claim was not released");
         }
-        replaced.map(drop)
+        replaced.and(self.transfer_grants().await).map(drop)
+    }
+
+    /// Grants name the table by its uid, which the replacement has changed.
+    async fn transfer_grants(&self) -> Result<()> {
+        let old = &self.table.info;
+        let is_granted =
+            self.engine.cache.metadata().table_grants().any(|grant| grant.covers_normal_table(old));
+        let (true, TableKind::Normal { schema }) = (is_granted, &old.kind) else { return Ok(()) };
+        let Some(new) = self.engine.current_table(self.database(), self.name()).await? else { return Ok(()) };
+        // The id of its key tells the replacement from a table that another session has created.
+        let TableKind::Normal { schema: new_schema } = &new.kind else { return Ok(()) };
+        if new_schema.hidden_key().is_none_or(|key| key.id < schema.next_column_id) {
+            return Ok(());
+        }
+        let action = mnode::TableGrantAction::Transfer { from: old.uid, to: new.uid };
+        let change = routing::MetadataChange::table_grant(&self.database().name, action);
+        self.engine.change_metadata(&self.session, change).await.map_err(|error| {
+            error.about(format_args!("({} has got a hidden key, and may have lost its grants)", self.name()))
+        })
     }
 
     /// False if the table is gone.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::user::User;
 
 /// The users by name, without their password hashes. Only the mnode verifies passwords.
-pub(super) type SharedUsers = Arc<BTreeMap<Arc<str>, Arc<User>>>;
+pub(super) type SharedUsers = imbl::OrdMap<String, Arc<User>>;
 
 /// The users by name.
 #[derive(Clone, Default, PartialEq)]
@@ -30,7 +30,7 @@ impl Users {
     }
 
     pub(super) fn shared(&self) -> SharedUsers {
-        Arc::clone(&self.shared)
+        self.shared.clone()
     }
 
     /// Adds a user, or replaces the one of that name.
@@ -40,13 +40,13 @@ impl Users {
 
     fn insert(&mut self, name: String, user: User) {
         let without_hash = User { hash: String::new(), ..user.clone() };
-        Arc::make_mut(&mut self.shared).insert(name.as_str().into(), Arc::new(without_hash));
+        self.shared.insert(name.clone(), Arc::new(without_hash));
         self.by_name.insert(name, user);
     }
 
     pub(super) fn remove(&mut self, name: &str) -> Option<User> {
         let user = self.by_name.remove(name)?;
-        Arc::make_mut(&mut self.shared).remove(name);
+        self.shared.remove(name);
         Some(user)
     }
 }

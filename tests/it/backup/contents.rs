@@ -61,7 +61,8 @@ async fn data_catalog_and_offsets_come_back_without_the_consumers() {
     server.sql(
         "CREATE USER ann PASS 'Secret-123'; GRANT READ ON d.* TO ann; GRANT SUBSCRIBE ON t TO ann; \
          CREATE TOKEN reader FROM USER ann; CREATE VIEW d.high AS SELECT v FROM d.m WHERE v > 150; \
-         CREATE MQTT DEVICE 'pump' TOKEN 'pump-token' INTO d.pumps",
+         CREATE MQTT DEVICE 'pump' TOKEN 'pump-token' INTO d.pumps; \
+         GRANT READ ON d.m WITH tbname = CURRENT_USER TO PUBLIC; GRANT READ ON d.high TO PUBLIC",
     );
     write(&connection, 0..100).await;
     let (consumer, _) = consume(&connection).await;

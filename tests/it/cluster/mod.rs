@@ -34,6 +34,7 @@ mod recover;
 mod repair;
 mod sdk;
 mod sessions;
+mod table_grants;
 mod workload;
 
 use client::{Connection, FromValue};

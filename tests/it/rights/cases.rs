@@ -111,6 +111,8 @@ pub const CASES: &[Case] = &[
     case("DROP USER IF EXISTS nosuch", ROOT),
     case("GRANT READ ON {db}.* TO other", OWNS),
     case("REVOKE READ ON {db}.* FROM other", OWNS),
+    case("GRANT READ ON {db}.* WITH g = 1 TO other", OWNS),
+    case("REVOKE READ ON {db}.* WITH g = 1 FROM other", OWNS),
     case("GRANT READ ON *.* TO other", ROOT),
     case("REVOKE READ ON *.* FROM other", ROOT),
     case("GRANT SUBSCRIBE ON {topic} TO other", on_topic(PRIVILEGE, OK, OK, OK)),

@@ -31,6 +31,7 @@ oneof!(TableGrantAction = pb::TableGrantAction in table_grant_action {
     Grant { grantee, object, condition },
     Revoke { grantee, name },
     ForgetTables { uids },
+    Transfer { from, to },
 });
 
 impl HasMessage for TableGrantChange {

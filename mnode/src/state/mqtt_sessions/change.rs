@@ -131,7 +131,7 @@ impl MnodeState {
     fn has_mqtt_owner(&self, owner: &MqttOwner) -> bool {
         match owner {
             MqttOwner::Device(name) => self.mqtt.device(name).is_some(),
-            MqttOwner::User(name) => self.users.contains_key(&**name),
+            MqttOwner::User(name) => self.users.contains_key(name),
             MqttOwner::Anonymous => true,
         }
     }

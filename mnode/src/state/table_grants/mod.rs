@@ -27,6 +27,8 @@ pub enum TableGrantAction {
     Revoke { grantee: Option<String>, name: Option<String> },
     /// Removes all grants on normal tables that were dropped.
     ForgetTables { uids: Vec<TableUid> },
+    /// Moves all grants on a normal table to its replacement, which has the same name and a hidden key.
+    Transfer { from: TableUid, to: TableUid },
 }
 
 impl MnodeState {
@@ -106,8 +108,26 @@ impl MnodeState {
                 grant.database == database
                     && matches!(&grant.object, GrantObject::Table { uid, .. } if uids.contains(uid))
             }),
+            TableGrantAction::Transfer { from, to } => self.transfer_table_grants(database, *from, *to),
         }
         vec![Event::Users]
+    }
+
+    fn transfer_table_grants(&mut self, database: DatabaseId, from: TableUid, to: TableUid) {
+        let moved = |grant: &TableGrant| match &grant.object {
+            GrantObject::Table { uid, name } if grant.database == database && *uid == from => {
+                Some(TableGrant {
+                    object: GrantObject::Table { uid: to, name: name.clone() },
+                    ..grant.clone()
+                })
+            }
+            _ => None,
+        };
+        let grants = Vec::from_iter(self.table_grants.iter().filter_map(moved));
+        self.table_grants.remove(&|grant| moved(grant).is_some());
+        for grant in grants {
+            self.table_grants.add(grant);
+        }
     }
 
     pub(super) fn revoke_table_grant(

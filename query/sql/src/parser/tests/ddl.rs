@@ -549,7 +549,7 @@ fn statements_that_are_not_built() {
         ("RECALCULATE STREAM d.s FROM 1 TO 2", "RECALCULATE STREAM"),
         ("CREATE QNODE ON DNODE 1", "CREATE QNODE"),
         ("GRANT ALTER ON d.* TO u", "GRANT ALTER"),
-        ("GRANT ALL ON d.t TO u", "GRANT on a single table"),
+        ("GRANT ALL ON d.t TO u", "WRITE on a single table or with a condition"),
         ("KILL CONNECTION 1", "KILL CONNECTION"),
         ("MERGE VGROUP 2 3", "MERGE VGROUP"),
         ("ALTER LOCAL 'debugFlag' '131'", "ALTER LOCAL"),

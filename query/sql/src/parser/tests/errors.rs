@@ -80,7 +80,6 @@ fn hints_tell_how_to_mend_it() {
         ("GRANT READ ON iot TO u", "write iot.*"),
         ("GRANT READ ON `My db` TO u", "write `My db`.*"),
         ("GRANT READ ON * TO u", "write *.*"),
-        ("GRANT READ ON iot.s1 TO u", "write iot.*"),
         ("REVOKE ALL FROM u", "ON db.*, or ON *.*"),
         // Options of databases.
         (

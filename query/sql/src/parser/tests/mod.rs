@@ -6,6 +6,7 @@ mod dashboard;
 mod ddl;
 mod errors;
 mod expressions;
+mod grant;
 mod integration;
 mod kafka;
 mod mqtt;

@@ -23,6 +23,7 @@ pub(super) const DIALECT: &[&str] = &[
     "CREATE TOPIC IF NOT EXISTS p WITH META AS STABLE m WHERE g = 1",
     "CREATE USER u PASS 'Abc-12345'",
     "GRANT READ ON db.* TO u",
+    "GRANT SELECT ON TABLE db.s WITH (a = CURRENT_USER() OR -1 < b) AND c IN (1, 'x') AND tbname LIKE 'd%' TO PUBLIC",
     "CREATE TOKEN k FROM USER u TTL 1",
     "CREATE INTEGRATION i TYPE HTTP FROM TOPIC p WITH ('url' = 'x', 'batch' = 1)",
     "CREATE SOURCE s TYPE KAFKA WITH ('topics' = 'x') INTO d.s TABLE 't${key}' COLUMNS (*) FORMAT JSON",
