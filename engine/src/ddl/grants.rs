@@ -7,7 +7,7 @@ use mnode::{Access, Database, Grant, Metadata, TableGrantAction};
 use model::grant::{GrantObject, TableGrant, TagCondition};
 use model::rules::SERVER_PREFIX;
 use model::{Code, Error, Feature, Result, TableInfo, quote_name};
-use query::ast::{AlterTable, At, ObjectName, Right, Statement};
+use query::ast::{AlterTable, ObjectName, Right, Statement};
 use routing::MetadataChange;
 
 use crate::engine::Engine;
@@ -42,6 +42,7 @@ impl Engine {
     pub(super) fn change_privilege<'a>(
         &'a self,
         session: &'a Session,
+        cx: &'a StatementContext,
         give: bool,
         right: Right,
         user: String,
@@ -49,6 +50,10 @@ impl Engine {
         Box::pin(async move {
             let notes = match right {
                 Right::Tables { database, table, condition, is_public } => {
+                    let database = match &table {
+                        Some(table) => cx.database_of(&ObjectName::new(Some(&database), table))?.to_owned(),
+                        None => database,
+                    };
                     let target = Target { database, table, grantee: (!is_public).then_some(user) };
                     if give {
                         self.grant_tables(session, target, condition).await?
@@ -193,7 +198,7 @@ impl Engine {
             )
             .hint(format!("name its super table, and add WITH tbname = {}", model::quote_text(&name)))),
             None => {
-                let missing = ObjectName { database: Some(target.database.clone()), name, at: At(None) };
+                let missing = ObjectName::new(Some(&target.database), name);
                 Err(self.no_such_table(&target.database, &missing).await)
             }
         }

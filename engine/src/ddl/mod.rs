@@ -64,7 +64,7 @@ impl Engine {
                 return Box::pin(self.define_keep_local(session, cx, statement, option)).await;
             }
             if let Statement::Grant { give, right, user } = statement {
-                return self.change_privilege(session, give, right, user).await;
+                return self.change_privilege(session, cx, give, right, user).await;
             }
             let keeps = self.plan_keeps(session, cx, &statement).await?;
             let note = keeps.note().or_else(|| self.lost_tag_note(cx, &statement));

@@ -184,7 +184,7 @@ async fn owners_grant_and_users_see_only_the_grants_that_concern_them() {
 async fn a_table_keeps_its_grants_when_it_gets_a_hidden_key() {
     let db = Fixture::new().await;
     db.load(&db.load_context(), "CREATE TABLE t (ts timestamptz, v float8)").await.unwrap();
-    db.sql("GRANT READ ON d.t TO u").await;
+    db.load(&db.load_context(), "GRANT SELECT ON TABLE public.t TO u").await.unwrap();
     let colliding = "INSERT INTO t VALUES ('2024-01-01', 1), ('2024-01-01', 2)";
     assert!(db.load(&db.load_context(), colliding).await.unwrap().contains("now has a hidden key"));
     let metadata = db.engine.cache.metadata();

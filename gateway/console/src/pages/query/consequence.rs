@@ -3,8 +3,8 @@
 use model::DatabaseChange;
 use query::ast::{
     AlterIntegration, AlterQueue, AlterTable, ClusterStatement, DashboardStatement, DnodeName, DropMode,
-    IntegrationStatement, KafkaStatement, MqttStatement, ObjectName, RuleStatement, SetTags, SourceStatement,
-    Statement, StreamStatement,
+    IntegrationStatement, KafkaStatement, MqttStatement, ObjectName, Right, RuleStatement, SetTags,
+    SourceStatement, Statement, StreamStatement,
 };
 
 /// The most tables that one sentence names.
@@ -69,6 +69,9 @@ pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String
             format!("Disable the user {name} and end their sessions.")
         }
         Statement::DropToken { name, .. } => format!("Drop the token {name}. Its clients lose access."),
+        Statement::Grant { give: false, right: Right::Tables { is_public: true, .. }, .. } => {
+            "Revoke a grant from PUBLIC. All users who read through it lose access.".to_owned()
+        }
         Statement::Grant { give: false, user, .. } => format!("Revoke a privilege from the user {user}."),
         Statement::KillQuery(id) => format!("End the query {id}."),
         Statement::KillCompact(id) => format!("Stop the compaction {id}."),
