@@ -74,8 +74,8 @@ impl Server {
                 }
             }
             _ => {
-                self.tables.insert(database, TableUid::issued(2, self.state.applied.0 + 1).unwrap());
-                self.change(database, TableGrantAction::ForgetTables { uids: Vec::new() }).unwrap();
+                let next = self.tables.values().map(|uid| uid.counter() + 1).max().unwrap_or(1);
+                self.tables.insert(database, TableUid::issued(2, next).unwrap());
                 return;
             }
         };

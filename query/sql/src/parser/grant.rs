@@ -79,7 +79,7 @@ impl Parser<'_> {
         let (read, write) = self.accesses()?;
         let (database, table) = self.grant_object(toward)?;
         let with = self.peek();
-        let condition = self.clause("WITH", |parser| parser.grant_condition(toward))?;
+        let condition = self.take_word("WITH").then(|| self.grant_condition(toward)).transpose()?;
         if table.is_none() && condition.is_none() {
             return Ok(Right::Database { name: database, read, write });
         }
